@@ -51,6 +51,9 @@ pub(super) trait Routing {
     /// Those of them whose copies are in sync.
     fn in_sync_of(&self, place: &PartitionPlace) -> Vec<BrokerId>;
 
+    /// Those of them that may lead although their copies are not in the in-sync set.
+    fn eligible_of(&self, place: &PartitionPlace) -> Vec<BrokerId>;
+
     /// Those of them whose node is out of service.
     fn offline_of(&self, place: &PartitionPlace) -> Vec<BrokerId>;
 

@@ -16,7 +16,7 @@ use super::image::{ConfigScope, Image, PartitionPlace, Replica, Topic};
 use super::node::NodeId;
 use super::placement::Placement;
 use super::view::NodeFile;
-use super::{members, moves, topic_name};
+use super::{eligible, members, moves, topic_name};
 
 /// The limits on the size of the metadata.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq)]
@@ -99,7 +99,7 @@ pub fn apply(image: &Image, command: &Command, file: &NodeFile) -> Result<Delta,
     Ok(Delta {
         after: image.index(),
         index: image.index().next(),
-        changes,
+        changes: eligible::bounded(image, changes),
     })
 }
 

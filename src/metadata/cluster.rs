@@ -37,8 +37,9 @@ pub struct InSyncChange {
 
 impl PartitionPlace {
     /// The place without `node` in the in-sync set. If it was the leader, the next copy leads that
-    /// is in sync, preferably on a node that `serves`. `None` if the set stays as it is, because
-    /// the node is not in it or is alone in it.
+    /// is in sync, preferably on a node that `serves`. If it was alone in the set, an eligible copy
+    /// on a node that `serves` leads. `None` if the set stays as it is, because the node is not in
+    /// it or there is no other copy.
     pub(super) fn without(
         &self,
         node: NodeId,
@@ -46,15 +47,21 @@ impl PartitionPlace {
     ) -> Option<PartitionPlace> {
         let others = self.in_sync.iter().copied().filter(|other| *other != node);
         let in_sync: Vec<NodeId> = others.collect();
-        if in_sync.is_empty() || in_sync.len() == self.in_sync.len() {
+        if in_sync.len() == self.in_sync.len() {
             return None;
         }
-        if self.leader != node {
+        if self.leader != node && !in_sync.is_empty() {
             return Some(self.with_in_sync(in_sync));
         }
-        let copies = self.replicas.iter().map(|copy| copy.node);
-        let may_lead = copies.filter(|copy| in_sync.contains(copy));
-        let leader = may_lead.min_by_key(|copy| !serves(*copy))?;
+        let mut copies = self.replicas.iter().map(|copy| copy.node);
+        let (leader, in_sync) = if in_sync.is_empty() {
+            let is_eligible = |copy: &NodeId| self.eligible_leaders.contains(copy);
+            let leader = copies.find(|copy| is_eligible(copy) && *copy != node && serves(*copy))?;
+            (leader, vec![leader])
+        } else {
+            let may_lead = copies.filter(|copy| in_sync.contains(copy));
+            (may_lead.min_by_key(|copy| !serves(*copy))?, in_sync)
+        };
         Some(PartitionPlace {
             leader,
             leader_epoch: next_epoch(self.leader_epoch),
@@ -62,8 +69,27 @@ impl PartitionPlace {
         })
     }
 
+    /// As [`PartitionPlace::without`], for a node whose copy may have lost records.
+    pub(super) fn without_lost(
+        &self,
+        node: NodeId,
+        serves: impl Fn(NodeId) -> bool,
+    ) -> Option<PartitionPlace> {
+        let is_eligible = self.eligible_leaders.contains(&node);
+        let place = self.without(node, serves);
+        let place = place.or_else(|| is_eligible.then(|| self.with_in_sync(self.in_sync.clone())));
+        place.map(|mut place| {
+            place.eligible_leaders.retain(|other| *other != node);
+            place
+        })
+    }
+
+    /// The place with another in-sync set. Copies that leave the set are eligible, unless records
+    /// can be committed without them: see [`super::eligible`].
     fn with_in_sync(&self, in_sync: Vec<NodeId>) -> PartitionPlace {
+        let before = self.in_sync.iter().chain(&self.eligible_leaders).copied();
         PartitionPlace {
+            eligible_leaders: before.filter(|node| !in_sync.contains(node)).collect(),
             in_sync,
             partition_epoch: self.partition_epoch + 1,
             ..self.clone()
@@ -140,7 +166,7 @@ pub(super) fn register(
     ];
     changes.extend(places(image).filter_map(|(id, index, place)| {
         let led_anew = || (place.leader == node).then(|| place.led_anew());
-        let without = || place.without(node, |other| image.serves(other));
+        let without = || place.without_lost(node, |other| image.serves(other));
         let place = (!is_whole).then(without).flatten().or_else(led_anew)?;
         Some(Change::PartitionChanged { id, index, place })
     }));
@@ -267,6 +293,7 @@ mod tests {
     use std::sync::atomic::{AtomicU64, Ordering};
 
     use super::*;
+    use crate::eligible::{IN_SYNC_MIN, bounded};
     use crate::{Delta, Endpoint, Member};
     use streambus_settings::layers::ConfigMap;
 
@@ -336,8 +363,11 @@ mod tests {
 
     fn fence(image: &mut Image, node: u16, is_fenced: bool) {
         let epoch = epoch_of(image, node);
-        let changes = set_fenced(image, NodeId(node), epoch, is_fenced).unwrap();
-        absorb(image, changes);
+        // It is refused if nothing would change.
+        if let Ok(changes) = set_fenced(image, NodeId(node), epoch, is_fenced) {
+            let changes = bounded(image, changes);
+            absorb(image, changes);
+        }
     }
 
     #[test]
@@ -477,6 +507,105 @@ mod tests {
         };
         let without_lanes = register(&image, NodeId(2), whole(2), &other);
         assert!(without_lanes.unwrap_err().message.contains("1 lanes"));
+    }
+
+    #[test]
+    fn the_last_copy_in_sync_can_be_replaced_if_it_committed_nothing_alone() {
+        // Proves who leads after the nodes have stopped one after the other, and all but the last
+        // one have come back. Each row: `min.insync.replicas`, the leader, the in-sync set, and the
+        // eligible copies.
+        for (least, leader, in_sync, eligible) in [
+            ("1", 2, &[2][..], &[][..]),
+            ("2", 1, &[1], &[2]),
+            ("3", 0, &[0], &[1, 2]),
+        ] {
+            let mut image = cluster();
+            let configs = ConfigMap::from([(IN_SYNC_MIN.to_owned(), least.to_owned())]);
+            absorb(
+                &mut image,
+                vec![Change::TopicConfigsSet { id: TOPIC, configs }],
+            );
+            for node in 0..3 {
+                fence(&mut image, node, true);
+            }
+            for node in 0..2 {
+                fence(&mut image, node, false);
+            }
+            // The controller does so regularly with nodes that are silent.
+            fence(&mut image, 2, true);
+            let place = image.topic("t").unwrap().partition(0).unwrap();
+            let numbers = |nodes: &[NodeId]| {
+                let mut numbers: Vec<u16> = nodes.iter().map(|node| node.0).collect();
+                numbers.sort_unstable();
+                numbers
+            };
+            assert_eq!(place.leader, NodeId(leader), "{least}: {place:?}");
+            assert_eq!(numbers(&place.in_sync), in_sync, "{least}: {place:?}");
+            assert_eq!(
+                numbers(&place.eligible_leaders),
+                eligible,
+                "{least}: {place:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_copy_is_eligible_only_while_nothing_is_committed_without_it() {
+        // Proves what ends that: a lost disk, another minimum, and enough copies in sync.
+        let waiting = || {
+            let mut image = cluster();
+            let configs = ConfigMap::from([(IN_SYNC_MIN.to_owned(), "2".to_owned())]);
+            absorb(
+                &mut image,
+                vec![Change::TopicConfigsSet { id: TOPIC, configs }],
+            );
+            fence(&mut image, 0, true);
+            fence(&mut image, 1, true);
+            image
+        };
+        let eligible = |image: &Image| {
+            let place = image.topic("t").unwrap().partition(0).unwrap();
+            place.eligible_leaders.clone()
+        };
+        let mut image = waiting();
+        assert_eq!(eligible(&image), [NodeId(1)]);
+        let lost = DataDirectory {
+            raft_id: 1,
+            is_whole: false,
+        };
+        let registered = register(&image, NodeId(1), lost, &registration()).unwrap();
+        absorb(&mut image, registered);
+        assert_eq!(eligible(&image), []);
+
+        let mut image = waiting();
+        let change = Change::TopicConfigsSet {
+            id: TOPIC,
+            configs: ConfigMap::new(),
+        };
+        let changes = bounded(&image, vec![change]);
+        absorb(&mut image, changes);
+        assert_eq!(eligible(&image), []);
+
+        let mut image = waiting();
+        fence(&mut image, 0, false);
+        let place = image.topic("t").unwrap().partition(0).unwrap();
+        let epoch = |node| {
+            (
+                NodeId(node),
+                image.registration(NodeId(node)).unwrap().broker_epoch,
+            )
+        };
+        let wanted = InSyncChange {
+            topic: TOPIC,
+            index: 0,
+            leader_epoch: place.leader_epoch,
+            partition_epoch: place.partition_epoch,
+            in_sync: vec![epoch(2), epoch(0)],
+        };
+        let changes = change_in_sync(&image, NodeId(2), &[wanted]).unwrap();
+        let changes = bounded(&image, changes);
+        absorb(&mut image, changes);
+        assert_eq!(eligible(&image), []);
     }
 
     #[test]

@@ -14,6 +14,7 @@ pub mod codec;
 mod command;
 mod delta;
 mod difference;
+mod eligible;
 mod image;
 mod members;
 mod moves;

@@ -8,7 +8,7 @@ use streambus_proto::error_code::ErrorCode;
 
 use super::command::Refusal;
 use super::delta::Change;
-use super::image::{ConfigScope, Image};
+use super::image::{ConfigScope, Image, PartitionPlace};
 use super::node::{Member, NodeId};
 use super::places;
 
@@ -118,7 +118,10 @@ fn free_number(image: &Image) -> Result<NodeId, Refusal> {
 /// Takes a node out of all in-sync sets, because its data directory is gone. Refused if it had the
 /// only copy with all committed records: an empty one must not take its place.
 fn forget_copies(image: &Image, node: NodeId) -> Result<Vec<Change>, Refusal> {
-    let is_last = |place: &&places::Place<'_>| place.2.in_sync == [node];
+    let without = |place: &PartitionPlace| place.without_lost(node, |other| image.serves(other));
+    let is_last = |(_, _, place): &&places::Place<'_>| {
+        place.in_sync == [node] && without(place).is_none_or(|place| place.in_sync == [node])
+    };
     let last: Vec<places::Place<'_>> = places::all(image).filter(|place| is_last(&place)).collect();
     if let Some((topic, index, _)) = last.first() {
         return Err(Refusal::new(
@@ -132,8 +135,7 @@ fn forget_copies(image: &Image, node: NodeId) -> Result<Vec<Change>, Refusal> {
         ));
     }
     let changed = places::all(image).filter_map(|(topic, index, place)| {
-        let place = place.without(node, |other| image.serves(other))?;
-        let id = topic.id;
+        let (id, place) = (topic.id, without(place)?);
         Some(Change::PartitionChanged { id, index, place })
     });
     Ok(changed.collect())

@@ -8,6 +8,7 @@ use streambus_proto::ids::{LeaderEpoch, TopicId};
 
 use super::command::Refusal;
 use super::delta::Change;
+use super::eligible::IN_SYNC_MIN;
 use super::image::{Image, PartitionPlace, Replica, Topic};
 use super::node::NodeId;
 use super::placement::Placement;
@@ -47,7 +48,6 @@ pub struct Destination {
 
 /// With so many copies of a topic of the broker, records must be on two nodes.
 const COPIES_FOR_TWO_IN_SYNC: usize = 3;
-const IN_SYNC_MIN: &str = "min.insync.replicas";
 /// The most partitions that one command spreads. Further ones follow with the next command.
 const SPREAD_MAX: usize = 100;
 
@@ -333,16 +333,18 @@ pub(super) fn elect(
             ),
         };
     };
-    let in_sync = if place.in_sync.contains(&leader) {
-        place.in_sync.clone()
+    // After an unclean election, no other copy is known to have what the leader has.
+    let (in_sync, eligible_leaders) = if place.in_sync.contains(&leader) {
+        (place.in_sync.clone(), place.eligible_leaders.clone())
     } else {
-        vec![leader]
+        (vec![leader], Vec::new())
     };
     let place = PartitionPlace {
         leader,
         leader_epoch: LeaderEpoch(place.leader_epoch.0 + 1),
         partition_epoch: place.partition_epoch + 1,
         in_sync,
+        eligible_leaders,
         ..place.clone()
     };
     Ok(vec![Change::PartitionChanged { id, index, place }])

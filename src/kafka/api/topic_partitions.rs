@@ -151,7 +151,7 @@ impl<H: Host> Page<'_, H> {
                     replica_nodes: ids(routing.replicas_of(place)),
                     offline_replicas: ids(routing.offline_of(place)),
                     // Empty, not null, because Java's admin client does not check for null.
-                    eligible_leader_replicas: Some(Array::default()),
+                    eligible_leader_replicas: Some(ids(routing.eligible_of(place))),
                     last_known_elr: Some(Array::default()),
                 }
             });

@@ -206,6 +206,13 @@ impl Routing for Shown<'_> {
         brokers.collect()
     }
 
+    fn eligible_of(&self, place: &PartitionPlace) -> Vec<BrokerId> {
+        let replicas = place.replicas.iter();
+        let eligible = replicas.filter(|copy| place.eligible_leaders.contains(&copy.node));
+        let brokers = eligible.map(|copy| self.broker_of(copy.node, copy.lane));
+        brokers.collect()
+    }
+
     fn offline_of(&self, place: &PartitionPlace) -> Vec<BrokerId> {
         let replicas = place.replicas.iter();
         let offline = replicas.filter(|copy| !self.image.serves(copy.node));
