@@ -43,7 +43,7 @@ impl Departures {
 impl Shard {
     /// Whether a node went out of service only a short time ago.
     pub fn left_lately(&self, node: NodeId) -> bool {
-        let left = self.departures.0.borrow();
+        let left = self.cluster.departures.0.borrow();
         left.get(&node).is_some_and(|at| at.elapsed() < TOLD_FOR)
     }
 }

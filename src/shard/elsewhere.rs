@@ -65,7 +65,7 @@ pub trait OtherNodes {
 impl Shard {
     /// Registers the connections to other nodes, until they are dropped.
     pub fn connect_nodes(&self, nodes: &Rc<dyn OtherNodes>) {
-        *self.nodes.borrow_mut() = Some(Rc::downgrade(nodes));
+        *self.cluster.nodes.borrow_mut() = Some(Rc::downgrade(nodes));
     }
 
     /// The core that leads a partition, if it is on another node.
@@ -80,7 +80,7 @@ impl Shard {
 
     /// Asks a core of another node. The result is empty if it did not answer.
     pub(super) async fn ask_elsewhere(&self, core: CoreElsewhere, request: Request) -> Codes {
-        let nodes = self.nodes.borrow().as_ref().and_then(Weak::upgrade);
+        let nodes = self.cluster.nodes.borrow().as_ref().and_then(Weak::upgrade);
         match nodes {
             Some(nodes) => nodes.ask(core, request).await,
             None => Codes::new(),

@@ -147,7 +147,7 @@ impl Shard {
                 .collect()
         };
         self.image.borrow_mut().absorb(delta);
-        self.departures.learn(&delta.changes);
+        self.cluster.departures.learn(&delta.changes);
         for topic in &deleted {
             let events = self.drop_topic(topic);
             self.tell_observers(&topic.name, &events);

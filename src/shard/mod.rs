@@ -40,7 +40,6 @@ use std::rc::{Rc, Weak};
 use streambus_ops::CoreMetrics;
 use streambus_proto::partition::{LogEnds, PartitionKey};
 use streambus_proto::records::BatchHeader;
-use streambus_rules::partition::refusals::Refusals;
 use streambus_shards::{CoreId, Mesh};
 use streambus_storage::{CommitMeasured, LaneObserver, Snapshot, StorageError};
 
@@ -70,28 +69,37 @@ pub struct Shard {
     image: RefCell<NodeView>,
     lanes: Lanes,
     partitions: Partitions,
-    /// The cores of other nodes that this core copies from.
-    sources: Sources,
-    /// Partitions whose in-sync set may become larger.
-    in_sync_due: Outbox,
-    /// Coordinators that are informed when this core starts or stops leading a partition.
-    observers: Observers,
-    /// The transaction coordinators of this core.
-    transactions: RefCell<Option<Weak<dyn TransactionService>>>,
-    /// The connections to other nodes.
-    nodes: RefCell<Option<Weak<dyn OtherNodes>>>,
-    verifications: Verifications,
-    departures: Departures,
+    cluster: Cluster,
+    coordinators: Coordinators,
     /// The controller. Only on core 0.
     controller: Option<Rc<Controller>>,
-    /// The producers of all partitions, by age.
     producers: KnownProducers,
-    /// Batches that were refused because their partition was not here.
-    refusals: RefCell<Refusals>,
     /// Whether the disk has space for new batches.
     space: Space,
     lifecycle: Lifecycle,
     figures: Figures,
+}
+
+/// What a core knows of the other nodes.
+#[derive(Default)]
+struct Cluster {
+    /// The cores of other nodes that this core copies from.
+    sources: Sources,
+    /// Partitions whose in-sync set may become larger.
+    in_sync_due: Outbox,
+    /// The connections to other nodes.
+    nodes: RefCell<Option<Weak<dyn OtherNodes>>>,
+    departures: Departures,
+}
+
+/// How a core reaches its coordinators.
+#[derive(Default)]
+struct Coordinators {
+    /// They are informed when this core starts or stops leading a partition.
+    observers: Observers,
+    transactions: RefCell<Option<Weak<dyn TransactionService>>>,
+    /// Batches that wait for the coordinator of their transaction.
+    verifications: Verifications,
 }
 
 impl Shard {
@@ -140,16 +148,10 @@ impl Shard {
             image: RefCell::new(image),
             lanes,
             partitions: Partitions::default(),
-            sources: Sources::default(),
-            in_sync_due: Outbox::default(),
-            observers: Observers::default(),
-            transactions: RefCell::default(),
-            nodes: RefCell::default(),
-            verifications: Verifications::default(),
-            departures: Departures::default(),
+            cluster: Cluster::default(),
+            coordinators: Coordinators::default(),
             controller,
             producers: KnownProducers::default(),
-            refusals: RefCell::default(),
             space,
             lifecycle: Lifecycle::default(),
             figures: Figures::new(metrics),

@@ -5,6 +5,7 @@ use std::cell::RefCell;
 use streambus_proto::ids::ProducerId;
 use streambus_rules::partition::producer_ages::ProducerAges;
 use streambus_rules::partition::producers::Forgotten;
+use streambus_rules::partition::refusals::Refusals;
 use streambus_rules::partition::{BatchFacts, Partition};
 use streambus_shards::{wall_ms, yield_if_needed};
 use streambus_storage::PartitionKey;
@@ -14,19 +15,27 @@ use super::Shard;
 /// The most memory for the producers of all partitions of a core: about 250,000 producers.
 const PRODUCER_BYTES_MAX: usize = 64 << 20;
 
-/// The producers of a core's partitions, ordered by age.
-pub(super) struct KnownProducers(RefCell<ProducerAges<PartitionKey>>);
+/// What a core knows of producers, besides the state in each partition.
+pub(super) struct KnownProducers {
+    /// The producers of all partitions, ordered by age.
+    ages: RefCell<ProducerAges<PartitionKey>>,
+    /// Batches that were refused because their partition was not here.
+    pub(super) refusals: RefCell<Refusals>,
+}
 
 impl Default for KnownProducers {
     fn default() -> KnownProducers {
-        KnownProducers(RefCell::new(ProducerAges::new(PRODUCER_BYTES_MAX)))
+        KnownProducers {
+            ages: RefCell::new(ProducerAges::new(PRODUCER_BYTES_MAX)),
+            refusals: RefCell::default(),
+        }
     }
 }
 
 impl KnownProducers {
     /// Records that a partition has a new producer.
     pub(super) fn entered(&self, key: PartitionKey, id: ProducerId, at_ms: i64) {
-        self.0.borrow_mut().entered(key, id, at_ms);
+        self.ages.borrow_mut().entered(key, id, at_ms);
     }
 
     /// Called for a batch that was in order but could not be appended. No later batch of its
@@ -39,7 +48,7 @@ impl KnownProducers {
     ) {
         let now_ms = wall_ms();
         if let Some(producer) = batch.producer
-            && self.0.borrow().has_room()
+            && self.ages.borrow().has_room()
             && partition.refused(batch, now_ms)
         {
             self.entered(key, producer.producer_id, now_ms);
@@ -51,7 +60,7 @@ impl Shard {
     /// Forgets the oldest producers if all of them take too much memory. One request adds fewer
     /// producers than one call removes.
     pub(super) fn bound_producers(&self) {
-        let is_over = self.producers.0.borrow().is_over();
+        let is_over = self.producers.ages.borrow().is_over();
         if is_over {
             self.forget_producers(i64::MIN);
         }
@@ -66,7 +75,7 @@ impl Shard {
     }
 
     fn forget_producers(&self, expired_ms: i64) -> bool {
-        let mut ages = self.producers.0.borrow_mut();
+        let mut ages = self.producers.ages.borrow_mut();
         let evicted = ages.evicted();
         let more = ages.forget_some(expired_ms, |key, id, idle_since_ms| {
             let hosted = self.partitions.get_mut(key);

@@ -14,7 +14,7 @@ impl Shard {
     /// Remembers a batch that was refused because its partition is unknown here or led elsewhere.
     pub(crate) fn remember_refused(&self, topic: TopicRef, index: i32, records: &[u8]) {
         if let Some(batch) = sequence(records) {
-            let mut refusals = self.refusals.borrow_mut();
+            let mut refusals = self.producers.refusals.borrow_mut();
             refusals.record(topic, index, &batch, now().since_start());
         }
     }
@@ -22,7 +22,7 @@ impl Shard {
     /// The lowest sequence of the batch's producer that this core refused for the partition. If the
     /// partition does not know the producer, it must accept that sequence first.
     pub(crate) fn awaited(&self, key: PartitionKey, records: &[u8]) -> Option<i32> {
-        let refusals = self.refusals.borrow();
+        let refusals = self.producers.refusals.borrow();
         if refusals.is_empty() {
             return None;
         }
@@ -39,14 +39,14 @@ impl Shard {
 
     /// Forgets the refusals of a topic that is deleted.
     pub(super) fn forget_refusals(&self, topic: &Topic) {
-        let mut refusals = self.refusals.borrow_mut();
+        let mut refusals = self.producers.refusals.borrow_mut();
         refusals.topic_deleted(topic.id, &topic.name);
     }
 
     /// Remembers the uncommitted batches of a deleted partition. They are refused, and the client
     /// may send them again to a new partition of the same name.
     pub(super) fn remember_uncommitted(&self, key: PartitionKey, partition: &Partition) {
-        let mut refusals = self.refusals.borrow_mut();
+        let mut refusals = self.producers.refusals.borrow_mut();
         for batch in partition
             .producers()
             .first_since(partition.high_watermark())
@@ -62,7 +62,10 @@ impl Shard {
 
     /// Forgets old refusals, whose batches no client will send again.
     pub(super) fn expire_refusals(&self) {
-        self.refusals.borrow_mut().expire(now().since_start());
+        self.producers
+            .refusals
+            .borrow_mut()
+            .expire(now().since_start());
     }
 }
 

@@ -125,7 +125,7 @@ impl Shard {
         observer: &Rc<dyn LeadershipObserver>,
     ) {
         let entry = (topic, Rc::downgrade(observer));
-        self.observers.0.borrow_mut().push(entry);
+        self.coordinators.observers.0.borrow_mut().push(entry);
         let topic = self.image(|image| image.topic(topic).map(|topic| topic.id));
         for key in self.partitions.led_keys() {
             let led = self
@@ -141,7 +141,7 @@ impl Shard {
 
     /// Tells all observers what has changed.
     pub(super) fn tell_of_delta(&self, delta: &Delta, deleted: &[Rc<Topic>]) {
-        let observers = self.observers.0.borrow().clone();
+        let observers = self.coordinators.observers.0.borrow().clone();
         for observer in observers
             .iter()
             .filter_map(|(_, observer)| observer.upgrade())
@@ -153,7 +153,7 @@ impl Shard {
     /// Tells those who observe a partition's topic that a marker was appended.
     pub(super) fn tell_of_end(&self, key: PartitionKey, end: &TransactionEnd, log_end: Offset) {
         let topic = self.image(|image| image.topic_by_id(key.topic).cloned());
-        let observers = topic.map(|topic| self.observers.of(&topic.name));
+        let observers = topic.map(|topic| self.coordinators.observers.of(&topic.name));
         for observer in observers.into_iter().flatten() {
             observer.transaction_ended(key, end, log_end);
         }
@@ -161,7 +161,7 @@ impl Shard {
 
     /// Tells those who observe a topic what changed.
     pub(super) fn tell_observers(self: &Rc<Self>, topic: &str, events: &[RoleEvent]) {
-        for observer in self.observers.of(topic) {
+        for observer in self.coordinators.observers.of(topic) {
             for event in events {
                 match *event {
                     RoleEvent::BecameLeader(key, epoch) => {

@@ -67,11 +67,11 @@ impl Shard {
             return Err(judged);
         };
         let key = item.key;
-        let line = match self.verifications.line(key, producer) {
+        let line = match self.coordinators.verifications.line(key, producer) {
             Some(line) => line,
             None if self.unverified(key, &facts).is_none() => return Err(judged),
             None => {
-                let mut lines = self.verifications.0.borrow_mut();
+                let mut lines = self.coordinators.verifications.0.borrow_mut();
                 Rc::clone(lines.entry((key, producer)).or_default())
             }
         };
@@ -94,7 +94,7 @@ impl Shard {
                 }
             };
             drop(place);
-            shard.verifications.left(key, producer);
+            shard.coordinators.verifications.left(key, producer);
             pending
         });
         Ok(Begun::InLine(turn.lasting()))

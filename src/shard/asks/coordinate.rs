@@ -46,7 +46,7 @@ impl Ask for Coordinate {
     const TRAFFIC: Traffic = Traffic::Wait;
 
     async fn run(self, shard: Rc<Shard>) -> Self::Answer {
-        match shard.observers.of(self.0.topic).pop() {
+        match shard.coordinators.observers.of(self.0.topic).pop() {
             Some(coordinator) => coordinator.handle(self.0).await.map(Box::new),
             None => Err(ErrorCode::CoordinatorNotAvailable),
         }

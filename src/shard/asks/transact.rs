@@ -71,13 +71,13 @@ impl Ask for Transact {
 impl Shard {
     /// Registers the service that answers requests about transactional ids, until it is dropped.
     pub fn serve_transactions(&self, service: &Rc<dyn TransactionService>) {
-        *self.transactions.borrow_mut() = Some(Rc::downgrade(service));
+        *self.coordinators.transactions.borrow_mut() = Some(Rc::downgrade(service));
     }
 
     pub(in crate::shard) fn transaction_service(
         &self,
     ) -> Result<Rc<dyn TransactionService>, ErrorCode> {
-        let service = self.transactions.borrow();
+        let service = self.coordinators.transactions.borrow();
         let service = service.as_ref().and_then(Weak::upgrade);
         service.ok_or(ErrorCode::CoordinatorNotAvailable)
     }

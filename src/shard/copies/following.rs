@@ -137,8 +137,8 @@ impl Shard {
     /// Waits for a core of another node that this core begins to copy from.
     pub async fn next_source(&self) -> Source {
         loop {
-            let came = self.sources.came.notified();
-            let next = self.sources.new.borrow_mut().pop();
+            let came = self.cluster.sources.came.notified();
+            let next = self.cluster.sources.new.borrow_mut().pop();
             if let Some(source) = next {
                 return source;
             }

@@ -191,7 +191,7 @@ impl Shard {
         let may_join = led.replicas.reported(node, end, ends, now().since_start());
         hosted.look_at_copies(key);
         if may_join {
-            self.in_sync_due.push(key);
+            self.cluster.in_sync_due.push(key);
         }
     }
 

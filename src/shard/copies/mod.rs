@@ -152,7 +152,7 @@ impl Shard {
             Role::Follower(_, leader) => {
                 let cores = self.image(|image| image.registration(leader).map(|one| one.cores));
                 let core = place.leader_lane() % cores.unwrap_or(1).max(1);
-                Copies::Followed(Followed::new(self.sources.of(leader, core)))
+                Copies::Followed(Followed::new(self.cluster.sources.of(leader, core)))
             }
         }
     }

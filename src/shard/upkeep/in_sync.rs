@@ -29,8 +29,8 @@ impl Shard {
         let mut looked = now();
         loop {
             let left = EVERY.saturating_sub(looked.elapsed());
-            either(self.in_sync_due.came(), sleep(left)).await;
-            let mut due = self.in_sync_due.take();
+            either(self.cluster.in_sync_due.came(), sleep(left)).await;
+            let mut due = self.cluster.in_sync_due.take();
             if looked.elapsed() >= EVERY {
                 looked = now();
                 due = self.partitions.led_keys();
