@@ -229,7 +229,8 @@ pub(super) fn set_fenced(
 }
 
 /// Changes the in-sync sets of partitions that `leader` leads. Those that have changed otherwise
-/// meanwhile stay as they are.
+/// meanwhile stay as they are. The others get a new partition epoch, even if no node can be added:
+/// only that tells the leader that it need not wait for such a node.
 pub(super) fn change_in_sync(
     image: &Image,
     leader: NodeId,
@@ -241,13 +242,15 @@ pub(super) fn change_in_sync(
             let is_current = place.leader == leader
                 && place.leader_epoch == wanted.leader_epoch
                 && place.partition_epoch == wanted.partition_epoch;
-            let may_be_in_sync = |(node, broker_epoch): &(NodeId, u64)| {
+            let may_be_in_sync = |(node, broker_epoch): &&(NodeId, u64)| {
                 let registration = image.registration(*node);
                 let is_same = registration.is_some_and(|now| now.broker_epoch == *broker_epoch);
-                is_same && image.serves(*node) && place.lane_on(*node).is_some()
+                let may_join = is_same && image.serves(*node) && place.lane_on(*node).is_some();
+                may_join || place.in_sync.contains(node)
             };
-            let in_sync: Vec<NodeId> = wanted.in_sync.iter().map(|(node, _)| *node).collect();
-            let is_sound = in_sync.contains(&leader) && wanted.in_sync.iter().all(may_be_in_sync);
+            let in_sync = wanted.in_sync.iter().filter(may_be_in_sync);
+            let in_sync: Vec<NodeId> = in_sync.map(|(node, _)| *node).collect();
+            let is_sound = in_sync.contains(&leader);
             let key = (wanted.topic, wanted.index);
             let place = place.with_in_sync(in_sync);
             (is_current && is_sound).then(|| moves::with_in_sync(image, key, place))
@@ -414,7 +417,7 @@ mod tests {
     #[test]
     fn a_leader_changes_the_set_that_it_knows() {
         // Proves what is checked before an in-sync set changes. Each row: leader, leader epoch,
-        // partition epoch, new set, and whether it is accepted. Node 1 has restarted.
+        // partition epoch, wanted set, and the new one unless refused. Node 1 has restarted.
         let mut image = cluster();
         let before = epoch_of(&image, 1);
         let restarted = register(&image, NodeId(1), whole(1), &registration()).unwrap();
@@ -434,25 +437,30 @@ mod tests {
             change_in_sync(image, NodeId(leader), &[wanted])
         };
         let fenced = change(&image, 0, 0, 1, &[(0, own), (1, now)]);
-        assert!(fenced.is_err(), "a fenced node is never in sync (KIP-841)");
+        absorb(&mut image, fenced.unwrap());
+        assert_eq!(
+            state(&image),
+            (0, 0, 2, vec![0]),
+            "no fenced node (KIP-841)"
+        );
         fence(&mut image, 1, false);
         let table = [
-            (1, 0, 1, vec![(0, own), (1, now)], false),
-            (0, 1, 1, vec![(0, own), (1, now)], false),
-            (0, 0, 0, vec![(0, own), (1, now)], false),
-            (0, 0, 1, vec![(0, own), (1, before)], false),
-            (0, 0, 1, vec![(1, now)], false),
-            (0, 0, 1, vec![(0, own), (9, now)], false),
-            (0, 0, 1, vec![(0, own), (1, now)], true),
+            (1, 0, 2, vec![(0, own), (1, now)], None),
+            (0, 1, 2, vec![(0, own), (1, now)], None),
+            (0, 0, 1, vec![(0, own), (1, now)], None),
+            (0, 0, 2, vec![(1, now)], None),
+            (0, 0, 2, vec![(0, own), (1, before)], Some(vec![0])),
+            (0, 0, 3, vec![(0, own), (9, now)], Some(vec![0])),
+            (0, 0, 4, vec![(0, own), (1, now)], Some(vec![0, 1])),
         ];
-        for (step, (leader, epoch, partition_epoch, in_sync, holds)) in table.iter().enumerate() {
+        for (step, (leader, epoch, partition_epoch, in_sync, result)) in table.iter().enumerate() {
             let changed = change(&image, *leader, *epoch, *partition_epoch, in_sync);
-            assert_eq!(changed.is_ok(), *holds, "step {step}");
-            if let Ok(changes) = changed {
+            let after = changed.ok().map(|changes| {
                 absorb(&mut image, changes);
-            }
+                state(&image).3
+            });
+            assert_eq!(after, *result, "step {step}");
         }
-        assert_eq!(state(&image), (0, 0, 2, vec![0, 1]));
     }
 
     #[test]

@@ -2,13 +2,13 @@
 //! committed.
 //!
 //! A follower reports the end of what is durable in its log. Records are committed when each copy
-//! in the in-sync set has reported them. Only the controller changes this set. While the leader
-//! waits for its answer, the copies that it asked for count too (KIP-497), because the controller
-//! may elect any of them.
+//! in the in-sync set has reported them. Only the controller changes this set. Copies that the
+//! leader has asked for count too (KIP-497), because the controller may elect any of them. They
+//! count until the partition epoch changes: a late request may be accepted until then.
 //!
 //! Everything here belongs to one leader epoch. A new leader begins without reports.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use streambus_proto::ids::Offset;
@@ -31,8 +31,9 @@ struct Follower {
 pub struct Replicas<N> {
     own: N,
     in_sync: Vec<N>,
-    /// The copies that the leader has asked for, until the controller has answered.
-    asked: Vec<N>,
+    partition_epoch: i32,
+    /// The copies that the leader has asked to add in this partition epoch.
+    asked: BTreeSet<N>,
     awaits_answer: bool,
     /// Where the log ended when the leader epoch began.
     epoch_start: Offset,
@@ -43,11 +44,17 @@ pub struct Replicas<N> {
 
 impl<N: Copy + Ord> Replicas<N> {
     /// The copies at the begin of a leader epoch.
-    pub fn new(own: N, in_sync: Vec<N>, log_end: Offset, now: Duration) -> Replicas<N> {
+    pub fn new(
+        own: N,
+        (in_sync, partition_epoch): (Vec<N>, i32),
+        log_end: Offset,
+        now: Duration,
+    ) -> Replicas<N> {
         Replicas {
             own,
             in_sync,
-            asked: Vec::new(),
+            partition_epoch,
+            asked: BTreeSet::new(),
             awaits_answer: false,
             epoch_start: log_end,
             begun: now,
@@ -72,20 +79,22 @@ impl<N: Copy + Ord> Replicas<N> {
         self.asked.retain(|node| stays(*node));
     }
 
-    /// The controller has decided the in-sync set.
-    pub fn decided(&mut self, in_sync: Vec<N>) {
-        self.in_sync = in_sync;
-        self.answered();
+    /// The controller has decided the in-sync set of this partition epoch.
+    pub fn decided(&mut self, in_sync: Vec<N>, partition_epoch: i32) {
+        assert!(
+            partition_epoch >= self.partition_epoch,
+            "partition epoch {partition_epoch} after {}",
+            self.partition_epoch
+        );
+        if partition_epoch > self.partition_epoch {
+            (self.in_sync, self.partition_epoch) = (in_sync, partition_epoch);
+            self.asked.clear();
+            self.answered();
+        }
     }
 
-    /// The controller has answered the last question, and its decision is known here.
+    /// The last request has ended, with or without an answer. The leader may ask again.
     pub fn answered(&mut self) {
-        self.asked.clear();
-        self.awaits_answer = false;
-    }
-
-    /// Nobody knows whether the controller carried out the last question. The leader asks again.
-    pub fn unanswered(&mut self) {
         self.awaits_answer = false;
     }
 
@@ -141,13 +150,12 @@ impl<N: Copy + Ord> Replicas<N> {
     }
 
     /// The in-sync set that the leader asks the controller for, if it should change. Each follower
-    /// that was not in it comes with its broker epoch. Call [`Replicas::answered`] or
-    /// [`Replicas::unanswered`] afterwards.
+    /// that was not in it comes with its broker epoch. Call [`Replicas::answered`] afterwards.
     ///
     /// A copy leaves the set if it did not have everything for `lag_max`. It gets into the set once
     /// it has everything that is committed, and everything from before the leader epoch.
     /// `is_running` tells whether a node is in service since the start with this broker epoch. The
-    /// controller refuses a set with any other node.
+    /// controller adds no other node.
     pub fn wanted(
         &mut self,
         (log_end, high_watermark): (Offset, Offset),
@@ -181,10 +189,14 @@ impl<N: Copy + Ord> Replicas<N> {
         }
         let is_same = wanted.len() == self.in_sync.len()
             && wanted.iter().all(|(node, _)| self.in_sync.contains(node));
-        if is_same {
+        // Asking for the same set gives a new partition epoch, so that earlier requests are void.
+        if is_same && self.asked.is_empty() {
             return None;
         }
-        self.asked.extend(wanted.iter().map(|(node, _)| *node));
+        let added = wanted
+            .iter()
+            .filter(|(_, broker_epoch)| broker_epoch.is_some());
+        self.asked.extend(added.map(|(node, _)| *node));
         self.awaits_answer = true;
         Some(wanted)
     }
@@ -211,7 +223,7 @@ mod tests {
 
     /// Node 0 leads; its log ended at 100 when it took over.
     fn replicas(in_sync: &[u16]) -> Replicas<u16> {
-        Replicas::new(0, in_sync.to_vec(), Offset(100), seconds(0))
+        Replicas::new(0, (in_sync.to_vec(), 0), Offset(100), seconds(0))
     }
 
     fn join(replicas: &mut Replicas<u16>, node: u16, end: i64) -> bool {
@@ -236,9 +248,9 @@ mod tests {
         join(&mut replicas, 2, 95);
         assert_eq!(committed(&replicas, 3), Some(90));
         assert_eq!(committed(&replicas, 4), None);
-        replicas.decided(vec![0, 2]);
+        replicas.decided(vec![0, 2], 1);
         assert_eq!(committed(&replicas, 1), Some(95));
-        replicas.decided(vec![0]);
+        replicas.decided(vec![0], 2);
         assert_eq!(committed(&replicas, 1), Some(100));
     }
 
@@ -257,14 +269,13 @@ mod tests {
         assert_eq!(wanted, Some(vec![(0, None), (1, Some(7))]));
         assert_eq!(replicas.wanted(ends, seconds(1), LAG_MAX, all_run), None);
         assert_eq!(replicas.committed(Offset(120), 1), Some(Offset(100)));
-        replicas.unanswered();
-        assert_eq!(replicas.committed(Offset(120), 1), Some(Offset(100)));
-        assert!(
-            replicas
-                .wanted(ends, seconds(1), LAG_MAX, all_run)
-                .is_some()
-        );
         replicas.answered();
+        replicas.decided(vec![0], 0);
+        assert_eq!(replicas.committed(Offset(120), 1), Some(Offset(100)));
+        // The node has died meanwhile.
+        let wanted = replicas.wanted(ends, seconds(1), LAG_MAX, |_, _| false);
+        assert_eq!(wanted, Some(vec![(0, None)]));
+        replicas.decided(vec![0], 1);
         assert_eq!(replicas.committed(Offset(120), 1), Some(Offset(120)));
     }
 
@@ -285,7 +296,7 @@ mod tests {
             let expected = (second == 10).then(|| vec![(0, None), (1, None), (3, None)]);
             assert_eq!(wanted, expected, "second {second}");
             if wanted.is_some() {
-                replicas.decided(vec![0, 1, 3]);
+                replicas.decided(vec![0, 1, 3], 1);
             }
         }
     }
@@ -310,7 +321,7 @@ mod tests {
         join(&mut replicas, 1, 100);
         join(&mut replicas, 2, 100);
         replicas.keep(|node| node != 2);
-        replicas.decided(vec![0, 1]);
+        replicas.decided(vec![0, 1], 1);
         let ends = (Offset(100), Offset(80));
         assert_eq!(replicas.wanted(ends, seconds(1), LAG_MAX, all_run), None);
         assert_eq!(replicas.committed(Offset(100), 1), Some(Offset(100)));

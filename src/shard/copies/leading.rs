@@ -17,7 +17,7 @@ use streambus_metadata::{NodeId, PartitionPlace};
 
 /// The copies of a partition that this core leads.
 pub(in crate::shard) struct Led {
-    pub(super) replicas: Replicas<NodeId>,
+    pub(in crate::shard) replicas: Replicas<NodeId>,
     /// The number of copies, without those that a move adds.
     pub(super) count: usize,
     readers: Vec<Reader>,
@@ -48,7 +48,12 @@ impl Led {
     /// `count` is the number of copies without those that a move adds.
     pub(super) fn new(place: &PartitionPlace, count: usize, log_end: Offset, now: Duration) -> Led {
         Led {
-            replicas: Replicas::new(place.leader, place.in_sync.clone(), log_end, now),
+            replicas: Replicas::new(
+                place.leader,
+                (place.in_sync.clone(), place.partition_epoch),
+                log_end,
+                now,
+            ),
             count,
             readers: Vec::new(),
         }
@@ -59,28 +64,9 @@ impl Led {
         let stays = |node: NodeId| place.lane_on(node).is_some();
         self.readers.retain(|reader| stays(reader.node));
         self.replicas.keep(stays);
-        self.replicas.decided(place.in_sync.clone());
+        self.replicas
+            .decided(place.in_sync.clone(), place.partition_epoch);
         self.count = count;
-    }
-
-    /// See [`Replicas::wanted`].
-    pub(in crate::shard) fn wanted(
-        &mut self,
-        ends: (Offset, Offset),
-        now: Duration,
-        lag_max: Duration,
-        is_running: impl Fn(NodeId, u64) -> bool,
-    ) -> Option<Vec<(NodeId, Option<u64>)>> {
-        self.replicas.wanted(ends, now, lag_max, is_running)
-    }
-
-    /// The controller has answered what this core asked for, or nobody knows whether it did.
-    pub(in crate::shard) fn answered(&mut self, is_known: bool) {
-        if is_known {
-            self.replicas.answered();
-        } else {
-            self.replicas.unanswered();
-        }
     }
 
     pub(super) fn tell(&mut self, key: PartitionKey) {

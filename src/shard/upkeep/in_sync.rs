@@ -65,7 +65,9 @@ impl Shard {
                 let is_same = registration.is_some_and(|now| now.broker_epoch == broker_epoch);
                 is_same && image.serves(node)
             };
-            let wanted = copies.wanted(ends, at.since_start(), LAG_MAX, is_running)?;
+            let wanted = copies
+                .replicas
+                .wanted(ends, at.since_start(), LAG_MAX, is_running)?;
             let registered = |node: NodeId| Some(image.registration(node)?.broker_epoch);
             let in_sync = wanted
                 .into_iter()
@@ -102,8 +104,7 @@ impl Shard {
                 && led.partition.leader_epoch() == change.leader_epoch
                 && let Copies::Led(copies) = &mut led.copies
             {
-                copies.answered(!is_unknown);
-                led.look_at_copies(key);
+                copies.replicas.answered();
             }
         }
         if is_unknown {
