@@ -5,6 +5,7 @@
 //! nodes send their commands to it. A delta is applied on every node when it is committed, and a
 //! command is answered when the node that received it has absorbed the delta.
 
+mod heartbeats;
 mod leading;
 mod message;
 mod office;
@@ -17,7 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use raft::eraftpb::{ConfChange, ConfChangeType, Entry, Message, MessageType, Snapshot};
-use raft::{RawNode, SnapshotStatus, StateRole, Storage as _};
+use raft::{RawNode, ReadState, SnapshotStatus, StateRole, Storage as _};
 use streambus_metadata::{
     Change, Command, Decision, Delta, Image, Member, MetadataIndex, NodeFile, RecordError, Refusal,
     apply, next_voter,
@@ -29,6 +30,7 @@ use streambus_storage::journal::{EntryId, Journal};
 
 use super::controller::too_large;
 use super::log::LogError;
+pub use heartbeats::Leaseholder;
 use leading::Leading;
 pub use office::{ClusterRules, Office, Own};
 use store::Store;
@@ -190,12 +192,35 @@ impl Quorum {
             // A node that stood still does not make up for the ticks that it missed.
             self.next_tick = now() + TICK;
             self.call(RawNode::tick);
+            self.ask_for_confirmation();
             self.notice_dead_controller();
             self.expire_commands();
             let due = |(_, sent): &mut (u64, Instant)| sent.elapsed() >= SNAPSHOT_WITHIN;
             let due: Vec<(u64, Instant)> = self.snapshots.extract_if(.., due).collect();
             for (node, _) in due {
                 self.call(|raft| raft.report_snapshot(node, SnapshotStatus::Finish));
+            }
+        }
+    }
+
+    /// Asks the voters whether this is still the controller, before it answers heartbeats. The next
+    /// controller then begins to count sessions after these heartbeats were sent.
+    fn ask_for_confirmation(&mut self) {
+        self.note_role();
+        let timeout = self.office.rules().session_timeout;
+        let leading = self.leading.as_mut();
+        if let Some(round) = leading.and_then(|leading| leading.begin_round(timeout)) {
+            self.raft.read_index(round.to_le_bytes().to_vec());
+        }
+    }
+
+    fn answer_heartbeats(&mut self, confirmed: &[ReadState]) {
+        let round = confirmed
+            .last()
+            .and_then(|state| state.request_ctx.first_chunk());
+        if let (Some(leading), Some(round)) = (&mut self.leading, round) {
+            for (node, grant) in leading.confirmed(u64::from_le_bytes(*round)) {
+                self.office.grant(node, grant);
             }
         }
     }
@@ -388,6 +413,9 @@ impl Quorum {
         let last = self.raft.raft.raft_log.last_index();
         assert_eq!(last, delta.index.0, "only the controller adds entries");
         leading.image.absorb(&delta);
+        if let Command::RegisterNode { node, .. } = command {
+            leading.registered(*node);
+        }
         Ok((delta.index, None))
     }
 
@@ -395,6 +423,7 @@ impl Quorum {
     async fn carry_out(&mut self) -> Result<(), String> {
         let mut ready = self.raft.ready();
         self.send(ready.take_messages());
+        self.answer_heartbeats(&ready.take_read_states());
         if !ready.snapshot().is_empty() {
             self.install(ready.snapshot()).await?;
         }

@@ -157,6 +157,10 @@ impl<R: Rules> Seat<R> {
             match load(&self.log, &mut rules).await {
                 Ok(()) => {}
                 Err(_) if self.log.ends().is_err() => return,
+                Err(_) if !self.log.is_current() => {
+                    self.log.current().await;
+                    continue;
+                }
                 Err(failed) => {
                     tracing::error!(partition = %self.log.key(), error = %failed, "a coordinator can't read its state, so its groups or transactions are not served; it tries again");
                     sleep(RETRY_AFTER).await;
@@ -192,6 +196,9 @@ impl<R: Rules> Seat<R> {
         subject: &str,
         event: impl FnOnce(&mut R, Ticket) -> Effects<R::Answers>,
     ) -> Result<R::Answer, ErrorCode> {
+        if !self.log.is_current() {
+            return Err(ErrorCode::NotCoordinator);
+        }
         let (ticket, answered) = {
             let mut serving = self.serving.borrow_mut();
             let serving = serving

@@ -81,7 +81,7 @@ pub async fn run_core(
     let lag = Rc::clone(&broker.groups).keep_lag(start.config.metrics.groups_max);
     spawn_in(Queue::Background, lag).detach();
     if leads {
-        spawn(stop_when_asked(Rc::clone(&shard))).detach();
+        spawn(stop_when_asked(Rc::clone(&shard), office)).detach();
     }
     let other_nodes = match &start.cluster {
         Some(member) => Some(meet_other_nodes(member, &shard).await),
@@ -93,9 +93,6 @@ pub async fn run_core(
         (start.around.ready)(start.ready());
     }
     shard.stop_began().await;
-    if let Some(office) = office {
-        hand_over(&shard, &office).await;
-    }
     drop(accepting);
     start.around.health.set(State::Draining);
     drain(&start, &shard, &broker).await;
@@ -143,6 +140,8 @@ const HAND_OVER_WITHIN: Duration = Duration::from_secs(1);
 
 /// Lets other nodes lead the partitions of this one and decide about the metadata, before it stops.
 async fn hand_over(shard: &Rc<Shard>, office: &Office) {
+    // A core that is stuck answers no client either.
+    let _ = timeout(HAND_OVER_WITHIN, office.end_session(shard)).await;
     let command = shard.image(|image| Command::SetFenced {
         node: image.node(),
         broker_epoch: broker_epoch(image),
@@ -229,8 +228,7 @@ fn take_part(
             }
         }
         // The controller may have carried out the registration more than once.
-        let epoch = move || (!shard.is_stopping()).then(|| shard.image(broker_epoch));
-        member.keep_beating(epoch).await;
+        member.keep_beating(&shard, || shard.image(broker_epoch)).await;
     })
     .detach();
     Ok(office)
@@ -287,9 +285,13 @@ async fn stop_on_failure(shard: Rc<Shard>) {
     .await;
 }
 
-async fn stop_when_asked(shard: Rc<Shard>) {
+async fn stop_when_asked(shard: Rc<Shard>, office: Option<Rc<Office>>) {
     stop_requested().await;
     tracing::info!("stopping: answering open requests");
+    // All cores serve until then, so that they can name the new leaders to their clients.
+    if let Some(office) = office {
+        hand_over(&shard, &office).await;
+    }
     shard.stop_all();
 }
 

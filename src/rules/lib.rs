@@ -11,6 +11,7 @@
 //! | which batches a partition accepts, and what consumers see of it | [`partition`] |
 //! | which member of a group consumes which partitions | [`groups`] |
 //! | which nodes the controller still hears from | [`sessions`] |
+//! | whether a node can be sure that it still leads its partitions | [`lease`] |
 //! | when deleted topics can be forgotten | [`deletions`] |
 //! | how transactions begin, and end in all partitions alike | [`transactions`] |
 
@@ -18,6 +19,7 @@
 
 pub mod deletions;
 pub mod groups;
+pub mod lease;
 pub mod partition;
 pub mod sessions;
 pub mod transactions;

@@ -23,6 +23,7 @@ use super::hosted::Hosted;
 use super::inspect::{Inspected, SoundBatch, coordinated, inspect, too_large};
 use super::waiters::End;
 use crate::error;
+use streambus_rules::lease::Certainty;
 use streambus_rules::partition::refusals::TopicRef;
 use streambus_rules::partition::{Admission, BatchFacts, Partition, Verified};
 use streambus_settings::topics::TimestampType;
@@ -237,6 +238,9 @@ impl Shard {
         let Some(mut led) = self.partitions.led_mut(item.key) else {
             return Ok(Pending::Refused(self.not_led(item)));
         };
+        if !self.may_acknowledge(&led, led.acknowledged_by(item.acks)) {
+            return Ok(Pending::Refused(self.not_led(item)));
+        }
         if let Some(refusal) = self.overtakes(&led, item, facts) {
             return Ok(Pending::Refused(refusal));
         }
@@ -378,6 +382,16 @@ impl Shard {
         })
     }
 
+    /// Whether this node is sure enough that it leads a partition to acknowledge records when they
+    /// are before this end. Records before the high watermark are on every copy that may lead.
+    pub(super) fn may_acknowledge(&self, led: &Hosted, end: End) -> bool {
+        let needed = match end {
+            End::Durable => Certainty::Sure,
+            End::HighWatermark | End::LastStable => Certainty::InDoubt,
+        };
+        self.certainty(led) >= needed
+    }
+
     /// The refusal of a batch whose partition this core does not lead.
     fn not_led(&self, item: &AppendItem) -> AppendRefusal {
         let topic = TopicRef::Id(item.key.topic);
@@ -434,7 +448,10 @@ impl Shard {
             let reached = match self.partitions.get(goal.key) {
                 // The partition was deleted.
                 None => return Err(ErrorCode::UnknownTopicOrPartition.into()),
-                Some(hosted) if !hosted.is_led_under(goal.leader_epoch) => {
+                Some(hosted)
+                    if !hosted.is_led_under(goal.leader_epoch)
+                        || !self.may_acknowledge(&hosted, goal.end) =>
+                {
                     return Err(ErrorCode::NotLeaderOrFollower.into());
                 }
                 Some(led) if led.end(goal.end) >= goal.offset => return Ok(()),

@@ -176,7 +176,7 @@ impl Shard {
             }
         }
         self.tell_of_delta(delta, &deleted);
-        self.lifecycle.image_changed();
+        self.lifecycle.cluster_changed();
     }
 
     /// Gives all partitions their current settings. Call it after the defaults have changed. There

@@ -7,6 +7,7 @@ use std::rc::Rc;
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{LeaderEpoch, Offset};
+use streambus_rules::lease::Certainty;
 use streambus_rules::partition::{Admission, BatchFacts, Verified};
 use streambus_shards::Buf;
 use streambus_storage::{Batches, PartitionKey, ReadPlan};
@@ -43,6 +44,18 @@ impl LeaderLog {
     /// The epoch under which this core leads it.
     pub fn epoch(&self) -> LeaderEpoch {
         self.epoch
+    }
+
+    /// Whether no other node can have taken over, so that the state in this log is the latest.
+    pub fn is_current(&self) -> bool {
+        self.led()
+            .is_ok_and(|led| self.shard.certainty(&led) == Certainty::Sure)
+    }
+
+    /// Waits until [`LeaderLog::is_current`], or until this core has resigned.
+    pub async fn current(&self) {
+        let is_decided = || (self.is_current() || self.led().is_err()).then_some(());
+        self.shard.lifecycle.watch_cluster(is_decided).await;
     }
 
     /// The first offset, and the offset after the last record, committed or not.
@@ -133,13 +146,16 @@ impl LeaderLog {
     /// Waits until everything before `end` is durable on every in-sync replica.
     ///
     /// # Errors
-    /// When that may never happen: this core has resigned, or its disk failed.
+    /// When that may never happen: this core has resigned or is cut off, or its disk failed.
     pub async fn committed(&self, end: Offset) -> Result<(), ErrorCode> {
         loop {
             let more = {
                 let led = self.led()?;
                 if led.partition.high_watermark() >= end {
                     return Ok(());
+                }
+                if !self.shard.may_acknowledge(&led, End::HighWatermark) {
+                    return Err(ErrorCode::NotLeaderOrFollower);
                 }
                 if self.shard.lifecycle.has_failed() {
                     return Err(ErrorCode::KafkaStorageError);

@@ -3,6 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
+use streambus_rules::lease::Certainty;
 use streambus_shards::sync::Notify;
 use streambus_shards::yield_now;
 
@@ -21,8 +22,8 @@ pub(super) struct Lifecycle {
     /// The number of cores without connections, while the node stops.
     closed_cores: Cell<usize>,
     core_closed: Notify,
-    /// Notified when the metadata has changed.
-    image_changed: Notify,
+    /// Notified when the metadata or the lease has changed.
+    cluster_changed: Notify,
 }
 
 impl Lifecycle {
@@ -40,8 +41,13 @@ impl Lifecycle {
         self.stop_began.notify_all();
     }
 
-    pub(super) fn image_changed(&self) {
-        self.image_changed.notify_all();
+    pub(super) fn cluster_changed(&self) {
+        self.cluster_changed.notify_all();
+    }
+
+    /// Waits until `seen` returns a value. Checks again after each [`Lifecycle::cluster_changed`].
+    pub(super) async fn watch_cluster<T>(&self, seen: impl Fn() -> Option<T>) -> T {
+        until(&self.cluster_changed, seen).await
     }
 
     /// Counts a core that has no connections left.
@@ -74,10 +80,11 @@ impl Shard {
             self.image(|image| {
                 let registration = image.registration(image.node());
                 let is_this = registration.is_some_and(|known| known.incarnation == incarnation);
-                (is_this && image.serves(image.node())).then_some(())
+                let has_lease = self.node_certainty() == Certainty::Sure;
+                (is_this && has_lease && image.serves(image.node())).then_some(())
             })
         };
-        until(&self.lifecycle.image_changed, accepted).await;
+        self.lifecycle.watch_cluster(accepted).await;
     }
 
     /// Resolves with the reason when the disk has failed and the node has to end.

@@ -34,12 +34,13 @@ mod waiters;
 #[cfg(test)]
 pub(crate) mod tests;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
 
 use streambus_ops::CoreMetrics;
 use streambus_proto::partition::{LogEnds, PartitionKey};
 use streambus_proto::records::BatchHeader;
+use streambus_rules::lease::Lease;
 use streambus_shards::{CoreId, Mesh};
 use streambus_storage::{CommitMeasured, LaneObserver, Snapshot, StorageError};
 
@@ -90,6 +91,8 @@ struct Cluster {
     /// The connections to other nodes.
     nodes: RefCell<Option<Weak<dyn OtherNodes>>>,
     departures: Departures,
+    lease: Cell<Lease>,
+    was_cut_off: Cell<bool>,
 }
 
 /// How a core reaches its coordinators.

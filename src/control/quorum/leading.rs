@@ -1,5 +1,6 @@
 //! What the controller has besides Raft. It is dropped with the leadership.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use streambus_metadata::{Image, Member, NodeId};
@@ -8,7 +9,7 @@ use streambus_rules::deletions::Deletions;
 use streambus_rules::sessions::Sessions;
 use streambus_shards::{Instant, now};
 
-use super::office::Heartbeat;
+use super::heartbeats::{Grant, Heartbeat};
 
 /// See the module.
 pub(super) struct Leading {
@@ -17,6 +18,12 @@ pub(super) struct Leading {
     pub(super) image: Image,
     sessions: Sessions<NodeId>,
     deletions: Deletions<NodeId, TopicId>,
+    /// The last heartbeat of each node that waits for its answer.
+    unanswered: BTreeMap<NodeId, Heartbeat>,
+    /// Answers by their rounds. They wait until most voters confirm that this is still the
+    /// controller. Without that, Raft ends the term within a second.
+    rounds: BTreeMap<u64, Vec<(NodeId, Grant)>>,
+    last_round: u64,
     /// When leadership last returned to the preferred copies.
     pub(super) balanced: Instant,
 }
@@ -32,6 +39,9 @@ impl Leading {
             image,
             sessions: Sessions::new(session_timeout),
             deletions: Deletions::default(),
+            unanswered: BTreeMap::new(),
+            rounds: BTreeMap::new(),
+            last_round: 0,
             balanced: now(),
         }
     }
@@ -65,14 +75,19 @@ impl Leading {
             let Heartbeat {
                 node, broker_epoch, ..
             } = heartbeat;
+            let registration = self.image.registration(node);
+            if registration.is_none_or(|known| known.broker_epoch != broker_epoch) {
+                continue;
+            }
             self.sessions.heard(node, now);
             self.deletions.is_clean(node, heartbeat.clean.0);
-            let registration = self.image.registration(node);
-            let is_known = registration.is_some_and(|known| known.broker_epoch == broker_epoch);
-            if is_known && !self.image.serves(node) {
+            self.unanswered.insert(node, heartbeat);
+            if !self.image.serves(node) {
                 fences.push((node, broker_epoch, false));
             }
         }
+        // A node that comes back may be able to lead partitions that wait for a silent one.
+        let all = all || !fences.is_empty();
         let looked_at = self.image.nodes();
         let looked_at = looked_at.filter(|(node, _)| all || self.image.serves(*node));
         let silent = self.sessions.silent(looked_at.map(|(node, _)| node), now);
@@ -81,6 +96,37 @@ impl Leading {
             Some((node, registration.broker_epoch, true))
         }));
         fences
+    }
+
+    /// A node has registered. Its first heartbeat follows.
+    pub(super) fn registered(&mut self, node: NodeId) {
+        self.sessions.heard(node, now().since_start());
+    }
+
+    /// Prepares the answers to the heartbeats so far. Returns the number of the round, if there are
+    /// any.
+    pub(super) fn begin_round(&mut self, session_timeout: Duration) -> Option<u64> {
+        if self.unanswered.is_empty() {
+            return None;
+        }
+        let grant = |heartbeat: Heartbeat| Grant {
+            broker_epoch: heartbeat.broker_epoch,
+            index: self.image.index(),
+            until: heartbeat.sent.saturating_add(session_timeout),
+        };
+        let heard = std::mem::take(&mut self.unanswered).into_iter();
+        let grants = heard
+            .map(|(node, heartbeat)| (node, grant(heartbeat)))
+            .collect();
+        self.last_round += 1;
+        self.rounds.insert(self.last_round, grants);
+        Some(self.last_round)
+    }
+
+    /// The answers that may be sent, because most voters have confirmed this round.
+    pub(super) fn confirmed(&mut self, round: u64) -> Vec<(NodeId, Grant)> {
+        let due = self.rounds.extract_if(..=round, |_, _| true);
+        due.flat_map(|(_, grants)| grants).collect()
     }
 
     /// Deleted topics that no node has data of any more.

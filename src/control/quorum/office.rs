@@ -13,10 +13,12 @@ use streambus_metadata::{
     snapshot,
 };
 use streambus_proto::error_code::ErrorCode;
+use streambus_rules::lease::{Certainty, Grants, Lease};
 use streambus_shards::sync::{Notified, Notify, Slot, either};
-use streambus_shards::{Buf, Stream, sleep, spawn, timeout};
+use streambus_shards::{Buf, Stream, now, rng_u64, sleep, spawn, timeout};
 use streambus_storage::journal::EntryId;
 
+use super::heartbeats::{Grant, Heartbeat, Leaseholder};
 use super::not_controller;
 use crate::control::controller::{Controller, Publish, Waiting};
 use crate::control::founding::{self, Known, answer_if_asked};
@@ -28,6 +30,7 @@ const MESSAGE: u8 = 1;
 const HEARTBEAT: u8 = 2;
 const SUBMIT: u8 = 3;
 const DECIDED: u8 = 4;
+const GRANT: u8 = 5;
 
 /// How long the controller may take to answer. Then nobody knows whether it has carried out the
 /// command.
@@ -63,14 +66,17 @@ pub struct ClusterRules {
     pub voters_max: usize,
 }
 
-/// What a node regularly tells the controller.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Heartbeat {
-    pub(super) node: NodeId,
-    /// The broker epoch of its latest registration.
-    pub(super) broker_epoch: u64,
-    /// The node has no data of topics that were deleted before this index.
-    pub(super) clean: MetadataIndex,
+/// The heartbeats of this node, and what it got for them.
+#[derive(Default)]
+struct Session {
+    /// That of the last heartbeat.
+    broker_epoch: Cell<u64>,
+    /// This node has no data of topics that were deleted before this index.
+    clean: Cell<MetadataIndex>,
+    grants: RefCell<Grants>,
+    was_granted: Notify,
+    /// Whether the node stops.
+    has_ended: Cell<bool>,
 }
 
 /// A delta that was decided, with the answers that wait until the cores have absorbed it.
@@ -96,8 +102,7 @@ pub struct Office {
     messages: RefCell<Vec<Buf>>,
     /// The heartbeats since the last look.
     heard: RefCell<Vec<Heartbeat>>,
-    /// This node has no data of topics that were deleted before this index.
-    clean: Cell<MetadataIndex>,
+    session: Session,
     /// The controller's address, if it is known, and whether it is this node.
     leader: RefCell<(Option<Rc<str>>, bool)>,
     /// Whether this node should no longer be the controller, because it stops.
@@ -130,7 +135,7 @@ impl Office {
             controller,
             messages: RefCell::default(),
             heard: RefCell::default(),
-            clean: Cell::default(),
+            session: Session::default(),
             leader: RefCell::default(),
             resigns: Cell::new(false),
             published: RefCell::default(),
@@ -140,7 +145,8 @@ impl Office {
             applied_term: Cell::new(0),
             was_absorbed: Notify::new(),
             asked: RefCell::default(),
-            last_ticket: Cell::new(0),
+            // An answer to an earlier start of this node may still arrive.
+            last_ticket: Cell::new(rng_u64() / 2),
         })
     }
 
@@ -282,39 +288,85 @@ impl Office {
         }
     }
 
-    /// Sends heartbeats until the node stops. `broker_epoch` returns that of its latest
-    /// registration, or `None` once it stops.
-    pub async fn keep_beating(self: Rc<Self>, broker_epoch: impl Fn() -> Option<u64>) {
-        while let Some(broker_epoch) = broker_epoch() {
+    /// Sends heartbeats and renews the lease, until [`Office::end_session`]. `broker_epoch` returns
+    /// that of the node's latest registration. A core that is stuck holds up the heartbeats, so
+    /// that other nodes take over.
+    pub async fn keep_beating(&self, cores: &impl Leaseholder, broker_epoch: impl Fn() -> u64) {
+        let (session, every) = (&self.session, self.rules.heartbeat_every);
+        let mut was_cut_off = true;
+        while !session.has_ended.get() {
+            let (sent, granted) = (now(), session.was_granted.notified());
+            session.broker_epoch.set(broker_epoch());
             let heartbeat = Heartbeat {
                 node: self.own.node,
-                broker_epoch,
-                clean: self.clean.get(),
+                broker_epoch: session.broker_epoch.get(),
+                clean: session.clean.get(),
+                sent: sent.since_start(),
             };
             match self.leader() {
                 (_, true) => self.hear(heartbeat),
-                (Some(leader), false) => {
-                    let mut body = heartbeat.node.0.to_le_bytes().to_vec();
-                    body.extend_from_slice(&broker_epoch.to_le_bytes());
-                    body.extend_from_slice(&heartbeat.clean.0.to_le_bytes());
-                    self.peers.send(&leader, HEARTBEAT, body);
-                }
+                (Some(leader), false) => self.peers.send(&leader, HEARTBEAT, heartbeat.encode()),
                 (None, false) => {}
             }
-            sleep(self.rules.heartbeat_every).await;
+            either(granted, sleep(every)).await;
+            if session.has_ended.get() {
+                return;
+            }
+            let lease = session.grants.borrow_mut().lease(self.absorbed.get().0);
+            let is_cut_off = lease.certainty(now().since_start()) == Certainty::CutOff;
+            if !std::mem::replace(&mut was_cut_off, is_cut_off) && is_cut_off {
+                tracing::warn!(
+                    "no controller answers, so this node refuses records for partitions with other copies; check the network, and that most voters run"
+                );
+            }
+            cores.renew(lease).await;
+            sleep((sent + every).since(now())).await;
+        }
+    }
+
+    /// Ends the heartbeats and the lease, so that other nodes may take over at once.
+    pub async fn end_session(&self, cores: &impl Leaseholder) {
+        self.session.has_ended.set(true);
+        let lease = self
+            .session
+            .grants
+            .borrow_mut()
+            .lease(self.absorbed.get().0);
+        cores
+            .renew(lease.min(Lease::until(now().since_start())))
+            .await;
+    }
+
+    /// Answers the heartbeat of a node, which may be this one.
+    pub(super) fn grant(&self, node: NodeId, grant: Grant) {
+        if node == self.own.node {
+            return self.granted(grant);
+        }
+        if let Some(member) = self.image.borrow().members().find(|one| one.node == node) {
+            self.peers.send(&member.address, GRANT, grant.encode());
+        }
+    }
+
+    fn granted(&self, grant: Grant) {
+        if grant.broker_epoch == self.session.broker_epoch.get() {
+            let mut grants = self.session.grants.borrow_mut();
+            grants.granted(grant.index.0, Lease::until(grant.until));
+            self.session.was_granted.notify_all();
         }
     }
 
     /// This node has no data of topics that were deleted before this index.
     pub fn is_clean(&self, index: MetadataIndex) {
-        self.clean.set(index);
+        self.session.clean.set(index);
     }
 
     fn hear(&self, heartbeat: Heartbeat) {
-        let mut heard = self.heard.borrow_mut();
-        if !heard.contains(&heartbeat) {
-            heard.push(heartbeat);
+        if self.image.borrow().registration(heartbeat.node).is_none() {
+            return;
         }
+        let mut heard = self.heard.borrow_mut();
+        heard.retain(|earlier| earlier.node != heartbeat.node);
+        heard.push(heartbeat);
         drop(heard);
         self.controller.wake();
     }
@@ -457,11 +509,8 @@ impl Office {
                 self.messages.borrow_mut().push(body.clone());
                 self.controller.wake();
             }
-            HEARTBEAT => self.hear(Heartbeat {
-                node: bytes.node()?,
-                broker_epoch: bytes.u64()?,
-                clean: MetadataIndex(bytes.u64()?),
-            }),
+            HEARTBEAT => self.hear(Heartbeat::take(&mut bytes)?),
+            GRANT => self.granted(Grant::take(&mut bytes)?),
             SUBMIT => {
                 let (ticket, from) = (bytes.u64()?, bytes.text()?);
                 let (command, file) = (Command::take(&mut bytes)?, NodeFile::take(&mut bytes)?);

@@ -223,9 +223,13 @@ async fn read_enough(call: &Call, wanted: &[Wanted], asked: &Asked) -> Vec<ReadO
                 Err(code) => ReadOutcome::failed(*code),
             })
             .collect();
-        let failed = outcomes
-            .iter()
-            .any(|outcome| outcome.error != ErrorCode::None);
+        // A leader that is not sure where its log ends usually knows it a moment later.
+        let failed = outcomes.iter().any(|outcome| {
+            !matches!(
+                outcome.error,
+                ErrorCode::None | ErrorCode::OffsetNotAvailable
+            )
+        });
         let left = deadline.since(now());
         let full =
             broker.parked.get() + wanted.len() > limits.parked_fetches_max * PARKED_PARTITIONS_EACH;
@@ -393,8 +397,12 @@ async fn answer(
     let mut topics: Vec<TopicPart<'_>> = Vec::new();
     let mut places: FxHashMap<&TopicRef, usize> = FxHashMap::default();
     let mut steps = Steps::default();
-    for (wanted, outcome) in plan.wanted.iter().zip(outcomes) {
+    for (wanted, mut outcome) in plan.wanted.iter().zip(outcomes) {
         steps.next().await;
+        if outcome.error == ErrorCode::OffsetNotAvailable {
+            // All clients know this code, look for the leader, and ask again.
+            outcome = ReadOutcome::failed(ErrorCode::NotLeaderOrFollower);
+        }
         let bytes = outcome.bytes();
         let told = Told {
             high_watermark: outcome.high_watermark,

@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
+use streambus_rules::lease::Certainty;
 use streambus_rules::partition::Isolation;
 use streambus_storage::{PartitionKey, StorageError};
 
@@ -62,7 +63,12 @@ impl Question for FindOffset {
     async fn answer(self, shard: &Rc<Shard>) -> Result<FoundOffset, ErrorCode> {
         let (lane, log_start, until, epoch) = {
             let led = shard.led_in_epoch(self.key, self.current_leader_epoch)?;
-            if self.timestamp == LATEST && led.may_lag_behind_consumers() {
+            // The log start does not depend on what is committed, but another leader may move it.
+            let is_known = match self.timestamp {
+                EARLIEST | EARLIEST_LOCAL => shard.certainty(&led) == Certainty::Sure,
+                _ => shard.knows_the_end(&led),
+            };
+            if !is_known {
                 return Err(ErrorCode::OffsetNotAvailable);
             }
             let log_start = led.partition.log_start();

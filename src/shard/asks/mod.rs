@@ -17,6 +17,7 @@ mod list_producers;
 mod owners;
 mod partition_sizes;
 mod read;
+mod renew_lease;
 mod stop;
 mod submit;
 mod transact;
@@ -48,6 +49,7 @@ pub use list_producers::ListProducers;
 pub use owners::Question;
 pub use partition_sizes::{PartitionSize, PartitionSizes};
 pub use read::{Read, ReadEnd, ReadItem, ReadOutcome};
+pub use renew_lease::RenewLease;
 pub use stop::{BeginStop, ConnectionsClosed, HasStarted};
 pub use submit::{CONTROLLER_CORE, SubmitCommand};
 pub use transact::{Transact, TransactOutcome, TransactionService, TransactionsListed};
@@ -130,6 +132,7 @@ asks! {
     ListTransactions(ListTransactions),
     PartitionSizes(PartitionSizes),
     Read(Read),
+    RenewLease(RenewLease),
     Submit(SubmitCommand),
     Transact(Transact),
     WriteMarkers(WriteMarkers),

@@ -14,6 +14,7 @@ use super::Ask;
 use super::owners::{AboutPartition, CORE_ENDED};
 use crate::error;
 use crate::shard::Shard;
+use crate::shard::waiters::End;
 
 /// Partitions that are read before other tasks run: about 100 µs.
 const READS_PER_STEP: usize = 64;
@@ -179,6 +180,13 @@ impl Shard {
                 aborted: Vec::new(),
             };
             let from = Offset(item.from);
+            if from >= led.end(End::seen_by(item.isolation)) && !self.knows_the_end(&led) {
+                // The client must not believe that it has read everything, or too much.
+                return ReadOutcome {
+                    error: ErrorCode::OffsetNotAvailable,
+                    ..outcome
+                };
+            }
             match led.partition.readable_until(from, item.isolation) {
                 Ok(until) => (Rc::clone(&led.lane), from, until, outcome),
                 Err(_) => {

@@ -120,7 +120,8 @@ impl Shard {
         epoch_is_new: bool,
     ) -> Result<Result<Goal, ErrorCode>, Rc<Lane>> {
         let key = place.key;
-        let Some(mut led) = self.partitions.led_mut(key) else {
+        let led = self.partitions.led_mut(key);
+        let Some(mut led) = led.filter(|led| self.may_acknowledge(led, End::HighWatermark)) else {
             return Ok(Err(ErrorCode::NotLeaderOrFollower));
         };
         let leader_epoch = led.partition.leader_epoch();

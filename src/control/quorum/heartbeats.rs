@@ -1,0 +1,75 @@
+//! A node shows the controller that it is there, and gets its lease in return.
+
+use std::future::Future;
+use std::time::Duration;
+
+use streambus_metadata::codec::Bytes;
+use streambus_metadata::{MetadataIndex, NodeId};
+use streambus_rules::lease::Lease;
+
+/// The cores of a node.
+pub trait Leaseholder {
+    /// Gives every core the lease. Returns once all have it.
+    fn renew(&self, lease: Lease) -> impl Future<Output = ()>;
+}
+
+/// What a node regularly tells the controller.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Heartbeat {
+    pub(super) node: NodeId,
+    /// The broker epoch of its latest registration.
+    pub(super) broker_epoch: u64,
+    /// The node has no data of topics that were deleted before this index.
+    pub(super) clean: MetadataIndex,
+    /// When it was sent, on the node's clock.
+    pub(super) sent: Duration,
+}
+
+/// The controller's answer. See [`streambus_rules::lease`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Grant {
+    /// That of the heartbeat. After a restart of its machine, the node has another clock.
+    pub(super) broker_epoch: u64,
+    /// The last delta that the controller had decided.
+    pub(super) index: MetadataIndex,
+    /// The end of the lease, on the node's clock.
+    pub(super) until: Duration,
+}
+
+fn micros(time: Duration) -> u64 {
+    u64::try_from(time.as_micros()).unwrap_or(u64::MAX)
+}
+
+impl Heartbeat {
+    pub(super) fn encode(&self) -> Vec<u8> {
+        let mut body = self.node.0.to_le_bytes().to_vec();
+        for number in [self.broker_epoch, self.clean.0, micros(self.sent)] {
+            body.extend_from_slice(&number.to_le_bytes());
+        }
+        body
+    }
+
+    pub(super) fn take(bytes: &mut Bytes<'_>) -> Option<Heartbeat> {
+        Some(Heartbeat {
+            node: bytes.node()?,
+            broker_epoch: bytes.u64()?,
+            clean: MetadataIndex(bytes.u64()?),
+            sent: Duration::from_micros(bytes.u64()?),
+        })
+    }
+}
+
+impl Grant {
+    pub(super) fn encode(&self) -> Vec<u8> {
+        let numbers = [self.broker_epoch, self.index.0, micros(self.until)];
+        numbers.map(u64::to_le_bytes).concat()
+    }
+
+    pub(super) fn take(bytes: &mut Bytes<'_>) -> Option<Grant> {
+        Some(Grant {
+            broker_epoch: bytes.u64()?,
+            index: MetadataIndex(bytes.u64()?),
+            until: Duration::from_micros(bytes.u64()?),
+        })
+    }
+}

@@ -1,0 +1,58 @@
+//! Tells each core how long its node can be sure to lead its partitions.
+
+use std::rc::Rc;
+
+use streambus_rules::lease::{Certainty, Lease};
+use streambus_shards::{Traffic, now};
+
+use super::Ask;
+use crate::control::Leaseholder;
+use crate::shard::Shard;
+use crate::shard::hosted::Hosted;
+
+/// The node's lease from now on.
+#[derive(Debug, Clone, Copy)]
+pub struct RenewLease(Lease);
+
+impl Ask for RenewLease {
+    type Answer = ();
+
+    const TRAFFIC: Traffic = Traffic::Control;
+
+    async fn run(self, shard: Rc<Shard>) {
+        shard.cluster.lease.set(self.0);
+        shard.lifecycle.cluster_changed();
+        let is_cut_off = shard.node_certainty() == Certainty::CutOff;
+        if !shard.cluster.was_cut_off.replace(is_cut_off) && is_cut_off {
+            // Their clients should look for the new leaders.
+            shard.wake_writers();
+        }
+    }
+}
+
+impl Leaseholder for Rc<Shard> {
+    async fn renew(&self, lease: Lease) {
+        self.ask_all(&RenewLease(lease)).await;
+    }
+}
+
+impl Shard {
+    /// How sure this node is that it is still in service.
+    pub(in crate::shard) fn node_certainty(&self) -> Certainty {
+        self.cluster.lease.get().certainty(now().since_start())
+    }
+
+    /// How sure this node is of its role for a partition. Nobody can take over the only copy.
+    pub(in crate::shard) fn certainty(&self, hosted: &Hosted) -> Certainty {
+        if hosted.is_copied() {
+            self.node_certainty()
+        } else {
+            Certainty::Sure
+        }
+    }
+
+    /// Whether no consumer can have seen more of a partition than is known to be committed here.
+    pub(in crate::shard) fn knows_the_end(&self, hosted: &Hosted) -> bool {
+        self.certainty(hosted) == Certainty::Sure && !hosted.may_lag_behind_consumers()
+    }
+}
