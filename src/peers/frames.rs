@@ -7,7 +7,7 @@
 use std::io;
 use std::time::Duration;
 
-use streambus_shards::{Buf, BufMut, Stream, sleep, timeout, yield_if_needed};
+use streambus_shards::{Buf, BufMut, Stream, Written, sleep, timeout, yield_if_needed};
 
 /// The largest body. A snapshot of the metadata must fit.
 pub const FRAME_BYTES_MAX: usize = 1 << 30;
@@ -21,6 +21,8 @@ const FIRST_WITHIN: Duration = Duration::from_secs(5);
 const HEADER_BYTES: usize = 5;
 /// The buffer for frames of ordinary size.
 const READ_BYTES: usize = 64 << 10;
+/// The buffer after a large frame, because more of them usually follow.
+const BULK_BYTES: usize = 1 << 20;
 /// A larger frame gets a buffer of this many times the bytes that have arrived, repeatedly. So the
 /// length that a frame claims never decides how much is allocated.
 const GROWTH: usize = 4;
@@ -34,6 +36,9 @@ pub const ALIVE_EVERY: Duration = Duration::from_millis(500);
 /// How long the other end may send nothing. TCP alone notices a dead connection only when it has
 /// something to send, and then tries again at intervals of up to two minutes.
 const SILENT_MAX: Duration = Duration::from_secs(3);
+
+/// How long the other end may take no bytes at all.
+const SEND_WITHIN: Duration = Duration::from_secs(5);
 
 /// A frame that has arrived.
 #[derive(Debug, Clone)]
@@ -85,15 +90,18 @@ impl Frames {
     /// Sends the frames.
     ///
     /// # Errors
-    /// The kernel's error. Any part may have been sent.
+    /// The kernel's error, or [`io::ErrorKind::TimedOut`] if the other end takes nothing for too
+    /// long. Any part may have been sent.
     pub async fn send(mut self, stream: &Stream) -> io::Result<()> {
         if !self.open.is_empty() {
             self.slices.push(self.open.into());
         }
-        if self.slices.is_empty() {
-            return Ok(());
+        let mut written = Written::default();
+        while !written.all(&self.slices) {
+            let some = timeout(SEND_WITHIN, stream.write(&self.slices, &mut written));
+            some.await.map_err(|_| io::ErrorKind::TimedOut)??;
         }
-        stream.write_all(&self.slices).await
+        Ok(())
     }
 }
 
@@ -128,12 +136,18 @@ pub struct FrameReader {
     stream: Stream,
     /// Lost if a read is cancelled. Then the connection must not be used any more.
     buf: Option<BufMut>,
+    /// The size of the next buffer.
+    read_bytes: usize,
 }
 
 impl FrameReader {
     /// Reads from the beginning of a connection.
     pub fn new(stream: Stream) -> FrameReader {
-        FrameReader { stream, buf: None }
+        FrameReader {
+            stream,
+            buf: None,
+            read_bytes: READ_BYTES,
+        }
     }
 
     /// Reads the first frame of an accepted connection. It must be small and arrive soon, so that a
@@ -142,19 +156,18 @@ impl FrameReader {
     /// # Errors
     /// [`io::ErrorKind::TimedOut`] if it takes too long, and those of [`FrameReader::next`].
     pub async fn first(&mut self) -> io::Result<Frame> {
-        let first = timeout(FIRST_WITHIN, self.read_frame(FIRST_BYTES_MAX)).await;
+        let first = timeout(FIRST_WITHIN, self.read_frame(FIRST_BYTES_MAX, None)).await;
         first.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
     }
 
     /// Reads the next frame of a connection whose other end shows regularly that it is there.
     ///
     /// # Errors
-    /// [`io::ErrorKind::TimedOut`] after [`SILENT_MAX`] without a frame, and those of
+    /// [`io::ErrorKind::TimedOut`] after [`SILENT_MAX`] without a byte, and those of
     /// [`FrameReader::next`].
     pub async fn next_of_living(&mut self) -> io::Result<Frame> {
         loop {
-            let frame = timeout(SILENT_MAX, self.next()).await;
-            let frame = frame.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
+            let frame = self.read_frame(FRAME_BYTES_MAX, Some(SILENT_MAX)).await?;
             if frame.kind != ALIVE {
                 return Ok(frame);
             }
@@ -167,13 +180,17 @@ impl FrameReader {
     /// [`io::ErrorKind::UnexpectedEof`] at the end of the connection, `InvalidData` for a length
     /// above [`FRAME_BYTES_MAX`], or the kernel's error.
     pub async fn next(&mut self) -> io::Result<Frame> {
-        self.read_frame(FRAME_BYTES_MAX).await
+        self.read_frame(FRAME_BYTES_MAX, None).await
     }
 
-    async fn read_frame(&mut self, bytes_max: usize) -> io::Result<Frame> {
+    async fn read_frame(
+        &mut self,
+        bytes_max: usize,
+        silent_max: Option<Duration>,
+    ) -> io::Result<Frame> {
         loop {
             let buf = self.buf.take();
-            let mut buf = buf.unwrap_or_else(|| BufMut::with_capacity(READ_BYTES));
+            let mut buf = buf.unwrap_or_else(|| BufMut::with_capacity(self.read_bytes));
             let mut wanted = HEADER_BYTES;
             if let Some([length @ .., kind]) = buf.as_slice().first_chunk::<HEADER_BYTES>() {
                 let (length, kind) = (u32::from_le_bytes(*length) as usize, *kind);
@@ -182,6 +199,8 @@ impl FrameReader {
                     return Err(io::Error::new(io::ErrorKind::InvalidData, what));
                 }
                 wanted += length;
+                let is_large = wanted > READ_BYTES / 2;
+                self.read_bytes = if is_large { BULK_BYTES } else { READ_BYTES };
                 if buf.len() >= wanted {
                     let frame = buf.split_to(wanted);
                     // An empty rest would keep the whole buffer allocated.
@@ -193,9 +212,15 @@ impl FrameReader {
                 }
             }
             if buf.remaining() == 0 {
-                buf = grown(&buf, wanted).await;
+                buf = grown(&buf, wanted, self.read_bytes).await;
             }
-            let (count, buf) = self.stream.read(buf).await;
+            let read = self.stream.read(buf);
+            let (count, buf) = match silent_max {
+                Some(limit) => timeout(limit, read)
+                    .await
+                    .map_err(|_| io::ErrorKind::TimedOut)?,
+                None => read.await,
+            };
             if count? == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
@@ -205,9 +230,9 @@ impl FrameReader {
 }
 
 /// A buffer with the same bytes and more room, for a frame of `wanted` bytes.
-async fn grown(full: &BufMut, wanted: usize) -> BufMut {
+async fn grown(full: &BufMut, wanted: usize, bytes_min: usize) -> BufMut {
     let came = full.len();
-    let bytes = wanted.min(came * GROWTH).max(READ_BYTES);
+    let bytes = wanted.min(came * GROWTH).max(bytes_min);
     let mut larger = BufMut::with_capacity(bytes.max(came + 1));
     for part in full.as_slice().chunks(COPIED_PER_STEP) {
         larger.extend_from_slice(part);

@@ -8,7 +8,7 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use streambus_shards::sync::{Notify, either};
-use streambus_shards::{Buf, Stream, sleep, spawn, timeout};
+use streambus_shards::{Buf, Stream, sleep, spawn};
 
 use super::frames::{ALIVE_EVERY, FrameReader, Frames};
 
@@ -16,8 +16,6 @@ use super::frames::{ALIVE_EVERY, FrameReader, Frames};
 pub(super) const HELLO: u8 = 0;
 /// How long a connection may take to open.
 const CONNECT_WITHIN: Duration = Duration::from_secs(1);
-/// How long the other node may take no bytes at all.
-const SEND_WITHIN: Duration = Duration::from_secs(5);
 /// How long to wait after a failure.
 const RETRY_AFTER: Duration = Duration::from_millis(50);
 /// The most frames and bytes that wait for the connection. Further frames are dropped, as all are
@@ -120,7 +118,6 @@ async fn keep_sending(link: Weak<Link>, to: String, hello: Buf) {
 
 /// Sends until the connection fails.
 async fn connect_and_send(link: &Link, to: &str, hello: &Buf) -> io::Error {
-    let late = |_| io::Error::from(io::ErrorKind::TimedOut);
     let connected = Stream::connect_to(to, CONNECT_WITHIN).await;
     let is_refused = |failed: &io::Error| failed.kind() == io::ErrorKind::ConnectionRefused;
     link.has_ended
@@ -134,8 +131,7 @@ async fn connect_and_send(link: &Link, to: &str, hello: &Buf) -> io::Error {
         let mut next = Frames::default();
         next.push(HELLO, &[], std::slice::from_ref(hello));
         loop {
-            let sent = timeout(SEND_WITHIN, next.send(&stream)).await;
-            if let Err(error) = sent.map_err(late).flatten() {
+            if let Err(error) = next.send(&stream).await {
                 return failed.set(Some(error));
             }
             next = link.next_frames().await;

@@ -13,7 +13,6 @@ use streambus_shards::sync::{Notify, Slot, either};
 use streambus_shards::{sleep, spawn, timeout};
 
 use super::follower::connect;
-use super::leader::send_within;
 use super::wire::{put_request, take_answer};
 use crate::peers::{ALIVE_EVERY, FrameReader, Frames};
 use crate::shard::Shard;
@@ -125,7 +124,7 @@ async fn ask_until_it_ends(shard: &Shard, core: CoreElsewhere, line: &Line) -> i
                 }
                 frames.push_alive();
             }
-            if send_within(frames, &stream).await.is_err() {
+            if frames.send(&stream).await.is_err() {
                 return;
             }
         }

@@ -9,7 +9,6 @@ use streambus_metadata::CLUSTER_ENDPOINT;
 use streambus_shards::sync::either;
 use streambus_shards::{Stream, sleep, timeout, yield_if_needed};
 
-use super::leader::send_within;
 use super::wire::{Hello, put_report, take_news};
 use crate::peers::{ALIVE_EVERY, FrameReader, Frames};
 use crate::shard::Shard;
@@ -60,7 +59,7 @@ pub(super) async fn connect(shard: &Shard, (node, core): CoreElsewhere) -> io::R
     let stream = stream.map_err(|_| io::ErrorKind::TimedOut)??;
     let mut frames = Frames::default();
     hello.put(&mut frames);
-    send_within(frames, &stream).await?;
+    frames.send(&stream).await?;
     Ok(stream)
 }
 
@@ -98,7 +97,7 @@ async fn copy(shard: &Rc<Shard>, source: &Source) -> io::Result<()> {
                 }
                 yield_if_needed().await;
             }
-            if send_within(frames, &stream).await.is_err() {
+            if frames.send(&stream).await.is_err() {
                 return;
             }
         }

@@ -4,14 +4,13 @@ use std::cell::RefCell;
 use std::io;
 use std::rc::Rc;
 
-use streambus_shards::sync::either;
+use streambus_shards::sync::{Notify, either};
 use streambus_shards::{Stream, spawn, timeout, yield_if_needed};
 
-use super::SEND_WITHIN;
 use super::wire::{Hello, put_answer, put_news, take_report, take_request};
 use crate::peers::{ALIVE_EVERY, Frame, FrameReader, Frames};
 use crate::shard::Shard;
-use crate::shard::copies::{Comparison, FollowingNode, Outbox, Report};
+use crate::shard::copies::{Comparison, FollowingNode, NextNews, Outbox, Report};
 
 /// The batches of one partition before it is another one's turn. So one that is far behind does not
 /// delay the others.
@@ -43,7 +42,9 @@ pub(super) async fn serve(shard: Rc<Shard>, stream: Stream) {
         node: hello.follower(),
         outbox: Rc::default(),
         asked: RefCell::default(),
-        answers: RefCell::default(),
+        behind: Outbox::default(),
+        frames: RefCell::default(),
+        were_taken: Notify::new(),
     });
     let receiving = async {
         while let Ok(frame) = reader.next_of_living().await {
@@ -57,7 +58,7 @@ pub(super) async fn serve(shard: Rc<Shard>, stream: Stream) {
         // An error means that the follower is gone.
         let _ = follower.send(&stream).await;
     };
-    either(receiving, sending).await;
+    either(receiving, either(sending, follower.keep_catching_up())).await;
     stream.shutdown();
 }
 
@@ -68,8 +69,11 @@ struct Connected {
     outbox: Rc<Outbox>,
     /// The partitions that it wants to copy.
     asked: RefCell<Vec<Comparison>>,
-    /// The answers to its requests.
-    answers: RefCell<Frames>,
+    /// The partitions whose next batches wait for the disk or for the throttle.
+    behind: Outbox,
+    /// What is sent next.
+    frames: RefCell<Frames>,
+    were_taken: Notify,
 }
 
 impl Connected {
@@ -87,7 +91,7 @@ impl Connected {
             let own = Rc::clone(self);
             spawn(async move {
                 let codes = own.shard.answer_elsewhere(request).await;
-                put_answer(&mut own.answers.borrow_mut(), number, &codes);
+                put_answer(&mut own.frames.borrow_mut(), number, &codes);
                 own.outbox.wake();
             })
             .detach();
@@ -98,8 +102,8 @@ impl Connected {
                 self.asked.borrow_mut().push(question);
                 self.outbox.wake();
             }
-            Some(Report::Durable(key, leader_epoch, end)) => {
-                self.shard.copied(&self.outbox, key, leader_epoch, end);
+            Some(Report::Durable(key, leader_epoch, ends)) => {
+                self.shard.copied(&self.outbox, key, leader_epoch, ends);
             }
             None => {
                 let kind = frame.kind;
@@ -119,37 +123,58 @@ impl Connected {
         let Connected { shard, outbox, .. } = self;
         loop {
             let came = outbox.came();
-            let mut frames = self.answers.take();
             for question in self.asked.take() {
                 if let Some(news) = shard.compare(outbox, self.node, &question) {
-                    put_news(&mut frames, &news);
+                    put_news(&mut self.frames.borrow_mut(), &news);
                 }
                 yield_if_needed().await;
             }
             let keys = outbox.take();
-            if keys.is_empty() && frames.bytes() == 0 {
+            if keys.is_empty() && self.waiting_bytes() == 0 {
                 if timeout(ALIVE_EVERY, came).await.is_ok() {
                     continue;
                 }
-                frames.push_alive();
+                self.frames.borrow_mut().push_alive();
             }
             for key in keys {
-                if let Some(news) = shard.next_news(outbox, key, PARTITION_BYTES_MAX).await {
-                    put_news(&mut frames, &news);
+                match shard.next_news(outbox, key, PARTITION_BYTES_MAX) {
+                    Some(NextNews::Now(news)) => put_news(&mut self.frames.borrow_mut(), &news),
+                    Some(NextNews::CatchUp) => self.behind.push(key),
+                    None => {}
                 }
-                if frames.bytes() >= SEND_BYTES {
-                    send_within(std::mem::take(&mut frames), stream).await?;
+                if self.waiting_bytes() >= SEND_BYTES {
+                    self.flush(stream).await?;
                 }
                 yield_if_needed().await;
             }
-            send_within(frames, stream).await?;
+            self.flush(stream).await?;
         }
     }
-}
 
-/// Sends frames, unless the other end takes nothing for too long.
-pub(super) async fn send_within(frames: Frames, stream: &Stream) -> io::Result<()> {
-    let sent = timeout(SEND_WITHIN, frames.send(stream)).await;
-    sent.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))
-        .flatten()
+    fn waiting_bytes(&self) -> usize {
+        self.frames.borrow().bytes()
+    }
+
+    async fn flush(&self, stream: &Stream) -> io::Result<()> {
+        let frames = self.frames.take();
+        self.were_taken.notify_one();
+        frames.send(stream).await
+    }
+
+    /// Reads for the partitions that are behind, one after the other. The others do not wait for it.
+    async fn keep_catching_up(&self) {
+        loop {
+            for key in self.behind.next().await {
+                let news = self.shard.catch_up(&self.outbox, key, PARTITION_BYTES_MAX);
+                if let Some(news) = news.await {
+                    put_news(&mut self.frames.borrow_mut(), &news);
+                    self.outbox.wake();
+                }
+                while self.waiting_bytes() >= SEND_BYTES {
+                    self.were_taken.notified().await;
+                }
+                yield_if_needed().await;
+            }
+        }
+    }
 }

@@ -13,16 +13,12 @@ mod leader;
 mod wire;
 
 use std::rc::Rc;
-use std::time::Duration;
 
 use streambus_shards::{Listener, spawn};
 
 use crate::peers::accept;
 use crate::shard::Shard;
 use crate::shard::elsewhere::OtherNodes;
-
-/// How long the other end may take no bytes at all.
-const SEND_WITHIN: Duration = Duration::from_secs(5);
 
 /// Copies partitions from other nodes and sends them to others, for as long as the core runs.
 /// The node must have registered.

@@ -15,7 +15,7 @@ use streambus_rules::transactions::{Asker, ProducerIdAndEpoch, TopicPartition};
 
 use crate::peers::{Frame, Frames};
 use crate::shard::asks::MarkerPlace;
-use crate::shard::copies::{Comparison, Content, FollowingNode, News, Report};
+use crate::shard::copies::{Comparison, Content, FollowingNode, News, Positions, Report};
 use crate::shard::elsewhere::{Codes, Markers, Request, TakesPart};
 
 const HELLO: u8 = 0;
@@ -104,9 +104,10 @@ pub(super) fn put_report(frames: &mut Frames, report: &Report) {
             });
             frames.push(COMPARE, &head, &[]);
         }
-        Report::Durable(key, leader_epoch, end) => {
+        Report::Durable(key, leader_epoch, (start, end)) => {
             let mut head = about(key, leader_epoch);
             put_offset(&mut head, end);
+            put_offset(&mut head, start);
             frames.push(DURABLE, &head, &[]);
         }
     }
@@ -126,7 +127,7 @@ pub(super) fn take_report(frame: &Frame) -> Option<Report> {
                 epoch: bytes.option(|bytes| bytes.i32().map(LeaderEpoch))?,
             },
         }),
-        DURABLE => Report::Durable(key, leader_epoch, end),
+        DURABLE => Report::Durable(key, leader_epoch, (take_offset(&mut bytes)?, end)),
         _ => return None,
     };
     bytes.end()?;
@@ -138,13 +139,13 @@ pub(super) fn put_news(frames: &mut Frames, news: &News) {
     match &news.content {
         Content::Batches {
             from,
-            high_watermark,
-            log_start,
+            positions,
             batches,
         } => {
-            for offset in [from, high_watermark, log_start] {
-                put_offset(&mut head, *offset);
+            for offset in [*from, positions.high_watermark, positions.log_start] {
+                put_offset(&mut head, offset);
             }
+            head.push(u8::from(positions.all_are_in_sync));
             frames.push(BATCHES, &head, batches);
         }
         Content::Differs(Common::All) => unreachable!("equal logs are not told"),
@@ -167,17 +168,17 @@ pub(super) fn take_news(frame: &Frame) -> Option<News> {
     let (key, leader_epoch) = take_about(&mut bytes)?;
     let content = match frame.kind {
         BATCHES => {
-            let (from, high_watermark, log_start) = (
-                take_offset(&mut bytes)?,
-                take_offset(&mut bytes)?,
-                take_offset(&mut bytes)?,
-            );
+            let from = take_offset(&mut bytes)?;
+            let positions = Positions {
+                high_watermark: take_offset(&mut bytes)?,
+                log_start: take_offset(&mut bytes)?,
+                all_are_in_sync: bytes.bool()?,
+            };
             let rest = frame.body.len() - bytes.0.len();
             bytes = Bytes(&[]);
             Content::Batches {
                 from,
-                high_watermark,
-                log_start,
+                positions,
                 batches: vec![frame.body.slice(rest..frame.body.len())],
             }
         }
@@ -359,7 +360,7 @@ mod tests {
                 },
             })
         };
-        let durable = Report::Durable(KEY, LeaderEpoch(5), Offset(11));
+        let durable = Report::Durable(KEY, LeaderEpoch(5), (Offset(2), Offset(11)));
         vec![question(None), question(Some(LeaderEpoch(4))), durable]
     }
 
@@ -423,8 +424,7 @@ mod tests {
         put_answer(&mut frames, 6, &codes);
         let content = Content::Batches {
             from: Offset(1),
-            high_watermark: Offset(2),
-            log_start: Offset(0),
+            positions: Positions::default(),
             batches: vec![Buf::from(vec![1, 2]), Buf::from(vec![3])],
         };
         put_news(

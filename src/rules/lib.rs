@@ -13,6 +13,7 @@
 //! | which nodes the controller still hears from | [`sessions`] |
 //! | whether a node can be sure that it still leads its partitions | [`lease`] |
 //! | when deleted topics can be forgotten | [`deletions`] |
+//! | how fast copies may catch up | [`throttle`] |
 //! | how transactions begin, and end in all partitions alike | [`transactions`] |
 
 #![forbid(unsafe_code)]
@@ -22,4 +23,5 @@ pub mod groups;
 pub mod lease;
 pub mod partition;
 pub mod sessions;
+pub mod throttle;
 pub mod transactions;

@@ -1,9 +1,10 @@
 //! Settings of the cluster that a node belongs to.
 
+use crate::Effect::Tested;
+use crate::Scope::{Cluster, File, Node};
 use crate::field::TextList;
 use crate::section::section;
-use crate::value::Bound::{Any, Between, TextBytes};
-use crate::{Effect::Tested, Scope::File};
+use crate::value::Bound::{Any, AtLeast, Between, TextBytes};
 
 /// The longest host name in DNS, a colon and a port.
 const ADDRESS_BYTES_MAX: usize = 259;
@@ -27,8 +28,16 @@ section! {
         /// How often a node shows the controller that it is there.
         heartbeat_ms: u64 = 100, Between(10, 60_000), File,
             Tested("three_nodes_make_one_cluster");
-        /// How long a node may be silent before other nodes take over its partitions.
+        /// How long a node may be silent before other nodes take over its partitions. Use the same
+        /// value on all nodes.
         session_timeout_ms: u64 = 1_000, Between(100, 600_000), File,
             Tested("three_nodes_make_one_cluster");
+        /// How long a copy may lag behind its leader before it leaves the in-sync set.
+        replica_lag_max_ms: i64 = 10_000, AtLeast(1_000), Node(&["replica.lag.time.max.ms"]),
+            Tested("a_copy_that_lags_leaves_the_set");
+        /// How many bytes a second a node sends to copies that are not in sync: those of a move, or
+        /// of a node that was away.
+        catch_up_bytes_per_second: i64 = i64::MAX, AtLeast(0), Cluster(&["leader.replication.throttled.rate"]),
+            Tested("a_throttle_slows_a_move_and_no_producer");
     }
 }

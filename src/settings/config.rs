@@ -57,6 +57,8 @@ pub struct Config {
 /// The settings of a node for all topics, groups and producers. They can change while it runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeSettings {
+    /// How partitions are copied. Only settings with a name in Kafka have their values here.
+    pub cluster: ClusterConfig,
     /// How topics are created and deleted.
     pub topics: TopicsConfig,
     /// Settings for all groups together.
@@ -69,6 +71,7 @@ impl NodeSettings {
     /// The current values for a node.
     pub fn resolve(layers: &Layers<'_>) -> NodeSettings {
         NodeSettings {
+            cluster: layers.resolve(),
             topics: layers.resolve(),
             groups: layers.resolve(),
             transactions: layers.resolve(),

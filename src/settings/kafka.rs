@@ -10,9 +10,11 @@ const COMMITTED: &str = "every acknowledged record is on disk already";
 const COORDINATORS: &str = "coordinators run on the cores that lead their partitions";
 const METRICS: &str = "metrics are at /metrics of the admin address";
 const PLUGINS: &str = "no Java class can be loaded";
-const QUORUM: &str = "one node is broker and controller, without a quorum";
+const QUORUM: &str = "the settings of [cluster] describe the quorum";
 const QUOTAS: &str = "there are no quotas";
-const REPLICATION: &str = "one node has the only replica of each partition";
+const REPLICATION: &str =
+    "leaders send records as they come, and the settings of [cluster] do the rest";
+const THROTTLE: &str = "leader.replication.throttled.rate limits all copies that are not in sync";
 const SECURITY: &str = "there is neither TLS, nor SASL, nor an authorizer";
 const DIRECTORIES: &str = "one data directory has logs and sorted tables, no segments";
 const SHARE: &str = "there are no share groups";
@@ -50,15 +52,17 @@ pub(crate) const SHOWN: &[Setting] = &[
 /// group or the cluster are stored and shown.
 #[rustfmt::skip]
 pub(crate) const ABSENT: &[Setting] = &[
+    kept(Scope::Cluster(&["follower.replication.throttled.rate"]), Kind::Long, Bound::AtLeast(0), "9223372036854775807", THROTTLE),
+    kept(Scope::Cluster(&["replica.alter.log.dirs.io.max.bytes.per.second"]), Kind::Long, Bound::AtLeast(0), "9223372036854775807", DIRECTORIES),
     kept(Scope::Topic("compression.lz4.level", &["compression.lz4.level"]), Kind::Int, Bound::Between(1, 17), "9",
         "LZ4 compresses at one level here, the fast one that is Kafka's default 9"),
     kept(Scope::Topic("file.delete.delay.ms", &["log.segment.delete.delay.ms"]), Kind::Long, Bound::AtLeast(0), "60000",
         "space is freed as soon as nobody reads it"),
     kept(Scope::Topic("flush.messages", &["log.flush.interval.messages"]), Kind::Long, Bound::AtLeast(1), "9223372036854775807", COMMITTED),
     kept(Scope::Topic("flush.ms", &["log.flush.interval.ms", "log.flush.scheduler.interval.ms"]), Kind::Long, Bound::AtLeast(0), "9223372036854775807", COMMITTED),
-    kept(Scope::Topic("follower.replication.throttled.replicas", &[]), Kind::List, Bound::ThrottledReplicas, "", "one node copies nothing"),
+    kept(Scope::Topic("follower.replication.throttled.replicas", &[]), Kind::List, Bound::ThrottledReplicas, "", THROTTLE),
     kept(Scope::Topic("index.interval.bytes", &["log.index.interval.bytes"]), Kind::Int, Bound::AtLeast(0), "4096", "the index has one entry a block"),
-    kept(Scope::Topic("leader.replication.throttled.replicas", &[]), Kind::List, Bound::ThrottledReplicas, "", "one node copies nothing"),
+    kept(Scope::Topic("leader.replication.throttled.replicas", &[]), Kind::List, Bound::ThrottledReplicas, "", THROTTLE),
     kept(Scope::Topic("local.retention.bytes", &["log.local.retention.bytes"]), Kind::Long, Bound::AtLeast(-2), "-2", TIERED),
     kept(Scope::Topic("local.retention.ms", &["log.local.retention.ms"]), Kind::Long, Bound::AtLeast(-2), "-2", TIERED),
     kept(Scope::Topic("preallocate", &["log.preallocate"]), Kind::Boolean, Bound::Any, "false", "log files are always written in advance"),
@@ -235,7 +239,6 @@ pub(crate) const ABSENT: &[Setting] = &[
     absent(&["replica.fetch.response.max.bytes"], Kind::Int, Preset::Text("10485760"), REPLICATION),
     absent(&["replica.fetch.wait.max.ms"], Kind::Int, Preset::Text("500"), REPLICATION),
     absent(&["replica.high.watermark.checkpoint.interval.ms"], Kind::Long, Preset::Text("5000"), REPLICATION),
-    absent(&["replica.lag.time.max.ms"], Kind::Long, Preset::Text("30000"), REPLICATION),
     absent(&["replica.selector.class"], Kind::String, Preset::Unset, REPLICATION),
     absent(&["replica.socket.receive.buffer.bytes"], Kind::Int, Preset::Text("65536"), REPLICATION),
     absent(&["replica.socket.timeout.ms"], Kind::Int, Preset::Text("30000"), REPLICATION),

@@ -70,9 +70,19 @@ static GROUPS: LazyLock<ByName> = LazyLock::new(|| {
     })
 });
 
-/// Kafka's broker settings, by name.
-pub fn brokers() -> impl ExactSizeIterator<Item = &'static Setting> {
-    BROKERS.iter().map(|(_, setting)| *setting)
+/// Broker settings that are listed only while they have a value. Kafka does so with throttles.
+const UNLISTED: &[&str] = &[
+    "follower.replication.throttled.rate",
+    "leader.replication.throttled.rate",
+    "replica.alter.log.dirs.io.max.bytes.per.second",
+];
+
+/// The settings that a broker lists, by name. `is_set` tells whether a name has a value.
+pub fn brokers(is_set: impl Fn(&str) -> bool) -> impl Iterator<Item = &'static Setting> {
+    let listed = BROKERS
+        .iter()
+        .filter(move |(name, _)| !UNLISTED.contains(name) || is_set(name));
+    listed.map(|(_, setting)| *setting)
 }
 
 /// Kafka's topic settings, by name.

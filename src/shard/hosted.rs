@@ -271,7 +271,7 @@ impl Shard {
                 }
                 Copies::Followed(_) if before == Some(role) => {}
                 // A partition without copies may have got some.
-                copies => *copies = self.copies(key, role, place, hosted.partition.log_end()),
+                copies => *copies = self.copies(key, role, place, &hosted.partition),
             }
             if !hosted.is_being_cut {
                 hosted.look_at_copies(key);

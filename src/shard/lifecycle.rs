@@ -22,7 +22,7 @@ pub(super) struct Lifecycle {
     /// The number of cores without connections, while the node stops.
     closed_cores: Cell<usize>,
     core_closed: Notify,
-    /// Notified when the metadata or the lease has changed.
+    /// Notified when the metadata, the lease or the log start of a follower has changed.
     cluster_changed: Notify,
 }
 

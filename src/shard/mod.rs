@@ -38,9 +38,11 @@ use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
 
 use streambus_ops::CoreMetrics;
+use streambus_proto::ids::Offset;
 use streambus_proto::partition::{LogEnds, PartitionKey};
 use streambus_proto::records::BatchHeader;
 use streambus_rules::lease::Lease;
+use streambus_rules::throttle::Throttle;
 use streambus_shards::{CoreId, Mesh};
 use streambus_storage::{CommitMeasured, LaneObserver, Snapshot, StorageError};
 
@@ -93,6 +95,8 @@ struct Cluster {
     departures: Departures,
     lease: Cell<Lease>,
     was_cut_off: Cell<bool>,
+    /// Limits what this core sends to copies that are not in sync.
+    throttle: RefCell<Throttle>,
 }
 
 /// How a core reaches its coordinators.
@@ -215,6 +219,17 @@ impl Shard {
 }
 
 impl LaneObserver for Shard {
+    fn writing(&self, ends: &mut dyn Iterator<Item = (PartitionKey, Offset)>) {
+        if self.cluster.nodes.borrow().is_none() {
+            return;
+        }
+        for (key, end) in ends {
+            if let Some(mut led) = self.partitions.led_mut(key) {
+                led.send_up_to(key, end);
+            }
+        }
+    }
+
     fn durable(&self, moved: &[(PartitionKey, LogEnds)]) {
         for (key, ends) in moved {
             let hosted = self.partitions.get_mut(*key);

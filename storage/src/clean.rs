@@ -124,6 +124,8 @@ pub struct CleanPolicy {
     pub min_cleanable_dirty_ppm: u32,
     /// How long a tombstone stays after its first cleaning (`delete.retention.ms`).
     pub delete_retention_ms: i64,
+    /// Whether tombstones and markers stay longer, because another replica may not have seen them.
+    pub keeps_tombstones: bool,
 }
 
 /// How much of a partition can be cleaned.
@@ -429,7 +431,9 @@ impl Survey {
             .attributes()
             .has_delete_horizon()
             .then(|| batch.base_timestamp());
-        let expired = tombstones_may_go && horizon.is_some_and(|horizon| now_ms >= horizon);
+        let expired = tombstones_may_go
+            && !policy.keeps_tombstones
+            && horizon.is_some_and(|horizon| now_ms >= horizon);
         let stays = |record: &Record<'_>| {
             let newest = record.key.is_some_and(|key| {
                 let known = self.newest.get(&self.hash.of(key));

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use streambus_proto::ids::Offset;
 use streambus_proto::partition::{LogEnds, PartitionKey};
 use streambus_proto::records::{AbortedTransaction, BatchHeader};
 
@@ -33,6 +34,11 @@ pub struct Snapshot {
 /// The lane's owner. The lane's tasks call it on the lane's core, never during a call into the
 /// lane. It must not block.
 pub trait LaneObserver {
+    /// A commit is about to be written. Its batches can be read already, up to these ends.
+    fn writing(&self, ends: &mut dyn Iterator<Item = (PartitionKey, Offset)>) {
+        let _ = ends;
+    }
+
     /// These partitions have new durable ends. Called once for each commit.
     fn durable(&self, moved: &[(PartitionKey, LogEnds)]);
 

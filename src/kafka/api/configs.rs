@@ -268,7 +268,9 @@ fn broker_entries(
                 cluster: image.broker_configs(ConfigScope::Cluster),
                 file: &file,
             };
-            let settings = table::brokers();
+            let sources = [layers.node, layers.cluster, Some(layers.file)];
+            let is_set = |name: &str| sources.iter().flatten().any(|map| map.contains_key(name));
+            let settings = table::brokers(is_set);
             let settings = settings.filter(|setting| setting.broker_name().is_some_and(asked));
             Ok(settings
                 .map(|setting| broker_entry(&layers, setting, with))

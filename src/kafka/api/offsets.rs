@@ -1,6 +1,8 @@
 //! APIs about offsets: `ListOffsets`, `OffsetForLeaderEpoch`, `DeleteRecords`, `DescribeProducers`.
 
 use rustc_hash::FxHashSet;
+use std::time::Duration;
+
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{LeaderEpoch, Offset, TopicId};
 use streambus_proto::messages::Message;
@@ -21,6 +23,7 @@ use streambus_proto::messages::offset_for_leader_epoch_response::{
     EpochEndOffset, OffsetForLeaderEpochResponse, OffsetForLeaderTopicResult,
 };
 use streambus_proto::wire::{Array, ArrayBuilder, Element};
+use streambus_shards::now;
 use streambus_storage::PartitionKey;
 
 use super::call::Call;
@@ -359,6 +362,7 @@ pub(super) async fn delete_records(
     request: &DeleteRecordsRequest<'_>,
 ) -> Result<DeleteRecordsResponse<'static>, CloseReason> {
     let ask = async |items| call.broker.shard.ask_each(items).await;
+    let deadline = now() + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     let mut answer = Answer::new::<DeleteRecordsResponse<'_>>(
         call,
         Operation::DeleteRecords,
@@ -377,6 +381,7 @@ pub(super) async fn delete_records(
             let item = DeleteRecords {
                 key: NOWHERE,
                 before: partition.offset,
+                deadline,
             };
             (partition.partition_index, item)
         });

@@ -20,6 +20,7 @@ struct Follower {
     broker_epoch: u64,
     /// `None` until it has reported.
     durable_end: Option<Offset>,
+    log_start: Offset,
     /// When it last had everything.
     caught_up: Duration,
     /// A log end and its time. The follower had everything at that time once it has reached it.
@@ -37,6 +38,8 @@ pub struct Replicas<N> {
     awaits_answer: bool,
     /// Where the log ended when the leader epoch began.
     epoch_start: Offset,
+    /// Records before this offset were deleted, and no later leader may have them.
+    deleted: Offset,
     /// When the leader epoch began.
     begun: Duration,
     followers: BTreeMap<N, Follower>,
@@ -57,6 +60,7 @@ impl<N: Copy + Ord> Replicas<N> {
             asked: BTreeSet::new(),
             awaits_answer: false,
             epoch_start: log_end,
+            deleted: Offset(0),
             begun: now,
             followers: BTreeMap::new(),
         }
@@ -71,6 +75,11 @@ impl<N: Copy + Ord> Replicas<N> {
     /// The number of copies in the in-sync set.
     pub fn in_sync_count(&self) -> usize {
         self.in_sync.len()
+    }
+
+    /// Whether the high watermark waits for this copy.
+    pub fn counts(&self, node: N) -> bool {
+        self.in_sync.contains(&node) || self.asked.contains(&node)
     }
 
     /// The other copies were removed.
@@ -105,6 +114,7 @@ impl<N: Copy + Ord> Replicas<N> {
         let follower = Follower {
             broker_epoch,
             durable_end: None,
+            log_start: Offset(0),
             caught_up,
             target: (log_end, now),
         };
@@ -135,18 +145,43 @@ impl<N: Copy + Ord> Replicas<N> {
         !self.in_sync.contains(&node) && self.may_join(node, high_watermark)
     }
 
+    /// A follower reports its durable log start. Returns whether that has changed.
+    pub fn reported_start(&mut self, node: N, log_start: Offset) -> bool {
+        let follower = self.followers.get_mut(&node);
+        follower.is_some_and(|one| std::mem::replace(&mut one.log_start, log_start) != log_start)
+    }
+
+    /// Records before this offset were deleted. No copy that has them gets into the in-sync set.
+    pub fn delete_before(&mut self, offset: Offset) {
+        self.deleted = self.deleted.max(offset);
+    }
+
     /// The end of the records that every copy has that counts. `None` if that is unknown, or if
     /// fewer than `in_sync_min` copies are in sync.
     pub fn committed(&self, own_end: Offset, in_sync_min: usize) -> Option<Offset> {
+        self.lowest(own_end, in_sync_min, |follower| follower.durable_end)
+    }
+
+    /// The lowest log start of the same copies (KIP-107).
+    pub fn low_watermark(&self, own_start: Offset, in_sync_min: usize) -> Option<Offset> {
+        self.lowest(own_start, in_sync_min, |follower| Some(follower.log_start))
+    }
+
+    fn lowest(
+        &self,
+        own: Offset,
+        in_sync_min: usize,
+        of: impl Fn(&Follower) -> Option<Offset>,
+    ) -> Option<Offset> {
         if self.in_sync.len() < in_sync_min {
             return None;
         }
-        let mut end = own_end;
+        let mut lowest = own;
         let others = self.in_sync.iter().chain(&self.asked);
         for node in others.filter(|node| **node != self.own) {
-            end = end.min(self.followers.get(node)?.durable_end?);
+            lowest = lowest.min(of(self.followers.get(node)?)?);
         }
-        Some(end)
+        Some(lowest)
     }
 
     /// The in-sync set that the leader asks the controller for, if it should change. Each follower
@@ -202,8 +237,10 @@ impl<N: Copy + Ord> Replicas<N> {
     }
 
     fn may_join(&self, node: N, high_watermark: Offset) -> bool {
-        let end = self.followers.get(&node).and_then(|one| one.durable_end);
-        end >= Some(high_watermark.max(self.epoch_start))
+        self.followers.get(&node).is_some_and(|follower| {
+            follower.durable_end >= Some(high_watermark.max(self.epoch_start))
+                && follower.log_start >= self.deleted
+        })
     }
 }
 
@@ -312,6 +349,19 @@ mod tests {
         let ends = (Offset(100), Offset(100));
         let wanted = replicas.wanted(ends, seconds(1), LAG_MAX, is_running);
         assert_eq!(wanted, Some(vec![(0, None), (1, Some(7))]));
+    }
+
+    #[test]
+    fn deleted_records_are_on_no_copy_that_may_lead() {
+        let mut replicas = replicas(&[0, 1]);
+        join(&mut replicas, 1, 100);
+        replicas.delete_before(Offset(40));
+        assert_eq!(replicas.low_watermark(Offset(40), 1), Some(Offset(0)));
+        replicas.reported_start(1, Offset(40));
+        assert_eq!(replicas.low_watermark(Offset(40), 1), Some(Offset(40)));
+        assert!(!join(&mut replicas, 2, 100));
+        replicas.reported_start(2, Offset(40));
+        assert!(replicas.may_join(2, Offset(100)));
     }
 
     #[test]

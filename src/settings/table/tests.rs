@@ -97,6 +97,8 @@ const DIFFERENT: &[(&str, &str)] = &[
     ("group.consumer.heartbeat.interval.ms", "1000"),
     ("consumer.heartbeat.interval.ms", "1000"),
     ("group.consumer.min.heartbeat.interval.ms", "200"),
+    // Producers wait this long for a copy that hangs.
+    ("replica.lag.time.max.ms", "10000"),
     // There are no streams groups.
     ("group.coordinator.rebalance.protocols", "classic,consumer"),
 ];
@@ -123,7 +125,7 @@ fn every_setting_of_kafka_is_there() {
             assert_eq!(default.as_deref(), expected, "{}", kafka.name);
         }
         let ours = match owner {
-            "broker" => brokers().len(),
+            "broker" => brokers(|_| false).count(),
             "topic" => topics().len(),
             _ => groups().len(),
         };

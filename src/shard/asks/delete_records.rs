@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
-use streambus_shards::spawn;
+use streambus_shards::{Instant, now, spawn, timeout};
 use streambus_storage::PartitionKey;
 
 use super::owners::{AboutPartition, Question};
@@ -21,6 +21,8 @@ pub struct DeleteRecords {
     pub key: PartitionKey,
     /// The first offset to keep, or -1 for the high watermark.
     pub before: i64,
+    /// When to give up waiting for the other copies.
+    pub deadline: Instant,
 }
 
 impl AboutPartition for DeleteRecords {
@@ -30,14 +32,31 @@ impl AboutPartition for DeleteRecords {
 }
 
 impl Question for DeleteRecords {
-    /// The new log start. It is durable before the client is answered, so it holds after a power
-    /// failure.
+    /// The new log start. It is durable on all copies in sync before the client is answered, so it
+    /// holds after a power failure and under the next leader.
     type Answer = Offset;
 
     async fn answer(self, shard: &Rc<Shard>) -> Result<Offset, ErrorCode> {
-        let DeleteRecords { key, before } = self;
+        let start = self.delete_here(shard).await?;
+        let is_everywhere = || match shard.partitions.led_mut(self.key) {
+            Some(mut led) => led.delete_from_copies(self.key, start).then_some(Ok(start)),
+            None => Some(Err(ErrorCode::NotLeaderOrFollower)),
+        };
+        let everywhere = shard.lifecycle.watch_cluster(is_everywhere);
+        let deleted = timeout(self.deadline.since(now()), everywhere).await;
+        deleted.unwrap_or(Err(ErrorCode::RequestTimedOut))
+    }
+}
+
+impl DeleteRecords {
+    /// Moves the log start of the leader, and returns it.
+    async fn delete_here(self, shard: &Rc<Shard>) -> Result<Offset, ErrorCode> {
+        let DeleteRecords { key, before, .. } = self;
         let (lane, to) = {
-            let led = shard.partitions.led(key);
+            let led = shard
+                .partitions
+                .led(key)
+                .filter(|led| shard.knows_the_end(led));
             let led = led.ok_or(ErrorCode::NotLeaderOrFollower)?;
             let high_watermark = led.partition.high_watermark();
             let to = if before == HIGH_WATERMARK {
@@ -60,7 +79,7 @@ impl Question for DeleteRecords {
         let moving = spawn(async move {
             let moved = lane.set_log_start(key, to).await;
             moved.map_err(|failed| error::of_storage(&failed))?;
-            let led = shard.partitions.led_mut(key);
+            let led = shard.partitions.get_mut(key);
             let mut led = led.ok_or(ErrorCode::NotLeaderOrFollower)?;
             let advanced = led.partition.advance_log_start(to);
             advanced.map_err(|_| ErrorCode::OffsetOutOfRange)?;

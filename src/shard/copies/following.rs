@@ -14,7 +14,7 @@ use streambus_shards::sync::Notify;
 use streambus_shards::{sleep, spawn, wall_ms, yield_if_needed};
 use streambus_storage::{AppendError, Lane, ProducerReplay, StorageError};
 
-use super::{Comparison, Content, Copies, News, Outbox, Report};
+use super::{Comparison, Content, Copies, News, Outbox, Positions, Report};
 use crate::shard::Shard;
 use crate::shard::hosted::Hosted;
 use crate::shard::roles::{Role, RoleEvent};
@@ -42,10 +42,10 @@ pub(in crate::shard) struct Followed {
     step: Step,
     /// Whether the partition is in the outbox.
     is_listed: bool,
-    /// The leader's high watermark.
-    pub(super) high_watermark: Offset,
-    /// The leader's log start.
-    log_start: Offset,
+    /// Where the leader's log stands.
+    pub(super) leader: Positions,
+    /// Whether a new log start is being written.
+    is_moving_start: bool,
 }
 
 impl Followed {
@@ -54,8 +54,8 @@ impl Followed {
             source,
             step: Step::Compare,
             is_listed: false,
-            high_watermark: Offset(0),
-            log_start: Offset(0),
+            leader: Positions::default(),
+            is_moving_start: false,
         }
     }
 
@@ -166,18 +166,19 @@ impl Shard {
     }
 
     /// What to tell the source about a partition in its outbox.
-    pub fn next_report(&self, source: &Source, key: PartitionKey) -> Option<Report> {
+    pub fn next_report(self: &Rc<Self>, source: &Source, key: PartitionKey) -> Option<Report> {
         let mut hosted = self.partitions.get_mut(key)?;
+        self.follow_log_start(&mut hosted, key);
         let leader_epoch = hosted.partition.leader_epoch();
         let (end, durable_end) = (hosted.partition.log_end(), hosted.partition.durable_end());
-        let is_empty = hosted.partition.log_start() == end;
+        let start = hosted.partition.log_start();
         let lane = Rc::clone(&hosted.lane);
         let followed = followed(&mut hosted, &source.outbox, leader_epoch)?;
         followed.is_listed = false;
         match followed.step {
             Step::Compare => {
                 followed.step = Step::Asked;
-                let newest = lane.leader_epochs(key).pop().filter(|_| !is_empty);
+                let newest = lane.leader_epochs(key).pop().filter(|_| start < end);
                 let epoch = newest.map(|(epoch, _)| epoch);
                 Some(Report::Compare(Comparison {
                     key,
@@ -186,7 +187,7 @@ impl Shard {
                 }))
             }
             Step::Asked | Step::Later => None,
-            Step::Copy => Some(Report::Durable(key, leader_epoch, durable_end)),
+            Step::Copy => Some(Report::Durable(key, leader_epoch, (start, durable_end))),
         }
     }
 
@@ -203,8 +204,7 @@ impl Shard {
         match content {
             Content::Batches {
                 from,
-                high_watermark,
-                log_start,
+                positions,
                 batches,
             } => {
                 if !self.begin_copy(source, key, leader_epoch, from) {
@@ -225,11 +225,10 @@ impl Shard {
                 if let Some(mut hosted) = self.partitions.get_mut(key)
                     && let Some(followed) = followed(&mut hosted, &source.outbox, leader_epoch)
                 {
-                    followed.high_watermark = followed.high_watermark.max(high_watermark);
-                    followed.log_start = log_start;
+                    followed.leader = positions;
                     hosted.look_at_copies(key);
+                    self.follow_log_start(&mut hosted, key);
                 }
-                self.follow_log_start(key).await;
             }
             Content::Differs(common) => self.remove_foreign(source, key, leader_epoch, common),
             Content::NotLed => self.ask_later(source, key, leader_epoch),
@@ -341,21 +340,30 @@ impl Shard {
         Copied::Appended
     }
 
-    /// Moves the log start to the leader's, as far as the records before it are committed here.
-    pub(in crate::shard) async fn follow_log_start(&self, key: PartitionKey) {
-        let (lane, to) = {
-            let Some(hosted) = self.partitions.get(key) else {
-                return;
-            };
-            let Copies::Followed(followed) = &hosted.copies else {
-                return;
-            };
-            let (to, partition) = (followed.log_start, &hosted.partition);
-            if to <= partition.log_start() || to > partition.high_watermark() {
-                return;
-            }
-            (Rc::clone(&hosted.lane), to)
+    /// Begins to move the log start to the leader's, if the records before it are committed here.
+    /// Batches are copied meanwhile.
+    fn follow_log_start(self: &Rc<Self>, hosted: &mut Hosted, key: PartitionKey) {
+        let (Copies::Followed(followed), partition) = (&mut hosted.copies, &hosted.partition)
+        else {
+            return;
         };
+        let to = followed.leader.log_start;
+        if followed.is_moving_start
+            || to <= partition.log_start()
+            || to > partition.high_watermark()
+        {
+            return;
+        }
+        followed.is_moving_start = true;
+        spawn(Rc::clone(self).move_log_start(key, to)).detach();
+    }
+
+    async fn move_log_start(self: Rc<Self>, key: PartitionKey, to: Offset) {
+        let lane = self
+            .partitions
+            .get(key)
+            .map(|hosted| Rc::clone(&hosted.lane));
+        let Some(lane) = lane else { return };
         if let Err(failed) = lane.set_log_start(key, to).await {
             tracing::warn!(partition = %key, error = %failed, "the log start did not move");
             return;
@@ -363,6 +371,10 @@ impl Shard {
         if let Some(mut hosted) = self.partitions.get_mut(key) {
             // The log may have been cut meanwhile. Then the leader tells its log start again.
             let _ = hosted.partition.advance_log_start(to);
+            if let Copies::Followed(followed) = &mut hosted.copies {
+                followed.is_moving_start = false;
+                followed.tell(key);
+            }
         }
     }
 
@@ -440,7 +452,7 @@ impl Shard {
         hosted.partition.aborted_are_stored(flushed_end);
         hosted.is_being_cut = false;
         let role = hosted.role();
-        hosted.copies = self.copies(key, role, place, ends.end);
+        hosted.copies = self.copies(key, role, place, &hosted.partition);
         hosted.look_at_copies(key);
         hosted.tell_copies(key);
         drop(hosted);

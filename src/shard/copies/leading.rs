@@ -6,11 +6,11 @@ use std::time::Duration;
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::partition::PartitionKey;
 use streambus_rules::partition::replicas::Replicas;
-use streambus_rules::partition::{Common, compare};
-use streambus_shards::now;
+use streambus_rules::partition::{Common, Partition, compare};
+use streambus_shards::{now, sleep};
 use streambus_storage::{Batches, ReadPlan, StorageError};
 
-use super::{Comparison, Content, Copies, News, Outbox};
+use super::{Comparison, Content, Copies, News, Outbox, Positions};
 use crate::shard::Shard;
 use crate::shard::hosted::Hosted;
 use streambus_metadata::{NodeId, PartitionPlace};
@@ -20,6 +20,10 @@ pub(in crate::shard) struct Led {
     pub(in crate::shard) replicas: Replicas<NodeId>,
     /// The number of copies, without those that a move adds.
     pub(super) count: usize,
+    pub(super) all_are_in_sync: bool,
+    /// The end of the batches that can be sent. They need not be durable here yet: if this node
+    /// loses them, it leads under another epoch, and the followers remove them.
+    sendable_end: Offset,
     readers: Vec<Reader>,
 }
 
@@ -29,10 +33,37 @@ struct Reader {
     outbox: Rc<Outbox>,
     /// The first offset that was not sent.
     next: Offset,
-    /// Whether the partition is in the outbox.
+    /// Whether the partition is in the outbox, or waits to catch up.
     is_listed: bool,
-    /// The log start and the high watermark that were sent last.
-    told: (Offset, Offset),
+    /// The positions that were sent last.
+    told: Option<Positions>,
+}
+
+impl Reader {
+    fn list(&mut self, key: PartitionKey) {
+        if !std::mem::replace(&mut self.is_listed, true) {
+            self.outbox.push(key);
+        }
+    }
+}
+
+/// What a follower gets next.
+pub enum NextNews {
+    /// This, from memory.
+    Now(News),
+    /// What [`Shard::catch_up`] returns. That takes time, so other partitions go first.
+    CatchUp,
+}
+
+/// A part of the log that is read for a follower.
+#[derive(Clone, Copy)]
+struct Stretch {
+    key: PartitionKey,
+    leader_epoch: LeaderEpoch,
+    from: Offset,
+    until: Offset,
+    /// Whether producers wait for this follower.
+    is_awaited: bool,
 }
 
 /// A node that copies partitions, as it introduced itself on a connection.
@@ -46,15 +77,15 @@ pub struct FollowingNode {
 
 impl Led {
     /// `count` is the number of copies without those that a move adds.
-    pub(super) fn new(place: &PartitionPlace, count: usize, log_end: Offset, now: Duration) -> Led {
+    pub(super) fn new(place: &PartitionPlace, count: usize, log: &Partition, now: Duration) -> Led {
+        let in_sync = (place.in_sync.clone(), place.partition_epoch);
+        let mut replicas = Replicas::new(place.leader, in_sync, log.log_end(), now);
+        replicas.delete_before(log.log_start());
         Led {
-            replicas: Replicas::new(
-                place.leader,
-                (place.in_sync.clone(), place.partition_epoch),
-                log_end,
-                now,
-            ),
+            replicas,
             count,
+            all_are_in_sync: place.in_sync.len() == place.replicas.len(),
+            sendable_end: log.durable_end(),
             readers: Vec::new(),
         }
     }
@@ -67,19 +98,21 @@ impl Led {
         self.replicas
             .decided(place.in_sync.clone(), place.partition_epoch);
         self.count = count;
+        self.all_are_in_sync = place.in_sync.len() == place.replicas.len();
     }
 
-    pub(super) fn tell(&mut self, key: PartitionKey) {
-        for reader in self.readers.iter_mut().filter(|reader| !reader.is_listed) {
-            reader.is_listed = true;
-            reader.outbox.push(key);
+    pub(super) fn send_up_to(&mut self, key: PartitionKey, end: Offset) {
+        self.sendable_end = self.sendable_end.max(end);
+        for reader in self.readers.iter_mut().filter(|reader| reader.next < end) {
+            reader.list(key);
         }
     }
 
-    /// As [`Led::tell`], but only for followers that know another log start or high watermark.
-    pub(super) fn tell_positions(&mut self, key: PartitionKey, positions: (Offset, Offset)) {
-        if self.readers.iter().any(|reader| reader.told != positions) {
-            self.tell(key);
+    pub(super) fn tell_positions(&mut self, key: PartitionKey, positions: Positions) {
+        for reader in &mut self.readers {
+            if reader.told != Some(positions) {
+                reader.list(key);
+            }
         }
     }
 
@@ -145,19 +178,19 @@ impl Shard {
             outbox: Rc::clone(outbox),
             next: tail.end,
             is_listed: true,
-            told: (Offset(0), Offset(0)),
+            told: None,
         });
         outbox.push(key);
         None
     }
 
-    /// A follower reports that everything before `end` is durable there.
+    /// A follower reports that its log is durable from `start` to `end`.
     pub fn copied(
         &self,
         outbox: &Rc<Outbox>,
         key: PartitionKey,
         leader_epoch: LeaderEpoch,
-        end: Offset,
+        (start, end): (Offset, Offset),
     ) {
         let Some(mut hosted) = self.partitions.led_mut(key) else {
             return;
@@ -174,6 +207,9 @@ impl Shard {
             return;
         };
         let node = reader.node;
+        if led.replicas.reported_start(node, start) {
+            self.lifecycle.cluster_changed();
+        }
         let may_join = led.replicas.reported(node, end, ends, now().since_start());
         hosted.look_at_copies(key);
         if may_join {
@@ -183,74 +219,138 @@ impl Shard {
 
     /// The next batches of a partition in the outbox, about `bytes_max` bytes. If there are more,
     /// the partition gets into the outbox again. `None` if there is nothing to tell any more.
-    pub async fn next_news(
+    pub fn next_news(
+        &self,
+        outbox: &Rc<Outbox>,
+        key: PartitionKey,
+        bytes_max: usize,
+    ) -> Option<NextNews> {
+        let (stretch, plan) = self.plan_read(outbox, key, bytes_max)?;
+        let read = match plan {
+            Ok(ReadPlan::Cold(_)) => return Some(NextNews::CatchUp),
+            Ok(_) if self.throttle(stretch).is_some() => return Some(NextNews::CatchUp),
+            Ok(ReadPlan::Ready(batches)) => Ok(batches),
+            Err(failed) => Err(failed),
+        };
+        self.news_of(outbox, stretch, read).map(NextNews::Now)
+    }
+
+    /// As [`Shard::next_news`], but waits for the disk and for the throttle.
+    pub async fn catch_up(
         &self,
         outbox: &Rc<Outbox>,
         key: PartitionKey,
         bytes_max: usize,
     ) -> Option<News> {
-        let (lane, leader_epoch, from, until) = {
-            let mut hosted = self.partitions.led_mut(key)?;
-            let (epoch, until) = (
-                hosted.partition.leader_epoch(),
-                hosted.partition.durable_end(),
-            );
-            let reader = led(&mut hosted, epoch)?.reader(outbox)?;
-            reader.is_listed = false;
-            let from = reader.next;
-            (Rc::clone(&hosted.lane), epoch, from, until)
+        let (stretch, plan) = self.plan_read(outbox, key, bytes_max)?;
+        let read = match plan {
+            Ok(ReadPlan::Ready(batches)) => Ok(batches),
+            Ok(ReadPlan::Cold(cold)) => cold.read().await,
+            Err(failed) => Err(failed),
         };
-        let news = |content| {
-            Some(News {
-                key,
-                leader_epoch,
-                content,
-            })
+        let bytes = read.as_ref().map_or(0, |batches| batches.bytes);
+        while let Some(rate) = self.throttle(stretch) {
+            let taken = self
+                .cluster
+                .throttle
+                .borrow_mut()
+                .take(bytes, rate, now().since_start());
+            let Err(pause) = taken else { break };
+            sleep(pause).await;
+        }
+        self.news_of(outbox, stretch, read)
+    }
+
+    /// This core's share of the bytes per second for copies that catch up, if that limits a read.
+    fn throttle(&self, stretch: Stretch) -> Option<u64> {
+        if stretch.is_awaited || stretch.from >= stretch.until {
+            return None;
+        }
+        let rate = self.image(|image| image.settings().cluster.catch_up_bytes_per_second);
+        (rate < i64::MAX).then(|| rate.unsigned_abs() / self.cores() as u64)
+    }
+
+    fn plan_read(
+        &self,
+        outbox: &Rc<Outbox>,
+        key: PartitionKey,
+        bytes_max: usize,
+    ) -> Option<(Stretch, Result<ReadPlan, StorageError>)> {
+        let mut hosted = self.partitions.led_mut(key)?;
+        let leader_epoch = hosted.partition.leader_epoch();
+        let led = led(&mut hosted, leader_epoch)?;
+        let Reader {
+            node, next: from, ..
+        } = *led.reader(outbox)?;
+        let stretch = Stretch {
+            key,
+            leader_epoch,
+            from,
+            until: led.sendable_end,
+            is_awaited: led.replicas.counts(node),
         };
-        let read = if from >= until {
+        let plan = if from >= stretch.until {
             Ok(ReadPlan::Ready(Batches {
                 next_offset: from,
                 ..Batches::default()
             }))
         } else {
-            lane.read(key, from, bytes_max, until)
+            hosted.lane.read(key, from, bytes_max, stretch.until)
         };
-        let read = match read {
-            Ok(ReadPlan::Ready(batches)) => Ok(batches),
-            Ok(ReadPlan::Cold(cold)) => cold.read().await,
-            Err(failed) => Err(failed),
-        };
+        Some((stretch, plan))
+    }
+
+    /// Moves a follower behind what was read for it. The result must be sent before any later one.
+    fn news_of(
+        &self,
+        outbox: &Rc<Outbox>,
+        stretch: Stretch,
+        read: Result<Batches, StorageError>,
+    ) -> Option<News> {
+        let Stretch {
+            key,
+            leader_epoch,
+            from,
+            until,
+            ..
+        } = stretch;
         let mut hosted = self.partitions.led_mut(key)?;
-        let (log_start, high_watermark) = (
-            hosted.partition.log_start(),
-            hosted.partition.high_watermark(),
-        );
-        let reader = led(&mut hosted, leader_epoch)?.reader(outbox)?;
-        let batches = match read {
-            Ok(batches) => batches,
-            Err(StorageError::OffsetOutOfRange { .. }) if from < log_start => {
-                return news(Content::Differs(Common::Nothing(log_start)));
+        let positions = hosted.positions();
+        let led = led(&mut hosted, leader_epoch)?;
+        let sendable_end = led.sendable_end;
+        // The follower may have compared the logs again during the read.
+        let reader = led.reader(outbox).filter(|reader| reader.next == from)?;
+        // After anything but batches, nothing more is sent until the follower compares again.
+        let content = match read {
+            Ok(batches) if batches.bufs.is_empty() && from < until => {
+                tracing::error!(partition = %key, offset = from.0, "a follower can't copy a partition, because its last batches are missing");
+                Content::NotLed
+            }
+            Ok(batches) => {
+                reader.next = batches.next_offset;
+                reader.told = Some(positions);
+                reader.is_listed = false;
+                if reader.next < sendable_end {
+                    reader.list(key);
+                }
+                Content::Batches {
+                    from,
+                    positions,
+                    batches: batches.bufs,
+                }
+            }
+            Err(StorageError::OffsetOutOfRange { .. }) if from < positions.log_start => {
+                Content::Differs(Common::Nothing(positions.log_start))
             }
             Err(failed) => {
                 tracing::error!(partition = %key, offset = from.0, error = %failed, "a follower can't copy a partition, because it can't be read");
-                return news(Content::NotLed);
+                Content::NotLed
             }
         };
-        if batches.bufs.is_empty() && from < until {
-            tracing::error!(partition = %key, offset = from.0, "a follower can't copy a partition, because its last batches are missing");
-            return news(Content::NotLed);
-        }
-        reader.next = batches.next_offset;
-        reader.told = (log_start, high_watermark);
-        if reader.next < until && !reader.is_listed {
-            reader.is_listed = true;
-            outbox.push(key);
-        }
-        news(Content::Batches {
-            from,
-            high_watermark,
-            log_start,
-            batches: batches.bufs,
+        Some(News {
+            key,
+            leader_epoch,
+            content,
         })
     }
 }

@@ -1,7 +1,7 @@
 //! The copies of this core's partitions on other nodes.
 //!
-//! The core that leads a partition sends everything that becomes durable to the cores that follow
-//! it. These report what is durable there, and that decides what is committed: see
+//! The core that leads a partition sends each batch to the cores that follow it, while it writes
+//! the batch itself. They report what is durable there, and that decides what is committed: see
 //! [`streambus_rules::partition::replicas`]. The module `replication` has the connections.
 //!
 //! A follower first compares its log with the leader's, and removes records that the leader does
@@ -14,7 +14,7 @@ use std::cell::RefCell;
 
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::partition::PartitionKey;
-use streambus_rules::partition::{Common, LogTail};
+use streambus_rules::partition::{Common, LogTail, Partition};
 use streambus_shards::sync::{Notified, Notify};
 use streambus_shards::{Buf, now};
 
@@ -25,8 +25,8 @@ use super::roles::Role;
 use super::waiters::End;
 pub use following::Source;
 pub(super) use following::{Followed, Sources};
-pub use leading::FollowingNode;
 pub(super) use leading::Led;
+pub use leading::{FollowingNode, NextNews};
 use streambus_metadata::PartitionPlace;
 
 /// What this core knows of a partition's copies on other nodes.
@@ -48,7 +48,7 @@ pub struct Outbox {
 
 impl Outbox {
     /// Adds a partition. The caller knows whether it is in the list already.
-    fn push(&self, key: PartitionKey) {
+    pub fn push(&self, key: PartitionKey) {
         self.keys.borrow_mut().push(key);
         self.came.notify_one();
     }
@@ -97,8 +97,19 @@ pub struct Comparison {
 pub enum Report {
     /// It wants to copy the partition.
     Compare(Comparison),
-    /// Everything before this offset is durable there.
-    Durable(PartitionKey, LeaderEpoch, Offset),
+    /// Its log is durable from the first of these offsets to the second.
+    Durable(PartitionKey, LeaderEpoch, (Offset, Offset)),
+}
+
+/// What a follower must know of the leader's log, besides its batches.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Positions {
+    /// The leader's log start.
+    pub log_start: Offset,
+    /// The leader's high watermark.
+    pub high_watermark: Offset,
+    /// Whether every copy is in the in-sync set.
+    pub all_are_in_sync: bool,
 }
 
 /// What a leader tells a follower about a partition.
@@ -119,10 +130,8 @@ pub enum Content {
     Batches {
         /// The offset up to which the leader has sent batches before.
         from: Offset,
-        /// The leader's high watermark.
-        high_watermark: Offset,
-        /// The leader's log start.
-        log_start: Offset,
+        /// Where the leader's log stands.
+        positions: Positions,
         /// Whole batches.
         batches: Vec<Buf>,
     },
@@ -139,7 +148,7 @@ impl Shard {
         key: PartitionKey,
         role: Role,
         place: &PartitionPlace,
-        log_end: Offset,
+        partition: &Partition,
     ) -> Copies {
         if place.replicas.len() < 2 {
             return Copies::None;
@@ -147,7 +156,7 @@ impl Shard {
         match role {
             Role::Leader(_) => {
                 let count = self.settled_copies(key);
-                Copies::Led(Led::new(place, count, log_end, now().since_start()))
+                Copies::Led(Led::new(place, count, partition, now().since_start()))
             }
             Role::Follower(_, leader) => {
                 let cores = self.image(|image| image.registration(leader).map(|one| one.cores));
@@ -217,7 +226,7 @@ impl Hosted {
         let committed = match &self.copies {
             Copies::None => Some(end),
             Copies::Led(led) => led.replicas.committed(end, self.in_sync_min(led)),
-            Copies::Followed(followed) => Some(followed.high_watermark.min(end)),
+            Copies::Followed(followed) => Some(followed.leader.high_watermark.min(end)),
         };
         self.advance(key, |partition| {
             partition.durable(end);
@@ -232,13 +241,51 @@ impl Hosted {
         self.durable(key, self.partition.durable_end());
     }
 
-    /// Has the log start and the high watermark sent to followers that know others. New batches
-    /// bring both along, but there may be none.
+    /// Whether every copy has all committed records.
+    pub(super) fn all_copies_are_in_sync(&self) -> bool {
+        match &self.copies {
+            Copies::None => true,
+            Copies::Led(led) => led.all_are_in_sync,
+            Copies::Followed(followed) => followed.leader.all_are_in_sync,
+        }
+    }
+
+    fn positions(&self) -> Positions {
+        Positions {
+            log_start: self.partition.log_start(),
+            high_watermark: self.partition.high_watermark(),
+            all_are_in_sync: self.all_copies_are_in_sync(),
+        }
+    }
+
+    /// Has the positions sent to followers that know others. New batches bring them along, but
+    /// there may be none.
     pub(super) fn tell_positions(&mut self, key: PartitionKey) {
-        let partition = &self.partition;
-        let positions = (partition.log_start(), partition.high_watermark());
+        let positions = self.positions();
         if let Copies::Led(led) = &mut self.copies {
             led.tell_positions(key, positions);
+        }
+    }
+
+    /// Keeps copies out of the in-sync set that have records before `start`. Returns whether no
+    /// copy that may lead has any.
+    pub(super) fn delete_from_copies(&mut self, key: PartitionKey, start: Offset) -> bool {
+        self.tell_positions(key);
+        if let Copies::Led(led) = &mut self.copies {
+            led.replicas.delete_before(start);
+        }
+        match &self.copies {
+            Copies::Led(led) => {
+                led.replicas.low_watermark(start, self.in_sync_min(led)) == Some(start)
+            }
+            Copies::None | Copies::Followed(_) => true,
+        }
+    }
+
+    /// Has the batches before `end` sent to the followers.
+    pub(super) fn send_up_to(&mut self, key: PartitionKey, end: Offset) {
+        if let Copies::Led(led) = &mut self.copies {
+            led.send_up_to(key, end);
         }
     }
 
@@ -246,7 +293,7 @@ impl Hosted {
     pub(super) fn tell_copies(&mut self, key: PartitionKey) {
         match &mut self.copies {
             Copies::None => {}
-            Copies::Led(led) => led.tell(key),
+            Copies::Led(led) => led.send_up_to(key, self.partition.durable_end()),
             Copies::Followed(followed) => followed.tell(key),
         }
     }

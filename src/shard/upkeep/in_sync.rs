@@ -16,8 +16,6 @@ use streambus_metadata::{Command, InSyncChange, NodeId, NodeView};
 
 /// How often each partition is looked at. Copies that may get into a set are not waited for.
 const EVERY: Duration = Duration::from_secs(1);
-/// How long a copy may lag behind, as in Kafka (`replica.lag.time.max.ms`).
-const LAG_MAX: Duration = Duration::from_secs(10);
 /// How long to wait if the controller gave no clear answer.
 const RETRY_AFTER: Duration = Duration::from_millis(100);
 /// The most partitions in one request to the controller.
@@ -54,6 +52,7 @@ impl Shard {
 
     fn change_wanted(&self, key: PartitionKey, at: Instant) -> Option<InSyncChange> {
         let mut led = self.partitions.led_mut(key)?;
+        led.tell_positions(key);
         let ends = (led.partition.log_end(), led.partition.high_watermark());
         let leader_epoch = led.partition.leader_epoch();
         let Copies::Led(copies) = &mut led.copies else {
@@ -65,9 +64,11 @@ impl Shard {
                 let is_same = registration.is_some_and(|now| now.broker_epoch == broker_epoch);
                 is_same && image.serves(node)
             };
+            let lag_max =
+                Duration::from_millis(image.settings().cluster.replica_lag_max_ms.unsigned_abs());
             let wanted = copies
                 .replicas
-                .wanted(ends, at.since_start(), LAG_MAX, is_running)?;
+                .wanted(ends, at.since_start(), lag_max, is_running)?;
             let registered = |node: NodeId| Some(image.registration(node)?.broker_epoch);
             let in_sync = wanted
                 .into_iter()

@@ -83,8 +83,6 @@ impl Shard {
             self.expire_producers(now_ms).await;
             for key in self.partitions.keys() {
                 self.retain(key, now_ms, by_age);
-                // The leader decides about its copies.
-                self.follow_log_start(key).await;
                 yield_if_needed().await;
             }
             self.metrics().topics.show_log_bytes();
@@ -121,6 +119,7 @@ fn clean(hosted: &Hosted, key: PartitionKey, now_ms: i64) {
         max_compaction_lag_ms: settings.max_compaction_lag_ms,
         min_cleanable_dirty_ppm: settings.min_cleanable_dirty_ratio.0,
         delete_retention_ms: settings.delete_retention_ms,
+        keeps_tombstones: !hosted.all_copies_are_in_sync(),
     };
     let decided = hosted.partition.last_stable_offset();
     hosted.lane.clean(key, policy, decided, now_ms);

@@ -63,7 +63,7 @@ impl Passed {
             let horizon = now_ms.saturating_add(policy.delete_retention_ms);
             return with_horizon(batch, horizon).map(Remains::Part);
         }
-        let expired = now_ms >= batch.base_timestamp() && !must_stay;
+        let expired = now_ms >= batch.base_timestamp() && !must_stay && !policy.keeps_tombstones;
         Ok(if expired {
             Remains::Nothing
         } else {

@@ -64,6 +64,9 @@ impl Lane {
         let Some(file) = self.wal_file(epoch).await else {
             return Ok(()); // The lane stopped during the wait, so nothing is acknowledged.
         };
+        if let Some(observer) = self.observer() {
+            observer.writing(&mut commit.ends.iter().map(|(_, key, end)| (*key, *end)));
+        }
         let begun = now();
         let sync = self.state.borrow().config.sync;
         self.commit_under_way.set(true);

@@ -62,6 +62,8 @@ ALLOWED = [
     Allowed("DescribeConfigs", "broker, all",
             r".*\[group\.(consumer\.(min\.)?heartbeat\.interval\.ms|coordinator\.rebalance\.protocols)\].*\.value",
             "heartbeats are cheap here, so groups move sooner; the streams protocol is not served"),
+    Allowed("DescribeConfigs", "broker, all", r".*\[replica\.lag\.time\.max\.ms\].*\.value",
+            "producers wait 10 s for a copy that hangs, not 30"),
     Allowed("DeleteRecords", "compacted only", r".*\.partitions\[9\]\.error_code",
             "what the topic allows is judged before its partitions"),
     Allowed("DescribeLogDirs", "all", r".*\[both\]\.partitions\[0\]\.partition_size",

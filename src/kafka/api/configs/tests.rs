@@ -165,7 +165,7 @@ fn brokers_and_loggers_are_described() {
     // Proves the table of a broker, what is fixed, what has no value, and the logger.
     let host = TestHost::new(&[]);
     let broker = described(&host, resource(BROKER, "1", None), false);
-    assert_eq!(broker.configs.len(), table::brokers().len());
+    assert_eq!(broker.configs.len(), table::brokers(|_| false).count());
     let of = |name: &str| {
         broker
             .configs
