@@ -239,6 +239,11 @@ impl Image {
         self.nodes.get(&node).map(|node| &node.registration)
     }
 
+    /// The rack of a node, if it has one.
+    pub fn rack(&self, node: NodeId) -> Option<&str> {
+        self.registration(node)?.rack.as_deref()
+    }
+
     /// Whether a node is registered and in service.
     pub fn serves(&self, node: NodeId) -> bool {
         self.nodes.get(&node).is_some_and(|node| !node.is_fenced)

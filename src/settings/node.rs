@@ -38,7 +38,7 @@ section! {
         spin_us: u64 = 200, Between(0, 10_000), File,
             Tested("a_core_does_not_look_for_work_after_a_timer_or_a_heartbeat");
         /// The rack of this node, shown to clients. Replicas of a partition are placed in different
-        /// racks.
+        /// racks as far as possible. Consumers with the same `client.rack` read from this node.
         rack: Option<String> = None, TextBytes(LABEL_BYTES_MAX), Node(&["broker.rack"]),
             Tested("a_node_shows_what_its_file_says_of_it");
     }

@@ -17,6 +17,7 @@ use streambus_shards::{spawn, wall_ms, yield_if_needed};
 use streambus_storage::{Lane, RecoveredPartition};
 
 use super::Shard;
+use super::asks::ReadFrom;
 use super::copies::Copies;
 use super::roles::{Role, RoleEvent};
 use super::waiters::{End, Waiters};
@@ -100,6 +101,12 @@ impl Partitions {
     pub(super) fn led(&self, key: PartitionKey) -> Option<Ref<'_, Hosted>> {
         let all = self.0.borrow();
         Ref::filter_map(all, |all| all.get(&key).filter(|one| one.is_led())).ok()
+    }
+
+    /// A partition that this core may serve to a consumer.
+    pub(super) fn readable(&self, key: PartitionKey, copy: ReadFrom) -> Option<Ref<'_, Hosted>> {
+        let hosted = self.get(key)?;
+        (hosted.is_led() || (copy == ReadFrom::Here && hosted.is_copying())).then_some(hosted)
     }
 
     /// A partition that this core leads, mutable.
@@ -329,17 +336,24 @@ impl Shard {
         key: PartitionKey,
         current_leader_epoch: i32,
     ) -> Result<Ref<'_, Hosted>, ErrorCode> {
-        let led = self.partitions.led(key);
-        let led = led.ok_or(ErrorCode::NotLeaderOrFollower)?;
-        let epoch = led.partition.leader_epoch().0;
-        if current_leader_epoch >= 0 && current_leader_epoch < epoch {
-            return Err(ErrorCode::FencedLeaderEpoch);
-        }
-        if current_leader_epoch > epoch {
-            return Err(ErrorCode::UnknownLeaderEpoch);
-        }
-        Ok(led)
+        in_epoch(self.partitions.led(key), current_leader_epoch)
     }
+}
+
+/// The partition, unless the client knows another leader epoch. -1 means any.
+pub(super) fn in_epoch(
+    hosted: Option<Ref<'_, Hosted>>,
+    current_leader_epoch: i32,
+) -> Result<Ref<'_, Hosted>, ErrorCode> {
+    let hosted = hosted.ok_or(ErrorCode::NotLeaderOrFollower)?;
+    let epoch = hosted.partition.leader_epoch().0;
+    if current_leader_epoch >= 0 && current_leader_epoch < epoch {
+        return Err(ErrorCode::FencedLeaderEpoch);
+    }
+    if current_leader_epoch > epoch {
+        return Err(ErrorCode::UnknownLeaderEpoch);
+    }
+    Ok(hosted)
 }
 
 /// The producers of a recovered partition at its last flush. `None` if this build cannot decode them.

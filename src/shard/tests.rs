@@ -25,7 +25,7 @@ use streambus_storage::{Lane, LaneConfig, PartitionKey};
 
 use super::asks::{
     Acks, AnyAnswer, AnyAsk, AppendItem, AppendOrigin, AppendRefusal, AwaitItem,
-    CoordinatorRequest, HasStarted, MarkerPlace, ReadItem,
+    CoordinatorRequest, HasStarted, MarkerPlace, ReadFrom, ReadItem,
 };
 use super::elsewhere::Markers;
 use super::{Handled, LeaderLog, LeadershipObserver, OpenedLane, Shard, Space};
@@ -511,6 +511,7 @@ async fn many_partitions(shard: Rc<Shard>) {
     const PARTITIONS: usize = 3_000;
     let topic = create(&shard, "many", &[0; PARTITIONS]);
     let item = |index| AwaitItem {
+        copy: ReadFrom::Leader,
         key: PartitionKey { topic, index },
         seen: Offset(0),
         isolation: Isolation::ReadUncommitted,
@@ -636,6 +637,7 @@ async fn aborted(shard: &Rc<Shard>, key: PartitionKey) -> Vec<(i64, i64)> {
     let (mut from, mut found) = (0, BTreeSet::new());
     loop {
         let item = ReadItem {
+            copy: ReadFrom::Leader,
             key,
             from,
             bytes_max: 20_000,

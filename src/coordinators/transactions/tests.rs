@@ -19,7 +19,8 @@ use crate::coordinators::groups::{Client, GroupCoordinator};
 use crate::coordinators::requests::GroupRequest;
 use crate::coordinators::topics::OFFSETS_TOPIC;
 use crate::shard::asks::{
-    Acks, AppendItem, AppendOrigin, AppendOutcome, ReadItem, ReadOutcome, TransactionalWriter,
+    Acks, AppendItem, AppendOrigin, AppendOutcome, ReadFrom, ReadItem, ReadOutcome,
+    TransactionalWriter,
 };
 use crate::shard::tests::{create, on_a_core};
 
@@ -132,6 +133,7 @@ impl Rig {
 
     async fn read(&self, key: PartitionKey, isolation: Isolation) -> ReadOutcome {
         let item = ReadItem {
+            copy: ReadFrom::Leader,
             key,
             from: 0,
             bytes_max: 1 << 20,

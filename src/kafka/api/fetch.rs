@@ -1,5 +1,6 @@
 //! `Fetch`.
 
+mod racks;
 pub(crate) mod session;
 mod wait;
 
@@ -27,7 +28,7 @@ use super::request_memory::Steps;
 use super::resolve::{Operation, partition};
 use super::response::{ReplyTo, ResponseError, Slices, pinned_bytes_max};
 use crate::kafka::broker::Broker;
-use crate::shard::asks::{AwaitItem, ReadItem, ReadOutcome};
+use crate::shard::asks::{AwaitItem, ReadFrom, ReadItem, ReadOutcome};
 use crate::shard::nanos;
 use session::{Plan, SessionRequest, Told, Wanted};
 use streambus_rules::partition::Isolation;
@@ -51,6 +52,16 @@ struct Asked {
     bytes_min: usize,
     bytes_max: usize,
     isolation: Isolation,
+    /// The consumer's rack, or nothing.
+    rack: Box<str>,
+}
+
+impl Asked {
+    fn copy(&self, call: &Call, key: PartitionKey) -> ReadFrom {
+        call.broker
+            .shard
+            .image(|image| racks::closest(image, key, &self.rack))
+    }
 }
 
 /// A decoded fetch request that no longer refers to its frame.
@@ -69,6 +80,7 @@ impl Wish {
             .min(limits.fetch_wait_max_ms);
         let asked = Asked {
             wait: Duration::from_millis(wait_ms),
+            rack: (&*request.rack_id).into(),
             bytes_min: number(request.min_bytes),
             bytes_max: number(request.max_bytes).min(limits.fetch_response_bytes_max),
             isolation: match request.isolation_level {
@@ -103,7 +115,13 @@ pub(super) async fn fetch(
     };
     let figures = &broker.shard.metrics().fetch;
     figures.parse_ns.record(nanos(began.elapsed()));
-    let outcomes = read_enough(call, &plan.wanted, &asked).await;
+    let mut outcomes = read_enough(call, &plan.wanted, &asked).await;
+    for outcome in &mut outcomes {
+        if outcome.error == ErrorCode::OffsetNotAvailable {
+            // All clients know this code, look for the leader, and ask again.
+            *outcome = ReadOutcome::failed(ErrorCode::NotLeaderOrFollower);
+        }
+    }
     let found = now();
     let bytes: usize = outcomes.iter().map(ReadOutcome::bytes).sum();
     figures.bytes.increment(bytes as u64);
@@ -205,7 +223,7 @@ async fn read_enough(call: &Call, wanted: &[Wanted], asked: &Asked) -> Vec<ReadO
     let figures = &broker.shard.metrics().fetch;
     loop {
         let crowded = broker.in_flight.crowded();
-        let (keys, items) = reads(call, wanted, asked.isolation).await;
+        let (keys, items) = reads(call, wanted, asked).await;
         let bytes_max = asked.bytes_max.min(answer_bytes_max(broker));
         let reading = now();
         let read = {
@@ -223,13 +241,7 @@ async fn read_enough(call: &Call, wanted: &[Wanted], asked: &Asked) -> Vec<ReadO
                 Err(code) => ReadOutcome::failed(*code),
             })
             .collect();
-        // A leader that is not sure where its log ends usually knows it a moment later.
-        let failed = outcomes.iter().any(|outcome| {
-            !matches!(
-                outcome.error,
-                ErrorCode::None | ErrorCode::OffsetNotAvailable
-            )
-        });
+        let failed = outcomes.iter().any(ends_the_wait);
         let left = deadline.since(now());
         let full =
             broker.parked.get() + wanted.len() > limits.parked_fetches_max * PARKED_PARTITIONS_EACH;
@@ -252,6 +264,7 @@ async fn read_enough(call: &Call, wanted: &[Wanted], asked: &Asked) -> Vec<ReadO
                 }),
                 isolation: asked.isolation,
                 bytes_max: found.bytes_left(),
+                copy: asked.copy(call, key.ok()?),
             })
         });
         let waits = waits.collect();
@@ -270,6 +283,16 @@ async fn read_enough(call: &Call, wanted: &[Wanted], asked: &Asked) -> Vec<ReadO
                 .collect();
         }
     }
+}
+
+/// Whether the client must get this result at once. A copy that is not sure where its log ends
+/// usually knows it a moment later.
+fn ends_the_wait(outcome: &ReadOutcome) -> bool {
+    let may_wait = matches!(
+        outcome.error,
+        ErrorCode::None | ErrorCode::OffsetNotAvailable
+    );
+    !may_wait || outcome.closer.is_some()
 }
 
 /// The size limit of the next response: a fraction of the room that is left, so that a few slow
@@ -310,7 +333,7 @@ impl Drop for Counted<'_> {
 type Keys = Vec<Result<PartitionKey, ErrorCode>>;
 
 /// The keys of the requested partitions, and a read for each that exists.
-async fn reads(call: &Call, wanted: &[Wanted], isolation: Isolation) -> (Keys, Vec<ReadItem>) {
+async fn reads(call: &Call, wanted: &[Wanted], asked: &Asked) -> (Keys, Vec<ReadItem>) {
     let mut keys = Keys::with_capacity(wanted.len());
     let mut items = Vec::new();
     let mut steps = Steps::default();
@@ -324,7 +347,8 @@ async fn reads(call: &Call, wanted: &[Wanted], isolation: Isolation) -> (Keys, V
                 from: wanted.fetch_offset,
                 bytes_max: usize::try_from(wanted.bytes_max).unwrap_or(0),
                 whole_first: true,
-                isolation,
+                isolation: asked.isolation,
+                copy: asked.copy(call, key),
                 current_leader_epoch: wanted.current_leader_epoch,
             });
         }
@@ -397,17 +421,13 @@ async fn answer(
     let mut topics: Vec<TopicPart<'_>> = Vec::new();
     let mut places: FxHashMap<&TopicRef, usize> = FxHashMap::default();
     let mut steps = Steps::default();
-    for (wanted, mut outcome) in plan.wanted.iter().zip(outcomes) {
+    for (wanted, outcome) in plan.wanted.iter().zip(outcomes) {
         steps.next().await;
-        if outcome.error == ErrorCode::OffsetNotAvailable {
-            // All clients know this code, look for the leader, and ask again.
-            outcome = ReadOutcome::failed(ErrorCode::NotLeaderOrFollower);
-        }
         let bytes = outcome.bytes();
         let told = Told {
             high_watermark: outcome.high_watermark,
             log_start: outcome.log_start,
-            failed: outcome.error != ErrorCode::None,
+            failed: ends_the_wait(&outcome),
         };
         let mut sessions = broker.sessions.borrow_mut();
         let changed = sessions.changed(plan, wanted, told, bytes > 0);
@@ -430,6 +450,9 @@ async fn answer(
             log_start_offset: outcome.log_start,
             aborted_transactions: aborted_transactions(isolation, &outcome),
             records: Records::Splice(bytes),
+            preferred_read_replica: outcome.closer.map_or(-1, |copy| {
+                call.routing(|shown| shown.broker_of(copy.node, copy.lane).0)
+            }),
             ..PartitionData::default()
         });
         if bytes > 0 {

@@ -170,7 +170,8 @@ impl Shown<'_> {
         brokers.collect()
     }
 
-    fn broker_of(&self, node: NodeId, lane: u16) -> BrokerId {
+    /// The broker that has a lane of a node.
+    pub(crate) fn broker_of(&self, node: NodeId, lane: u16) -> BrokerId {
         let cores = self.size_of(node).map_or(1, |(cores, _)| cores);
         self.id(node, lane % cores)
     }

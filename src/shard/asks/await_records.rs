@@ -9,8 +9,8 @@ use streambus_shards::Traffic;
 use streambus_shards::sync::{any, either};
 use streambus_storage::PartitionKey;
 
-use super::Ask;
 use super::owners::{AboutPartition, let_others_run};
+use super::{Ask, ReadFrom};
 use crate::shard::Shard;
 use crate::shard::waiters::{End, FetchWait};
 
@@ -33,7 +33,7 @@ impl Ask for AwaitRecords {
         let mut entries = Vec::with_capacity(self.items.len());
         for (place, item) in self.items.iter().enumerate() {
             let_others_run(place).await;
-            let Some(led) = shard.partitions.led(item.key) else {
+            let Some(led) = shard.partitions.readable(item.key, item.copy) else {
                 return;
             };
             let end = End::seen_by(item.isolation);
@@ -65,6 +65,8 @@ pub struct AwaitItem {
     pub isolation: Isolation,
     /// How many more bytes of this partition the fetch can use.
     pub bytes_max: usize,
+    /// Which copy serves the client.
+    pub copy: ReadFrom,
 }
 
 impl AboutPartition for AwaitItem {

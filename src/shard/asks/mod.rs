@@ -48,7 +48,7 @@ pub use find_transactions::{DescribeTransaction, ListTransactions};
 pub use list_producers::ListProducers;
 pub use owners::Question;
 pub use partition_sizes::{PartitionSize, PartitionSizes};
-pub use read::{Read, ReadEnd, ReadItem, ReadOutcome};
+pub use read::{Read, ReadEnd, ReadFrom, ReadItem, ReadOutcome};
 pub use renew_lease::RenewLease;
 pub use stop::{BeginStop, ConnectionsClosed, HasStarted};
 pub use submit::{CONTROLLER_CORE, SubmitCommand};

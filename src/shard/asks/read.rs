@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use streambus_metadata::Replica;
 use streambus_planted as planted;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
@@ -14,6 +15,7 @@ use super::Ask;
 use super::owners::{AboutPartition, CORE_ENDED};
 use crate::error;
 use crate::shard::Shard;
+use crate::shard::hosted::in_epoch;
 use crate::shard::waiters::End;
 
 /// Partitions that are read before other tasks run: about 100 µs.
@@ -52,6 +54,19 @@ pub struct ReadItem {
     pub isolation: Isolation,
     /// The leader epoch that the client knows, or -1.
     pub current_leader_epoch: i32,
+    /// Which copy serves the client.
+    pub copy: ReadFrom,
+}
+
+/// Which copy of a partition serves a consumer. One that names its rack reads there (KIP-392).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ReadFrom {
+    /// The leader.
+    Leader,
+    /// The copy on this node, which is in sync and in the consumer's rack.
+    Here,
+    /// This follower. The leader only names it.
+    Follower(Replica),
 }
 
 /// Why a read ended.
@@ -85,6 +100,8 @@ pub struct ReadOutcome {
     pub next_offset: i64,
     /// For `read_committed`: the aborted transactions that may have records in this result.
     pub aborted: Vec<AbortedTransaction>,
+    /// The follower that the client should read from instead.
+    pub closer: Option<Replica>,
 }
 
 impl ReadOutcome {
@@ -99,6 +116,7 @@ impl ReadOutcome {
             end: ReadEnd::NoMore,
             next_offset: -1,
             aborted: Vec::new(),
+            closer: None,
         }
     }
 
@@ -162,53 +180,53 @@ impl Shard {
         outcomes
     }
 
+    /// The result of a read without its records. Also where they are and where they end, if the
+    /// client may see any.
+    fn bounds(&self, item: &ReadItem) -> (ReadOutcome, Option<(Rc<Lane>, Offset)>) {
+        let hosted = self.partitions.readable(item.key, item.copy);
+        let hosted = match in_epoch(hosted, item.current_leader_epoch) {
+            Ok(hosted) => hosted,
+            Err(code) => return (ReadOutcome::failed(code), None),
+        };
+        let (from, partition) = (Offset(item.from), &hosted.partition);
+        let mut outcome = ReadOutcome {
+            high_watermark: partition.high_watermark().0,
+            last_stable_offset: partition.last_stable_offset().0,
+            log_start: partition.log_start().0,
+            ..ReadOutcome::failed(ErrorCode::None)
+        };
+        // The client must not believe that it has read everything, or too much.
+        let is_at_end = from >= hosted.end(End::seen_by(item.isolation));
+        let is_ahead = !hosted.is_led() && from > partition.high_watermark();
+        if is_ahead || (is_at_end && !self.knows_the_end(&hosted)) {
+            outcome.error = ErrorCode::OffsetNotAvailable;
+            return (outcome, None);
+        }
+        match (partition.readable_until(from, item.isolation), item.copy) {
+            (Err(_), _) => outcome.error = ErrorCode::OffsetOutOfRange,
+            (Ok(_), ReadFrom::Follower(copy)) => outcome.closer = Some(copy),
+            (Ok(until), _) if from < until => {
+                return (outcome, Some((Rc::clone(&hosted.lane), until)));
+            }
+            (Ok(_), _) => {}
+        }
+        (outcome, None)
+    }
+
     /// Reads one partition up to the last record that the client may see.
     async fn read_one(&self, item: &ReadItem) -> ReadOutcome {
-        let (lane, from, until, mut outcome) = {
-            let led = match self.led_in_epoch(item.key, item.current_leader_epoch) {
-                Ok(led) => led,
-                Err(code) => return ReadOutcome::failed(code),
-            };
-            let outcome = ReadOutcome {
-                error: ErrorCode::None,
-                high_watermark: led.partition.high_watermark().0,
-                last_stable_offset: led.partition.last_stable_offset().0,
-                log_start: led.partition.log_start().0,
-                records: Vec::new(),
-                end: ReadEnd::NoMore,
-                next_offset: -1,
-                aborted: Vec::new(),
-            };
-            let from = Offset(item.from);
-            if from >= led.end(End::seen_by(item.isolation)) && !self.knows_the_end(&led) {
-                // The client must not believe that it has read everything, or too much.
-                return ReadOutcome {
-                    error: ErrorCode::OffsetNotAvailable,
-                    ..outcome
-                };
-            }
-            match led.partition.readable_until(from, item.isolation) {
-                Ok(until) => (Rc::clone(&led.lane), from, until, outcome),
-                Err(_) => {
-                    return ReadOutcome {
-                        error: ErrorCode::OffsetOutOfRange,
-                        ..outcome
-                    };
-                }
-            }
-        };
-        if from == until {
+        let (mut outcome, records) = self.bounds(item);
+        let Some((lane, until)) = records else {
             return outcome;
-        }
+        };
         if item.bytes_max == 0 && !item.whole_first {
             outcome.end = ReadEnd::PartitionLimit;
             return outcome;
         }
-        let from = if planted::on("read-from-the-next") && from.next() < until {
-            from.next()
-        } else {
-            from
-        };
+        let mut from = Offset(item.from);
+        if planted::on("read-from-the-next") && from.next() < until {
+            from = from.next();
+        }
         let read = match lane.read(item.key, from, item.bytes_max, until) {
             Ok(ReadPlan::Ready(batches)) => Ok(batches),
             Ok(ReadPlan::Cold(cold)) => cold.read().await,
@@ -252,9 +270,9 @@ impl Shard {
         // The lane determines what it has saved before it first awaits. So no snapshot happens
         // between the two answers, and each transaction is in exactly one of them.
         let newest: Vec<AbortedTransaction> = {
-            let led = self.partitions.led(key);
-            let led = led.ok_or(ErrorCode::NotLeaderOrFollower)?;
-            let newest = led.partition.aborted_since_snapshot(from, until);
+            let hosted = self.partitions.readable(key, ReadFrom::Here);
+            let hosted = hosted.ok_or(ErrorCode::NotLeaderOrFollower)?;
+            let newest = hosted.partition.aborted_since_snapshot(from, until);
             newest.copied().collect()
         };
         let stored = lane.aborted_between(key, from, until).await;

@@ -67,6 +67,10 @@ impl Followed {
         }
     }
 
+    pub(super) fn is_copying(&self) -> bool {
+        self.step == Step::Copy
+    }
+
     fn compare_again(&mut self, key: PartitionKey) {
         self.step = Step::Compare;
         self.tell(key);

@@ -21,6 +21,8 @@ pub(in crate::shard) struct Led {
     /// The number of copies, without those that a move adds.
     pub(super) count: usize,
     pub(super) all_are_in_sync: bool,
+    /// Whether consumers may read from followers. These then need each new high watermark at once.
+    pub(super) followers_serve: bool,
     /// The end of the batches that can be sent. They need not be durable here yet: if this node
     /// loses them, it leads under another epoch, and the followers remove them.
     sendable_end: Offset,
@@ -85,6 +87,7 @@ impl Led {
             replicas,
             count,
             all_are_in_sync: place.in_sync.len() == place.replicas.len(),
+            followers_serve: false,
             sendable_end: log.durable_end(),
             readers: Vec::new(),
         }
@@ -171,6 +174,7 @@ impl Shard {
         }
         let FollowingNode { node, broker_epoch } = follower;
         let now = now().since_start();
+        led.followers_serve |= self.image(|image| image.rack(node).is_some());
         led.replicas.joined(node, broker_epoch, log_end, now);
         led.readers.retain(|reader| reader.node != node);
         led.readers.push(Reader {

@@ -197,6 +197,12 @@ impl Hosted {
         self.settings.min_insync_replicas.min(led.count)
     }
 
+    /// Whether this is a follower whose log continues its leader's.
+    pub(super) fn is_copying(&self) -> bool {
+        matches!(&self.copies, Copies::Followed(followed) if followed.is_copying())
+            && !self.is_being_cut
+    }
+
     /// Whether other nodes have copies.
     pub(super) fn is_copied(&self) -> bool {
         !matches!(self.copies, Copies::None)
@@ -234,6 +240,9 @@ impl Hosted {
                 partition.advance_high_watermark(committed);
             }
         });
+        if matches!(&self.copies, Copies::Led(led) if led.followers_serve) {
+            self.tell_positions(key);
+        }
     }
 
     /// Looks again at what is committed, because something is new about the other copies.
