@@ -65,17 +65,20 @@ impl PartitionPlace {
         }
     }
 
+    /// Whether the copy on `node` is known to have all committed records.
+    pub fn is_complete_on(&self, node: NodeId) -> bool {
+        self.in_sync.contains(&node) || self.eligible_leaders.contains(&node)
+    }
+
     /// The lane of the leading copy.
     pub fn leader_lane(&self) -> u16 {
         self.lane_on(self.leader).expect("the leader has a copy")
     }
 
-    /// Whether this can replace `before`: epochs never go back, and copies stay on their lanes.
+    /// Whether this can replace `before`: epochs never go back. After a snapshot, a copy may be on
+    /// another lane, because it has left its node and come back.
     fn follows(&self, before: &PartitionPlace) -> bool {
-        let stays = |copy: &Replica| self.lane_on(copy.node).is_none_or(|lane| lane == copy.lane);
-        self.leader_epoch >= before.leader_epoch
-            && self.partition_epoch > before.partition_epoch
-            && before.replicas.iter().all(stays)
+        self.leader_epoch >= before.leader_epoch && self.partition_epoch > before.partition_epoch
     }
 
     /// Whether each node has at most one copy, and the leader has one.

@@ -398,7 +398,9 @@ fn check_partition(
 ) -> Result<(), String> {
     let topic = image.topic_by_id(found.key.topic);
     let place = topic.and_then(|topic| topic.partition(found.key.index));
-    let belongs = place.and_then(|place| place.lane_on(node));
+    // A copy that does not count may have left the node and come back to another lane.
+    let counts = place.filter(|place| place.is_complete_on(node));
+    let belongs = counts.and_then(|place| place.lane_on(node));
     if let Some(other) = belongs.filter(|other| *other != lane) {
         return Err(format!(
             "belongs to lane {other}; rename the lane directories to their original names"

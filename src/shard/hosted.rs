@@ -234,11 +234,16 @@ impl Shard {
             let place = topic.partition(index);
             let held =
                 place.and_then(|place| Some((place, place.lane_on(node)?, Role::of(node, place)?)));
-            let Some((place, lane, role)) = held else {
-                events.extend(self.give_up(key));
-                continue;
+            let here =
+                held.and_then(|(place, lane, role)| Some((place, self.lanes.get(lane)?, role)));
+            // After a snapshot, the partition may be on another lane of this node.
+            let stays = |known: Ref<'_, Hosted>| {
+                here.is_some_and(|(_, lane, _)| Rc::ptr_eq(lane, &known.lane))
             };
-            let Some(lane) = self.lanes.get(lane) else {
+            if !self.partitions.get(key).is_none_or(stays) {
+                events.extend(self.give_up(key));
+            }
+            let Some((place, lane, role)) = here else {
                 continue;
             };
             if self.lanes.is_dropping(key) {
@@ -267,29 +272,40 @@ impl Shard {
                     self.producers.entered(key, id, at_ms);
                 }
             }
-            if before.is_some_and(|before| before != role) {
-                hosted.role = role;
-                hosted.partition.begin_epoch(role.epoch());
-                hosted.waiters.wake_all();
-            }
-            match &mut hosted.copies {
-                Copies::Led(led) if before == Some(role) => {
-                    led.decided(place, self.settled_copies(key));
-                }
-                Copies::Followed(_) if before == Some(role) => {}
-                // A partition without copies may have got some.
-                copies => *copies = self.copies(key, role, place, &hosted.partition),
-            }
-            if !hosted.is_being_cut {
-                hosted.look_at_copies(key);
-                hosted.tell_copies(key);
-            }
+            self.assume_role(hosted, key, place, role);
             let is_ready = |event: &RoleEvent| {
                 !hosted.is_being_cut || !matches!(event, RoleEvent::BecameLeader(..))
             };
             events.extend(RoleEvent::between(key, before, Some(role)).filter(is_ready));
         }
         events
+    }
+
+    /// Gives a partition its current role and copies.
+    fn assume_role(
+        &self,
+        hosted: &mut Hosted,
+        key: PartitionKey,
+        place: &PartitionPlace,
+        role: Role,
+    ) {
+        let is_same = std::mem::replace(&mut hosted.role, role) == role;
+        if !is_same {
+            hosted.partition.begin_epoch(role.epoch());
+            hosted.waiters.wake_all();
+        }
+        match &mut hosted.copies {
+            Copies::Led(led) if is_same && place.replicas.len() > 1 => {
+                led.decided(place, self.settled_copies(key))
+            }
+            Copies::Followed(_) if is_same => {}
+            // A partition may also have got its first copies, or lost its last.
+            copies => *copies = self.copies(key, role, place, &hosted.partition),
+        }
+        if !hosted.is_being_cut {
+            hosted.look_at_copies(key);
+            hosted.tell_copies(key);
+        }
     }
 
     /// Removes the partitions of a deleted topic, and frees their space.

@@ -140,9 +140,11 @@ impl Shard {
                 let key = found.key;
                 let topic = image.topic_by_id(key.topic);
                 let place = topic.and_then(|topic| topic.partition(key.index));
-                let has_moved = place.is_some_and(|place| place.lane_on(image.node()).is_none());
+                let has_moved =
+                    place.is_some_and(|place| place.lane_on(image.node()) != Some(number));
                 if image.deleted_topics().contains(&key.topic) || has_moved {
                     tracing::info!(partition = %key, has_moved, "a lane has a partition that was deleted or moved to other nodes; it is dropped");
+                    lanes.begin_dropping(key);
                     dead.push((Rc::clone(&lane), found.key));
                 } else {
                     recovered.insert(found.key, found);
