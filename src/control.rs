@@ -14,7 +14,7 @@ mod old_log;
 pub mod quorum;
 
 pub use controller::{Controller, Publish, Submit};
-pub use quorum::Leaseholder;
+pub use quorum::{Leaseholder, QuorumState};
 
 /// The limits on the metadata, from a node's settings.
 pub fn limits(config: &Config) -> Limits {

@@ -30,6 +30,8 @@ pub struct CoreMetrics {
     pub connections: ConnectionMetrics,
     /// Messages to other cores.
     pub mesh: MeshMetrics,
+    /// Other nodes, and the copies on them.
+    pub cluster: ClusterMetrics,
     /// Commits of the core's lanes.
     pub wal: WalMetrics,
     /// The state of the core's lanes.
@@ -143,6 +145,18 @@ pub struct MeshMetrics {
     pub hops: Counter,
     /// Messages that had to wait because the ring was full.
     pub full: Counter,
+}
+
+/// Other nodes, and the copies on them. All are 0 on a node that is alone.
+pub struct ClusterMetrics {
+    /// 1 while no controller answers.
+    pub cut_off: Gauge,
+    /// Led partitions with copies that are not in sync.
+    pub under_replicated: Gauge,
+    /// Led partitions with too few copies in sync.
+    pub under_minimum: Gauge,
+    /// Messages to followers.
+    pub sends: Counter,
 }
 
 /// Commits of one core's lanes.
@@ -295,6 +309,12 @@ impl CoreMetrics {
             mesh: MeshMetrics {
                 hops: counter(families::MESH_HOPS),
                 full: counter(families::MESH_FULL),
+            },
+            cluster: ClusterMetrics {
+                cut_off: gauge(families::CLUSTER_CUT_OFF),
+                under_replicated: gauge(families::CLUSTER_UNDER_REPLICATED),
+                under_minimum: gauge(families::CLUSTER_UNDER_MINIMUM),
+                sends: counter(families::CLUSTER_SENDS),
             },
             wal: WalMetrics {
                 sync_ns: histogram(families::WAL_SYNC),

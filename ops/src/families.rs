@@ -75,6 +75,14 @@ families! {
         "Requests to other cores, for their partitions or for metadata.";
     MESH_FULL = "streambus_mesh_full_total", Kind::Counter,
         "Messages to other cores that had to wait because the ring was full.";
+    CLUSTER_CUT_OFF = "streambus_cluster_cut_off", Kind::Gauge,
+        "1 while no controller answers this node, so that it refuses records, else 0.";
+    CLUSTER_UNDER_REPLICATED = "streambus_cluster_under_replicated_partitions", Kind::Gauge,
+        "Partitions led here with copies that are not in sync.";
+    CLUSTER_UNDER_MINIMUM = "streambus_cluster_under_min_in_sync_partitions", Kind::Gauge,
+        "Partitions led here with fewer copies in sync than min.insync.replicas.";
+    CLUSTER_SENDS = "streambus_cluster_sends_total", Kind::Counter,
+        "Messages to cores that copy from this one. Each may have batches of many partitions.";
     WAL_SYNC = "streambus_wal_sync_seconds", LATENCY,
         "Time of one write-ahead log commit, from the write to the end of its sync.";
     WAL_COMMIT = "streambus_wal_commit_bytes", SIZE,

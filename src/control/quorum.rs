@@ -21,7 +21,7 @@ use raft::eraftpb::{ConfChange, ConfChangeType, Entry, Message, MessageType, Sna
 use raft::{RawNode, ReadState, SnapshotStatus, StateRole, Storage as _};
 use streambus_metadata::{
     Change, Command, Decision, Delta, Image, Member, MetadataIndex, NodeFile, RecordError, Refusal,
-    apply, next_voter,
+    Standing, apply, next_voter,
 };
 use streambus_shards::sync::{Slot, either};
 use streambus_shards::{Instant, now, rng_u64, sleep};
@@ -30,8 +30,8 @@ use streambus_storage::journal::{EntryId, Journal};
 
 use super::controller::too_large;
 use super::log::LogError;
-pub use heartbeats::Leaseholder;
-use leading::Leading;
+pub use heartbeats::{Leaseholder, QuorumState};
+use leading::{BALANCE_EVERY, Leading};
 pub use office::{ClusterRules, Office, Own};
 use store::Store;
 
@@ -47,8 +47,6 @@ const MESSAGE_BYTES_MAX: u64 = 1 << 20;
 const UNCOMMITTED_BYTES_MAX: u64 = 64 << 20;
 /// How long a node may take to install a snapshot. Then Raft looks whether it has it.
 const SNAPSHOT_WITHIN: Duration = Duration::from_secs(1);
-/// How often leadership returns to the preferred copies.
-const BALANCE_EVERY: Duration = Duration::from_secs(5);
 /// An observer may get a vote if it lacks no more entries than this.
 const ENTRIES_BEHIND_MAX: u64 = 100;
 /// How long a command waits while the cluster has no controller.
@@ -140,6 +138,14 @@ impl Quorum {
             }
             let left = self.next_tick.since(now());
             either(came, sleep(left)).await;
+            let late = self.next_tick.elapsed();
+            if let Some(leading) = self
+                .leading
+                .as_mut()
+                .filter(|_| late > TICK && !left.is_zero())
+            {
+                leading.stood_still(late);
+            }
         }
     }
 
@@ -219,8 +225,20 @@ impl Quorum {
             .last()
             .and_then(|state| state.request_ctx.first_chunk());
         if let (Some(leading), Some(round)) = (&mut self.leading, round) {
+            let raft = &self.raft.raft;
+            let log_end = |voter: &Member| {
+                Some((
+                    voter.node,
+                    MetadataIndex(raft.prs().get(voter.raft_id)?.matched),
+                ))
+            };
+            let state = QuorumState {
+                controller: self.office.own().node,
+                term: raft.term,
+                log_ends: leading.image.voters().iter().filter_map(log_end).collect(),
+            };
             for (node, grant) in leading.confirmed(u64::from_le_bytes(*round)) {
-                self.office.grant(node, grant);
+                self.office.grant(node, grant, &state);
             }
         }
     }
@@ -286,7 +304,9 @@ impl Quorum {
         let Some(leading) = &mut self.leading else {
             return;
         };
-        let is_due = leading.balanced.elapsed() >= BALANCE_EVERY;
+        let is_due = leading.next_balance <= now();
+        let disks = heard.iter().filter_map(|one| leading.judge_disk(one));
+        let disks: Vec<Command> = disks.collect();
         let file = self.office.file().clone();
         let mut fences = leading.fences(self.office.own().node, heard, is_due);
         let office = &self.office;
@@ -303,13 +323,20 @@ impl Quorum {
                 tracing::info!(node = node.0, is_fenced, "a node changes its state");
             }
         }
+        for command in disks {
+            // The next heartbeat tries again.
+            let _ = self.decide(&command, &file);
+        }
         self.look_for_voters();
         self.resign_if_asked();
         if let Some(leading) = self.leading.as_mut().filter(|_| is_due) {
-            leading.balanced = now();
+            leading.next_balance = now() + BALANCE_EVERY;
             let forgotten = leading.forgotten();
             // They are refused if there is nothing to do.
-            let _ = self.decide(&Command::BalanceLeaders, &file);
+            if let Ok((_, None)) = self.decide(&Command::BalanceLeaders, &file) {
+                // A slow leader that has handed over can now leave the in-sync set.
+                let _ = self.decide(&Command::BalanceLeaders, &file);
+            }
             let _ = self.decide(&Command::SpreadInternalTopics, &file);
             if let Some(ids) = forgotten {
                 let _ = self.decide(&Command::ForgetTopics { ids }, &file);
@@ -317,15 +344,23 @@ impl Quorum {
         }
     }
 
-    /// Lets the voter with the most entries become the controller, if this node stops.
+    /// Lets the voter with the most entries become the controller, if this node stops or should get
+    /// less work.
     fn resign_if_asked(&mut self) {
         let raft = &self.raft.raft;
-        if self.leading.is_none() || !self.office.resigns() || raft.lead_transferee.is_some() {
+        if self.leading.is_none() || raft.lead_transferee.is_some() {
             return;
         }
         let image = self.image.borrow();
         let others = image.voters().iter();
-        let others = others.filter(|voter| voter.raft_id != raft.id && image.serves(voter.node));
+        let own = match image.standing(self.office.own().node) {
+            _ if self.office.resigns() => Standing::OutOfService,
+            // It has just started.
+            Standing::OutOfService => return,
+            standing => standing,
+        };
+        let others =
+            others.filter(|voter| voter.raft_id != raft.id && image.standing(voter.node) < own);
         let has = |id| raft.prs().get(id).map_or(0, |progress| progress.matched);
         let next = others.max_by_key(|voter| has(voter.raft_id));
         let next = next.map(|voter| voter.raft_id);
@@ -412,10 +447,7 @@ impl Quorum {
         self.raft.propose(Vec::new(), data).map_err(|_| ())?;
         let last = self.raft.raft.raft_log.last_index();
         assert_eq!(last, delta.index.0, "only the controller adds entries");
-        leading.image.absorb(&delta);
-        if let Command::RegisterNode { node, .. } = command {
-            leading.registered(*node);
-        }
+        leading.decided(&delta);
         Ok((delta.index, None))
     }
 

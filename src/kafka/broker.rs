@@ -11,7 +11,7 @@ use super::api::admin::Host;
 use super::api::fetch::session::FetchSessions;
 use super::connection::in_flight::InFlight;
 use super::connection::limits::ConnectionLimits;
-use crate::control::Submit;
+use crate::control::{QuorumState, Submit};
 use crate::coordinators::groups::GroupCoordinator;
 use crate::coordinators::producer_ids::ProducerIds;
 use crate::coordinators::transactions::TransactionCoordinator;
@@ -180,6 +180,10 @@ impl Host for Broker {
 
     fn random(&self) -> u64 {
         rng_u64()
+    }
+
+    fn quorum(&self) -> Option<Arc<QuorumState>> {
+        self.shard.quorum()
     }
 
     fn now_ms(&self) -> i64 {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
+use streambus_settings::cluster::{MAINTENANCE, SLOW_DISK};
 use streambus_settings::layers::{ConfigMap, Layers};
 use streambus_settings::topics::TopicsConfig;
 use streambus_settings::{NodeSettings, groups, table, topics};
@@ -16,7 +17,7 @@ use super::image::{ConfigScope, Image, PartitionPlace, Replica, Topic};
 use super::node::NodeId;
 use super::placement::Placement;
 use super::view::NodeFile;
-use super::{eligible, members, moves, topic_name};
+use super::{eligible, members, moves, standing, topic_name};
 
 /// The limits on the size of the metadata.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq)]
@@ -77,7 +78,7 @@ pub fn apply(image: &Image, command: &Command, file: &NodeFile) -> Result<Delta,
         Command::ChangeInSync { leader, changes } => {
             cluster::change_in_sync(image, *leader, changes)?
         }
-        Command::BalanceLeaders => cluster::balance(image)?,
+        Command::BalanceLeaders => standing::balance(image, file)?,
         Command::MovePartition {
             id,
             index,
@@ -551,6 +552,13 @@ fn alter_broker_config(
         && image.registration(node).is_none()
     {
         let message = format!("there is no node {}", node.0);
+        return Err(Refusal::new(ErrorCode::InvalidRequest, message));
+    }
+    let of_one_node = alteration
+        .names_with_values()
+        .find(|name| [MAINTENANCE, SLOW_DISK].contains(name));
+    if let (ConfigScope::Cluster, Some(name)) = (scope, of_one_node) {
+        let message = format!("{name} can't hold for all nodes; set it for one broker");
         return Err(Refusal::new(ErrorCode::InvalidRequest, message));
     }
     let fixed: Vec<&str> = alteration

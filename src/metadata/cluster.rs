@@ -14,7 +14,7 @@ use streambus_proto::ids::{LeaderEpoch, TopicId};
 
 use super::command::Refusal;
 use super::delta::Change;
-use super::image::{Image, PartitionPlace, Replica};
+use super::image::{Image, PartitionPlace};
 use super::node::{CLUSTER_ENDPOINT, NodeId, Registration};
 use super::{moves, places};
 
@@ -36,31 +36,21 @@ pub struct InSyncChange {
 }
 
 impl PartitionPlace {
-    /// The place without `node` in the in-sync set. If it was the leader, the next copy leads that
-    /// is in sync, preferably on a node that `serves`. If it was alone in the set, an eligible copy
-    /// on a node that `serves` leads. `None` if the set stays as it is, because the node is not in
-    /// it or there is no other copy.
-    pub(super) fn without(
-        &self,
-        node: NodeId,
-        serves: impl Fn(NodeId) -> bool,
-    ) -> Option<PartitionPlace> {
-        let others = self.in_sync.iter().copied().filter(|other| *other != node);
-        let in_sync: Vec<NodeId> = others.collect();
-        if in_sync.len() == self.in_sync.len() {
+    /// The place without `node` in the in-sync set. If it was the leader, the best other copy leads
+    /// that is in sync. If it was alone in the set, an eligible copy in service leads. `None` if the
+    /// set stays as it is, because the node is not in it or there is no other copy.
+    pub(super) fn without(&self, node: NodeId, image: &Image) -> Option<PartitionPlace> {
+        if !self.in_sync.contains(&node) {
             return None;
         }
-        if self.leader != node && !in_sync.is_empty() {
+        let others = self.in_sync.iter().copied().filter(|other| *other != node);
+        let in_sync: Vec<NodeId> = others.collect();
+        if self.leader != node {
             return Some(self.with_in_sync(in_sync));
         }
-        let mut copies = self.replicas.iter().map(|copy| copy.node);
-        let (leader, in_sync) = if in_sync.is_empty() {
-            let is_eligible = |copy: &NodeId| self.eligible_leaders.contains(copy);
-            let leader = copies.find(|copy| is_eligible(copy) && *copy != node && serves(*copy))?;
-            (leader, vec![leader])
-        } else {
-            let may_lead = copies.filter(|copy| in_sync.contains(copy));
-            (may_lead.min_by_key(|copy| !serves(*copy))?, in_sync)
+        let Some(leader) = self.best_of(&in_sync, image) else {
+            let leader = self.best_of(&self.eligible_leaders, image)?;
+            return image.serves(leader).then(|| self.led_by(leader));
         };
         Some(PartitionPlace {
             leader,
@@ -69,14 +59,39 @@ impl PartitionPlace {
         })
     }
 
-    /// As [`PartitionPlace::without`], for a node whose copy may have lost records.
-    pub(super) fn without_lost(
-        &self,
-        node: NodeId,
-        serves: impl Fn(NodeId) -> bool,
-    ) -> Option<PartitionPlace> {
+    /// The first copy on these nodes with the best standing.
+    fn best_of(&self, nodes: &[NodeId], image: &Image) -> Option<NodeId> {
+        let copies = self.replicas.iter().map(|copy| copy.node);
+        let copies = copies.filter(|copy| nodes.contains(copy));
+        copies.min_by_key(|copy| image.standing(*copy))
+    }
+
+    /// The place with another leader. One that was not in the in-sync set is alone in it then.
+    pub(super) fn led_by(&self, leader: NodeId) -> PartitionPlace {
+        let mut place = if self.in_sync.contains(&leader) {
+            self.with_in_sync(self.in_sync.clone())
+        } else {
+            self.with_in_sync(vec![leader])
+        };
+        if !self.is_complete_on(leader) {
+            // After an unclean election, no other copy is known to have what the leader has.
+            place.eligible_leaders.clear();
+        }
+        PartitionPlace {
+            leader,
+            leader_epoch: next_epoch(self.leader_epoch),
+            ..place
+        }
+    }
+
+    /// As [`PartitionPlace::without`], for a node whose copy may have lost records. The partition
+    /// rather waits for an eligible copy than lets this one lead.
+    pub(super) fn without_lost(&self, node: NodeId, image: &Image) -> Option<PartitionPlace> {
         let is_eligible = self.eligible_leaders.contains(&node);
-        let place = self.without(node, serves);
+        let place = self.without(node, image).or_else(|| {
+            let next = self.best_of(&self.eligible_leaders, image)?;
+            (self.leader == node).then(|| self.led_by(next))
+        });
         let place = place.or_else(|| is_eligible.then(|| self.with_in_sync(self.in_sync.clone())));
         place.map(|mut place| {
             place.eligible_leaders.retain(|other| *other != node);
@@ -91,16 +106,6 @@ impl PartitionPlace {
         PartitionPlace {
             eligible_leaders: before.filter(|node| !in_sync.contains(node)).collect(),
             in_sync,
-            partition_epoch: self.partition_epoch + 1,
-            ..self.clone()
-        }
-    }
-
-    /// The place after a restart of its leader. The leader may have lost records that were not
-    /// durable, so what it writes from now on needs another epoch.
-    fn led_anew(&self) -> PartitionPlace {
-        PartitionPlace {
-            leader_epoch: next_epoch(self.leader_epoch),
             partition_epoch: self.partition_epoch + 1,
             ..self.clone()
         }
@@ -165,8 +170,10 @@ pub(super) fn register(
         },
     ];
     changes.extend(places(image).filter_map(|(id, index, place)| {
-        let led_anew = || (place.leader == node).then(|| place.led_anew());
-        let without = || place.without_lost(node, |other| image.serves(other));
+        // A leader may have lost records that were not durable, and that its followers have. So what
+        // it writes from now on needs another epoch.
+        let led_anew = || (place.leader == node).then(|| place.led_by(node));
+        let without = || place.without_lost(node, image);
         let place = (!is_whole).then(without).flatten().or_else(led_anew)?;
         Some(Change::PartitionChanged { id, index, place })
     }));
@@ -215,9 +222,8 @@ pub(super) fn set_fenced(
         changes.push(Change::NodeFenced { node, is_fenced });
     }
     if is_fenced {
-        let serves = |other| other != node && image.serves(other);
         changes.extend(places(image).filter_map(|(id, index, place)| {
-            let place = place.without(node, serves)?;
+            let place = place.without(node, image)?;
             Some(Change::PartitionChanged { id, index, place })
         }));
     }
@@ -264,29 +270,6 @@ pub(super) fn change_in_sync(
     Ok(changes)
 }
 
-/// Lets the preferred copies lead again that are in sync and serve.
-pub(super) fn balance(image: &Image) -> Result<Vec<Change>, Refusal> {
-    let changes: Vec<Change> = places(image)
-        .filter_map(|(id, index, place)| {
-            let Replica { node, .. } = *place.replicas.first()?;
-            let may_lead = node != place.leader && place.in_sync.contains(&node);
-            (may_lead && image.serves(node)).then(|| Change::PartitionChanged {
-                id,
-                index,
-                place: PartitionPlace {
-                    leader: node,
-                    ..place.led_anew()
-                },
-            })
-        })
-        .collect();
-    if changes.is_empty() {
-        let message = "each partition has its preferred leader, as far as that is possible";
-        return Err(Refusal::new(ErrorCode::ElectionNotNeeded, message));
-    }
-    Ok(changes)
-}
-
 fn places(image: &Image) -> impl Iterator<Item = (TopicId, i32, &PartitionPlace)> {
     places::all(image).map(|(topic, index, place)| (topic.id, index, place))
 }
@@ -297,7 +280,8 @@ mod tests {
 
     use super::*;
     use crate::eligible::{IN_SYNC_MIN, bounded};
-    use crate::{Delta, Endpoint, Member};
+    use crate::{ConfigScope, Delta, Endpoint, Limits, Member, NodeFile, Replica, standing};
+    use streambus_settings::cluster::{MAINTENANCE, SLOW_DISK};
     use streambus_settings::layers::ConfigMap;
 
     const TOPIC: TopicId = TopicId([1; 16]);
@@ -460,6 +444,59 @@ mod tests {
                 state(&image).3
             });
             assert_eq!(after, *result, "step {step}");
+        }
+    }
+
+    fn balance(image: &Image) -> Result<Vec<Change>, Refusal> {
+        let file = NodeFile {
+            node: NodeId(0),
+            settings: ConfigMap::new().into(),
+            limits: Limits::default(),
+        };
+        standing::balance(image, &file)
+    }
+
+    /// Gives the topic one setting, and balances until nothing changes.
+    fn balance_with(image: &mut Image, name: &str, value: &str) {
+        let configs = ConfigMap::from([(name.to_owned(), value.to_owned())]);
+        absorb(image, vec![Change::TopicConfigsSet { id: TOPIC, configs }]);
+        while let Ok(changes) = balance(image) {
+            absorb(image, changes);
+        }
+    }
+
+    #[test]
+    fn a_node_in_maintenance_or_with_a_slow_disk_leads_nothing() {
+        // Each row: what is set for node 0, `min.insync.replicas`, and the in-sync set afterwards.
+        for (name, least, in_sync) in [
+            (MAINTENANCE, "1", vec![0, 1, 2]),
+            (SLOW_DISK, "2", vec![1, 2]),
+            (SLOW_DISK, "3", vec![0, 1, 2]),
+        ] {
+            let mut image = cluster();
+            let scope = ConfigScope::Node(NodeId(0));
+            let configs = ConfigMap::from([(name.to_owned(), "true".to_owned())]);
+            absorb(
+                &mut image,
+                vec![Change::BrokerConfigsSet { scope, configs }],
+            );
+            balance_with(&mut image, IN_SYNC_MIN, least);
+            assert_eq!((state(&image).0, state(&image).3), (1, in_sync), "{name}");
+            fence(&mut image, 1, true);
+            assert_eq!(state(&image).0, 2, "{name}");
+        }
+    }
+
+    #[test]
+    fn an_incomplete_copy_leads_only_if_its_topic_allows_it() {
+        let mut image = cluster();
+        for node in 0..3 {
+            fence(&mut image, node, true);
+        }
+        fence(&mut image, 0, false);
+        for (value, leader) in [("false", 2), ("true", 0)] {
+            balance_with(&mut image, "unclean.leader.election.enable", value);
+            assert_eq!((state(&image).0, state(&image).3), (leader, vec![leader]));
         }
     }
 

@@ -118,7 +118,7 @@ fn free_number(image: &Image) -> Result<NodeId, Refusal> {
 /// Takes a node out of all in-sync sets, because its data directory is gone. Refused if it had the
 /// only copy with all committed records: an empty one must not take its place.
 fn forget_copies(image: &Image, node: NodeId) -> Result<Vec<Change>, Refusal> {
-    let without = |place: &PartitionPlace| place.without_lost(node, |other| image.serves(other));
+    let without = |place: &PartitionPlace| place.without_lost(node, image);
     let is_last = |(_, _, place): &&places::Place<'_>| {
         place.in_sync == [node] && without(place).is_none_or(|place| place.in_sync == [node])
     };

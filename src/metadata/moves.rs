@@ -13,6 +13,7 @@ use super::image::{Image, PartitionPlace, Replica, Topic};
 use super::node::NodeId;
 use super::placement::Placement;
 use super::places;
+use super::standing::Standing;
 
 /// A partition that moves.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -246,7 +247,9 @@ pub(super) fn spread(
     image: &Image,
     copies_of: impl Fn(&Topic) -> usize,
 ) -> Result<Vec<Change>, Refusal> {
-    let serving = image.nodes().filter(|(node, _)| image.serves(*node));
+    let serving = image
+        .nodes()
+        .filter(|(node, _)| image.standing(*node) == Standing::Full);
     let nodes = serving.count();
     let mut placement = Placement::new(image);
     let mut changes = Vec::new();
@@ -315,7 +318,7 @@ pub(super) fn elect(
             let may_lead = |node: &NodeId| serves(node) && place.in_sync.contains(node);
             (preferred.is_some(), preferred.filter(may_lead))
         }
-        Election::Unclean => (!serves(&place.leader), copies().find(serves)),
+        Election::Unclean => (!serves(&place.leader), any_leader(image, place)),
     };
     if !is_needed {
         let message = "Leader election not needed for topic partition.";
@@ -333,21 +336,15 @@ pub(super) fn elect(
             ),
         };
     };
-    // After an unclean election, no other copy is known to have what the leader has.
-    let (in_sync, eligible_leaders) = if place.in_sync.contains(&leader) {
-        (place.in_sync.clone(), place.eligible_leaders.clone())
-    } else {
-        (vec![leader], Vec::new())
-    };
-    let place = PartitionPlace {
-        leader,
-        leader_epoch: LeaderEpoch(place.leader_epoch.0 + 1),
-        partition_epoch: place.partition_epoch + 1,
-        in_sync,
-        eligible_leaders,
-        ..place.clone()
-    };
+    let place = place.led_by(leader);
     Ok(vec![Change::PartitionChanged { id, index, place }])
+}
+
+/// A copy in service, preferably one with all committed records.
+pub(super) fn any_leader(image: &Image, place: &PartitionPlace) -> Option<NodeId> {
+    let copies = place.replicas.iter().map(|copy| copy.node);
+    let serving = copies.filter(|node| image.serves(*node));
+    serving.min_by_key(|node| (!place.in_sync.contains(node), !place.is_complete_on(*node)))
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use super::node::NodeId;
 pub(super) struct Placement<'a> {
     /// The nodes in service and their racks. Neighbours are in different racks if possible.
     ring: Vec<(NodeId, Option<&'a str>)>,
-    /// The nodes that are out of service. They get copies only if there are not enough others.
+    /// The nodes with a worse standing. They get copies only if there are not enough others.
     absent: Vec<NodeId>,
     /// The position in the ring where the next partition starts.
     next: usize,
@@ -50,15 +50,17 @@ impl Placement<'_> {
     pub(super) fn new(image: &Image) -> Placement<'_> {
         let mut racks: BTreeMap<Option<&str>, Vec<NodeId>> = BTreeMap::new();
         let (mut lanes, mut absent) = (BTreeMap::new(), Vec::new());
+        let best = image.nodes().map(|(node, _)| image.standing(node)).min();
         for (node, registration) in image.nodes() {
             lanes.insert(node, Turn::of(image.lane_partitions(node)));
-            if image.serves(node) {
+            if image.serves(node) && Some(image.standing(node)) == best {
                 let rack = registration.rack.as_deref();
                 racks.entry(rack).or_default().push(node);
             } else {
                 absent.push(node);
             }
         }
+        absent.sort_by_key(|node| image.standing(*node));
         // The first node of each rack, then the second of each, and so on.
         let mut ring: Vec<(usize, Option<&str>, NodeId)> = Vec::new();
         for (rack, nodes) in racks {

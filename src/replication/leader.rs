@@ -158,6 +158,11 @@ impl Connected {
     async fn flush(&self, stream: &Stream) -> io::Result<()> {
         let frames = self.frames.take();
         self.were_taken.notify_one();
+        self.shard
+            .metrics()
+            .cluster
+            .sends
+            .increment(u64::from(frames.bytes() > 0));
         frames.send(stream).await
     }
 

@@ -12,6 +12,7 @@
 //! | which member of a group consumes which partitions | [`groups`] |
 //! | which nodes the controller still hears from | [`sessions`] |
 //! | whether a node can be sure that it still leads its partitions | [`lease`] |
+//! | whose disk slows the cluster down | [`slow_disks`] |
 //! | when deleted topics can be forgotten | [`deletions`] |
 //! | how fast copies may catch up | [`throttle`] |
 //! | how transactions begin, and end in all partitions alike | [`transactions`] |
@@ -23,5 +24,6 @@ pub mod groups;
 pub mod lease;
 pub mod partition;
 pub mod sessions;
+pub mod slow_disks;
 pub mod throttle;
 pub mod transactions;

@@ -27,6 +27,11 @@ impl<N: Copy + Ord> Sessions<N> {
         self.heard.insert(node, now);
     }
 
+    /// The controller stood still for so long. Nodes are not to blame for that silence.
+    pub fn stood_still(&mut self, time: Duration) {
+        self.heard.values_mut().for_each(|heard| *heard += time);
+    }
+
     /// Whether nothing was heard of a node for so long.
     pub fn is_quiet(&self, node: N, now: Duration, least: Duration) -> bool {
         let heard = self.heard.get(&node);
@@ -46,6 +51,16 @@ impl<N: Copy + Ord> Sessions<N> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_pause_of_the_controller_silences_nobody() {
+        let seconds = Duration::from_secs;
+        let mut sessions = Sessions::new(seconds(1));
+        sessions.heard(7, seconds(0));
+        sessions.stood_still(seconds(5));
+        assert!(sessions.silent([7].into_iter(), seconds(5)).is_empty());
+        assert_eq!(sessions.silent([7].into_iter(), seconds(6)), [7]);
+    }
 
     #[test]
     fn a_silent_node_is_told_from_one_that_was_never_heard() {

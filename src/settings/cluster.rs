@@ -5,9 +5,40 @@ use crate::Scope::{Cluster, File, Node};
 use crate::field::TextList;
 use crate::section::section;
 use crate::value::Bound::{Any, AtLeast, Between, TextBytes};
+use crate::value::Kind;
+use crate::{Preset, Setting};
 
 /// The longest host name in DNS, a colon and a port.
 const ADDRESS_BYTES_MAX: usize = 259;
+
+/// The broker setting by which an operator takes work from a node.
+pub const MAINTENANCE: &str = "node.maintenance";
+/// The broker setting by which the controller takes work from a node.
+pub const SLOW_DISK: &str = "node.slow.disk";
+
+/// States of one node. They are settings, so that Kafka's tools can show and change them.
+pub(crate) const STATES: &[Setting] = &[
+    state(
+        &[MAINTENANCE],
+        "Whether other nodes lead the partitions of this one, and get the copies of new partitions.",
+    ),
+    state(
+        &[SLOW_DISK],
+        "Set by the controller while this node syncs much more slowly than the others. Its copies leave the in-sync sets that can spare them.",
+    ),
+];
+
+const fn state(names: &'static [&'static str], description: &'static str) -> Setting {
+    Setting {
+        file: None,
+        scope: Cluster(names),
+        kind: Kind::Boolean,
+        bound: Any,
+        preset: Preset::Text("false"),
+        effect: Tested("a_node_in_maintenance_or_with_a_slow_disk_leads_nothing"),
+        description,
+    }
+}
 
 section! {
     /// The cluster that the node belongs to. Without `address`, the node is a cluster of its own.

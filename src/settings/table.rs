@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use crate::cluster::ClusterConfig;
+use crate::cluster::{self, ClusterConfig};
 use crate::groups::{GroupSettings, GroupsConfig};
 use crate::limits::LimitsConfig;
 use crate::node::{
@@ -15,7 +15,7 @@ use crate::value::suggestion;
 use crate::{Effect, Scope, Setting, kafka};
 
 /// The tables. Rows are shown in this order in `streambus.toml`.
-const TABLES: [&[Setting]; 17] = [
+const TABLES: [&[Setting]; 18] = [
     NodeConfig::SETTINGS,
     ClusterConfig::SETTINGS,
     DataConfig::SETTINGS,
@@ -31,6 +31,7 @@ const TABLES: [&[Setting]; 17] = [
     MetricsConfig::SETTINGS,
     LogConfig::SETTINGS,
     ShutdownConfig::SETTINGS,
+    cluster::STATES,
     kafka::SHOWN,
     kafka::ABSENT,
 ];
@@ -72,6 +73,8 @@ static GROUPS: LazyLock<ByName> = LazyLock::new(|| {
 
 /// Broker settings that are listed only while they have a value. Kafka does so with throttles.
 const UNLISTED: &[&str] = &[
+    cluster::MAINTENANCE,
+    cluster::SLOW_DISK,
     "follower.replication.throttled.rate",
     "leader.replication.throttled.rate",
     "replica.alter.log.dirs.io.max.bytes.per.second",

@@ -179,7 +179,7 @@ section! {
         /// replica is left.
         unclean_leader_election_enable: bool = false, Any,
             Topic("unclean.leader.election.enable", &["unclean.leader.election.enable"]),
-            Absent("one node has the only replica");
+            Tested("an_incomplete_copy_leads_only_if_its_topic_allows_it");
     }
 }
 

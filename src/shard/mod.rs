@@ -36,6 +36,7 @@ pub(crate) mod tests;
 
 use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
+use std::sync::Arc;
 
 use streambus_ops::CoreMetrics;
 use streambus_proto::ids::Offset;
@@ -46,7 +47,7 @@ use streambus_rules::throttle::Throttle;
 use streambus_shards::{CoreId, Mesh};
 use streambus_storage::{CommitMeasured, LaneObserver, Snapshot, StorageError};
 
-use crate::control::Controller;
+use crate::control::{Controller, QuorumState};
 use asks::{AnyAnswer, AnyAsk, TransactionService};
 use copies::{Outbox, Sources};
 use departures::Departures;
@@ -93,6 +94,7 @@ struct Cluster {
     /// The connections to other nodes.
     nodes: RefCell<Option<Weak<dyn OtherNodes>>>,
     departures: Departures,
+    quorum: RefCell<Option<Arc<QuorumState>>>,
     lease: Cell<Lease>,
     was_cut_off: Cell<bool>,
     /// Limits what this core sends to copies that are not in sync.

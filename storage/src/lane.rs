@@ -38,13 +38,14 @@ mod tests;
 use std::cell::{Cell, RefCell};
 use std::path::PathBuf;
 use std::rc::{Rc, Weak};
+use std::time::Duration;
 
 use streambus_planted as planted;
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::partition::{LogEnds, PartitionKey};
 use streambus_proto::records::BatchView;
 use streambus_shards::sync::{Line, Notify};
-use streambus_shards::{Queue, Task, spawn_in};
+use streambus_shards::{Instant, Queue, Task, spawn_in};
 
 pub(crate) use self::flush::write_manifest;
 pub use self::lookup::KeyHit;
@@ -88,6 +89,8 @@ pub struct Lane {
     durable_wake: Notify,
     /// Whether a commit is being written. `durable_wake` is notified when it ends.
     commit_under_way: Cell<bool>,
+    /// When the last commit began, and how long the last completed one took.
+    last_commit: Cell<Option<(Instant, Duration)>>,
     /// Wakes callers that were refused with [`AppendError::Full`], when there may be room or the
     /// disk is full.
     writable_wake: Notify,

@@ -1,16 +1,52 @@
 //! A node shows the controller that it is there, and gets its lease in return.
 
 use std::future::Future;
+use std::sync::Arc;
 use std::time::Duration;
 
-use streambus_metadata::codec::Bytes;
+use streambus_metadata::codec::{Bytes, put_many};
 use streambus_metadata::{MetadataIndex, NodeId};
 use streambus_rules::lease::Lease;
 
 /// The cores of a node.
 pub trait Leaseholder {
-    /// Gives every core the lease. Returns once all have it.
-    fn renew(&self, lease: Lease) -> impl Future<Output = ()>;
+    /// Gives every core the lease. Once all have it, returns how long a commit takes on the slowest
+    /// lane.
+    fn renew(
+        &self,
+        lease: Lease,
+        quorum: Option<Arc<QuorumState>>,
+    ) -> impl Future<Output = Duration>;
+}
+
+/// The state of Raft, as the controller sees it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct QuorumState {
+    /// The controller.
+    pub controller: NodeId,
+    /// Its term.
+    pub term: u64,
+    /// The last entry that each voter has.
+    pub log_ends: Vec<(NodeId, MetadataIndex)>,
+}
+
+impl QuorumState {
+    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+        out.extend_from_slice(&self.controller.0.to_le_bytes());
+        out.extend_from_slice(&self.term.to_le_bytes());
+        put_many(out, self.log_ends.iter(), |out, (node, end)| {
+            out.extend_from_slice(&node.0.to_le_bytes());
+            out.extend_from_slice(&end.0.to_le_bytes());
+        });
+    }
+
+    pub(super) fn take(bytes: &mut Bytes<'_>) -> Option<QuorumState> {
+        Some(QuorumState {
+            controller: bytes.node()?,
+            term: bytes.u64()?,
+            log_ends: bytes.many(|bytes| Some((bytes.node()?, MetadataIndex(bytes.u64()?))))?,
+        })
+    }
 }
 
 /// What a node regularly tells the controller.
@@ -23,6 +59,8 @@ pub(super) struct Heartbeat {
     pub(super) clean: MetadataIndex,
     /// When it was sent, on the node's clock.
     pub(super) sent: Duration,
+    /// How long a commit takes on its slowest lane.
+    pub(super) commit_time: Duration,
 }
 
 /// The controller's answer. See [`streambus_rules::lease`].
@@ -43,7 +81,12 @@ fn micros(time: Duration) -> u64 {
 impl Heartbeat {
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut body = self.node.0.to_le_bytes().to_vec();
-        for number in [self.broker_epoch, self.clean.0, micros(self.sent)] {
+        for number in [
+            self.broker_epoch,
+            self.clean.0,
+            micros(self.sent),
+            micros(self.commit_time),
+        ] {
             body.extend_from_slice(&number.to_le_bytes());
         }
         body
@@ -55,6 +98,7 @@ impl Heartbeat {
             broker_epoch: bytes.u64()?,
             clean: MetadataIndex(bytes.u64()?),
             sent: Duration::from_micros(bytes.u64()?),
+            commit_time: Duration::from_micros(bytes.u64()?),
         })
     }
 }

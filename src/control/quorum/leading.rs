@@ -3,13 +3,21 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use streambus_metadata::{Image, Member, NodeId};
+use streambus_metadata::{
+    Alteration, Change, Command, ConfigEdit, ConfigOp, ConfigScope, Delta, Image, Member, NodeId,
+    Standing,
+};
 use streambus_proto::ids::TopicId;
 use streambus_rules::deletions::Deletions;
 use streambus_rules::sessions::Sessions;
+use streambus_rules::slow_disks::SlowDisks;
+use streambus_settings::cluster::SLOW_DISK;
 use streambus_shards::{Instant, now};
 
 use super::heartbeats::{Grant, Heartbeat};
+
+/// How often leadership returns to the preferred copies.
+pub(super) const BALANCE_EVERY: Duration = Duration::from_secs(5);
 
 /// See the module.
 pub(super) struct Leading {
@@ -24,8 +32,9 @@ pub(super) struct Leading {
     /// controller. Without that, Raft ends the term within a second.
     rounds: BTreeMap<u64, Vec<(NodeId, Grant)>>,
     last_round: u64,
-    /// When leadership last returned to the preferred copies.
-    pub(super) balanced: Instant,
+    disks: SlowDisks<NodeId>,
+    /// When the partitions next get their best leaders.
+    pub(super) next_balance: Instant,
 }
 
 /// A node that goes out of service or comes back: its broker epoch, and whether it is fenced.
@@ -42,7 +51,8 @@ impl Leading {
             unanswered: BTreeMap::new(),
             rounds: BTreeMap::new(),
             last_round: 0,
-            balanced: now(),
+            disks: SlowDisks::default(),
+            next_balance: now() + BALANCE_EVERY,
         }
     }
 
@@ -98,9 +108,67 @@ impl Leading {
         fences
     }
 
-    /// A node has registered. Its first heartbeat follows.
-    pub(super) fn registered(&mut self, node: NodeId) {
-        self.sessions.heard(node, now().since_start());
+    /// The command that marks the disk of a node as slow, or as fast again, if that is due.
+    pub(super) fn judge_disk(&mut self, heartbeat: &Heartbeat) -> Option<Command> {
+        let Heartbeat {
+            node, commit_time, ..
+        } = *heartbeat;
+        let is_slow = self
+            .disks
+            .reported(node, commit_time, now().since_start())?;
+        let (op, value) = match (is_slow, self.image.standing(node)) {
+            (true, Standing::Full | Standing::Maintenance) => {
+                tracing::warn!(
+                    node = node.0,
+                    ?commit_time,
+                    "a node syncs much more slowly than the others, which take over its work; check its disk"
+                );
+                (ConfigOp::Set, Some("true".to_owned()))
+            }
+            (false, Standing::SlowDisk) => {
+                tracing::info!(node = node.0, "the disk of a node is fast again");
+                (ConfigOp::Delete, None)
+            }
+            _ => return None,
+        };
+        let name = SLOW_DISK.to_owned();
+        Some(Command::AlterBrokerConfig {
+            scope: ConfigScope::Node(node),
+            alteration: Alteration::Edit(vec![ConfigEdit { name, op, value }]),
+        })
+    }
+
+    /// See [`Sessions::stood_still`].
+    pub(super) fn stood_still(&mut self, time: Duration) {
+        self.sessions.stood_still(time);
+    }
+
+    /// Absorbs a delta that Raft has accepted.
+    pub(super) fn decided(&mut self, delta: &Delta) {
+        for change in &delta.changes {
+            match change {
+                // Its first heartbeat follows.
+                Change::NodeRegistered { node, .. } => {
+                    self.sessions.heard(*node, now().since_start())
+                }
+                // The standing of a node may have changed.
+                Change::BrokerConfigsSet { .. } => self.next_balance = now(),
+                Change::PartitionChanged { id, index, place } => {
+                    if let Some(topic) = self.image.topic_by_id(*id)
+                        && let Some(before) = topic.partition(*index)
+                        && !place
+                            .in_sync
+                            .iter()
+                            .any(|node| before.is_complete_on(*node))
+                        && !self.image.serves(before.leader)
+                    {
+                        tracing::error!(topic = %topic.name, index, leader = place.leader.0, "unclean election: the new leader may lack acknowledged records");
+                    }
+                }
+                _ => {}
+            }
+        }
+        self.image.absorb(delta);
     }
 
     /// Prepares the answers to the heartbeats so far. Returns the number of the round, if there are

@@ -18,7 +18,7 @@ use streambus_shards::sync::{Notified, Notify, Slot, either};
 use streambus_shards::{Buf, Stream, now, rng_u64, sleep, spawn, timeout};
 use streambus_storage::journal::EntryId;
 
-use super::heartbeats::{Grant, Heartbeat, Leaseholder};
+use super::heartbeats::{Grant, Heartbeat, Leaseholder, QuorumState};
 use super::not_controller;
 use crate::control::controller::{Controller, Publish, Waiting};
 use crate::control::founding::{self, Known, answer_if_asked};
@@ -75,6 +75,7 @@ struct Session {
     clean: Cell<MetadataIndex>,
     grants: RefCell<Grants>,
     was_granted: Notify,
+    quorum: RefCell<Option<Arc<QuorumState>>>,
     /// Whether the node stops.
     has_ended: Cell<bool>,
 }
@@ -293,7 +294,7 @@ impl Office {
     /// that other nodes take over.
     pub async fn keep_beating(&self, cores: &impl Leaseholder, broker_epoch: impl Fn() -> u64) {
         let (session, every) = (&self.session, self.rules.heartbeat_every);
-        let mut was_cut_off = true;
+        let (mut was_cut_off, mut commit_time) = (true, Duration::ZERO);
         while !session.has_ended.get() {
             let (sent, granted) = (now(), session.was_granted.notified());
             session.broker_epoch.set(broker_epoch());
@@ -302,6 +303,7 @@ impl Office {
                 broker_epoch: session.broker_epoch.get(),
                 clean: session.clean.get(),
                 sent: sent.since_start(),
+                commit_time,
             };
             match self.leader() {
                 (_, true) => self.hear(heartbeat),
@@ -319,7 +321,8 @@ impl Office {
                     "no controller answers, so this node refuses records for partitions with other copies; check the network, and that most voters run"
                 );
             }
-            cores.renew(lease).await;
+            let quorum = session.quorum.borrow().clone();
+            commit_time = cores.renew(lease, quorum).await;
             sleep((sent + every).since(now())).await;
         }
     }
@@ -333,24 +336,27 @@ impl Office {
             .borrow_mut()
             .lease(self.absorbed.get().0);
         cores
-            .renew(lease.min(Lease::until(now().since_start())))
+            .renew(lease.min(Lease::until(now().since_start())), None)
             .await;
     }
 
     /// Answers the heartbeat of a node, which may be this one.
-    pub(super) fn grant(&self, node: NodeId, grant: Grant) {
+    pub(super) fn grant(&self, node: NodeId, grant: Grant, quorum: &QuorumState) {
         if node == self.own.node {
-            return self.granted(grant);
+            return self.granted(grant, quorum.clone());
         }
         if let Some(member) = self.image.borrow().members().find(|one| one.node == node) {
-            self.peers.send(&member.address, GRANT, grant.encode());
+            let mut body = grant.encode();
+            quorum.encode(&mut body);
+            self.peers.send(&member.address, GRANT, body);
         }
     }
 
-    fn granted(&self, grant: Grant) {
+    fn granted(&self, grant: Grant, quorum: QuorumState) {
         if grant.broker_epoch == self.session.broker_epoch.get() {
             let mut grants = self.session.grants.borrow_mut();
             grants.granted(grant.index.0, Lease::until(grant.until));
+            self.session.quorum.replace(Some(Arc::new(quorum)));
             self.session.was_granted.notify_all();
         }
     }
@@ -510,7 +516,7 @@ impl Office {
                 self.controller.wake();
             }
             HEARTBEAT => self.hear(Heartbeat::take(&mut bytes)?),
-            GRANT => self.granted(Grant::take(&mut bytes)?),
+            GRANT => self.granted(Grant::take(&mut bytes)?, QuorumState::take(&mut bytes)?),
             SUBMIT => {
                 let (ticket, from) = (bytes.u64()?, bytes.text()?);
                 let (command, file) = (Command::take(&mut bytes)?, NodeFile::take(&mut bytes)?);

@@ -1,12 +1,13 @@
 //! What admin handlers need from the core that serves the request.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use streambus_proto::ids::{BrokerId, TopicId};
 
 use super::request_memory::Steps;
 use super::together::together;
-use crate::control::Submit;
+use crate::control::{QuorumState, Submit};
 use crate::coordinators::producer_ids::ProducerIds;
 use crate::kafka::connection::listener::View;
 use crate::kafka::routing::Routing;
@@ -24,6 +25,11 @@ pub(crate) trait Host: Submit {
 
     /// The wall clock, in milliseconds since 1970.
     fn now_ms(&self) -> i64;
+
+    /// What the controller of the cluster last said of its voters, if one answers.
+    fn quorum(&self) -> Option<Arc<QuorumState>> {
+        None
+    }
 
     /// The settings that the node was started with.
     fn config(&self) -> &Config;

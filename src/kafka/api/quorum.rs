@@ -1,5 +1,4 @@
-//! `DescribeQuorum`: which node decides about metadata. On one node, the controller is the only
-//! voter.
+//! `DescribeQuorum`: which node decides about metadata, and which nodes vote.
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::messages::DescribeQuorumRequest;
@@ -11,11 +10,12 @@ use super::admin::Host;
 use super::call::Call;
 use super::dispatch::CloseReason;
 use super::request_memory::Steps;
+use crate::control::QuorumState;
 use crate::kafka::routing::Routing;
-use streambus_metadata::topic_name;
+use streambus_metadata::{Member, MetadataIndex, NodeId, NodeView, topic_name};
 
 /// The controller of a single node never changes, so its first term is its only one.
-const LEADER_EPOCH: i32 = 1;
+const ONLY_TERM: u64 = 1;
 
 /// `DescribeQuorum`.
 pub(crate) async fn describe_quorum(
@@ -26,29 +26,16 @@ pub(crate) async fn describe_quorum(
     if !is_metadata_log(request) {
         return Ok(unknown(request).await);
     }
-    // A leader has always caught up with itself.
-    let now_ms = call.broker.now_ms();
-    let log_end = call
-        .broker
-        .image(|image| i64::try_from(image.index().0).unwrap_or(i64::MAX));
-    let (brokers, controller) = call.routing(|routing| (routing.brokers(), routing.controller()));
-    let voter = ReplicaState {
-        replica_id: controller.0,
-        log_end_offset: log_end,
-        last_fetch_timestamp: now_ms,
-        last_caught_up_timestamp: now_ms,
-        ..ReplicaState::default()
-    };
-    let partition = PartitionData {
-        leader_id: controller.0,
-        leader_epoch: LEADER_EPOCH,
-        high_watermark: log_end,
-        current_voters: vec![voter].into(),
-        ..PartitionData::default()
-    };
+    let partition = call.broker.image(|image| describe(call, image));
+    let voters: Vec<i32> = partition
+        .current_voters
+        .iter()
+        .map(|voter| voter.replica_id)
+        .collect();
+    let brokers = call.routing(|routing| [routing.brokers(), routing.fenced_brokers()].concat());
     let nodes = brokers
         .into_iter()
-        .filter(|broker| broker.id == controller)
+        .filter(|broker| voters.contains(&broker.id.0))
         .map(|broker| Node {
             node_id: broker.id.0,
             listeners: vec![Listener {
@@ -68,6 +55,51 @@ pub(crate) async fn describe_quorum(
         nodes: nodes.collect(),
         ..DescribeQuorumResponse::default()
     })
+}
+
+/// The metadata log. A node has the id of its first broker, and -1 means unknown.
+fn describe(call: &Call<impl Host>, image: &NodeView) -> PartitionData<'static> {
+    let nodes =
+        |members: &[Member]| -> Vec<NodeId> { members.iter().map(|one| one.node).collect() };
+    let (mut voters, mut state) = (nodes(image.voters()), call.broker.quorum());
+    if voters.is_empty() {
+        voters.push(image.node());
+        let alone = QuorumState {
+            controller: image.node(),
+            term: ONLY_TERM,
+            log_ends: vec![(image.node(), image.index())],
+        };
+        state = Some(alone.into());
+    }
+    let id = |node| call.conn.view.of(image).broker_of(node, 0).0;
+    let offset = |index: MetadataIndex| i64::try_from(index.0).unwrap_or(i64::MAX);
+    let replica = |node: NodeId| {
+        let mut ends = state.iter().flat_map(|state| &state.log_ends);
+        let end = ends.find(|(voter, _)| *voter == node);
+        let heard_ms = if image.serves(node) {
+            call.broker.now_ms()
+        } else {
+            -1
+        };
+        ReplicaState {
+            replica_id: id(node),
+            log_end_offset: end.map_or(-1, |(_, end)| offset(*end)),
+            last_fetch_timestamp: heard_ms,
+            last_caught_up_timestamp: heard_ms,
+            ..ReplicaState::default()
+        }
+    };
+    PartitionData {
+        leader_id: state.as_ref().map_or(-1, |state| id(state.controller)),
+        leader_epoch: state
+            .as_ref()
+            .and_then(|state| i32::try_from(state.term).ok())
+            .unwrap_or(-1),
+        high_watermark: offset(image.index()),
+        current_voters: voters.into_iter().map(replica).collect(),
+        observers: nodes(image.observers()).into_iter().map(replica).collect(),
+        ..PartitionData::default()
+    }
 }
 
 fn is_metadata_log(request: &DescribeQuorumRequest<'_>) -> bool {

@@ -1,25 +1,29 @@
 //! Tells each core how long its node can be sure to lead its partitions.
 
 use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
 
 use streambus_rules::lease::{Certainty, Lease};
 use streambus_shards::{Traffic, now};
 
 use super::Ask;
-use crate::control::Leaseholder;
+use crate::control::{Leaseholder, QuorumState};
 use crate::shard::Shard;
 use crate::shard::hosted::Hosted;
 
-/// The node's lease from now on.
-#[derive(Debug, Clone, Copy)]
-pub struct RenewLease(Lease);
+/// The node's lease from now on, and the controller that granted it.
+#[derive(Debug, Clone)]
+pub struct RenewLease(Lease, Option<Arc<QuorumState>>);
 
 impl Ask for RenewLease {
-    type Answer = ();
+    /// How long a commit takes on the core's slowest lane.
+    type Answer = Duration;
 
     const TRAFFIC: Traffic = Traffic::Control;
 
-    async fn run(self, shard: Rc<Shard>) {
+    async fn run(self, shard: Rc<Shard>) -> Duration {
+        shard.cluster.quorum.replace(self.1);
         shard.cluster.lease.set(self.0);
         shard.lifecycle.cluster_changed();
         let is_cut_off = shard.node_certainty() == Certainty::CutOff;
@@ -27,16 +31,27 @@ impl Ask for RenewLease {
             // Their clients should look for the new leaders.
             shard.wake_writers();
         }
+        shard.metrics().cluster.cut_off.set(u8::from(is_cut_off));
+        let times = shard.lanes.each().map(|lane| lane.commit_time());
+        times.max().unwrap_or_default()
     }
 }
 
 impl Leaseholder for Rc<Shard> {
-    async fn renew(&self, lease: Lease) {
-        self.ask_all(&RenewLease(lease)).await;
+    async fn renew(&self, lease: Lease, quorum: Option<Arc<QuorumState>>) -> Duration {
+        let times = self.ask_all(&RenewLease(lease, quorum)).await;
+        times.into_iter().flatten().max().unwrap_or_default()
     }
 }
 
 impl Shard {
+    /// What the controller last said of the voters. `None` if no controller answers, or if the node
+    /// is alone.
+    pub fn quorum(&self) -> Option<Arc<QuorumState>> {
+        let last = self.cluster.quorum.borrow().clone();
+        last.filter(|_| self.node_certainty() > Certainty::CutOff)
+    }
+
     /// How sure this node is that it is still in service.
     pub(in crate::shard) fn node_certainty(&self) -> Certainty {
         self.cluster.lease.get().certainty(now().since_start())

@@ -10,9 +10,9 @@ use streambus_shards::sync::either;
 use streambus_shards::{Instant, now, sleep, yield_if_needed};
 
 use crate::control::Submit;
-use crate::shard::Shard;
 use crate::shard::copies::Copies;
-use streambus_metadata::{Command, InSyncChange, NodeId, NodeView};
+use crate::shard::{Shard, gauge};
+use streambus_metadata::{Command, InSyncChange, NodeId, NodeView, Standing};
 
 /// How often each partition is looked at. Copies that may get into a set are not waited for.
 const EVERY: Duration = Duration::from_secs(1);
@@ -32,12 +32,28 @@ impl Shard {
             if looked.elapsed() >= EVERY {
                 looked = now();
                 due = self.partitions.led_keys();
+                self.count_incomplete(&due).await;
             }
             let changes = self.changes_wanted(due).await;
             for some in changes.chunks(CHANGES_MAX) {
                 self.change_in_sync(some).await;
             }
         }
+    }
+
+    /// Updates the metrics of the partitions that this core leads.
+    async fn count_incomplete(&self, keys: &[PartitionKey]) {
+        let (mut incomplete, mut refusing) = (0, 0);
+        for key in keys {
+            if let Some(led) = self.partitions.led(*key) {
+                incomplete += u64::from(!led.all_copies_are_in_sync());
+                refusing += u64::from(!led.has_enough_copies());
+            }
+            yield_if_needed().await;
+        }
+        let figures = &self.metrics().cluster;
+        figures.under_replicated.set(gauge(incomplete));
+        figures.under_minimum.set(gauge(refusing));
     }
 
     async fn changes_wanted(&self, keys: Vec<PartitionKey>) -> Vec<InSyncChange> {
@@ -55,6 +71,7 @@ impl Shard {
         led.tell_positions(key);
         let ends = (led.partition.log_end(), led.partition.high_watermark());
         let leader_epoch = led.partition.leader_epoch();
+        let can_spare = led.has_enough_copies();
         let Copies::Led(copies) = &mut led.copies else {
             return None;
         };
@@ -62,7 +79,8 @@ impl Shard {
             let is_running = |node, broker_epoch| {
                 let registration = image.registration(node);
                 let is_same = registration.is_some_and(|now| now.broker_epoch == broker_epoch);
-                is_same && image.serves(node)
+                let is_spared = can_spare && image.standing(node) == Standing::SlowDisk;
+                is_same && image.serves(node) && !is_spared
             };
             let lag_max =
                 Duration::from_millis(image.settings().cluster.replica_lag_max_ms.unsigned_abs());

@@ -16,6 +16,8 @@ use crate::observer::{CommitMeasured, LaneObserver};
 
 /// How long background work may use a core while a commit is being written.
 const STRETCH: Duration = Duration::from_micros(200);
+/// How long the time of a commit says something about the disk.
+const MEASURE_HOLDS: Duration = Duration::from_secs(2);
 /// The number of buffers that are prepared for commits on each core. A fast disk writes this much
 /// in a few milliseconds.
 const READY_PIECES: usize = 16;
@@ -59,6 +61,15 @@ impl Lane {
         }
     }
 
+    /// How long a commit takes at present, also if it never ends. Zero if there was none lately.
+    pub fn commit_time(&self) -> Duration {
+        match self.last_commit.get() {
+            Some((begun, took)) if self.commit_under_way.get() => took.max(begun.elapsed()),
+            Some((begun, took)) if begun.elapsed() < took + MEASURE_HOLDS => took,
+            _ => Duration::ZERO,
+        }
+    }
+
     async fn write_commit(&self, commit: QueuedCommit) -> Result<(), StorageError> {
         let epoch = commit.place.epoch;
         let Some(file) = self.wal_file(epoch).await else {
@@ -70,6 +81,9 @@ impl Lane {
         let begun = now();
         let sync = self.state.borrow().config.sync;
         self.commit_under_way.set(true);
+        let before = self.last_commit.get().map(|(_, took)| took);
+        self.last_commit
+            .set(Some((begun, before.unwrap_or_default())));
         let outcome = write_and_sync(&file, &commit, sync).await;
         self.commit_under_way.set(false);
         outcome.map_err(|source| StorageError::disk(&self.wal_files.path(epoch), source))?;
@@ -82,6 +96,7 @@ impl Lane {
             records: commit.records,
             sync: begun.elapsed(),
         };
+        self.last_commit.set(Some((begun, measured.sync)));
         self.acknowledge(commit, measured);
         Ok(())
     }

@@ -232,6 +232,7 @@ impl Opening {
             scrub_wake: Notify::new(),
             durable_wake: Notify::new(),
             commit_under_way: Cell::default(),
+            last_commit: Cell::default(),
             writable_wake: Notify::new(),
             line: Rc::default(),
             decompressions: Rc::default(),

@@ -1,0 +1,98 @@
+//! How much work a node should get, and which copies lead because of that.
+
+use streambus_proto::error_code::ErrorCode;
+use streambus_settings::cluster::{MAINTENANCE, SLOW_DISK};
+use streambus_settings::topics::TopicSettings;
+
+use super::command::Refusal;
+use super::delta::Change;
+use super::image::{ConfigScope, Image, PartitionPlace};
+use super::node::NodeId;
+use super::view::NodeFile;
+use super::{moves, places};
+
+/// How much work a node should get. Of two copies in sync, that with the lower standing leads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Standing {
+    /// All work.
+    Full,
+    /// An operator wants it to lead nothing, and to get no new copies.
+    Maintenance,
+    /// Its disk is slow. Producers should not wait for its copies either.
+    SlowDisk,
+    /// It is fenced.
+    OutOfService,
+}
+
+impl Image {
+    /// How much work a node should get.
+    pub fn standing(&self, node: NodeId) -> Standing {
+        let configs = self.broker_configs(ConfigScope::Node(node));
+        let is_set = |name: &str| {
+            let value = configs.and_then(|configs| configs.get(name));
+            value.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
+        };
+        if !self.serves(node) {
+            Standing::OutOfService
+        } else if is_set(SLOW_DISK) {
+            Standing::SlowDisk
+        } else if is_set(MAINTENANCE) {
+            Standing::Maintenance
+        } else {
+            Standing::Full
+        }
+    }
+}
+
+/// Gives each partition its best leader, and takes slow disks out of in-sync sets.
+pub(super) fn balance(image: &Image, file: &NodeFile) -> Result<Vec<Change>, Refusal> {
+    let mut changes = Vec::new();
+    for topic in image.topics() {
+        let settings = || TopicSettings::resolve(&file.layers(image), &topic.configs);
+        for (_, index, place) in places::of(topic) {
+            let better = better_leader(image, place)
+                .or_else(|| without_slow_disk(image, place, settings))
+                .or_else(|| {
+                    let is_wanted =
+                        !image.serves(place.leader) && settings().unclean_leader_election_enable;
+                    let leader = is_wanted.then(|| moves::any_leader(image, place))??;
+                    Some(place.led_by(leader))
+                });
+            let id = topic.id;
+            changes.extend(better.map(|place| Change::PartitionChanged { id, index, place }));
+        }
+    }
+    if changes.is_empty() {
+        let message = "each partition has its preferred leader, as far as that is possible";
+        return Err(Refusal::new(ErrorCode::ElectionNotNeeded, message));
+    }
+    Ok(changes)
+}
+
+/// The place with a leader of a better standing, or with the first copy as its leader.
+fn better_leader(image: &Image, place: &PartitionPlace) -> Option<PartitionPlace> {
+    // A leader that has just restarted keeps its partitions. A silent one loses them by its fence.
+    if !image.serves(place.leader) {
+        return None;
+    }
+    let first = place.replicas.first()?.node;
+    let rank = |node: &NodeId| (image.standing(*node), *node != first, *node != place.leader);
+    let copies = place.replicas.iter().map(|copy| copy.node);
+    let best = copies
+        .filter(|node| place.in_sync.contains(node))
+        .min_by_key(rank)?;
+    (best != place.leader).then(|| place.led_by(best))
+}
+
+fn without_slow_disk(
+    image: &Image,
+    place: &PartitionPlace,
+    settings: impl Fn() -> TopicSettings,
+) -> Option<PartitionPlace> {
+    let mut followers = place.in_sync.iter().filter(|node| **node != place.leader);
+    let slow = followers.find(|node| image.standing(**node) == Standing::SlowDisk)?;
+    if place.in_sync.len() <= settings().min_insync_replicas {
+        return None;
+    }
+    place.without(*slow, image)
+}
