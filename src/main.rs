@@ -15,6 +15,7 @@ use streambus_cli::{
     cluster::ClusterCommand,
     group::GroupCommand,
     health::HealthCommand,
+    node::NodeCommand,
     output::print,
     parse::{EXIT_USAGE, Stop, parse},
     partition::PartitionCommand,
@@ -45,6 +46,7 @@ enum Command {
     Group(GroupCommand),
     Transaction(TransactionCommand),
     Cluster(ClusterCommand),
+    Node(NodeCommand),
     Partition(PartitionCommand),
     Health(HealthCommand),
     Storage(StorageCommand),
@@ -130,6 +132,7 @@ fn main() -> ExitCode {
         Command::Transaction(transaction) => {
             outcome(transaction.run().map_err(|error| error.to_string()))
         }
+        Command::Node(node) => outcome(node.run().map_err(|error| error.to_string())),
         Command::Cluster(cluster) => match cluster.run() {
             Ok(is_healthy) => ExitCode::from(u8::from(!is_healthy)),
             Err(error) => outcome(Err(error.to_string())),

@@ -90,6 +90,8 @@ impl Seen {
         let series = self.0.iter().filter(|(_, value)| **value == 0.0);
         let series = series.map(|(series, _)| series.as_str());
         let known = |series: &&str| !STILL.iter().any(|(known, _)| known == series);
+        // Those of clusters are tested in `nodes`.
+        let series = series.filter(|series| !series.starts_with("streambus_cluster_"));
         series.filter(known).collect()
     }
 

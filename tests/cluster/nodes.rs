@@ -6,6 +6,7 @@ use std::path::Path;
 use std::thread;
 
 use crate::cli::good;
+use crate::listeners::{counter, scrape};
 use crate::process::{Broker, eventually, refused};
 
 /// Ports for other nodes, which all nodes must know before any of them starts.
@@ -158,6 +159,54 @@ fn a_copy_returns_while_another_node_is_dead() {
         in_sync.sort_unstable();
         in_sync == ["0", "1000"]
     });
+}
+
+/// One column of `node list`.
+fn listed(broker: &Broker, column: usize) -> Vec<String> {
+    let list = good(broker.core, &["node", "list"], b"").out;
+    let cell = |line: &str| line.split_whitespace().nth(column).unwrap().to_owned();
+    list.lines().skip(1).map(cell).collect()
+}
+
+#[test]
+fn an_operator_takes_work_from_nodes() {
+    // Proves maintenance and its end, that a node which is dead for good can be removed, and what
+    // `node list` and the metrics show meanwhile.
+    let (role, state, leads) = (1, 2, 5);
+    let home = tempfile::tempdir().unwrap();
+    let [one, two, dead] = start_all(home.path(), free_ports());
+    let run = |line: &str| good(one.core, &line.split(' ').collect::<Vec<_>>(), b"").out;
+    let shows = |name: &str| {
+        let name = format!("streambus_cluster_{name}");
+        eventually(&name, || counter(&scrape(one.admin), &name) > 0.0);
+    };
+    eventually("all run", || listed(&one, state) == ["running"; 3]);
+    run("topic create lines -p 6 -r 2 --config min.insync.replicas=2");
+    good(one.core, &["topic", "produce", "lines"], b"a\nb\nc");
+    run("cluster maintenance 1");
+    eventually("another node is the controller", || {
+        let roles = listed(&one, role);
+        roles[1] == "voter" && roles.iter().any(|role| role == "controller")
+    });
+    eventually("it is shown", || listed(&one, state)[1] == "maintenance");
+    eventually("it keeps its copies", || {
+        run("node describe 1").contains("in-sync")
+    });
+    run("cluster recommission 1");
+    eventually("it leads again", || listed(&one, leads)[1] != "0");
+    run("cluster health --watch --exit-when-healthy");
+    dead.kill();
+    shows("sends_total");
+    shows("under_replicated_partitions");
+    shows("under_min_in_sync_partitions");
+    eventually("it is down", || {
+        listed(&one, state) == ["running", "running", "down"]
+    });
+    run("cluster decommission 2");
+    run("cluster remove 2");
+    assert_eq!(consumed(&two), ["a", "b", "c"].map(str::to_owned).into());
+    two.kill();
+    shows("cut_off");
 }
 
 #[test]

@@ -15,6 +15,7 @@ pub mod health;
 mod input;
 mod interrupt;
 mod line;
+pub mod node;
 pub mod output;
 pub mod parse;
 pub mod partition;

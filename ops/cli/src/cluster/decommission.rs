@@ -8,17 +8,15 @@ use std::{
 
 use argh::FromArgs;
 use streambus_client::{
-    blocking::{Client, ClusterDescription},
-    error::ClientError,
-    partition::TopicPartition,
-    router::Topic,
+    blocking::Client, error::ClientError, partition::TopicPartition, router::Topic,
 };
 use streambus_proto::{error_code::ErrorCode, ids::BrokerId};
 
-use super::{CORES_PER_NODE_MAX, nodes};
+use super::maintenance::set_maintenance;
 use crate::{
     CliError,
     connect::{connect, local_broker},
+    node::Node,
     output::count,
 };
 
@@ -29,7 +27,7 @@ const STOPS_WITHIN: Duration = Duration::from_secs(5);
 /// The most partitions that move at a time, so that clients are served meanwhile.
 const MOVING_MAX: usize = 50;
 
-/// Move all partitions of a node to other nodes, so that it can be removed.
+/// Move all partitions of a node to other nodes, so that it can be removed. It may be down.
 #[derive(FromArgs, Debug)]
 #[argh(subcommand, name = "decommission")]
 pub(super) struct Decommission {
@@ -56,9 +54,10 @@ pub(super) struct Remove {
 impl Remove {
     pub(super) fn run(&self) -> Result<(), CliError> {
         let mut client = connect(&self.bootstrap)?;
+        let node = Node::find(&mut client, self.node)?;
         let began = Instant::now();
         let mut may_be_gone = false;
-        while let Err(error) = self.remove(&mut client) {
+        while let Err(error) = client.unregister_broker(node.ids.start) {
             let code = match &error {
                 ClientError::Refused { refusal, .. } => refusal.code,
                 _ => return Err(error.into()),
@@ -81,30 +80,26 @@ impl Remove {
     }
 }
 
-impl Remove {
-    fn remove(&self, client: &mut Client) -> Result<(), ClientError> {
-        // A stopped node is not listed. Its first core has this id if cores are brokers.
-        let core = BrokerId(self.node.saturating_mul(CORES_PER_NODE_MAX));
-        match client.unregister_broker(core) {
-            Err(ClientError::Refused { refusal, .. })
-                if refusal.code == ErrorCode::BrokerIdNotRegistered =>
-            {
-                client.unregister_broker(BrokerId(self.node))
-            }
-            done => done,
-        }
-    }
-}
-
 impl Decommission {
     pub(super) fn run(&self) -> Result<(), CliError> {
         let mut client = connect(&self.bootstrap)?;
+        let node = Node::find(&mut client, self.node)?;
+        // Change nothing unless every partition finds a place.
+        let topics = client.list_topics()?;
+        plan(
+            &takers(&mut client)?,
+            &topics,
+            &node,
+            &on_node(&topics, &node),
+        )?;
+        if !node.brokers.is_empty() {
+            set_maintenance(&mut client, &node, true)?;
+        }
         let mut told = None;
         loop {
-            let cluster = client.describe_cluster()?;
             let topics = client.list_topics()?;
             let moving = client.moving_partitions()?;
-            let left = on_node(&cluster, &topics, self.node)?;
+            let left = on_node(&topics, &node);
             if left.is_empty() {
                 eprintln!(
                     "node {0} holds no partitions now; stop it, then run `streambus cluster remove {0}`",
@@ -121,7 +116,7 @@ impl Decommission {
             });
             let room = MOVING_MAX.saturating_sub(moving.len());
             let next: Vec<TopicPartition> = waiting.take(room).collect();
-            let moves = plan(&cluster, &topics, self.node, &next)?;
+            let moves = plan(&takers(&mut client)?, &topics, &node, &next)?;
             begin(&mut client, moves)?;
             sleep(LOOK_EVERY);
         }
@@ -142,38 +137,36 @@ fn begin(client: &mut Client, moves: Vec<(TopicPartition, Vec<BrokerId>)>) -> Re
     Ok(())
 }
 
+/// The nodes that may get more copies.
+fn takers(client: &mut Client) -> Result<Vec<Node>, CliError> {
+    let mut takers = Vec::new();
+    for node in Node::all(client)? {
+        if node.state(client)? == "running" {
+            takers.push(node);
+        }
+    }
+    Ok(takers)
+}
+
 /// The partitions that a node holds.
-fn on_node(
-    cluster: &ClusterDescription,
-    topics: &[Topic],
-    node: i32,
-) -> Result<Vec<TopicPartition>, CliError> {
-    let nodes = nodes(cluster.brokers.iter().map(|broker| broker.id));
-    let Some(brokers) = nodes.get(&node) else {
-        let known: Vec<String> = nodes.keys().map(i32::to_string).collect();
-        return Err(CliError::Refused(format!(
-            "node {node} is not in service; the cluster has the nodes {}",
-            known.join(", ")
-        )));
-    };
+fn on_node(topics: &[Topic], node: &Node) -> Vec<TopicPartition> {
     let mut held = Vec::new();
     for topic in topics {
         let partitions = topic.partitions.values();
-        let own = partitions.filter(|one| one.replicas.iter().any(|id| brokers.contains(id)));
+        let own = partitions.filter(|one| node.is_among(&one.replicas));
         held.extend(own.map(|one| TopicPartition::new(&*topic.name, one.index)));
     }
-    Ok(held)
+    held
 }
 
 /// Chooses another node for each of these partitions: the one with the fewest copies that has none
 /// of the partition.
 fn plan(
-    cluster: &ClusterDescription,
+    takers: &[Node],
     topics: &[Topic],
-    from: i32,
+    from: &Node,
     partitions: &[TopicPartition],
 ) -> Result<Vec<(TopicPartition, Vec<BrokerId>)>, CliError> {
-    let nodes = nodes(cluster.brokers.iter().map(|broker| broker.id));
     let mut load: BTreeMap<BrokerId, usize> = BTreeMap::new();
     let all = topics.iter().flat_map(|topic| topic.partitions.values());
     for broker in all.flat_map(|partition| &partition.replicas) {
@@ -185,20 +178,25 @@ fn plan(
         let topic = topics.find(|topic| topic.name == partition.topic);
         let found = topic.and_then(|topic| topic.partitions.get(&partition.index));
         let Some(found) = found else { continue };
-        let leaves = |broker: &BrokerId| nodes.get(&from).is_some_and(|own| own.contains(broker));
-        let has_copy = |brokers: &[BrokerId]| brokers.iter().any(|id| found.replicas.contains(id));
-        let free = nodes.iter().filter(|(_, brokers)| !has_copy(brokers));
-        let free = free.flat_map(|(_, brokers)| brokers.iter().copied());
+        let free = takers.iter().filter(|node| !node.is_among(&found.replicas));
+        let free = free.flat_map(|node| &node.brokers).map(|broker| broker.id);
         let to = free.min_by_key(|broker| (load.get(broker).copied().unwrap_or(0), *broker));
         let Some(to) = to else {
             return Err(CliError::Refused(format!(
-                "{partition} has {} and there is no further node to take the one of node {from}; add a node first",
+                "{partition} has {} and there is no further node to take the one of node {}; add a node first",
                 count(found.replicas.len() as u64, "replica"),
+                from.number,
             )));
         };
         *load.entry(to).or_default() += 1;
         let replicas = found.replicas.iter();
-        let replicas = replicas.map(|broker| if leaves(broker) { to } else { *broker });
+        let replicas = replicas.map(|broker| {
+            if from.ids.contains(broker) {
+                to
+            } else {
+                *broker
+            }
+        });
         moves.push((partition.clone(), replicas.collect()));
     }
     Ok(moves)
@@ -211,16 +209,17 @@ mod tests {
 
     use super::*;
 
-    fn cluster(ids: &[i32]) -> ClusterDescription {
+    fn node(ids: &[i32]) -> Node {
         let broker = |id: &i32| Broker {
             id: BrokerId(*id),
             host: "a".to_owned(),
             port: 1,
             rack: None,
         };
-        ClusterDescription {
-            id: "c".to_owned(),
-            controller: None,
+        Node {
+            number: ids[0] / 1_000,
+            ids: BrokerId(ids[0])..BrokerId(ids[0] + 1_000),
+            role: "voter",
             brokers: ids.iter().map(broker).collect(),
         }
     }
@@ -249,31 +248,30 @@ mod tests {
     fn partitions_spread_over_the_nodes_that_stay() {
         // Proves which partitions leave node 1, and that each gets a node without a copy of it,
         // with few copies.
-        let cluster = cluster(&[0, 1, 1_000, 2_000, 3_000]);
+        let cluster = [&[0, 1][..], &[1_000], &[2_000], &[3_000]].map(node);
         let topics = [topic(&[
             &[1_000, 0],
             &[0, 2_000],
             &[2_000, 1_000],
             &[1, 1_000],
         ])];
-        let held = on_node(&cluster, &topics, 1).expect("it is there");
+        let held = on_node(&topics, &cluster[1]);
         let indexes: Vec<i32> = held.iter().map(|partition| partition.index).collect();
         assert_eq!(indexes, [0, 2, 3]);
-        let moves = plan(&cluster, &topics, 1, &held).expect("there is room");
+        let moves = plan(&cluster, &topics, &cluster[1], &held).expect("there is room");
         let to: Vec<Vec<i32>> = { moves.into_iter() }
             .map(|(_, brokers)| brokers.into_iter().map(|broker| broker.0).collect())
             .collect();
         assert_eq!(to, [vec![3_000, 0], vec![2_000, 1], vec![1, 3_000]]);
-        assert!(on_node(&cluster, &topics, 7).is_err());
     }
 
     #[test]
     fn a_copy_needs_a_node_of_its_own() {
         // Proves the refusal if each other node has a copy already.
-        let cluster = cluster(&[0, 1, 2]);
-        let topics = [topic(&[&[0, 1, 2]])];
-        let held = on_node(&cluster, &topics, 1).expect("it is there");
-        let refused = plan(&cluster, &topics, 1, &held).expect_err("no node is free");
+        let cluster = [0, 1_000, 2_000].map(|id| node(&[id]));
+        let topics = [topic(&[&[0, 1_000, 2_000]])];
+        let held = on_node(&topics, &cluster[1]);
+        let refused = plan(&cluster, &topics, &cluster[1], &held).expect_err("no node is free");
         assert!(refused.to_string().contains("add a node first"));
     }
 }

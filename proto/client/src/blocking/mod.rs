@@ -15,6 +15,7 @@ mod linked_member;
 mod offsets;
 mod produce;
 mod producer;
+mod quorum;
 mod replicas;
 mod transactional;
 mod transactions;
@@ -36,6 +37,7 @@ pub use groups::{GroupDescription, GroupMember, ListedGroup};
 pub use offsets::{ListedOffset, OffsetSpec};
 pub use produce::Produced;
 pub use producer::BlockingProducer;
+pub use quorum::QuorumDescription;
 pub use replicas::{Election, MovingPartition};
 pub use transactional::TransactionalProducer;
 pub use transactions::{
