@@ -9,6 +9,7 @@
 
 use std::collections::BTreeSet;
 
+use streambus_planted as planted;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{LeaderEpoch, TopicId};
 
@@ -47,6 +48,12 @@ impl PartitionPlace {
         let in_sync: Vec<NodeId> = others.collect();
         if self.leader != node {
             return Some(self.with_in_sync(in_sync));
+        }
+        if planted::on("elect-outside-the-set") {
+            let mut copies = self.replicas.iter().map(|copy| copy.node);
+            if let Some(any) = copies.find(|copy| !self.in_sync.contains(copy)) {
+                return Some(self.led_by(any));
+            }
         }
         let Some(leader) = self.best_of(&in_sync, image) else {
             let leader = self.best_of(&self.eligible_leaders, image)?;
@@ -170,6 +177,9 @@ pub(super) fn register(
         },
     ];
     changes.extend(places(image).filter_map(|(id, index, place)| {
+        if planted::on("reuse-the-leader-epoch") && is_whole {
+            return None;
+        }
         // A leader may have lost records that were not durable, and that its followers have. So what
         // it writes from now on needs another epoch.
         let led_anew = || (place.leader == node).then(|| place.led_by(node));

@@ -3,6 +3,7 @@
 
 use super::delta::{Change, Delta};
 use super::image::Image;
+use streambus_planted as planted;
 use streambus_proto::ids::TopicId;
 use streambus_settings::layers::ConfigMap;
 
@@ -47,6 +48,9 @@ impl Image {
                 first: newer.next_producer_id(),
                 count: 0,
             });
+        }
+        if planted::on("snapshot-misses-a-delta") {
+            changes.retain(|change| !matches!(change, Change::PartitionChanged { .. }));
         }
         Delta {
             after: self.index(),

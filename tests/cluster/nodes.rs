@@ -178,7 +178,7 @@ fn an_operator_takes_work_from_nodes() {
     let run = |line: &str| good(one.core, &line.split(' ').collect::<Vec<_>>(), b"").out;
     let shows = |name: &str| {
         let name = format!("streambus_cluster_{name}");
-        eventually(&name, || counter(&scrape(one.admin), &name) > 0.0);
+        eventually(&name, || counter(&scrape(one.admin), &name) > 0);
     };
     eventually("all run", || listed(&one, state) == ["running"; 3]);
     run("topic create lines -p 6 -r 2 --config min.insync.replicas=2");

@@ -3,6 +3,7 @@
 
 pub mod commits;
 mod compacted;
+pub mod copies;
 pub mod disk;
 pub mod liveness;
 pub mod log_model;
@@ -71,6 +72,8 @@ pub enum Rule {
     LeaderEpoch,
     /// The first offset is not behind the high watermark.
     Bounds,
+    /// At rest, all copies of a partition have the same committed batches.
+    Copies,
     /// All cores have the same metadata at the same index.
     Metadata,
     /// When all faults are over, everything works again within a time.

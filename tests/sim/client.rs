@@ -5,6 +5,7 @@
 //! Whatever its [`Producer`](producer::ProducerTask) and [`Reader`](reader::Reader) do is written into a history.
 
 mod admin;
+mod copies;
 mod group_member;
 mod group_reader;
 mod link;
@@ -54,6 +55,8 @@ pub struct ClientConfig {
     pub retry_pause: Duration,
     /// How many copies a new topic has.
     pub replication_factor: i16,
+    /// How many of them must be in sync.
+    pub in_sync_min: usize,
 }
 
 impl Default for ClientConfig {
@@ -63,6 +66,7 @@ impl Default for ClientConfig {
             request_timeout: Duration::from_secs(5),
             retry_pause: Duration::from_millis(100),
             replication_factor: 1,
+            in_sync_min: 1,
         }
     }
 }

@@ -116,6 +116,7 @@ impl Node {
                 config.cluster.address = Some(address(id));
                 config.cluster.seeds = TextList(seeds.clone());
                 config.node.cluster_id = None;
+                config.node.rack = Some(format!("rack-{id}"));
             });
             node
         });

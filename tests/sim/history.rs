@@ -286,6 +286,8 @@ pub struct History {
     pub topics: BTreeMap<TopicId, Topic>,
     /// The index and the checksum of every metadata image that a core had.
     pub images: BTreeSet<(u64, u32)>,
+    /// Whether partitions have copies on several nodes, so that their leaders may change.
+    pub is_of_cluster: bool,
     /// When the last fault was over and everything ran again.
     pub healed: Option<Duration>,
 }
@@ -384,6 +386,20 @@ impl History {
     pub fn forgets_producers(&self, log: Log) -> bool {
         let topic = self.topics.get(&log.topic);
         topic.is_some_and(|topic| topic.retention) || self.cuts.iter().any(|cut| cut.log == log)
+    }
+
+    /// When a send was promised to stay, and its offset if the broker named it. `acks=1` promises
+    /// the leader's disk only, and another leader may lack the record.
+    pub fn promise(&self, send: &Send) -> Option<(Duration, Option<Offset>)> {
+        let (at, End::Stored(offset)) = send.end? else {
+            return None;
+        };
+        let stays = match send.acks {
+            Acks::None => false,
+            Acks::Leader => !self.is_of_cluster,
+            Acks::All => true,
+        };
+        stays.then_some((at, offset))
     }
 
     /// Whether a log keeps only the newest record of each key.

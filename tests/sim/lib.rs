@@ -25,3 +25,5 @@ pub mod run;
 pub mod speed;
 mod swarm;
 mod workload;
+
+pub use swarm::FIRST_CLUSTER_SEED;

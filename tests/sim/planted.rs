@@ -4,7 +4,9 @@ use streambus_planted as planted;
 
 use crate::checkers::Rule;
 use crate::run::{Outcome, run_seed};
-use crate::swarm::{compacts, decays, has_commits, has_crowd, has_transactions};
+use crate::swarm::{
+    FIRST_CLUSTER_SEED, compacts, decays, has_commits, has_crowd, has_members, has_transactions,
+};
 
 /// A bug in the broker's code, behind [`planted::on`].
 #[derive(Debug, Clone, Copy)]
@@ -63,8 +65,22 @@ const fn bug_of_transactions(name: &'static str, breaks: Rule, within: u64) -> B
     }
 }
 
+const fn bug_of_members(name: &'static str, breaks: Rule, within: u64) -> Bug {
+    Bug {
+        seeds: has_members,
+        ..bug(name, breaks, within)
+    }
+}
+
+const fn bug_of_clusters(name: &'static str, breaks: Rule, within: u64) -> Bug {
+    Bug {
+        seeds: |seed| seed >= FIRST_CLUSTER_SEED,
+        ..bug(name, breaks, within)
+    }
+}
+
 /// Every bug there is.
-pub const BUGS: [Bug; 26] = [
+pub const BUGS: [Bug; 37] = [
     bug("acknowledge-before-sync", Rule::LostWrite, 100),
     bug("skip-wal-crc", Rule::Garbage, 400),
     bug_of_decay("skip-table-crc", Rule::Garbage, 40),
@@ -91,6 +107,17 @@ pub const BUGS: [Bug; 26] = [
     bug_of_transactions("stable-past-open-transactions", Rule::Undecided, 20),
     bug_of_transactions("show-pending-offsets", Rule::PendingOffset, 20),
     bug_of_transactions("merge-forgets-aborted", Rule::AbortedRead, 100),
+    bug_of_members("accept-a-stale-generation", Rule::StaleCommit, 100),
+    bug_of_clusters("elect-outside-the-set", Rule::LostWrite, 300),
+    bug_of_clusters("commit-without-the-slowest", Rule::TwoValues, 300),
+    bug_of_clusters("report-before-durable", Rule::TwoValues, 300),
+    bug_of_clusters("truncate-to-the-high-watermark", Rule::TwoValues, 300),
+    bug_of_clusters("reuse-the-leader-epoch", Rule::Copies, 300),
+    bug_of_clusters("shrink-without-the-controller", Rule::TwoValues, 300),
+    bug_of_clusters("lease-never-ends", Rule::HighWatermark, 300),
+    bug_of_clusters("snapshot-misses-a-delta", Rule::Metadata, 300),
+    bug_of_clusters("coordinate-before-committed", Rule::LostCommit, 300),
+    bug_of_clusters("trust-an-older-epoch", Rule::TwoValues, 300),
 ];
 
 /// Runs seeds from `first` on with a bug until one tells that its rule is broken, at most `seeds` of those that may

@@ -8,7 +8,47 @@ use streambus_settings::Config;
 use crate::dice::Dice;
 use crate::history::Acks;
 
-/// What the node is made with.
+/// Seeds from this one on have a cluster. Lower ones have a node that is alone.
+pub const FIRST_CLUSTER_SEED: u64 = 1_000_000;
+
+/// What a cluster is made with.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ClusterMix {
+    /// Its nodes. All of them vote.
+    pub(crate) nodes: u8,
+    /// The copies of each partition.
+    pub(crate) copies: i16,
+    /// `min.insync.replicas` of all topics.
+    pub(crate) in_sync_min: usize,
+    /// How long a copy may lag before it leaves the in-sync set.
+    pub(crate) lag_max_ms: i64,
+    /// The longest pause between two moves of partitions; `None` for no moves.
+    pub(crate) moves_pause_max: Option<Duration>,
+}
+
+impl ClusterMix {
+    fn draw(work: &Dice) -> ClusterMix {
+        let pause = work.time(200, 3_000);
+        ClusterMix {
+            nodes: *work.one_of(&[3, 3, 3, 5]),
+            copies: *work.one_of(&[2, 3, 3, 3]),
+            in_sync_min: work.count(1, 2),
+            lag_max_ms: *work.one_of(&[1_000, 10_000]),
+            moves_pause_max: work.percent(30).then_some(pause),
+        }
+    }
+
+    /// Puts it into a node's settings.
+    pub(crate) fn configure(&self, config: &mut Config) {
+        config.cluster.voters = self.nodes.into();
+        config.cluster.replica_lag_max_ms = self.lag_max_ms;
+        // Few partitions, so that each sees the faults, and a seed takes little time.
+        config.groups.offsets_topic_num_partitions = 3;
+        config.transactions.state_log_num_partitions = 3;
+    }
+}
+
+/// What each node is made with.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct NodeMix {
     /// Cores at the first start.
@@ -147,6 +187,12 @@ pub(crate) enum FaultKind {
     FailNames,
     /// A sync finds no space.
     SyncNoSpace,
+    /// A node of a cluster reaches no other node for a while, or is not reached. Clients reach it.
+    Isolate,
+    /// All nodes of a cluster lose their power at once.
+    Blackout,
+    /// A node of a cluster loses its disk. Once in a seed.
+    Wipe,
 }
 
 /// Every kind that a healthy disk meets.
@@ -232,7 +278,7 @@ const CROWD_ONE_OF: u64 = 11;
 
 /// Whether a crowd of fetches waits in a seed.
 pub(crate) fn has_crowd(seed: u64) -> bool {
-    seed % CROWD_ONE_OF == 6
+    seed % CROWD_ONE_OF == 6 && seed < FIRST_CLUSTER_SEED
 }
 
 /// Groups commit offsets in one seed of so many, by its number too.
@@ -272,8 +318,10 @@ pub(crate) fn has_sharers(seed: u64) -> bool {
     reason = "each kind of work is there or not"
 )]
 pub(crate) struct Mix {
-    /// The node.
+    /// Each node.
     pub(crate) node: NodeMix,
+    /// `None` for a node that is alone.
+    pub(crate) cluster: Option<ClusterMix>,
     /// Topics that stay.
     pub(crate) topics: Vec<TopicMix>,
     /// Producers.
@@ -325,8 +373,9 @@ impl Mix {
             topic.configs.extend(own_codec(seed, number));
             topic
         };
-        Mix {
+        let mut mix = Mix {
             node: node(seed, work, cores),
+            cluster: None,
             topics: (0..work.count(1, 3)).map(with_compaction).collect(),
             producers: (0..work.count(1, 4)).map(|_| producer(work)).collect(),
             readers: work.count(0, 2),
@@ -341,6 +390,34 @@ impl Mix {
             cores_change: work.percent(30),
             faults: fault_mix(seed, faults),
             length: work.time(1_500, 6_000),
+        };
+        if seed >= FIRST_CLUSTER_SEED {
+            mix.make_cluster(ClusterMix::draw(work), faults);
+        }
+        mix
+    }
+
+    fn make_cluster(&mut self, cluster: ClusterMix, faults: &Dice) {
+        self.cluster = Some(cluster);
+        // An election takes about a second, and a seed should see several. The load stays the same.
+        self.length *= 2;
+        self.faults.down_max *= 3;
+        for producer in &mut self.producers {
+            producer.pause_max *= 3;
+        }
+        let kinds = &mut self.faults.kinds;
+        if kinds.is_empty() {
+            return;
+        }
+        // A disk may be lost only if another one has each committed record.
+        let wipe = if cluster.in_sync_min > 1 { 30 } else { 0 };
+        for (kind, percent) in [
+            (FaultKind::Isolate, 70),
+            (FaultKind::KillPower, 50),
+            (FaultKind::Blackout, 25),
+            (FaultKind::Wipe, wipe),
+        ] {
+            kinds.extend(faults.percent(percent).then_some(kind));
         }
     }
 }

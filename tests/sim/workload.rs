@@ -3,6 +3,7 @@
 
 mod bounds;
 mod commits;
+mod copies;
 mod crowd;
 mod decay;
 mod delete_records;
@@ -43,7 +44,7 @@ const CREATE_TRIES: u32 = 200;
 pub(crate) struct Scene {
     pub(crate) world: World,
     pub(crate) mix: Mix,
-    pub(crate) node: Node,
+    pub(crate) nodes: Vec<Node>,
     pub(crate) recorder: Recorder,
     /// What transactions did. Their logs have markers and aborted records, and rules of their own.
     pub(crate) copies: Recorder,
@@ -83,25 +84,50 @@ impl Scene {
         } else {
             NODE_PORT
         };
-        Client::new(vec![self.node.bootstrap(port)], ClientConfig::default())
+        self.connections_to(port)
+    }
+
+    /// As [`Scene::connections`], to the listener with this port.
+    fn connections_to(&self, port: u16) -> Rc<Client> {
+        let mut config = ClientConfig::default();
+        if let Some(cluster) = self.mix.cluster {
+            config.replication_factor = cluster.copies;
+            config.in_sync_min = cluster.in_sync_min;
+            // Clients should find the next leader while the faults last.
+            config.request_timeout /= 2;
+            config.connect_timeout /= 4;
+        }
+        let mut addresses: Vec<_> = self.nodes.iter().map(|node| node.bootstrap(port)).collect();
+        addresses.rotate_left(usize::from(self.hosts.get()) % self.nodes.len());
+        Client::new(addresses, config)
+    }
+
+    /// The node that the next fault strikes.
+    pub(crate) fn any_node(&self) -> &Node {
+        match self.nodes.as_slice() {
+            [only] => only,
+            nodes => self.trouble.one_of(nodes),
+        }
     }
 
     /// Hosts of clients so far.
     pub(crate) fn client_hosts(&self) -> impl Iterator<Item = HostId> + use<> {
-        // Hosts are numbered as they are made: the body's, the node's, then the clients'.
-        let first = self.node.host().0 + 1;
+        // Hosts are numbered as they are made: the body's, the nodes', then the clients'.
+        let first = self.nodes.last().expect("at least one").host().0 + 1;
         (first..first + u16::from(self.hosts.get())).map(HostId)
     }
 
-    /// Waits until the node serves.
+    /// Waits until all nodes serve.
     pub(crate) async fn serves(&self) -> Result<(), Breach> {
-        match timeout(START_LIMIT, self.node.ready()).await {
-            Ok(Ok(())) => Ok(()),
-            Ok(Err(why)) => Err(Breach::liveness(format!("the node does not start: {why}"))),
-            Err(_) => Err(Breach::liveness(
-                "the node runs and does not serve".to_owned(),
-            )),
+        for (number, node) in self.nodes.iter().enumerate() {
+            let what = match timeout(START_LIMIT, node.ready()).await {
+                Ok(Ok(())) => continue,
+                Ok(Err(why)) => format!("node {number} does not start: {why}"),
+                Err(_) => format!("node {number} runs and does not serve"),
+            };
+            return Err(Breach::liveness(what));
         }
+        Ok(())
     }
 
     /// One of the partitions.
@@ -130,13 +156,21 @@ pub(crate) async fn run(world: World) -> Vec<Breach> {
     let (work, trouble) = (Dice::of_workload(&world), Dice::of_faults(&world));
     let mix = Mix::draw(world.seed(), &work, &trouble);
     world.note(format!("{mix:?}"));
-    let node = Node::new(&world, small_config, 0);
-    world.panic_is_death(node.host());
-    node.configure(|config| mix.node.configure(config));
+    let nodes = match mix.cluster {
+        Some(cluster) => Node::cluster(&world, small_config, cluster.nodes),
+        None => vec![Node::new(&world, small_config, 0)],
+    };
+    for node in &nodes {
+        world.panic_is_death(node.host());
+        node.configure(|config| mix.node.configure(config));
+        if let Some(cluster) = mix.cluster {
+            node.configure(|config| cluster.configure(config));
+        }
+    }
     let scene = Rc::new(Scene {
         world,
         mix,
-        node,
+        nodes,
         recorder: Recorder::new(),
         copies: Recorder::new(),
         work,
@@ -149,15 +183,19 @@ pub(crate) async fn run(world: World) -> Vec<Breach> {
         hosts: Cell::new(0),
         members: Cell::new(0),
     });
+    for recorder in [&scene.recorder, &scene.copies] {
+        recorder.with(|history| history.is_of_cluster = scene.mix.cluster.is_some());
+    }
     let mut breaches: Vec<Breach> = act(&scene).await.err().into_iter().collect();
-    let images = scene.node.images();
+    let images = scene.nodes.iter().flat_map(Node::images).collect();
     scene.recorder.with(|history| history.images = images);
     breaches.extend(scene.recorder.with(|history| check(history)));
     breaches.extend(scene.copies.with(|history| check_transactions(history)));
     if breaches.is_empty() {
         breaches.extend(finale::delete_everything(&scene).await);
     }
-    for panic in scene.world.panics(scene.node.host()) {
+    let hosts = scene.nodes.iter().map(Node::host);
+    for panic in hosts.flat_map(|host| scene.world.panics(host)) {
         if panic != faults::PANIC {
             breaches.push(Breach::liveness(format!("the broker panicked: {panic}")));
         }
@@ -166,7 +204,7 @@ pub(crate) async fn run(world: World) -> Vec<Breach> {
 }
 
 async fn act(scene: &Rc<Scene>) -> Result<(), Breach> {
-    scene.node.start();
+    scene.nodes.iter().for_each(Node::start);
     scene.serves().await?;
     if !topics::create_lasting(scene).await {
         return Err(Breach::liveness("topics could not be made".to_owned()));
@@ -174,7 +212,11 @@ async fn act(scene: &Rc<Scene>) -> Result<(), Breach> {
     if scene.mix.has_transactions && !transactions::create(scene).await {
         return Err(Breach::liveness("a topic could not be made".to_owned()));
     }
-    let tasks = begin(scene);
+    let mut tasks = begin(scene);
+    if let Some(pause) = scene.mix.cluster.and_then(|mix| mix.moves_pause_max) {
+        let moving = copies::keep_moving(Rc::clone(scene), pause);
+        tasks.push(scene.world.spawn_on(scene.client().0, moving));
+    }
     faults::run(scene).await;
     finale::read_everything(scene, tasks).await
 }

@@ -17,7 +17,10 @@ const CRATES: [(&str, &[&str]); 13] = [
     ),
     ("src/rules", &["streambus-planted", "streambus-proto"]),
     ("src/settings", &["streambus-proto"]),
-    ("src/metadata", &["streambus-proto", "streambus-settings"]),
+    (
+        "src/metadata",
+        &["streambus-planted", "streambus-proto", "streambus-settings"],
+    ),
     ("ops", &["streambus-proto"]),
     ("ops/cli", &["streambus-client", "streambus-proto"]),
     (

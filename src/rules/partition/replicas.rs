@@ -11,6 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use streambus_planted as planted;
 use streambus_proto::ids::Offset;
 
 /// What the leader knows of one follower.
@@ -159,6 +160,20 @@ impl<N: Copy + Ord> Replicas<N> {
     /// The end of the records that every copy has that counts. `None` if that is unknown, or if
     /// fewer than `in_sync_min` copies are in sync.
     pub fn committed(&self, own_end: Offset, in_sync_min: usize) -> Option<Offset> {
+        if planted::on("commit-without-the-slowest") && self.in_sync.len() > 2 {
+            let fastest = self
+                .followers
+                .values()
+                .filter_map(|one| one.durable_end)
+                .max()?;
+            return Some(fastest.min(own_end));
+        }
+        if planted::on("trust-an-older-epoch")
+            && self.followers.is_empty()
+            && self.in_sync.len() > 1
+        {
+            return Some(self.epoch_start.min(own_end));
+        }
         self.lowest(own_end, in_sync_min, |follower| follower.durable_end)
     }
 
@@ -232,6 +247,9 @@ impl<N: Copy + Ord> Replicas<N> {
             .iter()
             .filter(|(_, broker_epoch)| broker_epoch.is_some());
         self.asked.extend(added.map(|(node, _)| *node));
+        if planted::on("shrink-without-the-controller") {
+            self.in_sync = wanted.iter().map(|(node, _)| *node).collect();
+        }
         self.awaits_answer = true;
         Some(wanted)
     }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_planted as planted;
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::partition::{LogEnds, PartitionKey};
 use streambus_proto::records::{BatchView, EndTransactionMarker, RecordsError};
@@ -152,7 +153,7 @@ impl Shard {
 
     /// Begins anew with a source, over another connection. Returns whether this core copies any
     /// partition from there.
-    pub async fn begin_again(&self, source: &Source) -> bool {
+    pub async fn begin_again(self: &Rc<Self>, source: &Source) -> bool {
         source.outbox.take();
         let mut any = false;
         for key in self.partitions.keys() {
@@ -164,9 +165,21 @@ impl Shard {
                 followed.is_listed = false;
                 followed.compare_again(key);
             }
+            if planted::on("truncate-to-the-high-watermark") {
+                self.cut_to_high_watermark(source, key);
+            }
             yield_if_needed().await;
         }
         any
+    }
+
+    /// What Kafka did before KIP-101. Only a planted bug does it.
+    fn cut_to_high_watermark(self: &Rc<Self>, source: &Source, key: PartitionKey) {
+        let hosted = self.partitions.get(key);
+        let known = hosted.map(|one| (one.role().epoch(), one.partition.high_watermark()));
+        if let Some((epoch, end)) = known {
+            self.remove_foreign(source, key, epoch, Common::Until { epoch, end });
+        }
     }
 
     /// What to tell the source about a partition in its outbox.
@@ -338,6 +351,10 @@ impl Shard {
         }
         let now_ms = wall_ms();
         let is_new = hosted.partition.copied(&batch.header(), marker, now_ms);
+        if planted::on("report-before-durable") {
+            hosted.durable(key, batch.next_offset());
+            hosted.tell_copies(key);
+        }
         if let Some(producer) = batch.producer_id().filter(|_| is_new) {
             self.producers.entered(key, producer, now_ms);
         }

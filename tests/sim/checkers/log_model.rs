@@ -10,7 +10,7 @@ use streambus_proto::ids::Offset;
 
 use super::compacted::Compacted;
 use super::{Breach, Rule};
-use crate::history::{Acks, End, History, Log, Pass, Seen, Send, Value};
+use crate::history::{End, History, Log, Pass, Seen, Send, Value};
 
 /// Checks a history.
 pub fn check(history: &History) -> Vec<Breach> {
@@ -55,7 +55,7 @@ impl<'h> Model<'h> {
         for send in &history.sends {
             let other = self.sends.insert(send.value, send);
             assert!(other.is_none(), "{} was sent twice over", send.value);
-            if let Some((_, End::Stored(Some(offset)))) = send.end {
+            if let Some((_, Some(offset))) = history.promise(send) {
                 self.place(send.log, offset, send.value);
             }
         }
@@ -171,12 +171,9 @@ impl<'h> Model<'h> {
             self.breach(Rule::Hole, what);
         }
         for send in history.sends.iter().filter(|send| send.log == log) {
-            let Some((_, End::Stored(stored))) = send.end else {
+            let Some((_, stored)) = history.promise(send) else {
                 continue;
             };
-            if send.acks == Acks::None {
-                continue;
-            }
             // Without an offset the broker knows it as a duplicate and does not say where it is.
             let lost = stored.map_or_else(
                 || tells_all && !self.places.contains_key(&send.value),

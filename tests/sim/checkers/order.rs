@@ -8,14 +8,14 @@ use std::time::Duration;
 use streambus_proto::ids::Offset;
 
 use super::{Breach, Rule};
-use crate::history::{End, History, Log, Send};
+use crate::history::{History, Log, Send};
 
 /// Checks a history.
 pub fn check(history: &History) -> Vec<Breach> {
     let mut breaches = Vec::new();
     let mut by_log: BTreeMap<Log, Vec<(Offset, Duration, &Send)>> = BTreeMap::new();
     for send in &history.sends {
-        if let Some((completed, End::Stored(Some(offset)))) = send.end {
+        if let Some((completed, Some(offset))) = history.promise(send) {
             let appends = by_log.entry(send.log).or_default();
             appends.push((offset, completed, send));
         }

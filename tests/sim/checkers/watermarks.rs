@@ -2,7 +2,7 @@
 //!
 //! What one answer says holds from its arrival on; so an answer to a later question says no less. A first offset
 //! that retention moved is on the disk with the next commit only, and may go back with the power; one that somebody
-//! asked for is there to stay.
+//! asked for is there to stay. In a cluster, that holds once the request was answered.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -50,7 +50,7 @@ pub fn check(history: &History) -> Vec<Breach> {
     }
     let mut start = gather(history, |sighting| {
         let topic = history.topics.get(&sighting.log.topic)?;
-        let says = if topic.retention {
+        let says = if topic.retention || history.is_of_cluster {
             Says::SoForNow
         } else {
             Says::So

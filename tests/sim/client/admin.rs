@@ -72,10 +72,15 @@ impl Client {
         partitions: i32,
         configs: &[(&str, String)],
     ) -> Result<(), CallError> {
-        let configs = configs.iter().map(|(name, value)| CreatableTopicConfig {
-            name: (*name).into(),
-            value: Some(value.as_str().into()),
-        });
+        let least = self.config().in_sync_min;
+        let least = (least > 1).then(|| ("min.insync.replicas", least.to_string()));
+        let configs = configs
+            .iter()
+            .chain(&least)
+            .map(|(name, value)| CreatableTopicConfig {
+                name: (*name).into(),
+                value: Some(value.as_str().into()),
+            });
         let request = CreateTopicsRequest {
             topics: vec![CreatableTopic {
                 name: name.into(),

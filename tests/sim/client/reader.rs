@@ -107,6 +107,15 @@ impl Reader {
         self.core.at_end()
     }
 
+    /// Whether a partition was read to the end that its leader names now.
+    pub async fn has_all(&self, partition: &TopicPartition) -> bool {
+        let Some(leader) = self.client.leader(partition).filter(|_| self.at_end()) else {
+            return false;
+        };
+        let end = self.look_up(leader, partition, -1).await;
+        end.is_ok_and(|end| self.position(partition) >= end)
+    }
+
     /// Asks each leader once. Returns how many records came; after a failure it pauses.
     pub async fn poll(&mut self) -> u64 {
         let partitions: Vec<TopicPartition> = self.core.partitions().cloned().collect();
@@ -307,6 +316,11 @@ impl Reader {
         let (recorder, reader) = (self.recorder.clone(), self.number);
         let at = recorder.now();
         recorder.with(|history| {
+            // A leader that may not know the latest bounds still serves committed records. Only an
+            // answer without records says that there are no more.
+            if history.is_of_cluster && !data.records.bytes().unwrap_or_default().is_empty() {
+                return;
+            }
             history.sighting(Sighting {
                 log,
                 invoked,

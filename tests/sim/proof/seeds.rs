@@ -1,9 +1,12 @@
 //! A few hundred seeds of work and faults, each judged by every checker.
 
+use streambus_tests::FIRST_CLUSTER_SEED;
 use streambus_tests::run::{Soak, hide_planned_panics, run_seed, seeds_that_failed};
 
 /// Seeds beside those that once failed: about a tenth of a second each.
 const SEEDS: u64 = 250;
+/// Seeds with a cluster: about half a second each.
+const CLUSTER_SEEDS: u64 = 60;
 /// Of so many seeds one runs twice.
 const TWICE_ONE_OF: u64 = 10;
 /// Names the first and last of other seeds to run, such as `5000-5999`.
@@ -18,6 +21,7 @@ fn seeds() -> Vec<u64> {
     }
     let mut seeds = seeds_that_failed();
     seeds.extend(1_000..1_000 + SEEDS);
+    seeds.extend(FIRST_CLUSTER_SEED..FIRST_CLUSTER_SEED + CLUSTER_SEEDS);
     seeds
 }
 

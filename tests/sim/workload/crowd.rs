@@ -44,7 +44,7 @@ async fn fetch(scene: Rc<Scene>, topic_id: TopicId) {
         request_timeout: Duration::from_millis(2 * u64::from(WAIT_MS.unsigned_abs())),
         ..ClientConfig::default()
     };
-    let client = Client::new(vec![scene.node.bootstrap(NODE_PORT)], config);
+    let client = Client::new(vec![scene.nodes[0].bootstrap(NODE_PORT)], config);
     let partition = |partition| FetchPartition {
         partition,
         partition_max_bytes: 1,

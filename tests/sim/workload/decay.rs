@@ -20,12 +20,12 @@ const SECTOR_BYTES: u64 = 512;
 const WAL_HEADER_BYTES: u64 = 4_096;
 
 /// Damages something, if there is anything yet.
-pub(super) fn happen(scene: &Scene, kind: FaultKind) {
-    let places = places(scene);
+pub(super) fn happen(scene: &Scene, node: &Node, kind: FaultKind) {
+    let places = places(scene, node);
     if places.is_empty() {
         return;
     }
-    let disk = scene.world.disk(scene.node.host());
+    let disk = scene.world.disk(node.host());
     let (path, sector) = sector(scene, &places);
     if kind == FaultKind::Misplace {
         let (from, at) = sector_of_table(scene, &places).unwrap_or((path.clone(), 0));
@@ -38,18 +38,13 @@ pub(super) fn happen(scene: &Scene, kind: FaultKind) {
     }
     if scene.trouble.percent(50) {
         // A log and a manifest are read by a start only.
-        scene.node.kill(Kill::Process);
+        node.kill(Kill::Process);
     }
 }
 
-/// The good copy comes back.
-pub(super) fn mend(scene: &Scene) {
-    scene.world.disk(scene.node.host()).mend();
-}
-
 /// What may decay: tables, manifests, and logs except their ends.
-fn places(scene: &Scene) -> Vec<(PathBuf, Range<u64>)> {
-    let disk = scene.world.disk(scene.node.host());
+fn places(scene: &Scene, node: &Node) -> Vec<(PathBuf, Range<u64>)> {
+    let disk = scene.world.disk(node.host());
     let lanes: Vec<PathBuf> = (0..scene.mix.node.lanes).map(Node::lane_dir).collect();
     let mut places = Vec::new();
     for (path, bytes) in disk.files() {

@@ -36,7 +36,7 @@ pub(super) async fn run(scene: Rc<Scene>, client: Rc<Client>, pause: Duration) {
         // Commits come many a second, so that what was answered too early is on the disk a moment later:
         // only what ends the node at this very moment shows it.
         if done.is_ok() && scene.may_lose_power() && scene.trouble.percent(POWER_LOSS_PERCENT) {
-            scene.node.kill(Kill::Power);
+            scene.any_node().kill(Kill::Power);
         }
     }
 }

@@ -1,11 +1,11 @@
-//! What goes wrong while clients work, drawn one by one; and somebody who starts the node again.
+//! What goes wrong while clients work, drawn one by one; and somebody who starts nodes again.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 
-use streambus_shards::sim::{DiskFaults, Kill};
+use streambus_shards::sim::{DiskFaults, HostId, Kill};
 use streambus_shards::{Task, now, sleep, spawn, timeout};
 
 use super::{Scene, decay};
@@ -26,17 +26,25 @@ pub(super) async fn run(scene: &Rc<Scene>) {
     let end = now() + scene.mix.length;
     let passing = Passing::default();
     let short_io = scene.mix.faults.short_io_per_million;
-    let disk = scene.world.disk(scene.node.host());
-    disk.shorten_reads("/", short_io);
-    disk.shorten_writes("/", short_io);
-    disk.interrupt("/", short_io);
+    let mut operators = Vec::new();
+    for (number, node) in scene.nodes.iter().enumerate() {
+        let disk = scene.world.disk(node.host());
+        disk.shorten_reads("/", short_io);
+        disk.shorten_writes("/", short_io);
+        disk.interrupt("/", short_io);
+        if scene.mix.cluster.is_some() {
+            operators.push(spawn(keep_restarting(Rc::clone(scene), number)));
+        }
+    }
     for _ in 0..FAULTS_MAX {
         let longest = u64::try_from(scene.mix.faults.pause_max.as_nanos()).unwrap_or(u64::MAX);
         let pause = Duration::from_nanos(scene.trouble.between(1, longest));
         let left = end.since(now());
         sleep(pause.min(left)).await;
-        if !scene.node.is_alive() {
-            restart(scene).await;
+        if let [only] = scene.nodes.as_slice()
+            && !only.is_alive()
+        {
+            restart(scene, only).await;
         }
         if now() >= end {
             break;
@@ -51,23 +59,39 @@ pub(super) async fn run(scene: &Rc<Scene>) {
 
 /// Faults that end by themselves after a while, unless all end before.
 #[derive(Default)]
-struct Passing(RefCell<Vec<Task<()>>>);
+struct Passing {
+    undoing: RefCell<Vec<Task<()>>>,
+    has_lost_a_disk: Cell<bool>,
+}
 
 impl Passing {
     fn undo_after(&self, scene: &Rc<Scene>, undo: impl FnOnce(&Scene) + 'static) {
-        let after = scene.trouble.time(50, 2_000);
+        // In a cluster, some faults last until other nodes have taken over.
+        let longest_ms = scene.mix.cluster.map_or(2_000, |_| 5_000);
+        let after = scene.trouble.time(50, longest_ms);
         let scene = Rc::clone(scene);
         let task = spawn(async move {
             sleep(after).await;
             undo(&scene);
         });
-        self.0.borrow_mut().push(task);
+        self.undoing.borrow_mut().push(task);
     }
 }
 
-/// Starts the node again after a while. It may fail to start for a fault that still holds: somebody tries
+/// Starts a node of a cluster again whenever it has ended. Other faults go on meanwhile.
+async fn keep_restarting(scene: Rc<Scene>, number: usize) {
+    let node = &scene.nodes[number];
+    loop {
+        sleep(Duration::from_millis(20)).await;
+        if !node.is_alive() {
+            restart(&scene, node).await;
+        }
+    }
+}
+
+/// Starts a node again after a while. It may fail to start for a fault that still holds: somebody tries
 /// again later.
-async fn restart(scene: &Rc<Scene>) {
+async fn restart(scene: &Rc<Scene>, node: &Node) {
     sleep(scene.trouble.time(
         0,
         u64::try_from(scene.mix.faults.down_max.as_millis()).unwrap_or(0),
@@ -78,16 +102,17 @@ async fn restart(scene: &Rc<Scene>) {
     } else {
         scene.mix.node.cores
     };
-    scene.node.configure(|config| config.node.cores = cores);
-    scene.node.start();
-    if scene.trouble.percent(80) {
+    node.configure(|config| config.node.cores = cores);
+    node.start();
+    if scene.mix.cluster.is_none() && scene.trouble.percent(80) {
         // It may end again for a fault that still holds.
         let _ = scene.serves().await;
     }
 }
 
 async fn happen(scene: &Rc<Scene>, kind: FaultKind, passing: &Passing) {
-    let (world, host) = (&scene.world, scene.node.host());
+    let node = scene.any_node();
+    let (world, host) = (&scene.world, node.host());
     let disk = world.disk(host);
     let lane = Node::lane_dir(scene.trouble.count(0, scene.mix.node.lanes - 1));
     let under = if scene.trouble.percent(50) {
@@ -96,66 +121,102 @@ async fn happen(scene: &Rc<Scene>, kind: FaultKind, passing: &Passing) {
         DATA_DIR.into()
     };
     match kind {
-        FaultKind::KillProcess => scene.node.kill(Kill::Process),
-        FaultKind::KillPower => scene.node.kill(Kill::Power),
+        FaultKind::KillProcess => node.kill(Kill::Process),
+        FaultKind::KillPower => node.kill(Kill::Power),
         FaultKind::Stop => {
             // One that can't stop for another fault is killed.
-            if timeout(STOP_LIMIT, scene.node.stop()).await.is_err() {
-                scene.node.kill(Kill::Process);
+            if timeout(STOP_LIMIT, node.stop()).await.is_err() {
+                node.kill(Kill::Process);
             }
         }
         FaultKind::Panic => {
-            if scene.node.is_alive() {
+            if node.is_alive() {
                 let panic = world.spawn_on(host, async { panic!("{PANIC}") });
                 panic.detach();
             }
         }
         FaultKind::FailSync => disk.fail_syncs(&under, 1),
-        FaultKind::FailWrites => often(scene, passing, under, DiskFaults::fail_writes),
-        FaultKind::FailReads => often(scene, passing, under, DiskFaults::fail_reads),
-        FaultKind::FailNames => often(scene, passing, under, DiskFaults::fail_names),
+        FaultKind::FailWrites => often(scene, passing, host, under, DiskFaults::fail_writes),
+        FaultKind::FailReads => often(scene, passing, host, under, DiskFaults::fail_reads),
+        FaultKind::FailNames => often(scene, passing, host, under, DiskFaults::fail_names),
         FaultKind::NoSpace => {
             let room = disk.used_bytes() + scene.trouble.between(0, 2 * MIN_FREE_BYTES);
             disk.set_capacity("/", Some(room));
-            passing.undo_after(scene, |scene| {
-                scene.world.disk(scene.node.host()).set_capacity("/", None);
+            passing.undo_after(scene, move |scene| {
+                scene.world.disk(host).set_capacity("/", None);
             });
         }
         FaultKind::SlowDisk => {
             disk.slow(&under, scene.trouble.between(5, 200));
             passing.undo_after(scene, move |scene| {
-                scene.world.disk(scene.node.host()).slow(&under, 1);
+                scene.world.disk(host).slow(&under, 1);
             });
         }
         FaultKind::Stall => {
-            let core = u16::try_from(scene.trouble.count(0, scene.node.cores() - 1));
+            let core = u16::try_from(scene.trouble.count(0, node.cores() - 1));
             let core = core.expect("few cores");
             world.stall(host, core, scene.trouble.time(1, 2_500));
         }
         FaultKind::Clock => world.skew_wall_clock(host, clock_jump_ms(scene)),
         FaultKind::SyncNoSpace => disk.refuse_syncs(&under, 1),
         FaultKind::Rot | FaultKind::Misplace | FaultKind::Unreadable => {
-            decay::happen(scene, kind);
-            passing.undo_after(scene, decay::mend);
+            decay::happen(scene, node, kind);
+            passing.undo_after(scene, move |scene| {
+                scene.world.disk(host).mend();
+            });
         }
         FaultKind::Reset
         | FaultKind::HalfOpen
         | FaultKind::Partition
         | FaultKind::Loss
-        | FaultKind::TinyChunks => network(scene, kind, passing),
+        | FaultKind::TinyChunks => network(scene, host, kind, passing),
+        FaultKind::Isolate => isolate(scene, host, passing),
+        FaultKind::Blackout => scene.nodes.iter().for_each(|node| node.kill(Kill::Power)),
+        FaultKind::Wipe => wipe(scene, node, passing),
     }
+}
+
+fn wipe(scene: &Scene, node: &Node, passing: &Passing) {
+    if !passing.has_lost_a_disk.replace(true) {
+        node.kill(Kill::Power);
+        let disk = scene.world.disk(node.host());
+        disk.mend();
+        disk.lose_files(DATA_DIR);
+    }
+}
+
+fn other_nodes(scene: &Scene, node: HostId) -> Vec<HostId> {
+    let hosts = scene.nodes.iter().map(Node::host);
+    hosts.filter(|host| *host != node).collect()
+}
+
+fn isolate(scene: &Rc<Scene>, node: HostId, passing: &Passing) {
+    let (network, direction) = (scene.world.network(), scene.trouble.between(0, 3));
+    for other in other_nodes(scene, node) {
+        match direction {
+            0 => network.block(node, other),
+            1 => network.block(other, node),
+            _ => network.partition(node, other),
+        }
+    }
+    passing.undo_after(scene, move |scene| {
+        for other in other_nodes(scene, node) {
+            scene.world.network().heal(node, other);
+        }
+    });
 }
 
 /// Has one operation in five fail for a while.
 fn often(
     scene: &Rc<Scene>,
     passing: &Passing,
+    host: HostId,
     under: PathBuf,
     fail: fn(&DiskFaults, PathBuf, u32),
 ) {
-    fail(&scene.world.disk(scene.node.host()), under.clone(), 200_000);
+    fail(&scene.world.disk(host), under.clone(), 200_000);
     passing.undo_after(scene, move |scene| {
-        fail(&scene.world.disk(scene.node.host()), under, 0);
+        fail(&scene.world.disk(host), under, 0);
     });
 }
 
@@ -164,42 +225,46 @@ fn clock_jump_ms(scene: &Scene) -> i64 {
     ms(scene.trouble.between(0, 2 * CLOCK_JUMP_MS)) - ms(CLOCK_JUMP_MS)
 }
 
-fn network(scene: &Rc<Scene>, kind: FaultKind, passing: &Passing) {
-    let (node, network) = (scene.node.host(), scene.world.network());
-    let clients: Vec<_> = scene.client_hosts().collect();
-    let client = *scene.trouble.one_of(&clients);
+fn network(scene: &Rc<Scene>, node: HostId, kind: FaultKind, passing: &Passing) {
+    let network = scene.world.network();
+    let mut peers: Vec<_> = scene.client_hosts().collect();
+    // Copying records a few bytes at a time would take most of a seed's time.
+    if scene.mix.cluster.is_some() && kind != FaultKind::TinyChunks && scene.trouble.percent(70) {
+        peers = other_nodes(scene, node);
+    }
+    let peer = *scene.trouble.one_of(&peers);
     match kind {
-        FaultKind::Reset => drop(network.reset_one(node, client)),
-        FaultKind::HalfOpen => drop(network.half_open(node, client)),
+        FaultKind::Reset => drop(network.reset_one(node, peer)),
+        FaultKind::HalfOpen => drop(network.half_open(node, peer)),
         FaultKind::Partition => {
             match scene.trouble.between(0, 3) {
-                0 => network.block(node, client),
-                1 => network.block(client, node),
+                0 => network.block(node, peer),
+                1 => network.block(peer, node),
                 2 => network.flap(
                     node,
-                    client,
+                    peer,
                     scene.trouble.time(10, 500),
                     scene.trouble.time(100, 2_000),
                 ),
-                _ => network.partition(node, client),
+                _ => network.partition(node, peer),
             }
-            passing.undo_after(scene, move |scene| scene.world.network().heal(node, client));
+            passing.undo_after(scene, move |scene| scene.world.network().heal(node, peer));
         }
         FaultKind::Loss => {
             let lost =
                 u32::try_from(scene.trouble.between(1_000, 300_000)).expect("below a million");
-            network.lose(node, client, lost);
+            network.lose(node, peer, lost);
             network.slow(
                 node,
-                client,
+                peer,
                 u32::try_from(scene.trouble.between(1, 50)).expect("at most 50"),
             );
-            passing.undo_after(scene, move |scene| scene.world.network().heal(node, client));
+            passing.undo_after(scene, move |scene| scene.world.network().heal(node, peer));
         }
         _ => {
-            network.tiny_chunks(client, true);
+            network.tiny_chunks(peer, true);
             passing.undo_after(scene, move |scene| {
-                scene.world.network().tiny_chunks(client, false);
+                scene.world.network().tiny_chunks(peer, false);
             });
         }
     }
@@ -208,20 +273,21 @@ fn network(scene: &Rc<Scene>, kind: FaultKind, passing: &Passing) {
 /// Ends every fault.
 pub(super) fn heal(scene: &Scene) {
     scene.healed.set(true);
-    let host = scene.node.host();
     let network = scene.world.network();
     network.heal_all();
     for client in scene.client_hosts() {
         network.tiny_chunks(client, false);
     }
-    decay::mend(scene);
-    let disk = scene.world.disk(host);
-    disk.heal();
-    disk.set_capacity("/", None);
-    for lane in 0..scene.mix.node.lanes {
-        disk.slow(Node::lane_dir(lane), 1);
+    for host in scene.nodes.iter().map(Node::host) {
+        let disk = scene.world.disk(host);
+        disk.mend();
+        disk.heal();
+        disk.set_capacity("/", None);
+        for lane in 0..scene.mix.node.lanes {
+            disk.slow(Node::lane_dir(lane), 1);
+        }
+        disk.slow(DATA_DIR, 1);
+        scene.world.skew_wall_clock(host, 0);
+        scene.world.end_stalls(host);
     }
-    disk.slow(DATA_DIR, 1);
-    scene.world.skew_wall_clock(host, 0);
-    scene.world.end_stalls(host);
 }

@@ -10,9 +10,10 @@ use streambus_proto::ids::Offset;
 use streambus_shards::sim::Kill;
 use streambus_shards::{Task, now, sleep, timeout};
 
-use super::{Scene, commits, crowd, faults, members, transactions};
+use super::{Scene, commits, copies, crowd, faults, members, transactions};
 use crate::checkers::{Breach, disk};
 use crate::client::{Client, Reader};
+use crate::cluster::Node;
 use crate::history::{History, Log, Pass, Recorder};
 
 /// How long clients work on after healing.
@@ -58,7 +59,9 @@ pub(super) async fn read_everything(scene: &Rc<Scene>, tasks: Vec<Task<()>>) -> 
     }
     if scene.trouble.percent(60) {
         // What was acknowledged is on the disk, not only in memory.
-        scene.node.kill(Kill::Power);
+        for node in &scene.nodes {
+            node.kill(Kill::Power);
+        }
         revive(scene).await?;
     }
     let (host, client) = scene.client();
@@ -77,6 +80,9 @@ pub(super) async fn read_everything(scene: &Rc<Scene>, tasks: Vec<Task<()>>) -> 
             read_logs(&shared.copies, &client, Isolation::ReadCommitted).await;
             transactions::read_all_progress(&shared, &client).await?;
         }
+        if shared.mix.cluster.is_some() {
+            copies::at_rest(&shared, &client).await?;
+        }
         Ok(())
     };
     scene.world.spawn_on(host, reading).await
@@ -94,15 +100,14 @@ pub(super) async fn delete_everything(scene: &Rc<Scene>) -> Vec<Breach> {
     }
 }
 
-/// Makes sure that the node serves.
+/// Makes sure that all nodes serve.
 async fn revive(scene: &Rc<Scene>) -> Result<(), Breach> {
-    if !scene.node.is_alive() {
-        scene.node.start();
-    }
+    let dead = || scene.nodes.iter().filter(|node| !node.is_alive());
+    dead().for_each(Node::start);
     let served = scene.serves().await;
-    if served.is_err() && !scene.node.is_alive() && !scene.settled.get() {
+    if served.is_err() && dead().count() > 0 && !scene.settled.get() {
         // It was about to end for what went wrong before: the next start has no such reason.
-        scene.node.start();
+        dead().for_each(Node::start);
         return scene.serves().await;
     }
     served
@@ -121,12 +126,12 @@ async fn read_logs(recorder: &Recorder, client: &Rc<Client>, isolation: Isolatio
             Reader::isolated(Rc::clone(&client), number, 0, recorder.clone(), isolation);
         reader.assign(partition.clone(), Start::Earliest);
         let end = now() + PASS_LIMIT;
-        while !reader.at_end() && now() < end {
+        while !reader.has_all(&partition).await && now() < end {
             if reader.poll().await == 0 {
                 sleep(client.config().retry_pause).await;
             }
         }
-        if !reader.at_end() || client.log_of(&partition) != Some(log) {
+        if now() >= end || client.log_of(&partition) != Some(log) {
             // Without a pass the log counts as one that could not be read.
             continue;
         }
@@ -189,7 +194,8 @@ async fn disk_at_rest(scene: &Rc<Scene>) -> Vec<Breach> {
     };
     let end = now() + DISK_LIMIT;
     loop {
-        let breaches = disk::check(&scene.node.files(), allowance);
+        let check = |node: &Node| disk::check(&node.files(), allowance);
+        let breaches: Vec<Breach> = scene.nodes.iter().flat_map(check).collect();
         if breaches.is_empty() || now() >= end {
             return breaches;
         }

@@ -258,7 +258,7 @@ impl Copier {
         });
         if ended.is_ok() && scene.may_lose_power() && scene.trouble.percent(POWER_LOSS_PERCENT) {
             // A response that comes too early is only early for a moment: lose the power now.
-            scene.node.kill(Kill::Power);
+            scene.any_node().kill(Kill::Power);
         }
         ended?;
         self.next = next;

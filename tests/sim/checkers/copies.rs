@@ -1,0 +1,57 @@
+//! At rest, all copies of a partition have the same committed batches.
+
+use std::ops::Range;
+
+use streambus_proto::ids::{BrokerId, LeaderEpoch, Offset};
+
+use super::{Breach, Rule};
+use crate::history::Log;
+
+/// What tells a batch from others.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct StoredBatch {
+    /// The offset after its last record.
+    pub end: Offset,
+    /// The epoch of the leader that appended it.
+    pub leader_epoch: LeaderEpoch,
+    /// The checksum of all its other bytes.
+    pub crc: u32,
+}
+
+/// One copy of a partition.
+#[derive(Debug, Clone)]
+pub struct Replica {
+    /// Where it is.
+    pub broker: BrokerId,
+    /// From its log start to its high watermark.
+    pub offsets: Range<Offset>,
+    /// Its batches, in order.
+    pub batches: Vec<StoredBatch>,
+}
+
+/// Compares the copies of a log. Each copy of a compacted log removes records at its own pace, so
+/// only the ends of these are compared.
+pub fn check(log: Log, copies: &[Replica], is_compacted: bool) -> Option<Breach> {
+    let start = copies.iter().map(|copy| copy.offsets.start).max()?;
+    let compared = |copy: &Replica| -> Vec<StoredBatch> {
+        let batches = copy.batches.iter().copied();
+        batches
+            .filter(|batch| batch.end > start && !is_compacted)
+            .collect()
+    };
+    let (first, others) = copies.split_first()?;
+    others.iter().find_map(|other| {
+        let (one, two) = (compared(first), compared(other));
+        let same = one.iter().zip(&two).take_while(|(a, b)| a == b).count();
+        (one != two || first.offsets.end != other.offsets.end).then(|| {
+            let show = |copy: &Replica, batch: Option<&StoredBatch>| {
+                format!(
+                    "broker {} has {:?} with {batch:?}",
+                    copy.broker, copy.offsets
+                )
+            };
+            let (one, two) = (show(first, one.get(same)), show(other, two.get(same)));
+            Breach::new(Rule::Copies, format!("of {log}, {one}, and {two}"))
+        })
+    })
+}

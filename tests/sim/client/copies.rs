@@ -1,0 +1,87 @@
+//! Reads each copy of a partition by itself, as consumers in the racks of the copies do.
+
+use streambus_client::router::Topic;
+use streambus_proto::ids::{BrokerId, Offset};
+use streambus_proto::messages::FetchRequest;
+use streambus_proto::messages::fetch_request::{FetchPartition, FetchTopic};
+use streambus_proto::records::Batches;
+
+use super::{CallError, Client};
+use crate::checkers::copies::{Replica, StoredBatch};
+use crate::history::Log;
+
+const FETCH_BYTES_MAX: i32 = 1 << 20;
+
+impl Client {
+    /// All topics, with the broker's own.
+    ///
+    /// # Errors
+    /// [`CallError`].
+    pub async fn all_topics(&self) -> Result<Vec<Topic>, CallError> {
+        Ok(self.look_up_topics(None).await?.topics)
+    }
+
+    /// The committed batches of the copy on a broker.
+    ///
+    /// # Errors
+    /// [`CallError`].
+    pub async fn read_copy(&self, broker: BrokerId, log: Log) -> Result<Replica, CallError> {
+        let rack = self
+            .router
+            .borrow()
+            .broker(broker)
+            .and_then(|one| one.rack.clone());
+        let rack = rack.unwrap_or_default();
+        let (mut batches, mut next) = (Vec::new(), Offset(0));
+        loop {
+            let reply = self.call(Some(broker), &request(&rack, log, next)).await?;
+            let answer = reply.read()?;
+            let topic = answer.responses.iter().next();
+            let data = topic.and_then(|topic| topic.partitions.iter().next());
+            let data = data.ok_or(CallError::Lost("no partition in the answer".to_owned()))?;
+            if next.0 < data.log_start_offset {
+                next = Offset(data.log_start_offset);
+                continue;
+            }
+            CallError::check(data.error_code)?;
+            let from = next;
+            let records = data.records.bytes().unwrap_or_default();
+            for batch in Batches::new(records).map_while(Result::ok) {
+                next = batch.next_offset();
+                batches.push(StoredBatch {
+                    end: next,
+                    leader_epoch: batch.partition_leader_epoch(),
+                    crc: batch.crc(),
+                });
+            }
+            if next == from {
+                let offsets = Offset(data.log_start_offset)..Offset(data.high_watermark);
+                return Ok(Replica {
+                    broker,
+                    offsets,
+                    batches,
+                });
+            }
+        }
+    }
+}
+
+fn request(rack: &str, log: Log, from: Offset) -> FetchRequest<'static> {
+    let partition = FetchPartition {
+        partition: log.partition,
+        fetch_offset: from.0,
+        partition_max_bytes: FETCH_BYTES_MAX,
+        ..FetchPartition::default()
+    };
+    let topic = FetchTopic {
+        topic_id: log.topic,
+        partitions: vec![partition].into(),
+        ..FetchTopic::default()
+    };
+    FetchRequest {
+        max_bytes: FETCH_BYTES_MAX,
+        rack_id: rack.to_owned().into(),
+        topics: vec![topic].into(),
+        ..FetchRequest::default()
+    }
+}

@@ -1,0 +1,70 @@
+//! The copies of partitions in a cluster: they move between nodes, and in the end they are equal.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use streambus_shards::{now, sleep};
+
+use super::Scene;
+use crate::checkers::{Breach, copies};
+use crate::client::{CallError, Client};
+use crate::cluster::NODE_PORT;
+use crate::history::Log;
+
+/// How long copies may take to get into their in-sync sets. A node whose disk was slow waits for a
+/// minute.
+const AT_REST_LIMIT: Duration = Duration::from_secs(90);
+
+/// Moves topics to other nodes until the faults end, also while they are still moving.
+pub(super) async fn keep_moving(scene: Rc<Scene>, pause: Duration) {
+    let client = scene.connections_to(NODE_PORT);
+    while !scene.healed.get() {
+        scene.pause(pause).await;
+        let topics = client.all_topics().await.unwrap_or_default();
+        if topics.is_empty() {
+            continue;
+        }
+        let topic = scene.work.one_of(&topics);
+        let mut nodes: Vec<i32> = (0..).take(scene.nodes.len()).collect();
+        let draw = |_| nodes.remove(scene.work.count(0, nodes.len() - 1));
+        let to: Vec<i32> = (0..scene.work.count(2, 3)).map(draw).collect();
+        scene.world.note(format!("{} moves to {to:?}", topic.name));
+        let partitions = i32::try_from(topic.partitions.len()).expect("a few");
+        client.move_topic(&topic.name, partitions, &to, 1).await;
+    }
+}
+
+/// Waits until all copies are in sync and equal.
+pub(super) async fn at_rest(scene: &Scene, client: &Client) -> Result<(), Breach> {
+    let end = now() + AT_REST_LIMIT;
+    loop {
+        let compared = compare(scene, client).await;
+        if compared.is_ok() || now() >= end {
+            return compared;
+        }
+        sleep(Duration::from_secs(1)).await;
+    }
+}
+
+async fn compare(scene: &Scene, client: &Client) -> Result<(), Breach> {
+    let failed = |error: CallError| Breach::liveness(format!("a copy can't be read: {error}"));
+    for topic in client.all_topics().await.map_err(failed)? {
+        for partition in topic.partitions.values() {
+            if partition.in_sync.len() < partition.replicas.len() {
+                let what = format!("copies of {} are not in sync: {partition:?}", topic.name);
+                return Err(Breach::liveness(what));
+            }
+            let log = Log {
+                topic: topic.id,
+                partition: partition.index,
+            };
+            let mut read = Vec::new();
+            for broker in &partition.replicas {
+                read.push(client.read_copy(*broker, log).await.map_err(failed)?);
+            }
+            let is_compacted = scene.recorder.with(|history| history.is_compacted(log));
+            copies::check(log, &read, is_compacted || topic.is_internal).map_or(Ok(()), Err)?;
+        }
+    }
+    Ok(())
+}
