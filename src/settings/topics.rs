@@ -53,7 +53,7 @@ choice! {
 
 choice! {
     /// Which clock sets the timestamps of records.
-    pub enum TimestampType {
+    pub enum TimestampSource {
         /// The producer's clock.
         CreateTime = "CreateTime",
         /// The broker's clock, at the time of the append.
@@ -145,7 +145,7 @@ section! {
             Tested("topics_store_batches_with_their_own_codec");
         /// Which clock sets the timestamps: `CreateTime` (the producer's) or `LogAppendTime` (the
         /// broker's).
-        message_timestamp_type: TimestampType = TimestampType::CreateTime, OneOf(TimestampType::NAMES),
+        message_timestamp_type: TimestampSource = TimestampSource::CreateTime, OneOf(TimestampSource::NAMES),
             Topic("message.timestamp.type", &["log.message.timestamp.type"]),
             Tested("settings_of_a_topic_have_their_effect");
         /// How far before the broker's clock a record's timestamp may be, if message.timestamp.type

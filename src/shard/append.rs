@@ -26,7 +26,7 @@ use crate::error;
 use streambus_rules::lease::Certainty;
 use streambus_rules::partition::refusals::TopicRef;
 use streambus_rules::partition::{Admission, BatchFacts, Partition, Verified};
-use streambus_settings::topics::TimestampType;
+use streambus_settings::topics::TimestampSource;
 
 /// The most small batches of one request that are decompressed at once, about half a millisecond
 /// for all. Further ones wait in line.
@@ -330,7 +330,7 @@ impl Shard {
         base_offset: Offset,
     ) -> Result<Pending, Rc<Lane>> {
         let (key, facts, now_ms) = (item.key, &batch.facts, wall_ms());
-        let stamps_time = led.settings.message_timestamp_type == TimestampType::LogAppendTime;
+        let stamps_time = led.settings.message_timestamp_type == TimestampSource::LogAppendTime;
         let mut copy = Vec::new();
         let mut records: &[u8] = &batch.records;
         if stamps_time {

@@ -30,7 +30,7 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_proto::records::{BatchView, RecordsError, ScannedRecord, TimestampRange};
 
 use super::asks::AppendRefusal;
-use streambus_settings::topics::{TimestampType, TopicSettings};
+use streambus_settings::topics::{TimestampSource, TopicSettings};
 
 /// The most records that one refusal names. A few hundred compressed bytes can hold a million
 /// records, and each named record takes about 170 bytes until the response is written.
@@ -54,7 +54,7 @@ pub(super) struct RecordRules {
 impl RecordRules {
     /// The rules of a topic with these settings.
     pub(super) fn new(settings: &TopicSettings, now_ms: i64) -> RecordRules {
-        let created = settings.message_timestamp_type == TimestampType::CreateTime;
+        let created = settings.message_timestamp_type == TimestampSource::CreateTime;
         let timestamps = created.then(|| {
             let before = now_ms.saturating_sub(settings.message_timestamp_before_max_ms);
             before..=now_ms.saturating_add(settings.message_timestamp_after_max_ms)

@@ -4,7 +4,7 @@ use super::*;
 use crate::alteration::{ConfigEdit, ConfigOp};
 use crate::{Identity, NodeId, NodeView, Registration};
 use streambus_settings::Field;
-use streambus_settings::topics::{TimestampType, TopicSettings};
+use streambus_settings::topics::{TimestampSource, TopicSettings};
 
 const LIMITS: Limits = Limits {
     topics_max: 10,
@@ -529,7 +529,7 @@ fn topic_settings_change_one_by_one_or_all_at_once() {
     );
     assert_eq!(
         settings(&image).message_timestamp_type,
-        TimestampType::LogAppendTime
+        TimestampSource::LogAppendTime
     );
     assert_eq!(settings(&image).retention_ms, 7, "the rest stays");
 
