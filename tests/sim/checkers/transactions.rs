@@ -9,6 +9,9 @@
 //! writes of one transactional id in different orders (G0). Allowed, as in Kafka: writes of
 //! different ids interleave in any order, and a reader may see a committed transaction in one log
 //! earlier than in another, because each log has its own marker.
+//!
+//! Circular information flow (G1c) needs no check. No transaction reads these logs, and
+//! [`Rule::Undecided`] forbids a read before the decision, so no write-read cycle can form.
 
 use std::collections::BTreeMap;
 
