@@ -1,5 +1,6 @@
 //! A group of either protocol.
 
+use streambus_planted as planted;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
 use streambus_proto::messages::describe_groups_response::DescribedGroup;
@@ -166,6 +167,9 @@ impl Group {
         partitions: &[(TopicId, i32)],
         turn: &mut Turn<'_>,
     ) -> Result<(), ErrorCode> {
+        if planted::on("accept-a-stale-generation") && committer.generation >= 0 {
+            return Ok(());
+        }
         match self {
             Group::Classic(group) => group.check_commit(committer, turn),
             Group::Consumer(group) => group.check_commit(committer, partitions),
