@@ -12,7 +12,9 @@ use streambus_proto::ids::{Offset, ProducerEpoch, ProducerId};
 use streambus_proto::messages::list_groups_response::ListedGroup;
 use streambus_proto::messages::{ListGroupsRequest, Message, TxnOffsetCommitRequest};
 use streambus_proto::wire::{DecodeError, Reader, Writer};
-use streambus_rules::groups::{Answer, Answers, Caller, Context, Groups, Listing, Outcome, Ticket};
+use streambus_rules::groups::{
+    Answer, Answers, Caller, Context, CoreMemory, Groups, Listing, Outcome, Ticket,
+};
 use streambus_rules::partition::producers::{ProducerBatch, TransactionEnd};
 use streambus_rules::partition::{Admission, BatchFacts};
 use streambus_rules::transactions::{Asker, Refusal};
@@ -78,6 +80,7 @@ pub struct GroupCoordinator {
     seats: RefCell<FxHashMap<PartitionKey, Led>>,
     /// The number of members that use the consumer protocol, in all groups of this core.
     members: Rc<Cell<usize>>,
+    memory: CoreMemory,
 }
 
 /// A partition that this core leads, with the task that serves it.
@@ -93,6 +96,7 @@ impl GroupCoordinator {
             shard: Rc::clone(shard),
             seats: RefCell::default(),
             members: Rc::default(),
+            memory: CoreMemory::default(),
         });
         let observer: Rc<dyn LeadershipObserver> = Rc::clone(&coordinator) as _;
         shard.observe_leadership(OFFSETS_TOPIC, &observer);
@@ -312,9 +316,10 @@ impl LeadershipObserver for GroupCoordinator {
         let key = log.key();
         let seat = Seat::new(log);
         let (shard, members) = (Rc::clone(&self.shard), Rc::clone(&self.members));
+        let memory = self.memory.clone();
         let begin = move || {
             let mut rules = GroupRules {
-                groups: Groups::default(),
+                groups: Groups::default().sharing(&memory),
                 shard: Rc::clone(&shard),
                 core_members: Rc::clone(&members),
             };

@@ -19,6 +19,7 @@ pub mod assign;
 mod classic;
 mod consumer;
 mod group;
+mod memory;
 mod offsets;
 mod outcome;
 mod replay;
@@ -43,6 +44,8 @@ use streambus_proto::messages::{
 
 pub use admin::{Listing, Position};
 pub use consumer::Pattern;
+pub use memory::CoreMemory;
+pub(crate) use memory::MemoryShare;
 pub use outcome::{Answer, Answers, BatchNumber, Outcome, Ticket};
 pub use settings::{GroupSettings, MigrationPolicy, OwnSettings};
 pub use topics::{Topic, Topics};
@@ -53,12 +56,12 @@ use group::Group;
 use offsets::{GroupOffsets, Upkeep};
 use turn::Turn;
 
-/// The most memory that the groups of one coordinator take before it creates no more. A client can
+/// The most memory that the groups of one core take before it creates no more. A client can
 /// create any number of groups, and offsets are kept for a week. An idle group of five members with
 /// a hundred offsets takes 30 KB.
 const NEW_GROUPS_BYTES_MAX: usize = 256 << 20;
-/// The most memory for all groups. Groups that exist may grow until then, so that a client that
-/// creates many groups does not stop them.
+/// The most memory for all groups of a core. Groups that exist may grow until then, so that a
+/// client that creates many groups does not stop them.
 const BYTES_MAX: usize = 2 * NEW_GROUPS_BYTES_MAX;
 
 /// All groups of one partition of `__consumer_offsets`. Lives on the core that leads the partition.
@@ -70,7 +73,7 @@ pub struct Groups {
     by_id: BTreeMap<Rc<str>, Entry>,
     /// The memory that all groups take. Limits are checked before an event, so one request may
     /// exceed them.
-    bytes: usize,
+    memory: MemoryShare,
     /// The number of members of all consumer groups.
     consumer_members: usize,
     /// When each group must be woken. Has one entry for each `Entry::wake`.
@@ -90,7 +93,7 @@ struct Entry {
     offsets: GroupOffsets,
     /// The last batch with records of this group.
     last_batch: BatchNumber,
-    /// The memory that the group takes, as counted in `Groups::bytes`.
+    /// The memory that the group takes, as counted in `Groups::memory`.
     bytes: usize,
     /// Whether the group was read from the log and its sessions have not begun.
     is_replayed: bool,
@@ -101,14 +104,14 @@ struct Entry {
 
 impl Entry {
     /// Updates the total memory of all groups after this one has changed.
-    fn count_bytes(&mut self, total: &mut usize) {
+    fn count_bytes(&mut self, total: &mut MemoryShare) {
         // The id is also in the map of groups and in an alarm, but those share it.
         let fixed = size_of::<Entry>() + self.id.len();
         let (offsets, members) = (self.offsets.bytes(), self.group.bytes());
         debug_assert!(offsets == 0 || !self.offsets.is_empty(), "{self:?}");
         debug_assert!(members == 0 || !self.group.is_unused(), "{self:?}");
         let bytes = fixed + offsets + members;
-        *total = *total - self.bytes + bytes;
+        total.resize(self.bytes, bytes);
         self.bytes = bytes;
     }
 }
@@ -121,6 +124,16 @@ impl Groups {
             settings,
             ..Groups::default()
         }
+    }
+
+    /// Shares the memory limits with the other partitions of a core.
+    ///
+    /// # Panics
+    /// If the state is not empty.
+    #[must_use]
+    pub fn sharing(mut self, core: &CoreMemory) -> Groups {
+        self.memory.join(core);
+        self
     }
 
     /// Changes the broker's settings.
@@ -291,7 +304,7 @@ impl Groups {
         context: &Context<'_>,
         act: impl FnOnce(&mut Entry, &mut Turn<'_>),
     ) -> Option<Outcome> {
-        let is_full = self.bytes >= BYTES_MAX;
+        let is_full = self.memory.core_bytes() >= BYTES_MAX;
         let entry = self.by_id.get_mut(id)?;
         self.consumer_members -= entry.group.consumer_members();
         let mut outcome = Outcome::default();
@@ -319,7 +332,7 @@ impl Groups {
             entry.last_batch = self.last_batch;
         }
         outcome.after = entry.last_batch;
-        entry.count_bytes(&mut self.bytes);
+        entry.count_bytes(&mut self.memory);
         if is_deleted {
             self.remove(id);
             return Some(outcome);
@@ -366,13 +379,13 @@ impl Groups {
     fn remove(&mut self, id: &str) {
         self.set_alarm(id, None);
         if let Some(removed) = self.by_id.remove(id) {
-            self.bytes -= removed.bytes;
+            self.memory.resize(removed.bytes, 0);
         }
     }
 
     /// Whether there is memory for new groups.
     fn takes_new_groups(&self) -> bool {
-        self.bytes < NEW_GROUPS_BYTES_MAX
+        self.memory.core_bytes() < NEW_GROUPS_BYTES_MAX
     }
 
     /// An answer that needs no group. It may say that the group does not exist, so it is valid only

@@ -62,7 +62,7 @@ impl Groups {
         }
         if let Some(entry) = self.by_id.get_mut(id) {
             entry.offsets.replay(producer, key, value);
-            entry.count_bytes(&mut self.bytes);
+            entry.count_bytes(&mut self.memory);
         }
         if let (Some(producer), Some(_)) = (producer, value) {
             let groups = self.transactions.entry(producer).or_default();

@@ -153,7 +153,7 @@ fn an_idle_group_takes_little_memory() {
         let bytes = used.bytes_current;
         println!("an idle {kind} group takes {bytes} bytes");
         assert!(bytes < IDLE_BYTES_MAX, "{kind}: {bytes}");
-        let counted = i64::try_from(groups.bytes).unwrap();
+        let counted = i64::try_from(groups.memory.core_bytes()).unwrap();
         assert!(
             (bytes / 2..bytes * 2).contains(&counted),
             "{kind}: {counted} bytes are counted for {bytes}"

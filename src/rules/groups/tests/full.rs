@@ -5,7 +5,7 @@ use streambus_proto::error_code::ErrorCode;
 use super::beat::Beat;
 use super::classic::settled;
 use super::stage::{Commit, Joining, Stage};
-use crate::groups::{BYTES_MAX, GroupSettings, NEW_GROUPS_BYTES_MAX};
+use crate::groups::{BYTES_MAX, CoreMemory, GroupSettings, Groups, NEW_GROUPS_BYTES_MAX};
 
 /// A classic group with two members, a consumer group with one, and an offset of each. Returns the
 /// generation of the first and the epoch of the second.
@@ -56,7 +56,7 @@ fn a_full_coordinator_creates_no_groups() {
         ..Commit::default()
     };
     assert_eq!(stage.commit(old), [ErrorCode::None]);
-    stage.groups.bytes += NEW_GROUPS_BYTES_MAX;
+    stage.groups.memory.resize(0, NEW_GROUPS_BYTES_MAX);
     let ticket = stage.join(Joining::default());
     let joined = ErrorCode::from_i16(stage.joined(ticket).error_code);
     let beat = stage.beat(Beat::joining("m", &["topic"])).error;
@@ -85,7 +85,7 @@ fn groups_of_a_full_coordinator_go_on_and_do_not_grow() {
     // again and replace offsets, but there are no new members, no more offsets and no longer texts.
     let mut stage = Stage::new(GroupSettings::default());
     let (members, generation, epoch) = two_groups(&mut stage);
-    stage.groups.bytes += BYTES_MAX;
+    stage.groups.memory.resize(0, BYTES_MAX);
     assert_eq!(
         stage.heartbeat(&members[1], generation, None),
         ErrorCode::None
@@ -132,4 +132,22 @@ fn groups_of_a_full_coordinator_go_on_and_do_not_grow() {
         stage.heartbeat(&members[0], generation + 1, None),
         ErrorCode::None
     );
+}
+
+#[test]
+fn the_partitions_of_a_core_share_one_limit() {
+    for (bytes, expected) in [
+        (NEW_GROUPS_BYTES_MAX - 1, ErrorCode::None),
+        (NEW_GROUPS_BYTES_MAX, ErrorCode::InvalidCommitOffsetSize),
+    ] {
+        let core = CoreMemory::default();
+        let mut other = Groups::default().sharing(&core);
+        other.memory.resize(0, bytes);
+        let mut stage = Stage::new(GroupSettings::default());
+        stage.groups = Groups::default().sharing(&core);
+        stage.create_topic("topic", 1, 3);
+        assert_eq!(stage.commit(Commit::default()), [expected]);
+        drop(other);
+        assert_eq!(stage.commit(Commit::default()), [ErrorCode::None]);
+    }
 }
