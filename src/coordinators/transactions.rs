@@ -13,7 +13,7 @@ use streambus_planted as planted;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{Offset, ProducerId};
 use streambus_proto::wire::DecodeError;
-use streambus_rules::groups::Ticket;
+use streambus_rules::groups::{CoreMemory, Ticket};
 use streambus_rules::partition::producers::TransactionEnd;
 use streambus_rules::transactions::{
     MarkerResult, MarkerTask, Moment, ProducerIds as IdsAtHand, Refusal, TopicPartition,
@@ -39,6 +39,7 @@ pub struct TransactionCoordinator {
     shard: Rc<Shard>,
     seats: RefCell<FxHashMap<PartitionKey, Led>>,
     producer_ids: Rc<ProducerIds>,
+    memory: CoreMemory,
     own: Weak<TransactionCoordinator>,
 }
 
@@ -55,6 +56,7 @@ impl TransactionCoordinator {
             shard: Rc::clone(shard),
             seats: RefCell::default(),
             producer_ids,
+            memory: CoreMemory::default(),
             own: Weak::clone(own),
         });
         let service: Rc<dyn TransactionService> = Rc::clone(&coordinator) as _;
@@ -245,10 +247,11 @@ impl LeadershipObserver for TransactionCoordinator {
         let seat = Seat::new(log);
         let (shard, producer_ids) = (Rc::clone(&self.shard), Rc::clone(&self.producer_ids));
         let coordinator = Weak::clone(&self.own);
+        let memory = self.memory.clone();
         let begin = move || {
             let settings = shard.image(transaction_settings);
             TransactionRules {
-                transactions: Transactions::new(settings, epoch),
+                transactions: Transactions::new(settings, epoch).sharing(&memory),
                 producer_ids: Rc::clone(&producer_ids),
                 coordinator: Weak::clone(&coordinator),
                 key,

@@ -56,6 +56,9 @@ use group::Group;
 use offsets::{GroupOffsets, Upkeep};
 use turn::Turn;
 
+/// The longest id of a new group, member, instance or transactional producer. Records repeat these
+/// ids in their keys. Kafka Streams and Flink add less than 100 bytes to the application's name.
+pub(crate) const ID_BYTES_MAX: usize = 1 << 10;
 /// The most memory that the groups of one core take before it creates no more. A client can
 /// create any number of groups, and offsets are kept for a week. An idle group of five members with
 /// a hundred offsets takes 30 KB.

@@ -14,6 +14,7 @@ use super::{
     TopicPartition, TransactionAnswer, TransactionOutcome, TransactionRequest, TransactionSettings,
     TransactionState, TransactionVersion,
 };
+use crate::groups::MemoryShare;
 use crate::partition::producers::TransactionEnd;
 
 /// The most requests of one transactional id that may wait. A client sends one for each partition
@@ -22,6 +23,10 @@ const WAITING_MAX: usize = 1_000;
 /// The most bytes for the partitions in a transaction's record. The record must fit a batch of 1
 /// MB.
 const PARTITION_BYTES_MAX: usize = 900_000;
+/// The memory for an id, without its text.
+const ID_MEMORY_BYTES: usize = 400;
+/// The memory for a partition of a transaction and for its marker, without the topic's name.
+const PARTITION_MEMORY_BYTES: usize = 128;
 
 /// A request that waits for the markers of the previous transaction.
 #[derive(Debug)]
@@ -45,6 +50,8 @@ pub(super) struct TransactionalId {
     pub(super) last_batch: BatchNumber,
     /// When this id must be woken. Each such time has an alarm.
     pub(super) wake: Option<Duration>,
+    /// The memory that this id takes, as counted in `Transactions::memory`.
+    pub(super) bytes: usize,
 }
 
 /// An event for one transactional id: what it may use, and where it puts the results.
@@ -54,6 +61,8 @@ pub(super) struct TransactionTurn<'a> {
     /// The leader epoch of the coordinator.
     pub(super) epoch: LeaderEpoch,
     pub(super) outcome: &'a mut TransactionOutcome,
+    /// Whether the core has no memory for more partitions.
+    pub(super) is_full: bool,
     /// Whether the transaction has changed, so that its record must be written.
     pub(super) is_changed: bool,
 }
@@ -96,7 +105,17 @@ impl TransactionalId {
             waiting: VecDeque::new(),
             last_batch: BatchNumber(0),
             wake: None,
+            bytes: 0,
         }
+    }
+
+    /// Updates the total memory of all ids after this one has changed.
+    pub(super) fn count_bytes(&mut self, total: &mut MemoryShare) {
+        let partitions = self.transaction.partitions.iter();
+        let partitions = partitions.map(|one| PARTITION_MEMORY_BYTES + one.topic.len());
+        let bytes = ID_MEMORY_BYTES + self.id.len() + partitions.sum::<usize>();
+        total.resize(self.bytes, bytes);
+        self.bytes = bytes;
     }
 
     /// Answers a request, or makes it wait.
@@ -221,7 +240,9 @@ impl TransactionalId {
         if partitions.is_empty() || (is_open && partitions.iter().all(are_in)) {
             return Step::Answer(TransactionAnswer::Added);
         }
-        if record_bytes(transaction.partitions.iter().chain(partitions)) > PARTITION_BYTES_MAX {
+        if turn.is_full
+            || record_bytes(transaction.partitions.iter().chain(partitions)) > PARTITION_BYTES_MAX
+        {
             return Refusal::TooMany.into();
         }
         if !is_open {

@@ -42,6 +42,7 @@ use streambus_proto::ids::{LeaderEpoch, Offset, ProducerId};
 use streambus_proto::records::Decision;
 
 pub use crate::groups::{BatchNumber, Ticket};
+use crate::groups::{CoreMemory, ID_BYTES_MAX, MemoryShare};
 use crate::partition::producers::TransactionEnd;
 pub use admin::{IdTest, TransactionFilter, TransactionListing, TransactionView};
 use id::{TransactionTurn, TransactionalId};
@@ -52,9 +53,12 @@ pub use settings::TransactionSettings;
 use transaction::Transaction;
 pub use transaction::{ProducerIdAndEpoch, TopicPartition, TransactionState, TransactionVersion};
 
-/// The most transactional ids of one coordinator, at about 400 bytes each: 200 MB. A client can
-/// create any number of ids, and each is kept for a week.
-const IDS_MAX: usize = 500_000;
+/// The most memory that the transactional ids of one core take before it accepts no new ones. This
+/// is about a million ids. Each is kept for a week, and Flink creates some for each checkpoint.
+const NEW_IDS_BYTES_MAX: usize = 512 << 20;
+/// The most memory for all ids of a core. Transactions get partitions until then, so that a client
+/// that creates many ids does not stop other producers.
+const BYTES_MAX: usize = NEW_IDS_BYTES_MAX + (128 << 20);
 /// The most ids that one step checks for expiry, about 50 µs.
 const EXPIRY_STEP_IDS: usize = 1_000;
 
@@ -96,6 +100,8 @@ pub struct Transactions {
     /// The last returned batch of records.
     last_batch: BatchNumber,
     expiry: Expiry,
+    /// The memory that all ids take. One request may exceed the limits.
+    memory: MemoryShare,
 }
 
 /// The search for expired transactional ids.
@@ -118,7 +124,18 @@ impl Transactions {
             log_end: Offset(0),
             last_batch: BatchNumber(0),
             expiry: Expiry::default(),
+            memory: MemoryShare::default(),
         }
+    }
+
+    /// Shares the memory limits with the other partitions of a core.
+    ///
+    /// # Panics
+    /// If the state is not empty.
+    #[must_use]
+    pub fn sharing(mut self, core: &CoreMemory) -> Transactions {
+        self.memory.join(core);
+        self
     }
 
     /// Changes the settings.
@@ -157,8 +174,8 @@ impl Transactions {
 
     /// Why a request is refused, whatever the state of its transactional id.
     fn refuse(&self, id: &str, request: &TransactionRequest) -> Option<Refusal> {
-        if id.is_empty() {
-            return Some(Refusal::EmptyId);
+        if id.is_empty() || id.len() > ID_BYTES_MAX && !self.by_id.contains_key(id) {
+            return Some(Refusal::InvalidId);
         }
         let TransactionRequest::InitProducerId { timeout_ms, .. } = request else {
             return None;
@@ -167,7 +184,7 @@ impl Transactions {
         if !timeout.is_ok_and(|time| !time.is_zero() && time <= self.settings.max_timeout) {
             return Some(Refusal::InvalidTimeout);
         }
-        let is_full = self.by_id.len() >= IDS_MAX && !self.by_id.contains_key(id);
+        let is_full = self.memory.core_bytes() >= NEW_IDS_BYTES_MAX && !self.by_id.contains_key(id);
         is_full.then_some(Refusal::TooMany)
     }
 
@@ -235,6 +252,7 @@ impl Transactions {
             moment,
             epoch: self.epoch,
             outcome: &mut outcome,
+            is_full: self.memory.core_bytes() >= BYTES_MAX,
             is_changed: false,
         };
         act(entry, &mut turn);
@@ -246,6 +264,7 @@ impl Transactions {
                     offset: self.log_end,
                 });
             }
+            entry.count_bytes(&mut self.memory);
             replay::put(&mut turn.outcome.records, id, &entry.transaction);
             self.log_end = self.log_end.next();
             self.last_batch.0 += 1;
@@ -277,16 +296,20 @@ impl Transactions {
     fn insert(&mut self, id: &str, transaction: Transaction) {
         if let Some(entry) = self.by_id.get_mut(id) {
             entry.transaction = transaction;
+            entry.count_bytes(&mut self.memory);
             return;
         }
         let id: Arc<str> = id.into();
-        self.by_id
-            .insert(Arc::clone(&id), TransactionalId::new(id, transaction));
+        let mut entry = TransactionalId::new(Arc::clone(&id), transaction);
+        entry.count_bytes(&mut self.memory);
+        self.by_id.insert(id, entry);
     }
 
     fn remove(&mut self, id: &str) {
         self.set_alarm(id, None);
-        self.by_id.remove(id);
+        if let Some(removed) = self.by_id.remove(id) {
+            self.memory.resize(removed.bytes, 0);
+        }
     }
 
     /// An answer that needs no transactional id. It may say that there is none, so it is valid only

@@ -50,9 +50,9 @@ pub enum Refusal {
     NoProducerId,
     /// The transaction timeout is zero, negative, or above `transaction.max.timeout.ms`.
     InvalidTimeout,
-    /// The transactional id is empty.
-    EmptyId,
-    /// The coordinator has too many transactional ids, or the transaction too many partitions.
+    /// The transactional id is empty or too long.
+    InvalidId,
+    /// The core has no memory for more ids or partitions, or the transaction has too many.
     TooMany,
 }
 
@@ -117,7 +117,7 @@ impl Refusal {
             },
             Refusal::NoProducerId => ErrorCode::CoordinatorLoadInProgress,
             Refusal::InvalidTimeout => ErrorCode::InvalidTransactionTimeout,
-            Refusal::EmptyId => ErrorCode::InvalidRequest,
+            Refusal::InvalidId => ErrorCode::InvalidRequest,
             Refusal::TooMany => match asker {
                 Produce(11..) | TxnOffsetCommit(4..) => ErrorCode::TransactionAbortable,
                 Produce(_) => ErrorCode::InvalidTxnState,

@@ -1,3 +1,4 @@
+mod limits;
 mod model;
 
 use std::cell::Cell;
@@ -541,7 +542,7 @@ fn what_is_out_of_bounds_is_refused() {
     rig.event(|all, moment| all.ask(Ticket(99), "", init(None), moment));
     assert_eq!(
         rig.answers.remove(&Ticket(99)),
-        Some(refused(Refusal::EmptyId))
+        Some(refused(Refusal::InvalidId))
     );
     rig.init(None);
     let many: Vec<i32> = (0..100_000).collect();
