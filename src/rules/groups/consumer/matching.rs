@@ -13,6 +13,8 @@ const INTERNAL: [&str; 2] = ["__consumer_offsets", "__transaction_state"];
 /// The cost of compiling an expression and of matching a name, in units of [`Work`].
 const COMPILE_WORK: usize = 4_096;
 const NAME_WORK: usize = 2;
+/// The [`Pattern::cost`] for one more unit. Ordinary expressions stay far below their worst case.
+const COST_A_UNIT: usize = 128;
 
 /// A search for the topics that match.
 #[derive(Debug, Clone)]
@@ -50,7 +52,7 @@ impl Matching {
                 let Some(name) = names.next() else {
                     break;
                 };
-                work.done(NAME_WORK);
+                work.done(NAME_WORK + pattern.cost(name) / COST_A_UNIT);
                 if pattern.matches(name) && (all || !INTERNAL.contains(&name)) {
                     self.found.push(name.into());
                 }

@@ -3,6 +3,9 @@
 //! Clients write them in the syntax of RE2, which Kafka uses. The crate `regex` differs in a few
 //! places, so these are translated first. Translating and matching take time proportional to their
 //! input, for any expression.
+//!
+//! Unicode is never enabled, because one class that ignores case takes 5 ms to compile. Topic names
+//! are ASCII, so classes such as `\pL` are translated to their ASCII characters.
 
 use std::fmt::Write;
 
@@ -10,14 +13,20 @@ use regex::bytes::{Regex, RegexBuilder};
 
 /// The memory limit of a compiled expression. Compiling up to this limit takes at most 0.2 ms.
 const BYTES_MAX: usize = 256 << 10;
-/// The memory limit of an expression with Unicode classes, which are large.
-const UNICODE_BYTES_MAX: usize = 64 << 10;
+/// The longest expression: a hundred names of 80 bytes. Parsing does not yield.
+const TEXT_BYTES_MAX: usize = 8 << 10;
+/// The most states of a compiled expression, at 32 bytes each.
+const STATES_MAX: usize = BYTES_MAX / 32;
 /// The highest count in `{n}`, as in RE2.
 const REPEATS_MAX: u32 = 1_000;
 
 /// An expression that must match a whole name.
-#[derive(Debug)]
-pub struct Pattern(Regex);
+#[derive(Debug, Clone)]
+pub struct Pattern {
+    regex: Regex,
+    /// An upper estimate of the states that a match visits for each byte.
+    states: usize,
+}
 
 impl Pattern {
     /// Parses an expression.
@@ -25,29 +34,88 @@ impl Pattern {
     /// # Errors
     /// Why it is invalid, in a sentence for the client.
     pub fn parse(expression: &str) -> Result<Pattern, String> {
+        if expression.len() > TEXT_BYTES_MAX {
+            return Err(format!("it is longer than {TEXT_BYTES_MAX} bytes"));
+        }
         let translated = translate(expression)?;
-        let has_unicode = expression.contains("\\p") || expression.contains("\\P");
+        check_flags(&translated)?;
         let compiled = RegexBuilder::new(&translated)
-            .unicode(has_unicode)
-            .size_limit(if has_unicode {
-                UNICODE_BYTES_MAX
-            } else {
-                BYTES_MAX
-            })
+            .unicode(false)
+            .size_limit(BYTES_MAX)
+            .dfa_size_limit(BYTES_MAX)
             .build();
-        compiled.map(Pattern).map_err(|error| {
-            // Some error texts show the expression with a mark below it. The reason is on the last
-            // line.
-            let text = error.to_string();
-            let reason = text.lines().last().unwrap_or_default();
-            reason.trim_start_matches("error: ").to_owned()
-        })
+        let states = states(expression);
+        compiled
+            .map(|regex| Pattern { regex, states })
+            .map_err(|error| {
+                // Some error texts show the expression with a mark below it. The reason is on the
+                // last line.
+                let text = error.to_string();
+                let reason = text.lines().last().unwrap_or_default();
+                reason.trim_start_matches("error: ").to_owned()
+            })
     }
 
     /// Whether the expression matches the whole name.
     pub fn matches(&self, name: &str) -> bool {
-        self.0.is_match(name.as_bytes())
+        self.regex.is_match(name.as_bytes())
     }
+
+    /// The most states that matching this name visits. Each takes a few nanoseconds.
+    pub(crate) fn cost(&self, name: &str) -> usize {
+        self.states * name.len()
+    }
+}
+
+/// Estimates the states of an expression, as if each count repeated the whole expression.
+fn states(expression: &str) -> usize {
+    let counts = expression.split('{').skip(1).filter_map(|rest| {
+        let counts = rest.split_once('}')?.0.split(',');
+        counts.filter_map(|count| count.parse::<usize>().ok()).max()
+    });
+    let counts = counts.map(|count| count.max(1));
+    counts
+        .fold(expression.len(), usize::saturating_mul)
+        .min(STATES_MAX)
+}
+
+/// Refuses two flags that RE2 does not have: `u` enables Unicode, and `x` could hide a `u`.
+fn check_flags(translated: &str) -> Result<(), &'static str> {
+    for (start, _) in translated.match_indices("(?") {
+        let backslashes = start - translated[..start].trim_end_matches('\\').len();
+        let rest = translated[start + 2..].chars();
+        let mut flags = rest.take_while(|flag| flag.is_ascii_alphabetic() || *flag == '-');
+        if backslashes.is_multiple_of(2) && flags.any(|flag| matches!(flag, 'u' | 'x')) {
+            return Err("unrecognized flag");
+        }
+    }
+    Ok(())
+}
+
+/// Translates the name after `\p` or `\P`. Returns the text after it, or `None` for other classes.
+fn unicode_class<'a>(text: &'a str, is_negated: bool, written: &mut String) -> Option<&'a str> {
+    let (name, rest) = match text.strip_prefix('{') {
+        Some(braced) => braced.split_once('}')?,
+        None => text.split_at_checked(1)?,
+    };
+    let ascii = match name.strip_prefix('^').unwrap_or(name) {
+        "Any" => r"\x00-\xff",
+        "L" | "Latin" => "A-Za-z",
+        "Lu" => "A-Z",
+        "Ll" => "a-z",
+        "N" | "Nd" => "0-9",
+        "P" => r"!-#%-*,-/:;?@\[-\]_{}",
+        "Pc" => "_",
+        "Pd" => r"\-",
+        _ => return None,
+    };
+    let negation = if is_negated == name.starts_with('^') {
+        ""
+    } else {
+        "^"
+    };
+    let _ = write!(written, "[{negation}{ascii}]");
+    Some(rest)
 }
 
 /// Translates an RE2 expression for the crate `regex`, and anchors it at both ends.
@@ -87,6 +155,11 @@ fn escape<'a>(text: &'a str, written: &mut String) -> &'a str {
     characters.next();
     let escaped = characters.next();
     let mut rest = characters.as_str();
+    if let Some(kind @ ('p' | 'P')) = escaped
+        && let Some(after) = unicode_class(rest, kind == 'P', written)
+    {
+        return after;
+    }
     match escaped {
         // `regex` would treat these as word boundaries.
         Some(plain @ ('<' | '>')) => written.push(plain),
@@ -159,11 +232,12 @@ fn single<'a>(text: &'a str, written: &mut String) -> &'a str {
 
 /// Translates `{n}`, `{n,}` or `{n,m}`, or an ordinary brace. Returns the text after it.
 fn repetition<'a>(text: &'a str, written: &mut String) -> Result<&'a str, String> {
-    let end = text.find('}').unwrap_or(text.len());
+    let is_count = |byte: &u8| byte.is_ascii_digit() || *byte == b',';
+    let end = 1 + text[1..].bytes().take_while(is_count).count();
     let counts = &text[1..end];
     let (least, most) = counts.split_once(',').unwrap_or((counts, ""));
     let is_number = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
-    if end == text.len() || least.is_empty() || !is_number(least) || !is_number(most) {
+    if !text[end..].starts_with('}') || least.is_empty() || !is_number(least) || !is_number(most) {
         written.push_str(r"\{");
         return Ok(&text[1..]);
     }
@@ -262,10 +336,34 @@ mod tests {
     #[test]
     fn large_expressions_are_refused() {
         // Proves the bound on memory, and that the client reads a reason in one line.
-        for expression in ["((a{100}){100}){100}", r"(\pL{100}){10}"] {
+        for expression in ["((a{100}){100}){100}", r"(\pL{100}){100}"] {
             let error = Pattern::parse(expression).expect_err("too large");
             assert!(error.contains("size limit"), "{error}");
             assert_eq!(error.lines().count(), 1, "{error}");
+        }
+    }
+
+    #[test]
+    fn only_expressions_that_compile_quickly_are_accepted() {
+        let topic = |number| format!("company.department.service-{number}.events.orders.version-1");
+        let hundred: Vec<String> = (0..100).map(topic).collect();
+        let folded = format!("(?i){}", r"[\p{Any}]".repeat(100));
+        for (expression, name, expected) in [
+            (&*hundred.join("|"), &*hundred[99], Some(true)),
+            (&folded, &"x".repeat(100), Some(true)),
+            (r"[\pL\pN\pP]+", "a.1-_", Some(true)),
+            (r"\PL\p{^N}\P{^Lu}", "1aA", Some(true)),
+            (r"\PL", "a", Some(false)),
+            (r"\(?user", "user", Some(true)),
+            (&"(?i)".repeat(TEXT_BYTES_MAX / 4 + 1), "", None),
+            (r"\p{Greek}", "", None),
+            (r"(?iu)a", "", None),
+            (r"\\(?u:a)", "", None),
+            (r"(\Q\E?\Qu\E)a", "", None),
+            (r"(?x)( ?u)a", "", None),
+        ] {
+            let matched = Pattern::parse(expression).map(|pattern| pattern.matches(name));
+            assert_eq!(matched.ok(), expected, "{expression}");
         }
     }
 
