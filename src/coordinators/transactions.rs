@@ -34,6 +34,9 @@ use crate::shard::asks::{
 use crate::shard::elsewhere::Markers;
 use crate::shard::{Handled, LeaderLog, LeadershipObserver, Shard};
 
+/// The most memory for one core's answer to `ListTransactions`: about 300,000 ordinary ids.
+const LISTED_BYTES_MAX: usize = 32 << 20;
+
 /// The transaction coordinator of one core.
 pub struct TransactionCoordinator {
     shard: Rc<Shard>,
@@ -218,12 +221,19 @@ impl TransactionCoordinator {
             seats.values().map(|led| Rc::clone(&led.seat)).collect()
         };
         let mut listings = Vec::new();
+        let mut bytes = 0;
         for seat in seats {
             let mut after = None;
             loop {
                 let step =
                     seat.look(|rules| rules.transactions.list(filter, after.as_deref(), wall_ms()));
                 let (found, last) = step?;
+                for listing in &found {
+                    bytes += size_of::<TransactionListing>() + listing.transactional_id.len();
+                }
+                if bytes > LISTED_BYTES_MAX {
+                    return Err(ErrorCode::PolicyViolation);
+                }
                 listings.extend(found);
                 yield_if_needed().await;
                 match last {

@@ -32,8 +32,8 @@ use streambus_proto::wire::{Array, ArrayBuilder};
 use streambus_rules::groups::Pattern;
 use streambus_rules::partition::producers::TransactionEnd;
 use streambus_rules::transactions::{
-    Asker, IdTest, ProducerIdAndEpoch, Refusal, TopicPartition, TransactionAnswer,
-    TransactionFilter, TransactionRequest, TransactionState, TransactionVersion, TransactionView,
+    Asker, ProducerIdAndEpoch, Refusal, TopicPartition, TransactionAnswer, TransactionFilter,
+    TransactionRequest, TransactionState, TransactionVersion, TransactionView,
 };
 use streambus_shards::wall_ms;
 
@@ -504,13 +504,12 @@ pub(crate) async fn list_transactions(
     let Ok(pattern) = pattern.map(Pattern::parse).transpose() else {
         return Ok(refused(ErrorCode::InvalidRegularExpression));
     };
-    let matches = pattern.map(|pattern| Arc::new(move |id: &str| pattern.matches(id)) as IdTest);
     let nothing_known = states.is_empty() && !unknown.is_empty();
     let filter = TransactionFilter {
-        states,
+        states: states.into_iter().collect(),
         producer_ids: request.producer_id_filters.iter().map(ProducerId).collect(),
         longer_than_ms: Some(request.duration_filter).filter(|duration| *duration >= 0),
-        matches,
+        pattern,
     };
     let listed = if nothing_known {
         Ok(Vec::new())

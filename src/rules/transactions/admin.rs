@@ -1,14 +1,17 @@
 //! Describes and lists transactional ids for `DescribeTransactions` and `ListTransactions`.
 
+use std::collections::BTreeSet;
 use std::ops::Bound;
-use std::sync::Arc;
 
 use streambus_proto::ids::ProducerId;
 
 use super::{ProducerIdAndEpoch, TopicPartition, TransactionState, Transactions};
+use crate::groups::Pattern;
 
 /// The most ids that one call of [`Transactions::list`] checks, about 100 µs.
 const LIST_STEP_IDS: usize = 1_000;
+/// A call also ends at this total [`Pattern::cost`].
+const LIST_STEP_COST: usize = 100_000;
 
 /// A transactional id, as `DescribeTransactions` returns it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,20 +28,17 @@ pub struct TransactionView {
     pub partitions: Vec<TopicPartition>,
 }
 
-/// Says whether an id matches.
-pub type IdTest = Arc<dyn Fn(&str) -> bool + Send + Sync>;
-
 /// The filter of `ListTransactions`. Empty lists and `None` match everything.
 #[derive(Clone, Default)]
 pub struct TransactionFilter {
     /// Match only these states.
-    pub states: Vec<TransactionState>,
+    pub states: BTreeSet<TransactionState>,
     /// Match only these producers.
-    pub producer_ids: Vec<ProducerId>,
+    pub producer_ids: BTreeSet<ProducerId>,
     /// Match only transactions that began more than this many milliseconds ago.
     pub longer_than_ms: Option<i64>,
-    /// Match only ids for which this returns `true`. The caller has compiled the pattern.
-    pub matches: Option<IdTest>,
+    /// Match only ids that match this pattern.
+    pub pattern: Option<Pattern>,
 }
 
 /// A transactional id in a list.
@@ -65,11 +65,11 @@ impl TransactionFilter {
         // As in Kafka, a transaction that has not begun counts as begun in 1970.
         let age_ms = now_ms.saturating_sub(started_ms.unwrap_or(-1));
         let age = self.longer_than_ms.is_none_or(|longer| age_ms > longer);
-        let matches = self.matches.as_ref();
+        let pattern = self.pattern.as_ref();
         states
             && producers
             && age
-            && matches.is_none_or(|matches| matches(&listing.transactional_id))
+            && pattern.is_none_or(|pattern| pattern.matches(&listing.transactional_id))
     }
 }
 
@@ -99,6 +99,7 @@ impl Transactions {
         let mut looked_at = self.by_id.range::<str, _>((from, Bound::Unbounded));
         let mut listings = Vec::new();
         let mut last = None;
+        let mut cost = 0;
         for (id, entry) in looked_at.by_ref().take(LIST_STEP_IDS) {
             let transaction = &entry.transaction;
             let listing = TransactionListing {
@@ -110,6 +111,13 @@ impl Transactions {
                 listings.push(listing);
             }
             last = Some(id);
+            cost += filter
+                .pattern
+                .as_ref()
+                .map_or(0, |pattern| pattern.cost(id));
+            if cost >= LIST_STEP_COST {
+                break;
+            }
         }
         let last = last.filter(|_| looked_at.next().is_some());
         (listings, last.map(|id| (&**id).into()))

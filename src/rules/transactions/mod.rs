@@ -44,7 +44,7 @@ use streambus_proto::records::Decision;
 pub use crate::groups::{BatchNumber, Ticket};
 use crate::groups::{CoreMemory, ID_BYTES_MAX, MemoryShare};
 use crate::partition::producers::TransactionEnd;
-pub use admin::{IdTest, TransactionFilter, TransactionListing, TransactionView};
+pub use admin::{TransactionFilter, TransactionListing, TransactionView};
 use id::{TransactionTurn, TransactionalId};
 pub use outcome::{MarkerResult, MarkerTask, TransactionAnswer, TransactionOutcome};
 pub use refusal::{Asker, Refusal};

@@ -3,13 +3,13 @@ mod model;
 
 use std::cell::Cell;
 use std::slice;
-use std::sync::Arc;
 
 use streambus_proto::ids::ProducerEpoch;
 use streambus_proto::records::ControlKind;
 
 use super::transaction::EPOCH_MAX;
 use super::*;
+use crate::groups::Pattern;
 
 const ID: &str = "payments";
 const TIMEOUT_MS: i32 = 60_000;
@@ -583,26 +583,26 @@ fn transactions_are_listed_by_what_is_asked() {
             .map(|one| one.transactional_id.to_string())
             .collect::<String>()
     };
-    let pattern = |id: &str| id < "c";
+    let pattern = Pattern::parse("[ab].*").unwrap();
     let filters = [
         (TransactionFilter::default(), "abc"),
         (
             TransactionFilter {
-                states: vec![TransactionState::from_name("Ongoing").unwrap()],
+                states: [TransactionState::from_name("Ongoing").unwrap()].into(),
                 ..TransactionFilter::default()
             },
             "b",
         ),
         (
             TransactionFilter {
-                producer_ids: vec![ProducerId(1), ProducerId(3)],
+                producer_ids: [ProducerId(1), ProducerId(3)].into(),
                 ..TransactionFilter::default()
             },
             "ac",
         ),
         (
             TransactionFilter {
-                matches: Some(Arc::new(pattern)),
+                pattern: Some(pattern),
                 ..TransactionFilter::default()
             },
             "ab",
@@ -612,7 +612,7 @@ fn transactions_are_listed_by_what_is_asked() {
         assert_eq!(listed(&rig, filter, began_ms), *expected);
     }
     let longer = TransactionFilter {
-        states: vec![TransactionState::Ongoing],
+        states: [TransactionState::Ongoing].into(),
         longer_than_ms: Some(100),
         ..TransactionFilter::default()
     };

@@ -50,3 +50,22 @@ fn memory_is_counted_again_after_a_load_and_freed_at_the_end() {
     rig.pass(Duration::from_hours(8 * 24));
     assert_eq!(bytes(&rig), 0);
 }
+
+#[test]
+fn a_costly_pattern_shortens_the_steps_of_a_list() {
+    let mut rig = Rig::new();
+    for number in 0..3 {
+        assert_eq!(
+            refusal(&mut rig, &format!("{number:0100}"), init(None)),
+            None
+        );
+    }
+    for (expression, expected) in [(".*", (3, false)), ("(.?){200}", (1, true))] {
+        let filter = TransactionFilter {
+            pattern: Some(Pattern::parse(expression).unwrap()),
+            ..TransactionFilter::default()
+        };
+        let (listed, last) = rig.coordinator.list(&filter, None, 0);
+        assert_eq!((listed.len(), last.is_some()), expected, "{expression}");
+    }
+}
