@@ -171,8 +171,10 @@ impl Groups {
         let timeout = classic::millis(request.session_timeout_ms);
         let allowed = self.settings.min_session_timeout..=self.settings.max_session_timeout;
         let is_new = !self.by_id.contains_key(id);
-        let error = if id.is_empty() {
+        let error = if id.is_empty() || is_new && id.len() > ID_BYTES_MAX {
             ErrorCode::InvalidGroupId
+        } else if classic::has_long_name(request) {
+            ErrorCode::InvalidRequest
         } else if !allowed.contains(&timeout) {
             ErrorCode::InvalidSessionTimeout
         } else if is_new && !request.member_id.is_empty() {

@@ -6,6 +6,7 @@ mod classic;
 mod consumer;
 mod cost;
 mod full;
+mod limits;
 mod members;
 mod migration;
 mod model;

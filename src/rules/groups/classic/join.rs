@@ -8,7 +8,7 @@ use streambus_proto::messages::JoinGroupRequest;
 use super::members::{Member, MemberId, Protocol, Waiting, millis};
 use super::rebalance::{join_refused, refuse};
 use super::{ClassicGroup, State};
-use crate::groups::{Answer, Caller, Turn};
+use crate::groups::{Answer, Caller, ID_BYTES_MAX, Turn};
 
 /// From this version on, a new member first gets an id and then joins with it (KIP-394).
 pub(crate) const ID_REQUIRED_FROM: i16 = 4;
@@ -24,6 +24,8 @@ const PENDING_MAX: usize = 10_000;
 const PROTOCOLS_MAX: usize = 64;
 /// The most bytes of a client's or instance's name that its member id contains.
 const ID_NAME_BYTES_MAX: usize = 255;
+/// The longest name of a protocol type or a strategy. An empty group keeps them.
+const PROTOCOL_NAME_BYTES_MAX: usize = 255;
 
 /// A request to join. A strategy that is named twice counts once.
 struct Join<'a> {
@@ -63,6 +65,15 @@ impl<'a> Join<'a> {
 /// Whether the request names a protocol type and at least one strategy.
 pub(crate) fn offers_protocols(request: &JoinGroupRequest<'_>) -> bool {
     !request.protocol_type.is_empty() && !request.protocols.is_empty()
+}
+
+/// Whether the name of the member, its instance, its protocol type or a strategy is too long.
+pub(crate) fn has_long_name(request: &JoinGroupRequest<'_>) -> bool {
+    let instance = request.group_instance_id.as_deref().unwrap_or_default();
+    let mut protocols = request.protocols.iter().take(PROTOCOLS_MAX);
+    request.member_id.len().max(instance.len()) > ID_BYTES_MAX
+        || request.protocol_type.len() > PROTOCOL_NAME_BYTES_MAX
+        || protocols.any(|protocol| protocol.name.len() > PROTOCOL_NAME_BYTES_MAX)
 }
 
 impl ClassicGroup {

@@ -25,7 +25,7 @@ use super::{Answer, Caller, Turn};
 use members::{MemberId, Members};
 
 pub(crate) use convert::Migrant;
-pub(crate) use join::{ID_REQUIRED_FROM, new_member_id, offers_protocols};
+pub(crate) use join::{ID_REQUIRED_FROM, has_long_name, new_member_id, offers_protocols};
 pub(crate) use leave::{answer_leave, leave_refused};
 pub(crate) use members::millis;
 pub(crate) use offsets::CONSUMER_PROTOCOL;

@@ -16,7 +16,7 @@ use super::current::{Current, TopicPartition};
 use super::member::{Member, MemberId};
 use super::pattern::Pattern;
 use crate::groups::assign::Assignor;
-use crate::groups::{Caller, GroupSettings, Turn};
+use crate::groups::{Caller, GroupSettings, ID_BYTES_MAX, Turn};
 
 /// Special values of the member epoch: the member joins, leaves, or leaves for a short time and
 /// keeps its partitions.
@@ -25,6 +25,8 @@ const LEAVE: i32 = -1;
 pub(super) const LEAVE_FOR_A_WHILE: i32 = -2;
 /// From this version on, members choose their own ids.
 const OWN_ID_FROM: i16 = 1;
+/// The most bytes of topic names that a member subscribes to. They are written as one record.
+const NAMES_BYTES_MAX: usize = 4 << 20;
 /// The shortest interval between heartbeats of a member whose assignment does not change.
 const STABLE_INTERVAL: Duration = Duration::from_millis(300);
 /// The CPU time per second and core that each member's heartbeats may take. With more members, the
@@ -99,6 +101,7 @@ pub(crate) fn check(
     if request.rack_id.as_deref() == Some("") {
         return invalid("RackId can't be empty.");
     }
+    check_lengths(request)?;
     match epoch {
         JOIN if request.rebalance_timeout_ms == -1 => {
             return invalid("RebalanceTimeoutMs must be provided when joining.");
@@ -141,6 +144,38 @@ pub(crate) fn check(
     Err(Refusal::new(ErrorCode::UnsupportedAssignor, message))
 }
 
+fn check_lengths(request: &ConsumerGroupHeartbeatRequest<'_>) -> Result<(), Refusal> {
+    let instance = request.instance_id.as_deref().unwrap_or_default();
+    let rack = request.rack_id.as_deref().unwrap_or_default();
+    for (field, bytes, max) in [
+        ("MemberId", request.member_id.len(), ID_BYTES_MAX),
+        ("InstanceId", instance.len(), ID_BYTES_MAX),
+        ("RackId", rack.len(), ID_BYTES_MAX),
+        (
+            "SubscribedTopicNames",
+            names_bytes(request),
+            NAMES_BYTES_MAX,
+        ),
+    ] {
+        if bytes > max {
+            return Err(too_long(field, max));
+        }
+    }
+    Ok(())
+}
+
+/// The total length of the topic names in a request.
+fn names_bytes(request: &ConsumerGroupHeartbeatRequest<'_>) -> usize {
+    let names = request.subscribed_topic_names.iter().flatten();
+    names.map(|name| name.len()).sum()
+}
+
+/// The refusal of a field with more than `max` bytes.
+pub(super) fn too_long(field: &str, max: usize) -> Refusal {
+    let message = format!("{field} can't be longer than {max} bytes.");
+    Refusal::new(ErrorCode::InvalidRequest, message)
+}
+
 /// Whether the member leaves with this heartbeat.
 pub(crate) fn is_departure(request: &ConsumerGroupHeartbeatRequest<'_>) -> bool {
     request.member_epoch < JOIN
@@ -168,7 +203,7 @@ impl ConsumerGroup {
             && let Err(reason) = Pattern::parse(expression)
         {
             let message = format!(
-                "SubscribedTopicRegex `{expression}` is not a valid regular expression: {reason}."
+                "SubscribedTopicRegex `{expression:.1000}` is not a valid regular expression: {reason}."
             );
             return Err(Refusal::new(ErrorCode::InvalidRegularExpression, message));
         }

@@ -9,7 +9,7 @@ use super::heartbeat::{self, Refusal};
 use super::{ConsumerGroup, record};
 use crate::groups::classic::ClassicGroup;
 use crate::groups::group::Group;
-use crate::groups::{Answer, Caller, Context, Groups, Outcome, Turn};
+use crate::groups::{Answer, Caller, Context, Groups, ID_BYTES_MAX, Outcome, Turn};
 
 impl Groups {
     /// `ConsumerGroupHeartbeat`.
@@ -25,6 +25,12 @@ impl Groups {
         }
         let id = &*request.group_id;
         let is_new = request.member_epoch == heartbeat::JOIN && !self.by_id.contains_key(id);
+        if is_new && id.len() > ID_BYTES_MAX {
+            return self.answer(
+                caller.ticket,
+                refused(heartbeat::too_long("GroupId", ID_BYTES_MAX)),
+            );
+        }
         if is_new && !self.takes_new_groups() {
             return self.answer(caller.ticket, refused(heartbeat::no_room()));
         }

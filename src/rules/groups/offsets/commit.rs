@@ -20,7 +20,7 @@ use streambus_proto::wire::Array;
 use super::{Committed, Expiry, GroupOffsets, topic};
 use crate::groups::classic::ClassicGroup;
 use crate::groups::group::Group;
-use crate::groups::{Answer, Caller, Context, Groups, Outcome, Topic, Turn};
+use crate::groups::{Answer, Caller, Context, Groups, ID_BYTES_MAX, Outcome, Topic, Turn};
 
 /// From this version on, requests name topics by id.
 const BY_ID_FROM: i16 = 10;
@@ -30,6 +30,9 @@ const GROUP_NOT_FOUND_FROM: i16 = 9;
 /// others in the first version that has the topic's id.
 const EXPIRING_VERSION: i16 = 1;
 const VALUE_VERSION: i16 = 4;
+/// The most bytes that a group's id takes in the keys of all its offsets: 100,000 offsets with an
+/// id of 160 bytes. Deleting the group writes all these keys in one event.
+const REPEATED_ID_BYTES_MAX: usize = 16 << 20;
 
 /// The client that commits, as its request describes it.
 #[derive(Debug, Clone, Copy)]
@@ -289,6 +292,10 @@ impl Groups {
             let stored = commit.store(context, |_, _| error);
             return self.answer(caller.ticket, answer(stored));
         }
+        if is_new && id.len() > ID_BYTES_MAX {
+            let stored = commit.store(context, |_, _| ErrorCode::InvalidGroupId);
+            return self.answer(caller.ticket, answer(stored));
+        }
         if is_new && !self.takes_new_groups() {
             let stored = commit.store(context, |_, _| committer.no_room());
             return self.answer(caller.ticket, answer(stored));
@@ -297,6 +304,7 @@ impl Groups {
             self.insert(id, Group::Classic(ClassicGroup::new(context.now_ms)));
         }
         let outcome = self.turn(id, context, |entry, turn| {
+            turn.is_full |= entry.offsets.len() * id.len() >= REPEATED_ID_BYTES_MAX;
             let allowed = entry.group.check_commit(committer, &known, turn);
             let stored = commit.store(context, |topic, asked| match allowed {
                 Ok(()) => commit.store_one(topic, asked, &mut entry.offsets, turn),

@@ -68,6 +68,11 @@ impl GroupOffsets {
         self.committed.is_empty() && self.pending.is_empty()
     }
 
+    /// The number of offsets, including those of open transactions.
+    fn len(&self) -> usize {
+        self.committed.len() + self.pending.values().map(OffsetTable::len).sum::<usize>()
+    }
+
     /// The memory that the offsets take.
     pub(super) fn bytes(&self) -> usize {
         let pending = self.pending.values().map(OffsetTable::bytes);

@@ -11,6 +11,7 @@ pub(super) struct OffsetTable {
     topics: BTreeMap<Box<str>, Vec<(i32, Committed)>>,
     /// The total of [`topic_bytes`] and [`Committed::bytes`].
     bytes: usize,
+    len: usize,
 }
 
 /// The memory for a topic, without its offsets.
@@ -21,6 +22,11 @@ fn topic_bytes(name: &str) -> usize {
 impl OffsetTable {
     pub(super) fn is_empty(&self) -> bool {
         self.topics.is_empty()
+    }
+
+    /// The number of offsets.
+    pub(super) fn len(&self) -> usize {
+        self.len
     }
 
     /// The memory that the table takes.
@@ -53,6 +59,7 @@ impl OffsetTable {
                     partitions.reserve_exact(1);
                 }
                 partitions.insert(place, (partition, committed));
+                self.len += 1;
             }
         }
     }
@@ -64,6 +71,7 @@ impl OffsetTable {
         if let Ok(place) = partitions.binary_search_by_key(&partition, |(number, _)| *number) {
             let (_, removed) = partitions.remove(place);
             self.bytes -= removed.bytes();
+            self.len -= 1;
         }
         if partitions.is_empty() {
             self.topics.remove(topic);
@@ -79,6 +87,7 @@ impl OffsetTable {
                 let keeps = keep(topic, *partition, committed);
                 if !keeps {
                     *bytes -= committed.bytes();
+                    self.len -= 1;
                 }
                 keeps
             });
