@@ -21,7 +21,7 @@ const NEW_MEMBER_TIMEOUT: Duration = Duration::from_mins(5);
 /// The most ids that were given out but not used. Each expires after a session timeout.
 const PENDING_MAX: usize = 10_000;
 /// The most assignment strategies of one member that are considered. Clients name one or two.
-const PROTOCOLS_MAX: usize = 64;
+pub(crate) const PROTOCOLS_MAX: usize = 64;
 /// The most bytes of a client's or instance's name that its member id contains.
 const ID_NAME_BYTES_MAX: usize = 255;
 /// The longest name of a protocol type or a strategy. An empty group keeps them.

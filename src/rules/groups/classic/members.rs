@@ -12,7 +12,7 @@ pub(crate) type MemberId = Rc<str>;
 /// The most bytes of metadata that all members of a group may have together, and the most that a
 /// leader may assign. Each generation writes both into one record, which must fit a file of the
 /// write-ahead log (64 MiB).
-pub(super) const BYTES_MAX: usize = 16 << 20;
+pub(crate) const BYTES_MAX: usize = 16 << 20;
 
 /// An assignment strategy that a member supports, with its metadata for it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -77,6 +77,12 @@ impl Member {
         }
     }
 
+    /// The memory for the member's names. `Members::by_instance` has a copy of the instance.
+    fn names_bytes(&self, id: &str) -> usize {
+        let instance = self.instance.as_deref().unwrap_or_default();
+        id.len() + 2 * instance.len() + self.client_id.len() + self.client_host.len()
+    }
+
     pub(super) fn protocols(&self) -> &[Protocol] {
         &self.protocols
     }
@@ -116,11 +122,11 @@ pub(crate) fn millis(ms: i32) -> Duration {
     Duration::from_millis(u64::try_from(ms).unwrap_or(0))
 }
 
-/// The memory for a member and its strategies.
+/// The memory for a member and its strategies. `Members::supporters` has a copy of each name.
 pub(super) fn weight(protocols: &[Protocol]) -> usize {
     let bytes = protocols
         .iter()
-        .map(|protocol| protocol.name.len() + protocol.metadata.len());
+        .map(|protocol| size_of::<Protocol>() + 2 * protocol.name.len() + protocol.metadata.len());
     size_of::<Member>() + bytes.sum::<usize>()
 }
 
@@ -129,9 +135,11 @@ pub(super) fn weight(protocols: &[Protocol]) -> usize {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Members {
     by_id: BTreeMap<MemberId, Member>,
+    /// The static members.
+    by_instance: BTreeMap<Box<str>, MemberId>,
     /// The number of members that wait for the end of the join phase.
     joining: usize,
-    /// The total [`weight`] of all members.
+    /// The total [`weight`] and [`Member::names_bytes`] of all members.
     bytes: usize,
     /// The size of the last assignment. Stays while the group rebalances, because the next one will
     /// take about as much.
@@ -164,7 +172,8 @@ impl Members {
     pub(super) fn have_room_for(&self, id: &str, protocols: &[Protocol], is_full: bool) -> bool {
         let before = self.get(id).map_or(0, |member| weight(&member.protocols));
         let bytes = weight(protocols);
-        self.bytes - before + bytes <= BYTES_MAX && (!is_full || bytes <= before)
+        // The names of the last member to join may exceed the limit.
+        bytes <= before || !is_full && self.bytes - before + bytes <= BYTES_MAX
     }
 
     /// Whether the leader may assign this many bytes. If the coordinator `is_full`, not more than
@@ -200,14 +209,16 @@ impl Members {
 
     /// The member id of a static member.
     pub(super) fn of_instance(&self, instance: &str) -> Option<&MemberId> {
-        let mut members = self.by_id.iter();
-        let found = members.find(|(_, member)| member.instance.as_deref() == Some(instance));
-        found.map(|(id, _)| id)
+        self.by_instance.get(instance)
     }
 
     pub(super) fn insert(&mut self, id: MemberId, member: Member) {
         self.joining += usize::from(member.is_joining());
         self.count(&member.protocols);
+        self.bytes += member.names_bytes(&id);
+        if let Some(instance) = &member.instance {
+            self.by_instance.insert(instance.clone(), id.clone());
+        }
         self.assigned_bytes += member.assignment.len();
         let replaced = self.by_id.insert(id, member);
         assert!(replaced.is_none(), "member ids are given once");
@@ -218,6 +229,10 @@ impl Members {
         let member = self.by_id.remove(id)?;
         self.joining -= usize::from(member.is_joining());
         self.discount(&member.protocols);
+        self.bytes -= member.names_bytes(id);
+        if let Some(instance) = &member.instance {
+            self.by_instance.remove(instance);
+        }
         self.assigned_bytes -= member.assignment.len();
         if self.is_empty() {
             self.assigned_bytes = 0;

@@ -25,9 +25,11 @@ use super::{Answer, Caller, Turn};
 use members::{MemberId, Members};
 
 pub(crate) use convert::Migrant;
-pub(crate) use join::{ID_REQUIRED_FROM, has_long_name, new_member_id, offers_protocols};
+pub(crate) use join::{
+    ID_REQUIRED_FROM, PROTOCOLS_MAX, has_long_name, new_member_id, offers_protocols,
+};
 pub(crate) use leave::{answer_leave, leave_refused};
-pub(crate) use members::millis;
+pub(crate) use members::{BYTES_MAX, millis};
 pub(crate) use offsets::CONSUMER_PROTOCOL;
 pub(crate) use rebalance::{join_refused, sync_refused};
 pub(crate) use sync::names_protocol;

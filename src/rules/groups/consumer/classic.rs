@@ -20,9 +20,14 @@ use super::heartbeat::Sender;
 use super::member::{ClassicProfile, Member, MemberId};
 use super::protocol::{ClassicSubscription, write_assignment};
 use crate::groups::classic::{
-    CONSUMER_PROTOCOL, ID_REQUIRED_FROM, answer_leave, join_refused, millis, new_member_id,
+    BYTES_MAX, CONSUMER_PROTOCOL, ID_REQUIRED_FROM, PROTOCOLS_MAX, answer_leave, join_refused,
+    millis, new_member_id,
 };
 use crate::groups::{Caller, Turn};
+
+/// The largest subscription of a classic member, which is read in one step. 50,000 owned partitions
+/// take 200 KB.
+const METADATA_BYTES_MAX: usize = 1 << 20;
 
 impl ConsumerGroup {
     /// `JoinGroup`.
@@ -33,7 +38,7 @@ impl ConsumerGroup {
         turn: &mut Turn<'_>,
     ) -> JoinGroupResponse<'static> {
         let refused = |error, id: &str| join_refused(error, id, caller.version);
-        let said = match self.check_join(request, turn) {
+        let said = match self.check_join(caller, request, turn) {
             Ok(said) => said,
             Err(error) => return refused(error, &request.member_id),
         };
@@ -54,7 +59,7 @@ impl ConsumerGroup {
                 timeout => timeout,
             };
             profile.set_client(caller);
-            let protocols = request.protocols.iter();
+            let protocols = request.protocols.iter().take(PROTOCOLS_MAX);
             let protocols = protocols.map(|own| ((&*own.name).into(), (&*own.metadata).into()));
             profile.classic = Some(Rc::new(ClassicProfile {
                 session_timeout_ms: request.session_timeout_ms,
@@ -81,15 +86,21 @@ impl ConsumerGroup {
     /// Whether a classic member may join this group. Returns its metadata.
     fn check_join(
         &self,
+        caller: &Caller<'_>,
         request: &JoinGroupRequest<'_>,
         turn: &Turn<'_>,
     ) -> Result<ClassicSubscription, ErrorCode> {
         let settings = turn.settings;
         let known = self.members.get(&*request.member_id);
-        let bytes = request.protocols.iter().map(|own| own.metadata.len());
-        let would_grow = bytes.sum::<usize>() > known.map_or(0, |member| member.profile.bytes());
+        let protocols = || request.protocols.iter().take(PROTOCOLS_MAX);
+        let offered = protocols().map(|own| own.name.len() + own.metadata.len());
+        let bytes = caller.client_id.len() + offered.sum::<usize>();
+        let growth = bytes.saturating_sub(known.map_or(0, |member| member.profile.bytes()));
+        // The group may become a classic one, which writes all members into one record.
+        let is_full = turn.is_full || self.profile_bytes + growth > BYTES_MAX;
         if known.is_none() && self.members.len() >= settings.consumer_max_size
-            || turn.is_full && would_grow
+            || is_full && growth > 0
+            || protocols().any(|own| own.metadata.len() > METADATA_BYTES_MAX)
         {
             return Err(ErrorCode::GroupMaxSizeReached);
         }
@@ -100,7 +111,7 @@ impl ConsumerGroup {
                 classic.is_none_or(|own| own.protocols.iter().any(|(name, _)| **name == *strategy))
             })
         };
-        let is_supported = request.protocols.iter().any(|own| all_support(&own.name));
+        let is_supported = protocols().any(|own| all_support(&own.name));
         let is_allowed = settings.consumer_migration_policy.allows_classic_members();
         if !is_allowed || request.protocol_type != CONSUMER_PROTOCOL || !is_supported {
             return Err(ErrorCode::InconsistentGroupProtocol);

@@ -78,7 +78,7 @@ impl ConsumerGroup {
                 current,
                 deadlines: Deadlines::default(),
             };
-            group.profile_bytes += member.profile.bytes();
+            group.profile_bytes += migrant.id.len() + member.profile.bytes();
             group.members.insert(migrant.id, member);
         }
         group.metadata_hash = group.interests.hash();

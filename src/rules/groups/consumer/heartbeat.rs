@@ -190,7 +190,7 @@ impl ConsumerGroup {
         turn: &Turn<'_>,
     ) -> Result<Sender, Refusal> {
         let sender = self.sender(caller, request)?;
-        if turn.is_full && self.would_grow(&sender, request) {
+        if turn.is_full && self.would_grow(&sender, caller, request) {
             return Err(no_room());
         }
         let max = turn.settings.consumer_max_size;
@@ -210,15 +210,28 @@ impl ConsumerGroup {
         Ok(sender)
     }
 
-    /// Whether the sender is new, or subscribes to more topics than before.
-    fn would_grow(&self, sender: &Sender, request: &ConsumerGroupHeartbeatRequest<'_>) -> bool {
+    /// Whether the sender is new, has longer names, or subscribes to more topics than before.
+    fn would_grow(
+        &self,
+        sender: &Sender,
+        caller: &Caller<'_>,
+        request: &ConsumerGroupHeartbeatRequest<'_>,
+    ) -> bool {
         let (Sender::Known(id) | Sender::Returned { old: id, .. }) = sender else {
             return true;
         };
-        let before = &self.members[id].profile.subscription;
+        let profile = &self.members[id].profile;
+        let before = &profile.subscription;
+        let is_longer =
+            |said: Option<&str>, own: Option<&str>| said.map(str::len) > own.map(str::len);
         let names = request.subscribed_topic_names.as_ref();
         let pattern = request.subscribed_topic_regex.as_deref();
         names.is_some_and(|names| names.len() > before.topics.len())
+            || names_bytes(request) > before.topics.iter().map(|name| name.len()).sum::<usize>()
+            || request.member_id.len() > id.len()
+            || caller.client_id.len() > profile.client_id.len()
+            || is_longer(request.instance_id.as_deref(), profile.instance.as_deref())
+            || is_longer(request.rack_id.as_deref(), profile.rack.as_deref())
             || pattern
                 .is_some_and(|pattern| before.pattern.as_deref().unwrap_or_default() != pattern)
     }

@@ -109,6 +109,7 @@ impl Interests {
             self.read(name, topics);
         }
         if let Some(pattern) = &subscription.pattern {
+            self.bytes += pattern.len();
             self.patterns.entry(pattern.clone()).or_default();
         }
         subscription
@@ -126,6 +127,7 @@ impl Interests {
             self.ignore(name);
         }
         let pattern = subscription.pattern.clone()?;
+        self.bytes -= pattern.len();
         if self.is_used(&pattern) {
             return None;
         }
@@ -200,7 +202,7 @@ impl Interests {
     fn read(&mut self, name: &Rc<str>, topics: &dyn Topics) {
         let interest = self.topics.entry(name.clone()).or_default();
         interest.uses += 1;
-        self.bytes += MENTION_BYTES;
+        self.bytes += MENTION_BYTES + name.len();
         if interest.uses == 1 {
             interest.seen = look_up(name, topics);
             self.bytes += topic_bytes(name, interest.seen);
@@ -213,7 +215,7 @@ impl Interests {
             return;
         };
         interest.uses -= 1;
-        self.bytes -= MENTION_BYTES;
+        self.bytes -= MENTION_BYTES + name.len();
         if interest.uses == 0 {
             self.bytes -= topic_bytes(name, interest.seen);
             self.hash ^= hash(name, interest.seen);

@@ -64,7 +64,7 @@ pub(crate) struct ConsumerGroup {
     /// The epoch of the last computed target; 0 before the first.
     target_epoch: i32,
     members: BTreeMap<MemberId, Member>,
-    /// The total of [`Profile::bytes`] of all members.
+    /// The total of [`Profile::bytes`] and the ids of all members.
     profile_bytes: usize,
     /// The static members, by instance.
     instances: BTreeMap<Rc<str>, MemberId>,
@@ -153,7 +153,7 @@ impl ConsumerGroup {
                 self.instances.insert(instance.clone(), id.clone());
             }
             self.taken.take_free(&mut current);
-            self.profile_bytes += profile.bytes();
+            self.profile_bytes += id.len() + profile.bytes();
             let member = Member {
                 profile,
                 current,
@@ -332,6 +332,7 @@ impl ConsumerGroup {
         match sender {
             Sender::Known(id) => id,
             Sender::New(id) => {
+                self.profile_bytes += id.len();
                 let nothing = Subscription::default();
                 let subscription = self.interests.add(nothing, turn.context.topics);
                 self.members.insert(id.clone(), Member::new(subscription));
@@ -339,6 +340,7 @@ impl ConsumerGroup {
             }
             Sender::Returned { old, id } => {
                 if let Some(mut member) = self.members.remove(&old) {
+                    self.profile_bytes = self.profile_bytes - old.len() + id.len();
                     member.current.epoch = 0;
                     member.current.previous_epoch = 0;
                     record::delete_member(&old, turn);
@@ -501,7 +503,7 @@ impl ConsumerGroup {
                 continue;
             };
             self.taken.free(&member.current);
-            self.profile_bytes -= member.profile.bytes();
+            self.profile_bytes -= id.len() + member.profile.bytes();
             record::delete_member(id, turn);
             if let Some(instance) = &member.profile.instance
                 && self.instances.get(instance) == Some(id)

@@ -91,3 +91,51 @@ fn a_group_with_a_long_id_has_fewer_offsets() {
         assert_eq!(commit(&[(0, 2), (count, 2)]), [ErrorCode::None, expected]);
     }
 }
+
+#[test]
+fn the_names_of_members_count_as_memory() {
+    let table: [fn(&mut Stage, &str) -> ErrorCode; 4] = [
+        |stage, name| {
+            join(
+                stage,
+                Joining {
+                    instance: Some(name),
+                    ..Joining::default()
+                },
+            )
+        },
+        |stage, name| stage.beat(Beat::joining(name, &[])).error,
+        |stage, name| stage.beat(Beat::joining("m", &[name])).error,
+        |stage, name| {
+            let beat = Beat {
+                pattern: Some(name),
+                ..Beat::joining("m", &[])
+            };
+            stage.beat(beat).error
+        },
+    ];
+    for (row, enter) in table.into_iter().enumerate() {
+        let [short, long] = [1, 1_001].map(|bytes| {
+            let mut stage = stage();
+            assert_eq!(enter(&mut stage, &"x".repeat(bytes)), ErrorCode::None);
+            stage.groups.memory.core_bytes()
+        });
+        assert!(long >= short + 1_000, "row {row}: {short}, {long}");
+    }
+}
+
+#[test]
+fn a_consumer_group_limits_the_metadata_of_classic_members() {
+    for (bytes, expected) in [(100, 20), (1 << 20, 15), (2 << 20, 0)] {
+        let mut stage = stage();
+        stage.accepted(Beat::joining("m", &["topic"]));
+        let metadata = &*"\0".repeat(bytes);
+        let joining = Joining {
+            metadata,
+            version: 3,
+            ..Joining::default()
+        };
+        let joined = (0..20).filter(|_| join(&mut stage, joining) == ErrorCode::None);
+        assert_eq!(joined.count(), expected, "{bytes}");
+    }
+}
