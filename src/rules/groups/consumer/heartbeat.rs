@@ -280,6 +280,10 @@ impl ConsumerGroup {
             let message = format!("Instance {instance} is still used by member {owner}.");
             return Err(Refusal::new(ErrorCode::UnreleasedInstanceId, message));
         }
+        if known.is_some() {
+            let message = format!("Member {id} can't take instance {instance} from {owner}.");
+            return Err(Refusal::new(ErrorCode::FencedInstanceId, message));
+        }
         Ok(Sender::Returned {
             old: owner.clone(),
             id: new_id(),

@@ -414,6 +414,9 @@ impl ConsumerGroup {
         if *profile != before {
             self.profile_bytes = self.profile_bytes - before.bytes() + profile.bytes();
             record::put_profile(id, profile, turn);
+            if let Some(instance) = &before.instance {
+                self.instances.remove(instance);
+            }
             if let Some(instance) = &profile.instance {
                 self.instances.insert(instance.clone(), id.clone());
             }

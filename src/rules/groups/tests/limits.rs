@@ -139,3 +139,28 @@ fn a_consumer_group_limits_the_metadata_of_classic_members() {
         assert_eq!(joined.count(), expected, "{bytes}");
     }
 }
+
+#[test]
+fn a_member_has_one_instance() {
+    let mut stage = stage();
+    for (member, instance, epoch, expected) in [
+        ("a", "first", 0, ErrorCode::None),
+        ("a", "second", 0, ErrorCode::None),
+        ("a", "second", -1, ErrorCode::None),
+        ("b", "first", 0, ErrorCode::None),
+        ("c", "third", 0, ErrorCode::None),
+        ("b", "first", -2, ErrorCode::None),
+        ("c", "first", 0, ErrorCode::FencedInstanceId),
+    ] {
+        let beat = Beat {
+            instance: Some(instance),
+            epoch,
+            ..Beat::joining(member, &["topic"])
+        };
+        assert_eq!(
+            stage.beat(beat).error,
+            expected,
+            "{member} {instance} {epoch}"
+        );
+    }
+}
