@@ -1,5 +1,6 @@
 //! Requests of administrators: list, describe and delete groups.
 
+use std::borrow::Cow;
 use std::ops::Bound;
 use std::rc::Rc;
 
@@ -8,6 +9,7 @@ use streambus_proto::messages::ListGroupsRequest;
 use streambus_proto::messages::delete_groups_response::DeletableGroupResult;
 use streambus_proto::messages::describe_groups_response::DescribedGroup;
 use streambus_proto::messages::list_groups_response::ListedGroup;
+use streambus_proto::wire::Array;
 
 use super::{Answer, Caller, Context, Groups, Outcome};
 
@@ -15,6 +17,8 @@ use super::{Answer, Caller, Context, Groups, Outcome};
 const GROUP_NOT_FOUND_FROM: i16 = 6;
 /// The most groups that one call of [`Groups::list`] looks at, about 50 µs.
 const LISTED_A_STEP: usize = 128;
+/// The most names of a filter that are considered. Kafka has fewer than ten states and types.
+const FILTER_NAMES_MAX: usize = 32;
 
 /// A part of the list of groups, ordered by id.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -60,19 +64,19 @@ impl Groups {
     }
 
     pub(crate) fn listing(&self, request: &ListGroupsRequest<'_>, after: Option<&str>) -> Listing {
-        let named = |names: &streambus_proto::wire::Array<'_, std::borrow::Cow<'_, str>>,
-                     name: &str| {
-            names.is_empty() || { names.iter() }
-                .any(|wanted| wanted.trim().eq_ignore_ascii_case(name))
+        let (states, types) = (
+            wanted(&request.states_filter),
+            wanted(&request.types_filter),
+        );
+        let named = |names: &[String], name: &str| {
+            names.is_empty() || names.iter().any(|wanted| wanted.eq_ignore_ascii_case(name))
         };
         let after = after.map_or(Bound::Unbounded, Bound::Excluded);
         let mut entries = self.by_id.range::<str, _>((after, Bound::Unbounded));
         let mut listing = Listing::default();
         for (id, entry) in entries.by_ref().take(LISTED_A_STEP) {
             let listed = entry.group.listed(id);
-            if named(&request.states_filter, &listed.group_state)
-                && named(&request.types_filter, &listed.group_type)
-            {
+            if named(&states, &listed.group_state) && named(&types, &listed.group_type) {
                 listing.groups.push(listed);
             }
             listing.next = Some((&**id).into());
@@ -131,4 +135,10 @@ impl Groups {
         });
         outcome.unwrap_or_else(|| self.answer(caller.ticket, answer(ErrorCode::GroupIdNotFound)))
     }
+}
+
+/// The names in a filter of `ListGroups`.
+fn wanted(filter: &Array<'_, Cow<'_, str>>) -> Vec<String> {
+    let names = filter.iter().take(FILTER_NAMES_MAX);
+    names.map(|name| name.trim().to_owned()).collect()
 }

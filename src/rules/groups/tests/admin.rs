@@ -117,6 +117,8 @@ fn groups_are_listed_by_state_and_type() {
         "new Stable consumer",
         "offsets Empty classic",
     ];
+    let mut many = ["Dead"; 33];
+    many[32] = "Empty";
     for (states, types, expected) in [
         (&[][..], &[][..], &[classic, consumer, offsets][..]),
         (&["stable"], &[], &[classic, consumer]),
@@ -124,6 +126,8 @@ fn groups_are_listed_by_state_and_type() {
         (&[], &["Classic"], &[classic, offsets]),
         (&["STABLE"], &["consumer"], &[consumer]),
         (&[], &["share"], &[]),
+        (&many[1..], &[], &[offsets]),
+        (&many, &[], &[]),
     ] {
         assert_eq!(
             list(&stage, states, types),
