@@ -206,7 +206,7 @@ impl Group {
     pub(crate) fn retention(&self) -> Retention {
         match self {
             Group::Classic(group) => group.retention(),
-            Group::Consumer(_) => Retention::SinceCommit,
+            Group::Consumer(group) => group.retention(),
         }
     }
 

@@ -5,6 +5,7 @@ mod beat;
 mod classic;
 mod consumer;
 mod cost;
+mod expiry;
 mod full;
 mod limits;
 mod members;

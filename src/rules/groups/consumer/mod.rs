@@ -66,6 +66,8 @@ pub(crate) struct ConsumerGroup {
     members: BTreeMap<MemberId, Member>,
     /// The total of [`Profile::bytes`] and the ids of all members.
     profile_bytes: usize,
+    /// When the last member left, in milliseconds since 1970. Valid only while the group is empty.
+    empty_since_ms: i64,
     /// The static members, by instance.
     instances: BTreeMap<Rc<str>, MemberId>,
     interests: Interests,
@@ -138,6 +140,7 @@ impl ConsumerGroup {
         self.epoch = replayed.epoch;
         self.metadata_hash = replayed.metadata_hash;
         self.target_epoch = replayed.target_epoch;
+        self.empty_since_ms = replayed.target_written_ms;
         self.interests = replayed.interests;
         self.interests.refresh(topics);
         for (id, own) in replayed.members {
@@ -518,5 +521,10 @@ impl ConsumerGroup {
             }
         }
         self.has_changed |= !ids.is_empty();
+        if !ids.is_empty() && self.members.is_empty() {
+            self.empty_since_ms = turn.context.now_ms;
+            // Kafka's records have no field for this time, so the target's timestamp keeps it.
+            record::put_target_epoch(self.target_epoch, turn);
+        }
     }
 }

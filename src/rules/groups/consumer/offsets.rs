@@ -5,7 +5,7 @@ use streambus_proto::error_code::ErrorCode;
 use super::ConsumerGroup;
 use super::current::TopicPartition;
 use super::member::Member;
-use crate::groups::offsets::Committer;
+use crate::groups::offsets::{Committer, Retention};
 
 /// From this version on, `OffsetCommit` has the member's epoch.
 const EPOCH_FROM: i16 = 9;
@@ -60,6 +60,15 @@ impl ConsumerGroup {
             Err(ErrorCode::IllegalGeneration)
         } else {
             Err(ErrorCode::StaleMemberEpoch)
+        }
+    }
+
+    /// Since when the group has not needed its offsets.
+    pub(crate) fn retention(&self) -> Retention {
+        if self.is_empty() {
+            Retention::SinceEmpty(self.empty_since_ms)
+        } else {
+            Retention::SinceCommit
         }
     }
 

@@ -214,6 +214,8 @@ pub(super) struct Replayed {
     pub(super) epoch: i32,
     pub(super) metadata_hash: i64,
     pub(super) target_epoch: i32,
+    /// When the target epoch was last written, in milliseconds since 1970.
+    pub(super) target_written_ms: i64,
     pub(super) members: BTreeMap<MemberId, ReplayedMember>,
     /// The subscriptions. The topics have not been checked yet.
     pub(super) interests: Interests,
@@ -236,7 +238,9 @@ impl Replayed {
                 self.metadata_hash = value.metadata_hash;
             }
             GroupRecord::ConsumerGroupTargetAssignmentMetadata(_, value) => {
-                self.target_epoch = value.map_or(0, |value| value.assignment_epoch);
+                (self.target_epoch, self.target_written_ms) = value.map_or((0, 0), |value| {
+                    (value.assignment_epoch, value.assignment_timestamp)
+                });
             }
             GroupRecord::ConsumerGroupMemberMetadata(key, value) => {
                 let profile = value.map(|value| profile(&value, &mut self.interests));

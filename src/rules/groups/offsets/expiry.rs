@@ -19,7 +19,7 @@ const GROUPS_A_STEP: usize = 32;
 pub(crate) enum Retention {
     /// The group needs all its offsets.
     Needed,
-    /// Since the group lost its last member, by the wall clock.
+    /// Since the group lost its last member, by the wall clock, or since a later commit.
     SinceEmpty(i64),
     /// Since each commit, if no member consumes the topic.
     SinceCommit,
@@ -188,9 +188,10 @@ impl GroupOffsets {
         committed.retain(|topic, partition, committed| {
             let is_over = match (committed.expiry, retention) {
                 (Expiry::At(at), _) => now_ms >= at,
-                (_, Retention::SinceEmpty(since)) | (Expiry::AfterCommit(since), _) => {
-                    now_ms.saturating_sub(since) >= retention_ms
+                (Expiry::AfterCommit(at), Retention::SinceEmpty(since)) => {
+                    now_ms.saturating_sub(since.max(at)) >= retention_ms
                 }
+                (Expiry::AfterCommit(since), _) => now_ms.saturating_sub(since) >= retention_ms,
             };
             if !is_over
                 || pending
