@@ -1,5 +1,7 @@
 //! A group of either protocol.
 
+use std::collections::BTreeSet;
+
 use streambus_planted as planted;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
@@ -194,12 +196,13 @@ impl Group {
         }
     }
 
-    /// Whether a member consumes the topic, or might.
-    pub(crate) fn reads(&self, topic: &str) -> bool {
+    /// Those of `topics` that no member consumes. Reads each subscription at most once.
+    pub(crate) fn unread(&self, mut topics: BTreeSet<Box<str>>) -> BTreeSet<Box<str>> {
         match self {
-            Group::Classic(group) => group.reads(topic),
-            Group::Consumer(group) => group.reads(topic),
+            Group::Classic(group) => group.retain_unread(&mut topics),
+            Group::Consumer(group) => topics.retain(|topic| !group.reads(topic)),
         }
+        topics
     }
 
     /// Since when the group has not needed its offsets.

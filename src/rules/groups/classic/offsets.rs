@@ -2,9 +2,10 @@
 //! them.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::wire::{DecodeError, Reader};
+use streambus_proto::wire::{Array, DecodeError, Reader};
 
 use super::{ClassicGroup, State};
 use crate::groups::Turn;
@@ -68,15 +69,24 @@ impl ClassicGroup {
         self.protocol_type.as_deref() == Some(CONSUMER_PROTOCOL)
     }
 
-    /// Whether a member consumes the topic, or might: not all members say what they consume.
-    pub(crate) fn reads(&self, topic: &str) -> bool {
-        let mut members = self.members.iter();
-        self.is_consumer()
-            && members.any(|(_, member)| {
-                let protocol = self.protocol.as_deref().unwrap_or_default();
-                let metadata = member.metadata(protocol);
-                metadata.is_none_or(|metadata| subscribes_to(metadata, topic).unwrap_or(true))
-            })
+    /// Removes the topics that a member consumes, or might: not all members say what they consume.
+    pub(crate) fn retain_unread(&self, topics: &mut BTreeSet<Box<str>>) {
+        if !self.is_consumer() {
+            return;
+        }
+        let protocol = self.protocol.as_deref().unwrap_or_default();
+        for (_, member) in self.members.iter() {
+            if topics.is_empty() {
+                return;
+            }
+            let Some(Ok(names)) = member.metadata(protocol).map(subscribed) else {
+                topics.clear();
+                return;
+            };
+            for name in &names {
+                topics.remove(&*name);
+            }
+        }
     }
 
     pub(crate) fn retention(&self) -> Retention {
@@ -90,11 +100,9 @@ impl ClassicGroup {
     }
 }
 
-/// Whether a consumer's metadata names a topic. All versions begin with the same fields: the
-/// version and the topics.
-fn subscribes_to(metadata: &[u8], topic: &str) -> Result<bool, DecodeError> {
+/// The topics in a consumer's metadata. All versions begin with the version and the topics.
+fn subscribed(metadata: &[u8]) -> Result<Array<'_, Cow<'_, str>>, DecodeError> {
     let mut reader = Reader::new(metadata);
     reader.i16()?;
-    let topics = reader.array::<Cow<'_, str>>(0)?;
-    Ok(topics.iter().any(|name| *name == *topic))
+    reader.array(0)
 }

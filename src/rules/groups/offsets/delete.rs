@@ -34,9 +34,12 @@ impl Groups {
                 turn.answer(caller.ticket, refused(error));
                 return;
             }
+            let names = request.topics.iter().map(|asked| asked.name);
+            let names = names.filter(|name| context.topics.by_name(name).is_some());
+            let unread = entry.group.unread(names.map(Box::from).collect());
             let topics = request.topics.iter().map(|asked| {
                 let found = topic(context.topics, false, &asked.name, TopicId::ZERO);
-                let is_read = entry.group.reads(&asked.name);
+                let is_read = !unread.contains(&*asked.name);
                 let partitions = asked.partitions.iter().map(|asked_partition| {
                     let partition = asked_partition.partition_index;
                     let error = match found {

@@ -182,32 +182,29 @@ impl GroupOffsets {
         let GroupOffsets {
             committed, pending, ..
         } = self;
-        // Offsets are ordered by topic. Finding out whether members consume a topic is slower than
-        // checking an offset, so do it once per topic.
-        let mut read: Option<(Box<str>, bool)> = None;
-        committed.retain(|topic, partition, committed| {
-            let is_over = match (committed.expiry, retention) {
-                (Expiry::At(at), _) => now_ms >= at,
-                (Expiry::AfterCommit(at), Retention::SinceEmpty(since)) => {
-                    now_ms.saturating_sub(since.max(at)) >= retention_ms
-                }
-                (Expiry::AfterCommit(since), _) => now_ms.saturating_sub(since) >= retention_ms,
+        let is_over = |expiry: Expiry| {
+            let since = match (expiry, retention) {
+                (Expiry::At(at), _) => return now_ms >= at,
+                (Expiry::AfterCommit(at), Retention::SinceEmpty(since)) => since.max(at),
+                (Expiry::AfterCommit(at), _) => at,
             };
-            if !is_over
-                || pending
-                    .values()
-                    .any(|table| table.get(topic, partition).is_some())
-            {
-                return true;
-            }
-            if read.as_ref().is_none_or(|(known, _)| **known != *topic) {
-                read = Some((topic.into(), group.reads(topic)));
-            }
-            let is_read = read.as_ref().is_some_and(|(_, is_read)| *is_read);
-            if !is_read {
+            now_ms.saturating_sub(since) >= retention_ms
+        };
+        let topics = committed.iter();
+        let old = topics.filter(|(_, offsets)| offsets.iter().any(|(_, one)| is_over(one.expiry)));
+        let unread = group.unread(old.map(|(topic, _)| topic.into()).collect());
+        if unread.is_empty() {
+            return;
+        }
+        committed.retain(|topic, partition, committed| {
+            let mut tables = pending.values();
+            let expires = is_over(committed.expiry)
+                && unread.contains(topic)
+                && tables.all(|table| table.get(topic, partition).is_none());
+            if expires {
                 write_deletion(topic, partition, turn);
             }
-            is_read
+            !expires
         });
     }
 }
