@@ -218,11 +218,14 @@ impl Lane {
         Some(self.state.borrow().partition(key)?.ends())
     }
 
-    /// The end of what is in tables. The aborted transactions before it are saved.
-    pub fn flushed_end(&self, key: PartitionKey) -> Offset {
+    /// The end of what is in tables and frozen memtables. The lane has the aborted transactions
+    /// whose markers are before it.
+    pub fn snapshots_end(&self, key: PartitionKey) -> Offset {
         let state = self.state.borrow();
-        let partition = state.partition(key);
-        partition.map_or(Offset(0), |partition| partition.flushed_end)
+        state.partition(key).map_or(Offset(0), |partition| {
+            let frozen = partition.frozen.iter().map(|notes| notes.end);
+            frozen.fold(partition.flushed_end, Offset::max)
+        })
     }
 
     /// The size of the partition's batches. A batch on disk and in memory counts once.

@@ -469,8 +469,10 @@ impl Shard {
         let epoch = before.leader_epoch();
         let logged = (ends.start, ends.end);
         hosted.partition = Partition::copy(epoch, logged, high_watermark, producers);
-        let flushed_end = hosted.lane.flushed_end(key);
-        hosted.partition.aborted_are_stored(flushed_end);
+        let stored = hosted.lane.snapshots_end(key);
+        if !planted::on("cut-repeats-aborted") {
+            hosted.partition.aborted_are_stored(stored);
+        }
         hosted.is_being_cut = false;
         let role = hosted.role();
         hosted.copies = self.copies(key, role, place, &hosted.partition);

@@ -301,6 +301,28 @@ impl Reader {
         Ok(count)
     }
 
+    fn note_bounds(&self, log: Log, data: &PartitionData<'_>, invoked: Duration) {
+        let (completed, known) = (self.recorder.now(), |at: i64| {
+            (at >= 0).then_some(Offset(at))
+        });
+        self.recorder.with(|history| {
+            // A leader that may not know the latest bounds still serves committed records. Only an
+            // answer without records says that there are no more.
+            if history.is_of_cluster && !data.records.bytes().unwrap_or_default().is_empty() {
+                return;
+            }
+            history.sighting(Sighting {
+                log,
+                invoked,
+                completed,
+                log_start: known(data.log_start_offset),
+                high_watermark: Some(Offset(data.high_watermark)),
+                last_stable: known(data.last_stable_offset),
+                leader_epoch: None,
+            });
+        });
+    }
+
     fn take_partition(
         &mut self,
         log: Log,
@@ -315,23 +337,7 @@ impl Reader {
         }
         let (recorder, reader) = (self.recorder.clone(), self.number);
         let at = recorder.now();
-        recorder.with(|history| {
-            // A leader that may not know the latest bounds still serves committed records. Only an
-            // answer without records says that there are no more.
-            if history.is_of_cluster && !data.records.bytes().unwrap_or_default().is_empty() {
-                return;
-            }
-            history.sighting(Sighting {
-                log,
-                invoked,
-                completed: at,
-                log_start: (data.log_start_offset >= 0).then_some(Offset(data.log_start_offset)),
-                high_watermark: Some(Offset(data.high_watermark)),
-                last_stable: (data.last_stable_offset >= 0)
-                    .then_some(Offset(data.last_stable_offset)),
-                leader_epoch: None,
-            });
-        });
+        self.note_bounds(log, data, invoked);
         let aborted = data.aborted_transactions.iter().flatten();
         let aborted: Vec<AbortedTransaction> = aborted
             .map(|aborted| AbortedTransaction {
@@ -365,7 +371,9 @@ impl Reader {
         let taken = self.core.fetched(name, fetched, |batch, record| {
             note(record.offset, said(record), batch.partition_leader_epoch());
         });
-        if taken.is_err() {
+        // librdkafka would drop the producer's next transaction for an entry that is there twice.
+        let firsts: BTreeSet<Offset> = aborted.iter().map(|one| one.first_offset).collect();
+        if taken.is_err() || firsts.len() < aborted.len() {
             // Bytes that are no batch, or whose CRC is wrong: they must not have been served.
             let position = self.core.position(name).unwrap_or_default();
             note(position, Seen::Garbage, LeaderEpoch(0));
