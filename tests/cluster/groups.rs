@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use streambus_client::blocking::Client;
 use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::{BrokerId, Offset};
+use streambus_proto::messages::join_group_request::{JoinGroupRequest, JoinGroupRequestProtocol};
 use streambus_proto::messages::{
     ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest, DescribeGroupsRequest,
 };
@@ -12,6 +13,7 @@ use streambus_proto::messages::{
 use crate::cli::{Ran, Running, client, good, run};
 use crate::listeners::scrape;
 use crate::process::{Broker, eventually};
+use crate::wire::Wire;
 
 /// The epochs with which a member joins a group and leaves it.
 const JOIN: i32 = 0;
@@ -42,6 +44,40 @@ pub(crate) fn assert_row(text: &str, words: &[&str]) {
 pub(crate) fn assert_refused(ran: &Ran, reason: &str) {
     assert_eq!(ran.code, Some(1), "{ran:?}");
     assert!(ran.errors.contains(reason), "{reason} is not in {ran:?}");
+}
+
+#[test]
+fn members_that_wait_leave_room_for_others() {
+    // Proves that large subscriptions do not fill a core while their members wait for each other.
+    let home = tempfile::tempdir().unwrap();
+    let settings = [
+        ("STREAMBUS_NODE__CORES", "1"),
+        ("STREAMBUS_GROUPS__INITIAL_REBALANCE_DELAY_MS", "200000"),
+    ];
+    let broker = Broker::start(home.path(), &settings);
+    good(broker.core, &["topic", "create", "orders"], b"");
+    let mut client = client(broker.core);
+    let offsets = BTreeMap::from([(TopicPartition::new("orders", 0), Offset(0))]);
+    client.set_committed_offsets("large", &offsets).unwrap();
+    let protocol = JoinGroupRequestProtocol {
+        name: "range".into(),
+        metadata: vec![0; 32 << 10].into(),
+    };
+    let request = JoinGroupRequest {
+        group_id: "large".into(),
+        session_timeout_ms: 300_000,
+        rebalance_timeout_ms: 300_000,
+        protocol_type: "connect".into(),
+        protocols: vec![protocol].into(),
+        ..Default::default()
+    };
+    let mut members: Vec<Wire> = (0..50).map(|_| Wire::connect(broker.core)).collect();
+    for member in &mut members {
+        member.send(&request, 3).unwrap();
+    }
+    eventually("all members are in the group", || {
+        client.describe_group("large").unwrap().members.len() == members.len()
+    });
 }
 
 #[test]

@@ -7,6 +7,7 @@ use std::rc::Rc;
 use streambus_proto::api::ApiKey;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::frame::RequestHeader;
+use streambus_proto::messages::{JoinGroupRequest, Request, SyncGroupRequest};
 use streambus_proto::wire::{DecodeError, EncodeError, Reader};
 use streambus_shards::{Buf, now};
 
@@ -86,6 +87,54 @@ async fn charge_entries(broker: &Rc<Broker>, charge: &mut Charge, bytes: usize) 
         charge.is_for_entries(bytes);
         broker.uses_memory();
     }
+}
+
+/// Charges a request that its handler decodes. Returns its response if it is refused.
+async fn charge_unread(
+    call: &Call,
+    body: &Body,
+    reply_to: &ReplyTo,
+    charge: &mut Charge,
+) -> Result<Option<Slices>, CloseReason> {
+    match reply_to.api {
+        ApiKey::JoinGroup => {
+            Box::pin(charge_waiting::<JoinGroupRequest<'_>>(
+                call, body, reply_to, charge,
+            ))
+            .await
+        }
+        ApiKey::SyncGroup => {
+            Box::pin(charge_waiting::<SyncGroupRequest<'_>>(
+                call, body, reply_to, charge,
+            ))
+            .await
+        }
+        _ => {
+            // The number of entries is not known yet, so charge for the maximum.
+            let cost_bytes = call.memory.cost_bytes(call.memory.entries_max);
+            charge_entries(&call.broker, charge, cost_bytes).await;
+            Ok(None)
+        }
+    }
+}
+
+/// Charges a request that may wait for other members for minutes. It pays only for the entries that
+/// it has. It may not wait above the core's limit, because other requests would wait for it.
+async fn charge_waiting<'a, R: Request<'a>>(
+    call: &Call,
+    body: &'a Body,
+    reply_to: &ReplyTo,
+    charge: &mut Charge,
+) -> Result<Option<Slices>, CloseReason> {
+    let (request, entries): (R, usize) = body.read(call)?;
+    charge_entries(&call.broker, charge, call.memory.cost_bytes(entries)).await;
+    if !charge.is_above_the_limit() {
+        return Ok(None);
+    }
+    let refused = call
+        .refuse(&request, ErrorCode::CoordinatorNotAvailable, None)
+        .await?;
+    Ok(Some(reply_to.clone().with(&refused)?))
 }
 
 /// The longest header of a request. Its client id may take 32 KiB.
@@ -175,10 +224,9 @@ pub(crate) async fn dispatch(
             Ok(Answer::Later(Box::pin(fetched)))
         }
         Handler::AtOnce(respond) | Handler::InTurn(respond) => {
-            // The number of entries is not known until the request is decoded, so charge for the
-            // maximum.
-            let cost_bytes = call.memory.cost_bytes(call.memory.entries_max);
-            charge_entries(broker, charge, cost_bytes).await;
+            if let Some(refused) = charge_unread(&call, &body, &reply_to, charge).await? {
+                return Ok(Answer::Now(refused));
+            }
             let answer = respond(call, body, reply_to);
             Ok(match row.handler {
                 Handler::AtOnce(_) => Answer::Now(answer.await?),

@@ -11,6 +11,7 @@ use streambus_proto::wire::{EncodeError, Writer};
 use streambus_shards::Buf;
 
 /// The request to respond to, and where to count the error codes of the response.
+#[derive(Clone)]
 pub(crate) struct ReplyTo {
     pub(crate) api: ApiKey,
     pub(crate) version: i16,

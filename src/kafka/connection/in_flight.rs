@@ -174,6 +174,11 @@ impl Charge {
         self.bytes
     }
 
+    /// Whether this is the one charge that may exceed the limit.
+    pub(crate) fn is_above_the_limit(&self) -> bool {
+        self.has_turn
+    }
+
     /// Marks `bytes` of the charge as being for entries.
     pub(crate) fn is_for_entries(&mut self, bytes: usize) {
         self.entry_bytes += bytes;
