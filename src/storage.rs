@@ -164,7 +164,9 @@ fn repair(verb: &Repair) -> Result<u8, Refused> {
     said(&report.shown(verb.format, Some(note)))?;
     let code = report.exit_code();
     let mark = directory.path.join(REPAIRED);
-    std::fs::write(&mark, b"").map_err(|error| {
+    let marked =
+        run_alone(disk::replace_file(&mark, Vec::new())).map_err(|error| machine(&error))?;
+    marked.map_err(|error| {
         let mark = mark.display();
         Refused(
             format!("{mark}: {error}; make it writable and try again"),

@@ -25,6 +25,8 @@ pub enum State {
     Ready = 2,
     /// Finishes requests that have begun, then stops.
     Draining = 3,
+    /// No controller answers, so it refuses records for partitions with other copies.
+    CutOff = 4,
 }
 
 impl State {
@@ -35,6 +37,7 @@ impl State {
             Self::Recovering => "recovering",
             Self::Ready => "ready",
             Self::Draining => "draining",
+            Self::CutOff => "cut-off",
         }
     }
 
@@ -43,6 +46,7 @@ impl State {
             0 => Self::Starting,
             1 => Self::Recovering,
             2 => Self::Ready,
+            4 => Self::CutOff,
             _ => Self::Draining,
         }
     }
@@ -118,6 +122,17 @@ impl Health {
     /// Moves to another state.
     pub fn set(&self, state: State) {
         self.state.store(state as u8, Relaxed);
+    }
+
+    /// Moves between [`State::Ready`] and [`State::CutOff`]. Any other state stays.
+    pub fn set_cut_off(&self, is_cut_off: bool) {
+        let (ready, cut_off) = (State::Ready as u8, State::CutOff as u8);
+        let (from, to) = if is_cut_off {
+            (ready, cut_off)
+        } else {
+            (cut_off, ready)
+        };
+        let _ = self.state.compare_exchange(from, to, Relaxed, Relaxed);
     }
 
     /// The current state.
@@ -228,7 +243,10 @@ impl Watch {
     /// Checks every core. Before the node serves, cores read their logs without pauses, so a core
     /// is checked only from its first sign of life on.
     pub(crate) fn look(&mut self, health: &Health, now: Duration) -> Vec<Change> {
-        let judged = matches!(health.state(), State::Ready | State::Draining);
+        let judged = matches!(
+            health.state(),
+            State::Ready | State::Draining | State::CutOff
+        );
         let mut changes = Vec::new();
         for (index, (seen, core)) in self.seen.iter_mut().zip(&health.cores).enumerate() {
             let beats = core.beats.load(Relaxed);

@@ -108,7 +108,8 @@ fn reason(health: &Health, low_space: Option<&LowSpace>) -> Option<String> {
         State::Starting => Some("starting".to_owned()),
         State::Recovering => Some("reading the disk".to_owned()),
         State::Draining => Some("stopping: finishing requests that have begun".to_owned()),
-        State::Ready => low_space.map(|low| {
+        State::CutOff => Some("no controller answers: check the network, and that most voters run".to_owned()),
+State::Ready => low_space.map(|low| {
             format!(
                 "produce is refused: {} has {} bytes free, and storage.min_free_bytes={} must stay free; produce resumes at {}: delete topics, shorten retention, or make room",
                 low.directory, low.free_bytes, low.min_free_bytes, low.resume_bytes

@@ -127,7 +127,9 @@ impl Quorum {
             let office = Rc::clone(&self.office);
             let came = office.came();
             self.tick();
-            self.take_messages();
+            if let Err(failed) = self.take_messages() {
+                return failed;
+            }
             self.look_after_nodes();
             self.serve_commands();
             if self.raft.has_ready() {
@@ -172,7 +174,7 @@ impl Quorum {
         done
     }
 
-    fn take_messages(&mut self) {
+    fn take_messages(&mut self) -> Result<(), String> {
         for bytes in self.office.take_messages() {
             let message = message::decode(&bytes);
             let Some(message) = message.filter(|message| message.to == self.id()) else {
@@ -180,6 +182,13 @@ impl Quorum {
                 continue;
             };
             let log = &self.raft.raft.raft_log;
+            if message.msg_type == MessageType::MsgHeartbeat && message.commit > log.last_index() {
+                return Err(format!(
+                    "this node had metadata entry {}, and its log now ends at {}: the data directory is an older copy; start with an empty one, and the node copies everything again",
+                    message.commit,
+                    log.last_index()
+                ));
+            }
             if message.msg_type == MessageType::MsgTimeoutNow && log.applied() != log.committed {
                 // See `tick`.
                 self.office.put_back_message(bytes);
@@ -188,6 +197,7 @@ impl Quorum {
             // An error means that the message is of another configuration.
             let _ = self.call(|raft| raft.step(message));
         }
+        Ok(())
     }
 
     /// Lets Raft count time. Not while committed entries wait: they may change the voters, and a

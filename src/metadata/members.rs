@@ -184,6 +184,17 @@ pub(super) fn remove(image: &Image, node: NodeId) -> Result<Vec<Change>, Refusal
     let (mut voters, mut observers) = (image.voters().to_vec(), image.observers().to_vec());
     voters.retain(|member| member.node != node);
     observers.retain(|member| member.node != node);
+    let running = voters
+        .iter()
+        .filter(|voter| image.serves(voter.node))
+        .count();
+    if running <= voters.len() / 2 {
+        let message = format!(
+            "without node {number}, only {running} of {} voters would run, and the cluster needs more than half; start or remove the other stopped voters first",
+            voters.len()
+        );
+        return refused(ErrorCode::PolicyViolation, message);
+    }
     let mut changes = vec![
         Change::VotersSet { voters },
         Change::ObserversSet { observers },
@@ -412,6 +423,8 @@ mod tests {
         fence(&mut image, 0, true);
         fence(&mut image, 1, true);
         assert!(refusal(&image, 1).contains("1 copies"));
+        assert!(refusal(&image, 0).contains("only 1 of 2 voters"));
+        fence(&mut image, 1, false);
         let removed = remove(&image, NodeId(0)).unwrap();
         absorb(&mut image, removed);
         assert_eq!(numbers(image.voters()), [(101, 1), (102, 2)]);

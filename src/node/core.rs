@@ -269,6 +269,9 @@ async fn report(shard: Rc<Shard>, start: Arc<Start>) {
     let health = &start.around.health;
     loop {
         health.beat(core);
+        if core == 0 {
+            health.set_cut_off(shard.is_cut_off());
+        }
         shard.look_at_space();
         shard.report();
         shard.image(|image| (start.around.metadata)(image));
@@ -340,6 +343,9 @@ async fn open_lanes(
         let (lane, recovery) = Lane::open(&directory, lane_config(&start.config.storage))
             .await
             .map_err(|error| format!("lane {number} can't be opened: {error}"))?;
+        if let Some(member) = &start.cluster {
+            check_identity(&directory, number, &lane, member).await?;
+        }
         let Recovery {
             partitions,
             tables,
@@ -387,6 +393,30 @@ async fn open_lanes(
         });
     }
     Ok(opened)
+}
+
+/// Checks that a lane is the one that this node had at its last start. With another one, the node
+/// would lead its partitions without their records, and the other copies would remove theirs.
+async fn check_identity(
+    directory: &Path,
+    number: u16,
+    lane: &Lane,
+    member: &Membership,
+) -> Result<(), String> {
+    let path = directory.with_file_name(format!("ID-OF-LANE-{number}"));
+    let id = format!("{:016x}\n", lane.id()).into_bytes();
+    let failed = |error| format!("{}: {error}", path.display());
+    // With a mark, the copies on this node have to catch up anyway.
+    if !disk::exists(&path) || !member.marks.is_empty() {
+        return disk::replace_file(&path, id).await.map_err(failed);
+    }
+    if disk::read_file(&path).await.map_err(failed)? == id {
+        return Ok(());
+    }
+    Err(format!(
+        "{} is not the lane that this node had before: mount the right disk; if it is lost, move this directory away, and `streambus storage repair` creates an empty one",
+        directory.display()
+    ))
 }
 
 /// Checks that a recovered partition belongs to the lane, and that this build can serve it.

@@ -265,6 +265,14 @@ async fn join(directory: &Path, config: &Config, cluster: &TakenCluster) -> Resu
         address: cluster.address.clone(),
     };
     let known = founding::find(own, &cluster.seeds, listener, new_id).await?;
+    if let Some(wanted) = &config.node.cluster_id
+        && *wanted != known.cluster_id
+    {
+        return Err(format!(
+            "cluster.seeds belong to cluster {}, but node.cluster_id is {wanted}; correct one of them",
+            known.cluster_id
+        ));
+    }
     let bytes = config.data.metadata_log_bytes;
     let own = known.voters.iter().find(|voter| voter.raft_id == raft_id);
     let Some(own) = own else {

@@ -24,7 +24,7 @@ pub(crate) const STATES: &[Setting] = &[
     ),
     state(
         &[SLOW_DISK],
-        "Set by the controller while this node syncs much more slowly than the others. Its copies leave the in-sync sets that can spare them.",
+        "Set by the controller while the disk of this node is full, or much slower than the others. Its copies leave the in-sync sets that can spare them.",
     ),
 ];
 

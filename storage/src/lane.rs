@@ -205,6 +205,11 @@ impl Lane {
         &self.decompressions
     }
 
+    /// A random number that was drawn when the lane was created.
+    pub fn id(&self) -> u64 {
+        self.nonce.0
+    }
+
     /// The partitions that the lane has.
     pub fn partitions(&self) -> Vec<PartitionKey> {
         let state = self.state.borrow();

@@ -207,6 +207,31 @@ fn an_operator_takes_work_from_nodes() {
     assert_eq!(consumed(&two), ["a", "b", "c"].map(str::to_owned).into());
     two.kill();
     shows("cut_off");
+    let health = crate::cli::run(one.core, &["cluster", "health"], b"");
+    assert!(
+        health.out.starts_with("not healthy: no controller"),
+        "{health:?}"
+    );
+}
+
+#[test]
+fn a_lane_of_another_node_is_refused() {
+    // Proves that a disk which is mounted at the wrong node does not count as that node's copies.
+    let home = tempfile::tempdir().unwrap();
+    let (data, ports) = (home.path(), free_ports());
+    for node in start_all(data, ports) {
+        node.kill();
+    }
+    std::fs::remove_dir_all(data.join("0/lane-0")).unwrap();
+    std::fs::rename(data.join("1/lane-0"), data.join("0/lane-0")).unwrap();
+    let own = format!("localhost:{}", ports[0]);
+    let settings = [
+        ("STREAMBUS_CLUSTER__ADDRESS", &*own),
+        ("STREAMBUS_CLUSTER__SEEDS", &*own),
+    ];
+    let (ended, said) = refused(&data.join("0"), &settings);
+    assert_eq!(ended.status.code(), Some(1));
+    assert!(said.contains("mount the right disk"), "{said}");
 }
 
 #[test]

@@ -7,7 +7,7 @@ use streambus_client::{
     partition::TopicPartition,
     router::Topic,
 };
-use streambus_proto::ids::BrokerId;
+use streambus_proto::{error_code::ErrorCode, ids::BrokerId};
 
 use crate::{
     CliError,
@@ -178,7 +178,13 @@ impl TransferLeader {
         let others = replicas.iter().filter(|broker| **broker != leader);
         let order = std::iter::once(&leader).chain(others).copied().collect();
         check(client.move_partitions(vec![(partition.clone(), Some(order))])?)?;
-        let elected = client.elect_leaders(vec![partition.clone()], Election::Preferred)?;
+        let mut elected = client.elect_leaders(vec![partition.clone()], Election::Preferred)?;
+        // The controller may have been faster.
+        elected.retain(|(_, outcome)| {
+            !outcome
+                .as_ref()
+                .is_err_and(|refusal| refusal.code == ErrorCode::ElectionNotNeeded)
+        });
         check(elected)?;
         eprintln!("broker {leader} leads {partition}");
         Ok(())

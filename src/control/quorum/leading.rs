@@ -121,7 +121,7 @@ impl Leading {
                 tracing::warn!(
                     node = node.0,
                     ?commit_time,
-                    "a node syncs much more slowly than the others, which take over its work; check its disk"
+                    "the disk of a node is full or much slower than the others, so other nodes take over its work"
                 );
                 (ConfigOp::Set, Some("true".to_owned()))
             }

@@ -15,7 +15,7 @@ use streambus_metadata::{
 use streambus_proto::error_code::ErrorCode;
 use streambus_rules::lease::{Certainty, Grants, Lease};
 use streambus_shards::sync::{Notified, Notify, Slot, either};
-use streambus_shards::{Buf, Stream, now, rng_u64, sleep, spawn, timeout};
+use streambus_shards::{Buf, Instant, Stream, now, rng_u64, sleep, spawn, timeout};
 use streambus_storage::journal::EntryId;
 
 use super::heartbeats::{Grant, Heartbeat, Leaseholder, QuorumState};
@@ -76,6 +76,8 @@ struct Session {
     grants: RefCell<Grants>,
     was_granted: Notify,
     quorum: RefCell<Option<Arc<QuorumState>>>,
+    /// When the last message of Raft arrived.
+    reached: Cell<Option<Instant>>,
     /// Whether the node stops.
     has_ended: Cell<bool>,
 }
@@ -305,10 +307,17 @@ impl Office {
                 sent: sent.since_start(),
                 commit_time,
             };
+            // A node that nobody can reach must lose its partitions, even if it reaches the others.
+            let is_reached = session
+                .reached
+                .get()
+                .is_some_and(|at| sent.since(at) < self.rules.session_timeout);
             match self.leader() {
                 (_, true) => self.hear(heartbeat),
-                (Some(leader), false) => self.peers.send(&leader, HEARTBEAT, heartbeat.encode()),
-                (None, false) => {}
+                (Some(leader), false) if is_reached => {
+                    self.peers.send(&leader, HEARTBEAT, heartbeat.encode());
+                }
+                (_, false) => {}
             }
             either(granted, sleep(every)).await;
             if session.has_ended.get() {
@@ -512,6 +521,7 @@ impl Office {
         let mut bytes = Bytes(body);
         match kind {
             MESSAGE => {
+                self.session.reached.set(Some(now()));
                 self.messages.borrow_mut().push(body.clone());
                 self.controller.wake();
             }

@@ -101,7 +101,12 @@ pub(crate) async fn unregister_broker(
 ) -> Result<UnregisterBrokerResponse<'static>, CloseReason> {
     let broker = BrokerId(request.broker_id);
     let place = call.routing(|routing| routing.place_of(broker));
-    let removed = if let Some(BrokerPlace { node, .. }) = place {
+    // A node that has joined and was then refused is a member without a registration.
+    let member = call.broker.image(|image| {
+        let mut members = image.members().map(|member| member.node);
+        members.find(|node| call.conn.view.of(image).broker_of(*node, 0) == broker)
+    });
+    let removed = if let Some(node) = place.map(|BrokerPlace { node, .. }| node).or(member) {
         let command = Command::RemoveNode { node };
         call.broker.submit(command).await.map(drop)
     } else {

@@ -17,7 +17,7 @@ use crate::shard::hosted::Hosted;
 pub struct RenewLease(Lease, Option<Arc<QuorumState>>);
 
 impl Ask for RenewLease {
-    /// How long a commit takes on the core's slowest lane.
+    /// How long a commit takes on the core's slowest lane. On a full disk it takes forever.
     type Answer = Duration;
 
     const TRAFFIC: Traffic = Traffic::Control;
@@ -32,6 +32,9 @@ impl Ask for RenewLease {
             shard.wake_writers();
         }
         shard.metrics().cluster.cut_off.set(u8::from(is_cut_off));
+        if shard.space_refusal().is_some() {
+            return Duration::MAX;
+        }
         let times = shard.lanes.each().map(|lane| lane.commit_time());
         times.max().unwrap_or_default()
     }
@@ -50,6 +53,11 @@ impl Shard {
     pub fn quorum(&self) -> Option<Arc<QuorumState>> {
         let last = self.cluster.quorum.borrow().clone();
         last.filter(|_| self.node_certainty() > Certainty::CutOff)
+    }
+
+    /// Whether this is a node of a cluster that no controller answers.
+    pub fn is_cut_off(&self) -> bool {
+        self.cluster.was_cut_off.get()
     }
 
     /// How sure this node is that it is still in service.

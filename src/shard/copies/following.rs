@@ -23,6 +23,8 @@ use streambus_metadata::NodeId;
 
 /// How long a follower waits after a failure before it asks the leader again.
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(50);
+/// The same while its disk is full, because each answer brings batches.
+const FULL_DISK_PAUSE: Duration = Duration::from_secs(1);
 
 /// How far a follower is on its present connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -300,7 +302,13 @@ impl Shard {
         };
         set(self, Step::Later);
         spawn(async move {
-            sleep(ASK_AGAIN_AFTER).await;
+            let is_full = shard.space_refusal().is_some();
+            sleep(if is_full {
+                FULL_DISK_PAUSE
+            } else {
+                ASK_AGAIN_AFTER
+            })
+            .await;
             set(&shard, Step::Compare);
         })
         .detach();
@@ -326,6 +334,15 @@ impl Shard {
         }
     }
 
+    fn is_in_sync(&self, key: PartitionKey) -> bool {
+        self.image(|image| {
+            let place = image
+                .topic_by_id(key.topic)
+                .and_then(|topic| topic.partition(key.index));
+            place.is_some_and(|place| place.in_sync.contains(&image.node()))
+        })
+    }
+
     fn try_copy(
         self: &Rc<Self>,
         source: &Source,
@@ -339,11 +356,20 @@ impl Shard {
         if followed(&mut hosted, &source.outbox, leader_epoch).is_none() {
             return Copied::NoMore;
         }
-        match hosted.lane.append_replica(key, batch) {
+        // Nobody waits for a copy that is not in sync, so it leaves the last free space alone.
+        let appended = if self.space_refusal().is_some() && !self.is_in_sync(key) {
+            Err(AppendError::NoSpace)
+        } else {
+            hosted.lane.append_replica(key, batch)
+        };
+        match appended {
             Ok(_) => {}
             Err(AppendError::Full) => return Copied::Full(Rc::clone(&hosted.lane)),
             Err(refused) => {
-                tracing::warn!(partition = %key, error = %refused, "a batch of the leader was not copied; comparing the logs again");
+                // A full disk is logged where it is found.
+                if !matches!(refused, AppendError::NoSpace) {
+                    tracing::warn!(partition = %key, error = %refused, "a batch of the leader was not copied; comparing the logs again");
+                }
                 drop(hosted);
                 self.ask_later(source, key, leader_epoch);
                 return Copied::NoMore;

@@ -9,13 +9,15 @@ use streambus_client::router::Topic;
 use crate::{
     CliError, Format,
     connect::{connect, local_broker},
+    node::Node,
     output::{count, print},
 };
 
 /// How often `--watch` looks.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// Show whether every partition has a leader and all its copies; the exit code is 0 if so, else 1.
+/// Show whether all nodes run, and every partition has a leader and all its copies;
+/// the exit code is 0 if so, else 1.
 #[derive(FromArgs, Debug)]
 #[argh(subcommand, name = "health")]
 pub(super) struct Health {
@@ -39,7 +41,12 @@ impl Health {
         loop {
             let topics = client.list_topics()?;
             let moving = client.moving_partitions()?.len();
-            let figures = Figures::of(&topics, moving);
+            let nodes = Node::all(&mut client)?;
+            let figures = Figures {
+                nodes_down: nodes.iter().filter(|node| node.brokers.is_empty()).count(),
+                lacks_controller: nodes.iter().all(|node| node.role != "controller"),
+                ..Figures::of(&topics, moving)
+            };
             let text = match self.format {
                 Format::Text => figures.to_text(),
                 Format::Json => figures.to_json(),
@@ -63,6 +70,8 @@ struct Figures {
     /// Partitions with copies that lack records.
     incomplete: usize,
     moving: usize,
+    nodes_down: usize,
+    lacks_controller: bool,
 }
 
 impl Figures {
@@ -76,11 +85,14 @@ impl Figures {
             leaderless: with(&|one| one.leader.is_none()),
             incomplete: with(&|one| one.in_sync.len() < one.replicas.len()),
             moving,
+            ..Figures::default()
         }
     }
 
     fn are_healthy(&self) -> bool {
         (self.leaderless, self.incomplete, self.moving) == (0, 0, 0)
+            && self.nodes_down == 0
+            && !self.lacks_controller
     }
 
     fn to_text(&self) -> String {
@@ -89,8 +101,13 @@ impl Figures {
         } else {
             "not healthy"
         };
+        let cause = match self.nodes_down {
+            _ if self.lacks_controller => "no controller, ".to_owned(),
+            0 => String::new(),
+            down => format!("{} down, ", count(down as u64, "node")),
+        };
         format!(
-            "{word}: {}, {} without a leader, {} with incomplete copies, {} moving\n",
+            "{word}: {cause}{}, {} without a leader, {} with incomplete copies, {} moving\n",
             count(self.partitions as u64, "partition"),
             self.leaderless,
             self.incomplete,
@@ -105,6 +122,8 @@ impl Figures {
             "leaderless": self.leaderless,
             "incomplete": self.incomplete,
             "moving": self.moving,
+            "nodes_down": self.nodes_down,
+            "has_controller": !self.lacks_controller,
         });
         format!("{value}\n")
     }
@@ -151,7 +170,7 @@ mod tests {
         let well = Figures::of(&[topic(&partitions[..1])], 0);
         assert_eq!(
             well.to_json(),
-            "{\"healthy\":true,\"incomplete\":0,\"leaderless\":0,\"moving\":0,\"partitions\":1}\n"
+            "{\"has_controller\":true,\"healthy\":true,\"incomplete\":0,\"leaderless\":0,\"moving\":0,\"nodes_down\":0,\"partitions\":1}\n"
         );
     }
 }
