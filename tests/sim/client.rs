@@ -24,12 +24,12 @@ use streambus_client::connection::{ConnectionConfig, ConnectionError};
 use streambus_client::member::GroupError;
 use streambus_client::partition::TopicPartition;
 use streambus_client::request::{Reply, Request};
-use streambus_client::router::{ClusterView, Router, cluster_view};
+use streambus_client::router::{ClusterView, CoordinatorOf, Router, cluster_view};
 use streambus_client::versions::Unsupported;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{BrokerId, ProducerEpoch, ProducerId};
-use streambus_proto::messages::InitProducerIdRequest;
 use streambus_proto::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
+use streambus_proto::messages::{FindCoordinatorRequest, InitProducerIdRequest};
 use streambus_proto::wire::{DecodeError, EncodeError};
 use streambus_shards::{now, timeout};
 
@@ -112,6 +112,7 @@ pub struct Client {
     bootstrap: Vec<SocketAddr>,
     router: RefCell<Router>,
     links: RefCell<BTreeMap<Option<BrokerId>, Rc<Link>>>,
+    coordinators: RefCell<BTreeMap<(CoordinatorOf, String), BrokerId>>,
     /// Which bootstrap address is tried next.
     turn: RefCell<usize>,
 }
@@ -130,6 +131,7 @@ impl Client {
             bootstrap,
             router: RefCell::default(),
             links: RefCell::default(),
+            coordinators: RefCell::default(),
             turn: RefCell::default(),
         })
     }
@@ -183,6 +185,57 @@ impl Client {
             self.forget(broker, &link);
         }
         answered
+    }
+
+    /// As [`Client::call_up_to`], to the coordinator of a group or a transactional id. A node that
+    /// is alone is asked at any of its cores, which passes the request on.
+    async fn call_coordinator<R: Request>(
+        &self,
+        subject: (CoordinatorOf, String),
+        request: &R,
+        version_max: i16,
+    ) -> Result<Reply<R>, CallError> {
+        let mut broker = self.coordinators.borrow().get(&subject).copied();
+        if broker.is_none() && self.bootstrap.len() > 1 {
+            broker = Some(Box::pin(self.look_up_coordinator(subject)).await?);
+        }
+        self.call_up_to(broker, request, version_max).await
+    }
+
+    async fn call_group<R: Request>(&self, group: u32, request: &R) -> Result<Reply<R>, CallError> {
+        let subject = (CoordinatorOf::Group, group_name(group));
+        self.call_coordinator(subject, request, i16::MAX).await
+    }
+
+    async fn look_up_coordinator(
+        &self,
+        subject: (CoordinatorOf, String),
+    ) -> Result<BrokerId, CallError> {
+        let find = FindCoordinatorRequest {
+            key_type: subject.0 as i8,
+            coordinator_keys: vec![subject.1.clone().into()].into(),
+            ..Default::default()
+        };
+        let reply = self.call(None, &find).await?;
+        let found = reply
+            .read()?
+            .coordinators
+            .iter()
+            .next()
+            .map(|one| (one.error_code, BrokerId(one.node_id)));
+        let (code, broker) =
+            found.ok_or(CallError::Lost("no coordinator in the answer".to_owned()))?;
+        CallError::check(code)?;
+        if self.address(Some(broker)).is_none() {
+            self.refresh(&[]).await?;
+        }
+        self.coordinators.borrow_mut().insert(subject, broker);
+        Ok(broker)
+    }
+
+    /// After an error of a coordinator: it may have moved.
+    fn forget_coordinators(&self) {
+        self.coordinators.take();
     }
 
     /// The connection to a broker; made if there is none.

@@ -21,6 +21,29 @@ impl Client {
         Ok(self.look_up_topics(None).await?.topics)
     }
 
+    /// The other broker that this one names to a consumer in a rack, if any.
+    ///
+    /// # Errors
+    /// [`CallError`].
+    pub async fn closer_copy(
+        &self,
+        broker: BrokerId,
+        log: Log,
+        rack: &str,
+    ) -> Result<Option<BrokerId>, CallError> {
+        let reply = self
+            .call(Some(broker), &request(rack, log, Offset(0)))
+            .await?;
+        let mut closer = None;
+        for topic in &reply.read()?.responses {
+            for data in &topic.partitions {
+                CallError::check(data.error_code)?;
+                closer = Some(BrokerId(data.preferred_read_replica)).filter(|id| id.0 >= 0);
+            }
+        }
+        Ok(closer)
+    }
+
     /// The committed batches of the copy on a broker.
     ///
     /// # Errors

@@ -135,6 +135,7 @@ impl GroupMember {
 
     async fn ask_coordinator(&mut self, request: &GroupRequest) -> Result<(), CallError> {
         if !self.has_coordinator {
+            self.client.forget_coordinators();
             // If it fails, so does the request.
             let _ = self.client.find_coordinator(self.group).await;
         }
@@ -150,7 +151,7 @@ impl GroupMember {
 
     async fn ask<R: MemberRequest>(&mut self, request: &R) -> Result<(), CallError> {
         let invoked = self.recorder.now();
-        let answered = self.client.call(None, request).await;
+        let answered = self.client.call_group(self.group, request).await;
         let Ok(reply) = answered else {
             self.core.lost(clock_ms());
             return answered.map(drop);
@@ -220,10 +221,10 @@ impl GroupMember {
         // A member that could not leave is removed after its session timeout.
         match self.core.farewell() {
             Some(Farewell::Consumer(farewell)) => {
-                let _ = self.client.call(None, &farewell).await;
+                let _ = self.client.call_group(self.group, &farewell).await;
             }
             Some(Farewell::Classic(farewell)) => {
-                let _ = self.client.call(None, &farewell).await;
+                let _ = self.client.call_group(self.group, &farewell).await;
             }
             None => {}
         }

@@ -6,6 +6,7 @@ use streambus_client::member::{
     COMMIT_BY_NAME_LAST, GroupError, GroupMetadata, commit_request, commit_result,
 };
 use streambus_client::partition::TopicPartition;
+use streambus_client::router::CoordinatorOf;
 use streambus_proto::ids::Offset;
 use streambus_proto::messages::offset_fetch_request::{
     OffsetFetchRequestGroup, OffsetFetchRequestTopics,
@@ -54,7 +55,10 @@ impl Client {
         });
         let nobody = GroupMetadata::without_member(group_name(group));
         let metadata = member.map_or(&nobody, |(_, metadata)| metadata);
-        let ended = self.try_commit(metadata, offsets).await;
+        let ended = self
+            .try_commit(group, metadata, offsets)
+            .await
+            .inspect_err(|_| self.forget_coordinators());
         let end = match &ended {
             Ok(()) => CommitEnd::Stored,
             Err(CallError::Group(GroupError::Fenced(_))) => CommitEnd::Fenced,
@@ -71,11 +75,15 @@ impl Client {
 
     async fn try_commit(
         &self,
+        group: u32,
         metadata: &GroupMetadata,
         offsets: &BTreeMap<TopicPartition, Offset>,
     ) -> Result<(), CallError> {
         let request = commit_request(metadata, offsets);
-        let reply = self.call_up_to(None, &request, COMMIT_BY_NAME_LAST).await?;
+        let subject = (CoordinatorOf::Group, group_name(group));
+        let reply = self
+            .call_coordinator(subject, &request, COMMIT_BY_NAME_LAST)
+            .await?;
         commit_result(&reply.read()?).map_err(|(_, error)| error)?;
         Ok(())
     }
@@ -128,11 +136,14 @@ impl Client {
             ..Default::default()
         };
         let invoked = recorder.now();
-        let reply = self.call(None, &request).await?;
+        let reply = self
+            .call_group(group, &request)
+            .await
+            .inspect_err(|_| self.forget_coordinators())?;
         let (answer, completed) = (reply.read()?, recorder.now());
         let missing = || CallError::Lost("an answer without the group".to_owned());
         let found = answer.groups.iter().next().ok_or_else(missing)?;
-        CallError::check(found.error_code)?;
+        CallError::check(found.error_code).inspect_err(|_| self.forget_coordinators())?;
         let mut offsets = BTreeMap::new();
         for name in partitions {
             let log = self.log_of(name).ok_or_else(missing)?;

@@ -14,6 +14,7 @@ use streambus_client::producer::{
     BatchId, BatchResult, Delivery, DeliveryError, Producer, ProducerConfig, ToSend,
 };
 use streambus_client::request::Reply;
+use streambus_client::router::CoordinatorOf;
 use streambus_client::transactional::{
     CoordinatorAnswer, CoordinatorRequest, TransactionError, TransactionRequest, Transactions,
 };
@@ -258,18 +259,28 @@ impl Transactional {
 
     /// Asks the coordinators whatever is next, until there is nothing.
     async fn coordinate(&mut self) -> Result<(), TransactionError> {
-        let end = now() + STEP_LIMIT;
+        let (end, id) = (now() + STEP_LIMIT, self.core.id().to_owned());
         loop {
             let (client, version) = (&self.client, self.core.version());
             let Some(request) = self.core.next_request() else {
                 return Ok(());
             };
+            let to = match &request {
+                TransactionRequest::CommitOffsets(request) => {
+                    (CoordinatorOf::Group, request.group_id.to_string())
+                }
+                _ => (CoordinatorOf::Transaction, id.clone()),
+            };
             let answered = match &request {
-                TransactionRequest::Init(request) => ask(client, version, request).await,
-                TransactionRequest::AddPartitions(request) => ask(client, version, request).await,
-                TransactionRequest::AddGroup(request) => ask(client, version, request).await,
-                TransactionRequest::CommitOffsets(request) => ask(client, version, request).await,
-                TransactionRequest::End(request) => ask(client, version, request).await,
+                TransactionRequest::Init(request) => ask(client, to, version, request).await,
+                TransactionRequest::AddPartitions(request) => {
+                    ask(client, to, version, request).await
+                }
+                TransactionRequest::AddGroup(request) => ask(client, to, version, request).await,
+                TransactionRequest::CommitOffsets(request) => {
+                    ask(client, to, version, request).await
+                }
+                TransactionRequest::End(request) => ask(client, to, version, request).await,
             };
             let error = if let Ok(answer) = answered {
                 match self.core.answered(answer) {
@@ -281,6 +292,7 @@ impl Transactional {
                 self.core.lost();
                 TransactionError::Retriable(ErrorCode::NetworkException)
             };
+            self.client.forget_coordinators();
             if now() >= end {
                 return Err(error);
             }
@@ -291,10 +303,11 @@ impl Transactional {
 
 async fn ask<R: CoordinatorRequest>(
     client: &Client,
+    to: (CoordinatorOf, String),
     version: TransactionVersion,
     request: &R,
 ) -> Result<CoordinatorAnswer, CallError> {
     let last = version.last_of::<R>();
-    let reply = client.call_up_to(None, request, last).await?;
+    let reply = client.call_coordinator(to, request, last).await?;
     Ok(R::read_answer(&reply.read()?))
 }

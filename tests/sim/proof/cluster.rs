@@ -5,11 +5,13 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_client::partition::TopicPartition;
+use streambus_proto::ids::BrokerId;
 use streambus_shards::sim::Kill;
-use streambus_shards::{rng_u64, sleep, spawn, timeout};
+use streambus_shards::{now, rng_u64, sleep, spawn, timeout};
 use streambus_tests::cluster::Node;
 
-use crate::rig::{Rig, clustered, growing};
+use crate::rig::{Rig, TOPIC, clustered, growing};
 
 const RESTART_LIMIT: Duration = Duration::from_secs(30);
 
@@ -242,6 +244,121 @@ fn a_node_comes_back_with_an_empty_disk() {
     for seed in 0..10 {
         clustered(seed, 3, lose_a_disk);
     }
+}
+
+impl Rig {
+    /// How long 300 records take until all are acknowledged.
+    async fn time_to_produce(&self) -> Duration {
+        let began = now();
+        assert_eq!(self.produce(300, 30_000).await, 300);
+        began.elapsed()
+    }
+
+    /// The size of the largest in-sync set.
+    async fn in_sync(&self) -> Option<usize> {
+        let client = Rc::clone(&self.client);
+        let topics = self
+            .on_client(async move { client.all_topics().await })
+            .await
+            .ok()?;
+        let partitions = topics.iter().flat_map(|topic| topic.partitions.values());
+        partitions.map(|one| one.in_sync.len()).max()
+    }
+}
+
+async fn slow_disk(rig: Rc<Rig>) {
+    let usual = rig.time_to_produce().await;
+    let node = rig
+        .nodes()
+        .nth(usize::try_from(draw(3)).expect("a small number"));
+    let disk = rig.world.disk(node.expect("there are three").host());
+    // About half a second for a commit.
+    disk.slow("/", 2_500);
+    let began = now();
+    assert!(rig.time_to_produce().await > usual * 3);
+    while began.elapsed() < Duration::from_secs(20) {
+        rig.time_to_produce().await;
+        sleep(Duration::from_millis(500)).await;
+    }
+    let without = rig.time_to_produce().await;
+    assert!(without < usual * 5 / 4, "{without:?} after {usual:?}");
+    disk.slow("/", 1);
+    for in_sync in [2, 3] {
+        sleep(Duration::from_secs(40)).await;
+        assert_eq!(rig.in_sync().await, Some(in_sync));
+    }
+    rig.verify().await;
+}
+
+#[test]
+fn producers_do_not_wait_for_a_slow_disk() {
+    // Proves that a node with a slow disk loses its work, and gets it back a minute after the disk
+    // is fast again.
+    for seed in 0..4 {
+        clustered(seed, 3, slow_disk);
+    }
+}
+
+async fn throttled(rig: Rc<Rig>) {
+    let usual = rig.time_to_produce().await;
+    assert!(rig.node.stop().await);
+    rig.node.invite();
+    rig.node
+        .configure(|config| config.cluster.catch_up_bytes_per_second = 100_000);
+    rig.all_serve().await;
+    let began = now();
+    rig.move_to(&[0, 1, 2]).await;
+    // Two more copies of 300 KB, of which the first 100 KB need not wait.
+    let took = began.elapsed();
+    assert!((5..8).contains(&took.as_secs()), "{took:?}");
+    assert!(rig.time_to_produce().await < usual * 3);
+    rig.verify().await;
+}
+
+#[test]
+fn a_throttle_slows_a_move_and_no_producer() {
+    growing(0, throttled);
+}
+
+async fn racks(rig: Rc<Rig>) {
+    rig.move_to(&[0, 1]).await;
+    // The first copies lead by then.
+    sleep(Duration::from_secs(6)).await;
+    assert_eq!(rig.produce(60, 30_000).await, 60);
+    let client = Rc::clone(&rig.client);
+    let reading = async move {
+        let log = client
+            .log_of(&TopicPartition::new(TOPIC, 0))
+            .expect("it was written");
+        let (leader, follower) = (BrokerId(0), BrokerId(1_000));
+        // Each row: who is asked, the rack, and unless it refuses, the broker that it names.
+        for (broker, rack, expected) in [
+            (leader, "", Some(None)),
+            (leader, "rack-0", Some(None)),
+            (leader, "rack-1", Some(Some(follower))),
+            (leader, "rack-2", Some(None)),
+            (follower, "rack-1", Some(None)),
+            (follower, "rack-0", None),
+            (follower, "", None),
+        ] {
+            assert_eq!(
+                client.closer_copy(broker, log, rack).await.ok(),
+                expected,
+                "{broker} {rack}"
+            );
+        }
+        let copy = client
+            .read_copy(follower, log)
+            .await
+            .expect("it is in sync");
+        assert_eq!(copy.batches.last().map(|batch| batch.end.0), Some(20));
+    };
+    rig.on_client(reading).await;
+}
+
+#[test]
+fn consumers_read_in_their_own_rack() {
+    clustered(0, 2, racks);
 }
 
 async fn cut_off(rig: Rc<Rig>) {

@@ -31,7 +31,7 @@ pub(crate) struct Rig {
     pub(crate) others: Vec<Node>,
     pub(crate) recorder: Recorder,
     host: HostId,
-    client: Rc<Client>,
+    pub(crate) client: Rc<Client>,
     producers: std::cell::Cell<u32>,
 }
 
