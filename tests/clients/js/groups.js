@@ -44,7 +44,7 @@ async function runGroups(kafka, equal) {
   const topic = `clients-kafkajs-group-${process.hrtime.bigint()}`
   const [admin, producer] = [kafka.admin(), kafka.producer({ createPartitioner: () => ({ message }) => message.partition })]
   await Promise.all([admin.connect(), producer.connect()])
-  await admin.createTopics({ topics: [{ topic, numPartitions: PARTITIONS, replicationFactor: 1 }] })
+  await admin.createTopics({ topics: [{ topic, numPartitions: PARTITIONS, replicationFactor: -1 }] })
   const members = []
   const got = []
   let rounds = 0

@@ -164,7 +164,7 @@ async function roundTrip(kafka, bootstrap, codec) {
   await admin.connect()
   const cluster = below(kafka, bootstrap)
   try {
-    equal('CreateTopics', true, await admin.createTopics({ topics: [{ topic, numPartitions: PARTITIONS, replicationFactor: 1 }] }))
+    equal('CreateTopics', true, await admin.createTopics({ topics: [{ topic, numPartitions: PARTITIONS, replicationFactor: -1 }] }))
     await produce(kafka, topic, codec, all)
     await cluster.connect()
     compare(all, await consume(cluster, topic, Array(PARTITIONS).fill('0'), COUNT))

@@ -34,7 +34,7 @@ async function runTransactions(kafka, cluster, equal) {
   const topic = `clients-kafkajs-transactions-${process.hrtime.bigint()}`
   const admin = kafka.admin()
   await Promise.all([admin.connect(), cluster.connect()])
-  await admin.createTopics({ topics: [{ topic, numPartitions: 1, replicationFactor: 1 }] })
+  await admin.createTopics({ topics: [{ topic, numPartitions: 1, replicationFactor: -1 }] })
   const producers = []
   const producer = async () => {
     producers.push(kafka.producer({ transactionalId: topic, idempotent: true, maxInFlightRequests: 1 }))

@@ -47,7 +47,7 @@ async def round_trip(bootstrap, codec):
     admin = AIOKafkaAdminClient(bootstrap_servers=bootstrap)
     await admin.start()
     try:
-        answer = await admin.create_topics([NewTopic(topic, records.PARTITIONS, 1)])
+        answer = await admin.create_topics([NewTopic(topic, records.PARTITIONS, -1, {})])
         records.equal("errors of CreateTopics", [(topic, 0)], [entry[:2] for entry in answer.topic_errors])
         expected = records.records(base, codec)
         await produce(bootstrap, topic, codec, expected)
@@ -123,7 +123,7 @@ async def create(bootstrap, topic, partitions):
     """A topic."""
     admin = AIOKafkaAdminClient(bootstrap_servers=bootstrap)
     await admin.start()
-    answer = await admin.create_topics([NewTopic(topic, partitions, 1)])
+    answer = await admin.create_topics([NewTopic(topic, partitions, -1, {})])
     await admin.close()
     records.equal("errors of CreateTopics", [(topic, 0)], [entry[:2] for entry in answer.topic_errors])
 

@@ -57,7 +57,7 @@ def round_trip(bootstrap, codec):
     """One codec, from topic creation to deletion."""
     admin = AdminClient({"bootstrap.servers": bootstrap})
     topic, base = records.topic_name("confluent", codec), records.base_ms()
-    admin.create_topics([NewTopic(topic, records.PARTITIONS, 1)], operation_timeout=30)[topic].result()
+    admin.create_topics([NewTopic(topic, records.PARTITIONS, -1)], operation_timeout=30)[topic].result()
     expected = records.records(base, codec)
     produce(bootstrap, topic, codec, expected)
 
@@ -135,7 +135,7 @@ def group_topic(bootstrap, name):
     """A topic, and how to write to it."""
     topic = records.topic_name("confluent-group", name)
     admin = AdminClient({"bootstrap.servers": bootstrap})
-    admin.create_topics([NewTopic(topic, groups.PARTITIONS, 1)], operation_timeout=30)[topic].result()
+    admin.create_topics([NewTopic(topic, groups.PARTITIONS, -1)], operation_timeout=30)[topic].result()
     producer = Producer({"bootstrap.servers": bootstrap})
 
     def write(partitions, count):
@@ -206,7 +206,7 @@ class Transactions:
     def __init__(self, bootstrap):
         self._bootstrap, self._topic = bootstrap, records.topic_name("confluent", "transactions")
         admin = AdminClient({"bootstrap.servers": bootstrap})
-        admin.create_topics([NewTopic(self._topic, 1, 1)], operation_timeout=30)[self._topic].result()
+        admin.create_topics([NewTopic(self._topic, 1, -1)], operation_timeout=30)[self._topic].result()
         self._group = Consumer({"bootstrap.servers": bootstrap, "group.id": self._topic + "-group"})
 
     def producer(self):

@@ -57,7 +57,7 @@ class Tally:
 def produce(bootstrap, file):
     """Every row is acknowledged when this returns."""
     admin = AdminClient({"bootstrap.servers": bootstrap, "log_level": 2})
-    admin.create_topics([NewTopic(TOPIC, PARTITIONS, 1)], operation_timeout=30)[TOPIC].result()
+    admin.create_topics([NewTopic(TOPIC, PARTITIONS, -1)], operation_timeout=30)[TOPIC].result()
     acknowledged, failed = 0, []
 
     def delivered(error, _message):

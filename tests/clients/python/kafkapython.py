@@ -45,7 +45,7 @@ def round_trip(bootstrap, codec):
     """One codec, from topic creation to deletion."""
     topic, base = records.topic_name("kafka-python", codec), records.base_ms()
     admin = KafkaAdminClient(bootstrap_servers=bootstrap)
-    admin.create_topics([NewTopic(topic, records.PARTITIONS, 1)])
+    admin.create_topics([NewTopic(topic, records.PARTITIONS, -1)])
     expected = records.records(base, codec, null_header=False)
     produce(bootstrap, topic, codec, expected)
     consumer = KafkaConsumer(bootstrap_servers=bootstrap, auto_offset_reset="none", enable_auto_commit=False)
@@ -111,7 +111,7 @@ def main_groups(bootstrap):
     threads = ThreadPoolExecutor()
     for assignor in (RangePartitionAssignor, CooperativeStickyAssignor):
         topic = records.topic_name("kafka-python-group", assignor.name)
-        KafkaAdminClient(bootstrap_servers=bootstrap).create_topics([NewTopic(topic, groups.PARTITIONS, 1)])
+        KafkaAdminClient(bootstrap_servers=bootstrap).create_topics([NewTopic(topic, groups.PARTITIONS, -1)])
         groups.run(lambda: Member(bootstrap, topic, assignor),
                    lambda partitions, count: write(topic, partitions, count), threads.map)
     producer.close()
@@ -149,7 +149,7 @@ class Transactions:
 
     def __init__(self, bootstrap):
         self._bootstrap, self._topic = bootstrap, records.topic_name("kafka-python", "transactions")
-        KafkaAdminClient(bootstrap_servers=bootstrap).create_topics([NewTopic(self._topic, 1, 1)])
+        KafkaAdminClient(bootstrap_servers=bootstrap).create_topics([NewTopic(self._topic, 1, -1)])
 
     def producer(self):
         """One more with the same id."""

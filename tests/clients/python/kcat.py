@@ -44,7 +44,7 @@ def round_trip(bootstrap, codec):
     """One codec, from topic creation to deletion."""
     topic = records.topic_name("kcat", codec)
     admin = AdminClient({"bootstrap.servers": bootstrap})
-    admin.create_topics([NewTopic(topic, records.PARTITIONS, 1)], operation_timeout=30)[topic].result()
+    admin.create_topics([NewTopic(topic, records.PARTITIONS, -1)], operation_timeout=30)[topic].result()
     expected = [r for r in records.records(records.base_ms(), codec) if r.key and r.value]
     started = int(time.time() * 1000)
     for partition in range(records.PARTITIONS):

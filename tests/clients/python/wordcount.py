@@ -34,7 +34,7 @@ def verses():
 def produce(bootstrap):
     """Every verse is acknowledged when this returns."""
     admin = AdminClient({"bootstrap.servers": bootstrap})
-    for made in admin.create_topics([NewTopic(name, PARTITIONS, 1) for name in ("text", "counts")], operation_timeout=30).values():
+    for made in admin.create_topics([NewTopic(name, PARTITIONS, -1) for name in ("text", "counts")], operation_timeout=30).values():
         made.result()
     producer = Producer({"bootstrap.servers": bootstrap, "enable.idempotence": True})
     for at, verse in enumerate(verses()):

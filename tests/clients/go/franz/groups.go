@@ -94,7 +94,7 @@ func runGroups(bootstrap string) error {
 	defer client.Close()
 	for name, protocol := range protocols {
 		topic := records.TopicName("franz-group", name)
-		if _, err := kadm.NewClient(client).CreateTopic(context.Background(), groups.Partitions, 1, nil, topic); err != nil {
+		if _, err := kadm.NewClient(client).CreateTopic(context.Background(), groups.Partitions, -1, nil, topic); err != nil {
 			return err
 		}
 		write := func(count int) error {

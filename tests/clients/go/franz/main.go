@@ -77,7 +77,7 @@ func consume(ctx context.Context, bootstrap, topic string, start func(int32) kgo
 
 func roundTrip(ctx context.Context, admin *kadm.Client, bootstrap, codec string) error {
 	topic, base := records.TopicName("franz", codec), records.BaseMs()
-	if _, err := admin.CreateTopic(ctx, records.Partitions, 1, nil, topic); err != nil {
+	if _, err := admin.CreateTopic(ctx, records.Partitions, -1, nil, topic); err != nil {
 		return err
 	}
 	all := records.All(base, codec)

@@ -128,7 +128,7 @@ func runTransactions(bootstrap string) error {
 	}
 	defer client.Close()
 	admin, from, to := kadm.NewClient(client), records.TopicName("franz", "from"), records.TopicName("franz", "to")
-	created, err := admin.CreateTopics(ctx, 1, 1, nil, from, to)
+	created, err := admin.CreateTopics(ctx, 1, -1, nil, from, to)
 	if err == nil {
 		err = created.Error()
 	}

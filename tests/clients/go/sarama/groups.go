@@ -121,7 +121,7 @@ func runGroups(bootstrap string) error {
 	}
 	for _, strategy := range []sarama.BalanceStrategy{sarama.NewBalanceStrategyRange(), sarama.NewBalanceStrategySticky()} {
 		topic := records.TopicName("sarama-group", strategy.Name())
-		if err := admin.CreateTopic(topic, &sarama.TopicDetail{NumPartitions: groups.Partitions, ReplicationFactor: 1}, false); err != nil {
+		if err := admin.CreateTopic(topic, &sarama.TopicDetail{NumPartitions: groups.Partitions, ReplicationFactor: -1}, false); err != nil {
 			return err
 		}
 		written := int64(0)

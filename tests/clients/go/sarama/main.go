@@ -125,7 +125,7 @@ func roundTrip(bootstrap, codec string) error {
 		return err
 	}
 	topic, base := records.TopicName("sarama", codec), records.BaseMs()
-	if err := admin.CreateTopic(topic, &sarama.TopicDetail{NumPartitions: records.Partitions, ReplicationFactor: 1}, false); err != nil {
+	if err := admin.CreateTopic(topic, &sarama.TopicDetail{NumPartitions: records.Partitions, ReplicationFactor: -1}, false); err != nil {
 		return err
 	}
 	all := records.All(base, codec)
@@ -178,7 +178,7 @@ func retentionSoon(client sarama.Client, admin sarama.ClusterAdmin) (bool, error
 // taken the old ones: the fresh ones must all be there.
 func outlive(client sarama.Client, admin sarama.ClusterAdmin, codec string) error {
 	topic, hour := records.TopicName("sarama-retention", codec), "3600000"
-	detail := &sarama.TopicDetail{NumPartitions: 2, ReplicationFactor: 1, ConfigEntries: map[string]*string{"retention.ms": &hour}}
+	detail := &sarama.TopicDetail{NumPartitions: 2, ReplicationFactor: -1, ConfigEntries: map[string]*string{"retention.ms": &hour}}
 	if err := admin.CreateTopic(topic, detail, false); err != nil {
 		return err
 	}

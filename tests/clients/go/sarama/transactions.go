@@ -83,7 +83,7 @@ func runTransactions(bootstrap string) error {
 		return err
 	}
 	defer admin.Close()
-	if err := admin.CreateTopic(topic, &sarama.TopicDetail{NumPartitions: 1, ReplicationFactor: 1}, false); err != nil {
+	if err := admin.CreateTopic(topic, &sarama.TopicDetail{NumPartitions: 1, ReplicationFactor: -1}, false); err != nil {
 		return err
 	}
 	first, err := transactional(bootstrap, topic)

@@ -122,7 +122,7 @@ final class Groups {
         try (var producer = new KafkaProducer<>(config, new ByteArraySerializer(), new ByteArraySerializer())) {
             for (var protocol : PROTOCOLS.entrySet()) {
                 String topic = "clients-java-group-" + protocol.getKey() + "-" + System.nanoTime();
-                admin.createTopics(List.of(new NewTopic(topic, PARTITIONS, (short) 1))).all().get(DEADLINE_S, TimeUnit.SECONDS);
+                admin.createTopics(List.of(new NewTopic(topic, PARTITIONS, (short) -1))).all().get(DEADLINE_S, TimeUnit.SECONDS);
                 var group = new Groups(bootstrap, topic, protocol.getValue(), producer);
                 try {
                     group.story();

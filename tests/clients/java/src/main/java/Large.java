@@ -34,7 +34,7 @@ public final class Large {
 
     private static void produce(String bootstrap) throws Exception {
         try (Admin admin = Admin.create(Map.of("bootstrap.servers", bootstrap))) {
-            NewTopic topic = new NewTopic(TOPIC, 1, (short) 1).configs(Map.of("max.message.bytes", "60000000"));
+            NewTopic topic = new NewTopic(TOPIC, 1, (short) -1).configs(Map.of("max.message.bytes", "60000000"));
             admin.createTopics(List.of(topic)).all().get(DEADLINE_S, TimeUnit.SECONDS);
         }
         Map<String, Object> config = Map.of("bootstrap.servers", bootstrap, "acks", "all", "enable.idempotence", true,

@@ -110,7 +110,7 @@ public final class RoundTrip {
     private static void roundTrip(String bootstrap, Admin admin, String codec) throws Exception {
         long base = System.currentTimeMillis() - 2L * COUNT * STEP_MS;
         String topic = "clients-java-" + codec + "-" + System.nanoTime();
-        admin.createTopics(List.of(new NewTopic(topic, PARTITIONS, (short) 1))).all().get(DEADLINE_S, TimeUnit.SECONDS);
+        admin.createTopics(List.of(new NewTopic(topic, PARTITIONS, (short) -1))).all().get(DEADLINE_S, TimeUnit.SECONDS);
         List<Item> all = items(base, codec);
         produce(bootstrap, topic, codec, all);
 

@@ -58,7 +58,7 @@ final class Transactions {
     static void run(String bootstrap, Admin admin) throws Exception {
         String topic = "java-transactions-" + System.nanoTime();
         var partition = new TopicPartition(topic, 0);
-        admin.createTopics(List.of(new NewTopic(topic, 1, (short) 1))).all().get(30, TimeUnit.SECONDS);
+        admin.createTopics(List.of(new NewTopic(topic, 1, (short) -1))).all().get(30, TimeUnit.SECONDS);
         var expected = new ArrayList<String>();
         try (var producer = producer(bootstrap, topic)) {
             for (int number = 0; number < COUNT; number++) {
