@@ -31,12 +31,13 @@ def free(port):
         return True
 
 
-def free_block():
-    """The first port of a block in which every port is free. Starts at a place of this process."""
+def free_block(taken=()):
+    """The first port of a block in which every port is free. Starts at a place of this process.
+    `taken` are the blocks of brokers that do not run yet."""
     count = (PORT_LAST - PORT_FIRST) // PORT_STEP
     for at in range(count):
         first = PORT_FIRST + (os.getpid() + at) % count * PORT_STEP
-        if all(free(port) for port in range(first, first + PORT_STEP)):
+        if first not in taken and all(free(port) for port in range(first, first + PORT_STEP)):
             return first
     raise RuntimeError(f"no {PORT_STEP} free ports in a row from {PORT_FIRST} to {PORT_LAST}")
 
@@ -44,11 +45,11 @@ def free_block():
 class Broker:
     """`bootstrap["core"]` and `bootstrap["node"]` are its two listeners. Use it in a `with`."""
 
-    def __init__(self, binary, logs, name, settings=None):
-        first = free_block()
+    def __init__(self, binary, logs, name, settings=None, host="127.0.0.1", first=None):
+        first = first or free_block()
         ports = {"node": first, "admin": first + 1, "core": first + 2}
-        self.bootstrap = {mode: f"127.0.0.1:{ports[mode]}" for mode in ("core", "node")}
-        self._admin = f"127.0.0.1:{ports['admin']}"
+        self.bootstrap = {mode: f"{host}:{ports[mode]}" for mode in ("core", "node")}
+        self._admin = f"{host}:{ports['admin']}"
         self._command = [str(binary), "start"]
         self._log = pathlib.Path(logs) / f"broker-{name}.log"
         self._home = pathlib.Path(tempfile.mkdtemp(prefix="streambus-clients-"))
@@ -56,9 +57,11 @@ class Broker:
         self._environment = {
             **{key: value for key, value in os.environ.items() if not key.startswith("STREAMBUS_")},
             "STREAMBUS_DATA__DIR": str(self._home / "data"),
+            "STREAMBUS_LISTENERS__CORE__HOST": host,
             "STREAMBUS_LISTENERS__CORE__PORT": str(ports["core"]),
             "STREAMBUS_LISTENERS__CORE__CORE_PORT_FIRST": str(ports["core"] + 1),
             "STREAMBUS_LISTENERS__CORE__ADVERTISE": "core",
+            "STREAMBUS_LISTENERS__NODE__HOST": host,
             "STREAMBUS_LISTENERS__NODE__PORT": str(ports["node"]),
             "STREAMBUS_LISTENERS__NODE__ADVERTISE": "node",
             "STREAMBUS_ADMIN__ADDRESS": self._admin,
