@@ -1,5 +1,6 @@
 """The three brokers, each a process with a directory of its own, on ports of this run."""
 
+import concurrent.futures
 import contextlib
 import os
 import shutil
@@ -43,6 +44,12 @@ class Broker:
         self.admin = f"127.0.0.1:{port + PORT_STEP - 1}"
         # What it did beside the rows.
         self.work = {}
+        self._started_with = command, home, port, environment
+        self.start()
+
+    def start(self):
+        """Starts it, also after a stop, and waits until it accepts connections."""
+        command, home, port, environment = self._started_with
         with open(self.log, "wb") as log:
             # A session of its own: Ctrl-C reaches it once, by us.
             self.process = subprocess.Popen([str(word) for word in command], cwd=home, stdin=subprocess.DEVNULL,
@@ -53,7 +60,7 @@ class Broker:
             if self.process.poll() is not None or time.monotonic() > deadline:
                 self.stop()
                 words = " ".join(self.log.read_text(errors="replace").split())[-600:]
-                raise SystemExit(f"{name} did not start: {words}")
+                raise SystemExit(f"{self.name} did not start: {words}")
             time.sleep(0.1)
 
     @staticmethod
@@ -81,9 +88,9 @@ def ours(binary, home, port, more=()):
     return Broker(OURS, command, home, port)
 
 
-def kafka(kit, home, port, synced):
+def kafka(kit, home, port, synced, ports=()):
     """One KRaft node that is broker and controller, with the defaults of its quick start; with `synced` each
-    append is followed by a sync of its log."""
+    append is followed by a sync of its log. In a cluster, `ports` has the port of every node."""
     settings = {
         "process.roles": "broker,controller", "node.id": 1,
         "controller.quorum.bootstrap.servers": f"127.0.0.1:{port + 1}",
@@ -97,13 +104,18 @@ def kafka(kit, home, port, synced):
     }
     if synced:
         settings["log.flush.interval.messages"] = 1
+    if ports:
+        del settings["controller.quorum.bootstrap.servers"]
+        settings["node.id"] = ports.index(port)
+        settings["controller.quorum.voters"] = ",".join(f"{node}@127.0.0.1:{at + 1}" for node, at in enumerate(ports))
     properties = home / "server.properties"
     properties.write_text("".join(f"{key}={value}\n" for key, value in settings.items()), encoding="utf-8")
     quiet = home / "log4j2.properties"
     quiet.write_text("rootLogger.level=WARN\nrootLogger.appenderRef.out.ref=out\nappender.out.type=Console\n"
                      "appender.out.name=out\nappender.out.layout.type=PatternLayout\n", encoding="utf-8")
     java = ["java", "-cp", f"{kit.jars}/*", f"-Dlog4j2.configurationFile={quiet}"]
-    format_it = [*java, "kafka.tools.StorageTool", "format", "--standalone", "-t", KAFKA_CLUSTER, "-c", properties]
+    format_it = [*java, "kafka.tools.StorageTool", "format", "-t", KAFKA_CLUSTER, "-c", properties]
+    format_it += [] if ports else ["--standalone"]
     done = subprocess.run(format_it, capture_output=True, text=True, timeout=READY_S, check=False)
     if done.returncode != 0:
         raise SystemExit(f"Kafka's storage was not formatted: {(done.stdout + done.stderr)[-600:]}")
@@ -111,6 +123,24 @@ def kafka(kit, home, port, synced):
     tuned = ["-Xms1G", "-Xmx1G", "-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20",
              "-XX:InitiatingHeapOccupancyPercent=35", "-XX:+ExplicitGCInvokesConcurrent"]
     return Broker(SYNCED if synced else SHIPPED, [*java, *tuned, "kafka.Kafka", properties], home, port)
+
+
+@contextlib.contextmanager
+def kafka_cluster(kit, directory):
+    """Three nodes of Kafka as shipped. They start at once, because none listens without a majority."""
+    ports, starts = [], []
+    for node in range(3):
+        ports.append(free_block(ports[-1] + PORT_STEP if ports else PORT_FIRST))
+        (directory / f"kafka-{node}").mkdir()
+    try:
+        with concurrent.futures.ThreadPoolExecutor(len(ports)) as pool:
+            starts = [pool.submit(kafka, kit, directory / f"kafka-{node}", port, False, ports)
+                      for node, port in enumerate(ports)]
+        yield [start.result() for start in starts]
+    finally:
+        for node in [start.result() for start in starts if not start.exception()]:
+            node.process.kill()
+            node.process.wait()
 
 
 @contextlib.contextmanager

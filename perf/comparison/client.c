@@ -2,7 +2,7 @@
  * produce one record at a time, time each record of a producer that sends all it can, and work at a
  * bounded pace in the background.
  *
- * usage: client BROKERS create TOPIC PARTITIONS [SETTING=VALUE ...]
+ * usage: client BROKERS create TOPIC PARTITIONS [copies=N] [SETTING=VALUE ...]
  *        client BROKERS delete TOPIC
  *        client BROKERS count TOPIC PARTITIONS      prints the records that a consumer got, and their bytes
  *        client BROKERS one TOPIC BYTES COUNT       prints the microseconds of each, a line each
@@ -70,8 +70,11 @@ static void await_admin(rd_kafka_queue_t *queue, const char *what) {
 static void create(rd_kafka_conf_t *conf, const char *topic, int partitions, char **settings) {
         rd_kafka_t *rk          = start(RD_KAFKA_PRODUCER, conf);
         rd_kafka_queue_t *queue = rd_kafka_queue_new(rk);
+        int copies              = 1;
+        if (*settings && sscanf(*settings, "copies=%d", &copies) == 1)
+                settings++;
         rd_kafka_NewTopic_t *one =
-            rd_kafka_NewTopic_new(topic, partitions, 1, text, sizeof(text));
+            rd_kafka_NewTopic_new(topic, partitions, copies, text, sizeof(text));
         const rd_kafka_metadata_t *metadata;
         int led = 0;
         for (; *settings; settings++) {

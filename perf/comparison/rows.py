@@ -30,6 +30,7 @@ class Row:
     wanted: str
     batch: tuple = ("batch.size=65536", "linger.ms=50")
     disk_bytes: tuple = ()
+    copies: int = 1
 
 
 def call(command):
@@ -52,7 +53,7 @@ class Topic:
         self.kit, self.broker, self.row, self.name = kit, broker, row, f"compare-{row.name}"
 
     def __enter__(self):
-        _client(self.kit, self.broker, "create", self.name, self.row.partitions)
+        _client(self.kit, self.broker, "create", self.name, self.row.partitions, f"copies={self.row.copies}")
         return self
 
     def __exit__(self, *_):
