@@ -38,7 +38,7 @@ pub struct LogTail {
 /// What a leader's log and a follower's log have in common.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Common {
-    /// Everything that the follower has. It continues at its end.
+    /// Everything that the follower has. It continues at its end, or at the leader's log start.
     All,
     /// Nothing that the follower has was ever, or is still, in the leader's log. The follower
     /// begins anew at this offset.
@@ -58,7 +58,9 @@ pub fn compare(
     history: &[(LeaderEpoch, Offset)],
     (log_start, log_end): (Offset, Offset),
 ) -> Common {
-    if follower.end < log_start {
+    // An empty log can begin with the leader's first batch, which may begin before the log start.
+    let skips = follower.epoch.is_none() && log_start < log_end;
+    if follower.end < log_start && !skips {
         return Common::Nothing(log_start);
     }
     let Some(epoch) = follower.epoch else {
@@ -185,10 +187,19 @@ mod tests {
 
     #[test]
     fn a_log_without_records_is_compared_by_its_end() {
-        // Proves that an empty log continues within the leader's log, and begins anew outside.
+        // Proves that an empty log continues unless it ends after the leader's log, or before a
+        // log that is empty too.
         let history = [(LeaderEpoch(4), Offset(10))];
+        let before = LogTail {
+            end: Offset(9),
+            epoch: None,
+        };
+        assert_eq!(
+            compare(before, &history, (Offset(10), Offset(10))),
+            Common::Nothing(Offset(10))
+        );
         for (end, expected) in [
-            (9, Common::Nothing(Offset(10))),
+            (9, Common::All),
             (10, Common::All),
             (90, Common::All),
             (91, Common::Nothing(Offset(10))),

@@ -8,7 +8,7 @@ use std::time::Duration;
 use streambus_planted as planted;
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::partition::{LogEnds, PartitionKey};
-use streambus_proto::records::{BatchView, EndTransactionMarker, RecordsError};
+use streambus_proto::records::{BatchHeader, BatchView, EndTransactionMarker, RecordsError};
 use streambus_rules::partition::producers::Producers;
 use streambus_rules::partition::{Common, LogTail, Partition, first_foreign};
 use streambus_shards::sync::Notify;
@@ -226,8 +226,19 @@ impl Shard {
                 positions,
                 batches,
             } => {
-                if !self.begin_copy(source, key, leader_epoch, from) {
+                // The leader's log may start within its first batch.
+                let first = batches.first().and_then(|bytes| BatchHeader::read(bytes));
+                let from = first.map_or(from, |header| header.base_offset.min(from));
+                if !self.begin_copy(source, key, leader_epoch, (from, positions.log_start)) {
                     return Ok(());
+                }
+                // Before the batches: if the disk is full, only a new log start frees space.
+                if let Some(mut hosted) = self.partitions.get_mut(key)
+                    && let Some(followed) = followed(&mut hosted, &source.outbox, leader_epoch)
+                {
+                    followed.leader = positions;
+                    hosted.look_at_copies(key);
+                    self.follow_log_start(&mut hosted, key);
                 }
                 for bytes in &batches {
                     let mut rest: &[u8] = bytes;
@@ -240,13 +251,6 @@ impl Shard {
                         rest = behind;
                         yield_if_needed().await;
                     }
-                }
-                if let Some(mut hosted) = self.partitions.get_mut(key)
-                    && let Some(followed) = followed(&mut hosted, &source.outbox, leader_epoch)
-                {
-                    followed.leader = positions;
-                    hosted.look_at_copies(key);
-                    self.follow_log_start(&mut hosted, key);
                 }
             }
             Content::Differs(common) => self.remove_foreign(source, key, leader_epoch, common),
@@ -262,16 +266,24 @@ impl Shard {
         source: &Source,
         key: PartitionKey,
         leader_epoch: LeaderEpoch,
-        from: Offset,
+        (from, leaders_start): (Offset, Offset),
     ) -> bool {
         let Some(mut hosted) = self.partitions.get_mut(key) else {
             return false;
         };
-        let continues = hosted.partition.log_end() == from;
+        let end = hosted.partition.log_end();
+        let continues = end == from;
+        // The leader has none of this copy's records any more.
+        let begins_anew = !continues && from.max(end) <= leaders_start;
         let Some(followed) = followed(&mut hosted, &source.outbox, leader_epoch) else {
             return false;
         };
         match followed.step {
+            Step::Asked if begins_anew => {
+                drop(hosted);
+                self.remove_foreign(source, key, leader_epoch, Common::Nothing(from));
+                false
+            }
             Step::Asked if continues => {
                 followed.step = Step::Copy;
                 // The leader needs to know what is durable here already.

@@ -180,7 +180,7 @@ impl Shard {
         led.readers.push(Reader {
             node,
             outbox: Rc::clone(outbox),
-            next: tail.end,
+            next: tail.end.max(log_start),
             is_listed: true,
             told: None,
         });
