@@ -182,6 +182,10 @@ impl Host for Broker {
         rng_u64()
     }
 
+    fn is_cut_off(&self) -> bool {
+        self.shard.is_cut_off()
+    }
+
     fn quorum(&self) -> Option<Arc<QuorumState>> {
         self.shard.quorum()
     }

@@ -85,9 +85,15 @@ impl NodeCommand {
 impl ListNodes {
     fn run(&self) -> Result<String, CliError> {
         let mut client = connect(&self.bootstrap)?;
-        let topics = client.list_topics()?;
+        let nodes = Node::all(&mut client)?;
+        let topics = known_topics(&mut client, &nodes)?.unwrap_or_else(|| {
+            eprintln!(
+                "no controller answers, so states may be outdated and partitions are unknown"
+            );
+            Vec::new()
+        });
         let mut rows = Vec::new();
-        for node in Node::all(&mut client)? {
+        for node in nodes {
             rows.push(node.summary(&mut client, &topics)?);
         }
         Ok(match self.format {
@@ -112,6 +118,15 @@ impl DescribeNode {
             }
         })
     }
+}
+
+/// All topics. `None` without a controller: a node does not describe them then.
+pub(crate) fn known_topics(
+    client: &mut Client,
+    nodes: &[Node],
+) -> Result<Option<Vec<Topic>>, CliError> {
+    let has_controller = nodes.iter().any(|node| node.role == "controller");
+    Ok(has_controller.then(|| client.list_topics()).transpose()?)
 }
 
 fn to_table(columns: &[&str], rows: &[Value]) -> String {
@@ -188,7 +203,7 @@ impl Node {
         if self.brokers.is_empty() {
             return Ok("down");
         }
-        let settings = client.describe_configs(&ConfigResource::Broker(self.ids.start), false)?;
+        let settings = client.describe_configs_anywhere(&ConfigResource::Broker(self.ids.start))?;
         let is_set = |name| {
             settings
                 .iter()

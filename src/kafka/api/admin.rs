@@ -26,6 +26,11 @@ pub(crate) trait Host: Submit {
     /// The wall clock, in milliseconds since 1970.
     fn now_ms(&self) -> i64;
 
+    /// Whether the metadata may be outdated, because no controller answers.
+    fn is_cut_off(&self) -> bool {
+        false
+    }
+
     /// What the controller of the cluster last said of its voters, if one answers.
     fn quorum(&self) -> Option<Arc<QuorumState>> {
         None

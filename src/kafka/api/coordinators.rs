@@ -33,6 +33,9 @@ pub(crate) async fn find_coordinator(
     call: &Call<impl Host>,
     request: &FindCoordinatorRequest<'_>,
 ) -> Result<FindCoordinatorResponse<'static>, CloseReason> {
+    if call.broker.is_cut_off() {
+        return Err(CloseReason::CutOff);
+    }
     // Version 0 always asks for a group.
     let key_type = if call.version == 0 {
         GROUP

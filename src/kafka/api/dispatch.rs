@@ -45,6 +45,9 @@ pub(crate) enum CloseReason {
         index: i32,
         code: ErrorCode,
     },
+    /// Clients ask the same broker for leaders again and again, until its connection ends.
+    #[error("no controller answers, so this node does not know who leads; the client asks another")]
+    CutOff,
     /// The client broke the protocol's order of requests.
     #[error("{0}")]
     Protocol(String),

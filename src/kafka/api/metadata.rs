@@ -51,6 +51,9 @@ pub(super) async fn metadata(
     let (broker, version) = (&call.broker, call.version);
     let asked = request.topics.as_ref();
     let asked = asked.filter(|asked| !asked.is_empty() || version >= EMPTY_MEANS_NONE_FROM);
+    if broker.shard.is_cut_off() && asked.is_none_or(|topics| !topics.is_empty()) {
+        return Err(CloseReason::CutOff);
+    }
     let may_create = version < MAY_FORBID_CREATION_FROM || request.allow_auto_topic_creation;
     let mut answer = Topics {
         with_operations: request.include_topic_authorized_operations,

@@ -409,6 +409,8 @@ async fn write(broker: Rc<Broker>, conn: Rc<Conn>, stream: Stream, shared: Rc<Sh
         };
         let mut slices = match settle(answer).await {
             Ok(slices) => slices,
+            // The node has logged this once, for all clients.
+            Err(CloseReason::CutOff) => break,
             Err(refused) => {
                 tracing::warn!(client = %conn, error = %refused, "an answer could not be given");
                 break;

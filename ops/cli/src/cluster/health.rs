@@ -9,7 +9,7 @@ use streambus_client::router::Topic;
 use crate::{
     CliError, Format,
     connect::{connect, local_broker},
-    node::Node,
+    node::{Node, known_topics},
     output::{count, print},
 };
 
@@ -39,13 +39,13 @@ impl Health {
     pub(super) fn run(&self) -> Result<bool, CliError> {
         let mut client = connect(&self.bootstrap)?;
         loop {
-            let topics = client.list_topics()?;
             let moving = client.moving_partitions()?.len();
             let nodes = Node::all(&mut client)?;
+            let topics = known_topics(&mut client, &nodes)?;
             let figures = Figures {
                 nodes_down: nodes.iter().filter(|node| node.brokers.is_empty()).count(),
-                lacks_controller: nodes.iter().all(|node| node.role != "controller"),
-                ..Figures::of(&topics, moving)
+                lacks_controller: topics.is_none(),
+                ..Figures::of(&topics.unwrap_or_default(), moving)
             };
             let text = match self.format {
                 Format::Text => figures.to_text(),
@@ -102,7 +102,7 @@ impl Figures {
             "not healthy"
         };
         let cause = match self.nodes_down {
-            _ if self.lacks_controller => "no controller, ".to_owned(),
+            _ if self.lacks_controller => return format!("{word}: no controller answers\n"),
             0 => String::new(),
             down => format!("{} down, ", count(down as u64, "node")),
         };

@@ -91,6 +91,27 @@ impl Client {
         resource: &ConfigResource,
         with_documentation: bool,
     ) -> Result<Vec<ConfigEntry>, ClientError> {
+        self.describe_configs_at(resource.broker(), resource, with_documentation)
+    }
+
+    /// As [`Client::describe_configs`], but asks any broker. Of another broker, StreamBus knows only
+    /// what was set while it ran. Kafka refuses this.
+    ///
+    /// # Errors
+    /// [`ClientError::Refused`].
+    pub fn describe_configs_anywhere(
+        &mut self,
+        resource: &ConfigResource,
+    ) -> Result<Vec<ConfigEntry>, ClientError> {
+        self.describe_configs_at(None, resource, false)
+    }
+
+    fn describe_configs_at(
+        &mut self,
+        broker: Option<BrokerId>,
+        resource: &ConfigResource,
+        with_documentation: bool,
+    ) -> Result<Vec<ConfigEntry>, ClientError> {
         let (resource_type, resource_name) = resource.to_wire();
         let wanted = DescribeConfigsResource {
             resource_type,
@@ -103,7 +124,7 @@ impl Client {
             ..Default::default()
         };
         self.with_patience(|client| {
-            let reply = client.call(resource.broker(), &request)?;
+            let reply = client.call(broker, &request)?;
             let mut entries = Vec::new();
             for result in &reply.read()?.results {
                 let message = result.error_message.as_deref();
