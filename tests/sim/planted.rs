@@ -129,6 +129,14 @@ pub fn until_caught(bug: &Bug, first: u64, seeds: u64) -> Option<Outcome> {
         .filter(|seed| (bug.seeds)(*seed))
         .take(usize::try_from(seeds).unwrap_or(usize::MAX))
         .map(run_seed)
+        .inspect(|outcome| {
+            if let (None, Some(other)) = (outcome.breach_of(bug.breaks), outcome.failures.first()) {
+                println!(
+                    "{}: seed {} breaks another rule: {other:.200}",
+                    bug.name, outcome.seed
+                );
+            }
+        })
         .find(|outcome| outcome.breach_of(bug.breaks).is_some());
     planted::plant(None);
     caught
