@@ -7,6 +7,7 @@
 //! whose records must be scanned waits in the line of its partition. A batch that finds its lane
 //! full waits in the line of the lane.
 
+use std::cell::RefMut;
 use std::rc::Rc;
 
 use streambus_planted as planted;
@@ -235,12 +236,11 @@ impl Shard {
     /// Tries to append a batch. Returns its lane if the lane is full.
     fn try_append(&self, item: &AppendItem, batch: &SoundBatch) -> Result<Pending, Rc<Lane>> {
         let facts = &batch.facts;
-        let Some(mut led) = self.partitions.led_mut(item.key) else {
+        let may_append =
+            |led: &RefMut<'_, Hosted>| self.may_acknowledge(led, led.acknowledged_by(item.acks));
+        let Some(mut led) = self.partitions.led_mut(item.key).filter(may_append) else {
             return Ok(Pending::Refused(self.not_led(item)));
         };
-        if !self.may_acknowledge(&led, led.acknowledged_by(item.acks)) {
-            return Ok(Pending::Refused(self.not_led(item)));
-        }
         if let Some(refusal) = self.overtakes(&led, item, facts) {
             return Ok(Pending::Refused(refusal));
         }
@@ -254,10 +254,7 @@ impl Shard {
         let pending = match admission(&led.partition, item.origin, facts, bytes_max) {
             Admission::Append { base_offset } => {
                 // Checked only here, because a duplicate is answered even if the disk has no space.
-                let refusal = self
-                    .space_refusal()
-                    .or_else(|| lacks_copies(&led, item.acks));
-                if let Some(refusal) = refusal {
+                if let Some(refusal) = self.passing_refusal(&led, item) {
                     self.producers
                         .keep_order(&mut led.partition, item.key, facts);
                     let topic = TopicRef::Id(item.key.topic);
@@ -284,17 +281,7 @@ impl Shard {
             },
             Admission::TooLarge => Pending::Refused(too_large(facts.size_bytes, bytes_max)),
             Admission::OutOfOrderSequence { expected } => {
-                // If the batch before was refused for a reason that passes, this one is too. A
-                // wrong sequence would make the producer begin a new epoch, in which it may repeat
-                // records that are in the log.
-                let refusal = self
-                    .space_refusal()
-                    .or_else(|| lacks_copies(&led, item.acks))
-                    .or_else(|| self.follows_refused(item, expected));
-                Pending::Refused(refusal.unwrap_or_else(|| {
-                    let message = format!("the next sequence of this producer is {expected}");
-                    AppendRefusal::new(ErrorCode::OutOfOrderSequenceNumber, message)
-                }))
+                Pending::Refused(self.out_of_order(&led, item, expected))
             }
             Admission::FencedProducer => {
                 Pending::refused(ErrorCode::InvalidProducerEpoch, String::new())
@@ -318,6 +305,26 @@ impl Shard {
             ),
         };
         Ok(pending)
+    }
+
+    /// The refusal of a batch for a reason that passes, so that its client sends it again.
+    fn passing_refusal(&self, led: &Hosted, item: &AppendItem) -> Option<AppendRefusal> {
+        self.space_refusal()
+            .or_else(|| lacks_copies(led, item.acks))
+    }
+
+    /// The refusal of a batch whose sequence is not the next one.
+    fn out_of_order(&self, led: &Hosted, item: &AppendItem, expected: i32) -> AppendRefusal {
+        // If the batch before was refused for a reason that passes, this one is too. A wrong
+        // sequence would make the producer begin a new epoch, in which it may repeat records that
+        // are in the log.
+        let passing = self
+            .passing_refusal(led, item)
+            .or_else(|| self.follows_refused(item, expected));
+        passing.unwrap_or_else(|| {
+            let message = format!("the next sequence of this producer is {expected}");
+            AppendRefusal::new(ErrorCode::OutOfOrderSequenceNumber, message)
+        })
     }
 
     /// Appends a batch. Stamps the append time first if the topic wants it, or the largest

@@ -296,7 +296,7 @@ impl Shard {
         }
         match &mut hosted.copies {
             Copies::Led(led) if is_same && place.replicas.len() > 1 => {
-                led.decided(place, self.settled_copies(key))
+                led.decided(place, self.settled_copies(key));
             }
             Copies::Followed(_) if is_same => {}
             // A partition may also have got its first copies, or lost its last.

@@ -149,7 +149,7 @@ impl Leading {
             match change {
                 // Its first heartbeat follows.
                 Change::NodeRegistered { node, .. } => {
-                    self.sessions.heard(*node, now().since_start())
+                    self.sessions.heard(*node, now().since_start());
                 }
                 // The standing of a node may have changed.
                 Change::BrokerConfigsSet { .. } => self.next_balance = now(),

@@ -416,7 +416,6 @@ async fn answer(
     isolation: Isolation,
     reply_to: ReplyTo,
 ) -> Result<Slices, CloseReason> {
-    let broker = &call.broker;
     let mut leaders = Leaders::new(call);
     let mut topics: Vec<TopicPart<'_>> = Vec::new();
     let mut places: FxHashMap<&TopicRef, usize> = FxHashMap::default();
@@ -429,7 +428,7 @@ async fn answer(
             log_start: outcome.log_start,
             failed: ends_the_wait(&outcome),
         };
-        let mut sessions = broker.sessions.borrow_mut();
+        let mut sessions = call.broker.sessions.borrow_mut();
         let changed = sessions.changed(plan, wanted, told, bytes > 0);
         drop(sessions);
         if !changed {
@@ -439,10 +438,9 @@ async fn answer(
             topics.push((&wanted.topic, Vec::new(), Vec::new()));
             topics.len() - 1
         });
-        let version = reply_to.version;
         let (topic, index) = (&wanted.topic, wanted.index);
         topics[place].1.push(PartitionData {
-            current_leader: leader(&mut leaders, version, outcome.error, (topic, index)),
+            current_leader: leader(&mut leaders, call.version, outcome.error, (topic, index)),
             partition_index: wanted.index,
             error_code: outcome.error.into(),
             high_watermark: outcome.high_watermark,
