@@ -63,13 +63,13 @@ fn waits(image: &Image, (id, index): (TopicId, i32), place: &PartitionPlace) -> 
     let Some(topic) = image.topic_by_id(id) else {
         return false;
     };
-    let before = topic.partition(index);
     let least = minimum(&topic.configs).min(image.settled_copies(id, index));
-    // The number of copies bounds the minimum, so it must stay the same.
-    before.is_some_and(|before| before.replicas == place.replicas) && place.in_sync.len() < least
+    // The number of copies bounds the minimum, and the end of a move may lower it.
+    place.in_sync.len() < least.min(place.replicas.len())
 }
 
-fn minimum(configs: &ConfigMap) -> usize {
+/// A topic's own `min.insync.replicas`.
+pub(super) fn minimum(configs: &ConfigMap) -> usize {
     let value = configs.get(IN_SYNC_MIN);
     value.and_then(|value| value.parse().ok()).unwrap_or(1)
 }

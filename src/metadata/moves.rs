@@ -8,7 +8,7 @@ use streambus_proto::ids::{LeaderEpoch, TopicId};
 
 use super::command::Refusal;
 use super::delta::Change;
-use super::eligible::IN_SYNC_MIN;
+use super::eligible::{IN_SYNC_MIN, minimum};
 use super::image::{Image, PartitionPlace, Replica, Topic};
 use super::node::NodeId;
 use super::placement::Placement;
@@ -160,10 +160,19 @@ fn with_copies(
     (replicas, moving): (Vec<Replica>, Option<Move>),
 ) -> Result<Vec<Change>, Refusal> {
     let placed = place.on(replicas, |node| image.serves(node));
-    let placed = placed.ok_or_else(|| {
-        let message = "none of the copies that would remain is in sync; try again later";
-        Refusal::new(ErrorCode::EligibleLeadersNotAvailable, message)
-    })?;
+    let complete = |place: &PartitionPlace| place.in_sync.len() + place.eligible_leaders.len();
+    let least = image
+        .topic_by_id(id)
+        .map_or(1, |topic| minimum(&topic.configs));
+    let least = least
+        .min(complete(place))
+        .min(image.settled_copies(id, index));
+    let placed = placed
+        .filter(|placed| complete(placed) >= least)
+        .ok_or_else(|| {
+            let message = "too few of the copies that would remain are in sync; try again later";
+            Refusal::new(ErrorCode::EligibleLeadersNotAvailable, message)
+        })?;
     let (placed, moving) = match moving {
         Some(moving) => settled(image, placed, moving),
         None => (placed, None),
@@ -235,7 +244,12 @@ impl PartitionPlace {
             leader_epoch,
             partition_epoch: self.partition_epoch,
             in_sync,
-            eligible_leaders: Vec::new(),
+            eligible_leaders: self
+                .eligible_leaders
+                .iter()
+                .copied()
+                .filter(stays)
+                .collect(),
             replicas,
         })
     }
