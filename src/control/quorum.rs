@@ -258,8 +258,10 @@ impl Quorum {
     /// its vote until that timeout.
     fn notice_dead_controller(&mut self) {
         let leader = self.raft.raft.leader_id;
-        let has_ended = address(&self.image.borrow(), leader)
-            .is_some_and(|address| self.office.has_ended(address));
+        let has_ended = self
+            .office
+            .address(leader)
+            .is_some_and(|address| self.office.has_ended(&address));
         if leader != self.id() && has_ended {
             let term = self.raft.raft.term;
             self.raft.raft.become_follower(term, raft::INVALID_ID);
@@ -279,10 +281,8 @@ impl Quorum {
     fn note_role(&mut self) {
         let raft = &self.raft.raft;
         let leads = raft.state == StateRole::Leader;
-        let image = self.image.borrow();
-        let leader = address(&image, raft.leader_id);
-        self.office.set_leader(leader, leads);
-        drop(image);
+        let leader = self.office.address(raft.leader_id);
+        self.office.set_leader(leader.as_deref(), leads);
         let term = raft.term;
         if self
             .leading
@@ -338,7 +338,6 @@ impl Quorum {
             let _ = self.decide(&command, &file);
         }
         self.look_for_voters();
-        self.resign_if_asked();
         if let Some(leading) = self.leading.as_mut().filter(|_| is_due) {
             leading.next_balance = now() + BALANCE_EVERY;
             let forgotten = leading.forgotten();
@@ -351,6 +350,10 @@ impl Quorum {
             if let Some(ids) = forgotten {
                 let _ = self.decide(&Command::ForgetTopics { ids }, &file);
             }
+        }
+        // Nothing is decided during an attempt, so a node that goes on running tries seldom.
+        if is_due || self.office.resigns() {
+            self.resign_if_asked();
         }
     }
 
@@ -494,14 +497,13 @@ impl Quorum {
     }
 
     fn send(&mut self, messages: Vec<Message>) {
-        let image = self.image.borrow();
         for message in messages {
             if message.msg_type == MessageType::MsgSnapshot {
                 self.snapshots.push((message.to, now()));
             }
-            let to = address(&image, message.to);
+            let to = self.office.address(message.to);
             if let (Some(address), Some(bytes)) = (to, message::encode(&message)) {
-                self.office.send_message(address, bytes);
+                self.office.send_message(&address, bytes);
             }
         }
     }
@@ -607,13 +609,6 @@ impl Quorum {
         self.office.publish(Arc::new(delta), Vec::new());
         Ok(())
     }
-}
-
-/// Where a member is.
-fn address(image: &Image, raft_id: u64) -> Option<&str> {
-    let mut members = image.members();
-    let member = members.find(|member| member.raft_id == raft_id)?;
-    Some(&member.address)
 }
 
 fn failed(error: StorageError) -> String {

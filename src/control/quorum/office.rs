@@ -25,6 +25,14 @@ use crate::control::founding::{self, Known, answer_if_asked};
 use crate::control::joining::{JOIN, Joined, encode_answer, number_in};
 use crate::peers::{FrameReader, Peers, send_frame, show_life};
 
+/// The version of everything that nodes tell each other. It follows the cluster's id in the first
+/// frame.
+const PROTOCOL: u8 = 1;
+/// The most nodes whose addresses are kept besides those in the metadata.
+const CALLERS_MAX: usize = 256;
+/// The most messages that wait for Raft. It sends again what was dropped.
+const MESSAGES_MAX: usize = 4_096;
+
 /// The kinds of frames. [`crate::peers`] uses 0.
 const MESSAGE: u8 = 1;
 const HEARTBEAT: u8 = 2;
@@ -76,7 +84,7 @@ struct Session {
     grants: RefCell<Grants>,
     was_granted: Notify,
     quorum: RefCell<Option<Arc<QuorumState>>>,
-    /// When the last message of Raft arrived.
+    /// When Raft last took a message of another node.
     reached: Cell<Option<Instant>>,
     /// Whether the node stops.
     has_ended: Cell<bool>,
@@ -102,6 +110,8 @@ pub struct Office {
     /// The term of that entry.
     applied_term: Cell<u64>,
     peers: Peers,
+    /// The numbers in Raft and the addresses of the nodes that have connected, the latest first.
+    callers: RefCell<Vec<(u64, String)>>,
     messages: RefCell<Vec<Buf>>,
     /// The heartbeats since the last look.
     heard: RefCell<Vec<Heartbeat>>,
@@ -130,8 +140,12 @@ impl Office {
     ) -> Rc<Office> {
         let mut hello = Vec::new();
         put_text(&mut hello, &own.cluster_id);
+        hello.push(PROTOCOL);
+        hello.extend_from_slice(&own.raft_id.to_le_bytes());
+        put_text(&mut hello, &own.address);
         Rc::new(Office {
             peers: Peers::new(hello),
+            callers: RefCell::default(),
             own,
             file,
             rules,
@@ -185,6 +199,9 @@ impl Office {
     }
 
     pub(super) fn take_messages(&self) -> Vec<Buf> {
+        if !self.messages.borrow().is_empty() {
+            self.session.reached.set(Some(now()));
+        }
         self.messages.take()
     }
 
@@ -307,7 +324,7 @@ impl Office {
                 sent: sent.since_start(),
                 commit_time,
             };
-            // A node that nobody can reach must lose its partitions, even if it reaches the others.
+            // A node that gets no metadata must lose its partitions, even if it reaches the others.
             let is_reached = session
                 .reached
                 .get()
@@ -464,7 +481,8 @@ impl Office {
         if hello.kind == JOIN {
             return self.admit(&stream, &hello.body).await;
         }
-        let cluster_id = Bytes(&hello.body).text();
+        let mut hello = Bytes(&hello.body);
+        let cluster_id = hello.text();
         if cluster_id.as_ref() != Some(&self.own.cluster_id) {
             let peer = stream.peer_addr().ok();
             tracing::warn!(
@@ -475,6 +493,19 @@ impl Office {
             );
             return;
         }
+        let version = hello.u8();
+        let (Some(PROTOCOL), Some(raft_id), Some(address)) = (version, hello.u64(), hello.text())
+        else {
+            let peer = stream.peer_addr().ok();
+            tracing::warn!(
+                ?peer,
+                ?version,
+                own = PROTOCOL,
+                "refused a node that speaks another protocol; run the same version on all nodes"
+            );
+            return;
+        };
+        self.remember_caller(raft_id, address);
         let receiving = async {
             while let Ok(frame) = reader.next_of_living().await {
                 if self.take(frame.kind, &frame.body).is_none() {
@@ -490,6 +521,23 @@ impl Office {
         };
         either(receiving, show_life(&stream)).await;
         stream.shutdown();
+    }
+
+    fn remember_caller(&self, raft_id: u64, address: String) {
+        let mut callers = self.callers.borrow_mut();
+        callers.retain(|(other, _)| *other != raft_id);
+        callers.insert(0, (raft_id, address));
+        callers.truncate(CALLERS_MAX);
+    }
+
+    /// Where a node of Raft is. The controller may have joined while this node was away, so that
+    /// the metadata here do not name it.
+    pub(super) fn address(&self, raft_id: u64) -> Option<String> {
+        let (image, callers) = (self.image.borrow(), self.callers.borrow());
+        let members = image.members().map(|one| (one.raft_id, &one.address));
+        let mut all = members.chain(callers.iter().map(|(id, address)| (*id, address)));
+        all.find(|(id, _)| *id == raft_id)
+            .map(|(_, address)| address.clone())
     }
 
     /// Answers a node that wants to join.
@@ -520,8 +568,8 @@ impl Office {
     fn take(self: &Rc<Self>, kind: u8, body: &Buf) -> Option<()> {
         let mut bytes = Bytes(body);
         match kind {
+            MESSAGE if self.messages.borrow().len() >= MESSAGES_MAX => {}
             MESSAGE => {
-                self.session.reached.set(Some(now()));
                 self.messages.borrow_mut().push(body.clone());
                 self.controller.wake();
             }
