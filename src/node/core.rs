@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use streambus_ops::{CoreMetrics, State, WalMetrics};
+use streambus_rules::lease::Lease;
 use streambus_shards::sync::either;
 use streambus_shards::{
     CoreContext, Queue, disk, halt, now, sleep, spawn, spawn_in, stop_requested, timeout,
@@ -18,7 +19,7 @@ use super::prepare::{LANE_PREFIX, METADATA_DIR, Membership, Start, open_metadata
 use crate::config::lane_config;
 use crate::control::log::{MetadataLog, Opened};
 use crate::control::quorum::{ClusterRules, Office, Quorum};
-use crate::control::{Controller, Submit, limits};
+use crate::control::{Controller, Leaseholder, Submit, limits};
 use crate::kafka::Broker;
 use crate::peers::accept;
 use crate::replication;
@@ -154,6 +155,8 @@ async fn hand_over(shard: &Rc<Shard>, office: &Office) {
     }
     // An error means that no other voter is there.
     let _ = timeout(HAND_OVER_WITHIN, office.resign()).await;
+    // Requests that still wait for other nodes get their errors.
+    let _ = timeout(HAND_OVER_WITHIN, shard.renew(Lease::default(), None)).await;
 }
 
 /// The broker epoch of this node's latest registration.

@@ -43,6 +43,7 @@ pub(super) async fn serve(shard: Rc<Shard>, stream: Stream) {
         outbox: Rc::default(),
         asked: RefCell::default(),
         behind: Outbox::default(),
+        throttled: Outbox::default(),
         frames: RefCell::default(),
         were_taken: Notify::new(),
     });
@@ -58,7 +59,11 @@ pub(super) async fn serve(shard: Rc<Shard>, stream: Stream) {
         // An error means that the follower is gone.
         let _ = follower.send(&stream).await;
     };
-    either(receiving, either(sending, follower.keep_catching_up())).await;
+    let catching_up = either(
+        follower.keep_catching_up(&follower.behind),
+        follower.keep_catching_up(&follower.throttled),
+    );
+    either(receiving, either(sending, Box::pin(catching_up))).await;
     stream.shutdown();
 }
 
@@ -69,8 +74,10 @@ struct Connected {
     outbox: Rc<Outbox>,
     /// The partitions that it wants to copy.
     asked: RefCell<Vec<Comparison>>,
-    /// The partitions whose next batches wait for the disk or for the throttle.
+    /// The partitions whose next batches wait for the disk.
     behind: Outbox,
+    /// Those that wait for the throttle.
+    throttled: Outbox,
     /// What is sent next.
     frames: RefCell<Frames>,
     were_taken: Notify,
@@ -140,6 +147,7 @@ impl Connected {
                 match shard.next_news(outbox, key, PARTITION_BYTES_MAX) {
                     Some(NextNews::Now(news)) => put_news(&mut self.frames.borrow_mut(), &news),
                     Some(NextNews::CatchUp) => self.behind.push(key),
+                    Some(NextNews::Throttled) => self.throttled.push(key),
                     None => {}
                 }
                 if self.waiting_bytes() >= SEND_BYTES {
@@ -157,7 +165,7 @@ impl Connected {
 
     async fn flush(&self, stream: &Stream) -> io::Result<()> {
         let frames = self.frames.take();
-        self.were_taken.notify_one();
+        self.were_taken.notify_all();
         self.shard
             .metrics()
             .cluster
@@ -167,9 +175,9 @@ impl Connected {
     }
 
     /// Reads for the partitions that are behind, one after the other. The others do not wait for it.
-    async fn keep_catching_up(&self) {
+    async fn keep_catching_up(&self, queue: &Outbox) {
         loop {
-            for key in self.behind.next().await {
+            for key in queue.next().await {
                 let news = self.shard.catch_up(&self.outbox, key, PARTITION_BYTES_MAX);
                 if let Some(news) = news.await {
                     put_news(&mut self.frames.borrow_mut(), &news);

@@ -53,7 +53,9 @@ impl<N: Copy + Ord> SlowDisks<N> {
             },
         );
         let needed = if is_slow { SLOW_FOR } else { FAST_FOR };
-        (now.saturating_sub(since) >= needed).then_some(is_slow)
+        // A disk does not become fast because others become slow.
+        let is_clear = is_slow || sync <= SYNC_MAX;
+        (is_clear && now.saturating_sub(since) >= needed).then_some(is_slow)
     }
 
     fn median_without(&self, node: N) -> Option<Duration> {
@@ -75,7 +77,7 @@ mod tests {
         let (mut disks, mut now) = (SlowDisks::default(), Duration::ZERO);
         let table = [
             (10, 200, 1, None),
-            (10, 500, 50, None),
+            (70, 500, 50, None),
             (5, 500, 1, None),
             (1, 1, 1, None),
             (6, 500, 1, Some(true)),

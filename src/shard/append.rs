@@ -7,7 +7,6 @@
 //! whose records must be scanned waits in the line of its partition. A batch that finds its lane
 //! full waits in the line of the lane.
 
-use std::cell::RefMut;
 use std::rc::Rc;
 
 use streambus_planted as planted;
@@ -236,9 +235,8 @@ impl Shard {
     /// Tries to append a batch. Returns its lane if the lane is full.
     fn try_append(&self, item: &AppendItem, batch: &SoundBatch) -> Result<Pending, Rc<Lane>> {
         let facts = &batch.facts;
-        let may_append =
-            |led: &RefMut<'_, Hosted>| self.may_acknowledge(led, led.acknowledged_by(item.acks));
-        let Some(mut led) = self.partitions.led_mut(item.key).filter(may_append) else {
+        let led = self.partitions.led_mut(item.key);
+        let Some(mut led) = led.filter(|led| self.may_append(led)) else {
             return Ok(Pending::Refused(self.not_led(item)));
         };
         if let Some(refusal) = self.overtakes(&led, item, facts) {
@@ -389,14 +387,26 @@ impl Shard {
         })
     }
 
-    /// Whether this node is sure enough that it leads a partition to acknowledge records when they
-    /// are before this end. Records before the high watermark are on every copy that may lead.
-    pub(super) fn may_acknowledge(&self, led: &Hosted, end: End) -> bool {
-        let needed = match end {
-            End::Durable => Certainty::Sure,
-            End::HighWatermark | End::LastStable => Certainty::InDoubt,
+    /// Whether this node is sure enough that it leads a partition to append to it.
+    pub(super) fn may_append(&self, led: &Hosted) -> bool {
+        self.certainty(led) > Certainty::CutOff
+    }
+
+    /// Waits until this node is sure that it leads a partition, or that it does not. Records that
+    /// no other copy has confirmed are acknowledged only then.
+    async fn sure_to_lead(&self, goal: Goal) -> Result<(), AppendRefusal> {
+        let is_sure = || {
+            let led = self
+                .partitions
+                .get(goal.key)
+                .filter(|led| led.is_led_under(goal.leader_epoch));
+            match led.map(|led| self.certainty(&led)) {
+                Some(Certainty::Sure) => Some(Ok(())),
+                Some(Certainty::InDoubt) => None,
+                Some(Certainty::CutOff) | None => Some(Err(ErrorCode::NotLeaderOrFollower.into())),
+            }
         };
-        self.certainty(led) >= needed
+        self.lifecycle.watch_cluster(is_sure).await
     }
 
     /// The refusal of a batch whose partition this core does not lead.
@@ -441,7 +451,11 @@ impl Shard {
             outcomes.push(match one {
                 Pending::Refused(refusal) => Err(refusal),
                 Pending::Committing { goal, appended } => {
-                    self.reached(goal).await.map(|()| appended)
+                    let reached = match self.reached(goal).await {
+                        Ok(()) if goal.end == End::Durable => self.sure_to_lead(goal).await,
+                        reached => reached,
+                    };
+                    reached.map(|()| appended)
                 }
             });
         }
@@ -456,8 +470,7 @@ impl Shard {
                 // The partition was deleted.
                 None => return Err(ErrorCode::UnknownTopicOrPartition.into()),
                 Some(hosted)
-                    if !hosted.is_led_under(goal.leader_epoch)
-                        || !self.may_acknowledge(&hosted, goal.end) =>
+                    if !hosted.is_led_under(goal.leader_epoch) || !self.may_append(&hosted) =>
                 {
                     return Err(ErrorCode::NotLeaderOrFollower.into());
                 }

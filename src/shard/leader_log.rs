@@ -154,7 +154,7 @@ impl LeaderLog {
                 if led.partition.high_watermark() >= end {
                     return Ok(());
                 }
-                if !self.shard.may_acknowledge(&led, End::HighWatermark) {
+                if !self.shard.may_append(&led) {
                     return Err(ErrorCode::NotLeaderOrFollower);
                 }
                 if self.shard.lifecycle.has_failed() {

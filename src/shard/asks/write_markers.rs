@@ -121,7 +121,7 @@ impl Shard {
     ) -> Result<Result<Goal, ErrorCode>, Rc<Lane>> {
         let key = place.key;
         let led = self.partitions.led_mut(key);
-        let Some(mut led) = led.filter(|led| self.may_acknowledge(led, End::HighWatermark)) else {
+        let Some(mut led) = led.filter(|led| self.may_append(led)) else {
             return Ok(Err(ErrorCode::NotLeaderOrFollower));
         };
         let leader_epoch = led.partition.leader_epoch();

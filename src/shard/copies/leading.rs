@@ -8,7 +8,7 @@ use streambus_proto::partition::PartitionKey;
 use streambus_rules::partition::replicas::Replicas;
 use streambus_rules::partition::{Common, Partition, compare};
 use streambus_shards::{now, sleep};
-use streambus_storage::{Batches, ReadPlan, StorageError};
+use streambus_storage::{Batches, Lane, ReadPlan, StorageError};
 
 use super::{Comparison, Content, Copies, News, Outbox, Positions};
 use crate::shard::Shard;
@@ -55,6 +55,8 @@ pub enum NextNews {
     Now(News),
     /// What [`Shard::catch_up`] returns. That takes time, so other partitions go first.
     CatchUp,
+    /// The same for a copy that is throttled. Copies that producers wait for go first.
+    Throttled,
 }
 
 /// A part of the log that is read for a follower.
@@ -66,6 +68,19 @@ struct Stretch {
     until: Offset,
     /// Whether producers wait for this follower.
     is_awaited: bool,
+}
+
+impl Stretch {
+    fn read(self, lane: &Rc<Lane>, bytes_max: usize) -> Result<ReadPlan, StorageError> {
+        // A lane does not know a partition that was never written.
+        if self.from >= self.until {
+            return Ok(ReadPlan::Ready(Batches {
+                next_offset: self.from,
+                ..Batches::default()
+            }));
+        }
+        lane.read(self.key, self.from, bytes_max, self.until)
+    }
 }
 
 /// A node that copies partitions, as it introduced itself on a connection.
@@ -108,6 +123,15 @@ impl Led {
         self.sendable_end = self.sendable_end.max(end);
         for reader in self.readers.iter_mut().filter(|reader| reader.next < end) {
             reader.list(key);
+        }
+    }
+
+    /// Copies may have begun to count. Their batches must not wait for the throttle any longer.
+    pub(in crate::shard) fn hurry(&self, key: PartitionKey) {
+        for reader in &self.readers {
+            if reader.is_listed && self.replicas.counts(reader.node) {
+                reader.outbox.push(key);
+            }
         }
     }
 
@@ -229,10 +253,12 @@ impl Shard {
         key: PartitionKey,
         bytes_max: usize,
     ) -> Option<NextNews> {
-        let (stretch, plan) = self.plan_read(outbox, key, bytes_max)?;
-        let read = match plan {
+        let (stretch, lane) = self.next_stretch(outbox, key)?;
+        if self.throttle(stretch).is_some() {
+            return Some(NextNews::Throttled);
+        }
+        let read = match stretch.read(&lane, bytes_max) {
             Ok(ReadPlan::Cold(_)) => return Some(NextNews::CatchUp),
-            Ok(_) if self.throttle(stretch).is_some() => return Some(NextNews::CatchUp),
             Ok(ReadPlan::Ready(batches)) => Ok(batches),
             Err(failed) => Err(failed),
         };
@@ -246,14 +272,14 @@ impl Shard {
         key: PartitionKey,
         bytes_max: usize,
     ) -> Option<News> {
-        let (stretch, plan) = self.plan_read(outbox, key, bytes_max)?;
-        let read = match plan {
+        let (stretch, lane) = self.next_stretch(outbox, key)?;
+        let read = match stretch.read(&lane, bytes_max) {
             Ok(ReadPlan::Ready(batches)) => Ok(batches),
             Ok(ReadPlan::Cold(cold)) => cold.read().await,
             Err(failed) => Err(failed),
         };
         let bytes = read.as_ref().map_or(0, |batches| batches.bytes);
-        while let Some(rate) = self.throttle(stretch) {
+        while let Some(rate) = self.throttle(self.next_stretch(outbox, key)?.0) {
             let taken = self
                 .cluster
                 .throttle
@@ -274,12 +300,7 @@ impl Shard {
         (rate < i64::MAX).then(|| rate.unsigned_abs() / self.cores() as u64)
     }
 
-    fn plan_read(
-        &self,
-        outbox: &Rc<Outbox>,
-        key: PartitionKey,
-        bytes_max: usize,
-    ) -> Option<(Stretch, Result<ReadPlan, StorageError>)> {
+    fn next_stretch(&self, outbox: &Rc<Outbox>, key: PartitionKey) -> Option<(Stretch, Rc<Lane>)> {
         let mut hosted = self.partitions.led_mut(key)?;
         let leader_epoch = hosted.partition.leader_epoch();
         let led = led(&mut hosted, leader_epoch)?;
@@ -293,15 +314,7 @@ impl Shard {
             until: led.sendable_end,
             is_awaited: led.replicas.counts(node),
         };
-        let plan = if from >= stretch.until {
-            Ok(ReadPlan::Ready(Batches {
-                next_offset: from,
-                ..Batches::default()
-            }))
-        } else {
-            hosted.lane.read(key, from, bytes_max, stretch.until)
-        };
-        Some((stretch, plan))
+        Some((stretch, Rc::clone(&hosted.lane)))
     }
 
     /// Moves a follower behind what was read for it. The result must be sent before any later one.

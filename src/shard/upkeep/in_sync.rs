@@ -87,6 +87,7 @@ impl Shard {
             let wanted = copies
                 .replicas
                 .wanted(ends, at.since_start(), lag_max, is_running)?;
+            copies.hurry(key);
             let registered = |node: NodeId| Some(image.registration(node)?.broker_epoch);
             let in_sync = wanted
                 .into_iter()
