@@ -210,31 +210,39 @@ fn take_part(
         },
         registration: member.registration.clone(),
     };
-    let marks = member.marks.clone();
+    let (mut marks, incarnation) = (member.marks.clone(), member.registration.incarnation);
     let (shard, member) = (Rc::clone(shard), Rc::clone(&office));
     spawn(async move {
-        loop {
-            match shard.submit(command.clone()).await {
-                Ok(_) => break,
-                Err(refusal) if refusal.code.is_retriable() => {
-                    if member.was_removed().await {
-                        return halt::<()>(REMOVED).await;
-                    }
-                    tracing::info!(%refusal, "the node is not registered yet; it tries again");
-                }
-                Err(refusal) => return halt::<()>(&refusal.message).await,
-            }
+        let own_epoch = |image: &NodeView| {
+            let registered = image.registration(image.node())?;
+            (registered.incarnation == incarnation).then_some(registered.broker_epoch)
+        };
+        // A late request of an earlier start may replace the registration. Then it is made again.
+        while !member.has_left() {
+            register(&shard, &member, &command, std::mem::take(&mut marks)).await;
+            member.keep_beating(&shard, || shard.image(own_epoch)).await;
         }
-        for mark in marks {
-            if let Err(failed) = disk::remove_file(&mark).await {
-                tracing::warn!(mark = %mark.display(), error = %failed, "could not remove a mark; after the next start, the copies on this node have to catch up again");
-            }
-        }
-        // The controller may have carried out the registration more than once.
-        member.keep_beating(&shard, || shard.image(broker_epoch)).await;
     })
     .detach();
     Ok(office)
+}
+
+/// Registers this start of the node, and then removes the marks. Ends the process if it is refused.
+async fn register(shard: &Rc<Shard>, office: &Office, command: &Command, marks: Vec<PathBuf>) {
+    while let Err(refusal) = shard.submit(command.clone()).await {
+        if !refusal.code.is_retriable() {
+            return halt(&refusal.message).await;
+        }
+        if office.was_removed().await {
+            return halt(REMOVED).await;
+        }
+        tracing::info!(%refusal, "the node is not registered yet; it tries again");
+    }
+    for mark in marks {
+        if let Err(failed) = disk::remove_file(&mark).await {
+            tracing::warn!(mark = %mark.display(), error = %failed, "could not remove a mark; after the next start, the copies on this node have to catch up again");
+        }
+    }
 }
 
 /// Answers the open requests, and closes the connections.

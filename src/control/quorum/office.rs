@@ -308,18 +308,21 @@ impl Office {
         }
     }
 
-    /// Sends heartbeats and renews the lease, until [`Office::end_session`]. `broker_epoch` returns
-    /// that of the node's latest registration. A core that is stuck holds up the heartbeats, so
-    /// that other nodes take over.
-    pub async fn keep_beating(&self, cores: &impl Leaseholder, broker_epoch: impl Fn() -> u64) {
+    /// Sends heartbeats and renews the lease, for as long as `broker_epoch` returns that of this
+    /// start of the node. A core that is stuck holds up the heartbeats, so that others take over.
+    pub async fn keep_beating(
+        &self,
+        cores: &impl Leaseholder,
+        broker_epoch: impl Fn() -> Option<u64>,
+    ) {
         let (session, every) = (&self.session, self.rules.heartbeat_every);
         let (mut was_cut_off, mut commit_time) = (true, Duration::ZERO);
-        while !session.has_ended.get() {
+        while let Some(broker_epoch) = broker_epoch().filter(|_| !session.has_ended.get()) {
             let (sent, granted) = (now(), session.was_granted.notified());
-            session.broker_epoch.set(broker_epoch());
+            session.broker_epoch.set(broker_epoch);
             let heartbeat = Heartbeat {
                 node: self.own.node,
-                broker_epoch: session.broker_epoch.get(),
+                broker_epoch,
                 clean: session.clean.get(),
                 sent: sent.since_start(),
                 commit_time,
@@ -351,6 +354,11 @@ impl Office {
             commit_time = cores.renew(lease, quorum).await;
             sleep((sent + every).since(now())).await;
         }
+    }
+
+    /// Whether [`Office::end_session`] was called.
+    pub fn has_left(&self) -> bool {
+        self.session.has_ended.get()
     }
 
     /// Ends the heartbeats and the lease, so that other nodes may take over at once.
