@@ -189,7 +189,7 @@ pub(crate) enum FaultKind {
     SyncNoSpace,
     /// A node of a cluster reaches no other node for a while, or is not reached. Clients reach it.
     Isolate,
-    /// All nodes of a cluster lose their power at once.
+    /// All nodes of a cluster lose their power at once, while the disk of one lags behind.
     Blackout,
     /// A node of a cluster loses its disk. Once in a seed.
     Wipe,
@@ -414,7 +414,7 @@ impl Mix {
         for (kind, percent) in [
             (FaultKind::Isolate, 70),
             (FaultKind::KillPower, 50),
-            (FaultKind::Blackout, 25),
+            (FaultKind::Blackout, 50),
             (FaultKind::Wipe, wipe),
         ] {
             kinds.extend(faults.percent(percent).then_some(kind));

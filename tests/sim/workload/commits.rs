@@ -30,6 +30,10 @@ pub(super) async fn run(scene: Rc<Scene>, client: Rc<Client>) {
     while !scene.over.get() {
         scene.pause(PAUSE).await;
         client.find_leaders(&own).await;
+        if client.log_of(&partition()).is_none() {
+            // The history could not name what is committed.
+            continue;
+        }
         let group = u32::try_from(scene.work.between(1, GROUPS.into())).expect("a small number");
         if scene.work.percent(30) {
             // An error says nothing of the offset.

@@ -171,9 +171,19 @@ async fn happen(scene: &Rc<Scene>, kind: FaultKind, passing: &Passing) {
         | FaultKind::Loss
         | FaultKind::TinyChunks => network(scene, host, kind, passing),
         FaultKind::Isolate => isolate(scene, host, passing),
-        FaultKind::Blackout => scene.nodes.iter().for_each(|node| node.kill(Kill::Power)),
+        FaultKind::Blackout => blackout(scene, &disk).await,
         FaultKind::Wipe => wipe(scene, node, passing),
     }
+}
+
+/// The copies of a partition differ most if one disk has not written what the others have.
+async fn blackout(scene: &Scene, lagging: &DiskFaults) {
+    lagging.slow(DATA_DIR, 2_000);
+    sleep(scene.trouble.time(0, 300)).await;
+    for node in &scene.nodes {
+        node.kill(Kill::Power);
+    }
+    lagging.slow(DATA_DIR, 1);
 }
 
 fn wipe(scene: &Scene, node: &Node, passing: &Passing) {
