@@ -66,7 +66,12 @@ async function runTransactions(kafka, cluster, equal) {
   await last.commit()
   const error = await fenced.commit().then(() => ({ type: 'none: two producers have one transactional id' }), error => error)
   if (!FENCED.includes(error.type)) throw new Error(`error of the first producer: ${error.type ?? error}`)
-  equal('committed values', [...expected, 'last'], await read(cluster, topic, 1))
+  // A commit is answered before its marker is written. Until then, readers see the old values.
+  let seen = expected
+  for (const deadline = Date.now() + DEADLINE_MS; String(seen) === String(expected) && Date.now() < deadline; ) {
+    seen = await read(cluster, topic, 1)
+  }
+  equal('committed values', [...expected, 'last'], seen)
   await Promise.all([admin, cluster, ...producers].map(each => each.disconnect()))
 }
 

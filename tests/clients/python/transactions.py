@@ -4,6 +4,8 @@ A producer writes 20 transactions, with an offset of a group in each, and aborts
 must see what was committed and no more. Then a second producer takes the transactional id over, which fences the first.
 """
 
+import time
+
 import records
 
 COUNT = 20
@@ -37,6 +39,10 @@ def run(client):
     except Exception as error:  # noqa: BLE001: each client has its own
         if not client.is_fenced(error):
             raise
-        records.equal("committed values", [*expected, b"last"], client.read("read_committed"))
+        # A commit is answered before its marker is written. Until then, readers see the old values.
+        seen, deadline = expected, time.monotonic() + records.DEADLINE_S
+        while seen == expected and time.monotonic() < deadline:
+            seen = client.read("read_committed")
+        records.equal("committed values", [*expected, b"last"], seen)
     else:
         raise AssertionError("two producers have one transactional id")

@@ -57,11 +57,8 @@ func copyAll(ctx context.Context, bootstrap, from, to string) (written int, err 
 
 // read returns all values that a reader of this isolation sees.
 func read(ctx context.Context, admin *kadm.Client, bootstrap, topic string, isolation kgo.IsolationLevel) ([]string, error) {
-	list := admin.ListEndOffsets
-	if isolation == kgo.ReadCommitted() {
-		list = admin.ListCommittedOffsets
-	}
-	ends, err := list(ctx, topic)
+	// Not the last stable offset: a commit is answered before its marker is written.
+	ends, err := admin.ListEndOffsets(ctx, topic)
 	if err == nil {
 		err = ends.Error()
 	}
@@ -90,6 +87,16 @@ func read(ctx context.Context, admin *kadm.Client, bootstrap, topic string, isol
 		})
 	}
 	return values, nil
+}
+
+// stableOffsets returns the offsets of a group once no transaction has any pending.
+func stableOffsets(ctx context.Context, admin *kadm.Client, group string) (kadm.OffsetResponses, error) {
+	for ; ; time.Sleep(50 * time.Millisecond) {
+		offsets, err := admin.FetchOffsets(kadm.RequireStable(ctx), group)
+		if !errors.Is(errors.Join(err, offsets.Error()), kerr.UnstableOffsetCommit) {
+			return offsets, err
+		}
+	}
 }
 
 // takeOver lets a second producer have the transactional id of the first, which must learn it.
@@ -154,7 +161,7 @@ func runTransactions(bootstrap string) error {
 	if every, err := read(ctx, admin, bootstrap, to, kgo.ReadUncommitted()); err != nil || len(every) != written {
 		return fmt.Errorf("%d records, %d were written: %w", len(every), written, err)
 	}
-	offsets, err := admin.FetchOffsets(ctx, to)
+	offsets, err := stableOffsets(ctx, admin, to)
 	if at, found := offsets.Lookup(from, 0); err != nil || !found || at.At != copies {
 		return fmt.Errorf("the group has committed %+v: %w", at, err)
 	}

@@ -90,15 +90,23 @@ final class Transactions {
             try (var next = producer(bootstrap, topic)) {
                 next.beginTransaction();
                 next.send(new ProducerRecord<>(topic, "last"));
+                next.flush();
                 next.commitTransaction();
             }
             try {
                 producer.commitTransaction();
                 throw new AssertionError("two producers have one transactional id");
             } catch (ProducerFencedException | InvalidProducerEpochException fenced) {
-                expected.add("last");
+                // The second producer has the id.
             }
         }
-        equal("committed values", expected, read(bootstrap, partition, "read_committed"));
+        // A commit is answered before its marker is written. Until then, readers see the old values.
+        List<String> seen = List.copyOf(expected);
+        long deadline = System.nanoTime() + DEADLINE.toNanos();
+        while (seen.equals(expected) && System.nanoTime() < deadline) {
+            seen = read(bootstrap, partition, "read_committed");
+        }
+        expected.add("last");
+        equal("committed values", expected, seen);
     }
 }
