@@ -6,6 +6,7 @@ timestamps checked are those that kcat gave. A member of a group says on its sta
 commits now and then: whether it has is asked through confluent-kafka-python.
 """
 
+import os
 import re
 import subprocess
 import tempfile
@@ -90,6 +91,12 @@ def main(bootstrap):
         round_trip(bootstrap, codec)
 
 
+def whole_lines(file):
+    """What kcat has written so far. It shares the file's position, so a seek would move its next write."""
+    text = os.pread(file.fileno(), os.fstat(file.fileno()).st_size, 0).decode()
+    return text[:text.rfind("\n") + 1]
+
+
 class Member:
     """A kcat in a group."""
 
@@ -106,9 +113,7 @@ class Member:
     def poll(self):
         """The lines that are whole by now, as (partition, offset)."""
         time.sleep(0.05)
-        self._output.seek(self._at)
-        text = self._output.read()
-        text = text[:text.rfind("\n") + 1]
+        text = whole_lines(self._output)[self._at:]
         self._at += len(text)
         got = [tuple(map(int, line.split())) for line in text.splitlines()]
         self._read.update({partition: offset + 1 for partition, offset in got})
@@ -116,8 +121,7 @@ class Member:
 
     def partitions(self):
         """Its share, by the last line about it."""
-        self._log.seek(0)
-        said = re.findall(r"rebalanced.*: (\w+): (.*)", self._log.read()) or [("revoked", "")]
+        said = re.findall(r"rebalanced.*: (\w+): (.*)", whole_lines(self._log)) or [("revoked", "")]
         return [int(p) for p in re.findall(r"\[(\d+)\]", said[-1][1])] if said[-1][0] == "assigned" else []
 
     def commit(self):
@@ -128,6 +132,7 @@ class Member:
         while committed != wanted:
             if time.monotonic() > deadline:
                 raise AssertionError(f"wanted offsets {wanted}, committed are {committed}")
+            time.sleep(0.05)
             asked = [TopicPartition(self._topic, partition) for partition in wanted]
             committed = {found.partition: found.offset for found in self._offsets.committed(asked, timeout=10)}
 
