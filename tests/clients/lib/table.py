@@ -68,7 +68,7 @@ def check(outcomes):
         at, end = between(text, mark)
         written = set(text[at:end].splitlines())
         # A reason may name a time or an address: only rows that did not fail are compared to the letter.
-        stale += [line for line in lines if line not in written and "FAIL" not in line and "|  |" not in line]
+        stale += [line for line in lines if line not in written and "FAIL" not in line and "| |" not in line]
     if stale:
         return Outcome("README table", "FAIL", f"{len(stale)} rows differ (--write-table), first: {stale[0]}")
     return Outcome("README table", "PASS")
