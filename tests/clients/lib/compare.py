@@ -86,14 +86,14 @@ class Side:
         made = self.ask("CreateTopics", 7, {"topics": TOPICS, "timeout_ms": 10_000})
         refused = [topic for topic in made["topics"] if topic["error_code"]]
         assert not refused, f"{self.address} refused {refused}"
+        for topic in TOPICS:
+            for partition in range(topic["num_partitions"]):
+                self.await_leader(topic["name"], partition)
         answer = self.ask("Metadata", 12, {"topics": [{"name": topic["name"]} for topic in TOPICS]})
         node = answer["brokers"][0]
         dirs = self.ask("DescribeLogDirs", 4, {"topics": []})["results"]
         self.facts = Facts(self.address, node["node_id"], node["port"], dirs[0]["log_dir"],
                            {topic["name"]: topic["topic_id"] for topic in answer["topics"]})
-        for topic in TOPICS:
-            for partition in range(topic["num_partitions"]):
-                self.await_leader(topic["name"], partition)
         for topic, partition, records in RECORDS:
             answer = self.ask("Produce", 9, {"acks": -1, "timeout_ms": 10_000, "topic_data": [
                 {"name": topic, "partition_data": [{"index": partition, "records": batches.batch(records)}]}]})
@@ -106,6 +106,9 @@ class Side:
             self.answer("FindCoordinator", 4, {"key_type": key_type, "coordinator_keys": ["t"]})
         answer = self.ask("Metadata", 12, {"topics": None})
         self.facts.topics.update({topic["name"]: topic["topic_id"] for topic in answer["topics"]})
+        for topic in answer["topics"]:
+            for partition in topic["partitions"]:
+                self.await_leader(topic["name"], partition["partition_index"])
 
     def create(self, topic):
         """A topic of one partition, which keeps records however old they are."""
