@@ -1,4 +1,4 @@
-"""The three brokers, each a process with a directory of its own, on ports of this run."""
+"""The brokers, each a process with a directory of its own, on ports of this run."""
 
 import concurrent.futures
 import contextlib
@@ -16,6 +16,8 @@ PORT_FIRST, PORT_LAST, PORT_STEP = 23_000, 28_000, 20
 KAFKA_CLUSTER = "4L6g3nShT-eMCtK--X86sw"
 
 OURS, SHIPPED, SYNCED = "streambus", "kafka", "kafka-synced"
+# Two processes of an earlier build. What differs between them is noise.
+OLD, OLD_AGAIN = "old", "old-again"
 
 
 def free_block(after):
@@ -80,15 +82,15 @@ class Broker:
                 self.process.wait()
 
 
-def ours(binary, home, port, more=()):
+def ours(binary, home, port, more=(), name=OURS):
     """Our broker with its defaults, and `more` settings."""
     command = [binary, "start", "--data-dir", home / "data", "--port", port, "--admin-address", f"127.0.0.1:{port + PORT_STEP - 1}",
                "--log-format", "text", "--set", f"listeners.main.core_port_first={port + 1}"]
     command += [word for setting in more for word in ("--set", setting)]
-    return Broker(OURS, command, home, port)
+    return Broker(name, command, home, port)
 
 
-def kafka(kit, home, port, synced, ports=()):
+def kafka(jars, home, port, synced, ports=()):
     """One KRaft node that is broker and controller, with the defaults of its quick start; with `synced` each
     append is followed by a sync of its log. In a cluster, `ports` has the port of every node."""
     settings = {
@@ -113,7 +115,7 @@ def kafka(kit, home, port, synced, ports=()):
     quiet = home / "log4j2.properties"
     quiet.write_text("rootLogger.level=WARN\nrootLogger.appenderRef.out.ref=out\nappender.out.type=Console\n"
                      "appender.out.name=out\nappender.out.layout.type=PatternLayout\n", encoding="utf-8")
-    java = ["java", "-cp", f"{kit.jars}/*", f"-Dlog4j2.configurationFile={quiet}"]
+    java = ["java", "-cp", f"{jars}/*", f"-Dlog4j2.configurationFile={quiet}"]
     format_it = [*java, "kafka.tools.StorageTool", "format", "-t", KAFKA_CLUSTER, "-c", properties]
     format_it += [] if ports else ["--standalone"]
     done = subprocess.run(format_it, capture_output=True, text=True, timeout=READY_S, check=False)
@@ -134,7 +136,7 @@ def kafka_cluster(kit, directory):
         (directory / f"kafka-{node}").mkdir()
     try:
         with concurrent.futures.ThreadPoolExecutor(len(ports)) as pool:
-            starts = [pool.submit(kafka, kit, directory / f"kafka-{node}", port, False, ports)
+            starts = [pool.submit(kafka, kit.jars, directory / f"kafka-{node}", port, False, ports)
                       for node, port in enumerate(ports)]
         yield [start.result() for start in starts]
     finally:
@@ -144,25 +146,29 @@ def kafka_cluster(kit, directory):
 
 
 @contextlib.contextmanager
-def all_three(kit, binary, directory):
-    """Starts them in an empty directory, and ends them with it."""
-    if not binary.exists():
-        raise SystemExit(f"{binary} is not there: cargo build --release")
+def side_by_side(wanted, directory):
+    """Starts brokers in an empty directory, and ends them with it. `wanted` has the binary of each
+    name, or Kafka's jars."""
+    for program in wanted.values():
+        if not program.exists():
+            raise SystemExit(f"{program} is not there: cargo build --release")
     place = directory / f"compare-{os.getpid()}"
     running = []
     try:
         port = PORT_FIRST
-        for name in (OURS, SHIPPED, SYNCED):
+        for name, program in wanted.items():
             home = place / name
             home.mkdir(parents=True)
             port = free_block(port)
-            if name == OURS:
-                running.append(ours(binary, home, port))
+            if name in (SHIPPED, SYNCED):
+                running.append(kafka(program, home, port, name == SYNCED))
             else:
-                running.append(kafka(kit, home, port, name == SYNCED))
+                running.append(ours(program.resolve(), home, port, name=name))
             port += PORT_STEP
         yield running
     finally:
         for broker in running:
-            broker.stop()
+            # The data is deleted next, and Kafka would first sync each of its partitions.
+            broker.process.kill()
+            broker.process.wait()
         shutil.rmtree(place, ignore_errors=True)

@@ -2,7 +2,7 @@
 
 import statistics
 
-from comparison.brokers import OURS, SHIPPED, SYNCED
+from comparison.brokers import OLD, OLD_AGAIN, OURS, SHIPPED, SYNCED
 
 
 def spread(values, digits):
@@ -48,9 +48,9 @@ class Figures:
     def _values(self, row, broker, figure):
         return [run and run[figure] for run in self.runs[row.name].get(broker, [])]
 
-    def ratios(self, row, figure, other):
+    def ratios(self, row, figure, other, own=OURS):
         """Ours over theirs, pair by pair."""
-        pairs = zip(self._values(row, OURS, figure), self._values(row, other, figure))
+        pairs = zip(self._values(row, own, figure), self._values(row, other, figure))
         return [mine / theirs for mine, theirs in pairs if mine and theirs]
 
     def rounds(self):
@@ -75,6 +75,21 @@ class Figures:
             for how in outcomes[0]:
                 mbs, p50, p99 = zip(*(outcome[how] for outcome in outcomes))
                 lines.append(f"| {size:,} B, {how} | {spread(mbs, 0)} | {spread(p50, 3)} | {spread(p99, 3)} |")
+        return "\n".join(lines + [f"\nVOID: {why}" for why in self.void])
+
+    def builds_table(self, rows):
+        """Two builds in Markdown. Times are inverted in the ratios: above 1 is always faster."""
+        lines = [f"{self.when:%Y-%m-%d %H:%M} UTC; {self.machine}; {self.rounds()} interleaved rounds; median (range)", "",
+                 "| Work (acks=all) | old | new | speed, new to old | speed, old to old (A/A) |", "|---|---|---|---|---|"]
+        for row in rows:
+            for figure in next((run for runs in self.runs[row.name].values() for run in runs if run), ()):
+                title = row.title if figure == "rate" else f"{row.title}, {figure}"
+                values = [[v for v in self._values(row, broker, figure) if v] for broker in (OLD, OURS)]
+                cells = [spread(some, 3 if max(some, default=0) < 10 else 0) for some in values]
+                for broker in (OURS, OLD_AGAIN):
+                    ratios = self.ratios(row, figure, OLD, broker)
+                    cells.append(spread([ratio if figure == "rate" else 1 / ratio for ratio in ratios], 2))
+                lines.append(f"| {title}, {row.unit} | {' | '.join(cells)} |")
         return "\n".join(lines + [f"\nVOID: {why}" for why in self.void])
 
     def busy_table(self, rows, busy_name):

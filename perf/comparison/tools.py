@@ -41,9 +41,14 @@ def prepare(jars=True):
     if not client.exists() or client.stat().st_mtime < source.stat().st_mtime:
         run(["gcc", "-O2", "-Wall", f"-I{headers.parent}", source, "-o", client, f"-L{librdkafka / 'src'}",
              f"-Wl,-rpath,{librdkafka / 'src'}", "-lrdkafka"])
+    return Kit(librdkafka, client, kafka_jars() if jars else None)
+
+
+def kafka_jars():
+    """The directory of Kafka's jars. The first call fetches them."""
     kafka = WORK / "kafka-jars"
-    if jars and not kafka.is_dir():
+    if not kafka.is_dir():
         run(["mvn", "-q", "-B", "dependency:copy-dependencies", f"-DoutputDirectory={kafka}.part"],
             cwd=HERE / "kafka")
         pathlib.Path(f"{kafka}.part").rename(kafka)
-    return Kit(librdkafka, client, kafka)
+    return kafka
