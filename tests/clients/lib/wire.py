@@ -230,6 +230,25 @@ class Reader:
         return self.struct(field.fields)
 
 
+def request(api, version, values):
+    """The bytes of a request, with their length."""
+    flexible = version >= api.request.flexible_from
+    head = struct.pack(">hhih", api.key, version, 7, 4) + b"test" + (b"\0" if flexible else b"")
+    frame = head + encode(api.request.fields, values, version, flexible)
+    return struct.pack(">i", len(frame)) + frame
+
+
+def response(api, version, frame):
+    """The fields of an answer."""
+    reader = Reader(frame, version, version >= api.response.flexible_from)
+    assert reader.number(">i") == 7, "another request's answer"
+    if reader.flexible and api.key != API_VERSIONS:
+        reader.uvarint()
+    answer = reader.struct(api.response.fields)
+    assert reader.at == len(frame), f"{len(frame) - reader.at} bytes behind the answer"
+    return answer
+
+
 class Connection:
     """One connection; each call is one request. A broker that closes it raises ConnectionError."""
 
@@ -245,19 +264,14 @@ class Connection:
 
     def ask(self, api, version, values):
         """Sends a request and returns its answer's fields."""
-        flexible = version >= api.request.flexible_from
-        head = struct.pack(">hhih", api.key, version, 7, 4) + b"test" + (b"\0" if flexible else b"")
-        frame = head + encode(api.request.fields, values, version, flexible)
-        self.socket.sendall(struct.pack(">i", len(frame)) + frame)
+        self.socket.sendall(request(api, version, values))
+        return response(api, version, self.frame())
+
+    def frame(self):
+        """Reads an answer, without its length."""
         size = struct.unpack(">i", self.exactly(4))[0]
         assert 0 < size <= ANSWER_BYTES_MAX, f"an answer of {size} bytes"
-        reader = Reader(self.exactly(size), version, version >= api.response.flexible_from)
-        assert reader.number(">i") == 7, "another request's answer"
-        if reader.flexible and api.key != API_VERSIONS:
-            reader.uvarint()
-        answer = reader.struct(api.response.fields)
-        assert reader.at == size, f"{size - reader.at} bytes behind the answer"
-        return answer
+        return self.exactly(size)
 
     def exactly(self, count):
         """Reads so many bytes."""
