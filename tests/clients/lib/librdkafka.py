@@ -10,10 +10,10 @@ import subprocess
 from lib.outcome import Outcome
 
 TABLE = pathlib.Path(__file__).parent.parent / "librdkafka-tests.tsv"
-# The slowest chosen test takes 30 s against Apache Kafka on 2 busy cores.
-TEST_TIMEOUT_S = 150
-# Most tests wait more than they work.
-TESTS_AT_ONCE = 3
+# Ends a test that hangs. The slowest chosen test waits for 110 s.
+TEST_TIMEOUT_S = 300
+# All tests together work for 20 s, and wait for 20 minutes.
+TESTS_AT_ONCE = 8
 # What a test needs of its client. Between two fetches, a client whose queue is full waits for this long, 1 s unless set:
 # 0059 seeks ten times, may wait after each one, and gives itself 10 s.
 CLIENT_SETTINGS = {"0059": "fetch.queue.backoff.ms=1\n"}
