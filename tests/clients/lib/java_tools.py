@@ -221,7 +221,8 @@ class Tools:
         self._log = log
         self._classpath = kafka.classpath()
 
-    def _command(self, tool, words):
+    def command(self, tool, words):
+        """The command line of a tool."""
         known = tool.startswith(("kafka.", PACKAGE))
         return ["java", "-Xmx256m", *kafka.QUICK, *kafka.shared_classes(), "-Dlog4j2.level=ERROR", "-cp",
                 self._classpath, tool if known else PACKAGE + tool, *words]
@@ -234,7 +235,7 @@ class Tools:
                 words = ["--bootstrap-server", names["server"], "--topic", names["d"], "--from-beginning", "--group",
                          f"{names['g']}-{protocol}", "--command-property", f"group.protocol={protocol}"]
                 process = stack.enter_context(subprocess.Popen(
-                    self._command(CONSUMER, words), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=self._log))
+                    self.command(CONSUMER, words), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=self._log))
                 stack.callback(process.terminate)
                 process.stdout.readline()
                 # Nobody reads on: what it prints must not hold it up.
@@ -243,7 +244,7 @@ class Tools:
 
     def run(self, tool, words, lines=""):
         """What a tool prints, and its exit code; -1 if it does not end."""
-        command = self._command(tool, words)
+        command = self.command(tool, words)
         try:
             done = subprocess.run(command, input=lines, capture_output=True, text=True, timeout=CALL_S, check=False)
         except subprocess.TimeoutExpired as error:

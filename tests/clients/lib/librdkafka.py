@@ -12,6 +12,7 @@ from lib.outcome import Outcome
 TABLE = pathlib.Path(__file__).parent.parent / "librdkafka-tests.tsv"
 # Ends a test that hangs. The slowest chosen test waits for 110 s.
 TEST_TIMEOUT_S = 300
+WHOLE_TIMEOUT_S = 900
 # All tests together work for 20 s, and wait for 20 minutes.
 TESTS_AT_ONCE = 8
 # What a test needs of its client. Between two fetches, a client whose queue is full waits for this long, 1 s unless set:
@@ -20,7 +21,7 @@ CLIENT_SETTINGS = {"0059": "fetch.queue.backoff.ms=1\n"}
 # Tests that the runner leaves out when it is to be quick.
 THOROUGH = {"0082"}
 # The group protocols that a test runs with, by the third column of the table.
-PROTOCOLS = {"run": ("classic",), "both": ("classic", "consumer"), "skip": ()}
+PROTOCOLS = {"run": ("classic",), "both": ("classic", "consumer"), "more": (), "skip": ()}
 COLOUR = re.compile(r"\x1b\[[0-9;]*m")
 SUMMARY = re.compile(r"^\| *(\d{4}\S*) +\| +(PASSED|FAILED|SKIPPED|RUNNING) +\| +([\d.]+)s +\| ?(.*)$", re.M)
 FAILURE = re.compile(r'^### Test "\d{4}.*\n(.*)$', re.M)
@@ -35,6 +36,8 @@ def table_rows():
             test, part, run_or_skip, words = line.split("\t")
             if run_or_skip not in PROTOCOLS:
                 raise ValueError(f"{TABLE.name}: {run_or_skip!r} is none of {', '.join(PROTOCOLS)}")
+            if run_or_skip == "more":
+                words = f"on request: {words}"
             rows.append((test, None if part == "-" else part, PROTOCOLS[run_or_skip], words))
     return rows
 
@@ -48,8 +51,8 @@ def run_row(work, bootstrap, logs, test, part, protocols):
     return outcome
 
 
-def run_test(work, bootstrap, logs, test, part, protocol):
-    """A result and, when it did not pass, why."""
+def run_test(work, bootstrap, logs, test, part, protocol, whole=False):
+    """A result and, when it did not pass, why. `whole` leaves out no slow part of the test."""
     name = test if part is None else f"{test} {part}"
     place = logs / re.sub(r"\W+", "-", f"{name} {protocol}")
     place.mkdir(parents=True, exist_ok=True)
@@ -68,15 +71,16 @@ def run_test(work, bootstrap, logs, test, part, protocol):
     if part:
         environment["SUBTESTS"] = part
     # -Q: less data; -E: without sockem; -L: without local tests; -K: without known issues.
-    command = [f"{work}/tests/test-runner", "-p1", "-E", "-L", "-K"]
-    if part is None and test not in THOROUGH:
+    command = [f"{work}/tests/test-runner", "-p1", "-L", "-K", *([] if whole else ["-E"])]
+    timeout_s = WHOLE_TIMEOUT_S if whole else TEST_TIMEOUT_S
+    if not whole and part is None and test not in THOROUGH:
         command.append("-Q")  # which would leave some of the parts out
     with open(place / "log", "w+", errors="replace") as log:
         try:
             code = subprocess.run(command, cwd=f"{work}/tests", env=environment, stdin=subprocess.DEVNULL,
-                                  stdout=log, stderr=log, timeout=TEST_TIMEOUT_S, check=False).returncode
+                                  stdout=log, stderr=log, timeout=timeout_s, check=False).returncode
         except subprocess.TimeoutExpired:
-            return Outcome(name, "FAIL", f"took more than {TEST_TIMEOUT_S} s")
+            return Outcome(name, "FAIL", f"took more than {timeout_s} s")
         log.seek(0)
         text = COLOUR.sub("", log.read())
     return judge(name, part, code, text)
