@@ -56,7 +56,9 @@ def run_test(work, bootstrap, logs, test, part, protocol, whole=False):
     name = test if part is None else f"{test} {part}"
     place = logs / re.sub(r"\W+", "-", f"{name} {protocol}")
     place.mkdir(parents=True, exist_ok=True)
-    (place / "test.conf").write_text(f"bootstrap.servers={bootstrap}\n" + CLIENT_SETTINGS.get(test, ""))
+    # The library would replace the runner's seed by one of only 1,000. Two runs could then draw the same topics.
+    settings = f"bootstrap.servers={bootstrap}\nenable.random.seed=false\n"
+    (place / "test.conf").write_text(settings + CLIENT_SETTINGS.get(test, ""))
     environment = {
         **os.environ,
         "BROKERS": bootstrap,
