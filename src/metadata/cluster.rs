@@ -38,8 +38,8 @@ pub struct InSyncChange {
 
 impl PartitionPlace {
     /// The place without `node` in the in-sync set. If it was the leader, the best other copy leads
-    /// that is in sync. If it was alone in the set, an eligible copy in service leads. `None` if the
-    /// set stays as it is, because the node is not in it or there is no other copy.
+    /// that is in sync. If it was alone in the set, an eligible copy in service leads. `None` if
+    /// the set stays as it is, because the node is not in it or there is no other copy.
     pub(super) fn without(&self, node: NodeId, image: &Image) -> Option<PartitionPlace> {
         if !self.in_sync.contains(&node) {
             return None;
@@ -180,8 +180,8 @@ pub(super) fn register(
         if planted::on("reuse-the-leader-epoch") && is_whole {
             return None;
         }
-        // A leader may have lost records that were not durable, and that its followers have. So what
-        // it writes from now on needs another epoch.
+        // A leader may have lost records that were not durable, and that its followers have. So
+        // what it writes from now on needs another epoch.
         let led_anew = || (place.leader == node).then(|| place.led_by(node));
         let without = || place.without_lost(node, image);
         let place = (!is_whole).then(without).flatten().or_else(led_anew)?;

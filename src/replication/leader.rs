@@ -174,7 +174,8 @@ impl Connected {
         frames.send(stream).await
     }
 
-    /// Reads for the partitions that are behind, one after the other. The others do not wait for it.
+    /// Reads for the partitions that are behind, one after the other. The others do not wait for
+    /// it.
     async fn keep_catching_up(&self, queue: &Outbox) {
         loop {
             for key in queue.next().await {

@@ -19,16 +19,10 @@ const IDIOMS: [(&str, &str); 10] = [
     ("whence", "from where"),
 ];
 
-/// Folders whose older comments do not follow these rules yet.
-const EXEMPT: [&str; 2] = ["src/kafka/", "src/rules/"];
-
 /// The files that must follow the rules. This one contains the idioms.
 fn checked() -> impl Iterator<Item = Source> {
     let all = FOLDERS.into_iter().flat_map(sources);
-    all.filter(|source| {
-        let exempt = EXEMPT.iter().any(|folder| source.path.starts_with(folder));
-        !exempt && source.path != "tests/tidy/comments.rs"
-    })
+    all.filter(|source| source.path != "tests/tidy/comments.rs")
 }
 
 #[test]

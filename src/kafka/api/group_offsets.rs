@@ -291,8 +291,8 @@ mod tests {
 
     #[test]
     fn large_requests_are_handled_in_turns() {
-        // Proves that all topics and partitions are there once and in order, that no turn has more than it may, and that a
-        // request without topics has its turn.
+        // Proves that all topics and partitions are there once and in order, that no turn has more
+        // than it may, and that a request without topics has its turn.
         let topic = |name: &'static str, partitions: i32| OffsetFetchRequestTopics {
             name: name.into(),
             partition_indexes: (0..partitions).collect(),

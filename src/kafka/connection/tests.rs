@@ -143,7 +143,7 @@ fn accepting(shard: Rc<Shard>, config: Config, address: SocketAddr) -> Rc<Broker
     broker
 }
 
-/// Produces for ever and wants no answers.
+/// Produces forever and wants no answers.
 async fn flood(address: SocketAddr) {
     let stream = Stream::connect(address).await.unwrap();
     loop {
@@ -332,7 +332,7 @@ async fn for_another_core(_: DiskFaults, address: SocketAddr) {
     until("all are counted", all_count).await;
     drop(stream);
     until("the connection is gone", || broker.open.get() == 0).await;
-    assert!(all_count(), "they count all the same");
+    assert!(all_count(), "they count anyway");
     serve_meshes(&owner, &broker);
     until_taken(&lane, &owner, &broker, UNANSWERED).await;
 }

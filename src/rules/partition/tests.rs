@@ -231,8 +231,9 @@ fn a_transaction_begins_with_a_verified_batch() {
 
 #[test]
 fn what_was_verified_counts_for_one_transaction() {
-    // Proves that an answer of the coordinator that arrives after the transaction's end begins no transaction that nobody
-    // would end: whether the partition remembers the marker, or has forgotten the producer, or was led elsewhere since.
+    // Proves that an answer of the coordinator that arrives after the transaction's end begins no
+    // transaction that nobody would end: whether the partition remembers the marker, or has
+    // forgotten the producer, or was led elsewhere since.
     type Meanwhile = fn(&mut Partition);
     let ended: Meanwhile = |partition| {
         end(partition, &marker(1, 0, ControlKind::Abort, 70));
@@ -313,8 +314,8 @@ fn offsets_of_a_group_have_no_sequence() {
 
 #[test]
 fn open_transactions_hold_readers_of_committed_records_back() {
-    // Proves the last stable offset over two transactions that overlap: it passes neither, and a marker only once that is
-    // committed itself.
+    // Proves the last stable offset over two transactions that overlap: it passes neither, and a
+    // marker only once that is committed itself.
     let mut partition = empty();
     let stable = |partition: &Partition| partition.last_stable_offset().0;
     append(&mut partition, &plain(2));
@@ -352,8 +353,9 @@ fn a_transaction_before_the_log_start_holds_nobody_back() {
 
 #[test]
 fn markers_are_judged_by_the_table() {
-    // Proves who may end a transaction: (marker, the leader epoch it was sent to, whether its epoch is new, verdict) for
-    // producer 1, whose transaction of epoch 4 is open after one that decision 70 ended, and producer 2, which is unknown.
+    // Proves who may end a transaction: (marker, the leader epoch it was sent to, whether its epoch
+    // is new, verdict) for producer 1, whose transaction of epoch 4 is open after one that decision
+    // 70 ended, and producer 2, which is unknown.
     let mut partition = Partition::new(LeaderEpoch(3), Offset(0), Offset(0), Producers::default());
     append_verified(&mut partition, &transactional(1, 4, 0));
     end(&mut partition, &marker(1, 4, ControlKind::Commit, 70));
@@ -431,8 +433,8 @@ fn a_refused_batch_fences_nobody() {
 
 #[test]
 fn a_marker_that_comes_twice_ends_one_transaction() {
-    // Proves that a late copy leaves the next transaction of a producer open that keeps its epoch, also after an operator
-    // ended one with a wrong coordinator epoch, and after a restart.
+    // Proves that a late copy leaves the next transaction of a producer open that keeps its epoch,
+    // also after an operator ended one with a wrong coordinator epoch, and after a restart.
     let mut partition = empty();
     let decided = marker(1, 0, ControlKind::Commit, 70);
     append_verified(&mut partition, &transactional(1, 0, 0));
@@ -466,8 +468,8 @@ fn a_marker_that_comes_twice_ends_one_transaction() {
 
 #[test]
 fn an_epoch_begins_with_its_marker() {
-    // Proves that with a new epoch for each transaction nothing of the ended one comes late, and that the next one begins
-    // with sequence 0.
+    // Proves that with a new epoch for each transaction nothing of the ended one comes late, and
+    // that the next one begins with sequence 0.
     let mut partition = empty();
     append_verified(&mut partition, &transactional(1, 6, 0));
     let ended = marker(1, 7, ControlKind::Commit, 70);
@@ -499,9 +501,9 @@ fn a_hanging_transaction_is_not_committed_with_the_next() {
 
 #[test]
 fn readers_learn_of_the_aborted_transactions_in_their_range() {
-    // Proves which aborted transactions a fetch has to name: (from, until, their producers). In the log are records of 1, 2
-    // and 3 at 0, 1 and 2, and the ends of 2 at 3 (aborted), 1 at 4 (aborted), 3 at 5 (committed), then a record of 4 at 6
-    // and its end at 7 (aborted).
+    // Proves which aborted transactions a fetch has to name: (from, until, their producers). In the
+    // log are records of 1, 2 and 3 at 0, 1 and 2, and the ends of 2 at 3 (aborted), 1 at 4
+    // (aborted), 3 at 5 (committed), then a record of 4 at 6 and its end at 7 (aborted).
     let mut partition = empty();
     for id in 1..=3 {
         append_verified(&mut partition, &transactional(id, 0, 0));

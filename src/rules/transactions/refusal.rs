@@ -21,9 +21,10 @@
 //! | `ILLEGAL_GENERATION` | `TxnOffsetCommit` | abort | abort | abort |
 //! | `INVALID_TRANSACTION_TIMEOUT`, `POLICY_VIOLATION` | `InitProducerId` | fatal | fatal, retry | fatal |
 //!
-//! Two consequences differ from Kafka. A transaction that took too long costs its producer that transaction and nothing
-//! more, where Kafka ends the producer with `PRODUCER_FENCED`: with v1 the producer is told `UNKNOWN_PRODUCER_ID` and asks
-//! for a new epoch, with v2 `TRANSACTION_ABORTABLE`, and its abort gives it one. And `AddPartitionsToTxn` never answers
+//! Two consequences differ from Kafka. A transaction that took too long costs its producer that
+//! transaction and nothing more, where Kafka ends the producer with `PRODUCER_FENCED`: with v1 the
+//! producer is told `UNKNOWN_PRODUCER_ID` and asks for a new epoch, with v2
+//! `TRANSACTION_ABORTABLE`, and its abort gives it one. And `AddPartitionsToTxn` never answers
 //! `TRANSACTION_ABORTABLE` with v1, because Java would abort and go on in the old epoch, forever.
 
 use streambus_proto::error_code::ErrorCode;

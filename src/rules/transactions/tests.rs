@@ -204,8 +204,9 @@ fn refused(refusal: Refusal) -> TransactionAnswer {
 
 #[test]
 fn a_transaction_ends_with_its_markers() {
-    // Proves the way of a transaction with v2 and v1: the end is answered with the decision, markers go to each partition
-    // with what the decision was, and the next transaction waits for them.
+    // Proves the way of a transaction with v2 and v1: the end is answered with the decision,
+    // markers go to each partition with what the decision was, and the next transaction waits for
+    // them.
     for (version, epoch_after) in [(V2, 1), (V1, 0)] {
         let mut rig = Rig::new();
         assert_eq!(rig.init(None), is(1, 0));
@@ -303,8 +304,8 @@ fn an_end_is_answered_by_the_table() {
 
 #[test]
 fn a_new_instance_fences_the_one_before() {
-    // Proves that `InitProducerId` aborts what is open, is answered once that is done, and leaves the old instance nothing
-    // to do, neither before nor after.
+    // Proves that `InitProducerId` aborts what is open, is answered once that is done, and leaves
+    // the old instance nothing to do, neither before nor after.
     let mut rig = Rig::new();
     let old = producer(1, 0);
     rig.init(None);
@@ -325,8 +326,9 @@ fn a_new_instance_fences_the_one_before() {
 
 #[test]
 fn a_producer_goes_on_with_the_next_epoch() {
-    // Proves KIP-360: whoever names its producer id and epoch gets the next one, also if it asks again because the answer
-    // was lost; not once it has begun a transaction in the new epoch, for then the question is late.
+    // Proves KIP-360: whoever names its producer id and epoch gets the next one, also if it asks
+    // again because the answer was lost; not once it has begun a transaction in the new epoch, for
+    // then the question is late.
     let mut rig = Rig::new();
     let first = producer(1, 0);
     rig.init(None);
@@ -345,8 +347,8 @@ fn a_producer_goes_on_with_the_next_epoch() {
 
 #[test]
 fn used_up_epochs_lead_to_a_new_producer_id() {
-    // Proves that no epoch above the last one reaches a client: at an end, at an abort by timeout, and at a start, each also
-    // when it is asked again.
+    // Proves that no epoch above the last one reaches a client: at an end, at an abort by timeout,
+    // and at a start, each also when it is asked again.
     let at_the_last_epoch = || {
         let mut rig = Rig::new();
         rig.init(None);
@@ -387,8 +389,8 @@ fn used_up_epochs_lead_to_a_new_producer_id() {
 
 #[test]
 fn a_transaction_that_takes_too_long_is_aborted() {
-    // Proves that its producer loses the transaction and nothing else: with v2 its abort gives it a new epoch, with v1 it
-    // asks for one. Neither adds to a transaction that is over.
+    // Proves that its producer loses the transaction and nothing else: with v2 its abort gives it a
+    // new epoch, with v1 it asks for one. Neither adds to a transaction that is over.
     for version in [V1, V2] {
         let mut rig = Rig::new();
         rig.init(None);
@@ -444,7 +446,8 @@ fn the_next_transaction_waits_for_a_second() {
 
 #[test]
 fn markers_are_sent_until_they_are_written() {
-    // Proves that a failure is tried again, later each time, that silence is, and that what comes twice or late is ignored.
+    // Proves that a failure is tried again, later each time, that silence is, and that what comes
+    // twice or late is ignored.
     let mut rig = Rig::new();
     rig.init(None);
     rig.ask(add(producer(1, 0), &[0, 1], V1));
@@ -483,8 +486,8 @@ fn markers_are_sent_until_they_are_written() {
 
 #[test]
 fn a_new_coordinator_goes_on_where_the_log_ends() {
-    // Proves recovery: markers of a decided transaction are sent again with the same decision, and an open one keeps the
-    // time that it has left.
+    // Proves recovery: markers of a decided transaction are sent again with the same decision, and
+    // an open one keeps the time that it has left.
     let mut rig = Rig::new();
     rig.init(None);
     rig.begin(producer(1, 0), V2);

@@ -89,8 +89,8 @@ async fn keep_restarting(scene: Rc<Scene>, number: usize) {
     }
 }
 
-/// Starts a node again after a while. It may fail to start for a fault that still holds: somebody tries
-/// again later.
+/// Starts a node again after a while. It may fail to start for a fault that still holds: somebody
+/// tries again later.
 async fn restart(scene: &Rc<Scene>, node: &Node) {
     sleep(scene.trouble.time(
         0,

@@ -94,8 +94,8 @@ impl Client {
         self.describe_configs_at(resource.broker(), resource, with_documentation)
     }
 
-    /// As [`Client::describe_configs`], but asks any broker. Of another broker, StreamBus knows only
-    /// what was set while it ran. Kafka refuses this.
+    /// As [`Client::describe_configs`], but asks any broker. Of another broker, StreamBus knows
+    /// only what was set while it ran. Kafka refuses this.
     ///
     /// # Errors
     /// [`ClientError::Refused`].

@@ -245,7 +245,7 @@ impl Model {
         for ticket in waiting {
             assert!(
                 self.stage.answer(ticket).is_some(),
-                "{ticket:?} waits for ever"
+                "{ticket:?} waits forever"
             );
         }
         self.check_replay();

@@ -1,5 +1,5 @@
-//! A transactional producer that does what Java's and librdkafka's do: it repeats what is not answered, aborts what fails,
-//! and asks for a new epoch where it has to.
+//! A transactional producer that does what Java's and librdkafka's do: it repeats what is not
+//! answered, aborts what fails, and asks for a new epoch where it has to.
 
 use std::time::Duration;
 

@@ -1,9 +1,10 @@
 //! Producers, a coordinator and partitions over a network that loses, repeats and delays, where each may crash at any
 //! moment. Whatever happens, each transaction ends everywhere alike.
 //!
-//! The coordinator and the partitions have logs whose last records are not committed yet; a crash loses those, or not.
-//! A client's requests to the coordinator come in order where the protocol needs it: with transactions v1 nothing else
-//! tells a late request from one of the next transaction, and nothing ever tells an old `InitProducerId` from a new one.
+//! The coordinator and the partitions have logs whose last records are not committed yet; a crash
+//! loses those, or not. A client's requests to the coordinator come in order where the protocol
+//! needs it: with transactions v1 nothing else tells a late request from one of the next
+//! transaction, and nothing ever tells an old `InitProducerId` from a new one.
 
 mod client;
 mod coordinator;
@@ -350,9 +351,10 @@ fn draw_version(dice: &mut Dice) -> TransactionVersion {
 
 #[test]
 fn each_transaction_ends_everywhere_alike() {
-    // Proves, over random histories: one outcome for each transaction in all partitions, the one that its client was told;
-    // no record of an aborted one is ever shown as committed; nothing late ends the next transaction; everything becomes
-    // stable in the end; and the log always gives the coordinator's state.
+    // Proves, over random histories: one outcome for each transaction in all partitions, the one
+    // that its client was told; no record of an aborted one is ever shown as committed; nothing
+    // late ends the next transaction; everything becomes stable in the end; and the log always
+    // gives the coordinator's state.
     let seeds =
         std::env::var("STREAMBUS_TRANSACTION_SEEDS").map_or(300, |text| text.parse().unwrap());
     let first = std::env::var("STREAMBUS_TRANSACTION_SEED").map_or(0, |text| text.parse().unwrap());

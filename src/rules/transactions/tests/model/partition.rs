@@ -1,4 +1,5 @@
-//! A partition with its leader: a log, what of it is committed, and the lines of producers that wait for the coordinator.
+//! A partition with its leader: a log, what of it is committed, and the lines of producers that
+//! wait for the coordinator.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
