@@ -80,7 +80,7 @@ const fn bug_of_clusters(name: &'static str, breaks: Rule, within: u64) -> Bug {
 }
 
 /// Every bug there is.
-pub const BUGS: [Bug; 38] = [
+pub const BUGS: [Bug; 36] = [
     bug("acknowledge-before-sync", Rule::LostWrite, 100),
     bug("skip-wal-crc", Rule::Garbage, 400),
     bug_of_decay("skip-table-crc", Rule::Garbage, 40),
@@ -117,8 +117,6 @@ pub const BUGS: [Bug; 38] = [
     bug_of_clusters("cut-repeats-aborted", Rule::Garbage, 300),
     bug_of_clusters("lease-never-ends", Rule::HighWatermark, 300),
     bug_of_clusters("snapshot-misses-a-delta", Rule::Metadata, 300),
-    bug_of_clusters("coordinate-before-committed", Rule::LostCommit, 300),
-    bug_of_clusters("trust-an-older-epoch", Rule::TwoValues, 300),
 ];
 
 /// Runs seeds from `first` on with a bug until one tells that its rule is broken, at most `seeds` of those that may

@@ -168,12 +168,6 @@ impl<N: Copy + Ord> Replicas<N> {
                 .max()?;
             return Some(fastest.min(own_end));
         }
-        if planted::on("trust-an-older-epoch")
-            && self.followers.is_empty()
-            && self.in_sync.len() > 1
-        {
-            return Some(self.epoch_start.min(own_end));
-        }
         self.lowest(own_end, in_sync_min, |follower| follower.durable_end)
     }
 
