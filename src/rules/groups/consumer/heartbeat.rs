@@ -78,7 +78,7 @@ pub(crate) enum Sender {
 
 /// Checks the fields of a request, whatever the state of the group.
 pub(crate) fn check(
-    version: i16,
+    caller: &Caller<'_>,
     request: &ConsumerGroupHeartbeatRequest<'_>,
     settings: &GroupSettings,
 ) -> Result<(), Refusal> {
@@ -88,7 +88,7 @@ pub(crate) fn check(
         return Err(Refusal::new(ErrorCode::UnsupportedVersion, message));
     }
     let epoch = request.member_epoch;
-    let names_itself = version >= OWN_ID_FROM || epoch > JOIN || epoch == LEAVE;
+    let names_itself = caller.version >= OWN_ID_FROM || epoch > JOIN || epoch == LEAVE;
     if names_itself && request.member_id.is_empty() {
         return invalid("MemberId can't be empty.");
     }
@@ -103,6 +103,12 @@ pub(crate) fn check(
     }
     check_lengths(request)?;
     match epoch {
+        // librdkafka 2.12 may join with only the fields that changed, if it subscribes soon after
+        // it left. INVALID_REQUEST is fatal to it. After this error it joins with all fields.
+        JOIN if request.topic_partitions.is_none() && is_librdkafka(caller) => {
+            let message = "TopicPartitions is missing: join again with all fields.";
+            return Err(Refusal::new(ErrorCode::FencedMemberEpoch, message));
+        }
         JOIN if request.rebalance_timeout_ms == -1 => {
             return invalid("RebalanceTimeoutMs must be provided when joining.");
         }
@@ -142,6 +148,11 @@ pub(crate) fn check(
     let known = assignors().collect::<Vec<_>>().join(", ");
     let message = format!("ServerAssignor {wanted} is not supported, but these are: {known}.");
     Err(Refusal::new(ErrorCode::UnsupportedAssignor, message))
+}
+
+/// Whether the client gave the name of librdkafka, or of one of its common bindings.
+fn is_librdkafka(caller: &Caller<'_>) -> bool {
+    caller.software.contains("rdkafka") || caller.software.starts_with("confluent-kafka")
 }
 
 fn check_lengths(request: &ConsumerGroupHeartbeatRequest<'_>) -> Result<(), Refusal> {

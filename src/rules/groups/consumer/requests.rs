@@ -20,7 +20,7 @@ impl Groups {
         context: &Context<'_>,
     ) -> Outcome {
         let refused = |refusal: Refusal| Answer::ConsumerHeartbeat(refusal.response());
-        if let Err(refusal) = heartbeat::check(caller.version, request, &self.settings) {
+        if let Err(refusal) = heartbeat::check(caller, request, &self.settings) {
             return self.answer(caller.ticket, refused(refusal));
         }
         let id = &*request.group_id;

@@ -234,6 +234,23 @@ fn requests_that_make_no_sense_are_refused() {
 }
 
 #[test]
+fn librdkafka_is_told_to_repeat_an_incomplete_join() {
+    // Proves that the error is not fatal to librdkafka, and is Kafka's for other clients.
+    let mut stage = stage();
+    for (software, error) in [
+        ("librdkafka", ErrorCode::FencedMemberEpoch),
+        ("confluent-kafka-python", ErrorCode::FencedMemberEpoch),
+        ("apache-kafka-java", ErrorCode::InvalidRequest),
+    ] {
+        let beat = Beat {
+            software,
+            ..Beat::of("m", 0)
+        };
+        assert_eq!(stage.beat(beat).error, error, "{software}");
+    }
+}
+
+#[test]
 fn whoever_is_silent_or_holds_on_is_taken_out() {
     // Proves both deadlines of a member: its session, and the time to give partitions back.
     let mut stage = stage();
