@@ -16,6 +16,7 @@ use streambus_proto::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Topic
 use streambus_proto::records::{
     BatchBuilder, BatchView, Codec, ControlKind, EndTransactionMarker, NewRecord,
 };
+use streambus_rules::lease::Lease;
 use streambus_rules::partition::Isolation;
 use streambus_rules::partition::producers::TransactionEnd;
 use streambus_shards::probe::thread_cpu_time;
@@ -103,14 +104,18 @@ fn core_knowing(
     seed: MeshSeed<AnyAsk, AnyAnswer>,
     lanes: Vec<OpenedLane>,
 ) -> Rc<Shard> {
-    Shard::new(
+    let shard = Shard::new(
         seed.grow(),
         view,
         lanes,
         None,
         Rc::new(CoreMetrics::new(&Registry::new(), 0, 1)),
         Space::new("/nowhere".into(), 0),
-    )
+    );
+    // No controller renews it.
+    let lease = Lease::until(Duration::from_hours(10_000));
+    shard.cluster.lease.set(lease);
+    shard
 }
 
 pub(crate) fn absorb(shard: &Rc<Shard>, change: Change) {
