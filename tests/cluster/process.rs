@@ -309,7 +309,15 @@ pub(crate) fn refused(data_dir: &Path, settings: &[(&str, &str)]) -> (Output, St
 }
 
 fn told(command: &mut Command) -> (Output, String) {
-    let output = command.output().unwrap();
+    let command = command.stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut process = command.spawn().unwrap();
+    let deadline = Instant::now() + PATIENCE;
+    while process.try_wait().unwrap().is_none() && Instant::now() < deadline {
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    // A broker that starts after all must fail its test, and not keep it waiting forever.
+    process.kill().unwrap();
+    let output = process.wait_with_output().unwrap();
     let errors = String::from_utf8_lossy(&output.stderr).into_owned();
     (output, errors)
 }

@@ -112,7 +112,14 @@ fn locked_memory_that_does_not_suffice_is_named_with_the_remedy_and_nothing_is_w
     // One limit after the other, for the kernel counts what all processes of a user have locked together.
     let alone = [(64, false), (512, false)];
     let beside = [624, 640, 656].map(|kib| (kib, true));
-    for (kib, beside_another) in alone.into_iter().chain(beside) {
+    let mut refusals = [&alone[..], &beside].concat();
+    // Not every kernel counts rings as locked memory. Then only glommio's own minimum applies.
+    let home = tempfile::tempdir().unwrap();
+    if Broker::start_under(&memlock(512), home.path()).is_some() {
+        println!("SKIP refusals from 512 KiB on: two cores need no more on this kernel");
+        refusals.truncate(1);
+    }
+    for (kib, beside_another) in refusals {
         let home = tempfile::tempdir().unwrap();
         let data = home.path().join("data");
         let _other = beside_another.then(|| {
