@@ -9,6 +9,8 @@ const SYNC_MAX: Duration = Duration::from_millis(200);
 const TIMES_THE_MEDIAN: u32 = 10;
 /// How long a disk must be slow before it counts as slow.
 const SLOW_FOR: Duration = Duration::from_secs(5);
+/// The syncs of a slow disk vary. Fast ones for less than this do not interrupt [`SLOW_FOR`].
+const DIP_MAX: Duration = Duration::from_secs(1);
 /// How long it must be fast before it counts as fast again.
 const FAST_FOR: Duration = Duration::from_mins(1);
 
@@ -41,6 +43,11 @@ impl<N: Copy + Ord> SlowDisks<N> {
             && self
                 .median_without(node)
                 .is_some_and(|median| sync / TIMES_THE_MEDIAN > median);
+        let was_just_slow =
+            |disk: &Disk| disk.is_slow && now.saturating_sub(disk.reported) < DIP_MAX;
+        if !is_slow && self.0.get(&node).is_some_and(was_just_slow) {
+            return None;
+        }
         let same = self.0.get(&node).filter(|disk| disk.is_slow == is_slow);
         let since = same.map_or(now, |disk| disk.since);
         self.0.insert(
@@ -69,6 +76,18 @@ impl<N: Copy + Ord> SlowDisks<N> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn single_fast_syncs_do_not_hide_a_slow_disk() {
+        let mut disks = SlowDisks::default();
+        let found = (0..100).find(|tenths| {
+            let now = Duration::from_millis(tenths * 100);
+            let sync = Duration::from_millis(if tenths % 10 == 9 { 100 } else { 500 });
+            disks.reported(1, Duration::from_millis(1), now);
+            disks.reported(0, sync, now) == Some(true)
+        });
+        assert_eq!(found, Some(50));
+    }
 
     #[test]
     fn a_disk_is_slow_beside_others_and_for_a_while() {
