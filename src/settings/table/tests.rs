@@ -138,6 +138,8 @@ fn a_setting_has_one_unit_under_all_its_names() {
     // Proves that a value means the same in the file and to Kafka's tools: names say their unit.
     const UNITS: [&str; 7] = ["us", "ms", "seconds", "minutes", "hours", "bytes", "ratio"];
     let unit = |name: &str| {
+        // Kafka does not name the unit of its throttles.
+        let name = name.replace("throttled.rate", "bytes.per.second");
         let words = name.split(['.', '_']).collect::<Vec<_>>();
         UNITS.into_iter().find(|unit| words.contains(unit))
     };
