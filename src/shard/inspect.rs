@@ -12,8 +12,9 @@ use streambus_proto::records::{
     BatchRewrite, BatchView, Codec, DecompressLimits, Progress, RecordScan, RecordsError,
     STEP_BYTES,
 };
-use streambus_shards::{Buf, yield_if_needed};
+use streambus_shards::Buf;
 
+use super::LongWork;
 use super::asks::AppendRefusal;
 use super::contents::{Contents, RecordRules, unsound};
 use crate::error;
@@ -190,6 +191,7 @@ impl Inspection {
         let mut rewrite = self
             .codec
             .map(|codec| BatchRewrite::new(batch, codec, level));
+        let mut work = LongWork::default();
         loop {
             let progress = scan.step(|record| contents.see(record));
             let progress = progress.map_err(|error| unsound(&error))?;
@@ -197,13 +199,13 @@ impl Inspection {
                 for records in scan.chunk().chunks(REWRITE_STEP_BYTES) {
                     rewrite.write(records);
                     self.check_size(rewrite.bytes())?;
-                    yield_if_needed().await;
+                    work.yield_if_needed().await;
                 }
             }
             if progress == Progress::Done {
                 break;
             }
-            yield_if_needed().await;
+            work.yield_if_needed().await;
         }
         let max_timestamp = contents.verdict()?;
         match rewrite {

@@ -12,6 +12,7 @@
 //! | what other nodes are asked | [`elsewhere`] |
 //! | who waits for a commit or for records | `waiters` |
 //! | what a core does in the background | `upkeep` |
+//! | how long work lets other clients through | `long_work` |
 
 mod append;
 pub mod asks;
@@ -24,6 +25,7 @@ mod inspect;
 mod lanes;
 mod leader_log;
 mod lifecycle;
+mod long_work;
 mod producers;
 mod refused;
 mod roles;
@@ -58,6 +60,7 @@ use lanes::Lanes;
 pub use lanes::OpenedLane;
 pub use leader_log::LeaderLog;
 use lifecycle::Lifecycle;
+pub(crate) use long_work::LongWork;
 use producers::KnownProducers;
 use roles::Observers;
 pub use roles::{Handled, LeadershipObserver};

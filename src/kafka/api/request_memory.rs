@@ -7,9 +7,9 @@
 //! of APIs says what an entry of each API costs.
 
 use streambus_proto::api::ApiKey;
-use streambus_shards::yield_now;
 
 use super::table::Row;
+use crate::shard::LongWork;
 
 /// Entries that a handler processes before other tasks of its core run: about 100 µs.
 const ENTRIES_PER_STEP: usize = 256;
@@ -115,6 +115,7 @@ impl RequestMemory {
 #[derive(Debug, Default)]
 pub(crate) struct Steps {
     taken: usize,
+    work: LongWork,
 }
 
 impl Steps {
@@ -130,7 +131,7 @@ impl Steps {
         self.taken += entries;
         if self.taken > ENTRIES_PER_STEP {
             self.taken = 0;
-            yield_now().await;
+            self.work.yield_now().await;
         }
     }
 }

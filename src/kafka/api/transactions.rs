@@ -200,11 +200,15 @@ async fn add_partitions(
         }
     }
     if codes.iter().all(|code| *code == 0) {
-        codes = ask_for(call, transaction, &partitions).await;
+        codes = ask_for(call, transaction, &partitions, steps).await;
     } else {
         for code in codes.iter_mut().filter(|code| **code == 0) {
             *code = ErrorCode::OperationNotAttempted.into();
         }
+    }
+    // Freeing all names at once can take milliseconds.
+    while partitions.pop().is_some() {
+        steps.next().await;
     }
     let flexible_from = AddPartitionsToTxnResponse::FLEXIBLE_FROM;
     let mut codes = codes.into_iter();
@@ -233,6 +237,7 @@ async fn ask_for(
     call: &Call,
     transaction: &AddPartitionsToTxnTransaction<'_>,
     partitions: &[TopicPartition],
+    steps: &mut Steps,
 ) -> Vec<i16> {
     let asker = Asker::AddPartitionsToTxn(call.version);
     let producer = ProducerIdAndEpoch {
@@ -241,6 +246,7 @@ async fn ask_for(
     };
     let mut codes = Vec::with_capacity(partitions.len());
     for some in partitions.chunks(ADDED_AT_ONCE) {
+        steps.take(some.len()).await;
         let request = if transaction.verify_only {
             TransactionRequest::Verify {
                 producer,

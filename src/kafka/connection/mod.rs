@@ -25,11 +25,12 @@ use std::time::Duration;
 use streambus_ops::RefusalReason;
 use streambus_proto::frame::{LENGTH_BYTES, frame_length};
 use streambus_shards::sync::{Notify, either};
-use streambus_shards::{Buf, BufMut, Stream, now, spawn, timeout, yield_now};
+use streambus_shards::{Buf, BufMut, Stream, now, spawn, timeout};
 
 use crate::kafka::api::dispatch::{Answer, CloseReason, Later, check_announced, dispatch};
 use crate::kafka::api::response::Slices;
 use crate::kafka::broker::Broker;
+use crate::shard::LongWork;
 use conn::Conn;
 use in_flight::Charge;
 use patience::{Patience, READ_STEP_BYTES, WRITE_STEP_BYTES};
@@ -266,6 +267,7 @@ impl FrameReader {
         let limits = broker.limits_config();
         let idle = Duration::from_millis(limits.idle_timeout_ms);
         let slow = Duration::from_millis(limits.request_read_timeout_ms);
+        let mut work = LongWork::default();
         loop {
             let filled = self.buf.as_ref().map(BufMut::as_slice).unwrap_or_default();
             if filled.is_empty() {
@@ -304,7 +306,7 @@ impl FrameReader {
                 .map_err(|_| Ended::SlowRequest(slow))??;
             // If the client is fast, the next bytes are already there and reading never waits.
             if wanted > COPIED_PER_STEP {
-                yield_now().await;
+                work.yield_now().await;
             }
         }
     }
@@ -343,10 +345,11 @@ impl FrameReader {
             self.grown = Some(charge);
         }
         let mut larger = BufMut::with_capacity(bytes);
+        let mut work = LongWork::default();
         for part in buf.as_slice().chunks(COPIED_PER_STEP) {
             larger.extend_from_slice(part);
             if came > COPIED_PER_STEP {
-                yield_now().await;
+                work.yield_now().await;
             }
         }
         *buf = larger;

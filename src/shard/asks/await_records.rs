@@ -11,8 +11,8 @@ use streambus_storage::PartitionKey;
 
 use super::owners::{AboutPartition, let_others_run};
 use super::{Ask, ReadFrom};
-use crate::shard::Shard;
 use crate::shard::waiters::{End, FetchWait};
+use crate::shard::{LongWork, Shard};
 
 /// Partitions that a fetch waits for.
 #[derive(Debug)]
@@ -31,8 +31,9 @@ impl Ask for AwaitRecords {
     async fn run(self, shard: Rc<Shard>) {
         let fetch = FetchWait::new(self.missing);
         let mut entries = Vec::with_capacity(self.items.len());
+        let mut work = LongWork::default();
         for (place, item) in self.items.iter().enumerate() {
-            let_others_run(place).await;
+            let_others_run(&mut work, place).await;
             let Some(led) = shard.partitions.readable(item.key, item.copy) else {
                 return;
             };

@@ -5,11 +5,11 @@ use std::future::Future;
 use std::rc::Rc;
 
 use streambus_proto::error_code::ErrorCode;
-use streambus_shards::{CoreId, yield_now};
+use streambus_shards::CoreId;
 use streambus_storage::PartitionKey;
 
 use super::{Ask, Listed};
-use crate::shard::Shard;
+use crate::shard::{LongWork, Shard};
 
 /// The code for partitions of a core that has stopped because the node stops. The client then looks
 /// for the leader and tries again.
@@ -53,9 +53,9 @@ const PARTITIONS_PER_STEP: usize = 1_024;
 
 /// Lets other tasks run after each step of partitions. `place` is the partition's place in the
 /// request.
-pub(super) async fn let_others_run(place: usize) {
+pub(super) async fn let_others_run(work: &mut LongWork, place: usize) {
     if place % PARTITIONS_PER_STEP == PARTITIONS_PER_STEP - 1 {
-        yield_now().await;
+        work.yield_now().await;
     }
 }
 
@@ -76,8 +76,9 @@ impl Shard {
     /// Groups the parts of an ask by owning core.
     pub(super) async fn by_owner<T: AboutPartition>(&self, parts: Vec<T>) -> ByOwner<T> {
         let mut by_owner = ByOwner::new();
+        let mut work = LongWork::default();
         for (place, part) in parts.into_iter().enumerate() {
-            let_others_run(place).await;
+            let_others_run(&mut work, place).await;
             let (places, own) = by_owner.entry(self.owner(part.partition())).or_default();
             places.push(place);
             own.push(part);

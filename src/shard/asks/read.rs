@@ -8,15 +8,15 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
 use streambus_proto::records::AbortedTransaction;
 use streambus_rules::partition::Isolation;
-use streambus_shards::{Buf, yield_now};
+use streambus_shards::Buf;
 use streambus_storage::{Lane, PartitionKey, ReadPlan};
 
 use super::Ask;
 use super::owners::{AboutPartition, CORE_ENDED};
 use crate::error;
-use crate::shard::Shard;
 use crate::shard::hosted::in_epoch;
 use crate::shard::waiters::End;
+use crate::shard::{LongWork, Shard};
 
 /// Partitions that are read before other tasks run: about 100 µs.
 const READS_PER_STEP: usize = 64;
@@ -155,11 +155,12 @@ impl Shard {
     async fn read_here(&self, items: Vec<ReadItem>, bytes_max: usize) -> Vec<ReadOutcome> {
         let mut outcomes = Vec::with_capacity(items.len());
         let mut left = bytes_max;
+        let mut work = LongWork::default();
         let mut found_any = false;
         for (turn, item) in items.into_iter().enumerate() {
             // Reads from memory never wait, so yield here.
             if turn % READS_PER_STEP == READS_PER_STEP - 1 {
-                yield_now().await;
+                work.yield_now().await;
             }
             // Only the very first batch of a response may exceed its limit (KIP-74).
             let own_max = item.bytes_max;

@@ -7,16 +7,16 @@ use streambus_proto::ids::LeaderEpoch;
 use streambus_proto::records::BatchView;
 use streambus_rules::partition::producers::TransactionEnd;
 use streambus_rules::partition::{MarkerAdmission, MarkerRefusal};
-use streambus_shards::{wall_ms, yield_if_needed};
+use streambus_shards::wall_ms;
 use streambus_storage::{AppendError, Lane, PartitionKey};
 
 use super::Ask;
 use super::owners::{AboutPartition, CORE_ENDED};
 use crate::error;
-use crate::shard::Shard;
 use crate::shard::append::Goal;
 use crate::shard::elsewhere::Markers;
 use crate::shard::waiters::End;
+use crate::shard::{LongWork, Shard};
 
 /// Markers to write. Boxed to fit the slot of a ring.
 #[derive(Debug)]
@@ -51,19 +51,21 @@ impl Ask for WriteMarkers {
             epoch_is_new,
             places,
         } = *self.0;
+        let mut work = LongWork::default();
         // Append all markers before waiting for any, so that they share a commit.
         let mut written = Vec::with_capacity(places.len());
         for place in places {
             written.push(shard.write_marker(place, &end, epoch_is_new).await);
-            yield_if_needed().await;
+            work.yield_if_needed().await;
         }
         let mut outcomes = Vec::with_capacity(written.len());
+        let mut work = LongWork::default();
         for goal in written {
             outcomes.push(match goal {
                 Ok(goal) => shard.reached(goal).await.map_err(|refusal| refusal.code),
                 Err(code) => Err(code),
             });
-            yield_if_needed().await;
+            work.yield_if_needed().await;
         }
         outcomes
     }

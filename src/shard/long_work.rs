@@ -1,0 +1,42 @@
+//! Lets a core serve its other clients while one task works for a long time.
+//!
+//! A yield runs only tasks that are ready. As long as any is, the core looks at its sockets and its
+//! disk only every 5 ms. So long work also pauses now and then.
+
+use std::time::Duration;
+
+use streambus_shards::{Instant, now, sleep, yield_if_needed, yield_now};
+
+/// The time between two pauses. Shorter work has none.
+const PAUSE_EVERY: Duration = Duration::from_micros(750);
+/// Long enough that the timer is not due before the core looks for events.
+const PAUSE: Duration = Duration::from_micros(20);
+
+/// Work of many steps. Call one of its methods between them.
+#[derive(Debug, Default)]
+pub(crate) struct LongWork {
+    /// The end of the first step, or of the last pause.
+    since: Option<Instant>,
+}
+
+impl LongWork {
+    /// Lets every other ready task run once.
+    pub(crate) async fn yield_now(&mut self) {
+        yield_now().await;
+        self.pause_if_due().await;
+    }
+
+    /// For steps that are too short for a yield after each.
+    pub(crate) async fn yield_if_needed(&mut self) {
+        yield_if_needed().await;
+        self.pause_if_due().await;
+    }
+
+    async fn pause_if_due(&mut self) {
+        if self.since.get_or_insert_with(now).elapsed() >= PAUSE_EVERY {
+            // Boxed, so that the futures of short work stay small.
+            Box::pin(sleep(PAUSE)).await;
+            self.since = Some(now());
+        }
+    }
+}
