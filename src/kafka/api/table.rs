@@ -49,7 +49,7 @@ type Respond = fn(Call, Body, ReplyTo) -> Later;
 /// Cost of an entry that becomes a place in a list, while the response is written as results
 /// arrive.
 const PLACE: usize = 128;
-/// Cost of a place, a batch on its way to the log, and the encoded result.
+/// Cost of a place, a batch or a name on its way to the log, and the encoded result.
 const BATCH: usize = 320;
 /// Cost of a partition in a session, its read, the result, and the encoded result.
 const READ: usize = 640;
@@ -105,7 +105,7 @@ pub(crate) const TABLE: &[Row] = table! {
     DeleteRecords                0-2   PLACE    InTurn offsets::delete_records;
     InitProducerId               0-5   STRUCTS  InTurn transactions::init_producer_id;
     OffsetForLeaderEpoch         2-4   PLACE    InTurn offsets::offset_for_leader_epoch;
-    AddPartitionsToTxn           0-5   PLACE    InTurn transactions::add_partitions_to_txn;
+    AddPartitionsToTxn           0-5   BATCH    InTurn transactions::add_partitions_to_txn;
     AddOffsetsToTxn              0-4   STRUCTS  InTurn transactions::add_offsets_to_txn;
     EndTxn                       0-5   STRUCTS  InTurn transactions::end_txn;
     WriteTxnMarkers              1-2   STRUCTS  InTurn transactions::write_txn_markers;
