@@ -33,8 +33,12 @@ def partitions(address, topic=None):
 
 def in_sync(address, topic=None):
     """Whether each of these partitions has a leader and all its copies."""
-    return all(one["leader_id"] >= 0 and len(one["isr_nodes"]) == len(one["replica_nodes"])
-               for one in partitions(address, topic))
+    try:
+        found = partitions(address, topic)
+    except ConnectionError:
+        # A node gives no metadata while it is cut off.
+        return False
+    return all(one["leader_id"] >= 0 and len(one["isr_nodes"]) == len(one["replica_nodes"]) for one in found)
 
 
 class Node(Broker):
