@@ -9,10 +9,14 @@ use super::patience::{Patience, WRITE_STEP_BYTES};
 use super::{Shared, Slices};
 use crate::kafka::api::response::pinned_bytes_max;
 use crate::kafka::broker::Broker;
+use crate::shard::LongWork;
 
 /// After this time, small slices of a response are copied. Each slice keeps a larger piece of log
 /// memory allocated, and a slow client should not hold that.
 const SLOW_AFTER: Duration = Duration::from_secs(1);
+
+/// Sending more than this is long work. If the client reads fast, no write has to wait.
+const SENT_AT_ONCE: usize = 1 << 20;
 
 /// More than the kernel ever buffers for a connection (`tcp_wmem`).
 const KERNEL_BYTES_MAX: usize = 1 << 30;
@@ -90,6 +94,7 @@ pub(super) async fn send(
     // Check once before the deadline passes.
     let (began, mut left) = (now(), limit / 2);
     let (mut waited, mut compact) = (Duration::ZERO, false);
+    let mut work = LongWork::default();
     while !written.all(&slices) {
         let wait = if compact { left } else { left.min(SLOW_AFTER) };
         match timeout(wait, stream.write(&slices, &mut written)).await {
@@ -98,6 +103,9 @@ pub(super) async fn send(
         }
         if written.all(&slices) {
             break;
+        }
+        if sent > SENT_AT_ONCE {
+            work.yield_now().await;
         }
         if waited >= SLOW_AFTER && !compact {
             copy_small(&mut slices[written.slices()..]).await;
