@@ -10,6 +10,8 @@ from lib import wire
 from lib.broker import PORT_STEP, READY_S, Broker, free_block
 
 METADATA = wire.apis()["Metadata"]
+# The copies of a disk that was slow or full return only after this time.
+DISK_PROBATION_S = 60
 # The nodes share the machine's cores with each other and with the clients.
 SHARED_CORES = {"STREAMBUS_NODE__CORES": "2", "STREAMBUS_NODE__PIN": "false", "STREAMBUS_NODE__SPIN_US": "0"}
 
@@ -148,7 +150,8 @@ class Cluster:
 
     def wait_in_sync(self):
         """Waits until every node says that all copies are in sync."""
-        wait_until("all copies are in sync", lambda: all(in_sync(node.bootstrap["node"]) for node in self.nodes))
+        wait_until("all copies are in sync", lambda: all(in_sync(node.bootstrap["node"]) for node in self.nodes),
+                   READY_S + DISK_PROBATION_S)
 
     def lead(self, topics, nodes):
         """Deals the leadership of the topics' partitions out to `nodes` in turn."""
