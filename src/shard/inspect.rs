@@ -316,13 +316,17 @@ mod tests {
         batch
     }
 
-    /// No executor runs here, so nothing yields.
+    /// No executor runs here, so this polls through the pauses.
     fn in_steps(inspection: Inspection) -> Result<SoundBatch, AppendRefusal> {
         let mut context = Context::from_waker(Waker::noop());
-        match std::pin::pin!(inspection.in_steps()).poll(&mut context) {
-            Poll::Ready(done) => done,
-            Poll::Pending => panic!("it waits for something"),
+        let mut steps = std::pin::pin!(inspection.in_steps());
+        let began = streambus_shards::now();
+        while began.elapsed().as_secs() < 60 {
+            if let Poll::Ready(done) = steps.as_mut().poll(&mut context) {
+                return done;
+            }
         }
+        panic!("it waits for something")
     }
 
     /// Whether it was seen at once, and what came of it then or in steps.

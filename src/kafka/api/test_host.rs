@@ -114,11 +114,12 @@ pub(super) fn memory(bytes_max: usize) -> RequestMemory {
     RequestMemory::new(row, 0, bytes_max).expect("it is empty")
 }
 
-/// The result of a handler that yields but never waits.
+/// The result of a handler that yields and pauses, but waits for nothing else.
 pub(super) fn answered<T>(answer: impl Future<Output = Result<T, CloseReason>>) -> T {
     let mut context = std::task::Context::from_waker(std::task::Waker::noop());
     let mut answer = std::pin::pin!(answer);
-    for _ in 0..1_000 {
+    let began = streambus_shards::now();
+    while began.elapsed().as_secs() < 60 {
         if let Poll::Ready(answer) = answer.as_mut().poll(&mut context) {
             return answer.expect("an answer");
         }
