@@ -193,7 +193,8 @@ fn brokers_and_loggers_are_described() {
 
 #[test]
 fn a_broker_shows_its_own_number_and_addresses() {
-    // Proves that they are those that the listener shows for the broker that is named, with their sources.
+    // Proves that they are those that the listener shows for the broker that is named, with their
+    // sources.
     let host = TestHost::new(&[]);
     let value = |broker, name: &'static str| {
         let result = described(&host, resource(BROKER, broker, Some(&[])), true);
