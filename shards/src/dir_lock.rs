@@ -5,7 +5,6 @@ use std::io::{self, Read, Seek, Write};
 use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
 
-#[cfg(any(test, feature = "sim"))]
 use crate::sim::{disk as simulated, world};
 
 /// A locked directory. The lock ends when this is dropped or the process ends, for whatever reason.
@@ -17,13 +16,8 @@ pub struct DirLock {
 /// The lock, real or simulated.
 #[derive(Debug)]
 enum Held {
-    Real {
-        _file: File,
-    },
-    #[cfg(any(test, feature = "sim"))]
-    Sim {
-        _lock: simulated::SimLock,
-    },
+    Real { _file: File },
+    Sim { _lock: simulated::SimLock },
 }
 
 /// Why a directory could not be locked.
@@ -60,7 +54,6 @@ impl DirLock {
             path: directory.to_path_buf(),
             error,
         };
-        #[cfg(any(test, feature = "sim"))]
         if let Some(world) = world::current() {
             let locked = simulated::lock(&world, directory, DirLock::FILE_NAME).map_err(failed)?;
             return match locked {

@@ -7,7 +7,6 @@ use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 
 use crate::buffer::{BLOCK_BYTES, Buf, BufMut};
-#[cfg(any(test, feature = "sim"))]
 use crate::sim::{disk as simulated, world};
 
 /// The largest single read, unless the caller asks for smaller ones. A commit waits behind it in
@@ -127,13 +126,11 @@ pub struct File {
 #[derive(Debug)]
 enum Handle {
     Real(OwnedFd),
-    #[cfg(any(test, feature = "sim"))]
     Sim(simulated::SimFile),
 }
 
 impl Handle {
     async fn open(path: &Path, options: OpenOptions) -> io::Result<Handle> {
-        #[cfg(any(test, feature = "sim"))]
         if let Some(world) = world::current() {
             let opened = simulated::SimFile::open(world, path, options).await;
             return opened.map(Handle::Sim);
@@ -150,7 +147,6 @@ impl Handle {
     ) -> (io::Result<usize>, BufMut) {
         match self {
             Handle::Real(file) => real::read(file, position, want, buf).await,
-            #[cfg(any(test, feature = "sim"))]
             Handle::Sim(file) => file.read(position, want, buf).await,
         }
     }
@@ -159,7 +155,6 @@ impl Handle {
     async fn write_piece(&self, position: u64, bytes: Buf) -> io::Result<usize> {
         match self {
             Handle::Real(file) => real::write(file, position, bytes).await,
-            #[cfg(any(test, feature = "sim"))]
             Handle::Sim(file) => file.write(position, bytes).await,
         }
     }
@@ -174,7 +169,6 @@ impl Handle {
     ) -> (io::Result<usize>, io::Result<()>) {
         match self {
             Handle::Real(file) => real::write_and_sync(file, position, bytes).await,
-            #[cfg(any(test, feature = "sim"))]
             Handle::Sim(file) => {
                 let len = bytes.len();
                 let written = file.write(position, bytes).await;
@@ -352,7 +346,6 @@ impl File {
     pub async fn datasync(&self) -> Result<(), DiskError> {
         let synced = match &self.handle {
             Handle::Real(file) => real::datasync(file).await,
-            #[cfg(any(test, feature = "sim"))]
             Handle::Sim(file) => file.datasync().await,
         };
         synced.map_err(|error| failure(&self.path, "fdatasync", error))
@@ -365,7 +358,6 @@ impl File {
     pub async fn allocate(&self, len: u64) -> Result<(), DiskError> {
         let allocated = match &self.handle {
             Handle::Real(file) => real::allocate(file, len).await,
-            #[cfg(any(test, feature = "sim"))]
             Handle::Sim(file) => file.allocate(len).await,
         };
         allocated.map_err(|error| failure(&self.path, "fallocate", error))
@@ -378,7 +370,6 @@ impl File {
     pub fn len(&self) -> Result<u64, DiskError> {
         let len = match &self.handle {
             Handle::Real(file) => real::len(file),
-            #[cfg(any(test, feature = "sim"))]
             Handle::Sim(file) => file.len(),
         };
         len.map_err(|error| failure(&self.path, "fstat", error))
@@ -399,7 +390,6 @@ impl File {
     pub fn set_len(&self, len: u64) -> Result<(), DiskError> {
         let cut = match &self.handle {
             Handle::Real(file) => real::set_len(file, len),
-            #[cfg(any(test, feature = "sim"))]
             Handle::Sim(file) => file.set_len(len),
         };
         cut.map_err(|error| failure(&self.path, "ftruncate", error))
@@ -412,7 +402,6 @@ impl File {
 /// [`DiskError`].
 pub async fn remove_file(path: &Path) -> Result<(), DiskError> {
     let removed = async {
-        #[cfg(any(test, feature = "sim"))]
         if let Some(world) = world::current() {
             return simulated::remove_file(world, path).await;
         }
@@ -429,7 +418,6 @@ pub async fn remove_file(path: &Path) -> Result<(), DiskError> {
 /// [`DiskError`].
 pub async fn rename(from: &Path, to: &Path) -> Result<(), DiskError> {
     let renamed = async {
-        #[cfg(any(test, feature = "sim"))]
         if let Some(world) = world::current() {
             return simulated::rename(world, from, to).await;
         }
@@ -445,7 +433,6 @@ pub async fn rename(from: &Path, to: &Path) -> Result<(), DiskError> {
 /// [`DiskError`].
 pub async fn sync_dir(path: &Path) -> Result<(), DiskError> {
     let synced = async {
-        #[cfg(any(test, feature = "sim"))]
         if let Some(world) = world::current() {
             return simulated::sync_dir(world, path).await;
         }
@@ -461,7 +448,6 @@ pub async fn sync_dir(path: &Path) -> Result<(), DiskError> {
 /// # Errors
 /// [`DiskError`].
 pub fn create_dir_all(path: &Path) -> Result<(), DiskError> {
-    #[cfg(any(test, feature = "sim"))]
     if let Some(world) = world::current() {
         let made = simulated::create_dir_all(&world, path);
         return made.map_err(|error| failure(path, "mkdir", error));
@@ -498,7 +484,6 @@ pub async fn make_dir_all(path: &Path) -> Result<(), DiskError> {
 /// # Errors
 /// [`DiskError`].
 pub fn list(path: &Path) -> Result<Vec<String>, DiskError> {
-    #[cfg(any(test, feature = "sim"))]
     if let Some(world) = world::current() {
         let names = simulated::list(&world, path);
         return names.map_err(|error| failure(path, "readdir", error));
@@ -508,7 +493,6 @@ pub fn list(path: &Path) -> Result<Vec<String>, DiskError> {
 
 /// Whether the path exists. Blocks for one `stat` call.
 pub fn exists(path: &Path) -> bool {
-    #[cfg(any(test, feature = "sim"))]
     if let Some(world) = world::current() {
         return simulated::exists(&world, path);
     }
@@ -570,7 +554,6 @@ pub fn free_bytes(path: &Path) -> Result<u64, DiskError> {
 /// # Errors
 /// [`DiskError`].
 pub fn space(path: &Path) -> Result<(u64, u64), DiskError> {
-    #[cfg(any(test, feature = "sim"))]
     if let Some(world) = world::current() {
         let space = simulated::space(&world, path);
         return space.map_err(|error| failure(path, "statvfs", error));

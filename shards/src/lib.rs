@@ -47,6 +47,9 @@ mod ring_tests;
 mod rng;
 #[cfg(any(test, feature = "sim"))]
 pub mod sim;
+#[cfg(not(any(test, feature = "sim")))]
+#[path = "sim/absent.rs"]
+mod sim;
 mod spin;
 mod stop;
 pub mod sync;

@@ -25,6 +25,7 @@ use std::task::{Context, Poll, Waker};
 use atomic_waker::AtomicWaker;
 
 use crate::ring::{Consumer, Producer, ring};
+use crate::sim::world;
 use crate::spin;
 use crate::task::spawn;
 use peer::{Message, Peer};
@@ -75,15 +76,13 @@ const REAL: Size = Size {
     tickets_max: [1 << 18, 1 << 20, 1 << 13],
 };
 /// Small values, so that a simulation often reaches every limit.
-#[cfg(any(test, feature = "sim"))]
 const SIMULATED: Size = Size {
     ring_places: 8,
     tickets_max: [1 << 10, 64, 64],
 };
 
 fn size() -> &'static Size {
-    #[cfg(any(test, feature = "sim"))]
-    if crate::sim::world::current().is_some() {
+    if world::current().is_some() {
         return &SIMULATED;
     }
     &REAL

@@ -8,8 +8,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::buffer::{Buf, BufMut};
-#[cfg(any(test, feature = "sim"))]
 use crate::sim::network::socket::{self, SimBound, SimListener, SimStream};
+use crate::sim::world;
 use crate::time::timeout;
 use real::{RealBound, RealListener, RealStream};
 
@@ -20,7 +20,6 @@ pub struct Listener(Accepts);
 #[derive(Debug)]
 enum Accepts {
     Real(RealListener),
-    #[cfg(any(test, feature = "sim"))]
     Sim(SimListener),
 }
 
@@ -41,7 +40,6 @@ impl Listener {
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         match &self.0 {
             Accepts::Real(listener) => listener.local_addr(),
-            #[cfg(any(test, feature = "sim"))]
             Accepts::Sim(listener) => listener.local_addr(),
         }
     }
@@ -54,7 +52,6 @@ impl Listener {
     pub async fn accept(&self) -> io::Result<Stream> {
         match &self.0 {
             Accepts::Real(listener) => listener.accept().await.map(Ends::Real).map(Stream),
-            #[cfg(any(test, feature = "sim"))]
             Accepts::Sim(listener) => listener.accept().await.map(Ends::Sim).map(Stream),
         }
     }
@@ -67,7 +64,6 @@ pub struct Stream(Ends);
 #[derive(Debug, Clone)]
 enum Ends {
     Real(RealStream),
-    #[cfg(any(test, feature = "sim"))]
     Sim(SimStream),
 }
 
@@ -77,8 +73,7 @@ impl Stream {
     /// # Errors
     /// The kernel's error.
     pub async fn connect(to: SocketAddr) -> io::Result<Stream> {
-        #[cfg(any(test, feature = "sim"))]
-        if let Some(world) = crate::sim::world::current() {
+        if let Some(world) = world::current() {
             let stream = socket::connect(&world, to).await;
             return stream.map(Ends::Sim).map(Stream);
         }
@@ -93,8 +88,7 @@ impl Stream {
     pub async fn connect_to(to: &str, within: Duration) -> io::Result<Stream> {
         let addresses = match to.parse() {
             Ok(address) => vec![address],
-            #[cfg(any(test, feature = "sim"))]
-            Err(_) if crate::sim::world::current().is_some() => {
+            Err(_) if world::current().is_some() => {
                 return Err(io::ErrorKind::NotFound.into());
             }
             Err(_) => names::look_up(to).await?,
@@ -117,7 +111,6 @@ impl Stream {
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         match &self.0 {
             Ends::Real(stream) => stream.local_addr(),
-            #[cfg(any(test, feature = "sim"))]
             Ends::Sim(stream) => stream.local_addr(),
         }
     }
@@ -129,7 +122,6 @@ impl Stream {
     pub fn peer_addr(&self) -> io::Result<SocketAddr> {
         match &self.0 {
             Ends::Real(stream) => stream.peer_addr(),
-            #[cfg(any(test, feature = "sim"))]
             Ends::Sim(stream) => stream.peer_addr(),
         }
     }
@@ -145,7 +137,6 @@ impl Stream {
         );
         match &self.0 {
             Ends::Real(stream) => stream.read(buf).await,
-            #[cfg(any(test, feature = "sim"))]
             Ends::Sim(stream) => stream.read(buf).await,
         }
     }
@@ -171,7 +162,6 @@ impl Stream {
         assert!(!written.all(slices), "a write of nothing would never end");
         let count = match &self.0 {
             Ends::Real(stream) => stream.write(&slices[written.slices..], written.skip).await,
-            #[cfg(any(test, feature = "sim"))]
             Ends::Sim(stream) => stream.write(&slices[written.slices..], written.skip).await,
         }?;
         written.advance(slices, count);
@@ -186,7 +176,6 @@ impl Stream {
     pub fn unacknowledged(&self) -> io::Result<usize> {
         match &self.0 {
             Ends::Real(stream) => stream.unacknowledged(),
-            #[cfg(any(test, feature = "sim"))]
             Ends::Sim(stream) => stream.unacknowledged(),
         }
     }
@@ -195,7 +184,6 @@ impl Stream {
     pub fn shutdown(&self) {
         match &self.0 {
             Ends::Real(stream) => stream.shutdown(),
-            #[cfg(any(test, feature = "sim"))]
             Ends::Sim(stream) => stream.shutdown(),
         }
     }
@@ -204,7 +192,6 @@ impl Stream {
     pub fn id(&self) -> i32 {
         match &self.0 {
             Ends::Real(stream) => stream.id(),
-            #[cfg(any(test, feature = "sim"))]
             Ends::Sim(stream) => stream.id(),
         }
     }
@@ -259,8 +246,7 @@ impl Written {
 /// # Errors
 /// The kernel's error, for example `AddrInUse`.
 pub fn check_free(address: SocketAddr) -> io::Result<()> {
-    #[cfg(any(test, feature = "sim"))]
-    if let Some(world) = crate::sim::world::current() {
+    if let Some(world) = world::current() {
         return socket::check_free(&world, address);
     }
     real::check_free(address)
@@ -276,7 +262,6 @@ pub struct BoundAddress(Taken);
 #[derive(Debug)]
 enum Taken {
     Real(RealBound),
-    #[cfg(any(test, feature = "sim"))]
     Sim(SimBound),
 }
 
@@ -287,8 +272,7 @@ impl BoundAddress {
     /// # Errors
     /// The kernel's error, for example `AddrInUse`.
     pub fn take(address: SocketAddr, shared: bool) -> io::Result<BoundAddress> {
-        #[cfg(any(test, feature = "sim"))]
-        if let Some(world) = crate::sim::world::current() {
+        if let Some(world) = world::current() {
             let bound = SimBound::take(&world, address, shared);
             return bound.map(Taken::Sim).map(BoundAddress);
         }
@@ -304,7 +288,6 @@ impl BoundAddress {
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         match &self.0 {
             Taken::Real(bound) => bound.local_addr(),
-            #[cfg(any(test, feature = "sim"))]
             Taken::Sim(bound) => bound.local_addr(),
         }
     }
@@ -316,7 +299,6 @@ impl BoundAddress {
     pub fn listen(&self) -> io::Result<Listener> {
         match &self.0 {
             Taken::Real(bound) => bound.listen().map(Accepts::Real).map(Listener),
-            #[cfg(any(test, feature = "sim"))]
             Taken::Sim(bound) => bound.listen().map(Accepts::Sim).map(Listener),
         }
     }

@@ -11,6 +11,7 @@ use glommio::{LocalExecutor, LocalExecutorBuilder, Placement};
 use crate::heartbeat::{self, FirstPoll};
 use crate::mesh::{CoreId, Mesh, mesh_seeds};
 use crate::ring_memory::patiently;
+use crate::sim::world;
 use crate::spin;
 use crate::task::create_queues;
 use crate::timers;
@@ -230,8 +231,7 @@ pub fn give_memory_back() {
 /// Ends the process with a message and exit code 1, because a node with a failed part must not
 /// continue. Never returns.
 pub async fn halt<T>(reason: &str) -> T {
-    #[cfg(any(test, feature = "sim"))]
-    if let Some(world) = crate::sim::world::current() {
+    if let Some(world) = world::current() {
         world.halt(reason);
         return std::future::pending().await;
     }

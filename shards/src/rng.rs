@@ -2,15 +2,16 @@
 
 use std::cell::Cell;
 
+use crate::sim::world;
+
 thread_local! {
     static STATE: Cell<u64> = const { Cell::new(0) };
 }
 
 /// The next random number of this core. The operating system provides the seed.
 pub fn rng_u64() -> u64 {
-    #[cfg(any(test, feature = "sim"))]
-    if let Some(world) = crate::sim::world::current() {
-        return world.draw(crate::sim::Stream::Code);
+    if let Some(world) = world::current() {
+        return world.draw_for_code();
     }
     let mut state = STATE.get();
     if state == 0 {

@@ -14,6 +14,8 @@ use std::time::Duration;
 
 use atomic_waker::AtomicWaker;
 
+use crate::sim::world;
+
 /// The interval at which a stop is checked.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
@@ -33,8 +35,7 @@ unsafe impl Sync for Signals {}
 /// Resolves when the process receives SIGINT or SIGTERM. Only one task of the process may wait, and
 /// [`watch_stop`] must run.
 pub async fn stop_requested() {
-    #[cfg(any(test, feature = "sim"))]
-    if let Some(world) = crate::sim::world::current() {
+    if let Some(world) = world::current() {
         world.stop_requested().await;
         return;
     }

@@ -8,10 +8,8 @@ use std::task::{Context, Poll, Waker};
 use glommio::{Latency, Shares, TaskQueueHandle};
 
 use crate::real_task::RealTask;
+use crate::sim::{executor::SimTask, world};
 use crate::spin;
-
-#[cfg(any(test, feature = "sim"))]
-use crate::sim::{Stream, executor::SimTask, world};
 
 /// The priority of a task. Tasks that clients wait for come first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -68,12 +66,10 @@ pub struct Task<T>(Handle<T>);
 #[derive(Debug)]
 enum Handle<T> {
     Real(RealTask<T>),
-    #[cfg(any(test, feature = "sim"))]
     Sim(SimTask<T>),
 }
 
 impl<T: 'static> Task<T> {
-    #[cfg(any(test, feature = "sim"))]
     pub(crate) fn simulated(task: SimTask<T>) -> Task<T> {
         Task(Handle::Sim(task))
     }
@@ -82,7 +78,6 @@ impl<T: 'static> Task<T> {
     pub fn detach(self) {
         match self.0 {
             Handle::Real(task) => task.detach(),
-            #[cfg(any(test, feature = "sim"))]
             Handle::Sim(task) => task.detach(),
         }
     }
@@ -97,7 +92,6 @@ impl<T: 'static> Task<T> {
     pub async fn cancel(self) -> Option<T> {
         match self.0 {
             Handle::Real(task) => task.cancel().await,
-            #[cfg(any(test, feature = "sim"))]
             Handle::Sim(task) => task.cancel().await,
         }
     }
@@ -130,7 +124,6 @@ impl<T> Future for Task<T> {
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<T> {
         match &mut self.0 {
             Handle::Real(task) => Pin::new(task).poll(cx),
-            #[cfg(any(test, feature = "sim"))]
             Handle::Sim(task) => Pin::new(task).poll(cx),
         }
     }
@@ -138,10 +131,8 @@ impl<T> Future for Task<T> {
 
 /// Runs a future on this core, in the queue of the calling task.
 pub fn spawn<T: 'static>(future: impl Future<Output = T> + 'static) -> Task<T> {
-    #[cfg(any(test, feature = "sim"))]
     if let Some(world) = world::current() {
-        let queue = world.executor.queue();
-        return Task::simulated(SimTask::spawn(&world, world.place(), queue, future));
+        return Task::simulated(world.spawn(None, future));
     }
     Task(Handle::Real(RealTask::new(
         spin::in_background(),
@@ -169,9 +160,8 @@ pub fn spawn_begun<T: 'static>(future: impl Future<Output = T> + 'static) -> Tas
 
 /// Runs a future on this core, in the given queue.
 pub fn spawn_in<T: 'static>(queue: Queue, future: impl Future<Output = T> + 'static) -> Task<T> {
-    #[cfg(any(test, feature = "sim"))]
     if let Some(world) = world::current() {
-        return Task::simulated(SimTask::spawn(&world, world.place(), queue, future));
+        return Task::simulated(world.spawn(Some(queue), future));
     }
     let Some(queues) = QUEUES.get() else {
         return spawn(future);
@@ -190,9 +180,8 @@ pub fn spawn_in<T: 'static>(queue: Queue, future: impl Future<Output = T> + 'sta
 
 /// Lets other tasks run if this one has used up its time.
 pub async fn yield_if_needed() {
-    #[cfg(any(test, feature = "sim"))]
     if let Some(world) = world::current() {
-        if world.below(Stream::Schedule, YIELDS_ONE_IN) == 0 {
+        if world.time_is_used_up() {
             yield_once().await;
         }
         return;
@@ -202,18 +191,12 @@ pub async fn yield_if_needed() {
 
 /// Lets every other ready task run once.
 pub async fn yield_now() {
-    #[cfg(any(test, feature = "sim"))]
     if world::current().is_some() {
         return yield_once().await;
     }
     glommio::executor().yield_now().await;
 }
 
-/// In a simulation, one in this many calls finds that the time is used up.
-#[cfg(any(test, feature = "sim"))]
-const YIELDS_ONE_IN: u64 = 4;
-
-#[cfg(any(test, feature = "sim"))]
 async fn yield_once() {
     let mut yielded = false;
     std::future::poll_fn(|cx| {

@@ -6,7 +6,6 @@ use std::pin::{Pin, pin};
 use std::task::{Context, Poll};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-#[cfg(any(test, feature = "sim"))]
 use crate::sim::{timer::SimTimer, world};
 use crate::timers::CoreTimer;
 
@@ -57,11 +56,8 @@ impl Sub for Instant {
 
 /// The current time of the monotonic clock.
 pub fn now() -> Instant {
-    #[cfg(any(test, feature = "sim"))]
     if let Some(world) = world::current() {
-        let place = world.place();
-        let start_ns = world.hosts.borrow()[place.host.index()].monotonic_start_ns;
-        return Instant(start_ns + world.now_ns());
+        return Instant(world.monotonic_ns());
     }
     let mut time = libc::timespec {
         tv_sec: 0,
@@ -78,12 +74,8 @@ pub fn now() -> Instant {
 /// The current time of the wall clock, in milliseconds since 1970. It may jump, so it is never used
 /// for order or deadlines.
 pub fn wall_ms() -> i64 {
-    #[cfg(any(test, feature = "sim"))]
     if let Some(world) = world::current() {
-        let place = world.place();
-        let skew_ms = world.hosts.borrow()[place.host.index()].wall_skew_ms;
-        let ms = i64::try_from(world.wall_ns() / 1_000_000).unwrap_or(i64::MAX);
-        return ms.saturating_add(skew_ms);
+        return world.wall_ms();
     }
     let since = SystemTime::now()
         .duration_since(UNIX_EPOCH)
@@ -99,13 +91,11 @@ pub async fn sleep(duration: Duration) {
 /// A real or simulated timer.
 enum Timer {
     Real(CoreTimer),
-    #[cfg(any(test, feature = "sim"))]
     Sim(SimTimer),
 }
 
 impl Timer {
     fn new(duration: Duration) -> Timer {
-        #[cfg(any(test, feature = "sim"))]
         if let Some(world) = world::current() {
             return Timer::Sim(SimTimer::new(&world, duration));
         }
@@ -119,7 +109,6 @@ impl Future for Timer {
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
         match self.get_mut() {
             Timer::Real(timer) => Pin::new(timer).poll(cx),
-            #[cfg(any(test, feature = "sim"))]
             Timer::Sim(timer) => Pin::new(timer).poll(cx),
         }
     }

@@ -13,7 +13,6 @@ use std::rc::Rc;
 use io_uring::opcode;
 
 use super::BLOCK_BYTES;
-#[cfg(any(test, feature = "sim"))]
 use crate::sim::world;
 use crate::task::{Queue, spawn_in};
 use crate::uring::Uring;
@@ -212,7 +211,6 @@ fn class_of(capacity: usize) -> Option<usize> {
 /// a simulation, because the pool may hold memory from another seed, which must not influence this
 /// one.
 pub fn log_memory_is_short(pieces: usize) -> bool {
-    #[cfg(any(test, feature = "sim"))]
     if world::current().is_some() {
         return false;
     }

@@ -8,10 +8,14 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use super::disk::Disks;
-use super::executor::{Executor, TaskId};
+use super::executor::{Executor, SimTask, TaskId};
 use super::host::{Host, HostId, Kill};
 use super::network::Network;
 use super::stream::{Stream, Streams, mix};
+use crate::task::Queue;
+
+/// One in this many calls of `yield_if_needed` finds that the task has used up its time.
+const YIELDS_ONE_IN: u64 = 4;
 
 /// Where a task runs: a core of a host, in one of the host's lives. A host that is killed and
 /// restarted begins a new life. Anything from an earlier life must have no effect in it.
@@ -176,13 +180,45 @@ impl World {
         self.clock.get()
     }
 
-    pub(crate) fn wall_ns(&self) -> u64 {
+    fn wall_ns(&self) -> u64 {
         WALL_START_NS + self.clock.get()
     }
 
     /// The place of the current task, or [`CONTROL`] between tasks.
     pub(crate) fn place(&self) -> Place {
         self.place.get()
+    }
+
+    /// The monotonic clock of the running task's host.
+    pub(crate) fn monotonic_ns(&self) -> u64 {
+        self.hosts.borrow()[self.place().host.index()].monotonic_start_ns + self.now_ns()
+    }
+
+    /// The wall clock of the running task's host.
+    pub(crate) fn wall_ms(&self) -> i64 {
+        let skew_ms = self.hosts.borrow()[self.place().host.index()].wall_skew_ms;
+        let ms = i64::try_from(self.wall_ns() / 1_000_000).unwrap_or(i64::MAX);
+        ms.saturating_add(skew_ms)
+    }
+
+    /// Starts a task beside the running one: in `queue`, or else in the same queue.
+    pub(crate) fn spawn<T: 'static>(
+        &self,
+        queue: Option<Queue>,
+        future: impl Future<Output = T> + 'static,
+    ) -> SimTask<T> {
+        let queue = queue.unwrap_or_else(|| self.executor.queue());
+        SimTask::spawn(self, self.place(), queue, future)
+    }
+
+    /// Whether the running task must let others run.
+    pub(crate) fn time_is_used_up(&self) -> bool {
+        self.below(Stream::Schedule, YIELDS_ONE_IN) == 0
+    }
+
+    /// A random number for the broker's code.
+    pub(crate) fn draw_for_code(&self) -> u64 {
+        self.draw(Stream::Code)
     }
 
     pub(crate) fn draw(&self, stream: Stream) -> u64 {

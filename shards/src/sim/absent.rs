@@ -1,0 +1,239 @@
+//! Stands for the simulated world in builds without it, so that other modules need no `cfg`.
+//!
+//! The types have the methods of the simulated ones, and no values. [`world::current`] is always
+//! `None`, so the compiler removes every simulated branch.
+
+#![expect(
+    clippy::unused_async,
+    clippy::needless_pass_by_value,
+    reason = "the signatures are those of the simulated world"
+)]
+
+pub(crate) mod world {
+    use super::executor::SimTask;
+    use crate::task::Queue;
+
+    #[derive(Debug)]
+    pub(crate) enum World {}
+
+    #[inline]
+    pub(crate) fn current() -> Option<World> {
+        None
+    }
+
+    impl World {
+        pub(crate) fn monotonic_ns(&self) -> u64 {
+            match *self {}
+        }
+        pub(crate) fn wall_ms(&self) -> i64 {
+            match *self {}
+        }
+        pub(crate) fn draw_for_code(&self) -> u64 {
+            match *self {}
+        }
+        pub(crate) fn time_is_used_up(&self) -> bool {
+            match *self {}
+        }
+        pub(crate) fn spawn<T>(&self, _: Option<Queue>, _: impl Future<Output = T>) -> SimTask<T> {
+            match *self {}
+        }
+        pub(crate) fn halt(&self, _: &str) {
+            match *self {}
+        }
+        pub(crate) async fn stop_requested(&self) {
+            match *self {}
+        }
+    }
+}
+
+pub(crate) mod executor {
+    use std::marker::PhantomData;
+    use std::pin::Pin;
+    use std::task::{Context, Poll};
+
+    use super::world::World;
+
+    #[derive(Debug)]
+    pub(crate) struct SimTask<T>(World, PhantomData<fn() -> T>);
+
+    impl<T> SimTask<T> {
+        pub(crate) fn detach(self) {
+            match self.0 {}
+        }
+        pub(crate) async fn cancel(self) -> Option<T> {
+            match self.0 {}
+        }
+    }
+
+    impl<T> Future for SimTask<T> {
+        type Output = T;
+
+        fn poll(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<T> {
+            match self.0 {}
+        }
+    }
+}
+
+pub(crate) mod timer {
+    use std::pin::Pin;
+    use std::task::{Context, Poll};
+    use std::time::Duration;
+
+    use super::world::World;
+
+    pub(crate) struct SimTimer(World);
+
+    impl SimTimer {
+        pub(crate) fn new(world: &World, _: Duration) -> SimTimer {
+            match *world {}
+        }
+    }
+
+    impl Future for SimTimer {
+        type Output = ();
+
+        fn poll(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<()> {
+            match self.0 {}
+        }
+    }
+}
+
+pub(crate) mod disk {
+    use std::io;
+    use std::path::Path;
+
+    use super::world::World;
+    use crate::buffer::{Buf, BufMut};
+    use crate::disk::OpenOptions;
+
+    #[derive(Debug)]
+    pub(crate) enum SimFile {}
+
+    #[derive(Debug)]
+    pub(crate) enum SimLock {}
+
+    impl SimFile {
+        pub(crate) async fn open(world: World, _: &Path, _: OpenOptions) -> io::Result<SimFile> {
+            match world {}
+        }
+        pub(crate) async fn read(
+            &self,
+            _: u64,
+            _: usize,
+            _: BufMut,
+        ) -> (io::Result<usize>, BufMut) {
+            match *self {}
+        }
+        pub(crate) async fn write(&self, _: u64, _: Buf) -> io::Result<usize> {
+            match *self {}
+        }
+        pub(crate) async fn datasync(&self) -> io::Result<()> {
+            match *self {}
+        }
+        pub(crate) async fn allocate(&self, _: u64) -> io::Result<()> {
+            match *self {}
+        }
+        pub(crate) fn len(&self) -> io::Result<u64> {
+            match *self {}
+        }
+        pub(crate) fn set_len(&self, _: u64) -> io::Result<()> {
+            match *self {}
+        }
+    }
+
+    pub(crate) async fn remove_file(world: World, _: &Path) -> io::Result<()> {
+        match world {}
+    }
+    pub(crate) async fn rename(world: World, _: &Path, _: &Path) -> io::Result<()> {
+        match world {}
+    }
+    pub(crate) async fn sync_dir(world: World, _: &Path) -> io::Result<()> {
+        match world {}
+    }
+    pub(crate) fn create_dir_all(world: &World, _: &Path) -> io::Result<()> {
+        match *world {}
+    }
+    pub(crate) fn list(world: &World, _: &Path) -> io::Result<Vec<String>> {
+        match *world {}
+    }
+    pub(crate) fn exists(world: &World, _: &Path) -> bool {
+        match *world {}
+    }
+    pub(crate) fn space(world: &World, _: &Path) -> io::Result<(u64, u64)> {
+        match *world {}
+    }
+    pub(crate) fn lock(world: &World, _: &Path, _: &str) -> io::Result<Result<SimLock, u32>> {
+        match *world {}
+    }
+}
+
+pub(crate) mod network {
+    pub(crate) mod socket {
+        use std::io;
+        use std::net::SocketAddr;
+
+        use crate::buffer::{Buf, BufMut};
+        use crate::sim::world::World;
+
+        #[derive(Debug)]
+        pub(crate) enum SimBound {}
+
+        #[derive(Debug)]
+        pub(crate) enum SimListener {}
+
+        #[derive(Debug, Clone)]
+        pub(crate) enum SimStream {}
+
+        impl SimBound {
+            pub(crate) fn take(world: &World, _: SocketAddr, _: bool) -> io::Result<SimBound> {
+                match *world {}
+            }
+            pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
+                match *self {}
+            }
+            pub(crate) fn listen(&self) -> io::Result<SimListener> {
+                match *self {}
+            }
+        }
+
+        impl SimListener {
+            pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
+                match *self {}
+            }
+            pub(crate) async fn accept(&self) -> io::Result<SimStream> {
+                match *self {}
+            }
+        }
+
+        impl SimStream {
+            pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
+                match *self {}
+            }
+            pub(crate) fn peer_addr(&self) -> io::Result<SocketAddr> {
+                match *self {}
+            }
+            pub(crate) async fn read(&self, _: BufMut) -> (io::Result<usize>, BufMut) {
+                match *self {}
+            }
+            pub(crate) async fn write(&self, _: &[Buf], _: usize) -> io::Result<usize> {
+                match *self {}
+            }
+            pub(crate) fn unacknowledged(&self) -> io::Result<usize> {
+                match *self {}
+            }
+            pub(crate) fn shutdown(&self) {
+                match *self {}
+            }
+            pub(crate) fn id(&self) -> i32 {
+                match *self {}
+            }
+        }
+
+        pub(crate) async fn connect(world: &World, _: SocketAddr) -> io::Result<SimStream> {
+            match *world {}
+        }
+        pub(crate) fn check_free(world: &World, _: SocketAddr) -> io::Result<()> {
+            match *world {}
+        }
+    }
+}
