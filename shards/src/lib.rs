@@ -50,6 +50,7 @@ pub mod sim;
 #[cfg(not(any(test, feature = "sim")))]
 #[path = "sim/absent.rs"]
 mod sim;
+mod sockets;
 mod spin;
 mod stop;
 pub mod sync;

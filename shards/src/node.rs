@@ -12,6 +12,7 @@ use crate::heartbeat::{self, FirstPoll};
 use crate::mesh::{CoreId, Mesh, mesh_seeds};
 use crate::ring_memory::patiently;
 use crate::sim::world;
+use crate::sockets::Sockets;
 use crate::spin;
 use crate::task::create_queues;
 use crate::timers;
@@ -97,14 +98,14 @@ where
         let thread = thread::Builder::new()
             .name(format!("core-{core}"))
             .spawn(move || {
-                let executor = executor(&placement)?;
+                let (executor, sockets) = (executor(&placement)?, Sockets::new()?);
                 let told = started.send(());
                 drop(started);
                 if told.is_err() || may_go.recv().is_err() {
                     // Another core could not start, and reports the reason.
                     return Ok(None);
                 }
-                Ok(Some(run_on(&executor, spin, async move {
+                Ok(Some(run_on(&executor, sockets, spin, async move {
                     let mesh = seed.grow();
                     let (core, end) = (mesh.core(), mesh.clone());
                     let result = body(CoreContext { core, cores, mesh }).await;
@@ -145,8 +146,10 @@ where
 /// [`StartFailed`].
 pub fn run_alone<T: 'static>(future: impl Future<Output = T>) -> Result<T, StartFailed> {
     heartbeat::start();
-    let executor = executor(&Placement::Unbound).map_err(|failed| StartFailed::new(0, &failed))?;
-    Ok(run_on(&executor, Duration::ZERO, future))
+    let failed = |error| StartFailed::new(0, &error);
+    let executor = executor(&Placement::Unbound).map_err(failed)?;
+    let sockets = Sockets::new().map_err(failed)?;
+    Ok(run_on(&executor, sockets, Duration::ZERO, future))
 }
 
 pub(crate) fn executor(placement: &Placement) -> io::Result<LocalExecutor> {
@@ -161,17 +164,24 @@ pub(crate) fn executor(placement: &Placement) -> io::Result<LocalExecutor> {
     })
 }
 
-fn run_on<T>(executor: &LocalExecutor, spin: Duration, future: impl Future<Output = T>) -> T {
+fn run_on<T>(
+    executor: &LocalExecutor,
+    sockets: Sockets,
+    spin: Duration,
+    future: impl Future<Output = T>,
+) -> T {
     let first_poll = FirstPoll::awaited();
     executor.run(async move {
         drop(first_poll);
         Uring::begin();
         create_queues();
         timers::start();
+        sockets.start();
         spin::start(spin);
         heartbeat::join().await;
         let result = future.await;
         spin::end().await;
+        Sockets::end().await;
         timers::end().await;
         Uring::give_up().await;
         // Call this last: the calls above need an executor that does not oversleep.

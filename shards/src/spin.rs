@@ -4,12 +4,13 @@
 //! short time. This takes CPU time from other processes, so a core does it only
 //!
 //! * after work from outside (another core, a socket, the disk), not after a timer or a heartbeat,
+//!   and not after the request of a client that rarely sends one,
 //! * while it has paid off recently: enough of the last waits for such work were short,
 //! * while no other thread waits for the CPU, and no background task has just run.
 //!
 //! glommio's own `spin_before_park` would look after every wake-up, so it is off. The task in this
-//! file runs when no other task of its queue is ready. It checks the mesh and the ring for files
-//! directly. Every few microseconds it lets glommio check its own rings, which poll the sockets.
+//! file runs when no other task of its queue is ready. It checks the mesh, the ring for files and
+//! the sockets directly. Now and then it lets glommio check its own rings and timers.
 
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
@@ -20,17 +21,17 @@ use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use crate::heartbeat;
+use crate::sockets::Sockets;
 use crate::task::{Queue, Task, spawn_in};
 use crate::time::{Instant, now};
 use crate::uring::Uring;
 
-/// How long to look between two checks by glommio, which take about as long.
-const SLICE: Duration = Duration::from_micros(4);
-/// The same for the first time. Another core answers within this time, a client does not.
-const FIRST_SLICE: Duration = Duration::from_micros(16);
-/// Two cores that keep answering each other always have ready tasks. glommio then checks its rings
-/// at this interval, so that their sockets are served too.
-const GLOMMIO_LOOKS_EVERY: Duration = Duration::from_micros(25);
+/// The time between two checks of the sockets, each of which is a system call. Another core often
+/// answers sooner.
+const SOCKETS_EVERY: Duration = Duration::from_micros(1);
+/// The time between two checks by glommio, which take several microseconds. They also happen while
+/// two cores keep answering each other.
+const GLOMMIO_LOOKS_EVERY: Duration = Duration::from_micros(50);
 /// The time of glommio's timer: long enough not to expire before it is first polled, and short
 /// enough to have expired at the next check.
 const PASS: Duration = Duration::from_nanos(150);
@@ -202,23 +203,23 @@ impl Spin {
     /// Looks until there is work or the time is up.
     async fn look(&self) {
         let began = now();
-        let mut slice = FIRST_SLICE;
         while began.elapsed() < self.limit {
-            let is_due = self.glommio_looked.get().elapsed() >= GLOMMIO_LOOKS_EVERY;
-            if !is_due && self.look_for(slice) {
+            if self.glommio_looked.get().elapsed() >= GLOMMIO_LOOKS_EVERY {
+                glommio_looks().await;
+                self.glommio_looked.set(now());
+            } else if self.look_for(SOCKETS_EVERY) {
                 return;
+            } else if !Sockets::wake_own() {
+                continue;
             }
-            glommio_looks().await;
-            self.glommio_looked.set(now());
             while others_ran().await {}
             if self.came.get() {
                 return;
             }
-            slice = SLICE;
         }
     }
 
-    /// Looks for this time at everything except glommio's rings. Returns whether there is work.
+    /// Looks for this time at the mesh and the ring for files. Returns whether there is work.
     fn look_for(&self, time: Duration) -> bool {
         let began = now();
         loop {

@@ -285,6 +285,10 @@ impl Uring {
                 }
             }
         }
+        if !spin::in_background() {
+            // A client waits for the completion, which comes soon.
+            spin::work_came();
+        }
         // Handle operations that completed at once, without waiting for glommio to notice them.
         self.reap();
     }

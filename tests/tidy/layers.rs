@@ -63,7 +63,7 @@ const SHARDS: Layers = Layers {
         &["real_task"],
         &["task"],
         &["time"],
-        &["heartbeat", "timers"],
+        &["heartbeat", "sockets", "timers"],
         &["ring_memory"],
         &["uring"],
         &["spin"],

@@ -7,11 +7,12 @@ use std::os::fd::AsRawFd;
 use std::rc::Rc;
 use std::time::Duration;
 
-use glommio::io::PollableFd;
 use socket2::{Domain, Protocol, SockAddr, Socket, Type};
 
 use crate::buffer::{Buf, BufMut};
+use crate::sockets::WatchedSocket;
 use crate::spin;
+use crate::time::now;
 
 /// How many connections the kernel keeps for a listener until they are accepted.
 const BACKLOG: i32 = 1_024;
@@ -19,35 +20,32 @@ const BACKLOG: i32 = 1_024;
 const READ_BYTES_MAX: usize = 512 << 10;
 /// The most slices per `sendmsg` on Linux (`UIO_MAXIOV`).
 const SLICES_MAX: usize = 1_024;
-
-fn pollable(socket: Socket) -> io::Result<PollableFd<Socket>> {
-    socket.set_nonblocking(true)?;
-    PollableFd::new(socket).map_err(io::Error::other)
-}
+/// A client that was silent for this long sends heartbeats or the like. Its next request will not
+/// come soon, so the core does not spin for it.
+const SILENCE: Duration = Duration::from_millis(50);
 
 fn waits(error: &io::Error) -> bool {
-    matches!(
-        error.kind(),
-        io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted
-    )
+    // A signal does not interrupt a call that does not block.
+    error.kind() == io::ErrorKind::WouldBlock
 }
 
 #[derive(Debug)]
 pub(crate) struct RealListener {
-    socket: PollableFd<Socket>,
+    socket: WatchedSocket,
 }
 
 impl RealListener {
     pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
-        address(self.socket.get_ref().local_addr())
+        address(self.socket.local_addr())
     }
 
     pub(crate) async fn accept(&self) -> io::Result<RealStream> {
         loop {
-            match self.socket.get_ref().accept() {
+            match self.socket.accept() {
                 Ok((socket, _)) => return RealStream::new(socket),
-                Err(error) if waits(&error) || error.kind() == io::ErrorKind::ConnectionAborted => {
-                    self.socket.readable().await.map_err(io::Error::other)?;
+                Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
+                Err(error) if waits(&error) => {
+                    self.socket.readable().await;
                     spin::work_came();
                 }
                 Err(error) => return Err(error),
@@ -64,38 +62,38 @@ fn address(found: io::Result<SockAddr>) -> io::Result<SocketAddr> {
 
 #[derive(Debug, Clone)]
 pub(crate) struct RealStream {
-    socket: Rc<PollableFd<Socket>>,
+    socket: Rc<WatchedSocket>,
 }
 
 impl RealStream {
     fn new(socket: Socket) -> io::Result<RealStream> {
         socket.set_tcp_nodelay(true)?;
         Ok(RealStream {
-            socket: Rc::new(pollable(socket)?),
+            socket: Rc::new(WatchedSocket::new(socket)?),
         })
     }
 
     pub(crate) async fn connect(to: SocketAddr) -> io::Result<RealStream> {
         let socket = Socket::new(Domain::for_address(to), Type::STREAM, Some(Protocol::TCP))?;
         let stream = RealStream::new(socket)?;
-        match stream.socket.get_ref().connect(&SockAddr::from(to)) {
+        match stream.socket.connect(&SockAddr::from(to)) {
             Ok(()) => return Ok(stream),
             Err(error) if error.raw_os_error() == Some(libc::EINPROGRESS) || waits(&error) => {}
             Err(error) => return Err(error),
         }
-        stream.socket.writable().await.map_err(io::Error::other)?;
-        match stream.socket.get_ref().take_error()? {
+        stream.socket.writable().await;
+        match stream.socket.take_error()? {
             Some(error) => Err(error),
             None => Ok(stream),
         }
     }
 
     pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
-        address(self.socket.get_ref().local_addr())
+        address(self.socket.local_addr())
     }
 
     pub(crate) fn peer_addr(&self) -> io::Result<SocketAddr> {
-        address(self.socket.get_ref().peer_addr())
+        address(self.socket.peer_addr())
     }
 
     pub(crate) async fn read(&self, mut buf: BufMut) -> (io::Result<usize>, BufMut) {
@@ -106,7 +104,7 @@ impl RealStream {
             let room = unsafe {
                 std::slice::from_raw_parts_mut(spare.as_mut_ptr().cast::<MaybeUninit<u8>>(), length)
             };
-            match self.socket.get_ref().recv(room) {
+            match self.socket.recv(room) {
                 Ok(count) => {
                     buf.advance(count);
                     return (Ok(count), buf);
@@ -114,10 +112,11 @@ impl RealStream {
                 Err(error) if waits(&error) => {}
                 Err(error) => return (Err(error), buf),
             }
-            if let Err(error) = self.socket.readable().await {
-                return (Err(io::Error::other(error)), buf);
+            let began = now();
+            self.socket.readable().await;
+            if began.elapsed() < SILENCE {
+                spin::work_came();
             }
-            spin::work_came();
         }
     }
 
@@ -132,12 +131,11 @@ impl RealStream {
         loop {
             match self
                 .socket
-                .get_ref()
                 .send_vectored_with_flags(&pieces, libc::MSG_NOSIGNAL)
             {
                 Ok(count) => return Ok(count),
                 Err(error) if waits(&error) => {
-                    self.socket.writable().await.map_err(io::Error::other)?;
+                    self.socket.writable().await;
                     spin::work_came();
                 }
                 Err(error) => return Err(error),
@@ -157,23 +155,23 @@ impl RealStream {
 
     pub(crate) fn shutdown(&self) {
         // This fails only if the other end has closed the connection, which is fine.
-        let _ = self.socket.get_ref().shutdown(std::net::Shutdown::Both);
+        let _ = self.socket.shutdown(std::net::Shutdown::Both);
     }
 
     pub(crate) fn id(&self) -> i32 {
-        self.socket.get_ref().as_raw_fd()
+        self.socket.as_raw_fd()
     }
 }
 
-/// How long an address may stay in use after its process was killed. The kernel cancels the accepts
-/// of the process's `io_uring` with a delay, and they keep the socket open.
+/// How long an address may stay in use after its process was killed. The kernel frees the memory of
+/// the process before it closes its sockets.
 const RELEASE_WAIT: Duration = Duration::from_secs(3);
 /// The time between two attempts.
 const RELEASE_LOOK: Duration = Duration::from_millis(20);
 
 /// Waits up to [`RELEASE_WAIT`] until the address is free.
 pub(crate) fn check_free(address: SocketAddr) -> io::Result<()> {
-    let began = crate::now();
+    let began = now();
     loop {
         match listen_once(address) {
             Err(error)
@@ -225,7 +223,7 @@ impl RealBound {
         let socket = self.socket.try_clone()?;
         socket.listen(BACKLOG)?;
         Ok(RealListener {
-            socket: pollable(socket)?,
+            socket: WatchedSocket::new(socket)?,
         })
     }
 }

@@ -45,6 +45,28 @@ async fn read_all(stream: &Stream) -> Result<Vec<u8>, ErrorKind> {
     }
 }
 
+#[test]
+fn readers_wake_only_for_their_own_bytes_also_on_descriptors_that_were_used_before() {
+    // Proves that no wake-up is lost or goes to a closed connection.
+    in_both_worlds(SEEDS, |_| async {
+        for _ in 0..3 {
+            let mut ends = Vec::new();
+            for _ in 0..100 {
+                let (near, far) = connected().await;
+                ends.push((near, spawn(async move { read_all(&far).await })));
+            }
+            for (byte, (near, _)) in (0..).zip(&ends) {
+                write(near, vec![byte]).await.unwrap();
+                near.shutdown();
+            }
+            for (byte, (_, reading)) in (0..).zip(ends) {
+                let came = timeout(Duration::from_mins(1), reading).await;
+                assert_eq!(came, Ok(Ok(vec![byte])));
+            }
+        }
+    });
+}
+
 /// Writes until that fails.
 async fn write_until_it_fails(stream: &Stream) -> ErrorKind {
     let writing = async {

@@ -5,7 +5,6 @@
 
 #![expect(
     clippy::unused_async,
-    clippy::needless_pass_by_value,
     reason = "the signatures are those of the simulated world"
 )]
 

@@ -1,0 +1,174 @@
+//! Wakes the tasks of one core whose sockets are ready.
+//!
+//! All sockets of a core are in one `epoll` set, and glommio watches only that set. If glommio
+//! watched each socket, every turn of its loop would cost time for each connection: it cancels a
+//! timer, and the kernel then searches all polls of the ring.
+//!
+//! The set reports changes only. So a task may wait only after its socket has said `WouldBlock`.
+
+use std::cell::{Cell, RefCell};
+use std::io;
+use std::ops::Deref;
+use std::os::fd::AsRawFd;
+use std::rc::Rc;
+use std::time::Duration;
+
+use glommio::io::PollableFd;
+use mio::unix::SourceFd;
+use mio::{Events, Interest, Poll, Token};
+use socket2::Socket;
+
+use crate::sync::Notify;
+use crate::task::{Queue, Task, spawn_in};
+
+/// The most sockets that one call reports. The others are reported by the next call.
+const EVENTS_MAX: usize = 512;
+
+thread_local! {
+    static SOCKETS: RefCell<Option<Rc<Sockets>>> = const { RefCell::new(None) };
+    static WATCHER: Cell<Option<Task<()>>> = const { Cell::new(None) };
+}
+
+/// The sockets of one core.
+#[derive(Debug)]
+pub(crate) struct Sockets {
+    set: RefCell<Poll>,
+    events: RefCell<Events>,
+    /// By the number of the descriptor. The kernel gives out the lowest free one.
+    waiters: RefCell<Vec<Option<Rc<Waiters>>>>,
+}
+
+/// The tasks that wait for one socket.
+#[derive(Debug, Default)]
+struct Waiters {
+    readers: Notify,
+    writers: Notify,
+}
+
+impl Sockets {
+    pub(crate) fn new() -> io::Result<Sockets> {
+        Ok(Sockets {
+            set: RefCell::new(Poll::new()?),
+            events: RefCell::new(Events::with_capacity(EVENTS_MAX)),
+            waiters: RefCell::default(),
+        })
+    }
+
+    /// Makes these the sockets of this thread's executor. Called once, before its first task.
+    pub(crate) fn start(self) {
+        let set = PollableFd::new(self.set.borrow().as_raw_fd()).expect("on an executor");
+        let sockets = Rc::new(self);
+        SOCKETS.set(Some(Rc::clone(&sockets)));
+        WATCHER.set(Some(spawn_in(Queue::Foreground, async move {
+            loop {
+                // After an error, a look does no harm. Without this task no client is served.
+                let _ = set.readable().await;
+                sockets.wake_ready();
+            }
+        })));
+    }
+
+    /// Stops watching, because the executor of this thread is about to end.
+    pub(crate) async fn end() {
+        SOCKETS.set(None);
+        if let Some(watcher) = WATCHER.take() {
+            watcher.cancel().await;
+        }
+    }
+
+    /// Wakes the tasks of this core whose sockets are ready. Returns whether a socket was ready.
+    pub(crate) fn wake_own() -> bool {
+        SOCKETS.with_borrow(|sockets| sockets.as_ref().is_some_and(|sockets| sockets.wake_ready()))
+    }
+
+    fn wake_ready(&self) -> bool {
+        let mut events = self.events.borrow_mut();
+        let polled = self
+            .set
+            .borrow_mut()
+            .poll(&mut events, Some(Duration::ZERO));
+        if let Err(error) = polled {
+            assert_eq!(error.kind(), io::ErrorKind::Interrupted, "epoll_wait");
+            return false;
+        }
+        for event in &*events {
+            let Some(waiters) = self.waiters.borrow()[event.token().0].clone() else {
+                continue;
+            };
+            if event.is_readable() || event.is_read_closed() || event.is_error() {
+                waiters.readers.notify_all();
+            }
+            if event.is_writable() || event.is_write_closed() || event.is_error() {
+                waiters.writers.notify_all();
+            }
+        }
+        !events.is_empty()
+    }
+}
+
+/// A socket that does not block, in the set of this core.
+#[derive(Debug)]
+pub(crate) struct WatchedSocket {
+    socket: Socket,
+    waiters: Rc<Waiters>,
+    sockets: Rc<Sockets>,
+}
+
+impl WatchedSocket {
+    pub(crate) fn new(socket: Socket) -> io::Result<WatchedSocket> {
+        let sockets = SOCKETS.with_borrow(Clone::clone);
+        let sockets = sockets.ok_or_else(|| io::Error::other("the core has stopped"))?;
+        socket.set_nonblocking(true)?;
+        let place = place_of(&socket);
+        sockets.set.borrow().registry().register(
+            &mut SourceFd(&socket.as_raw_fd()),
+            Token(place),
+            Interest::READABLE | Interest::WRITABLE,
+        )?;
+        let waiters = Rc::default();
+        let mut all = sockets.waiters.borrow_mut();
+        if all.len() <= place {
+            all.resize(place + 1, None);
+        }
+        all[place] = Some(Rc::clone(&waiters));
+        drop(all);
+        Ok(WatchedSocket {
+            socket,
+            waiters,
+            sockets,
+        })
+    }
+
+    /// Waits until a read or an accept may succeed.
+    pub(crate) async fn readable(&self) {
+        self.waiters.readers.notified().await;
+    }
+
+    /// Waits until a write may succeed, or a connect has ended.
+    pub(crate) async fn writable(&self) {
+        self.waiters.writers.notified().await;
+    }
+}
+
+fn place_of(socket: &Socket) -> usize {
+    usize::try_from(socket.as_raw_fd()).expect("an open descriptor is not negative")
+}
+
+impl Deref for WatchedSocket {
+    type Target = Socket;
+
+    fn deref(&self) -> &Socket {
+        &self.socket
+    }
+}
+
+impl Drop for WatchedSocket {
+    fn drop(&mut self) {
+        self.sockets.waiters.borrow_mut()[place_of(&self.socket)] = None;
+        // Closing would not remove a socket that has a second descriptor, as a listener does.
+        let set = self.sockets.set.borrow();
+        let _ = set
+            .registry()
+            .deregister(&mut SourceFd(&self.socket.as_raw_fd()));
+    }
+}
