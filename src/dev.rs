@@ -40,7 +40,7 @@ pub(crate) struct Dev {
     data_dir: PathBuf,
 }
 
-enum Event {
+enum NodeEvent {
     /// A node serves.
     Ready,
     /// A node's process has ended.
@@ -73,26 +73,26 @@ impl Dev {
         thread::spawn(move || {
             wait_for_stop_signal();
             // If nobody listens, the nodes have ended.
-            let _ = events.send(Event::Stop);
+            let _ = events.send(NodeEvent::Stop);
         });
         self.watch(&came, processes)
     }
 
     /// `processes` has the process of each node.
-    fn watch(&self, came: &Receiver<Event>, processes: Vec<u32>) -> Result<(), String> {
+    fn watch(&self, came: &Receiver<NodeEvent>, processes: Vec<u32>) -> Result<(), String> {
         let mut ready = 0;
         let mut running: BTreeMap<u16, u32> = (0..).zip(processes).collect();
         let mut outcome = None;
         while !running.is_empty() {
             match came.recv().expect("a thread for each node sends its end") {
-                Event::Ready => {
+                NodeEvent::Ready => {
                     ready += 1;
                     if ready == self.nodes {
                         eprintln!("{}", self.greeting());
                     }
                     continue;
                 }
-                Event::Ended(node, status) => {
+                NodeEvent::Ended(node, status) => {
                     running.remove(&node);
                     let told = match status {
                         Ok(status) => status.to_string(),
@@ -106,7 +106,7 @@ impl Dev {
                     let reason = format!("node {node} ended before all were there: {told}");
                     outcome.get_or_insert(Err(reason));
                 }
-                Event::Stop => {
+                NodeEvent::Stop => {
                     outcome.get_or_insert(Ok(()));
                 }
             }
@@ -156,7 +156,7 @@ impl Dev {
     }
 
     /// Starts a node. Returns the id of its process.
-    fn start(&self, node: u16, events: &Sender<Event>) -> Result<u32, String> {
+    fn start(&self, node: u16, events: &Sender<NodeEvent>) -> Result<u32, String> {
         let own = std::env::current_exe().unwrap_or_else(|_| Path::new("streambus").to_owned());
         let mut command = Command::new(own);
         command.args(self.arguments(node));
@@ -176,14 +176,14 @@ impl Dev {
 }
 
 /// Reports when a node serves, and when its process ends.
-fn follow(node: u16, child: &mut Child, events: &Sender<Event>) {
+fn follow(node: u16, child: &mut Child, events: &Sender<NodeEvent>) {
     let banner = child.stdout.take().expect("it is piped");
     each_line(banner, |line| {
         if line.contains("is ready after") {
-            let _ = events.send(Event::Ready);
+            let _ = events.send(NodeEvent::Ready);
         }
     });
-    let _ = events.send(Event::Ended(node, child.wait()));
+    let _ = events.send(NodeEvent::Ended(node, child.wait()));
 }
 
 fn each_line(from: impl Read, mut act: impl FnMut(&str)) {

@@ -25,7 +25,7 @@ use streambus_cli::{
 };
 
 use dev::Dev;
-use start::{SettingFlags, Start};
+use start::{SettingFlags, StartCommand};
 use storage::StorageCommand;
 
 /// StreamBus: a durable streaming broker that speaks the Kafka protocol.
@@ -38,7 +38,7 @@ struct Arguments {
 #[derive(FromArgs)]
 #[argh(subcommand)]
 enum Command {
-    Start(Start),
+    Start(StartCommand),
     Dev(Dev),
     Check(Check),
     Config(Config),

@@ -25,7 +25,7 @@ const PORTS_SHOWN_MAX: usize = 4;
 /// Start the broker.
 #[derive(FromArgs)]
 #[argh(subcommand, name = "start")]
-pub(crate) struct Start {
+pub(crate) struct StartCommand {
     /// the settings file (default: ./streambus.toml if it is there)
     #[argh(option)]
     config: Option<String>,
@@ -117,7 +117,7 @@ impl SettingFlags {
     }
 }
 
-impl Start {
+impl StartCommand {
     fn flags(&self) -> Result<SettingFlags, String> {
         SettingFlags::of("--data-dir", "data.dir", self.data_dir.as_deref())
             .with("--host", "listeners.main.host", self.host.as_deref())

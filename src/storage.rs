@@ -96,7 +96,7 @@ struct Repair {
 }
 
 /// Why there is no report: a line for the user, and the exit code.
-struct Refused(String, u8);
+struct CommandFailure(String, u8);
 
 impl StorageCommand {
     /// Runs the command. Returns 0 if the data is sound, 1 if it is damaged, and 2 if no damage was
@@ -107,14 +107,14 @@ impl StorageCommand {
             Verb::Verify(verb) => verify(verb),
             Verb::Repair(verb) => repair(verb),
         };
-        ExitCode::from(code.unwrap_or_else(|Refused(line, code)| {
+        ExitCode::from(code.unwrap_or_else(|CommandFailure(line, code)| {
             eprintln!("streambus: {line}");
             code
         }))
     }
 }
 
-fn inspect(verb: &Inspect) -> Result<u8, Refused> {
+fn inspect(verb: &Inspect) -> Result<u8, CommandFailure> {
     let directory = Directory::open(verb.data_dir.as_deref(), verb.config.as_deref(), false)?;
     let mut lines = Lines {
         text: String::new(),
@@ -142,14 +142,14 @@ fn inspect(verb: &Inspect) -> Result<u8, Refused> {
     Ok(report.exit_code())
 }
 
-fn verify(verb: &Verify) -> Result<u8, Refused> {
+fn verify(verb: &Verify) -> Result<u8, CommandFailure> {
     let directory = Directory::open(verb.data_dir.as_deref(), verb.config.as_deref(), false)?;
     let report = directory.examine("verifying")?;
     said(&report.shown(verb.format, None))?;
     Ok(report.exit_code())
 }
 
-fn repair(verb: &Repair) -> Result<u8, Refused> {
+fn repair(verb: &Repair) -> Result<u8, CommandFailure> {
     let directory = Directory::open(verb.data_dir.as_deref(), verb.config.as_deref(), true)?;
     let mut report = directory.examine("verifying")?;
     if report.is_sound() || !verb.yes {
@@ -168,14 +168,16 @@ fn repair(verb: &Repair) -> Result<u8, Refused> {
         run_alone(disk::replace_file(&mark, Vec::new())).map_err(|error| machine(&error))?;
     marked.map_err(|error| {
         let mark = mark.display();
-        Refused(
+        CommandFailure(
             format!("{mark}: {error}; make it writable and try again"),
             code,
         )
     })?;
     for (lane, _) in std::mem::take(&mut report.missing) {
         let begun = run_alone(offline::begin(&lane)).map_err(|error| machine(&error))?;
-        begun.map_err(|error| Refused(format!("{error}; make it writable and try again"), code))?;
+        begun.map_err(|error| {
+            CommandFailure(format!("{error}; make it writable and try again"), code)
+        })?;
     }
     let lanes = std::mem::take(&mut report.lanes);
     let mut left = report.beside_lanes();
@@ -207,8 +209,12 @@ struct Directory {
 }
 
 impl Directory {
-    fn open(data_dir: Option<&str>, config: Option<&str>, changes: bool) -> Result<Self, Refused> {
-        let usage = |line: String| Refused(line, EXIT_USAGE);
+    fn open(
+        data_dir: Option<&str>,
+        config: Option<&str>,
+        changes: bool,
+    ) -> Result<Self, CommandFailure> {
+        let usage = |line: String| CommandFailure(line, EXIT_USAGE);
         let flags = SettingFlags::of("--data-dir", "data.dir", data_dir);
         let config = flags.load(config).map_err(usage)?.config;
         let path = PathBuf::from(&config.data.dir);
@@ -266,7 +272,7 @@ impl Directory {
             .collect()
     }
 
-    fn report(&self) -> Report {
+    fn report(&self) -> DirectoryReport {
         let numbers = (0_u16..).zip(
             self.metadata
                 .iter()
@@ -279,7 +285,7 @@ impl Directory {
                 (self.path.join(format!("{LANE_PREFIX}{number}")), partitions)
             })
             .filter(|(lane, _)| offline::is_empty(lane));
-        Report {
+        DirectoryReport {
             metadata: match &self.metadata {
                 Ok(image) => Ok(image
                     .as_ref()
@@ -293,7 +299,7 @@ impl Directory {
     }
 
     /// Reads and checks everything. Shows a progress bar on a terminal.
-    fn examine(&self, what: &str) -> Result<Report, Refused> {
+    fn examine(&self, what: &str) -> Result<DirectoryReport, CommandFailure> {
         let mut report = self.report();
         for lane in &self.lanes {
             let total = run_alone(offline::bytes_to_read(lane, Depth::Everything))
@@ -321,7 +327,9 @@ struct MetadataFault {
 
 /// Reads the metadata. Tries a second time after an error of the disk, because a transient error is
 /// not damage.
-fn read_metadata(dir: &Path) -> Result<Result<Option<(Identity, Image)>, LogError>, Refused> {
+fn read_metadata(
+    dir: &Path,
+) -> Result<Result<Option<(Identity, Image)>, LogError>, CommandFailure> {
     let read = || run_alone(MetadataLog::verify(dir.to_owned()));
     let found = match read() {
         Ok(Err(LogError::Disk(_))) => read(),
@@ -343,21 +351,21 @@ fn lanes(path: &Path) -> Result<Vec<PathBuf>, String> {
     Ok(numbers.iter().map(lane).collect())
 }
 
-fn look(lane: &Path, depth: Depth, see: &mut dyn FnMut(Seen)) -> Result<Examined, Refused> {
+fn look(lane: &Path, depth: Depth, see: &mut dyn FnMut(Seen)) -> Result<Examined, CommandFailure> {
     run_alone(offline::examine(lane, depth, see)).map_err(|error| machine(&error))
 }
 
-fn machine(error: &dyn std::error::Error) -> Refused {
-    Refused(
+fn machine(error: &dyn std::error::Error) -> CommandFailure {
+    CommandFailure(
         format!("{error}; run `streambus check` for details"),
         EXIT_USAGE,
     )
 }
 
-fn said(text: &str) -> Result<(), Refused> {
+fn said(text: &str) -> Result<(), CommandFailure> {
     print(text).map(drop).map_err(|error| {
         let line = format!("cannot write to standard output: {error}");
-        Refused(line, EXIT_UNREAD)
+        CommandFailure(line, EXIT_UNREAD)
     })
 }
 
@@ -369,7 +377,7 @@ fn named(topics: &BTreeMap<TopicId, String>, key: PartitionKey) -> String {
 }
 
 /// The result for the whole data directory.
-struct Report {
+struct DirectoryReport {
     /// The numbers of topics and partitions, `None` if there is no metadata yet, or why the
     /// metadata can't be used.
     metadata: Result<Option<(usize, usize)>, MetadataFault>,
@@ -380,7 +388,7 @@ struct Report {
     topics: BTreeMap<TopicId, String>,
 }
 
-impl Report {
+impl DirectoryReport {
     fn is_sound(&self) -> bool {
         self.metadata.is_ok()
             && self.missing.is_empty()

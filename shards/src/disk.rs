@@ -117,25 +117,25 @@ pub struct OpenOptions {
 /// An open file. Dropping it closes it without a sync.
 #[derive(Debug)]
 pub struct File {
-    handle: Handle,
+    handle: FileHandle,
     path: PathBuf,
     direct: bool,
 }
 
 /// A real or a simulated file.
 #[derive(Debug)]
-enum Handle {
+enum FileHandle {
     Real(OwnedFd),
     Sim(simulated::SimFile),
 }
 
-impl Handle {
-    async fn open(path: &Path, options: OpenOptions) -> io::Result<Handle> {
+impl FileHandle {
+    async fn open(path: &Path, options: OpenOptions) -> io::Result<FileHandle> {
         if let Some(world) = world::current() {
             let opened = simulated::SimFile::open(world, path, options).await;
-            return opened.map(Handle::Sim);
+            return opened.map(FileHandle::Sim);
         }
-        real::open(path, options).await.map(Handle::Real)
+        real::open(path, options).await.map(FileHandle::Real)
     }
 
     /// Reads up to `want` bytes into the free space of `buf`, with one call.
@@ -146,21 +146,21 @@ impl Handle {
         buf: BufMut,
     ) -> (io::Result<usize>, BufMut) {
         match self {
-            Handle::Real(file) => real::read(file, position, want, buf).await,
-            Handle::Sim(file) => file.read(position, want, buf).await,
+            FileHandle::Real(file) => real::read(file, position, want, buf).await,
+            FileHandle::Sim(file) => file.read(position, want, buf).await,
         }
     }
 
     /// Writes with one call. Returns the number of bytes written.
     async fn write_piece(&self, position: u64, bytes: Buf) -> io::Result<usize> {
         match self {
-            Handle::Real(file) => real::write(file, position, bytes).await,
-            Handle::Sim(file) => file.write(position, bytes).await,
+            FileHandle::Real(file) => real::write(file, position, bytes).await,
+            FileHandle::Sim(file) => file.write(position, bytes).await,
         }
     }
 }
 
-impl Handle {
+impl FileHandle {
     /// Writes with one call, and syncs if all of `bytes` were written. Returns both results.
     async fn write_and_sync(
         &self,
@@ -168,8 +168,8 @@ impl Handle {
         bytes: Buf,
     ) -> (io::Result<usize>, io::Result<()>) {
         match self {
-            Handle::Real(file) => real::write_and_sync(file, position, bytes).await,
-            Handle::Sim(file) => {
+            FileHandle::Real(file) => real::write_and_sync(file, position, bytes).await,
+            FileHandle::Sim(file) => {
                 let len = bytes.len();
                 let written = file.write(position, bytes).await;
                 let all = written.as_ref().is_ok_and(|count| *count == len);
@@ -190,7 +190,7 @@ impl File {
     /// # Errors
     /// [`DiskError`], also if the file system does not support the options.
     pub async fn open(path: &Path, options: OpenOptions) -> Result<File, DiskError> {
-        let handle = Handle::open(path, options).await;
+        let handle = FileHandle::open(path, options).await;
         Ok(File {
             handle: handle.map_err(|error| failure(path, "open", error))?,
             path: path.to_path_buf(),
@@ -345,8 +345,8 @@ impl File {
     /// [`DiskError`]. Never retry: the kernel may have discarded what it could not write.
     pub async fn datasync(&self) -> Result<(), DiskError> {
         let synced = match &self.handle {
-            Handle::Real(file) => real::datasync(file).await,
-            Handle::Sim(file) => file.datasync().await,
+            FileHandle::Real(file) => real::datasync(file).await,
+            FileHandle::Sim(file) => file.datasync().await,
         };
         synced.map_err(|error| failure(&self.path, "fdatasync", error))
     }
@@ -357,8 +357,8 @@ impl File {
     /// [`DiskError::NoSpace`] if there is not enough.
     pub async fn allocate(&self, len: u64) -> Result<(), DiskError> {
         let allocated = match &self.handle {
-            Handle::Real(file) => real::allocate(file, len).await,
-            Handle::Sim(file) => file.allocate(len).await,
+            FileHandle::Real(file) => real::allocate(file, len).await,
+            FileHandle::Sim(file) => file.allocate(len).await,
         };
         allocated.map_err(|error| failure(&self.path, "fallocate", error))
     }
@@ -369,8 +369,8 @@ impl File {
     /// [`DiskError::Io`].
     pub fn len(&self) -> Result<u64, DiskError> {
         let len = match &self.handle {
-            Handle::Real(file) => real::len(file),
-            Handle::Sim(file) => file.len(),
+            FileHandle::Real(file) => real::len(file),
+            FileHandle::Sim(file) => file.len(),
         };
         len.map_err(|error| failure(&self.path, "fstat", error))
     }
@@ -389,8 +389,8 @@ impl File {
     /// [`DiskError`].
     pub fn set_len(&self, len: u64) -> Result<(), DiskError> {
         let cut = match &self.handle {
-            Handle::Real(file) => real::set_len(file, len),
-            Handle::Sim(file) => file.set_len(len),
+            FileHandle::Real(file) => real::set_len(file, len),
+            FileHandle::Sim(file) => file.set_len(len),
         };
         cut.map_err(|error| failure(&self.path, "ftruncate", error))
     }

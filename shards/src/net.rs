@@ -257,10 +257,10 @@ pub fn check_free(address: SocketAddr) -> io::Result<()> {
 /// A node binds all addresses before it writes anything or starts a core. So it finds a busy port
 /// early.
 #[derive(Debug)]
-pub struct BoundAddress(Taken);
+pub struct BoundAddress(Binding);
 
 #[derive(Debug)]
-enum Taken {
+enum Binding {
     Real(RealBound),
     Sim(SimBound),
 }
@@ -274,10 +274,10 @@ impl BoundAddress {
     pub fn take(address: SocketAddr, shared: bool) -> io::Result<BoundAddress> {
         if let Some(world) = world::current() {
             let bound = SimBound::take(&world, address, shared);
-            return bound.map(Taken::Sim).map(BoundAddress);
+            return bound.map(Binding::Sim).map(BoundAddress);
         }
         RealBound::take(address, shared)
-            .map(Taken::Real)
+            .map(Binding::Real)
             .map(BoundAddress)
     }
 
@@ -287,8 +287,8 @@ impl BoundAddress {
     /// The kernel's error.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         match &self.0 {
-            Taken::Real(bound) => bound.local_addr(),
-            Taken::Sim(bound) => bound.local_addr(),
+            Binding::Real(bound) => bound.local_addr(),
+            Binding::Sim(bound) => bound.local_addr(),
         }
     }
 
@@ -298,8 +298,8 @@ impl BoundAddress {
     /// The kernel's error.
     pub fn listen(&self) -> io::Result<Listener> {
         match &self.0 {
-            Taken::Real(bound) => bound.listen().map(Accepts::Real).map(Listener),
-            Taken::Sim(bound) => bound.listen().map(Accepts::Sim).map(Listener),
+            Binding::Real(bound) => bound.listen().map(Accepts::Real).map(Listener),
+            Binding::Sim(bound) => bound.listen().map(Accepts::Sim).map(Listener),
         }
     }
 }

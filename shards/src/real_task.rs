@@ -15,13 +15,13 @@ use crate::spin::Turn;
 
 /// The state that a task and its handle share.
 #[derive(Default)]
-struct Link {
+struct Cancellation {
     given_up: Cell<bool>,
     /// The task's waker, while it waits.
     waker: Cell<Option<Waker>>,
 }
 
-impl Link {
+impl Cancellation {
     fn give_up(&self) {
         self.given_up.set(true);
         if let Some(waker) = self.waker.take() {
@@ -34,7 +34,7 @@ impl Link {
 pub(crate) struct RealTask<T> {
     /// `None` after the task was detached.
     task: Option<glommio::Task<Option<T>>>,
-    link: Rc<Link>,
+    link: Rc<Cancellation>,
 }
 
 impl<T: 'static> RealTask<T> {
@@ -45,7 +45,7 @@ impl<T: 'static> RealTask<T> {
         future: F,
         spawn: impl FnOnce(Run<F>) -> glommio::Task<Option<T>>,
     ) -> RealTask<T> {
-        let link = Rc::new(Link::default());
+        let link = Rc::new(Cancellation::default());
         let task = spawn(Run {
             link: Rc::clone(&link),
             begun: false,
@@ -99,7 +99,7 @@ impl<T> fmt::Debug for RealTask<T> {
 
 /// Runs a future until it ends or is cancelled.
 pub(crate) struct Run<F> {
-    link: Rc<Link>,
+    link: Rc<Cancellation>,
     /// Whether the task has left the call that spawned it. glommio polls a new task within that
     /// call, where the caller may hold what the task needs. The simulator does not, so tasks start
     /// later in both worlds.

@@ -61,24 +61,24 @@ pub(crate) fn create_queues() {
 /// A running task. Dropping it cancels the task; [`Task::detach`] lets it continue.
 #[must_use = "a dropped task is cancelled: keep it, await it or detach it"]
 #[derive(Debug)]
-pub struct Task<T>(Handle<T>);
+pub struct Task<T>(TaskHandle<T>);
 
 #[derive(Debug)]
-enum Handle<T> {
+enum TaskHandle<T> {
     Real(RealTask<T>),
     Sim(SimTask<T>),
 }
 
 impl<T: 'static> Task<T> {
     pub(crate) fn simulated(task: SimTask<T>) -> Task<T> {
-        Task(Handle::Sim(task))
+        Task(TaskHandle::Sim(task))
     }
 
     /// Lets the task continue without a handle.
     pub fn detach(self) {
         match self.0 {
-            Handle::Real(task) => task.detach(),
-            Handle::Sim(task) => task.detach(),
+            TaskHandle::Real(task) => task.detach(),
+            TaskHandle::Sim(task) => task.detach(),
         }
     }
 
@@ -91,8 +91,8 @@ impl<T: 'static> Task<T> {
     /// Cancels the task at its next await, and waits until it has been dropped.
     pub async fn cancel(self) -> Option<T> {
         match self.0 {
-            Handle::Real(task) => task.cancel().await,
-            Handle::Sim(task) => task.cancel().await,
+            TaskHandle::Real(task) => task.cancel().await,
+            TaskHandle::Sim(task) => task.cancel().await,
         }
     }
 }
@@ -123,8 +123,8 @@ impl<T> Future for Task<T> {
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<T> {
         match &mut self.0 {
-            Handle::Real(task) => Pin::new(task).poll(cx),
-            Handle::Sim(task) => Pin::new(task).poll(cx),
+            TaskHandle::Real(task) => Pin::new(task).poll(cx),
+            TaskHandle::Sim(task) => Pin::new(task).poll(cx),
         }
     }
 }
@@ -134,7 +134,7 @@ pub fn spawn<T: 'static>(future: impl Future<Output = T> + 'static) -> Task<T> {
     if let Some(world) = world::current() {
         return Task::simulated(world.spawn(None, future));
     }
-    Task(Handle::Real(RealTask::new(
+    Task(TaskHandle::Real(RealTask::new(
         spin::in_background(),
         future,
         glommio::spawn_local,
@@ -173,9 +173,14 @@ pub fn spawn_in<T: 'static>(queue: Queue, future: impl Future<Output = T> + 'sta
         Queue::Scrub => queues.scrub,
     };
     let background = queue != Queue::Foreground;
-    Task(Handle::Real(RealTask::new(background, future, |future| {
-        glommio::spawn_local_into(future, handle).expect("the queue was made with this executor")
-    })))
+    Task(TaskHandle::Real(RealTask::new(
+        background,
+        future,
+        |future| {
+            glommio::spawn_local_into(future, handle)
+                .expect("the queue was made with this executor")
+        },
+    )))
 }
 
 /// Lets other tasks run if this one has used up its time.

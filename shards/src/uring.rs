@@ -31,7 +31,7 @@ const OPERATIONS_MAX: usize = 256;
 const SUBMITS_MAX: usize = 10_000;
 
 /// An operation: the memory that it keeps alive, and its result.
-struct Operation {
+struct RingOperation {
     keep: Option<Box<dyn Any>>,
     result: Option<i32>,
     waker: Option<Waker>,
@@ -39,17 +39,17 @@ struct Operation {
     orphaned: bool,
 }
 
-struct Inner {
+struct RingState {
     ring: IoUring,
-    operations: Vec<Option<Operation>>,
+    operations: Vec<Option<RingOperation>>,
     free: Vec<usize>,
 }
 
-impl Drop for Inner {
+impl Drop for RingState {
     fn drop(&mut self) {
         // The kernel may still access the memory of unfinished operations, so it is never freed.
         // This happens only if an executor ends while it uses files.
-        let unfinished = |operation: &Operation| operation.result.is_none();
+        let unfinished = |operation: &RingOperation| operation.result.is_none();
         let left = self.operations.drain(..).flatten().filter(unfinished);
         left.for_each(|operation| std::mem::forget(operation.keep));
     }
@@ -57,7 +57,7 @@ impl Drop for Inner {
 
 /// The ring of one core.
 pub(crate) struct Uring {
-    inner: RefCell<Inner>,
+    inner: RefCell<RingState>,
     /// Operations that wait for a free entry, in order.
     line: Rc<Line>,
     /// Notified when the first of them may check again.
@@ -96,7 +96,7 @@ impl Uring {
         let ring = patiently(|| IoUring::new(entries))?;
         let fd = ring.as_raw_fd();
         let uring = Rc::new(Uring {
-            inner: RefCell::new(Inner {
+            inner: RefCell::new(RingState {
                 ring,
                 operations: (0..OPERATIONS_MAX).map(|_| None).collect(),
                 free: (0..OPERATIONS_MAX).rev().collect(),
@@ -152,7 +152,7 @@ impl Uring {
         let mut came = false;
         {
             let mut inner = self.inner.borrow_mut();
-            let Inner {
+            let RingState {
                 ring,
                 operations,
                 free,
@@ -238,13 +238,13 @@ impl Uring {
     ///
     /// # Safety
     /// As [`Uring::run`].
-    unsafe fn push(self: &Rc<Self>, entry: squeue::Entry, keep: Box<dyn Any>) -> Waiting {
+    unsafe fn push(self: &Rc<Self>, entry: squeue::Entry, keep: Box<dyn Any>) -> Completion {
         let mut inner = self.inner.borrow_mut();
         let place = inner
             .free
             .pop()
             .expect("room was just seen, and nothing awaited since");
-        inner.operations[place] = Some(Operation {
+        inner.operations[place] = Some(RingOperation {
             keep: Some(keep),
             result: None,
             waker: None,
@@ -255,7 +255,7 @@ impl Uring {
         // as many entries as places, so the queue has room.
         let pushed = unsafe { inner.ring.submission().push(&entry) };
         assert!(pushed.is_ok(), "as many entries as places");
-        Waiting {
+        Completion {
             uring: Rc::clone(self),
             place,
             done: false,
@@ -305,13 +305,13 @@ fn unbox<K: 'static>(keep: Box<dyn Any>) -> K {
     *keep.downcast().expect("the type it was stored with")
 }
 
-struct Waiting {
+struct Completion {
     uring: Rc<Uring>,
     place: usize,
     done: bool,
 }
 
-impl Future for Waiting {
+impl Future for Completion {
     type Output = (i32, Box<dyn Any>);
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
@@ -335,7 +335,7 @@ impl Future for Waiting {
     }
 }
 
-impl Drop for Waiting {
+impl Drop for Completion {
     fn drop(&mut self) {
         if self.done {
             return;

@@ -37,7 +37,7 @@ pub trait Publish {
 }
 
 /// A command with its client's answer.
-pub(super) struct Waiting {
+pub(super) struct Submission {
     pub(super) command: Command,
     /// The settings of the node that received the command.
     pub(super) file: NodeFile,
@@ -48,7 +48,7 @@ pub(super) struct Waiting {
 /// The queue of commands. It is on core 0. Commands wait in it until `run` is called.
 #[derive(Default)]
 pub struct Controller {
-    waiting: RefCell<VecDeque<Waiting>>,
+    waiting: RefCell<VecDeque<Submission>>,
     came: Notify,
     /// Set when the controller has stopped: the refusal of every command from then on.
     stopped: RefCell<Option<Refusal>>,
@@ -75,7 +75,7 @@ impl Controller {
             return Err(Refusal::new(ErrorCode::RequestTimedOut, message));
         }
         let answer = Rc::new(Slot::new());
-        waiting.push_back(Waiting {
+        waiting.push_back(Submission {
             command,
             file,
             answer: Rc::clone(&answer),
@@ -96,12 +96,12 @@ impl Controller {
     }
 
     /// Takes the first command.
-    pub(super) fn next(&self) -> Option<Waiting> {
+    pub(super) fn next(&self) -> Option<Submission> {
         self.waiting.borrow_mut().pop_front()
     }
 
     /// Returns a command that could not be decided yet.
-    pub(super) fn put_back(&self, next: Waiting) {
+    pub(super) fn put_back(&self, next: Submission) {
         self.waiting.borrow_mut().push_front(next);
     }
 

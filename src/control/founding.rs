@@ -56,7 +56,7 @@ impl Known {
 
 /// What a seed answers.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Answer {
+enum SeedAnswer {
     /// The node has no metadata yet.
     Empty(Candidate),
     /// The node belongs to a cluster.
@@ -76,7 +76,7 @@ pub struct Candidate {
 
 /// What follows from the answers.
 #[derive(Debug, PartialEq, Eq)]
-enum Verdict {
+enum Conclusion {
     /// Ask again.
     Wait,
     /// This node founds the cluster with these voters.
@@ -91,25 +91,25 @@ enum Verdict {
 
 /// Judges the answers of all seeds, in the order of their addresses. `own` is this node's number in
 /// Raft.
-fn judge(own: u64, answers: &[(String, Option<Answer>)]) -> Verdict {
+fn judge(own: u64, answers: &[(String, Option<SeedAnswer>)]) -> Conclusion {
     let known = answers.iter().find_map(|(_, answer)| match answer {
-        Some(Answer::Member(known)) => Some(known.clone()),
+        Some(SeedAnswer::Member(known)) => Some(known.clone()),
         _ => None,
     });
     if let Some(known) = known {
-        return Verdict::Join(known);
+        return Conclusion::Join(known);
     }
     let empty = answers.iter().map(|(seed, answer)| match answer {
-        Some(Answer::Empty(candidate)) => Some((seed, candidate)),
+        Some(SeedAnswer::Empty(candidate)) => Some((seed, candidate)),
         _ => None,
     });
     let Some(empty) = empty.collect::<Option<Vec<_>>>() else {
-        return Verdict::Wait;
+        return Conclusion::Wait;
     };
     // Later starts compare the address in the settings with the one that the cluster knows.
     let mut all = empty.iter();
     if let Some((seed, other)) = all.find(|(seed, candidate)| candidate.address != **seed) {
-        return Verdict::OtherAddress {
+        return Conclusion::OtherAddress {
             seed: (*seed).clone(),
             address: other.address.clone(),
         };
@@ -117,7 +117,7 @@ fn judge(own: u64, answers: &[(String, Option<Answer>)]) -> Verdict {
     let mut numbers = BTreeSet::new();
     let mut chosen = empty.iter().filter_map(|(_, candidate)| candidate.node);
     if let Some(twice) = chosen.find(|node| !numbers.insert(*node)) {
-        return Verdict::SameNumber(twice);
+        return Conclusion::SameNumber(twice);
     }
     // Nodes without a number get the free ones, in the order of their addresses.
     let mut free = (0..).map(NodeId).filter(|node| !numbers.contains(node));
@@ -132,9 +132,9 @@ fn judge(own: u64, answers: &[(String, Option<Answer>)]) -> Verdict {
     let mut voters: Vec<Member> = voters.collect();
     voters.sort_by_key(|voter| voter.node);
     if voters.first().is_some_and(|first| first.raft_id == own) {
-        Verdict::Found(voters)
+        Conclusion::Found(voters)
     } else {
-        Verdict::Wait
+        Conclusion::Wait
     }
 }
 
@@ -149,7 +149,7 @@ pub async fn find(
     new_cluster_id: impl Fn() -> String,
 ) -> Result<Known, String> {
     let raft_id = own.raft_id;
-    let telling = Answer::Empty(own);
+    let telling = SeedAnswer::Empty(own);
     let _answering = spawn(accept(listener, move |stream| {
         let own = telling.clone();
         async move {
@@ -176,8 +176,8 @@ pub async fn find(
         let mut answers = answers.take();
         answers.sort_by(|(one, _), (other, _)| one.cmp(other));
         match judge(raft_id, &answers) {
-            Verdict::Wait => {}
-            Verdict::Found(voters) => {
+            Conclusion::Wait => {}
+            Conclusion::Found(voters) => {
                 return Ok(Known {
                     cluster_id: new_cluster_id(),
                     index: MetadataIndex::default(),
@@ -185,14 +185,14 @@ pub async fn find(
                     observers: Vec::new(),
                 });
             }
-            Verdict::Join(known) => return Ok(known),
-            Verdict::SameNumber(node) => {
+            Conclusion::Join(known) => return Ok(known),
+            Conclusion::SameNumber(node) => {
                 return Err(format!(
                     "two of cluster.seeds have node.id={}; give each node a number of its own",
                     node.0
                 ));
             }
-            Verdict::OtherAddress { seed, address } => {
+            Conclusion::OtherAddress { seed, address } => {
                 return Err(format!(
                     "cluster.seeds has {seed}, but that node has cluster.address={address}; write the address in the same way in both"
                 ));
@@ -211,12 +211,12 @@ pub async fn find(
     unreachable!("the rounds never end")
 }
 
-async fn ask(seed: &str) -> Option<Answer> {
+async fn ask(seed: &str) -> Option<SeedAnswer> {
     let stream = Stream::connect_to(seed, ANSWER_WITHIN).await.ok()?;
     let answer = async {
         send_frame(&stream, FIND, &[]).await.ok()?;
         let frame = FrameReader::new(stream.clone()).next().await.ok()?;
-        Answer::take(&frame.body)
+        SeedAnswer::take(&frame.body)
     };
     timeout(ANSWER_WITHIN, answer).await.ok()?
 }
@@ -225,7 +225,7 @@ async fn ask(seed: &str) -> Option<Answer> {
 /// none of them sends it anything any more.
 pub(super) async fn was_removed(own: &Own, members: &[Member], index: MetadataIndex) -> bool {
     for member in members {
-        if let Some(Answer::Member(known)) = ask(&member.address).await
+        if let Some(SeedAnswer::Member(known)) = ask(&member.address).await
             && known.cluster_id == own.cluster_id
             && known.has_removed(own.raft_id, index)
         {
@@ -235,7 +235,7 @@ pub(super) async fn was_removed(own: &Own, members: &[Member], index: MetadataIn
     false
 }
 
-async fn answer(stream: &Stream, own: &Answer) {
+async fn answer(stream: &Stream, own: &SeedAnswer) {
     // A node that went away asks again.
     let _ = timeout(
         ANSWER_WITHIN,
@@ -253,15 +253,15 @@ pub(super) async fn answer_if_asked(
     if first.kind != FIND {
         return false;
     }
-    answer(stream, &Answer::Member(known())).await;
+    answer(stream, &SeedAnswer::Member(known())).await;
     true
 }
 
-impl Answer {
+impl SeedAnswer {
     fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
         match self {
-            Answer::Empty(candidate) => {
+            SeedAnswer::Empty(candidate) => {
                 out.push(0);
                 put_option(&mut out, candidate.node, |out, node| {
                     out.extend_from_slice(&node.0.to_le_bytes());
@@ -269,7 +269,7 @@ impl Answer {
                 out.extend_from_slice(&candidate.raft_id.to_le_bytes());
                 put_text(&mut out, &candidate.address);
             }
-            Answer::Member(known) => {
+            SeedAnswer::Member(known) => {
                 out.push(1);
                 put_text(&mut out, &known.cluster_id);
                 out.extend_from_slice(&known.index.0.to_le_bytes());
@@ -280,16 +280,16 @@ impl Answer {
         out
     }
 
-    fn take(bytes: &[u8]) -> Option<Answer> {
+    fn take(bytes: &[u8]) -> Option<SeedAnswer> {
         let mut bytes = Bytes(bytes);
         if !bytes.bool()? {
-            return Some(Answer::Empty(Candidate {
+            return Some(SeedAnswer::Empty(Candidate {
                 node: bytes.option(Bytes::node)?,
                 raft_id: bytes.u64()?,
                 address: bytes.text()?,
             }));
         }
-        Some(Answer::Member(Known {
+        Some(SeedAnswer::Member(Known {
             cluster_id: bytes.text()?,
             index: MetadataIndex(bytes.u64()?),
             voters: bytes.members()?,
@@ -336,8 +336,8 @@ mod tests {
 
     const SEEDS: [&str; 3] = ["a:1", "b:1", "c:1"];
 
-    fn empty(node: u16) -> Answer {
-        Answer::Empty(Candidate {
+    fn empty(node: u16) -> SeedAnswer {
+        SeedAnswer::Empty(Candidate {
             node: Some(NodeId(node)),
             raft_id: u64::from(node) + 100,
             address: String::new(),
@@ -354,10 +354,10 @@ mod tests {
             voters: Vec::new(),
             observers: Vec::new(),
         };
-        let member = Some(Answer::Member(known.clone()));
-        let verdict = |own, answers: [Option<Answer>; 3]| {
+        let member = Some(SeedAnswer::Member(known.clone()));
+        let verdict = |own, answers: [Option<SeedAnswer>; 3]| {
             let answers = SEEDS.into_iter().zip(answers).map(|(seed, mut answer)| {
-                if let Some(Answer::Empty(candidate)) = &mut answer {
+                if let Some(SeedAnswer::Empty(candidate)) = &mut answer {
                     candidate.address = seed.to_owned();
                 }
                 (seed.to_owned(), answer)
@@ -365,7 +365,7 @@ mod tests {
             judge(own, &answers.collect::<Vec<_>>())
         };
         let all = || [Some(empty(2)), Some(empty(0)), Some(empty(1))];
-        let Verdict::Found(voters) = verdict(100, all()) else {
+        let Conclusion::Found(voters) = verdict(100, all()) else {
             panic!("node 0 founds it");
         };
         let nodes: Vec<(u16, String)> = voters.into_iter().map(|v| (v.node.0, v.address)).collect();
@@ -374,25 +374,25 @@ mod tests {
             nodes,
             expected.map(|(node, address)| (node, address.to_owned()))
         );
-        assert_eq!(verdict(101, all()), Verdict::Wait);
+        assert_eq!(verdict(101, all()), Conclusion::Wait);
         assert_eq!(
             verdict(100, [Some(empty(2)), Some(empty(0)), None]),
-            Verdict::Wait
+            Conclusion::Wait
         );
         let one_is_there = [Some(empty(0)), member, None];
-        assert_eq!(verdict(100, one_is_there), Verdict::Join(known));
+        assert_eq!(verdict(100, one_is_there), Conclusion::Join(known));
         let twice = verdict(100, [Some(empty(1)), Some(empty(0)), Some(empty(1))]);
-        assert_eq!(twice, Verdict::SameNumber(NodeId(1)));
+        assert_eq!(twice, Conclusion::SameNumber(NodeId(1)));
         let unnumbered = |raft_id| {
-            Some(Answer::Empty(Candidate {
+            Some(SeedAnswer::Empty(Candidate {
                 node: None,
                 raft_id,
                 address: String::new(),
             }))
         };
         let numbered = verdict(7, [unnumbered(9), Some(empty(1)), unnumbered(7)]);
-        assert_eq!(numbered, Verdict::Wait);
-        let Verdict::Found(voters) = verdict(9, [unnumbered(9), Some(empty(1)), unnumbered(7)])
+        assert_eq!(numbered, Conclusion::Wait);
+        let Conclusion::Found(voters) = verdict(9, [unnumbered(9), Some(empty(1)), unnumbered(7)])
         else {
             panic!("the first seed gets the number 0");
         };
@@ -425,12 +425,12 @@ mod tests {
     #[test]
     fn a_seed_has_one_address() {
         // Proves that no cluster begins whose nodes would be refused at their next start.
-        let Answer::Empty(mut candidate) = empty(0) else {
+        let SeedAnswer::Empty(mut candidate) = empty(0) else {
             unreachable!("see above")
         };
         candidate.address = "10.0.0.1:1".to_owned();
-        let answers = [("a:1".to_owned(), Some(Answer::Empty(candidate)))];
-        let expected = Verdict::OtherAddress {
+        let answers = [("a:1".to_owned(), Some(SeedAnswer::Empty(candidate)))];
+        let expected = Conclusion::OtherAddress {
             seed: "a:1".to_owned(),
             address: "10.0.0.1:1".to_owned(),
         };
@@ -445,19 +445,19 @@ mod tests {
             node: NodeId(1),
             address: "10.0.0.1:9".to_owned(),
         };
-        let member = Answer::Member(Known {
+        let member = SeedAnswer::Member(Known {
             cluster_id: "c".to_owned(),
             index: MetadataIndex(8),
             voters: vec![voter.clone()],
             observers: vec![voter],
         });
         let answers = [empty(3), member];
-        let encoded = answers.each_ref().map(Answer::encode);
+        let encoded = answers.each_ref().map(SeedAnswer::encode);
         for (answer, bytes) in answers.iter().zip(&encoded) {
-            assert_eq!(Answer::take(bytes).as_ref(), Some(answer));
+            assert_eq!(SeedAnswer::take(bytes).as_ref(), Some(answer));
         }
         streambus_shards::sim::mutated(&encoded, |bytes| {
-            let _ = Answer::take(bytes);
+            let _ = SeedAnswer::take(bytes);
         });
     }
 }

@@ -136,7 +136,7 @@ struct OldFile {
 }
 
 /// A frame with a correct checksum.
-struct Frame<'a> {
+struct OldFrame<'a> {
     /// The index of its first delta.
     first: MetadataIndex,
     /// Its deltas: one group of changes for each.
@@ -207,7 +207,7 @@ impl OldFile {
         image
     }
 
-    fn frame_at(&self, position: usize) -> Option<Frame<'_>> {
+    fn frame_at(&self, position: usize) -> Option<OldFrame<'_>> {
         let mut rest = self.bytes.get(position..)?;
         let checksum = u32_of(&mut rest)?;
         let covered = rest;
@@ -218,7 +218,7 @@ impl OldFile {
         // The checksum includes the index of the file, so a frame of another file is invalid.
         let holds = checksum == crc32_of(&[&self.index.0.to_le_bytes(), covered]);
         let end = position + FRAME_HEADER_BYTES + length;
-        holds.then_some(Frame {
+        holds.then_some(OldFrame {
             first,
             groups,
             next: end.next_multiple_of(FRAME_ALIGN),

@@ -53,7 +53,7 @@ const ENTRIES_BEHIND_MAX: u64 = 100;
 const LEADERLESS_MAX: Duration = Duration::from_secs(10);
 
 /// An answer that is true once an entry is committed.
-struct Answer {
+struct PendingAnswer {
     /// The index of the entry.
     after: u64,
     slot: Rc<Slot<Decision>>,
@@ -68,7 +68,7 @@ pub struct Quorum {
     /// As of the last applied entry.
     image: Rc<RefCell<Image>>,
     leading: Option<Leading>,
-    answers: VecDeque<Answer>,
+    answers: VecDeque<PendingAnswer>,
     next_tick: Instant,
     /// When to stand for election, because the controller's process has ended.
     stands_at: Option<Instant>,
@@ -417,7 +417,7 @@ impl Quorum {
                 controller.put_back(next);
                 return;
             };
-            self.answers.push_back(Answer {
+            self.answers.push_back(PendingAnswer {
                 after: after.0,
                 slot: next.answer,
                 refusal,
@@ -568,7 +568,7 @@ impl Quorum {
         let index = delta.index.0;
         let due = self.answers.partition_point(|answer| answer.after <= index);
         let due = self.answers.drain(..due);
-        let answers = due.map(|Answer { slot, refusal, .. }| {
+        let answers = due.map(|PendingAnswer { slot, refusal, .. }| {
             (slot, refusal.map_or_else(|| Ok(Arc::clone(delta)), Err))
         });
         answers.collect()

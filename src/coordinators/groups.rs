@@ -77,14 +77,14 @@ impl<'a> Client<'a> {
 /// The group coordinator of one core.
 pub struct GroupCoordinator {
     pub(super) shard: Rc<Shard>,
-    seats: RefCell<FxHashMap<PartitionKey, Led>>,
+    seats: RefCell<FxHashMap<PartitionKey, GroupSeat>>,
     /// The number of members that use the consumer protocol, in all groups of this core.
     members: Rc<Cell<usize>>,
     memory: CoreMemory,
 }
 
 /// A partition that this core leads, with the task that serves it.
-struct Led {
+struct GroupSeat {
     seat: Rc<Seat<GroupRules>>,
     _serving: Task<()>,
 }
@@ -327,7 +327,7 @@ impl LeadershipObserver for GroupCoordinator {
             rules
         };
         let serving = spawn(Rc::clone(&seat).run(begin));
-        let led = Led {
+        let led = GroupSeat {
             seat,
             _serving: serving,
         };

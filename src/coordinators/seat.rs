@@ -97,7 +97,7 @@ pub(super) trait Rules: 'static {
 
 type Answered<A> = Rc<Slot<Result<A, ErrorCode>>>;
 /// An append that has begun. Returns the offset after the batch, or why it failed.
-type Append = Pin<Box<dyn Future<Output = Result<Offset, String>>>>;
+type OpenAppend = Pin<Box<dyn Future<Output = Result<Offset, String>>>>;
 
 /// The coordinator while its state is in memory.
 struct Serving<R: Rules> {
@@ -110,7 +110,7 @@ struct Serving<R: Rules> {
     later: Vec<(BatchNumber, Box<dyn FnOnce()>)>,
     /// Batches that are appended but may not be committed, oldest first. One of them may be several
     /// batches in the log.
-    batches: VecDeque<Vec<Append>>,
+    batches: VecDeque<Vec<OpenAppend>>,
     /// All batches up to this one are committed.
     committed: BatchNumber,
 }
@@ -214,7 +214,7 @@ impl<R: Rules> Seat<R> {
             serving.asked.insert(ticket, Rc::clone(&answered));
             (ticket, answered)
         };
-        let _waiting = Waiting {
+        let _waiting = OpenRequest {
             seat: self,
             subject,
             ticket,
@@ -273,7 +273,7 @@ impl<R: Rules> Seat<R> {
                 Box::pin(async move {
                     let appended = append.await;
                     appended.map_err(|refusal| format!("{:?} {}", refusal.code, refusal.message))
-                }) as Append
+                }) as OpenAppend
             });
             serving.batches.push_back(appends.collect());
             self.appended.notify_one();
@@ -351,7 +351,7 @@ impl<R: Rules> Seat<R> {
         }
     }
 
-    async fn committed(&self, append: Append) -> Result<(), String> {
+    async fn committed(&self, append: OpenAppend) -> Result<(), String> {
         let end = append.await?;
         let committed = self.log.committed(end).await;
         committed.map_err(|code| format!("{code:?}"))
@@ -397,13 +397,13 @@ impl<R: Rules> Serving<R> {
 }
 
 /// A request that waits for its answer. When it is dropped, the rules forget the request.
-struct Waiting<'a, R: Rules> {
+struct OpenRequest<'a, R: Rules> {
     seat: &'a Seat<R>,
     subject: &'a str,
     ticket: Ticket,
 }
 
-impl<R: Rules> Drop for Waiting<'_, R> {
+impl<R: Rules> Drop for OpenRequest<'_, R> {
     fn drop(&mut self) {
         let mut serving = self.seat.serving.borrow_mut();
         let Some(serving) = serving.as_mut() else {

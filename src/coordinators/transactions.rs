@@ -40,14 +40,14 @@ const LISTED_BYTES_MAX: usize = 32 << 20;
 /// The transaction coordinator of one core.
 pub struct TransactionCoordinator {
     shard: Rc<Shard>,
-    seats: RefCell<FxHashMap<PartitionKey, Led>>,
+    seats: RefCell<FxHashMap<PartitionKey, TransactionSeat>>,
     producer_ids: Rc<ProducerIds>,
     memory: CoreMemory,
     own: Weak<TransactionCoordinator>,
 }
 
 /// A partition that this core leads, with the task that serves it.
-struct Led {
+struct TransactionSeat {
     seat: Rc<Seat<TransactionRules>>,
     _serving: Task<()>,
 }
@@ -268,7 +268,7 @@ impl LeadershipObserver for TransactionCoordinator {
             }
         };
         let serving = spawn(Rc::clone(&seat).run(begin));
-        let led = Led {
+        let led = TransactionSeat {
             seat,
             _serving: serving,
         };
@@ -317,13 +317,13 @@ pub(super) struct TransactionRules {
     key: PartitionKey,
 }
 
-type Answers = Vec<(Ticket, TransactionAnswer)>;
+type TransactionAnswers = Vec<(Ticket, TransactionAnswer)>;
 
 impl TransactionRules {
     fn turn(
         &mut self,
         event: impl FnOnce(&mut Transactions, &Moment<'_>) -> TransactionOutcome,
-    ) -> Effects<Answers> {
+    ) -> Effects<TransactionAnswers> {
         let moment = Moment {
             now: now().since_start(),
             now_ms: wall_ms(),
@@ -349,7 +349,7 @@ impl TransactionRules {
 
 impl Rules for TransactionRules {
     type Answer = TransactionAnswer;
-    type Answers = Answers;
+    type Answers = TransactionAnswers;
 
     fn replay(
         &mut self,
@@ -377,7 +377,7 @@ impl Rules for TransactionRules {
         self.transactions.next_deadline()
     }
 
-    fn elapsed(&mut self) -> Effects<Answers> {
+    fn elapsed(&mut self) -> Effects<TransactionAnswers> {
         self.turn(Transactions::elapsed)
     }
 
@@ -385,7 +385,7 @@ impl Rules for TransactionRules {
         self.transactions.forget(transactional_id, ticket);
     }
 
-    fn resign(self) -> Answers {
+    fn resign(self) -> TransactionAnswers {
         // The clients that wait look for the coordinator again.
         Vec::new()
     }

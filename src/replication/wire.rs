@@ -10,7 +10,7 @@ use streambus_proto::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 use streambus_proto::partition::PartitionKey;
 use streambus_proto::records::{BatchView, EndTransactionMarker};
 use streambus_rules::partition::producers::TransactionEnd;
-use streambus_rules::partition::{Common, LogTail};
+use streambus_rules::partition::{LogTail, Overlap};
 use streambus_rules::transactions::{Asker, ProducerIdAndEpoch, TopicPartition};
 
 use crate::peers::{Frame, Frames};
@@ -148,12 +148,12 @@ pub(super) fn put_news(frames: &mut Frames, news: &News) {
             head.push(u8::from(positions.all_are_in_sync));
             frames.push(BATCHES, &head, batches);
         }
-        Content::Differs(Common::All) => unreachable!("equal logs are not told"),
-        Content::Differs(Common::Nothing(start)) => {
+        Content::Differs(Overlap::All) => unreachable!("equal logs are not told"),
+        Content::Differs(Overlap::Nothing(start)) => {
             put_offset(&mut head, *start);
             frames.push(DIFFERS_IN_ALL, &head, &[]);
         }
-        Content::Differs(Common::Until { epoch, end }) => {
+        Content::Differs(Overlap::Until { epoch, end }) => {
             head.extend_from_slice(&epoch.0.to_le_bytes());
             put_offset(&mut head, *end);
             frames.push(DIFFERS_FROM, &head, &[]);
@@ -182,8 +182,8 @@ pub(super) fn take_news(frame: &Frame) -> Option<News> {
                 batches: vec![frame.body.slice(rest..frame.body.len())],
             }
         }
-        DIFFERS_IN_ALL => Content::Differs(Common::Nothing(take_offset(&mut bytes)?)),
-        DIFFERS_FROM => Content::Differs(Common::Until {
+        DIFFERS_IN_ALL => Content::Differs(Overlap::Nothing(take_offset(&mut bytes)?)),
+        DIFFERS_FROM => Content::Differs(Overlap::Until {
             epoch: LeaderEpoch(bytes.i32()?),
             end: take_offset(&mut bytes)?,
         }),

@@ -119,11 +119,13 @@ impl Shard {
             line,
         } = judged;
         let shard = Rc::clone(self);
+        let (mut is_next, mut lane_is_free) = (line.is_empty(), lane.line().is_empty());
+        if planted::on("overtake-the-line") {
+            (is_next, lane_is_free) = (true, true);
+        }
         match inspected {
-            Inspected::Sound(batch) if line.is_empty() || planted::on("overtake-the-line") => {
-                if (lane.line().is_empty() || planted::on("overtake-the-line"))
-                    && let Ok(pending) = self.try_append(item, &batch)
-                {
+            Inspected::Sound(batch) if is_next => {
+                if lane_is_free && let Ok(pending) = self.try_append(item, &batch) {
                     return Begun::Done(pending);
                 }
                 let (place, item) = (lane.line().join(), item.clone());
@@ -262,21 +264,22 @@ impl Shard {
                 return self.write(&mut led, item, batch, base_offset);
             }
             Admission::Duplicate {
-                base_offset,
+                mut base_offset,
                 end_offset,
-            } => Pending::Committing {
-                goal: led.goal(item, end_offset),
-                appended: Appended {
-                    base_offset: if planted::on("retry-at-zero") {
-                        Offset(0)
-                    } else {
-                        base_offset
+            } => {
+                if planted::on("retry-at-zero") {
+                    base_offset = Offset(0);
+                }
+                Pending::Committing {
+                    goal: led.goal(item, end_offset),
+                    appended: Appended {
+                        base_offset,
+                        log_append_time_ms: -1,
+                        log_start: led.partition.log_start(),
+                        record_count: 0,
                     },
-                    log_append_time_ms: -1,
-                    log_start: led.partition.log_start(),
-                    record_count: 0,
-                },
-            },
+                }
+            }
             Admission::TooLarge => Pending::Refused(too_large(facts.size_bytes, bytes_max)),
             Admission::OutOfOrderSequence { expected } => {
                 Pending::Refused(self.out_of_order(&led, item, expected))

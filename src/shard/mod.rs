@@ -51,7 +51,7 @@ use streambus_storage::{CommitMeasured, LaneObserver, Snapshot, StorageError};
 
 use crate::control::{Controller, QuorumState};
 use asks::{AnyAnswer, AnyAsk, TransactionService};
-use copies::{Outbox, Sources};
+use copies::{CopySources, Outbox};
 use departures::Departures;
 use elsewhere::OtherNodes;
 pub(crate) use hosted::saved_producers;
@@ -91,7 +91,7 @@ pub struct Shard {
 #[derive(Default)]
 struct Cluster {
     /// The cores of other nodes that this core copies from.
-    sources: Sources,
+    sources: CopySources,
     /// Partitions whose in-sync set may become larger.
     in_sync_due: Outbox,
     /// The connections to other nodes.

@@ -47,7 +47,7 @@ enum Waiter {
 
 /// A fetch that waits for a number of bytes.
 #[derive(Debug)]
-struct Counted {
+struct ByteWaiter {
     fetch: Rc<FetchWait>,
     /// How many more bytes of this partition count, because the response has a limit per partition.
     bytes_left: usize,
@@ -59,7 +59,7 @@ struct Queue {
     /// Ordered by offset, then by arrival.
     by_offset: RefCell<BTreeMap<(Offset, u64), Waiter>>,
     /// Ordered by arrival.
-    counted: RefCell<BTreeMap<u64, Counted>>,
+    counted: RefCell<BTreeMap<u64, ByteWaiter>>,
 }
 
 /// The requests that wait for one partition.
@@ -111,7 +111,7 @@ impl Waiters {
             let mut by_offset = queue.by_offset.borrow_mut();
             by_offset.insert((offset, id), Waiter::Fetch(fetch));
         } else {
-            let counted = Counted {
+            let counted = ByteWaiter {
                 fetch,
                 bytes_left: bytes_max,
             };

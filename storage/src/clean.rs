@@ -337,7 +337,10 @@ impl Survey {
                 let pending = self.pending.entry(producer.0).or_insert_with(begun);
                 pending.keys.push((hash, record.offset));
                 self.pending_keys += 1;
-            } else if record.value.is_some() || !planted::on("tombstones-replace-nothing") {
+            } else {
+                if planted::on("tombstones-replace-nothing") && record.value.is_none() {
+                    continue;
+                }
                 self.newest.insert(hash, record.offset);
             }
         }
@@ -437,8 +440,10 @@ impl Survey {
         let stays = |record: &Record<'_>| {
             let newest = record.key.is_some_and(|key| {
                 let known = self.newest.get(&self.hash.of(key));
+                if planted::on("clean-the-newest") && known == Some(&record.offset) {
+                    return false;
+                }
                 known.is_none_or(|newest| *newest <= record.offset)
-                    && !(planted::on("clean-the-newest") && known == Some(&record.offset))
             });
             newest && !aborted && !(expired && record.value.is_none())
         };

@@ -139,3 +139,20 @@ fn nothing_is_left_half_done() {
     }
     assert_none("finish it or file it", &breaches);
 }
+
+#[test]
+fn each_planted_bug_is_a_statement_of_its_own() {
+    // Proves that no planted bug hides in an expression of the code that ships.
+    let mut breaches = Vec::new();
+    for source in ["src", "storage", "shards"].into_iter().flat_map(sources) {
+        for (line, code) in source.code() {
+            let before = code
+                .split_once("planted::on(")
+                .map(|(before, _)| before.trim());
+            if before.is_some_and(|before| !["if", "if !"].contains(&before)) {
+                breaches.push(format!("{}:{line}", source.path));
+            }
+        }
+    }
+    assert_none("a planted bug begins an `if`", &breaches);
+}

@@ -1,12 +1,12 @@
-//! No two public types of a crate have the same name.
+//! No two types of a crate have the same name.
 
 use std::collections::BTreeMap;
 
 use crate::imports::crates;
-use crate::{assert_none, crate_sources};
+use crate::{Source, assert_none, crate_sources};
 
 /// Names that two types of a crate share: crate, name, reason.
-const SHARED: [(&str, &str, &str); 2] = [
+const SHARED: [(&str, &str, &str); 3] = [
     (
         "proto",
         "Records",
@@ -17,18 +17,28 @@ const SHARED: [(&str, &str, &str); 2] = [
         "Stream",
         "`sim::Stream` is a stream of random numbers, which only simulations use",
     ),
+    (
+        "shards",
+        "World",
+        "`sim::World` is the handle by which tests use `sim::world::World`",
+    ),
 ];
 
 #[test]
-fn public_types_have_their_own_names() {
+fn types_have_their_own_names() {
     // Proves that a name means one type, and that each exception is still needed.
     let mut breaches = Vec::new();
     for folder in crates() {
         let sources = crate_sources(folder);
+        // The generator and each benchmark are programs of their own.
+        let is_of_the_crate = |source: &&Source| {
+            let programs = ["proto/generator/", "perf/benches/"];
+            !source.is_test() && !programs.iter().any(|own| source.path.starts_with(own))
+        };
         let mut found: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-        for source in sources.iter().filter(|source| !source.is_test()) {
+        for source in sources.iter().filter(is_of_the_crate) {
             for (line, code) in source.code() {
-                if let Some(name) = public_type(code) {
+                if let Some(name) = declared_type(code) {
                     let place = format!("{}:{line}", source.path);
                     found.entry(name).or_default().push(place);
                 }
@@ -47,10 +57,14 @@ fn public_types_have_their_own_names() {
     assert_none("one name, one type", &breaches);
 }
 
-/// The name of the public type that this line declares. A macro's `$name` is none.
-fn public_type(code: &str) -> Option<&str> {
-    let (kind, rest) = code.trim_start().strip_prefix("pub ")?.split_once(' ')?;
+/// The name of the type that this line declares at the top level of its file.
+fn declared_type(code: &str) -> Option<&str> {
+    let code = match code.strip_prefix("pub(") {
+        Some(rest) => rest.split_once(") ")?.1,
+        None => code.strip_prefix("pub ").unwrap_or(code),
+    };
+    let (kind, rest) = code.split_once(' ')?;
     let end = rest.find(|c: char| !c.is_alphanumeric())?;
     let is_type = ["struct", "enum", "trait", "type", "union"].contains(&kind);
-    (is_type && end > 0).then(|| &rest[..end])
+    is_type.then(|| &rest[..end])
 }

@@ -29,9 +29,9 @@ pub struct GroupCommand {
 #[derive(FromArgs, Debug)]
 #[argh(subcommand)]
 enum GroupVerb {
-    List(admin::List),
-    Describe(describe::Describe),
-    Delete(admin::Delete),
+    List(admin::ListGroups),
+    Describe(describe::DescribeGroups),
+    Delete(admin::DeleteGroups),
     Seek(seek::Seek),
 }
 

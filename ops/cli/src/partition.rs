@@ -26,15 +26,15 @@ pub struct PartitionCommand {
 #[derive(FromArgs, Debug)]
 #[argh(subcommand)]
 enum PartitionVerb {
-    List(List),
-    Move(Move),
+    List(ListPartitions),
+    Move(MovePartition),
     TransferLeader(TransferLeader),
 }
 
 /// List partitions with their leaders, replicas and moves.
 #[derive(FromArgs, Debug)]
 #[argh(subcommand, name = "list")]
-struct List {
+struct ListPartitions {
     /// only these topics
     #[argh(positional)]
     topics: Vec<String>,
@@ -46,7 +46,7 @@ struct List {
 /// Move a partition to other brokers. Its old replicas stay until the new ones are complete.
 #[derive(FromArgs, Debug)]
 #[argh(subcommand, name = "move")]
-struct Move {
+struct MovePartition {
     /// the topic's name
     #[argh(positional)]
     topic: String,
@@ -96,7 +96,7 @@ impl PartitionCommand {
     }
 }
 
-impl List {
+impl ListPartitions {
     fn run(&self) -> Result<(), CliError> {
         let mut client = connect(&self.bootstrap)?;
         let topics = if self.topics.is_empty() {
@@ -141,7 +141,7 @@ impl List {
     }
 }
 
-impl Move {
+impl MovePartition {
     fn run(&self) -> Result<(), CliError> {
         let to = match (&self.to, self.cancel) {
             (Some(text), false) => Some(brokers(text)?),

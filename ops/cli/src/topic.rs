@@ -24,10 +24,10 @@ pub struct TopicCommand {
 #[argh(subcommand)]
 enum TopicVerb {
     Create(admin::Create),
-    List(describe::List),
-    Describe(describe::Describe),
+    List(describe::ListTopics),
+    Describe(describe::DescribeTopics),
     Alter(admin::Alter),
-    Delete(admin::Delete),
+    Delete(admin::DeleteTopics),
     Produce(produce::Produce),
     Consume(consume::Consume),
 }

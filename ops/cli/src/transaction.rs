@@ -18,8 +18,8 @@ pub struct TransactionCommand {
 #[derive(FromArgs, Debug)]
 #[argh(subcommand)]
 enum TransactionVerb {
-    List(list::List),
-    Describe(list::Describe),
+    List(list::ListTransactions),
+    Describe(list::DescribeTransactions),
     FindHanging(hanging::FindHanging),
     Abort(hanging::Abort),
 }

@@ -103,7 +103,7 @@ impl TransactionVersion {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Stage {
+enum TransactionStage {
     /// There is no transaction.
     Closed,
     /// The transaction begins once the producer has its new epoch.
@@ -121,7 +121,7 @@ enum Stage {
 
 /// What to ask a coordinator next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Step {
+enum TransactionStep {
     Init,
     AddPartitions,
     AddGroup,
@@ -149,15 +149,15 @@ impl Participants {
     }
 
     /// What a coordinator must know before the transaction can go on.
-    fn next_step(&self, version: TransactionVersion) -> Option<Step> {
+    fn next_step(&self, version: TransactionVersion) -> Option<TransactionStep> {
         if !self.new_partitions.is_empty() {
-            return Some(Step::AddPartitions);
+            return Some(TransactionStep::AddPartitions);
         }
         let (group, _) = self.offsets.as_ref()?;
         if version == TransactionVersion::V1 && !self.groups.contains(&group.group) {
-            return Some(Step::AddGroup);
+            return Some(TransactionStep::AddGroup);
         }
-        Some(Step::CommitOffsets)
+        Some(TransactionStep::CommitOffsets)
     }
 
     fn topics_to_add(&self) -> Array<'_, AddPartitionsToTxnTopic<'_>> {
@@ -201,7 +201,7 @@ pub struct Transactions {
     /// Whether the producer must ask for a new epoch. With V1 the broker cannot tell a late request
     /// of one transaction from a request of the next. With V2 each end brings a new epoch.
     needs_epoch: bool,
-    stage: Stage,
+    stage: TransactionStage,
     participants: Participants,
     /// Whether the transaction may be committed although no answer says so.
     is_in_doubt: bool,
@@ -218,7 +218,7 @@ impl Transactions {
             version,
             identity: None,
             needs_epoch: true,
-            stage: Stage::Aborting,
+            stage: TransactionStage::Aborting,
             participants: Participants::default(),
             is_in_doubt: false,
         }
@@ -253,19 +253,22 @@ impl Transactions {
     /// continue.
     pub fn begin(&mut self) -> Result<(), TransactionError> {
         match self.stage {
-            Stage::Closed | Stage::Beginning => {
+            TransactionStage::Closed | TransactionStage::Beginning => {
                 self.is_in_doubt = false;
                 self.stage = if self.needs_epoch {
-                    Stage::Beginning
+                    TransactionStage::Beginning
                 } else {
-                    Stage::Open
+                    TransactionStage::Open
                 };
                 Ok(())
             }
-            Stage::Over(error) => Err(error),
-            Stage::Open | Stage::Failed(_) | Stage::Committing | Stage::Aborting => Err(
-                TransactionError::WrongState("the previous transaction has not ended"),
-            ),
+            TransactionStage::Over(error) => Err(error),
+            TransactionStage::Open
+            | TransactionStage::Failed(_)
+            | TransactionStage::Committing
+            | TransactionStage::Aborting => Err(TransactionError::WrongState(
+                "the previous transaction has not ended",
+            )),
         }
     }
 
@@ -302,10 +305,13 @@ impl Transactions {
 
     fn check_open(&self) -> Result<(), TransactionError> {
         match self.stage {
-            Stage::Open => Ok(()),
-            Stage::Failed(code) => Err(TransactionError::Abortable(code)),
-            Stage::Over(error) => Err(error),
-            Stage::Closed | Stage::Beginning | Stage::Committing | Stage::Aborting => {
+            TransactionStage::Open => Ok(()),
+            TransactionStage::Failed(code) => Err(TransactionError::Abortable(code)),
+            TransactionStage::Over(error) => Err(error),
+            TransactionStage::Closed
+            | TransactionStage::Beginning
+            | TransactionStage::Committing
+            | TransactionStage::Aborting => {
                 Err(TransactionError::WrongState("no transaction is open"))
             }
         }
@@ -313,13 +319,13 @@ impl Transactions {
 
     /// Notes that a batch was given up: the transaction can only be aborted.
     pub fn batch_failed(&mut self, code: ErrorCode) {
-        if self.stage == Stage::Open {
+        if self.stage == TransactionStage::Open {
             self.fail(code);
         }
     }
 
     fn fail(&mut self, code: ErrorCode) {
-        self.stage = Stage::Failed(code);
+        self.stage = TransactionStage::Failed(code);
         self.spend_epoch();
     }
 
@@ -330,7 +336,7 @@ impl Transactions {
     }
 
     fn commits_now(&self) -> bool {
-        self.stage == Stage::Committing && self.step() == Some(Step::End)
+        self.stage == TransactionStage::Committing && self.step() == Some(TransactionStep::End)
     }
 
     fn spend_epoch(&mut self) {
@@ -344,9 +350,12 @@ impl Transactions {
     /// [`TransactionError`], but never [`TransactionError::Retriable`].
     pub fn end(&mut self, commits: bool) -> Result<(), TransactionError> {
         match self.stage {
-            Stage::Beginning | Stage::Failed(_) | Stage::Aborting if !commits => {}
-            Stage::Committing if commits => {}
-            Stage::Committing => {
+            TransactionStage::Beginning
+            | TransactionStage::Failed(_)
+            | TransactionStage::Aborting
+                if !commits => {}
+            TransactionStage::Committing if commits => {}
+            TransactionStage::Committing => {
                 return Err(TransactionError::WrongState(
                     "the transaction may be committed already",
                 ));
@@ -355,10 +364,10 @@ impl Transactions {
         }
         let participants = &self.participants;
         if commits && !participants.are_none() {
-            self.stage = Stage::Committing;
+            self.stage = TransactionStage::Committing;
         // With V1, a lost request may have begun the transaction.
         } else if !commits && (participants.have_begun || self.needs_epoch) {
-            self.stage = Stage::Aborting;
+            self.stage = TransactionStage::Aborting;
         } else {
             self.close();
         }
@@ -366,22 +375,25 @@ impl Transactions {
     }
 
     fn close(&mut self) {
-        self.stage = Stage::Closed;
+        self.stage = TransactionStage::Closed;
         self.participants = Participants::default();
     }
 
-    fn step(&self) -> Option<Step> {
+    fn step(&self) -> Option<TransactionStep> {
         let participants = &self.participants;
         match self.stage {
-            Stage::Beginning => Some(Step::Init),
+            TransactionStage::Beginning => Some(TransactionStep::Init),
             // This aborts the transaction too.
-            Stage::Aborting if self.needs_epoch => Some(Step::Init),
-            Stage::Aborting => Some(Step::End),
-            Stage::Open | Stage::Committing => {
-                let end = (self.stage == Stage::Committing).then_some(Step::End);
+            TransactionStage::Aborting if self.needs_epoch => Some(TransactionStep::Init),
+            TransactionStage::Aborting => Some(TransactionStep::End),
+            TransactionStage::Open | TransactionStage::Committing => {
+                let end =
+                    (self.stage == TransactionStage::Committing).then_some(TransactionStep::End);
                 participants.next_step(self.version).or(end)
             }
-            Stage::Closed | Stage::Failed(_) | Stage::Over(_) => None,
+            TransactionStage::Closed | TransactionStage::Failed(_) | TransactionStage::Over(_) => {
+                None
+            }
         }
     }
 
@@ -393,21 +405,23 @@ impl Transactions {
             .identity
             .map_or((-1, -1), |(id, epoch)| (id.0, epoch.0));
         Some(match self.step()? {
-            Step::Init => TransactionRequest::Init(InitProducerIdRequest {
+            TransactionStep::Init => TransactionRequest::Init(InitProducerIdRequest {
                 transactional_id: Some(id.into()),
                 transaction_timeout_ms: self.timeout_ms,
                 producer_id,
                 producer_epoch,
                 ..Default::default()
             }),
-            Step::AddPartitions => TransactionRequest::AddPartitions(AddPartitionsToTxnRequest {
-                v3_and_below_transactional_id: id.into(),
-                v3_and_below_producer_id: producer_id,
-                v3_and_below_producer_epoch: producer_epoch,
-                v3_and_below_topics: self.participants.topics_to_add(),
-                ..Default::default()
-            }),
-            Step::AddGroup => {
+            TransactionStep::AddPartitions => {
+                TransactionRequest::AddPartitions(AddPartitionsToTxnRequest {
+                    v3_and_below_transactional_id: id.into(),
+                    v3_and_below_producer_id: producer_id,
+                    v3_and_below_producer_epoch: producer_epoch,
+                    v3_and_below_topics: self.participants.topics_to_add(),
+                    ..Default::default()
+                })
+            }
+            TransactionStep::AddGroup => {
                 let (group, _) = self.participants.offsets.as_ref()?;
                 TransactionRequest::AddGroup(AddOffsetsToTxnRequest {
                     transactional_id: id.into(),
@@ -416,7 +430,7 @@ impl Transactions {
                     group_id: group.group.as_str().into(),
                 })
             }
-            Step::CommitOffsets => {
+            TransactionStep::CommitOffsets => {
                 let (group, offsets) = self.participants.offsets.as_ref()?;
                 TransactionRequest::CommitOffsets(TxnOffsetCommitRequest {
                     transactional_id: id.into(),
@@ -429,11 +443,11 @@ impl Transactions {
                     ..Default::default()
                 })
             }
-            Step::End => TransactionRequest::End(EndTxnRequest {
+            TransactionStep::End => TransactionRequest::End(EndTxnRequest {
                 transactional_id: id.into(),
                 producer_id,
                 producer_epoch,
-                committed: self.stage == Stage::Committing,
+                committed: self.stage == TransactionStage::Committing,
             }),
         })
     }
@@ -453,27 +467,27 @@ impl Transactions {
         self.identity = answer.identity.or(self.identity);
         let participants = &mut self.participants;
         match step {
-            Step::Init => {
+            TransactionStep::Init => {
                 self.needs_epoch = false;
-                let begins = self.stage == Stage::Beginning;
+                let begins = self.stage == TransactionStage::Beginning;
                 self.close();
                 if begins {
-                    self.stage = Stage::Open;
+                    self.stage = TransactionStage::Open;
                 }
             }
-            Step::AddPartitions => {
+            TransactionStep::AddPartitions => {
                 participants.have_begun = true;
                 participants
                     .partitions
                     .append(&mut participants.new_partitions);
             }
-            Step::AddGroup => {
+            TransactionStep::AddGroup => {
                 participants.have_begun = true;
                 let group = participants.offsets.as_ref().map(|(group, _)| &group.group);
                 participants.groups.extend(group.cloned());
             }
-            Step::CommitOffsets => participants.offsets = None,
-            Step::End => {
+            TransactionStep::CommitOffsets => participants.offsets = None,
+            TransactionStep::End => {
                 self.is_in_doubt = false;
                 self.close();
             }
@@ -481,7 +495,7 @@ impl Transactions {
         Ok(())
     }
 
-    fn refused(&mut self, step: Step, code: ErrorCode) -> TransactionError {
+    fn refused(&mut self, step: TransactionStep, code: ErrorCode) -> TransactionError {
         let error = match (code, step) {
             (ErrorCode::ProducerFenced | ErrorCode::InvalidProducerEpoch, _) => {
                 TransactionError::Fenced
@@ -494,14 +508,14 @@ impl Transactions {
             // The transaction took too long.
             (ErrorCode::TransactionAbortable | ErrorCode::UnknownProducerId, _)
             // If more than this transaction is affected, the abort is refused.
-            | (_, Step::AddPartitions | Step::AddGroup | Step::CommitOffsets) => {
+            | (_, TransactionStep::AddPartitions | TransactionStep::AddGroup | TransactionStep::CommitOffsets) => {
                 self.is_in_doubt = false;
                 self.fail(code);
                 return TransactionError::Abortable(code);
             }
-            (_, Step::Init | Step::End) => TransactionError::Fatal(code),
+            (_, TransactionStep::Init | TransactionStep::End) => TransactionError::Fatal(code),
         };
-        self.stage = Stage::Over(error);
+        self.stage = TransactionStage::Over(error);
         error
     }
 }

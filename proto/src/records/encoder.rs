@@ -18,7 +18,7 @@ pub(super) struct Encoder(Sink);
 enum Sink {
     Plain(Vec<u8>),
     Gzip(flate2::write::GzEncoder<Vec<u8>>),
-    Snappy(Box<snappy::Encoder>, Vec<u8>),
+    Snappy(Box<snappy::SnappyEncoder>, Vec<u8>),
     Lz4(Box<lz4_flex::frame::FrameEncoder<Vec<u8>>>),
     Zstd {
         encoder: zstd::stream::write::Encoder<'static, Vec<u8>>,
@@ -41,7 +41,7 @@ impl Encoder {
                     level.map_or_else(flate2::Compression::default, flate2::Compression::new);
                 Sink::Gzip(flate2::write::GzEncoder::new(out, level))
             }
-            Codec::Snappy => Sink::Snappy(Box::new(snappy::Encoder::begin(&mut out)), out),
+            Codec::Snappy => Sink::Snappy(Box::new(snappy::SnappyEncoder::begin(&mut out)), out),
             Codec::Lz4 => {
                 // Java clients read only independent blocks, and write blocks of 64 KiB themselves.
                 let frame = lz4_flex::frame::FrameInfo::new()

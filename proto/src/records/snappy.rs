@@ -224,18 +224,18 @@ impl<'a> Decoder<'a> {
 }
 
 /// Compresses blocks in the framing.
-pub(super) struct Encoder {
+pub(super) struct SnappyEncoder {
     encoder: snap::raw::Encoder,
     /// Input that does not fill a block yet.
     pending: Vec<u8>,
 }
 
-impl Encoder {
+impl SnappyEncoder {
     /// Starts a stream in `out`.
     pub(super) fn begin(out: &mut Vec<u8>) -> Self {
         out.extend_from_slice(MAGIC);
         out.extend_from_slice(&VERSIONS);
-        Encoder {
+        SnappyEncoder {
             encoder: snap::raw::Encoder::new(),
             pending: Vec::new(),
         }
@@ -283,7 +283,7 @@ mod tests {
 
     fn framed(input: &[u8]) -> Vec<u8> {
         let mut out = vec![];
-        let mut encoder = Encoder::begin(&mut out);
+        let mut encoder = SnappyEncoder::begin(&mut out);
         encoder.write(input, &mut out);
         encoder.finish(&mut out);
         out

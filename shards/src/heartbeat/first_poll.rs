@@ -14,9 +14,9 @@ use crate::time::{Instant, now};
 const SIGNAL_AFTER: Duration = Duration::from_millis(50);
 
 /// The threads whose executors have not polled their first task yet.
-static WAITING: Mutex<Vec<Waiting>> = Mutex::new(Vec::new());
+static WAITING: Mutex<Vec<StartingThread>> = Mutex::new(Vec::new());
 
-struct Waiting {
+struct StartingThread {
     thread: libc::pthread_t,
     since: Instant,
 }
@@ -32,7 +32,7 @@ impl FirstPoll {
         // SAFETY: it has no conditions.
         let thread = unsafe { libc::pthread_self() };
         waiting(|threads| {
-            threads.push(Waiting {
+            threads.push(StartingThread {
                 thread,
                 since: now(),
             });
@@ -47,7 +47,7 @@ impl Drop for FirstPoll {
     }
 }
 
-fn waiting<T>(change: impl FnOnce(&mut Vec<Waiting>) -> T) -> T {
+fn waiting<T>(change: impl FnOnce(&mut Vec<StartingThread>) -> T) -> T {
     change(&mut WAITING.lock().unwrap_or_else(PoisonError::into_inner))
 }
 

@@ -17,7 +17,7 @@ pub(super) struct Ticket {
 /// The most tickets of each kind that may be in use.
 pub(super) type TicketsMax = [usize; Traffic::KINDS];
 
-enum State<R> {
+enum TicketState<R> {
     Free,
     /// The other core has the request or will get it. The waker belongs to the task that waits for
     /// the answer.
@@ -27,15 +27,15 @@ enum State<R> {
     Dropped,
 }
 
-struct Entry<R> {
+struct TicketEntry<R> {
     turn: u32,
     traffic: Traffic,
-    state: State<R>,
+    state: TicketState<R>,
 }
 
 /// The tickets for requests from one core to another.
 pub(super) struct Tickets<R> {
-    entries: Vec<Entry<R>>,
+    entries: Vec<TicketEntry<R>>,
     free: Vec<u32>,
     out: TicketsMax,
     out_max: TicketsMax,
@@ -59,23 +59,23 @@ impl<R> Tickets<R> {
         }
         *out += 1;
         let index = self.free.pop().unwrap_or_else(|| {
-            self.entries.push(Entry {
+            self.entries.push(TicketEntry {
                 turn: 0,
                 traffic,
-                state: State::Free,
+                state: TicketState::Free,
             });
             u32::try_from(self.entries.len() - 1).expect("far fewer than 2^32 may be out")
         });
         let entry = &mut self.entries[index as usize];
         entry.traffic = traffic;
-        entry.state = State::Awaited(None);
+        entry.state = TicketState::Awaited(None);
         Some(Ticket {
             index,
             turn: entry.turn,
         })
     }
 
-    fn entry(&mut self, ticket: Ticket) -> &mut Entry<R> {
+    fn entry(&mut self, ticket: Ticket) -> &mut TicketEntry<R> {
         let entry = &mut self.entries[ticket.index as usize];
         assert_eq!(entry.turn, ticket.turn, "a ticket is given back once");
         entry
@@ -85,9 +85,9 @@ impl<R> Tickets<R> {
     pub(super) fn answer(&mut self, ticket: Ticket, answer: R) -> Option<Waker> {
         let entry = self.entries.get_mut(ticket.index as usize)?;
         match &mut entry.state {
-            State::Awaited(waker) if entry.turn == ticket.turn => {
+            TicketState::Awaited(waker) if entry.turn == ticket.turn => {
                 let waker = waker.take();
-                entry.state = State::Answered(Ok(answer));
+                entry.state = TicketState::Answered(Ok(answer));
                 waker
             }
             // The request was cancelled.
@@ -103,18 +103,22 @@ impl<R> Tickets<R> {
     ) -> Poll<Result<R, Stopped>> {
         let entry = self.entry(ticket);
         match &mut entry.state {
-            State::Awaited(waker) => {
+            TicketState::Awaited(waker) => {
                 match waker {
                     Some(waker) => waker.clone_from(cx.waker()),
                     None => *waker = Some(cx.waker().clone()),
                 }
                 Poll::Pending
             }
-            State::Answered(_) => match std::mem::replace(&mut entry.state, State::Free) {
-                State::Answered(answer) => Poll::Ready(answer),
-                _ => unreachable!("it was just looked at"),
-            },
-            State::Free | State::Dropped => unreachable!("whoever polls holds the ticket"),
+            TicketState::Answered(_) => {
+                match std::mem::replace(&mut entry.state, TicketState::Free) {
+                    TicketState::Answered(answer) => Poll::Ready(answer),
+                    _ => unreachable!("it was just looked at"),
+                }
+            }
+            TicketState::Free | TicketState::Dropped => {
+                unreachable!("whoever polls holds the ticket")
+            }
         }
     }
 
@@ -123,8 +127,8 @@ impl<R> Tickets<R> {
     /// messages than tickets.
     pub(super) fn drop_request(&mut self, ticket: Ticket) -> bool {
         let entry = self.entry(ticket);
-        let is_awaited = matches!(entry.state, State::Awaited(_));
-        entry.state = State::Dropped;
+        let is_awaited = matches!(entry.state, TicketState::Awaited(_));
+        entry.state = TicketState::Dropped;
         is_awaited
     }
 
@@ -132,7 +136,7 @@ impl<R> Tickets<R> {
     pub(super) fn give_back(&mut self, ticket: Ticket) -> Traffic {
         let entry = self.entry(ticket);
         entry.turn = entry.turn.wrapping_add(1);
-        entry.state = State::Free;
+        entry.state = TicketState::Free;
         let traffic = entry.traffic;
         self.out[traffic as usize] -= 1;
         self.free.push(ticket.index);
@@ -144,9 +148,9 @@ impl<R> Tickets<R> {
     pub(super) fn stop(&mut self, stopped: Stopped) -> Vec<Waker> {
         let mut wakers = Vec::new();
         for entry in &mut self.entries {
-            if let State::Awaited(waker) = &mut entry.state {
+            if let TicketState::Awaited(waker) = &mut entry.state {
                 wakers.extend(waker.take());
-                entry.state = State::Answered(Err(stopped));
+                entry.state = TicketState::Answered(Err(stopped));
             }
         }
         wakers

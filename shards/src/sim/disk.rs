@@ -35,7 +35,7 @@ pub use handle::DiskFaults;
 
 use super::host::{HostId, Kill};
 use super::stream::Stream;
-use super::world::{EventKey, Place, World, current};
+use super::world::{EventKey, Location, World, current};
 use crate::buffer::{Buf, BufMut};
 use crate::disk::OpenOptions;
 use file_system::{Descriptor, errno};
@@ -100,7 +100,7 @@ impl Disks {
     }
 
     /// Starts an operation, which takes effect later.
-    fn begin(&self, world: &Rc<World>, place: Place, operation: Operation) -> Waiting {
+    fn begin(&self, world: &Rc<World>, place: Location, operation: Operation) -> Waiting {
         let waiter: Rc<RefCell<Waiter>> = Rc::default();
         let kind = operation.kind();
         let (shortest, longer) = operation.length_ns();
@@ -130,7 +130,7 @@ impl Disks {
     fn happen(
         &self,
         world: &Rc<World>,
-        place: Place,
+        place: Location,
         number: u64,
         kind: u64,
         waiter: &RefCell<Waiter>,
@@ -173,7 +173,7 @@ struct Waiter {
 /// Resolves when the operation has taken effect. Never resolves if the host was killed before.
 struct Waiting {
     waiter: Rc<RefCell<Waiter>>,
-    place: Place,
+    place: Location,
 }
 
 impl Future for Waiting {
@@ -202,7 +202,7 @@ impl Drop for Waiting {
     }
 }
 
-fn close(place: Place, descriptor: Descriptor) {
+fn close(place: Location, descriptor: Descriptor) {
     if let Some(world) = current().filter(|world| world.lives(place)) {
         world.disks.with(&world, place.host, |disk, _| {
             disk.files.close(descriptor);
@@ -211,7 +211,7 @@ fn close(place: Place, descriptor: Descriptor) {
 }
 
 /// Calls `act` with the disk of the current task's host. Fails if that life of the host has ended.
-fn here<T>(world: &World, act: impl FnOnce(&mut Disk, Place) -> io::Result<T>) -> io::Result<T> {
+fn here<T>(world: &World, act: impl FnOnce(&mut Disk, Location) -> io::Result<T>) -> io::Result<T> {
     let place = world.place();
     if !world.lives(place) {
         return Err(errno(libc::EIO));
@@ -227,7 +227,7 @@ async fn run(world: Rc<World>, operation: Operation) -> io::Result<Outcome> {
     run_at(world, place, operation).await
 }
 
-async fn run_at(world: Rc<World>, place: Place, operation: Operation) -> io::Result<Outcome> {
+async fn run_at(world: Rc<World>, place: Location, operation: Operation) -> io::Result<Outcome> {
     if !world.lives(place) {
         return std::future::pending().await;
     }
@@ -239,7 +239,7 @@ async fn run_at(world: Rc<World>, place: Place, operation: Operation) -> io::Res
 /// An open simulated file. Dropping it closes the file, unless its host was killed.
 #[derive(Debug)]
 pub(crate) struct SimFile {
-    place: Place,
+    place: Location,
     descriptor: Descriptor,
 }
 
@@ -381,7 +381,7 @@ pub(crate) fn space(world: &World, path: &Path) -> io::Result<(u64, u64)> {
 /// A locked directory. The lock ends when this is dropped or its host is killed.
 #[derive(Debug)]
 pub(crate) struct SimLock {
-    place: Place,
+    place: Location,
     directory: names::NodeId,
 }
 

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 
 use super::stream::{Stream, Streams};
-use super::world::{Place, current};
+use super::world::{Location, current};
 use crate::task::Queue;
 
 /// The chance out of a thousand that a ready task of each queue runs when it is drawn. These are
@@ -27,8 +27,8 @@ const DRAWS_MAX: usize = 6;
 
 type Body = Pin<Box<dyn Future<Output = ()>>>;
 
-struct Slot {
-    place: Place,
+struct TaskSlot {
+    place: Location,
     queue: Queue,
     /// `None` while the task is being polled.
     body: Option<Body>,
@@ -42,7 +42,7 @@ pub(crate) type TaskId = u64;
 
 #[derive(Default)]
 pub(crate) struct Executor {
-    slots: RefCell<BTreeMap<TaskId, Slot>>,
+    slots: RefCell<BTreeMap<TaskId, TaskSlot>>,
     ready: RefCell<Vec<TaskId>>,
     next: Cell<TaskId>,
     running: Cell<Option<(TaskId, Queue)>>,
@@ -51,7 +51,7 @@ pub(crate) struct Executor {
 /// What is needed to poll a task, taken out of its slot.
 pub(crate) struct Taken {
     pub(crate) id: TaskId,
-    pub(crate) place: Place,
+    pub(crate) place: Location,
     queue: Queue,
     body: Body,
     waker: Waker,
@@ -84,10 +84,10 @@ impl Executor {
             .map_or(Queue::Foreground, |(_, queue)| queue)
     }
 
-    pub(crate) fn spawn(&self, world: u64, place: Place, queue: Queue, body: Body) -> TaskId {
+    pub(crate) fn spawn(&self, world: u64, place: Location, queue: Queue, body: Body) -> TaskId {
         let id = self.next.get();
         self.next.set(id + 1);
-        let slot = Slot {
+        let slot = TaskSlot {
             place,
             queue,
             body: Some(body),
@@ -118,7 +118,11 @@ impl Executor {
     }
 
     /// Draws a ready task for which `may_run` is true. The others stay ready.
-    pub(crate) fn take(&self, streams: &Streams, may_run: impl Fn(Place) -> bool) -> Option<Taken> {
+    pub(crate) fn take(
+        &self,
+        streams: &Streams,
+        may_run: impl Fn(Location) -> bool,
+    ) -> Option<Taken> {
         let mut ready = self.ready.borrow_mut();
         let mut slots = self.slots.borrow_mut();
         let mut drawn = None;
@@ -204,7 +208,7 @@ impl Executor {
 
     /// Removes all tasks for which `of` is true, in the order of their creation. The caller drops
     /// them, because their destructors may call anything.
-    pub(crate) fn remove(&self, of: impl Fn(Place) -> bool) -> Vec<Body> {
+    pub(crate) fn remove(&self, of: impl Fn(Location) -> bool) -> Vec<Body> {
         let mut slots = self.slots.borrow_mut();
         let ids: Vec<TaskId> = slots
             .iter()
@@ -215,7 +219,7 @@ impl Executor {
     }
 
     /// The number of tasks at a place.
-    pub(crate) fn count(&self, of: impl Fn(Place) -> bool) -> usize {
+    pub(crate) fn count(&self, of: impl Fn(Location) -> bool) -> usize {
         self.slots
             .borrow()
             .values()
@@ -262,7 +266,7 @@ impl<T: 'static> SimTask<T> {
     /// once.
     pub(crate) fn spawn(
         world: &super::world::World,
-        place: Place,
+        place: Location,
         queue: Queue,
         future: impl Future<Output = T> + 'static,
     ) -> SimTask<T> {

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use super::executor::SimTask;
 use super::stream::Stream;
-use super::world::{Place, World};
+use super::world::{Location, World};
 use crate::mesh::mesh_seeds;
 use crate::node::CoreContext;
 use crate::task::Queue;
@@ -95,7 +95,7 @@ impl Host {
 /// A process on a host, and the results of its cores.
 pub struct Running<T> {
     results: Rc<RefCell<Vec<Option<T>>>>,
-    place: Place,
+    place: Location,
 }
 
 impl<T> Running<T> {
@@ -133,7 +133,7 @@ where
     F: Future<Output = T> + 'static,
 {
     let life = begin_life(world, id);
-    let place = |core: u16| Place {
+    let place = |core: u16| Location {
         host: id,
         core,
         life,

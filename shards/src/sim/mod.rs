@@ -35,7 +35,7 @@ pub use world::Failure;
 use crate::node::CoreContext;
 use crate::task::{Queue, Task};
 use executor::SimTask;
-use world::{Budget, CONTROL, Entered, Place};
+use world::{Budget, CONTROL, Entered, Location};
 
 /// The parameters of a simulation.
 #[derive(Debug, Clone, Copy)]
@@ -179,7 +179,7 @@ impl World {
             assert!(hosts[host.index()].alive, "host {} does not run", host.0);
             hosts[host.index()].life
         };
-        let place = Place {
+        let place = Location {
             host,
             core: 0,
             life,

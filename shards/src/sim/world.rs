@@ -20,21 +20,21 @@ const YIELDS_ONE_IN: u64 = 4;
 /// Where a task runs: a core of a host, in one of the host's lives. A host that is killed and
 /// restarted begins a new life. Anything from an earlier life must have no effect in it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct Place {
+pub(crate) struct Location {
     pub(crate) host: HostId,
     pub(crate) core: u16,
     pub(crate) life: u32,
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for Location {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Place { host, core, life } = self;
+        let Location { host, core, life } = self;
         write!(f, "host {} core {core} (life {life})", host.0)
     }
 }
 
 /// The place of the simulation's body: a host that is never killed.
-pub(crate) const CONTROL: Place = Place {
+pub(crate) const CONTROL: Location = Location {
     host: HostId(0),
     core: 0,
     life: 0,
@@ -100,7 +100,7 @@ pub(crate) struct World {
     pub(crate) hosts: RefCell<Vec<Host>>,
     pub(crate) disks: Disks,
     pub(crate) network: Network,
-    place: Cell<Place>,
+    place: Cell<Location>,
     trace: Cell<u64>,
     polls: Cell<u64>,
     notes: RefCell<Vec<(u64, String)>>,
@@ -185,7 +185,7 @@ impl World {
     }
 
     /// The place of the current task, or [`CONTROL`] between tasks.
-    pub(crate) fn place(&self) -> Place {
+    pub(crate) fn place(&self) -> Location {
         self.place.get()
     }
 
@@ -289,14 +289,14 @@ impl World {
 
     /// Whether the place's host is still in the same life. Handles from earlier lives have no
     /// effect.
-    pub(crate) fn lives(&self, place: Place) -> bool {
+    pub(crate) fn lives(&self, place: Location) -> bool {
         self.hosts
             .borrow()
             .get(place.host.index())
             .is_some_and(|host| host.alive && host.life == place.life)
     }
 
-    fn may_run(&self, place: Place) -> bool {
+    fn may_run(&self, place: Location) -> bool {
         self.hosts
             .borrow()
             .get(place.host.index())
@@ -382,7 +382,7 @@ impl World {
         self.clock.set(self.clock.get() + cost);
     }
 
-    fn panicked(&self, id: TaskId, place: Place, panic: &(dyn Any + Send)) {
+    fn panicked(&self, id: TaskId, place: Location, panic: &(dyn Any + Send)) {
         self.executor.forget(id);
         let message = panic
             .downcast_ref::<String>()
@@ -457,7 +457,7 @@ impl World {
         self.note(format!("host {} killed: {how:?}", id.0));
         self.disks.killed(self, id, how);
         self.network.killed(self, id, how);
-        let before = self.place.replace(Place {
+        let before = self.place.replace(Location {
             host: id,
             core: 0,
             life,

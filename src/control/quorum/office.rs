@@ -20,7 +20,7 @@ use streambus_storage::journal::EntryId;
 
 use super::heartbeats::{Grant, Heartbeat, Leaseholder, QuorumState};
 use super::not_controller;
-use crate::control::controller::{Controller, Publish, Waiting};
+use crate::control::controller::{Controller, Publish, Submission};
 use crate::control::founding::{self, Known, answer_if_asked};
 use crate::control::joining::{JOIN, Joined, encode_answer, number_in};
 use crate::peers::{FrameReader, Peers, send_frame, show_life};
@@ -76,7 +76,7 @@ pub struct ClusterRules {
 
 /// The heartbeats of this node, and what it got for them.
 #[derive(Default)]
-struct Session {
+struct NodeSession {
     /// That of the last heartbeat.
     broker_epoch: Cell<u64>,
     /// This node has no data of topics that were deleted before this index.
@@ -115,7 +115,7 @@ pub struct Office {
     messages: RefCell<Vec<Buf>>,
     /// The heartbeats since the last look.
     heard: RefCell<Vec<Heartbeat>>,
-    session: Session,
+    session: NodeSession,
     /// The controller's address, if it is known, and whether it is this node.
     leader: RefCell<(Option<Rc<str>>, bool)>,
     /// Whether this node should no longer be the controller, because it stops.
@@ -152,7 +152,7 @@ impl Office {
             controller,
             messages: RefCell::default(),
             heard: RefCell::default(),
-            session: Session::default(),
+            session: NodeSession::default(),
             leader: RefCell::default(),
             resigns: Cell::new(false),
             published: RefCell::default(),
@@ -412,7 +412,7 @@ impl Office {
     }
 
     /// Sends a command to the controller on another node. Returns it if none can be reached.
-    pub(super) fn pass_on(self: &Rc<Self>, next: Waiting) -> Option<Waiting> {
+    pub(super) fn pass_on(self: &Rc<Self>, next: Submission) -> Option<Submission> {
         let (Some(leader), false) = self.leader() else {
             return Some(next);
         };
@@ -424,7 +424,7 @@ impl Office {
         None
     }
 
-    async fn ask(self: Rc<Self>, leader: Rc<str>, next: Waiting) {
+    async fn ask(self: Rc<Self>, leader: Rc<str>, next: Submission) {
         let ticket = self.last_ticket.get() + 1;
         self.last_ticket.set(ticket);
         let slot = Rc::new(Slot::new());

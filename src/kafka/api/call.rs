@@ -12,7 +12,7 @@ use super::dispatch::CloseReason;
 use super::request_memory::{RequestMemory, Steps};
 use crate::kafka::broker::Broker;
 use crate::kafka::connection::conn::Conn;
-use crate::kafka::connection::listener::Shown;
+use crate::kafka::connection::listener::ClusterView;
 
 /// The context of a request. Handlers that need no more of the core than
 /// [`Host`](super::admin::Host) are generic over it, so that their tests can use a simple host.
@@ -46,7 +46,7 @@ impl<H> Call<H> {
 
 impl<H: Host> Call<H> {
     /// Reads the brokers as the client's listener advertises them.
-    pub(crate) fn routing<T>(&self, look: impl FnOnce(&Shown<'_>) -> T) -> T {
+    pub(crate) fn routing<T>(&self, look: impl FnOnce(&ClusterView<'_>) -> T) -> T {
         let view = &self.conn.view;
         self.broker.image(|image| look(&view.of(image)))
     }

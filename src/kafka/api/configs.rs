@@ -57,7 +57,7 @@ pub(crate) async fn describe_configs(
     request: &DescribeConfigsRequest<'_>,
 ) -> Result<DescribeConfigsResponse<'static>, CloseReason> {
     let answer_bytes_max = call.memory.answer_bytes_max();
-    let with = Wanted {
+    let with = Details {
         synonyms: request.include_synonyms,
         documentation: request.include_documentation,
     };
@@ -114,7 +114,7 @@ fn too_many_resources(answer_bytes_max: usize) -> Refusal {
 
 /// Which parts of each setting the client wants.
 #[derive(Copy, Clone)]
-struct Wanted {
+struct Details {
     synonyms: bool,
     documentation: bool,
 }
@@ -124,7 +124,7 @@ fn describe(
     call: &Call<impl Host>,
     resource: &DescribeConfigsResource<'_>,
     asked: &dyn Fn(&str) -> bool,
-    with: Wanted,
+    with: Details,
 ) -> Result<Vec<DescribeConfigsResourceResult<'static>>, Refusal> {
     let name = &*resource.resource_name;
     match resource.resource_type {
@@ -236,7 +236,7 @@ fn broker_entries(
     routing: &impl Routing,
     name: &str,
     asked: &dyn Fn(&str) -> bool,
-    with: Wanted,
+    with: Details,
 ) -> Result<Vec<DescribeConfigsResourceResult<'static>>, Refusal> {
     match scope(routing, name)? {
         ConfigScope::Cluster => {
@@ -285,7 +285,7 @@ fn own_entries(
     settings: impl Iterator<Item = &'static Setting>,
     own: &ConfigMap,
     asked: &dyn Fn(&str) -> bool,
-    with: Wanted,
+    with: Details,
 ) -> Vec<DescribeConfigsResourceResult<'static>> {
     settings
         .filter(|setting| setting.own_name().is_some_and(asked))
@@ -298,7 +298,7 @@ fn own_entry(
     layers: &Layers<'_>,
     own: &ConfigMap,
     setting: &Setting,
-    with: Wanted,
+    with: Details,
 ) -> DescribeConfigsResourceResult<'static> {
     let (value, source) = layers.effective(setting, Some(own));
     DescribeConfigsResourceResult {
@@ -316,7 +316,7 @@ fn own_entry(
 fn broker_entry(
     layers: &Layers<'_>,
     setting: &Setting,
-    with: Wanted,
+    with: Details,
 ) -> DescribeConfigsResourceResult<'static> {
     let name = setting.broker_name().unwrap_or_default();
     // A synonym may have another name or unit. So a synonym only tells the source, and the value
@@ -352,7 +352,7 @@ fn logger_entry(log_level: &str) -> DescribeConfigsResourceResult<'static> {
 }
 
 fn synonyms(
-    with: Wanted,
+    with: Details,
     find: impl FnOnce() -> Vec<Candidate>,
 ) -> Vec<DescribeConfigsSynonym<'static>> {
     if !with.synonyms {
@@ -369,7 +369,7 @@ fn synonyms(
 /// A resource that has settings: its type and name.
 type Resource = (i8, String);
 /// A resource with the changes to its settings.
-type Wish = (Resource, Result<Alteration, Refusal>);
+type ResourceChange = (Resource, Result<Alteration, Refusal>);
 
 /// `AlterConfigs`: settings that are not named return to their defaults.
 pub(crate) async fn alter_configs(
@@ -465,7 +465,7 @@ fn edits(resource: &incremental::AlterConfigsResource<'_>) -> Result<Vec<ConfigE
 /// results are in the order of the request.
 async fn alter(
     call: &Call<impl Host>,
-    wishes: Vec<Wish>,
+    wishes: Vec<ResourceChange>,
     validate_only: bool,
 ) -> Vec<(Resource, Result<(), Refusal>)> {
     let host = &*call.broker;

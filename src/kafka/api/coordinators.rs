@@ -44,7 +44,7 @@ pub(crate) async fn find_coordinator(
     };
     let topic = state_topic(call, key_type).await;
     let find = |key: &str| {
-        Found::new(
+        Lookup::new(
             topic
                 .clone()
                 .and_then(|topic| coordinator(call, &topic, key)),
@@ -55,7 +55,7 @@ pub(crate) async fn find_coordinator(
         let mut coordinators = Vec::with_capacity(request.coordinator_keys.len());
         for key in &request.coordinator_keys {
             steps.take(STEPS_OF_A_KEY).await;
-            let Found {
+            let Lookup {
                 node_id,
                 host,
                 port,
@@ -77,7 +77,7 @@ pub(crate) async fn find_coordinator(
             ..FindCoordinatorResponse::default()
         });
     }
-    let Found {
+    let Lookup {
         node_id,
         host,
         port,
@@ -183,23 +183,23 @@ fn coordinator(call: &Call<impl Host>, topic: &Topic, key: &str) -> Result<Broke
 }
 
 /// The coordinator of a key, or the reason why there is none.
-struct Found {
+struct Lookup {
     node_id: i32,
     host: String,
     port: i32,
     outcome: Result<(), Refusal>,
 }
 
-impl Found {
-    fn new(found: Result<BrokerAddress, Refusal>) -> Found {
+impl Lookup {
+    fn new(found: Result<BrokerAddress, Refusal>) -> Lookup {
         match found {
-            Ok(BrokerAddress { id, host, port, .. }) => Found {
+            Ok(BrokerAddress { id, host, port, .. }) => Lookup {
                 node_id: id.0,
                 host,
                 port: i32::from(port),
                 outcome: Ok(()),
             },
-            Err(refusal) => Found {
+            Err(refusal) => Lookup {
                 node_id: -1,
                 host: String::new(),
                 port: -1,

@@ -222,7 +222,7 @@ pub(crate) async fn dispatch(
         Handler::Fetch => {
             let (request, entries) = body.read(&call)?;
             charge_entries(broker, charge, call.memory.cost_bytes(entries)).await;
-            let wish = fetch::Wish::new(&call, &request).await;
+            let wish = fetch::OwnedFetch::new(&call, &request).await;
             let fetched = async move { fetch::fetch(&call, wish, reply_to).await };
             Ok(Answer::Later(Box::pin(fetched)))
         }

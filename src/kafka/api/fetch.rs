@@ -30,10 +30,10 @@ use super::response::{ReplyTo, ResponseError, Slices, pinned_bytes_max};
 use crate::kafka::broker::Broker;
 use crate::shard::asks::{AwaitItem, ReadFrom, ReadItem, ReadOutcome};
 use crate::shard::nanos;
-use session::{Plan, SessionRequest, Told, Wanted};
+use session::{LastResponse, Plan, ReadPosition, SessionRequest};
 use streambus_rules::partition::Isolation;
 use streambus_rules::partition::refusals::TopicRef;
-use wait::{Found, Verdict, judge};
+use wait::{PartitionRead, Readiness, judge};
 
 /// The first version that names topics by id.
 const TOPIC_IDS_FROM: i16 = 13;
@@ -47,7 +47,7 @@ const ROOM_SHARES: usize = 4;
 const PARKED_PARTITIONS_EACH: usize = 10;
 
 /// The fields of a request other than its partitions.
-struct Asked {
+struct FetchOptions {
     wait: Duration,
     bytes_min: usize,
     bytes_max: usize,
@@ -56,7 +56,7 @@ struct Asked {
     rack: Box<str>,
 }
 
-impl Asked {
+impl FetchOptions {
     fn copy(&self, call: &Call, key: PartitionKey) -> ReadFrom {
         call.broker
             .shard
@@ -65,20 +65,20 @@ impl Asked {
 }
 
 /// A decoded fetch request that no longer refers to its frame.
-pub(super) struct Wish {
-    asked: Asked,
+pub(super) struct OwnedFetch {
+    asked: FetchOptions,
     session: SessionRequest,
 }
 
-impl Wish {
+impl OwnedFetch {
     /// Copies the request out of its frame, with the broker's limits applied.
-    pub(super) async fn new(call: &Call, request: &FetchRequest<'_>) -> Wish {
+    pub(super) async fn new(call: &Call, request: &FetchRequest<'_>) -> OwnedFetch {
         let limits = call.broker.limits_config();
         let number = |value: i32| usize::try_from(value).unwrap_or(0);
         let wait_ms = u64::try_from(request.max_wait_ms)
             .unwrap_or(0)
             .min(limits.fetch_wait_max_ms);
-        let asked = Asked {
+        let asked = FetchOptions {
             wait: Duration::from_millis(wait_ms),
             rack: (&*request.rack_id).into(),
             bytes_min: number(request.min_bytes),
@@ -89,19 +89,19 @@ impl Wish {
             },
         };
         let session = session_request(request, call.version).await;
-        Wish { asked, session }
+        OwnedFetch { asked, session }
     }
 }
 
 /// Reads, waits if there is not enough to return, and responds.
 pub(super) async fn fetch(
     call: &Call,
-    wish: Wish,
+    wish: OwnedFetch,
     reply_to: ReplyTo,
 ) -> Result<Slices, CloseReason> {
     let began = now();
     let broker = &call.broker;
-    let Wish { asked, session } = wish;
+    let OwnedFetch { asked, session } = wish;
     let planned = broker.sessions.borrow_mut().plan(session, began);
     let plan = match planned {
         Ok(plan) => plan,
@@ -127,7 +127,7 @@ pub(super) async fn fetch(
     figures.bytes.increment(bytes as u64);
     // From here the response goes to the socket without another wait. The socket's side counts it
     // from then on.
-    let _held = Counted::new(&broker.fetch_bytes, pinned_bytes_max(bytes));
+    let _held = Tally::new(&broker.fetch_bytes, pinned_bytes_max(bytes));
     count_by_topic(call, &plan.wanted, &outcomes).await;
     let slices = answer(call, &plan, outcomes, asked.isolation, reply_to).await;
     figures.respond_ns.record(nanos(found.elapsed()));
@@ -136,7 +136,7 @@ pub(super) async fn fetch(
 }
 
 /// Counts the bytes and records sent for each topic.
-async fn count_by_topic(call: &Call, wanted: &[Wanted], outcomes: &[ReadOutcome]) {
+async fn count_by_topic(call: &Call, wanted: &[ReadPosition], outcomes: &[ReadOutcome]) {
     let figures = &call.broker.shard.metrics().topics;
     let mut steps = Steps::default();
     for (wanted, outcome) in wanted.iter().zip(outcomes) {
@@ -165,7 +165,7 @@ async fn session_request(request: &FetchRequest<'_>, version: i16) -> SessionReq
         }
     };
     let mut steps = Steps::default();
-    let mut wanted: Vec<Wanted> = Vec::new();
+    let mut wanted: Vec<ReadPosition> = Vec::new();
     let mut places: FxHashMap<(TopicRef, i32), usize> = FxHashMap::default();
     for topic in &request.topics {
         steps.next().await;
@@ -183,7 +183,7 @@ async fn session_request(request: &FetchRequest<'_>, version: i16) -> SessionReq
                     *places.entry(key).or_insert(wanted.len())
                 }
             };
-            let partition = Wanted {
+            let partition = ReadPosition {
                 topic: topic_ref.clone(),
                 index: partition.partition,
                 fetch_offset: partition.fetch_offset,
@@ -216,7 +216,11 @@ async fn session_request(request: &FetchRequest<'_>, version: i16) -> SessionReq
 }
 
 /// Reads until there is enough, an error occurs, or the time is up.
-async fn read_enough(call: &Call, wanted: &[Wanted], asked: &Asked) -> Vec<ReadOutcome> {
+async fn read_enough(
+    call: &Call,
+    wanted: &[ReadPosition],
+    asked: &FetchOptions,
+) -> Vec<ReadOutcome> {
     let broker = &call.broker;
     let deadline = now() + asked.wait;
     let limits = broker.limits_config();
@@ -229,7 +233,7 @@ async fn read_enough(call: &Call, wanted: &[Wanted], asked: &Asked) -> Vec<ReadO
         let read = {
             // Reserve the room before reading, so that concurrent reads do not count on the same
             // room.
-            let _held = Counted::new(&broker.fetch_bytes, pinned_bytes_max(bytes_max));
+            let _held = Tally::new(&broker.fetch_bytes, pinned_bytes_max(bytes_max));
             broker.shard.read(items, bytes_max).await
         };
         figures.read_ns.record(nanos(reading.elapsed()));
@@ -251,7 +255,7 @@ async fn read_enough(call: &Call, wanted: &[Wanted], asked: &Asked) -> Vec<ReadO
             return outcomes;
         }
         let found = wanted.iter().zip(&outcomes).map(found);
-        let Verdict::Wait { missing } = judge(asked.bytes_min, bytes_max, found.clone()) else {
+        let Readiness::Wait { missing } = judge(asked.bytes_min, bytes_max, found.clone()) else {
             return outcomes;
         };
         let waits = keys.into_iter().zip(&outcomes).zip(found);
@@ -270,7 +274,7 @@ async fn read_enough(call: &Call, wanted: &[Wanted], asked: &Asked) -> Vec<ReadO
         let waits = waits.collect();
         // A waiting fetch holds no records.
         drop(outcomes);
-        let _parked = Counted::new(&broker.parked, wanted.len());
+        let _parked = Tally::new(&broker.parked, wanted.len());
         let waiting = now();
         let more = broker.shard.await_records(waits, missing);
         // The result does not matter: the loop reads again either way.
@@ -302,8 +306,8 @@ fn answer_bytes_max(broker: &Broker) -> usize {
     all.saturating_sub(broker.fetch_bytes.get()) / ROOM_SHARES
 }
 
-fn found((wanted, outcome): (&Wanted, &ReadOutcome)) -> Found {
-    Found {
+fn found((wanted, outcome): (&ReadPosition, &ReadOutcome)) -> PartitionRead {
+    PartitionRead {
         bytes: outcome.bytes(),
         bytes_max: usize::try_from(wanted.bytes_max).unwrap_or(0),
         end: outcome.end,
@@ -312,19 +316,19 @@ fn found((wanted, outcome): (&Wanted, &ReadOutcome)) -> Found {
 
 /// Adds to a total until it is dropped: the partitions that a waiting fetch watches, or the bytes
 /// that a read may return.
-struct Counted<'a> {
+struct Tally<'a> {
     total: &'a Cell<usize>,
     part: usize,
 }
 
-impl<'a> Counted<'a> {
-    fn new(total: &'a Cell<usize>, part: usize) -> Counted<'a> {
+impl<'a> Tally<'a> {
+    fn new(total: &'a Cell<usize>, part: usize) -> Tally<'a> {
         total.set(total.get() + part);
-        Counted { total, part }
+        Tally { total, part }
     }
 }
 
-impl Drop for Counted<'_> {
+impl Drop for Tally<'_> {
     fn drop(&mut self) {
         self.total.set(self.total.get() - self.part);
     }
@@ -333,7 +337,11 @@ impl Drop for Counted<'_> {
 type Keys = Vec<Result<PartitionKey, ErrorCode>>;
 
 /// The keys of the requested partitions, and a read for each that exists.
-async fn reads(call: &Call, wanted: &[Wanted], asked: &Asked) -> (Keys, Vec<ReadItem>) {
+async fn reads(
+    call: &Call,
+    wanted: &[ReadPosition],
+    asked: &FetchOptions,
+) -> (Keys, Vec<ReadItem>) {
     let mut keys = Keys::with_capacity(wanted.len());
     let mut items = Vec::new();
     let mut steps = Steps::default();
@@ -423,7 +431,7 @@ async fn answer(
     for (wanted, outcome) in plan.wanted.iter().zip(outcomes) {
         steps.next().await;
         let bytes = outcome.bytes();
-        let told = Told {
+        let told = LastResponse {
             high_watermark: outcome.high_watermark,
             log_start: outcome.log_start,
             failed: ends_the_wait(&outcome),

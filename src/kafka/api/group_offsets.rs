@@ -82,7 +82,7 @@ pub(crate) async fn offset_fetch<'a>(
     call: &Call,
     request: &OffsetFetchRequest<'a>,
 ) -> Result<OffsetFetchResponse<'a>, CloseReason> {
-    let mut asked = Asked::default();
+    let mut asked = RepeatFilter::default();
     if call.version >= SEVERAL_GROUPS_FROM {
         return several_groups(call, request, asked).await;
     }
@@ -132,7 +132,7 @@ pub(crate) async fn offset_fetch<'a>(
 async fn several_groups<'a>(
     call: &Call,
     request: &OffsetFetchRequest<'a>,
-    mut asked: Asked<'a>,
+    mut asked: RepeatFilter<'a>,
 ) -> Result<OffsetFetchResponse<'a>, CloseReason> {
     let flexible_from = OffsetFetchResponse::FLEXIBLE_FROM;
     let mut groups = Vec::new();
@@ -167,7 +167,7 @@ async fn several_groups<'a>(
 /// metadata of some thousand bytes, so a request that repeats it would get a response many times its
 /// size.
 #[derive(Default)]
-struct Asked<'a> {
+struct RepeatFilter<'a> {
     /// Groups of which all offsets are asked for.
     whole: BTreeSet<Cow<'a, str>>,
     /// Partitions, each with its group, topic name and topic id.
@@ -175,7 +175,7 @@ struct Asked<'a> {
     steps: Steps,
 }
 
-impl<'a> Asked<'a> {
+impl<'a> RepeatFilter<'a> {
     /// Leaves out what was asked for before. `None` if that is the whole group.
     async fn once(
         &mut self,

@@ -31,10 +31,10 @@ struct LogDir {
 }
 
 /// The requested partitions by topic, sorted. `None` means all.
-type Asked = Option<BTreeMap<String, Vec<i32>>>;
+type PartitionFilter = Option<BTreeMap<String, Vec<i32>>>;
 
 /// The partitions that a request names.
-async fn asked(request: &DescribeLogDirsRequest<'_>) -> Asked {
+async fn asked(request: &DescribeLogDirsRequest<'_>) -> PartitionFilter {
     let mut asked: BTreeMap<String, Vec<i32>> = BTreeMap::new();
     let mut steps = Steps::default();
     for topic in request.topics.as_ref()? {
@@ -94,7 +94,7 @@ async fn data_dir(call: &Call) -> LogDir {
 
 async fn describe(
     find: impl Fn(TopicId) -> Option<Rc<Topic>>,
-    asked: &Asked,
+    asked: &PartitionFilter,
     dirs: &[LogDir],
 ) -> DescribeLogDirsResponse<'static> {
     let is_asked = |topic: &str, partition: i32| {

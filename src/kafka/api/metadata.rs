@@ -38,7 +38,7 @@ const NAME_MAY_BE_NULL_FROM: i16 = 12;
 
 /// A topic that a request names.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum Asked<'a> {
+enum RequestedTopic<'a> {
     Name(Cow<'a, str>),
     Id(TopicId),
 }
@@ -75,8 +75,8 @@ pub(super) async fn metadata(
             for topic in asked {
                 answer.steps.next().await;
                 let asked = match topic.name {
-                    Some(name) if topic.topic_id == TopicId::ZERO => Asked::Name(name),
-                    _ => Asked::Id(topic.topic_id),
+                    Some(name) if topic.topic_id == TopicId::ZERO => RequestedTopic::Name(name),
+                    _ => RequestedTopic::Id(topic.topic_id),
                 };
                 if !seen.contains(&asked) {
                     let topic = one(call, &asked, may_create).await;
@@ -143,9 +143,13 @@ fn brokers(
     brokers.collect()
 }
 
-async fn one(call: &Call, asked: &Asked<'_>, may_create: bool) -> MetadataResponseTopic<'static> {
+async fn one(
+    call: &Call,
+    asked: &RequestedTopic<'_>,
+    may_create: bool,
+) -> MetadataResponseTopic<'static> {
     match asked {
-        Asked::Id(id) => match call.resolve(Operation::Describe, *id) {
+        RequestedTopic::Id(id) => match call.resolve(Operation::Describe, *id) {
             Ok(topic) => told(call, &topic),
             Err(code) => MetadataResponseTopic {
                 error_code: code.into(),
@@ -154,7 +158,7 @@ async fn one(call: &Call, asked: &Asked<'_>, may_create: bool) -> MetadataRespon
                 ..MetadataResponseTopic::default()
             },
         },
-        Asked::Name(name) => match named(call, name, may_create).await {
+        RequestedTopic::Name(name) => match named(call, name, may_create).await {
             Ok(topic) => told(call, &topic),
             Err(code) => MetadataResponseTopic {
                 error_code: code.into(),

@@ -57,7 +57,7 @@ enum Entry {
 
 /// Builds a response of topics and partitions in steps. Other tasks of the core run in between, and
 /// the memory stays close to the size of the response.
-struct Answer<'c, T, F, P, R> {
+struct ResponseBuilder<'c, T, F, P, R> {
     call: &'c Call,
     operation: Operation,
     flexible_from: i16,
@@ -81,7 +81,7 @@ struct Answer<'c, T, F, P, R> {
     found_bytes_max: usize,
 }
 
-impl<'c, T, F, P, R> Answer<'c, T, F, P, R>
+impl<'c, T, F, P, R> ResponseBuilder<'c, T, F, P, R>
 where
     F: Clone,
     P: Element<'static>,
@@ -92,8 +92,8 @@ where
         operation: Operation,
         partition: fn(i32, Result<F, ErrorCode>) -> P,
         topic: fn(String, Array<'static, P>) -> R,
-    ) -> Answer<'c, T, F, P, R> {
-        Answer {
+    ) -> ResponseBuilder<'c, T, F, P, R> {
+        ResponseBuilder {
             call,
             operation,
             flexible_from: M::FLEXIBLE_FROM,
@@ -268,7 +268,7 @@ pub(super) async fn list_offsets(
         }
         found
     };
-    let mut answer = Answer::new::<ListOffsetsResponse<'_>>(
+    let mut answer = ResponseBuilder::new::<ListOffsetsResponse<'_>>(
         call,
         Operation::Read,
         |partition_index, found: Result<FoundOffset, ErrorCode>| match found {
@@ -317,7 +317,7 @@ pub(super) async fn offset_for_leader_epoch(
     request: &OffsetForLeaderEpochRequest<'_>,
 ) -> Result<OffsetForLeaderEpochResponse<'static>, CloseReason> {
     let ask = async |items| call.broker.shard.ask_each(items).await;
-    let mut answer = Answer::new::<OffsetForLeaderEpochResponse<'_>>(
+    let mut answer = ResponseBuilder::new::<OffsetForLeaderEpochResponse<'_>>(
         call,
         Operation::Read,
         |partition, found: Result<(LeaderEpoch, Offset), ErrorCode>| match found {
@@ -363,7 +363,7 @@ pub(super) async fn delete_records(
 ) -> Result<DeleteRecordsResponse<'static>, CloseReason> {
     let ask = async |items| call.broker.shard.ask_each(items).await;
     let deadline = now() + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
-    let mut answer = Answer::new::<DeleteRecordsResponse<'_>>(
+    let mut answer = ResponseBuilder::new::<DeleteRecordsResponse<'_>>(
         call,
         Operation::DeleteRecords,
         |partition_index, moved: Result<Offset, ErrorCode>| DeleteRecordsPartitionResult {
@@ -406,7 +406,7 @@ pub(super) async fn describe_producers(
     request: &DescribeProducersRequest<'_>,
 ) -> Result<DescribeProducersResponse<'static>, CloseReason> {
     let ask = async |items| call.broker.shard.ask_each(items).await;
-    let mut answer = Answer::new::<DescribeProducersResponse<'_>>(
+    let mut answer = ResponseBuilder::new::<DescribeProducersResponse<'_>>(
         call,
         Operation::Read,
         |partition_index, views: Result<Vec<ProducerView>, ErrorCode>| PartitionResponse {

@@ -39,7 +39,7 @@ const TOPIC_IDS_FROM: i16 = 13;
 const LEADERS_FROM: i16 = 10;
 
 /// The result of a partition: known already, or that of an item of the append.
-enum Place {
+enum PartitionResult {
     Refused(ErrorCode),
     Item(usize),
 }
@@ -47,7 +47,7 @@ enum Place {
 struct TopicPlaces {
     name: String,
     id: TopicId,
-    partitions: Vec<(i32, Place)>,
+    partitions: Vec<(i32, PartitionResult)>,
 }
 
 /// Batches whose commit the client waits for.
@@ -127,8 +127,8 @@ fn all_taken<'a>(
     for topic in topics {
         for (index, place) in &topic.partitions {
             let code = match place {
-                Place::Refused(code) => *code,
-                Place::Item(item) => match refusal(*item) {
+                PartitionResult::Refused(code) => *code,
+                PartitionResult::Item(item) => match refusal(*item) {
                     Some(refusal) => refusal.code,
                     None => continue,
                 },
@@ -197,15 +197,15 @@ async fn places(
                 Err(code) => Err(*code),
             };
             let place = match (key, partition.records.bytes()) {
-                _ if !valid_acks => Place::Refused(ErrorCode::InvalidRequiredAcks),
+                _ if !valid_acks => PartitionResult::Refused(ErrorCode::InvalidRequiredAcks),
                 (Err(code), records) => {
                     if remembered < REMEMBERED_MAX {
                         remember_refused(broker, named, partition.index, records);
                         remembered += 1;
                     }
-                    Place::Refused(code)
+                    PartitionResult::Refused(code)
                 }
-                (Ok(_), None) => Place::Refused(ErrorCode::InvalidRecord),
+                (Ok(_), None) => PartitionResult::Refused(ErrorCode::InvalidRecord),
                 (Ok(key), Some(records)) => {
                     if seen.insert(key) {
                         let records = within(frame, records);
@@ -217,9 +217,9 @@ async fn places(
                             origin: AppendOrigin::Client,
                             writer: writer.clone(),
                         });
-                        Place::Item(items.len() - 1)
+                        PartitionResult::Item(items.len() - 1)
                     } else {
-                        Place::Refused(ErrorCode::InvalidRequest)
+                        PartitionResult::Refused(ErrorCode::InvalidRequest)
                     }
                 }
             };
@@ -298,8 +298,10 @@ async fn response(
             steps.next().await;
             let index = *index;
             partitions.push(match place {
-                Place::Refused(code) => refused(&topic, index, &AppendRefusal::from(*code)),
-                Place::Item(item) => match &outcomes[*item] {
+                PartitionResult::Refused(code) => {
+                    refused(&topic, index, &AppendRefusal::from(*code))
+                }
+                PartitionResult::Item(item) => match &outcomes[*item] {
                     Ok(appended) => PartitionProduceResponse {
                         index,
                         base_offset: appended.base_offset.0,

@@ -69,8 +69,8 @@ impl View {
     }
 
     /// The brokers that this listener advertises, with the nodes that `image` knows.
-    pub(crate) fn of<'a>(&'a self, image: &'a Image) -> Shown<'a> {
-        Shown { view: self, image }
+    pub(crate) fn of<'a>(&'a self, image: &'a Image) -> ClusterView<'a> {
+        ClusterView { view: self, image }
     }
 
     /// The listener's name in the settings.
@@ -86,12 +86,12 @@ impl View {
 
 /// The brokers of a cluster as one connection sees them. Other nodes have a listener of the same
 /// name.
-pub(crate) struct Shown<'a> {
+pub(crate) struct ClusterView<'a> {
     view: &'a View,
     image: &'a Image,
 }
 
-impl Shown<'_> {
+impl ClusterView<'_> {
     fn id(&self, node: NodeId, core: u16) -> BrokerId {
         let node = i32::from(node.0);
         match self.view.plan.advertise {
@@ -177,7 +177,7 @@ impl Shown<'_> {
     }
 }
 
-impl Routing for Shown<'_> {
+impl Routing for ClusterView<'_> {
     fn brokers(&self) -> Vec<BrokerAddress> {
         self.brokers_that(true)
     }

@@ -139,7 +139,7 @@ pub(super) async fn serve(broker: Rc<Broker>, stream: Stream, conn: Rc<Conn>) ->
         stream.clone(),
         Rc::clone(&shared),
     ));
-    let mut reader = FrameReader {
+    let mut reader = RequestReader {
         stream: stream.clone(),
         buf: None,
         grown: None,
@@ -162,7 +162,7 @@ pub(super) async fn serve(broker: Rc<Broker>, stream: Stream, conn: Rc<Conn>) ->
 
 async fn read(
     broker: &Rc<Broker>,
-    reader: &mut FrameReader,
+    reader: &mut RequestReader,
     conn: &Rc<Conn>,
     shared: &Rc<Shared>,
 ) -> Ended {
@@ -249,7 +249,7 @@ fn grown_bytes(came: usize, wanted: usize) -> usize {
 }
 
 /// Splits the received bytes into frames.
-struct FrameReader {
+struct RequestReader {
     stream: Stream,
     /// The bytes of the next frames. `None` if there are none.
     buf: Option<BufMut>,
@@ -261,7 +261,7 @@ struct FrameReader {
     sends_much: bool,
 }
 
-impl FrameReader {
+impl RequestReader {
     /// Reads the next frame. Returns it without its length.
     async fn next(&mut self, broker: &Rc<Broker>, shared: &Shared) -> Result<Buf, Ended> {
         let limits = broker.limits_config();

@@ -56,6 +56,9 @@ use group::Group;
 use offsets::{GroupOffsets, Upkeep};
 use turn::Turn;
 
+/// The id of a group's member.
+type MemberId = Rc<str>;
+
 /// The longest id of a new group, member, instance or transactional producer. Records repeat these
 /// ids in their keys. Kafka Streams and Flink add less than 100 bytes to the application's name.
 pub(crate) const ID_BYTES_MAX: usize = 1 << 10;

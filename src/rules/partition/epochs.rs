@@ -37,7 +37,7 @@ pub struct LogTail {
 
 /// What a leader's log and a follower's log have in common.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Common {
+pub enum Overlap {
     /// Everything that the follower has. It continues at its end, or at the leader's log start.
     All,
     /// Nothing that the follower has was ever, or is still, in the leader's log. The follower
@@ -57,23 +57,23 @@ pub fn compare(
     follower: LogTail,
     history: &[(LeaderEpoch, Offset)],
     (log_start, log_end): (Offset, Offset),
-) -> Common {
+) -> Overlap {
     // An empty log can begin with the leader's first batch, which may begin before the log start.
     let skips = follower.epoch.is_none() && log_start < log_end;
     if follower.end < log_start && !skips {
-        return Common::Nothing(log_start);
+        return Overlap::Nothing(log_start);
     }
     let Some(epoch) = follower.epoch else {
         return if follower.end <= log_end {
-            Common::All
+            Overlap::All
         } else {
-            Common::Nothing(log_start)
+            Overlap::Nothing(log_start)
         };
     };
     match epoch_end(epoch, history, log_end) {
-        Some((known, end)) if known == epoch && follower.end <= end => Common::All,
-        Some((epoch, end)) => Common::Until { epoch, end },
-        None => Common::Until {
+        Some((known, end)) if known == epoch && follower.end <= end => Overlap::All,
+        Some((epoch, end)) => Overlap::Until { epoch, end },
+        None => Overlap::Until {
             epoch: history.last().map_or(epoch, |(newest, _)| *newest),
             end: log_end,
         },
@@ -142,12 +142,12 @@ mod tests {
                 &leaders,
                 (Offset(log_start), log_end),
             ) {
-                Common::All => return end.0,
-                Common::Nothing(start) => {
+                Overlap::All => return end.0,
+                Overlap::Nothing(start) => {
                     own.clear();
                     end = start;
                 }
-                Common::Until { epoch, end: common } => {
+                Overlap::Until { epoch, end: common } => {
                     let cut = first_foreign((epoch, common), &own, end);
                     assert!(cut < end, "it makes no progress at {end}");
                     own.retain(|(_, start)| *start < cut);
@@ -196,13 +196,13 @@ mod tests {
         };
         assert_eq!(
             compare(before, &history, (Offset(10), Offset(10))),
-            Common::Nothing(Offset(10))
+            Overlap::Nothing(Offset(10))
         );
         for (end, expected) in [
-            (9, Common::All),
-            (10, Common::All),
-            (90, Common::All),
-            (91, Common::Nothing(Offset(10))),
+            (9, Overlap::All),
+            (10, Overlap::All),
+            (90, Overlap::All),
+            (91, Overlap::Nothing(Offset(10))),
         ] {
             let tail = LogTail {
                 end: Offset(end),

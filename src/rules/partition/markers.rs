@@ -98,11 +98,14 @@ impl Partition {
                 let current = last.coordinator_epoch;
                 return refuse(MarkerRefusal::FencedCoordinator { current });
             }
-            let is_carried_out = marker.decision.is_some() && marker.decision <= last.decision;
+            let mut is_carried_out = marker.decision.is_some() && marker.decision <= last.decision;
             if planted::on("write-a-marker-twice") && is_carried_out {
                 return append;
             }
-            if is_carried_out && !planted::on("marker-ends-the-next") {
+            if planted::on("marker-ends-the-next") {
+                is_carried_out = false;
+            }
+            if is_carried_out {
                 return MarkerAdmission::Done { end: last.end };
             }
         }

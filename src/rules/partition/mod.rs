@@ -30,7 +30,7 @@ use streambus_planted as planted;
 use streambus_proto::ids::{LeaderEpoch, Offset, ProducerId};
 use streambus_proto::records::{AbortedTransaction, BatchHeader, EndTransactionMarker};
 
-pub use epochs::{Common, LogTail, compare, epoch_end, first_foreign};
+pub use epochs::{LogTail, Overlap, compare, epoch_end, first_foreign};
 pub use markers::{MarkerAdmission, MarkerRefusal};
 use producers::{Forgotten, Producer, ProducerBatch, Producers, Verdict};
 

@@ -99,14 +99,14 @@ pub struct Transactions {
     log_end: Offset,
     /// The last returned batch of records.
     last_batch: BatchNumber,
-    expiry: Expiry,
+    expiry: ExpirySearch,
     /// The memory that all ids take. One request may exceed the limits.
     memory: MemoryShare,
 }
 
 /// The search for expired transactional ids.
 #[derive(Debug, Default)]
-struct Expiry {
+struct ExpirySearch {
     next_at: Duration,
     /// The last id that was checked. `None` between two searches.
     after: Option<Arc<str>>,
@@ -123,7 +123,7 @@ impl Transactions {
             alarms: BTreeSet::new(),
             log_end: Offset(0),
             last_batch: BatchNumber(0),
-            expiry: Expiry::default(),
+            expiry: ExpirySearch::default(),
             memory: MemoryShare::default(),
         }
     }

@@ -12,7 +12,7 @@ use streambus_shards::{Buf, Instant};
 use streambus_storage::PartitionKey;
 
 use super::owners::{AboutPartition, CORE_ENDED};
-use super::{Ask, Asked};
+use super::{Ask, RemoteAnswer};
 use crate::shard::Shard;
 use crate::shard::append::Pending;
 
@@ -137,7 +137,7 @@ pub struct Appending {
     shard: Rc<Shard>,
     count: usize,
     here: Option<(Vec<usize>, Vec<Pending>)>,
-    elsewhere: Vec<(Vec<usize>, Asked<Append>)>,
+    elsewhere: Vec<(Vec<usize>, RemoteAnswer<Append>)>,
 }
 
 impl Appending {

@@ -144,12 +144,12 @@ const _: () = assert!(size_of::<AnyAsk>() <= 48 && size_of::<AnyAnswer>() <= 48)
 
 /// The pending answer of another core. Dropping it cancels the work there.
 #[must_use = "a dropped ask is cancelled"]
-pub struct Asked<A> {
+pub struct RemoteAnswer<A> {
     reply: Reply<AnyAsk, AnyAnswer>,
     ask: PhantomData<fn() -> A>,
 }
 
-impl<A: Listed> Future for Asked<A> {
+impl<A: Listed> Future for RemoteAnswer<A> {
     type Output = Result<A::Answer, Stopped>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
@@ -204,14 +204,13 @@ impl Shard {
 
     /// Sends an ask to another core. When this returns, the ask is on its way, after all earlier
     /// ones.
-    async fn send<A: Listed>(&self, core: CoreId, ask: A) -> Asked<A> {
-        let traffic = if planted::on("control-waits-in-line") {
-            Traffic::Wait
-        } else {
-            A::TRAFFIC
-        };
+    async fn send<A: Listed>(&self, core: CoreId, ask: A) -> RemoteAnswer<A> {
+        let mut traffic = A::TRAFFIC;
+        if planted::on("control-waits-in-line") {
+            traffic = Traffic::Wait;
+        }
         let sent = self.mesh.request(core, traffic, ask.wrap());
-        Asked {
+        RemoteAnswer {
             reply: sent.await,
             ask: PhantomData,
         }

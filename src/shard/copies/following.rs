@@ -10,7 +10,7 @@ use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::partition::{LogEnds, PartitionKey};
 use streambus_proto::records::{BatchHeader, BatchView, EndTransactionMarker, RecordsError};
 use streambus_rules::partition::producers::Producers;
-use streambus_rules::partition::{Common, LogTail, Partition, first_foreign};
+use streambus_rules::partition::{LogTail, Overlap, Partition, first_foreign};
 use streambus_shards::sync::Notify;
 use streambus_shards::{sleep, spawn, wall_ms, yield_if_needed};
 use streambus_storage::{AppendError, Lane, ProducerReplay, StorageError};
@@ -93,13 +93,13 @@ pub struct Source {
 
 /// The sources of one core.
 #[derive(Default)]
-pub(in crate::shard) struct Sources {
+pub(in crate::shard) struct CopySources {
     by_core: RefCell<BTreeMap<(NodeId, u16), Rc<Outbox>>>,
     new: RefCell<Vec<Source>>,
     came: Notify,
 }
 
-impl Sources {
+impl CopySources {
     pub(super) fn of(&self, node: NodeId, core: u16) -> Rc<Outbox> {
         let mut by_core = self.by_core.borrow_mut();
         let outbox = by_core.entry((node, core)).or_insert_with(|| {
@@ -180,7 +180,7 @@ impl Shard {
         let hosted = self.partitions.get(key);
         let known = hosted.map(|one| (one.role().epoch(), one.partition.high_watermark()));
         if let Some((epoch, end)) = known {
-            self.remove_foreign(source, key, epoch, Common::Until { epoch, end });
+            self.remove_foreign(source, key, epoch, Overlap::Until { epoch, end });
         }
     }
 
@@ -281,7 +281,7 @@ impl Shard {
         match followed.step {
             Step::Asked if begins_anew => {
                 drop(hosted);
-                self.remove_foreign(source, key, leader_epoch, Common::Nothing(from));
+                self.remove_foreign(source, key, leader_epoch, Overlap::Nothing(from));
                 false
             }
             Step::Asked if continues => {
@@ -444,7 +444,7 @@ impl Shard {
         source: &Source,
         key: PartitionKey,
         leader_epoch: LeaderEpoch,
-        common: Common,
+        common: Overlap,
     ) {
         let Some(mut hosted) = self.partitions.get_mut(key) else {
             return;
@@ -454,9 +454,9 @@ impl Shard {
             return;
         };
         let cut = match common {
-            Common::All => return followed.compare_again(key),
-            Common::Nothing(start) => Cut::All(start),
-            Common::Until { epoch, end } => {
+            Overlap::All => return followed.compare_again(key),
+            Overlap::Nothing(start) => Cut::All(start),
+            Overlap::Until { epoch, end } => {
                 let first = first_foreign((epoch, end), &history, log_end);
                 if first >= log_end {
                     drop(hosted);

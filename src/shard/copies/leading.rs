@@ -6,7 +6,7 @@ use std::time::Duration;
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::partition::PartitionKey;
 use streambus_rules::partition::replicas::Replicas;
-use streambus_rules::partition::{Common, Partition, compare};
+use streambus_rules::partition::{Overlap, Partition, compare};
 use streambus_shards::{now, sleep};
 use streambus_storage::{Batches, Lane, ReadPlan, StorageError};
 
@@ -193,7 +193,7 @@ impl Shard {
             return answer(Content::NotLed);
         };
         match compare(tail, &history, (log_start, log_end)) {
-            Common::All => {}
+            Overlap::All => {}
             differs => return answer(Content::Differs(differs)),
         }
         let FollowingNode { node, broker_epoch } = follower;
@@ -357,7 +357,7 @@ impl Shard {
                 }
             }
             Err(StorageError::OffsetOutOfRange { .. }) if from < positions.log_start => {
-                Content::Differs(Common::Nothing(positions.log_start))
+                Content::Differs(Overlap::Nothing(positions.log_start))
             }
             Err(failed) => {
                 tracing::error!(partition = %key, offset = from.0, error = %failed, "a follower can't copy a partition, because it can't be read");

@@ -14,7 +14,7 @@ use std::cell::RefCell;
 
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::partition::PartitionKey;
-use streambus_rules::partition::{Common, LogTail, Partition};
+use streambus_rules::partition::{LogTail, Overlap, Partition};
 use streambus_shards::sync::{Notified, Notify};
 use streambus_shards::{Buf, now};
 
@@ -24,7 +24,7 @@ use super::hosted::Hosted;
 use super::roles::Role;
 use super::waiters::End;
 pub use following::Source;
-pub(super) use following::{Followed, Sources};
+pub(super) use following::{CopySources, Followed};
 pub(super) use leading::Led;
 pub use leading::{FollowingNode, NextNews};
 use streambus_metadata::PartitionPlace;
@@ -136,7 +136,7 @@ pub enum Content {
         batches: Vec<Buf>,
     },
     /// The follower has something that the leader does not have.
-    Differs(Common),
+    Differs(Overlap),
     /// This core does not lead the partition in that epoch. The follower asks again later.
     NotLed,
 }

@@ -20,16 +20,16 @@ const USES_TO_STAY: u8 = 2;
 const GHOSTS_MAX: usize = 1_024;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Place {
+enum CachePlace {
     Small,
     Main,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Entry {
+struct CacheEntry {
     bytes: usize,
     uses: u8,
-    place: Place,
+    place: CachePlace,
     /// Whether it was at the front without a use, and got a second chance.
     waited: bool,
 }
@@ -41,7 +41,7 @@ pub(super) struct Policy<K> {
     bytes_max: usize,
     small_bytes: usize,
     main_bytes: usize,
-    entries: BTreeMap<K, Entry>,
+    entries: BTreeMap<K, CacheEntry>,
     small: VecDeque<K>,
     main: VecDeque<K>,
     ghosts: VecDeque<K>,
@@ -73,13 +73,17 @@ impl<K: Ord + Copy> Policy<K> {
     pub(super) fn insert(&mut self, key: K, bytes: usize) -> Vec<K> {
         assert!(bytes <= self.bytes_max, "an entry larger than the cache");
         let missed = self.ghost_keys.remove(&key);
-        let place = if missed { Place::Main } else { Place::Small };
+        let place = if missed {
+            CachePlace::Main
+        } else {
+            CachePlace::Small
+        };
         // Evict before the entry is in a queue, so that it can't evict itself.
         let mut evicted = Vec::new();
         while self.bytes() + bytes > self.bytes_max {
             evicted.extend(self.evict());
         }
-        let entry = Entry {
+        let entry = CacheEntry {
             bytes,
             uses: 0,
             place,
@@ -108,31 +112,31 @@ impl<K: Ord + Copy> Policy<K> {
         if let Some(entry) = self.entries.remove(key) {
             // Remove it from its queue too, because it may be inserted again.
             let queue = match entry.place {
-                Place::Small => &mut self.small,
-                Place::Main => &mut self.main,
+                CachePlace::Small => &mut self.small,
+                CachePlace::Main => &mut self.main,
             };
             queue.retain(|known| known != key);
             self.count_out(entry);
         }
     }
 
-    fn enqueue(&mut self, key: K, place: Place, bytes: usize) {
+    fn enqueue(&mut self, key: K, place: CachePlace, bytes: usize) {
         match place {
-            Place::Small => {
+            CachePlace::Small => {
                 self.small.push_back(key);
                 self.small_bytes += bytes;
             }
-            Place::Main => {
+            CachePlace::Main => {
                 self.main.push_back(key);
                 self.main_bytes += bytes;
             }
         }
     }
 
-    fn count_out(&mut self, entry: Entry) {
+    fn count_out(&mut self, entry: CacheEntry) {
         match entry.place {
-            Place::Small => self.small_bytes -= entry.bytes,
-            Place::Main => self.main_bytes -= entry.bytes,
+            CachePlace::Small => self.small_bytes -= entry.bytes,
+            CachePlace::Main => self.main_bytes -= entry.bytes,
         }
     }
 
@@ -149,16 +153,16 @@ impl<K: Ord + Copy> Policy<K> {
         let entry = self.entries.get_mut(&key).expect("queues name entries");
         let old = *entry;
         match old.place {
-            Place::Small if old.uses >= USES_TO_STAY => {
-                entry.place = Place::Main;
+            CachePlace::Small if old.uses >= USES_TO_STAY => {
+                entry.place = CachePlace::Main;
                 entry.uses = 0;
             }
-            Place::Small if old.uses == 0 && !old.waited => entry.waited = true,
-            Place::Main if old.uses > 0 => entry.uses -= 1,
-            Place::Small | Place::Main => {
+            CachePlace::Small if old.uses == 0 && !old.waited => entry.waited = true,
+            CachePlace::Main if old.uses > 0 => entry.uses -= 1,
+            CachePlace::Small | CachePlace::Main => {
                 self.entries.remove(&key);
                 self.count_out(old);
-                if old.place == Place::Small {
+                if old.place == CachePlace::Small {
                     self.remember(key);
                 }
                 return Some(key);

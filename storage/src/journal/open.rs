@@ -7,7 +7,7 @@ use streambus_shards::{Buf, DiskError, File, OpenOptions, disk, rng_u64};
 
 use super::entries::{Entries, EntryId, HardState};
 use super::record::{Record, Records, Staged};
-use super::snapshot::{self, Head, SNAPSHOT, Snapshot};
+use super::snapshot::{self, Head, JournalSnapshot, SNAPSHOT};
 use super::{Journal, JournalConfig, files_of};
 use crate::error::StorageError;
 use crate::names::{self, FileKind};
@@ -36,8 +36,8 @@ pub struct Recovered {
 }
 
 /// The content of a journal's directory.
-struct Found {
-    snapshot: Snapshot,
+struct JournalFiles {
+    snapshot: JournalSnapshot,
     /// Where the log ends.
     end: WalEnd,
     /// The position and the bytes of the last commit.
@@ -46,9 +46,9 @@ struct Found {
     lengths: BTreeMap<u64, u64>,
 }
 
-impl Found {
+impl JournalFiles {
     fn recovered(&self) -> Recovered {
-        let Snapshot {
+        let JournalSnapshot {
             head,
             state,
             entries,
@@ -115,7 +115,7 @@ impl Journal {
     ) -> Result<(Journal, Recovered), StorageError> {
         let found = find(dir).await?;
         let recovered = found.recovered();
-        let Found {
+        let JournalFiles {
             snapshot,
             end,
             last_commit,
@@ -165,7 +165,7 @@ impl Journal {
     }
 }
 
-async fn find(dir: &Path) -> Result<Found, StorageError> {
+async fn find(dir: &Path) -> Result<JournalFiles, StorageError> {
     let mut snapshot = snapshot::read(dir).await?;
     let floor = snapshot.head.floor;
     let lengths = lengths(dir).await?;
@@ -176,7 +176,7 @@ async fn find(dir: &Path) -> Result<Found, StorageError> {
     let files = lengths.range(floor.epoch..);
     let files = files.map(|(epoch, length)| (*epoch, *length)).collect();
     let mut replay = Replay::<Records>::new(snapshot.nonce, files, floor);
-    let mut window = Window::default();
+    let mut window = JournalWindow::default();
     let mut last_commit = None;
     while let Some(need) = replay.need() {
         let path = dir.join(names::wal(need.epoch));
@@ -200,7 +200,7 @@ async fn find(dir: &Path) -> Result<Found, StorageError> {
             }
         }
     }
-    Ok(Found {
+    Ok(JournalFiles {
         snapshot,
         end: replay.end(),
         last_commit,
@@ -234,13 +234,13 @@ async fn lengths(dir: &Path) -> Result<BTreeMap<u64, u64>, StorageError> {
 /// The part of a log file that was read last. It bypasses the page cache, which can hold bytes that
 /// a failed sync did not write.
 #[derive(Default)]
-struct Window {
+struct JournalWindow {
     file: Option<(u64, File)>,
     /// The position and the bytes of this part.
     piece: Option<(u64, Buf)>,
 }
 
-impl Window {
+impl JournalWindow {
     async fn read(&mut self, path: &Path, need: Need, nonce: Nonce) -> Result<Buf, StorageError> {
         let failed = |source: DiskError| StorageError::disk(path, source);
         if self

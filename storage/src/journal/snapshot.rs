@@ -55,7 +55,7 @@ pub(super) struct Head {
 
 /// The content of a snapshot file.
 #[derive(Debug)]
-pub(super) struct Snapshot {
+pub(super) struct JournalSnapshot {
     pub(super) nonce: Nonce,
     pub(super) head: Head,
     pub(super) state: Vec<Buf>,
@@ -259,7 +259,7 @@ fn decode_entry(data: &[u8]) -> Result<Entry, Malformed> {
 ///
 /// # Errors
 /// If the file is damaged, has another version, or cannot be read.
-pub(super) async fn read(dir: &Path) -> Result<Snapshot, StorageError> {
+pub(super) async fn read(dir: &Path) -> Result<JournalSnapshot, StorageError> {
     let path = dir.join(SNAPSHOT);
     let bytes = disk::read_whole(&path).await;
     let bytes = bytes.map_err(|source| StorageError::disk(&path, source))?;
@@ -279,7 +279,7 @@ enum Fault {
     Corrupt(usize, &'static str),
 }
 
-fn decode(bytes: &Buf) -> Result<Snapshot, Fault> {
+fn decode(bytes: &Buf) -> Result<JournalSnapshot, Fault> {
     let mut front = Decoder::new(bytes);
     let (nonce, version) = match (front.u32(), front.u16(), front.u16(), front.u64()) {
         (Ok(MAGIC), Ok(version), Ok(0), Ok(nonce)) => (Nonce(nonce), version),
@@ -288,7 +288,7 @@ fn decode(bytes: &Buf) -> Result<Snapshot, Fault> {
     if version != VERSION {
         return Err(Fault::OtherVersion(version));
     }
-    let mut found: Option<Snapshot> = None;
+    let mut found: Option<JournalSnapshot> = None;
     let mut position = FRONT_BYTES;
     for number in 0.. {
         let corrupt = |what| Fault::Corrupt(position, what);
@@ -302,7 +302,7 @@ fn decode(bytes: &Buf) -> Result<Snapshot, Fault> {
                 let head = decode_head(content).map_err(malformed)?;
                 let mut entries = Entries::after(head.at);
                 entries.set_hard_state(head.hard_state).map_err(corrupt)?;
-                found = Some(Snapshot {
+                found = Some(JournalSnapshot {
                     nonce,
                     head,
                     state: Vec::new(),

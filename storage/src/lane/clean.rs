@@ -39,7 +39,7 @@ pub(crate) struct CleanRequest {
 }
 
 /// A range to clean.
-struct Source {
+struct DirtyRange {
     cursor: TableCursor,
     range: TableRange,
 }
@@ -57,7 +57,7 @@ pub(super) struct Cleaning {
     survey: Survey,
     passed: Passed,
     surveyed: bool,
-    sources: Vec<Source>,
+    sources: Vec<DirtyRange>,
     /// The current source, and the position in it. `None` at its start.
     at: usize,
     position: Option<u64>,
@@ -154,7 +154,7 @@ impl Lane {
             if !request.is_due(partition) || !ranges.iter().all(readable) {
                 continue;
             }
-            let sources = ranges.iter().map(|range| Source {
+            let sources = ranges.iter().map(|range| DirtyRange {
                 cursor: TableCursor::new(&range.table),
                 range: range.clone(),
             });

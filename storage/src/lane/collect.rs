@@ -89,7 +89,10 @@ impl Lane {
             state.manifest(state.wal.floor(), &[])
         };
         self.write_manifest(&manifest).await?;
-        for id in dead.iter().filter(|_| !planted::on("keep-dead-tables")) {
+        for id in dead {
+            if planted::on("keep-dead-tables") {
+                break;
+            }
             let path = self.dir.join(names::table(*id));
             let failed = |source| StorageError::disk(&path, source);
             match disk::remove_file(&path).await {

@@ -10,7 +10,7 @@ use streambus_proto::partition::PartitionKey;
 use streambus_shards::{disk, now};
 
 use super::Lane;
-use super::merge::{Copied, copy_some};
+use super::merge::{BatchChoice, copy_some};
 use super::replace::Replacement;
 use super::state::State;
 use crate::error::StorageError;
@@ -22,7 +22,7 @@ use crate::table::writer::TableWriter;
 /// Adjacent ranges of a partition that are copied into one table.
 pub(super) struct Gathering {
     created_sequence: u64,
-    copied: Copied,
+    copied: BatchChoice,
     ranges: Vec<TableRange>,
     bytes: u64,
     /// The current range, its cursor, and the position in it. `None` at its start.
@@ -57,7 +57,7 @@ impl Gathering {
         let cursor = self
             .cursor
             .get_or_insert_with(|| TableCursor::new(&range.table));
-        let copied = Copied {
+        let copied = BatchChoice {
             end: range.end,
             ..self.copied
         };
@@ -131,7 +131,7 @@ impl Lane {
         gathering: &mut Gathering,
         writer: TableWriter,
     ) -> Result<(), StorageError> {
-        let Copied { key, .. } = gathering.copied;
+        let BatchChoice { key, .. } = gathering.copied;
         let mut writer = writer;
         self.take_over_notes(&mut writer, key, &gathering.ranges, |_| true)
             .await?;
@@ -179,7 +179,7 @@ impl State {
                 let ranges = partition.ranges.get(first..=at)?.to_vec();
                 return Some(Gathering {
                     created_sequence: partition.created_sequence,
-                    copied: Copied {
+                    copied: BatchChoice {
                         key,
                         log_start: partition.log_start,
                         end: partition.log_end,

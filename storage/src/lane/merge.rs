@@ -31,7 +31,7 @@ use crate::table::writer::TableWriter;
 
 /// The purpose of a merge.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Purpose {
+enum MergePurpose {
     /// To have fewer tables. This can wait.
     Merge,
     /// To free disk space, by rewriting one table without its unneeded parts.
@@ -71,7 +71,7 @@ struct Writing {
 
 /// A running merge.
 pub(super) struct Merging {
-    purpose: Purpose,
+    purpose: MergePurpose,
     merges: u32,
     sequence_end: u64,
     /// The time of the last append to the inputs.
@@ -87,7 +87,7 @@ pub(super) struct Merging {
 impl Merging {
     /// Whether its purpose is to free disk space.
     pub(super) fn gives_back(&self) -> bool {
-        self.purpose == Purpose::Rewrite
+        self.purpose == MergePurpose::Rewrite
     }
 
     fn input_ids(&self) -> BTreeSet<u64> {
@@ -110,7 +110,7 @@ impl Lane {
     pub(super) fn begin_rewrite(&self) -> Option<Merging> {
         let state = self.state.borrow();
         let live = state.tables.to_rewrite().next()?;
-        Some(state.merging(Purpose::Rewrite, &[live.table.id()], live.merges))
+        Some(state.merging(MergePurpose::Rewrite, &[live.table.id()], live.merges))
     }
 
     /// Begins the rewrite that frees the most space, among those that fit into the free space.
@@ -125,7 +125,7 @@ impl Lane {
             live.live_bytes + around + state.space.manifest_bytes() <= free
         };
         let live = tables.filter(fits).max_by_key(|live| live.dead_bytes())?;
-        Some(state.merging(Purpose::Rewrite, &[live.table.id()], live.merges))
+        Some(state.merging(MergePurpose::Rewrite, &[live.table.id()], live.merges))
     }
 
     /// Begins the next merge, if one is due.
@@ -138,7 +138,7 @@ impl Lane {
         // Inputs and outputs exist at the same time, and the WAL must still have space.
         let needed = merge.bytes + 2 * state.config.wal_file_bytes;
         let enough = disk::free_bytes(&self.dir).is_ok_and(|free| free > needed);
-        enough.then(|| state.merging(Purpose::Merge, &merge.tables, merge.merges))
+        enough.then(|| state.merging(MergePurpose::Merge, &merge.tables, merge.merges))
     }
 
     /// Does one step. Returns whether there are more. Abandon the merge after an error.
@@ -159,7 +159,7 @@ impl Lane {
         } = merging;
         self.abandon_tables(&unpublished).await;
         let mut state = self.state.borrow_mut();
-        if purpose == Purpose::Merge {
+        if purpose == MergePurpose::Merge {
             let rest = state.config.no_space_retry;
             state.space.rest_merges(now() + rest);
         }
@@ -187,7 +187,7 @@ impl Lane {
             let end = start + range.batch_bytes();
             let position = writing.position.unwrap_or(start);
             if !piece.emptied {
-                let copied = Copied::from(piece);
+                let copied = BatchChoice::from(piece);
                 let next = copy_some(input, copied, position..end, &mut writing.writer).await?;
                 assert!(next > position && next <= end, "a copy that goes nowhere");
                 writing.position = (next < end).then_some(next);
@@ -265,11 +265,11 @@ impl Lane {
         let mut state = self.state.borrow_mut();
         let written: u64 = entries.iter().map(|entry| entry.file_bytes).sum();
         match merging.purpose {
-            Purpose::Merge => {
+            MergePurpose::Merge => {
                 state.stats.merges += 1;
                 state.stats.merged_bytes += written;
             }
-            Purpose::Rewrite => state.stats.rewritten_bytes += written,
+            MergePurpose::Rewrite => state.stats.rewritten_bytes += written,
         }
         for table in &named {
             let live = LiveTable::new(Rc::clone(table), merging.sequence_end, merging.merges);
@@ -291,7 +291,7 @@ impl Lane {
 
 /// Which batches of a part are copied.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Copied {
+pub(super) struct BatchChoice {
     pub(super) key: PartitionKey,
     /// Batches before this offset are not copied.
     pub(super) log_start: Offset,
@@ -301,9 +301,9 @@ pub(super) struct Copied {
     pub(super) keyed: bool,
 }
 
-impl From<&Piece> for Copied {
-    fn from(piece: &Piece) -> Copied {
-        Copied {
+impl From<&Piece> for BatchChoice {
+    fn from(piece: &Piece) -> BatchChoice {
+        BatchChoice {
             key: piece.key,
             log_start: piece.log_start,
             end: piece.end,
@@ -316,7 +316,7 @@ impl From<&Piece> for Copied {
 /// batch.
 pub(super) async fn copy_some(
     input: &mut TableCursor,
-    copied: Copied,
+    copied: BatchChoice,
     range: std::ops::Range<u64>,
     writer: &mut TableWriter,
 ) -> Result<u64, StorageError> {
@@ -386,7 +386,7 @@ impl State {
     }
 
     /// Creates a merge of these tables with their current ranges.
-    fn merging(&self, purpose: Purpose, ids: &[u64], merges: u32) -> Merging {
+    fn merging(&self, purpose: MergePurpose, ids: &[u64], merges: u32) -> Merging {
         let known = |id: &u64| {
             self.tables
                 .get(*id)

@@ -52,14 +52,14 @@ pub enum ProducerReplay<'a> {
 }
 
 /// The newest snapshot of a partition's producers, and the ranges with later batches.
-struct Source {
+struct ProducerSource {
     table: Option<TableRange>,
     inherited: Option<(Offset, Vec<u8>)>,
     ranges: Vec<TableRange>,
 }
 
-impl Source {
-    fn of(partition: &Partition) -> Source {
+impl ProducerSource {
+    fn of(partition: &Partition) -> ProducerSource {
         let newest_first = partition.ranges.iter().rev().chain(&partition.emptied);
         let mut with_state = newest_first.filter(|range| range.producers_at().is_some());
         let table = with_state.next().cloned();
@@ -69,7 +69,7 @@ impl Source {
         let offset = offset.or(inherited.as_ref().map(|(offset, _)| *offset));
         let offset = offset.unwrap_or_default();
         let behind = partition.ranges.iter().filter(|range| range.end > offset);
-        Source {
+        ProducerSource {
             table,
             inherited,
             ranges: behind.cloned().collect(),
@@ -147,7 +147,7 @@ impl Lane {
             let partition = state.partition(key);
             let partition = partition.ok_or(StorageError::UnknownPartition(key))?;
             let memory: Vec<Buf> = partition.mem.iter().map(MemBatch::bytes).collect();
-            (Source::of(partition), memory)
+            (ProducerSource::of(partition), memory)
         };
         let replayed = source.replay(&mut see).await;
         let known_end = replayed.inspect_err(|error| self.note_error(error))?;
@@ -181,7 +181,7 @@ impl Opening {
             for found in some.iter_mut() {
                 let partitions = &self.state.partitions;
                 let slot = partitions.slot_of(found.key).expect("just recovered");
-                let source = Source::of(partitions.in_slot(slot).expect("known slot"));
+                let source = ProducerSource::of(partitions.in_slot(slot).expect("known slot"));
                 let tail = tails.remove(&slot).unwrap_or_default();
                 reads.push((found, spawn(collect(source)), tail));
             }
@@ -200,7 +200,7 @@ impl Opening {
 
 type Collected = (Option<(Offset, Vec<u8>)>, Vec<ProducedBatch>, Offset);
 
-async fn collect(source: Source) -> Result<Collected, StorageError> {
+async fn collect(source: ProducerSource) -> Result<Collected, StorageError> {
     let (mut state, mut tail) = (None, Vec::new());
     let mut see = |one: ProducerReplay<'_>| match one {
         ProducerReplay::State { offset, bytes } => state = Some((offset, bytes.to_vec())),

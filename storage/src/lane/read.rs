@@ -12,7 +12,7 @@ use super::Lane;
 use super::state::State;
 use crate::error::StorageError;
 use crate::partition::{Partition, TableRange};
-use crate::table::reader::{PickError, Table, TableRead, Wanted};
+use crate::table::reader::{BatchRange, PickError, Table, TableRead};
 
 /// Whole batches of a partition, in order.
 ///
@@ -166,12 +166,11 @@ impl ColdRead {
                 return Ok(batches);
             };
             let left = self.max_bytes.saturating_sub(batches.bytes);
-            let range_end = if planted::on("clip-too-late") {
-                range.end.next()
-            } else {
-                range.end
-            };
-            let wanted = Wanted {
+            let mut range_end = range.end;
+            if planted::on("clip-too-late") {
+                range_end = range_end.next();
+            }
+            let wanted = BatchRange {
                 from: next,
                 upto: self.upto.min(range_end),
                 max_bytes: left,
@@ -212,7 +211,7 @@ impl ColdRead {
     async fn read_range(
         &self,
         range: &TableRange,
-        wanted: Wanted,
+        wanted: BatchRange,
     ) -> Result<Option<TableRead>, StorageError> {
         let (table, part) = (&range.table, range.part());
         let mut span = table.range_for(part, wanted);

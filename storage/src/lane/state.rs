@@ -23,7 +23,7 @@ use crate::observer::Snapshot;
 use crate::partition::{FrozenNotes, Partition, Released};
 use crate::stats::LaneStats;
 use crate::wal::WalPlace;
-use crate::wal::buffer::{FramedBatch, Room, WalBuffer};
+use crate::wal::buffer::{BufferRoom, FramedBatch, WalBuffer};
 use crate::wal::record::RecordKind;
 
 /// Whether the lane accepts batches and writes commits.
@@ -165,13 +165,13 @@ impl State {
         }
         match self.wal.room_for(payload_bytes, purpose) {
             None => return Err(self.full()),
-            Some(Room::Fits) => {}
-            Some(Room::Seal) => self.seal(),
-            Some(Room::Roll) => {
+            Some(BufferRoom::Fits) => {}
+            Some(BufferRoom::Seal) => self.seal(),
+            Some(BufferRoom::Roll) => {
                 self.seal();
                 self.wal.roll();
             }
-            Some(Room::Never) => {
+            Some(BufferRoom::Never) => {
                 return Err(AppendError::TooLarge {
                     bytes: payload_bytes,
                 });

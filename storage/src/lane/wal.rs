@@ -13,7 +13,7 @@ use streambus_shards::{Buf, File};
 use super::cut::CutUnderWay;
 use crate::config::LaneConfig;
 use crate::wal::WalPlace;
-use crate::wal::buffer::{Room, SealedCommit, WalBuffer};
+use crate::wal::buffer::{BufferRoom, SealedCommit, WalBuffer};
 use crate::wal::record::{Nonce, RecordKind};
 
 /// The bytes at the end of the last WAL file that only control records may use. This is room for
@@ -130,13 +130,17 @@ impl Wal {
 
     /// What must happen before a record can be added. `None` if it must wait for a file, because
     /// the last one is full. Its end is reserved for control records.
-    pub(super) fn room_for(&mut self, payload_bytes: usize, purpose: Purpose) -> Option<Room> {
+    pub(super) fn room_for(
+        &mut self,
+        payload_bytes: usize,
+        purpose: Purpose,
+    ) -> Option<BufferRoom> {
         let room = self.buffer.room_for(payload_bytes);
         if self.place().epoch + 1 - self.floor.epoch < self.files_max {
             return Some(room);
         }
         let into_reserve = purpose == Purpose::Batch && !self.reserve_stays(payload_bytes);
-        if into_reserve || room == Room::Roll {
+        if into_reserve || room == BufferRoom::Roll {
             self.is_full = true;
             return None;
         }
@@ -275,11 +279,10 @@ impl Wal {
 
     /// Removes the oldest file, if it is no longer needed, to reuse it for `epoch`.
     pub(super) fn take_spare(&mut self, epoch: u64) -> Option<(u64, Rc<File>)> {
-        let floor = if planted::on("recycle-too-early") {
-            self.durable.epoch.min(epoch)
-        } else {
-            self.floor.epoch
-        };
+        let mut floor = self.floor.epoch;
+        if planted::on("recycle-too-early") {
+            floor = self.durable.epoch.min(epoch);
+        }
         let oldest = self.files.first_entry()?;
         (*oldest.key() < floor).then(|| oldest.remove_entry())
     }

@@ -13,7 +13,7 @@ use streambus_shards::rng_u64;
 use super::Lost;
 use super::logs::Logs;
 use crate::wal::WalPlace;
-use crate::wal::buffer::{Room, WalBounds, WalBuffer};
+use crate::wal::buffer::{BufferRoom, WalBounds, WalBuffer};
 use crate::wal::record::{BLOCK_BYTES, CommitHeader, FIRST_COMMIT_POSITION, Nonce, RecordKind};
 
 /// The size of the commits that a repair writes: about 16,000 records each.
@@ -142,7 +142,7 @@ impl Behind {
         };
         let mut last = None;
         for (key, kind, offset) in self.removals() {
-            if wal.room_for(size_of::<i64>()) != Room::Fits {
+            if wal.room_for(size_of::<i64>()) != BufferRoom::Fits {
                 seal(&mut wal);
             }
             wal.append_control(kind, key, offset);

@@ -353,7 +353,7 @@ async fn blank_wal(
     let bytes = if disk::exists(&path) {
         let bytes = files::length(&path).await?;
         let aside = free_name(&quarantine_of(dir).await?, &names::wal(epoch));
-        let piece = Copied {
+        let piece = FilePart {
             bytes,
             length: bytes,
             needed_from: bytes,
@@ -370,7 +370,7 @@ async fn blank_wal(
     } else {
         FIRST_COMMIT_POSITION
     };
-    let piece = Copied {
+    let piece = FilePart {
         bytes: position,
         length: bytes.max(position + commits.len() as u64),
         needed_from: begins_at,
@@ -382,7 +382,7 @@ async fn blank_wal(
 }
 
 /// Which part of a file is copied.
-struct Copied<'a> {
+struct FilePart<'a> {
     bytes: u64,
     /// Written after these bytes.
     end: &'a Buf,
@@ -393,8 +393,8 @@ struct Copied<'a> {
 }
 
 /// Copies a file, and syncs the copy.
-async fn copy(from: &Path, to: &Path, what: Copied<'_>) -> Result<(), DiskError> {
-    let Copied {
+async fn copy(from: &Path, to: &Path, what: FilePart<'_>) -> Result<(), DiskError> {
+    let FilePart {
         bytes,
         length,
         needed_from,

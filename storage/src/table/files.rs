@@ -54,17 +54,17 @@ pub(crate) struct TableFile {
     file: Rc<File>,
     id: u64,
     files: Rc<TableFiles>,
-    hold: Option<Held>,
+    hold: Option<DeletedFile>,
 }
 
 /// Counts a file that is held open after its name was deleted.
 #[derive(Debug)]
-struct Held(Rc<TableFiles>);
+struct DeletedFile(Rc<TableFiles>);
 
 /// Counts a file that is being opened.
-struct Room<'a>(&'a TableFiles);
+struct OpeningFile<'a>(&'a TableFiles);
 
-enum Found {
+enum FileLookup {
     Open(Rc<File>),
     Room,
     /// All files are in use.
@@ -103,9 +103,9 @@ impl TableFiles {
             let released = self.released.notified();
             let found = self.files.borrow_mut().find(id);
             let _room = match found {
-                Found::Open(file) => return Ok(self.guard(id, file)),
-                Found::Room => Room(self),
-                Found::Full => {
+                FileLookup::Open(file) => return Ok(self.guard(id, file)),
+                FileLookup::Room => OpeningFile(self),
+                FileLookup::Full => {
                     released.await;
                     continue;
                 }
@@ -152,7 +152,7 @@ impl TableFiles {
             }
             files.held += 1;
         }
-        let held = Held(Rc::clone(self));
+        let held = DeletedFile(Rc::clone(self));
         let mut file = self.get(id, path).await?;
         file.hold = Some(held);
         Ok(Some(file))
@@ -189,15 +189,15 @@ impl TableFiles {
 
 impl Files {
     /// Returns the open file, or reserves room to open one.
-    fn find(&mut self, id: u64) -> Found {
+    fn find(&mut self, id: u64) -> FileLookup {
         if let Some(known) = self.known(id) {
-            return Found::Open(known);
+            return FileLookup::Open(known);
         }
         if self.open.len() + self.opening >= self.open_max && !self.close_idle() {
-            return Found::Full;
+            return FileLookup::Full;
         }
         self.opening += 1;
-        Found::Room
+        FileLookup::Room
     }
 
     /// Adds a file that was just opened. If another task was faster, returns its file.
@@ -288,13 +288,13 @@ impl Drop for TableFile {
     }
 }
 
-impl Drop for Held {
+impl Drop for DeletedFile {
     fn drop(&mut self) {
         self.0.files.borrow_mut().held -= 1;
     }
 }
 
-impl Drop for Room<'_> {
+impl Drop for OpeningFile<'_> {
     fn drop(&mut self) {
         let mut files = self.0.files.borrow_mut();
         files.opening -= 1;

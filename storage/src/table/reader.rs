@@ -45,7 +45,7 @@ pub(crate) struct TableRead {
 
 /// Which batches of a part to read.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Wanted {
+pub(crate) struct BatchRange {
     /// The read begins with the batch that contains this offset, or the next one after it.
     pub(crate) from: Offset,
     /// All batches end at or before this offset.
@@ -236,8 +236,11 @@ impl Table {
         let mut position = rest.start;
         let unknown = bytes.slice(front.len()..wanted);
         for (block, crc) in unknown.chunks(self.footer.block_bytes).zip(crcs) {
-            let holds = checksum(self.nonce, self.id(), position, block) == *crc;
-            if !holds && !planted::on("skip-table-crc") {
+            let mut holds = checksum(self.nonce, self.id(), position, block) == *crc;
+            if planted::on("skip-table-crc") {
+                holds = true;
+            }
+            if !holds {
                 let what = "a block does not match its checksum";
                 return Err(StorageError::corrupt(&self.path, position, what));
             }
@@ -251,7 +254,7 @@ impl Table {
 
     /// The range to read for `wanted`: the batch at `from`, and about `max_bytes` after it. It ends
     /// with a whole block, so that a read of 1 MiB needs exactly 1 MiB of pooled memory.
-    pub(crate) fn range_for(&self, part: &TablePart, wanted: Wanted) -> Range<u64> {
+    pub(crate) fn range_for(&self, part: &TablePart, wanted: BatchRange) -> Range<u64> {
         let (at, entry) = part.index_before(wanted.from);
         let end = part.position + part.bytes;
         let blocks_end = self.block_start(entry.position) + wanted.max_bytes as u64;
@@ -270,7 +273,7 @@ impl Table {
         part: &TablePart,
         bytes: &Buf,
         position: u64,
-        wanted: Wanted,
+        wanted: BatchRange,
     ) -> Result<Option<TableRead>, PickError> {
         let part_end = part.position + part.bytes;
         let mut at = 0;

@@ -13,7 +13,7 @@ use super::footer::{
 };
 use super::layout::Layout;
 use super::notes::{Notes, ProducerState, encode_aborted};
-use super::reader::{Table, Wanted};
+use super::reader::{BatchRange, Table};
 use super::writer::TableWriter;
 use crate::config::LaneConfig;
 use crate::error::StorageError;
@@ -82,7 +82,7 @@ async fn open(dir: &Path, id: u64, file_bytes: u64) -> Result<Table, StorageErro
     Table::open_file(dir.join(names::table(id)), id, NONCE, file_bytes).await
 }
 
-async fn read(table: &Table, part: usize, wanted: Wanted) -> Option<(Vec<u8>, Offset)> {
+async fn read(table: &Table, part: usize, wanted: BatchRange) -> Option<(Vec<u8>, Offset)> {
     let part = table.part(part);
     let mut span = table.range_for(part, wanted);
     loop {
@@ -113,7 +113,7 @@ fn every_offset_is_found_at_every_size() {
             assert_eq!(table.part(at).key, *key);
             for from in 100..220 {
                 for max_bytes in [0, 1, 5_000, 1 << 20] {
-                    let wanted = Wanted {
+                    let wanted = BatchRange {
                         from: Offset(from),
                         upto: Offset(i64::MAX),
                         max_bytes,
@@ -142,13 +142,13 @@ fn every_offset_is_found_at_every_size() {
                     assert!(next > Offset(from) && next.0 <= 100 + 2 * end as i64);
                 }
             }
-            let capped = Wanted {
+            let capped = BatchRange {
                 from: Offset(110),
                 upto: Offset(115),
                 max_bytes: 1 << 20,
             };
             assert_eq!(read(&table, at, capped).await.unwrap().1, Offset(114));
-            let nothing = Wanted {
+            let nothing = BatchRange {
                 from: Offset(110),
                 upto: Offset(111),
                 max_bytes: 1 << 20,
@@ -510,7 +510,7 @@ fn no_bytes_are_too_much_for_reads_of_batches() {
     streambus_shards::sim::mutated(&[batches], |bytes| {
         let bytes = Buf::from(bytes.clone());
         for (from, max_bytes) in [(100, 0), (100, 1 << 20), (105, 200), (109, 1)] {
-            let wanted = Wanted {
+            let wanted = BatchRange {
                 from: Offset(from),
                 upto: Offset(110),
                 max_bytes,

@@ -38,7 +38,7 @@ pub(crate) struct WalBounds {
 
 /// What must happen before a record can be added to the buffer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Room {
+pub(crate) enum BufferRoom {
     /// Nothing. It fits into the open commit.
     Fits,
     /// The open commit must be sealed.
@@ -152,13 +152,13 @@ impl WalBuffer {
         self.chunk.len()
     }
 
-    pub(crate) fn room_for(&self, payload_bytes: usize) -> Room {
+    pub(crate) fn room_for(&self, payload_bytes: usize) -> BufferRoom {
         let record = record_bytes(payload_bytes);
         let alone = (COMMIT_HEADER_BYTES + record).next_multiple_of(BLOCK_BYTES) as u64;
         if FIRST_COMMIT_POSITION + alone > self.bounds.file_bytes
             || u32::try_from(payload_bytes).is_err()
         {
-            return Room::Never;
+            return BufferRoom::Never;
         }
         if self.records > 0 {
             let open = self.chunk.len();
@@ -167,17 +167,21 @@ impl WalBuffer {
                 && after <= self.bounds.commit_bytes_max
                 && after - open <= self.chunk.remaining();
             if fits {
-                return Room::Fits;
+                return BufferRoom::Fits;
             }
             let next = self.place.position + open.next_multiple_of(BLOCK_BYTES) as u64;
             return if next + alone <= self.bounds.file_bytes {
-                Room::Seal
+                BufferRoom::Seal
             } else {
-                Room::Roll
+                BufferRoom::Roll
             };
         }
         let fits = self.place.position + alone <= self.bounds.file_bytes;
-        if fits { Room::Fits } else { Room::Roll }
+        if fits {
+            BufferRoom::Fits
+        } else {
+            BufferRoom::Roll
+        }
     }
 
     /// Continues in the file of the next epoch.
@@ -194,7 +198,7 @@ impl WalBuffer {
     /// Returns the offset after it.
     ///
     /// # Panics
-    /// If [`WalBuffer::room_for`] does not return [`Room::Fits`].
+    /// If [`WalBuffer::room_for`] does not return [`BufferRoom::Fits`].
     pub(crate) fn append_batch(
         &mut self,
         kind: RecordKind,
@@ -245,7 +249,7 @@ impl WalBuffer {
     /// Reserves the header of a record. Returns the range of its payload.
     fn begin_record(&mut self, payload_bytes: usize) -> Range<usize> {
         assert!(
-            self.room_for(payload_bytes) == Room::Fits,
+            self.room_for(payload_bytes) == BufferRoom::Fits,
             "no room for the record"
         );
         if self.records == 0 {

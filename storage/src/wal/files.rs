@@ -48,10 +48,14 @@ impl WalFiles {
     }
 
     fn options(&self) -> OpenOptions {
+        let mut dsync = self.sync == SyncMode::Dsync;
+        if planted::on("acknowledge-before-sync") {
+            dsync = false;
+        }
         OpenOptions {
             write: true,
             direct: true,
-            dsync: self.sync == SyncMode::Dsync && !planted::on("acknowledge-before-sync"),
+            dsync,
             ..OpenOptions::default()
         }
     }

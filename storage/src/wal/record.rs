@@ -308,9 +308,11 @@ fn read_record(
         && header.run == commit.run
         && header.position_in_commit as usize == at
         && header.sequence == sequence;
-    let holds = record_crc(head, nonce, bytes.get(payload.clone())?) == stored;
-    let verified = in_place && (holds || planted::on("skip-wal-crc"));
-    verified.then_some(RecordAt { header, payload })
+    let mut holds = record_crc(head, nonce, bytes.get(payload.clone())?) == stored;
+    if planted::on("skip-wal-crc") {
+        holds = true;
+    }
+    (in_place && holds).then_some(RecordAt { header, payload })
 }
 
 /// The first block of a WAL file.

@@ -73,7 +73,7 @@ pub(crate) struct WalEnd {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum State {
+enum ReplayState {
     /// The next commit header is expected here.
     Header {
         epoch: u64,
@@ -100,7 +100,7 @@ pub(crate) struct Replay<C> {
     files: BTreeMap<u64, u64>,
     /// The place of the next expected commit.
     next: WalPlace,
-    state: State,
+    state: ReplayState,
     /// The first place without a valid commit, during the search for later ones.
     bad: Option<(u64, u64)>,
     cut_bytes: u64,
@@ -110,7 +110,7 @@ pub(crate) struct Replay<C> {
 impl<C: Contents> Replay<C> {
     /// Begins at `floor`. `files` has the sizes of all WAL files, by epoch.
     pub(crate) fn new(nonce: Nonce, files: BTreeMap<u64, u64>, floor: WalPlace) -> Replay<C> {
-        let state = State::Header {
+        let state = ReplayState::Header {
             epoch: floor.epoch,
             position: floor.position,
         };
@@ -129,10 +129,9 @@ impl<C: Contents> Replay<C> {
     pub(crate) fn need(&mut self) -> Option<Need> {
         loop {
             let (epoch, position) = match self.state {
-                State::Header { epoch, position } | State::Search { epoch, position } => {
-                    (epoch, position)
-                }
-                State::Body { position, header } => {
+                ReplayState::Header { epoch, position }
+                | ReplayState::Search { epoch, position } => (epoch, position),
+                ReplayState::Body { position, header } => {
                     let length = header.length as usize;
                     return Some(Need {
                         epoch: header.file_epoch,
@@ -140,7 +139,7 @@ impl<C: Contents> Replay<C> {
                         length,
                     });
                 }
-                State::Ended => return None,
+                ReplayState::Ended => return None,
             };
             let file_bytes = self.files.get(&epoch).copied().unwrap_or(0);
             let left = file_bytes.saturating_sub(position) / BLOCK_BYTES as u64;
@@ -149,7 +148,7 @@ impl<C: Contents> Replay<C> {
                 continue;
             }
             let blocks = match self.state {
-                State::Header { .. } => 1,
+                ReplayState::Header { .. } => 1,
                 _ => left.min(SEARCH_BYTES / BLOCK_BYTES as u64),
             };
             let length = usize::try_from(blocks).expect("at most SEARCH_BYTES") * BLOCK_BYTES;
@@ -174,10 +173,10 @@ impl<C: Contents> Replay<C> {
             need.length
         );
         match self.state {
-            State::Header { epoch, position } => self.feed_header(epoch, position, bytes),
-            State::Body { position, header } => self.feed_body(position, &header, bytes),
-            State::Search { epoch, position } => self.feed_search(epoch, position, bytes),
-            State::Ended => Fed::Nothing,
+            ReplayState::Header { epoch, position } => self.feed_header(epoch, position, bytes),
+            ReplayState::Body { position, header } => self.feed_body(position, &header, bytes),
+            ReplayState::Search { epoch, position } => self.feed_search(epoch, position, bytes),
+            ReplayState::Ended => Fed::Nothing,
         }
     }
 
@@ -186,7 +185,10 @@ impl<C: Contents> Replay<C> {
     /// # Panics
     /// If the replay has not reached the end.
     pub(crate) fn end(&self) -> WalEnd {
-        assert!(self.state == State::Ended, "the replay is not at its end");
+        assert!(
+            self.state == ReplayState::Ended,
+            "the replay is not at its end"
+        );
         WalEnd {
             place: self.next,
             cut_bytes: self.cut_bytes,
@@ -198,7 +200,7 @@ impl<C: Contents> Replay<C> {
         match header {
             Some(header) if header.commit_id > self.next.commit_id => self.corrupt(epoch, position),
             Some(header) if self.continues(&header) => {
-                self.state = State::Body { position, header };
+                self.state = ReplayState::Body { position, header };
                 Fed::Nothing
             }
             _ => self.search_from(epoch, position, 0),
@@ -225,7 +227,7 @@ impl<C: Contents> Replay<C> {
                 };
                 self.bad = None;
                 self.cut_bytes = 0;
-                self.state = State::Header {
+                self.state = ReplayState::Header {
                     epoch,
                     position: self.next.position,
                 };
@@ -242,7 +244,7 @@ impl<C: Contents> Replay<C> {
     fn search_from(&mut self, epoch: u64, position: u64, torn_bytes: u64) -> Fed<C> {
         self.bad.get_or_insert((epoch, position));
         self.cut_bytes += torn_bytes;
-        self.state = State::Search {
+        self.state = ReplayState::Search {
             epoch,
             position: position + BLOCK_BYTES as u64,
         };
@@ -258,7 +260,7 @@ impl<C: Contents> Replay<C> {
             }
             at += block.len() as u64;
         }
-        self.state = State::Search {
+        self.state = ReplayState::Search {
             epoch,
             position: at,
         };
@@ -267,7 +269,7 @@ impl<C: Contents> Replay<C> {
 
     fn corrupt(&mut self, epoch: u64, position: u64) -> Fed<C> {
         let (epoch, position) = self.bad.unwrap_or((epoch, position));
-        self.state = State::Ended;
+        self.state = ReplayState::Ended;
         if planted::on("cut-corrupt-middle") {
             return Fed::Nothing;
         }
@@ -283,11 +285,11 @@ impl<C: Contents> Replay<C> {
             .next()
             .map(|(epoch, _)| *epoch);
         self.state = match next {
-            Some(epoch) => State::Header {
+            Some(epoch) => ReplayState::Header {
                 epoch,
                 position: FIRST_COMMIT_POSITION,
             },
-            None => State::Ended,
+            None => ReplayState::Ended,
         };
     }
 }

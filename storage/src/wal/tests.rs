@@ -8,7 +8,7 @@ use streambus_proto::partition::PartitionKey;
 use streambus_proto::records::BatchView;
 
 use super::WalPlace;
-use super::buffer::{Room, SealedCommit, WalBounds, WalBuffer};
+use super::buffer::{BufferRoom, SealedCommit, WalBounds, WalBuffer};
 use super::record::{
     COMMIT_HEADER_BYTES, CommitHeader, FIRST_COMMIT_POSITION, FileHeader, FileHeaderRead, Nonce,
     RECORD_HEADER_BYTES, RecordAt, RecordKind, read_commit,
@@ -96,7 +96,7 @@ fn commit(buffer: &mut WalBuffer, batches: i32, bytes: usize) -> SealedCommit {
     }
     for nth in 0..batches {
         let one = batch(1, 1_000, &payload);
-        assert_eq!(buffer.room_for(one.len()), Room::Fits);
+        assert_eq!(buffer.room_for(one.len()), BufferRoom::Fits);
         buffer.append_batch(
             RecordKind::Batch,
             key(nth),
@@ -451,13 +451,13 @@ fn a_commit_takes_no_more_than_is_set() {
     let mut buffer = buffer(WalPlace::START, 7);
     let one = batch(1, 1_000, &[0x5a; 1_000]);
     let mut offset = 0;
-    while buffer.room_for(one.len()) == Room::Fits {
+    while buffer.room_for(one.len()) == BufferRoom::Fits {
         let one = BatchView::whole(&one).unwrap();
         let place = (Offset(offset), LeaderEpoch(0));
         buffer.append_batch(RecordKind::Batch, key(0), 0, place, &one);
         offset += 1;
     }
-    assert_eq!(buffer.room_for(one.len()), Room::Seal);
+    assert_eq!(buffer.room_for(one.len()), BufferRoom::Seal);
     let bytes = buffer.seal(0).expect("it has records").bytes.len();
     assert!((28 << 10..=32 << 10).contains(&bytes), "{bytes} bytes");
 }

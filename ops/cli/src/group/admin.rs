@@ -16,7 +16,7 @@ use crate::{
 /// Show all groups.
 #[derive(FromArgs, Debug)]
 #[argh(subcommand, name = "list")]
-pub(super) struct List {
+pub(super) struct ListGroups {
     /// text or json
     #[argh(option, default = "Format::Text")]
     format: Format,
@@ -25,7 +25,7 @@ pub(super) struct List {
     bootstrap: String,
 }
 
-impl List {
+impl ListGroups {
     pub(super) fn run(&self) -> Result<(), CliError> {
         let groups = connect(&self.bootstrap)?.list_groups()?;
         print(&listed(&groups, self.format))
@@ -59,7 +59,7 @@ fn listed(groups: &[ListedGroup], format: Format) -> String {
 /// Delete groups that have no members, with their committed offsets.
 #[derive(FromArgs, Debug)]
 #[argh(subcommand, name = "delete")]
-pub(super) struct Delete {
+pub(super) struct DeleteGroups {
     /// the groups' ids
     #[argh(positional)]
     groups: Vec<String>,
@@ -74,7 +74,7 @@ pub(super) struct Delete {
     bootstrap: String,
 }
 
-impl Delete {
+impl DeleteGroups {
     pub(super) fn run(&self) -> Result<(), CliError> {
         if self.groups.is_empty() {
             return Err(CliError::Refused("name the groups to delete".to_owned()));

@@ -19,7 +19,7 @@ use crate::{
 /// Show members, committed offsets, and lag: how many records are not consumed yet.
 #[derive(FromArgs, Debug)]
 #[argh(subcommand, name = "describe")]
-pub(super) struct Describe {
+pub(super) struct DescribeGroups {
     /// the groups' ids
     #[argh(positional)]
     groups: Vec<String>,
@@ -31,7 +31,7 @@ pub(super) struct Describe {
     bootstrap: String,
 }
 
-impl Describe {
+impl DescribeGroups {
     pub(super) fn run(&self) -> Result<(), CliError> {
         if self.groups.is_empty() {
             return Err(CliError::Refused("name the groups to describe".to_owned()));
@@ -71,7 +71,7 @@ fn describe(client: &mut Client, id: &str, format: Format) -> Result<String, Cli
 
 /// The progress of a group in a partition.
 #[derive(Debug, PartialEq, Eq)]
-struct Progress {
+struct GroupProgress {
     partition: TopicPartition,
     /// The next offset that the group will consume. `None` if it has committed none.
     committed: Option<i64>,
@@ -81,7 +81,7 @@ struct Progress {
     member: Option<String>,
 }
 
-impl Progress {
+impl GroupProgress {
     /// The number of records that the group has not consumed yet.
     fn lag(&self) -> Option<u64> {
         let behind = self.latest?.saturating_sub(self.committed?);
@@ -91,7 +91,7 @@ impl Progress {
 }
 
 /// The partitions with committed offsets or with a member, sorted.
-fn progress(group: &GroupDescription, committed: &Offsets, latest: &Offsets) -> Vec<Progress> {
+fn progress(group: &GroupDescription, committed: &Offsets, latest: &Offsets) -> Vec<GroupProgress> {
     let mut readers: BTreeMap<&TopicPartition, Option<&str>> =
         committed.keys().map(|name| (name, None)).collect();
     for member in &group.members {
@@ -101,7 +101,7 @@ fn progress(group: &GroupDescription, committed: &Offsets, latest: &Offsets) -> 
     let at = |offsets: &Offsets, name| offsets.get(name).map(|offset| offset.0);
     readers
         .into_iter()
-        .map(|(name, member)| Progress {
+        .map(|(name, member)| GroupProgress {
             partition: name.clone(),
             committed: at(committed, name),
             latest: at(latest, name),
@@ -111,12 +111,12 @@ fn progress(group: &GroupDescription, committed: &Offsets, latest: &Offsets) -> 
 }
 
 /// The total lag of all partitions, and the largest single one. `None` if no partition has a lag.
-fn lags(progress: &[Progress]) -> Option<(u64, u64)> {
-    let lags = progress.iter().filter_map(Progress::lag);
+fn lags(progress: &[GroupProgress]) -> Option<(u64, u64)> {
+    let lags = progress.iter().filter_map(GroupProgress::lag);
     lags.clone().max().map(|max| (lags.sum(), max))
 }
 
-fn to_text(group: &GroupDescription, progress: &[Progress]) -> String {
+fn to_text(group: &GroupDescription, progress: &[GroupProgress]) -> String {
     let shown = |number: Option<i64>| number.map_or_else(|| "-".to_owned(), |it| it.to_string());
     let members = count(group.members.len() as u64, "member");
     let mut facts = vec![format!("group {}", group.id), group.kind.to_owned()];
@@ -156,7 +156,7 @@ fn to_text(group: &GroupDescription, progress: &[Progress]) -> String {
     out
 }
 
-fn to_json(group: &GroupDescription, progress: &[Progress]) -> String {
+fn to_json(group: &GroupDescription, progress: &[GroupProgress]) -> String {
     let partitions = progress.iter().map(|at| {
         json!({
             "topic": &*at.partition.topic,
@@ -205,7 +205,7 @@ mod tests {
     }
 
     /// A member reads partitions 1 and 2, and the group has committed in 0, 1 and 3, which is gone.
-    fn group() -> (GroupDescription, Vec<Progress>) {
+    fn group() -> (GroupDescription, Vec<GroupProgress>) {
         let member = GroupMember {
             id: "m-1".to_owned(),
             instance_id: None,

@@ -53,7 +53,7 @@ pub(super) struct Seek {
 
 /// The old and new offset of a partition.
 #[derive(Debug, PartialEq, Eq)]
-struct Move {
+struct OffsetChange {
     partition: TopicPartition,
     before: Option<Offset>,
     after: Offset,
@@ -154,7 +154,7 @@ impl Seek {
         partitions: &[TopicPartition],
         committed: &Offsets,
         from_file: Option<Offsets>,
-    ) -> Result<Vec<Move>, CliError> {
+    ) -> Result<Vec<OffsetChange>, CliError> {
         let names = partitions.iter().collect();
         let earliest = list_offsets(client, &names, OffsetSpec::Earliest)?;
         let latest = list_offsets(client, &names, OffsetSpec::Latest)?;
@@ -194,7 +194,11 @@ fn in_file(client: &mut Client, offsets: &Offsets) -> Result<Vec<TopicPartition>
 }
 
 /// Finds the new offset of a partition.
-fn plan(target: &Target, partition: &TopicPartition, known: &Known) -> Result<Move, CliError> {
+fn plan(
+    target: &Target,
+    partition: &TopicPartition,
+    known: &Known,
+) -> Result<OffsetChange, CliError> {
     let wanted = target.offset(known).ok_or_else(|| {
         CliError::Refused(format!(
             "shift-by is refused: the group has committed no offset of {partition}"
@@ -207,7 +211,7 @@ fn plan(target: &Target, partition: &TopicPartition, known: &Known) -> Result<Mo
             wanted.0, known.earliest.0, known.latest.0, after.0
         );
     }
-    Ok(Move {
+    Ok(OffsetChange {
         partition: partition.clone(),
         before: known.committed,
         after,
@@ -220,7 +224,7 @@ fn read_file(path: &str) -> Result<Offsets, CliError> {
     parse_file(&text).map_err(refused)
 }
 
-fn shown(moves: &[Move], format: Format) -> String {
+fn shown(moves: &[OffsetChange], format: Format) -> String {
     match format {
         Format::Text => {
             let rows = moves.iter().map(|to| {
@@ -256,7 +260,7 @@ mod tests {
     #[test]
     fn moves_are_shown() {
         // Proves: both forms hold the offsets before and after, and a dash or null where there was none (golden).
-        let to = |index, before: Option<i64>, after| Move {
+        let to = |index, before: Option<i64>, after| OffsetChange {
             partition: TopicPartition::new("orders", index),
             before: before.map(Offset),
             after: Offset(after),

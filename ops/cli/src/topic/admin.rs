@@ -129,7 +129,7 @@ impl Alter {
 /// Delete topics and all their records.
 #[derive(FromArgs, Debug)]
 #[argh(subcommand, name = "delete")]
-pub(super) struct Delete {
+pub(super) struct DeleteTopics {
     /// the topics' names
     #[argh(positional)]
     names: Vec<String>,
@@ -144,7 +144,7 @@ pub(super) struct Delete {
     bootstrap: String,
 }
 
-impl Delete {
+impl DeleteTopics {
     pub(super) fn run(&self) -> Result<(), CliError> {
         if self.names.is_empty() {
             return Err(CliError::Refused("name the topics to delete".to_owned()));

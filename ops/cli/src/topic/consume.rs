@@ -86,7 +86,7 @@ pub(super) struct Printer<'c, W> {
     ends: BTreeMap<TopicPartition, Offset>,
     pub(super) printed: u64,
     /// For each partition, the offset after the last record that was printed since the last flush.
-    printed_to: Offsets,
+    printed_to: PartitionOffsets,
     /// The first error of the output. Nothing is printed after it.
     failure: Option<io::Error>,
 }
@@ -133,7 +133,7 @@ impl<W: Write> Printer<'_, W> {
 
     /// Flushes the output. Returns the new position of each partition that has advanced. Returns
     /// nothing if the flush failed.
-    pub(super) fn flush(&mut self) -> Offsets {
+    pub(super) fn flush(&mut self) -> PartitionOffsets {
         if self.failure.is_none() {
             self.failure = self.out.flush().err();
         }
@@ -141,7 +141,7 @@ impl<W: Write> Printer<'_, W> {
         if self.failure.is_none() {
             printed_to
         } else {
-            Offsets::new()
+            PartitionOffsets::new()
         }
     }
 
@@ -176,7 +176,7 @@ impl Consume {
             left: self.count,
             ends,
             printed: 0,
-            printed_to: Offsets::new(),
+            printed_to: PartitionOffsets::new(),
             failure: None,
         };
         let progress = if stdout().is_terminal() {
@@ -253,19 +253,19 @@ impl Consume {
         &self,
         client: &mut Client,
         partitions: &[TopicPartition],
-    ) -> Result<(Vec<(TopicPartition, Start)>, Offsets), CliError> {
+    ) -> Result<(Vec<(TopicPartition, Start)>, PartitionOffsets), CliError> {
         let mut offsets = |spec: OffsetSpec| {
             let wanted: Vec<_> = partitions.iter().map(|name| (name.clone(), spec)).collect();
             let listed = client.list_offsets(&wanted, Isolation::ReadUncommitted)?;
             let found = listed
                 .into_iter()
                 .filter_map(|(name, at)| Some((name, at.offset?)));
-            Ok::<Offsets, CliError>(found.collect())
+            Ok::<PartitionOffsets, CliError>(found.collect())
         };
         let with = |start: Start| move |name: &TopicPartition| (name.clone(), start);
         let Start::Offset(offset) = self.from.0 else {
             let ends = if self.is_open_ended() {
-                Offsets::new()
+                PartitionOffsets::new()
             } else {
                 offsets(OffsetSpec::Latest)?
             };
@@ -282,7 +282,7 @@ impl Consume {
         });
         let starts = starts.collect();
         let ends = if self.is_open_ended() {
-            Offsets::new()
+            PartitionOffsets::new()
         } else {
             ends
         };
@@ -291,7 +291,7 @@ impl Consume {
 }
 
 /// Offsets by partition.
-type Offsets = BTreeMap<TopicPartition, Offset>;
+type PartitionOffsets = BTreeMap<TopicPartition, Offset>;
 
 /// Warnings for a start offset: partitions that do not reach it, and partitions that have deleted
 /// it.
@@ -299,7 +299,11 @@ type Offsets = BTreeMap<TopicPartition, Offset>;
 /// # Errors
 /// If no partition reaches the offset, because there is nothing to read and it is probably a
 /// mistake.
-fn outside(offset: Offset, starts: &Offsets, ends: &Offsets) -> Result<Vec<String>, CliError> {
+fn outside(
+    offset: Offset,
+    starts: &PartitionOffsets,
+    ends: &PartitionOffsets,
+) -> Result<Vec<String>, CliError> {
     let mut lines = Vec::new();
     let mut reached = false;
     for (partition, end) in ends {
@@ -383,7 +387,7 @@ mod tests {
             left,
             ends: BTreeMap::new(),
             printed: 0,
-            printed_to: Offsets::new(),
+            printed_to: PartitionOffsets::new(),
             failure: None,
         }
     }
@@ -414,7 +418,7 @@ mod tests {
         assert_eq!((counted.printed, counted.is_done()), (2, true));
         assert_eq!(
             counted.flush(),
-            Offsets::from([(partition.clone(), Offset(2))]),
+            PartitionOffsets::from([(partition.clone(), Offset(2))]),
             "what was not printed is not committed"
         );
         assert_eq!(counted.out, b"k:\xff\x00\nk:\xff\x00\n");
@@ -425,7 +429,7 @@ mod tests {
     fn an_offset_outside_a_partition_is_told() {
         // Proves: the end itself is a place to wait at; what lies past it everywhere is refused, and past it in one
         // partition, or before the first record, is said (golden).
-        let at = |offsets: [i64; 2]| -> Offsets {
+        let at = |offsets: [i64; 2]| -> PartitionOffsets {
             (0..)
                 .zip(offsets)
                 .map(|(index, offset)| (TopicPartition::new("t", index), Offset(offset)))

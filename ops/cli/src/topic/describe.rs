@@ -25,7 +25,7 @@ const SOURCE_DEFAULT: i8 = 5;
 /// Show all topics.
 #[derive(FromArgs, Debug)]
 #[argh(subcommand, name = "list")]
-pub(super) struct List {
+pub(super) struct ListTopics {
     /// show the broker's own topics too
     #[argh(switch, short = 'i')]
     internal: bool,
@@ -37,7 +37,7 @@ pub(super) struct List {
     bootstrap: String,
 }
 
-impl List {
+impl ListTopics {
     pub(super) fn run(&self) -> Result<(), CliError> {
         let mut topics = connect(&self.bootstrap)?.list_topics()?;
         topics.retain(|topic| self.internal || !topic.is_internal);
@@ -90,7 +90,7 @@ fn listed(topics: &[Topic], format: Format) -> String {
 /// Show partitions, offsets, sizes, and the settings that are not the default.
 #[derive(FromArgs, Debug)]
 #[argh(subcommand, name = "describe")]
-pub(super) struct Describe {
+pub(super) struct DescribeTopics {
     /// the topics' names
     #[argh(positional)]
     names: Vec<String>,
@@ -110,7 +110,7 @@ struct Described {
     size_bytes: Option<u64>,
 }
 
-impl Describe {
+impl DescribeTopics {
     pub(super) fn run(&self) -> Result<(), CliError> {
         if self.names.is_empty() {
             return Err(CliError::Refused("name the topics to describe".to_owned()));

@@ -18,7 +18,7 @@ use crate::{
 /// Show all transactional ids with the state of their current or last transaction.
 #[derive(FromArgs, Debug)]
 #[argh(subcommand, name = "list")]
-pub(super) struct List {
+pub(super) struct ListTransactions {
     /// only those in this state, such as Ongoing; may be repeated
     #[argh(option)]
     state: Vec<String>,
@@ -33,7 +33,7 @@ pub(super) struct List {
     bootstrap: String,
 }
 
-impl List {
+impl ListTransactions {
     pub(super) fn run(&self) -> Result<(), CliError> {
         let longer_than = self.longer_than.map(|age| i64::try_from(age.ms));
         let filter = TransactionFilter {
@@ -92,7 +92,7 @@ fn to_list(transactions: &[ListedTransaction], format: Format) -> String {
 /// Show the producer of a transaction, how long it has been open, and its partitions.
 #[derive(FromArgs, Debug)]
 #[argh(subcommand, name = "describe")]
-pub(super) struct Describe {
+pub(super) struct DescribeTransactions {
     /// the transactional ids
     #[argh(positional)]
     transactions: Vec<String>,
@@ -104,7 +104,7 @@ pub(super) struct Describe {
     bootstrap: String,
 }
 
-impl Describe {
+impl DescribeTransactions {
     pub(super) fn run(&self) -> Result<(), CliError> {
         if self.transactions.is_empty() {
             let reason = "name the transactional ids to describe";

@@ -10,7 +10,7 @@ use std::task::Waker;
 
 use super::pipe::{Path, Pipe};
 use crate::buffer::{Buf, BufMut};
-use crate::sim::world::Place;
+use crate::sim::world::Location;
 
 /// An end of a connection: 0 connected, 1 accepted.
 pub(crate) type Side = usize;
@@ -30,7 +30,7 @@ pub(crate) struct Effects {
 #[derive(Debug)]
 pub(crate) struct End {
     /// The place of the socket.
-    pub(crate) place: Place,
+    pub(crate) place: Location,
     pub(crate) address: SocketAddr,
     /// Whether a task has the socket, or it waits to be accepted.
     pub(crate) held: bool,
@@ -48,7 +48,7 @@ pub(crate) struct End {
 }
 
 impl End {
-    pub(crate) fn new(place: Place, address: SocketAddr) -> End {
+    pub(crate) fn new(place: Location, address: SocketAddr) -> End {
         End {
             place,
             address,
@@ -74,7 +74,7 @@ pub(crate) struct Serving {
 
 /// The result of a call on a socket.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Outcome {
+pub(crate) enum SocketOutcome {
     /// Finished, with this many bytes.
     Done(usize),
     /// It failed.
@@ -114,19 +114,19 @@ impl Connection {
         now_ns: u64,
         serving: impl FnOnce(usize) -> Serving,
         effects: &mut Effects,
-    ) -> Outcome {
+    ) -> SocketOutcome {
         let (end, pipe) = (&mut self.ends[side], &mut self.pipes[1 - side]);
         if pipe.unread() == 0 {
             if let Some(error) = end.error.take() {
-                return Outcome::Failed(error);
+                return SocketOutcome::Failed(error);
             }
             if pipe.end_arrived() || end.deaf || !end.known {
-                return Outcome::Done(0);
+                return SocketOutcome::Done(0);
             }
-            return Outcome::Waits;
+            return SocketOutcome::Waits;
         }
         if now_ns < end.reads_from_ns {
-            return Outcome::WaitsUntil(end.reads_from_ns);
+            return SocketOutcome::WaitsUntil(end.reads_from_ns);
         }
         let serving = serving(pipe.unread().min(buf.remaining()));
         assert!(
@@ -144,7 +144,7 @@ impl Connection {
         if pipe.room() > 0 {
             effects.wake.append(&mut self.ends[1 - side].writers);
         }
-        Outcome::Done(count)
+        SocketOutcome::Done(count)
     }
 
     /// Sends the first of `bytes`: as many as fit, at most `count_max`.
@@ -155,22 +155,22 @@ impl Connection {
         count_max: usize,
         due_ns: u64,
         effects: &mut Effects,
-    ) -> Outcome {
+    ) -> SocketOutcome {
         let (end, pipe) = (&mut self.ends[side], &mut self.pipes[side]);
         if let Some(error) = end.error.take() {
-            return Outcome::Failed(error);
+            return SocketOutcome::Failed(error);
         }
         if pipe.end_sent() || !end.known {
-            return Outcome::Failed(io::ErrorKind::BrokenPipe);
+            return SocketOutcome::Failed(io::ErrorKind::BrokenPipe);
         }
         let count = bytes.len().min(pipe.room()).min(count_max);
         if count == 0 {
-            return Outcome::Waits;
+            return SocketOutcome::Waits;
         }
         if let Some(at_ns) = pipe.push(bytes.slice(0..count), due_ns) {
             effects.pumps.push((side, at_ns));
         }
-        Outcome::Done(count)
+        SocketOutcome::Done(count)
     }
 
     /// The bytes that one side has sent and the other has not read.

@@ -31,7 +31,7 @@ pub use faults::NetworkFaults;
 
 use super::host::{HostId, Kill};
 use super::stream::Stream;
-use super::world::{CONTROL, Place, World};
+use super::world::{CONTROL, Location, World};
 use connection::{Connection, Effects, End, Serving, Side};
 use links::Links;
 use ports::{Ports, SocketId};
@@ -54,7 +54,7 @@ const SYN_WAIT_NS: u64 = 1_000_000_000;
 
 /// A call to connect that is in progress.
 struct Attempt {
-    place: Place,
+    place: Location,
     to: SocketAddr,
     retries: u32,
     outcome: Option<io::Result<ConnectionId>>,
@@ -392,7 +392,7 @@ impl State {
     fn establish(
         &mut self,
         world: &World,
-        place: Place,
+        place: Location,
         to: SocketAddr,
         listener: SocketId,
         woken: &mut Vec<Waker>,

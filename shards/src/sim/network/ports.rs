@@ -7,7 +7,7 @@ use std::task::Waker;
 
 use super::ConnectionId;
 use crate::sim::host::HostId;
-use crate::sim::world::Place;
+use crate::sim::world::Location;
 
 /// How many connections the kernel keeps for a listener until they are accepted.
 const BACKLOG: usize = 1_024;
@@ -19,7 +19,7 @@ pub(crate) type SocketId = u64;
 
 /// A bound socket.
 pub(crate) struct Bound {
-    place: Place,
+    place: Location,
     address: SocketAddr,
     /// Whether other sockets may bind the same address. All of them must allow it.
     shared: bool,
@@ -54,7 +54,7 @@ impl Ports {
     /// Binds an address of a host. The socket has one handle.
     pub(crate) fn bind(
         &mut self,
-        place: Place,
+        place: Location,
         mut address: SocketAddr,
         shared: bool,
     ) -> io::Result<SocketId> {
@@ -151,7 +151,7 @@ impl Ports {
         Some(with_room.map(|(id, _)| id).collect())
     }
 
-    pub(crate) fn place(&self, id: SocketId) -> Option<Place> {
+    pub(crate) fn place(&self, id: SocketId) -> Option<Location> {
         self.sockets.get(&id).map(|bound| bound.place)
     }
 
@@ -191,7 +191,7 @@ fn gone() -> io::Error {
 mod tests {
     use super::*;
 
-    const PLACE: Place = Place {
+    const PLACE: Location = Location {
         host: HostId(1),
         core: 0,
         life: 1,
@@ -216,7 +216,7 @@ mod tests {
             ports.bind(PLACE, at(first.0), first.1).unwrap();
             let outcome = ports.bind(PLACE, at(second.0), second.1);
             assert_eq!(outcome.is_ok(), both, "{first:?} {second:?}");
-            let elsewhere = Place {
+            let elsewhere = Location {
                 host: HostId(2),
                 ..PLACE
             };

@@ -7,11 +7,11 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::task::{Context, Poll};
 
-use super::connection::{Outcome, Side};
+use super::connection::{Side, SocketOutcome};
 use super::ports::SocketId;
 use super::{ConnectionId, Network};
 use crate::buffer::{Buf, BufMut};
-use crate::sim::world::{Place, World, current};
+use crate::sim::world::{Location, World, current};
 
 /// The error after the socket's process has ended.
 fn gone() -> io::Error {
@@ -19,7 +19,7 @@ fn gone() -> io::Error {
 }
 
 /// The world, if it is still the one with this number and the place is alive.
-fn living(world: u64, place: Place) -> Option<Rc<World>> {
+fn living(world: u64, place: Location) -> Option<Rc<World>> {
     current().filter(|current| current.serial() == world && current.lives(place))
 }
 
@@ -27,7 +27,7 @@ fn living(world: u64, place: Place) -> Option<Rc<World>> {
 #[derive(Debug)]
 struct Handle {
     world: u64,
-    place: Place,
+    place: Location,
     socket: SocketId,
 }
 
@@ -135,7 +135,7 @@ impl SimListener {
 /// An attempt to connect, until it has a result or is dropped.
 struct Connecting {
     world: Rc<World>,
-    place: Place,
+    place: Location,
     attempt: u64,
 }
 
@@ -176,7 +176,7 @@ pub(crate) async fn connect(world: &Rc<World>, to: SocketAddr) -> io::Result<Sim
 #[derive(Debug)]
 struct Socket {
     world: u64,
-    place: Place,
+    place: Location,
     id: ConnectionId,
     side: Side,
     addresses: [SocketAddr; 2],
@@ -195,7 +195,7 @@ impl Drop for Socket {
 pub(crate) struct SimStream(Rc<Socket>);
 
 impl SimStream {
-    fn new(world: &Rc<World>, place: Place, id: ConnectionId, side: Side) -> SimStream {
+    fn new(world: &Rc<World>, place: Location, id: ConnectionId, side: Side) -> SimStream {
         let state = world.network.state.borrow();
         let connection = state.connections.get(&id).expect("an end of it is held");
         let addresses = [0, 1].map(|side: Side| connection.ends[side].address);
@@ -246,19 +246,19 @@ impl SimStream {
                 let host = connection.ends[side].place.host;
                 let serving = |available| state.serving(&world, host, available);
                 let outcome = connection.read(side, buf, world.now_ns(), serving, effects);
-                if outcome == Outcome::Waits {
+                if outcome == SocketOutcome::Waits {
                     connection.wait(side, true, cx.waker());
                 }
                 outcome
             });
         match outcome.ok_or_else(gone)? {
-            Outcome::Done(count) => {
+            SocketOutcome::Done(count) => {
                 world.trace(count as u64);
                 Poll::Ready(Ok(count))
             }
-            Outcome::Failed(error) => Poll::Ready(Err(error.into())),
-            Outcome::Waits => Poll::Pending,
-            Outcome::WaitsUntil(at_ns) => {
+            SocketOutcome::Failed(error) => Poll::Ready(Err(error.into())),
+            SocketOutcome::Waits => Poll::Pending,
+            SocketOutcome::WaitsUntil(at_ns) => {
                 let waker = cx.waker().clone();
                 world.at(at_ns, move |_| waker.wake());
                 Poll::Pending
@@ -297,15 +297,15 @@ impl SimStream {
                 let count_max = state.segment_bytes(&world, host);
                 let due_ns = state.due_ns(&world, connection, side);
                 let outcome = connection.write(side, bytes, count_max, due_ns, effects);
-                if outcome == Outcome::Waits {
+                if outcome == SocketOutcome::Waits {
                     connection.wait(side, false, cx.waker());
                 }
                 outcome
             });
         match outcome.ok_or_else(gone)? {
-            Outcome::Done(count) => Poll::Ready(Ok(count)),
-            Outcome::Failed(error) => Poll::Ready(Err(error.into())),
-            Outcome::Waits | Outcome::WaitsUntil(_) => Poll::Pending,
+            SocketOutcome::Done(count) => Poll::Ready(Ok(count)),
+            SocketOutcome::Failed(error) => Poll::Ready(Err(error.into())),
+            SocketOutcome::Waits | SocketOutcome::WaitsUntil(_) => Poll::Pending,
         }
     }
 

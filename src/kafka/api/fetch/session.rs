@@ -23,7 +23,7 @@ const EVICTABLE_AFTER: Duration = Duration::from_mins(2);
 
 /// A partition of a fetch: where to read and how much.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Wanted {
+pub(crate) struct ReadPosition {
     /// The topic.
     pub topic: TopicRef,
     /// The partition's index in it.
@@ -40,7 +40,7 @@ pub(crate) struct Wanted {
 
 /// What the last response said about a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Told {
+pub(crate) struct LastResponse {
     /// The high watermark.
     pub high_watermark: i64,
     /// The log start.
@@ -50,9 +50,9 @@ pub(crate) struct Told {
 }
 
 #[derive(Debug)]
-struct Followed {
-    wanted: Wanted,
-    told: Option<Told>,
+struct SessionPartition {
+    wanted: ReadPosition,
+    told: Option<LastResponse>,
 }
 
 #[derive(Debug)]
@@ -62,7 +62,7 @@ struct Session {
     last_used: Instant,
     /// Partitions in the order in which they are served. A partition that returned data moves to
     /// the end, so that the size limit of a response starves none.
-    order: BTreeMap<u64, Followed>,
+    order: BTreeMap<u64, SessionPartition>,
     places: FxHashMap<(TopicRef, i32), u64>,
     next_place: u64,
 }
@@ -79,7 +79,7 @@ impl Session {
         }
     }
 
-    fn follow(&mut self, wanted: Wanted) {
+    fn follow(&mut self, wanted: ReadPosition) {
         let key = (wanted.topic.clone(), wanted.index);
         if let Some(followed) = self
             .places
@@ -91,7 +91,7 @@ impl Session {
         }
         self.places.insert(key, self.next_place);
         self.order
-            .insert(self.next_place, Followed { wanted, told: None });
+            .insert(self.next_place, SessionPartition { wanted, told: None });
         self.next_place += 1;
     }
 
@@ -115,7 +115,7 @@ impl Session {
         added.count().saturating_sub(left.count())
     }
 
-    fn wanted(&self) -> Vec<Wanted> {
+    fn wanted(&self) -> Vec<ReadPosition> {
         self.order
             .values()
             .map(|followed| followed.wanted.clone())
@@ -133,7 +133,7 @@ pub(crate) struct SessionRequest {
     /// Whether topics are named by id.
     pub by_id: bool,
     /// Partitions that are new or changed. Without a session, all partitions.
-    pub wanted: Vec<Wanted>,
+    pub wanted: Vec<ReadPosition>,
     /// Partitions no longer followed.
     pub forgotten: Vec<(TopicRef, i32)>,
 }
@@ -156,7 +156,7 @@ pub(crate) struct Plan {
     /// Whether unchanged partitions are left out of the answer.
     pub incremental: bool,
     /// The partitions to read, in order.
-    pub wanted: Vec<Wanted>,
+    pub wanted: Vec<ReadPosition>,
 }
 
 /// The fetch sessions of one core.
@@ -222,8 +222,8 @@ impl FetchSessions {
     pub(crate) fn changed(
         &mut self,
         plan: &Plan,
-        wanted: &Wanted,
-        now: Told,
+        wanted: &ReadPosition,
+        now: LastResponse,
         has_records: bool,
     ) -> bool {
         if plan.session_id == 0 {
@@ -370,8 +370,8 @@ mod tests {
         START.with(|start| *start + Duration::from_millis(ms))
     }
 
-    fn wanted(index: i32, fetch_offset: i64) -> Wanted {
-        Wanted {
+    fn wanted(index: i32, fetch_offset: i64) -> ReadPosition {
+        ReadPosition {
             topic: TopicRef::Name("t".into()),
             index,
             fetch_offset,
@@ -381,7 +381,7 @@ mod tests {
         }
     }
 
-    fn request(session_id: i32, epoch: i32, wanted: Vec<Wanted>) -> SessionRequest {
+    fn request(session_id: i32, epoch: i32, wanted: Vec<ReadPosition>) -> SessionRequest {
         SessionRequest {
             session_id,
             epoch,
@@ -391,8 +391,8 @@ mod tests {
         }
     }
 
-    fn told(high_watermark: i64) -> Told {
-        Told {
+    fn told(high_watermark: i64) -> LastResponse {
+        LastResponse {
             high_watermark,
             log_start: 0,
             failed: false,
@@ -419,7 +419,7 @@ mod tests {
     #[test]
     fn a_session_keeps_no_name_that_no_topic_can_have() {
         // Proves it for a new session, which is not begun, and for one under way, which ends.
-        let named = |bytes: usize| Wanted {
+        let named = |bytes: usize| ReadPosition {
             topic: TopicRef::Name("x".repeat(bytes).into()),
             ..wanted(0, 0)
         };
@@ -491,7 +491,7 @@ mod tests {
             .plan(request(1, 2, vec![]), at(0))
             .expect("incremental");
         assert_eq!(indexes(&plan), [1, 0], "who got records is served last");
-        let failed = Told {
+        let failed = LastResponse {
             failed: true,
             ..told(4)
         };
@@ -539,7 +539,7 @@ mod tests {
         let three = || (0..3).map(|index| wanted(index, 0)).collect();
         let begun = sessions.plan(request(0, INITIAL_EPOCH, three()), at(0));
         assert_eq!(begun.expect("new session").session_id, 1);
-        let moved: Vec<Wanted> = (0..3).map(|index| wanted(index, 7)).collect();
+        let moved: Vec<ReadPosition> = (0..3).map(|index| wanted(index, 7)).collect();
         let plan = sessions.plan(request(1, 1, moved.clone()), at(1));
         assert_eq!(plan.expect("nothing is added").wanted, moved);
         let mut swapped = request(1, 2, vec![wanted(1, 8), wanted(3, 0)]);

@@ -8,7 +8,7 @@ use crate::shard::asks::ReadEnd;
 
 /// The result of reading one partition.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Found {
+pub(super) struct PartitionRead {
     /// Bytes of whole batches.
     pub(super) bytes: usize,
     /// The partition's limit.
@@ -17,7 +17,7 @@ pub(super) struct Found {
     pub(super) end: ReadEnd,
 }
 
-impl Found {
+impl PartitionRead {
     /// How many bytes count towards `min_bytes`. The first batch of a response may be larger than
     /// the limit.
     fn counted(&self) -> usize {
@@ -37,7 +37,7 @@ impl Found {
 
 /// Whether to respond or to wait.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(super) enum Readiness {
     /// Respond now.
     Answer,
     /// Wait for this many more bytes.
@@ -51,11 +51,11 @@ pub(super) enum Verdict {
 pub(super) fn judge(
     bytes_min: usize,
     bytes_max: usize,
-    found: impl Iterator<Item = Found> + Clone,
-) -> Verdict {
+    found: impl Iterator<Item = PartitionRead> + Clone,
+) -> Readiness {
     if found.clone().any(|one| one.end == ReadEnd::AnswerLimit) {
         // The response is full; waiting cannot make it larger.
-        return Verdict::Answer;
+        return Readiness::Answer;
     }
     let counted: usize = found.clone().map(|one| one.counted()).sum();
     let reachable = found.map(|one| one.counted() + one.bytes_left()).sum();
@@ -65,15 +65,15 @@ pub(super) fn judge(
         .min(reachable)
         .max(1.min(bytes_min));
     match wanted.saturating_sub(counted) {
-        0 => Verdict::Answer,
-        missing => Verdict::Wait { missing },
+        0 => Readiness::Answer,
+        missing => Readiness::Wait { missing },
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::ReadEnd::{AnswerLimit, NoMore, PartitionLimit};
-    use super::Verdict::{Answer, Wait};
+    use super::Readiness::{Answer, Wait};
     use super::*;
 
     #[test]
@@ -81,7 +81,7 @@ mod tests {
     fn a_fetch_waits_only_for_what_can_come() {
         // Proves the rule: min_bytes, the answer's limit, and for each partition bytes, its limit and why there is no
         // more.
-        type Case = (usize, usize, &'static [(usize, usize, ReadEnd)], Verdict);
+        type Case = (usize, usize, &'static [(usize, usize, ReadEnd)], Readiness);
         let cases: &[Case] = &[
             (1, 100, &[(0, 50, NoMore)], Wait { missing: 1 }),
             (0, 100, &[(0, 50, NoMore)], Answer),
@@ -144,7 +144,7 @@ mod tests {
             (10, 100, &[(0, 0, NoMore)], Wait { missing: 1 }),
         ];
         for (bytes_min, bytes_max, found, verdict) in cases {
-            let found = found.iter().map(|(bytes, bytes_max, end)| Found {
+            let found = found.iter().map(|(bytes, bytes_max, end)| PartitionRead {
                 bytes: *bytes,
                 bytes_max: *bytes_max,
                 end: *end,

@@ -10,14 +10,14 @@ use super::{GroupSpec, index};
 /// of the same load, and the border between the two loads moves by one.
 #[derive(Debug, Clone)]
 pub(super) struct Loads {
-    members: Vec<Member>,
+    members: Vec<MemberLoad>,
     pools: Vec<Pool>,
     /// The pools of each subscription, as a range of `pools`.
     by_subscription: Vec<(u32, u32)>,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Member {
+struct MemberLoad {
     pool: u32,
     load: u32,
     /// The member's position in its pool's order.
@@ -50,7 +50,7 @@ impl Loads {
 
         let mut loads = Loads {
             members: vec![
-                Member {
+                MemberLoad {
                     pool: 0,
                     load: 0,
                     place: 0
@@ -69,7 +69,7 @@ impl Loads {
             }
             range.1 = pool + 1;
             for (place, member) in order.iter().enumerate() {
-                loads.members[*member as usize] = Member {
+                loads.members[*member as usize] = MemberLoad {
                     pool,
                     load: 0,
                     place: index(place),
@@ -120,7 +120,7 @@ impl Loads {
 
     /// Adds one partition to a member's load.
     pub(super) fn raise(&mut self, member: u32) {
-        let Member { pool, load, .. } = self.members[member as usize];
+        let MemberLoad { pool, load, .. } = self.members[member as usize];
         let pool = &mut self.pools[pool as usize];
         let end = &mut pool.ends[load as usize];
         *end -= 1;
@@ -133,7 +133,7 @@ impl Loads {
 
     /// Removes one partition from a member's load, which must not be 0.
     pub(super) fn lower(&mut self, member: u32) {
-        let Member { pool, load, .. } = self.members[member as usize];
+        let MemberLoad { pool, load, .. } = self.members[member as usize];
         let pool = &mut self.pools[pool as usize];
         let end = &mut pool.ends[load as usize - 1];
         *end += 1;

@@ -91,7 +91,7 @@ pub struct GroupSpec {
     subscriptions: Vec<Vec<u32>>,
     /// The subscriptions to each topic.
     subscribed_by: Vec<Vec<u32>>,
-    members: Vec<Member>,
+    members: Vec<MemberSpec>,
     /// The current owner of each partition, or [`NOBODY`].
     owners: Vec<u32>,
     /// The racks of each partition's replicas, one bit per rack. Empty if racks are ignored.
@@ -99,7 +99,7 @@ pub struct GroupSpec {
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Member {
+struct MemberSpec {
     subscription: u32,
     /// The bit of the member's rack, or 0.
     rack: u64,
@@ -144,7 +144,7 @@ impl GroupSpec {
     pub fn add_member(&mut self, subscription: u32, rack: Option<usize>) -> u32 {
         assert!((subscription as usize) < self.subscriptions.len());
         let rack = rack.map_or(0, |rack| 1 << rack);
-        self.members.push(Member { subscription, rack });
+        self.members.push(MemberSpec { subscription, rack });
         index(self.members.len() - 1)
     }
 

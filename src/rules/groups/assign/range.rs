@@ -5,7 +5,7 @@ use super::{GroupSpec, Progress, Work, index};
 /// Visits the members in order and gives each the next range of each of its topics.
 #[derive(Debug, Clone)]
 pub(super) struct Range {
-    topics: Vec<Topic>,
+    topics: Vec<TopicRange>,
     /// For each subscription, its topics that may still have unassigned partitions.
     remaining: Vec<Vec<u32>>,
     /// The current member, and the next topic to assign to it.
@@ -14,7 +14,7 @@ pub(super) struct Range {
 }
 
 #[derive(Debug, Clone)]
-struct Topic {
+struct TopicRange {
     /// How many partitions each subscriber gets.
     quota: u32,
     /// How many subscribers still get one more.
@@ -37,7 +37,7 @@ impl Range {
                 .map(|subscription| subscribers[*subscription as usize])
                 .sum();
             let count = index(partitions.len());
-            Topic {
+            TopicRange {
                 quota: count.checked_div(members).unwrap_or(0),
                 extra: count.checked_rem(members).unwrap_or(0),
                 next: index(partitions.start),

@@ -20,14 +20,14 @@ pub(super) struct Taker {
 /// each time.
 #[derive(Debug, Clone)]
 pub(super) struct Takers {
-    topics: Vec<Turn>,
+    topics: Vec<Cursor>,
     by_rack: bool,
 }
 
 /// A position in the subscriptions to a topic. The members of all subscriptions before `next` have
 /// more than `load` partitions. Loads only grow, so each subscription is checked once per load.
 #[derive(Debug, Clone, Copy, Default)]
-struct Turn {
+struct Cursor {
     next: usize,
     load: u32,
 }
@@ -35,14 +35,14 @@ struct Turn {
 impl Takers {
     pub(super) fn new(spec: &GroupSpec) -> Takers {
         Takers {
-            topics: vec![Turn::default(); spec.subscribed_by.len()],
+            topics: vec![Cursor::default(); spec.subscribed_by.len()],
             by_rack: is_by_rack(spec),
         }
     }
 
     /// Restarts the search, because some members now have fewer partitions.
     pub(super) fn look_again(&mut self) {
-        self.topics.fill(Turn::default());
+        self.topics.fill(Cursor::default());
     }
 
     /// The subscriber with the fewest partitions. With `local_first`, one in the rack of a replica

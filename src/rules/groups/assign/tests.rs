@@ -52,7 +52,7 @@ fn any_group(dice: &mut Dice, subscriptions_max: u32) -> GroupSpec {
 
 fn subscribers(spec: &GroupSpec, topic: u32) -> Vec<u32> {
     let subscribes =
-        |member: &Member| spec.subscriptions[member.subscription as usize].contains(&topic);
+        |member: &MemberSpec| spec.subscriptions[member.subscription as usize].contains(&topic);
     let members = (0..).zip(&spec.members);
     members
         .filter(|(_, member)| subscribes(member))

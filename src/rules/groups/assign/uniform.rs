@@ -13,7 +13,7 @@ use super::{GroupSpec, NOBODY, Progress, Work};
 #[derive(Debug, Clone)]
 pub(super) struct Uniform {
     shares: Shares,
-    stage: Stage,
+    stage: Phase,
     /// The topic that the first two stages are working on, and the next of its partitions.
     topic: u32,
     next: usize,
@@ -22,7 +22,7 @@ pub(super) struct Uniform {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Stage {
+enum Phase {
     Keep,
     Place,
     HandOn,
@@ -37,7 +37,7 @@ impl Uniform {
     pub(super) fn new(spec: &GroupSpec) -> Uniform {
         Uniform {
             shares: Shares::new(spec),
-            stage: Stage::Keep,
+            stage: Phase::Keep,
             topic: 0,
             next: 0,
             order: BinaryHeap::with_capacity(spec.subscribed_by.len()),
@@ -46,7 +46,7 @@ impl Uniform {
     }
 
     pub(super) fn is_finished(&self) -> bool {
-        self.stage == Stage::Finished
+        self.stage == Phase::Finished
     }
 
     pub(super) fn step(
@@ -57,14 +57,14 @@ impl Uniform {
     ) -> Progress {
         while work.is_left() {
             match self.stage {
-                Stage::Keep => self.keep(spec, owners, work),
-                Stage::Place => self.place(spec, owners, work),
-                Stage::HandOn => {
+                Phase::Keep => self.keep(spec, owners, work),
+                Phase::Place => self.place(spec, owners, work),
+                Phase::HandOn => {
                     if !self.rounds.step(spec, &mut self.shares, owners, work) {
-                        self.stage = Stage::Finished;
+                        self.stage = Phase::Finished;
                     }
                 }
-                Stage::Finished => return Progress::Finished,
+                Phase::Finished => return Progress::Finished,
             }
         }
         Progress::Unfinished
@@ -74,7 +74,7 @@ impl Uniform {
     fn keep(&mut self, spec: &GroupSpec, owners: &mut [u32], work: &mut Work) {
         let topic = self.topic;
         if topic == spec.topic_count() {
-            self.stage = Stage::Place;
+            self.stage = Phase::Place;
             self.next_in_order(spec);
             return;
         }
@@ -115,7 +115,7 @@ impl Uniform {
                 self.topic = topic;
                 self.next = spec.partitions(topic).start;
             }
-            None => self.stage = Stage::HandOn,
+            None => self.stage = Phase::HandOn,
         }
     }
 

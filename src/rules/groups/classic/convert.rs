@@ -1,8 +1,9 @@
 //! Converts between classic groups and consumer groups.
 
-use super::members::{Member, MemberId, Members, Protocol};
+use super::members::{ClassicMember, Members, Protocol};
 use super::offsets::CONSUMER_PROTOCOL;
-use super::{ClassicGroup, State};
+use super::{ClassicGroup, GroupState};
+use crate::groups::MemberId;
 use crate::groups::Turn;
 
 /// A member that moves between the two kinds of groups.
@@ -34,7 +35,7 @@ impl ClassicGroup {
         for migrant in migrants {
             let protocols = migrant.protocols.into_iter();
             let protocols = protocols.map(|(name, metadata)| Protocol { name, metadata });
-            let mut member = Member::new(
+            let mut member = ClassicMember::new(
                 migrant.instance.as_deref(),
                 &migrant.client_id,
                 &migrant.client_host,
@@ -54,7 +55,7 @@ impl ClassicGroup {
             ..ClassicGroup::new(turn.context.now_ms)
         };
         let mut group = ClassicGroup {
-            state: State::Stable,
+            state: GroupState::Stable,
             protocol: members.elect_protocol().map(Box::from),
             leader,
             members,

@@ -3,16 +3,16 @@
 use streambus_proto::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use streambus_proto::messages::list_groups_response::ListedGroup;
 
-use super::{ClassicGroup, State};
+use super::{ClassicGroup, GroupState};
 
 impl ClassicGroup {
     /// The group's state, in Kafka's words.
     pub(crate) fn state_name(&self) -> &'static str {
         match self.state {
-            State::Empty => "Empty",
-            State::Preparing(_) => "PreparingRebalance",
-            State::Completing => "CompletingRebalance",
-            State::Stable => "Stable",
+            GroupState::Empty => "Empty",
+            GroupState::Preparing(_) => "PreparingRebalance",
+            GroupState::Completing => "CompletingRebalance",
+            GroupState::Stable => "Stable",
         }
     }
 
@@ -34,7 +34,7 @@ impl ClassicGroup {
         let protocol = self
             .protocol
             .as_deref()
-            .filter(|_| self.state == State::Stable);
+            .filter(|_| self.state == GroupState::Stable);
         let members = self.members.iter().map(|(id, member)| {
             let metadata = protocol.and_then(|protocol| member.metadata(protocol));
             DescribedGroupMember {

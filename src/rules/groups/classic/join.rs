@@ -5,10 +5,10 @@ use std::time::Duration;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::messages::JoinGroupRequest;
 
-use super::members::{Member, MemberId, Protocol, Waiting, millis};
+use super::members::{ClassicMember, Protocol, Waiting, millis};
 use super::rebalance::{join_refused, refuse};
-use super::{ClassicGroup, State};
-use crate::groups::{Answer, Caller, ID_BYTES_MAX, Turn};
+use super::{ClassicGroup, GroupState};
+use crate::groups::{Answer, Caller, ID_BYTES_MAX, MemberId, Turn};
 
 /// From this version on, a new member first gets an id and then joins with it (KIP-394).
 pub(crate) const ID_REQUIRED_FROM: i16 = 4;
@@ -110,11 +110,13 @@ impl ClassicGroup {
         let max_size = turn.settings.max_size;
         let member = self.members.get(id);
         let may_join = match self.state {
-            State::Empty => true,
-            State::Preparing(_) => {
-                member.is_some_and(Member::is_joining) || self.members.joining() < max_size
+            GroupState::Empty => true,
+            GroupState::Preparing(_) => {
+                member.is_some_and(ClassicMember::is_joining) || self.members.joining() < max_size
             }
-            State::Completing | State::Stable => member.is_some() || self.members.len() < max_size,
+            GroupState::Completing | GroupState::Stable => {
+                member.is_some() || self.members.len() < max_size
+            }
         };
         may_join
             && self
@@ -150,7 +152,7 @@ impl ClassicGroup {
     }
 
     fn add(&mut self, id: &MemberId, join: Join<'_>, turn: &mut Turn<'_>) {
-        if let State::Preparing(phase) = &mut self.state
+        if let GroupState::Preparing(phase) = &mut self.state
             && let Some(initial) = &mut phase.initial
         {
             initial.member_came = true;
@@ -160,7 +162,7 @@ impl ClassicGroup {
         }
         self.leader.get_or_insert_with(|| id.clone());
         let (client_id, client_host) = (join.caller.client_id, join.caller.client_host);
-        let mut member = Member::new(join.instance(), client_id, client_host, Vec::new());
+        let mut member = ClassicMember::new(join.instance(), client_id, client_host, Vec::new());
         member.is_new = true;
         member.session_ends = turn.context.now + NEW_MEMBER_TIMEOUT;
         turn.wake_by(member.session_ends);
@@ -205,10 +207,10 @@ impl ClassicGroup {
         let leads = self.leader.as_deref() == Some(id);
         let knows_all = match self.state {
             // The member may not have received the response to its first request.
-            State::Completing => unchanged,
+            GroupState::Completing => unchanged,
             // A leader that joins again requests a new assignment, because topics may have changed.
-            State::Stable => unchanged && !leads,
-            State::Empty | State::Preparing(_) => false,
+            GroupState::Stable => unchanged && !leads,
+            GroupState::Empty | GroupState::Preparing(_) => false,
         };
         if knows_all {
             let response = self.joined(id, join.caller.version);
@@ -236,12 +238,12 @@ impl ClassicGroup {
         }
         self.update(id, join, turn);
         match self.state {
-            State::Stable if self.members.elect_protocol() == self.protocol.as_deref() => {
+            GroupState::Stable if self.members.elect_protocol() == self.protocol.as_deref() => {
                 self.welcome_back(id, old, led, turn);
             }
             // The leader may be computing an assignment for the old id.
-            State::Stable | State::Completing => self.begin_join_phase(turn),
-            State::Empty | State::Preparing(_) => self.complete_if_all_joined(turn),
+            GroupState::Stable | GroupState::Completing => self.begin_join_phase(turn),
+            GroupState::Empty | GroupState::Preparing(_) => self.complete_if_all_joined(turn),
         }
     }
 

@@ -1,13 +1,10 @@
 //! The members of a classic group. Counts how many have joined and how many support each strategy.
 
 use std::collections::BTreeMap;
-use std::rc::Rc;
 use std::time::Duration;
 
+use crate::groups::MemberId;
 use crate::groups::Ticket;
-
-/// A member's id. It is random and never used twice.
-pub(crate) type MemberId = Rc<str>;
 
 /// The most bytes of metadata that all members of a group may have together, and the most that a
 /// leader may assign. Each generation writes both into one record, which must fit a file of the
@@ -35,7 +32,7 @@ pub(super) enum Waiting {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Member {
+pub(super) struct ClassicMember {
     /// `group.instance.id`. A member that has one is static and keeps its place when it restarts.
     pub(super) instance: Option<Box<str>>,
     pub(super) client_id: Box<str>,
@@ -55,14 +52,14 @@ pub(super) struct Member {
     waiting: Option<Waiting>,
 }
 
-impl Member {
+impl ClassicMember {
     pub(super) fn new(
         instance: Option<&str>,
         client_id: &str,
         client_host: &str,
         protocols: Vec<Protocol>,
-    ) -> Member {
-        Member {
+    ) -> ClassicMember {
+        ClassicMember {
             instance: instance.map(Box::from),
             client_id: client_id.into(),
             client_host: client_host.into(),
@@ -127,19 +124,19 @@ pub(super) fn weight(protocols: &[Protocol]) -> usize {
     let bytes = protocols
         .iter()
         .map(|protocol| size_of::<Protocol>() + 2 * protocol.name.len() + protocol.metadata.len());
-    size_of::<Member>() + bytes.sum::<usize>()
+    size_of::<ClassicMember>() + bytes.sum::<usize>()
 }
 
 /// All members, by id. Counts are updated as members come and go, so that a request to join does
 /// not visit every member.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Members {
-    by_id: BTreeMap<MemberId, Member>,
+    by_id: BTreeMap<MemberId, ClassicMember>,
     /// The static members.
     by_instance: BTreeMap<Box<str>, MemberId>,
     /// The number of members that wait for the end of the join phase.
     joining: usize,
-    /// The total [`weight`] and [`Member::names_bytes`] of all members.
+    /// The total [`weight`] and [`ClassicMember::names_bytes`] of all members.
     bytes: usize,
     /// The size of the last assignment. Stays while the group rebalances, because the next one will
     /// take about as much.
@@ -191,19 +188,19 @@ impl Members {
         }
     }
 
-    pub(super) fn get(&self, id: &str) -> Option<&Member> {
+    pub(super) fn get(&self, id: &str) -> Option<&ClassicMember> {
         self.by_id.get(id)
     }
 
-    pub(super) fn get_mut(&mut self, id: &str) -> Option<&mut Member> {
+    pub(super) fn get_mut(&mut self, id: &str) -> Option<&mut ClassicMember> {
         self.by_id.get_mut(id)
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = (&MemberId, &Member)> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&MemberId, &ClassicMember)> {
         self.by_id.iter()
     }
 
-    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = (&MemberId, &mut Member)> {
+    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = (&MemberId, &mut ClassicMember)> {
         self.by_id.iter_mut()
     }
 
@@ -212,7 +209,7 @@ impl Members {
         self.by_instance.get(instance)
     }
 
-    pub(super) fn insert(&mut self, id: MemberId, member: Member) {
+    pub(super) fn insert(&mut self, id: MemberId, member: ClassicMember) {
         self.joining += usize::from(member.is_joining());
         self.count(&member.protocols);
         self.bytes += member.names_bytes(&id);
@@ -225,7 +222,7 @@ impl Members {
         self.check();
     }
 
-    pub(super) fn remove(&mut self, id: &str) -> Option<Member> {
+    pub(super) fn remove(&mut self, id: &str) -> Option<ClassicMember> {
         let member = self.by_id.remove(id)?;
         self.joining -= usize::from(member.is_joining());
         self.discount(&member.protocols);

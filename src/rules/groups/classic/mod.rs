@@ -22,7 +22,8 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_proto::messages::{HeartbeatRequest, HeartbeatResponse};
 
 use super::{Answer, Caller, Turn};
-use members::{MemberId, Members};
+use crate::groups::MemberId;
+use members::Members;
 
 pub(crate) use convert::Migrant;
 pub(crate) use join::{
@@ -38,7 +39,7 @@ pub(crate) use sync::names_protocol;
 const PENDING_BYTES: usize = 512;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum State {
+enum GroupState {
     /// The group has no members. It is kept for its offsets.
     Empty,
     /// Members are joining, until all have joined or the time is up.
@@ -70,7 +71,7 @@ struct InitialDelay {
 /// One classic group.
 #[derive(Debug, Clone)]
 pub(crate) struct ClassicGroup {
-    state: State,
+    state: GroupState,
     /// When the group entered this state, by the wall clock. Old records do not have it.
     state_since_ms: Option<i64>,
     generation: i32,
@@ -90,7 +91,7 @@ impl ClassicGroup {
     /// A group without members, which may store offsets.
     pub(crate) fn new(now_ms: i64) -> ClassicGroup {
         ClassicGroup {
-            state: State::Empty,
+            state: GroupState::Empty,
             state_since_ms: Some(now_ms),
             generation: 0,
             protocol_type: None,
@@ -103,7 +104,7 @@ impl ClassicGroup {
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.state == State::Empty
+        self.state == GroupState::Empty
     }
 
     /// The memory that the members take.
@@ -116,7 +117,7 @@ impl ClassicGroup {
         self.is_empty() && self.pending.is_empty()
     }
 
-    fn enter(&mut self, state: State, turn: &Turn<'_>) {
+    fn enter(&mut self, state: GroupState, turn: &Turn<'_>) {
         self.state = state;
         self.state_since_ms = Some(turn.context.now_ms);
     }
@@ -137,7 +138,7 @@ impl ClassicGroup {
                     member.heard(turn.context.now);
                 }
                 match self.state {
-                    State::Preparing(_) => ErrorCode::RebalanceInProgress,
+                    GroupState::Preparing(_) => ErrorCode::RebalanceInProgress,
                     _ => ErrorCode::None,
                 }
             }
@@ -168,7 +169,7 @@ impl ClassicGroup {
     /// The next time at which a session or a phase ends.
     fn deadline(&self) -> Option<Duration> {
         let phase = match self.state {
-            State::Preparing(phase) => Some(phase.ends),
+            GroupState::Preparing(phase) => Some(phase.ends),
             _ => self.sync_ends,
         };
         let sessions = self

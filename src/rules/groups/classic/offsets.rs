@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::wire::{Array, DecodeError, Reader};
 
-use super::{ClassicGroup, State};
+use super::{ClassicGroup, GroupState};
 use crate::groups::Turn;
 use crate::groups::offsets::{Committer, Retention};
 
@@ -45,7 +45,7 @@ impl ClassicGroup {
         if is_transactional {
             return Ok(());
         }
-        if self.state == State::Completing {
+        if self.state == GroupState::Completing {
             // The member knows the new generation, but not its assignment yet.
             return Err(ErrorCode::RebalanceInProgress);
         }
@@ -92,9 +92,9 @@ impl ClassicGroup {
     pub(crate) fn retention(&self) -> Retention {
         match (self.state, self.state_since_ms) {
             _ if self.protocol_type.is_none() => Retention::SinceCommit,
-            (State::Empty, Some(since)) => Retention::SinceEmpty(since),
-            (State::Empty, None) => Retention::SinceCommit,
-            (State::Stable, _) if self.is_consumer() => Retention::SinceCommit,
+            (GroupState::Empty, Some(since)) => Retention::SinceEmpty(since),
+            (GroupState::Empty, None) => Retention::SinceCommit,
+            (GroupState::Stable, _) if self.is_consumer() => Retention::SinceCommit,
             _ => Retention::Needed,
         }
     }

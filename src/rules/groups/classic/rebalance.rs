@@ -6,8 +6,8 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_proto::messages::join_group_response::JoinGroupResponseMember;
 use streambus_proto::messages::{JoinGroupResponse, SyncGroupResponse};
 
-use super::members::{Member, Waiting, millis};
-use super::{ClassicGroup, InitialDelay, JoinPhase, State};
+use super::members::{ClassicMember, Waiting, millis};
+use super::{ClassicGroup, GroupState, InitialDelay, JoinPhase};
 use crate::groups::{Answer, Answers, Turn};
 
 impl ClassicGroup {
@@ -15,7 +15,7 @@ impl ClassicGroup {
     /// have joined.
     pub(super) fn rebalance(&mut self, turn: &mut Turn<'_>) {
         match self.state {
-            State::Preparing(_) => self.complete_if_all_joined(turn),
+            GroupState::Preparing(_) => self.complete_if_all_joined(turn),
             _ => self.begin_join_phase(turn),
         }
     }
@@ -39,7 +39,7 @@ impl ClassicGroup {
     }
 
     pub(super) fn begin_join_phase(&mut self, turn: &mut Turn<'_>) {
-        if self.state == State::Completing {
+        if self.state == GroupState::Completing {
             self.refuse_assignment(turn);
         }
         self.sync_ends = None;
@@ -49,7 +49,7 @@ impl ClassicGroup {
             ends: now + timeout,
             initial: None,
         };
-        if self.state == State::Empty {
+        if self.state == GroupState::Empty {
             let delay = turn.settings.initial_rebalance_delay;
             phase.ends = now + delay;
             phase.initial = Some(InitialDelay {
@@ -59,7 +59,7 @@ impl ClassicGroup {
             });
         }
         turn.wake_by(phase.ends);
-        self.enter(State::Preparing(phase), turn);
+        self.enter(GroupState::Preparing(phase), turn);
         self.complete_if_all_joined(turn);
     }
 
@@ -75,7 +75,7 @@ impl ClassicGroup {
     }
 
     pub(super) fn complete_if_all_joined(&mut self, turn: &mut Turn<'_>) {
-        let State::Preparing(phase) = self.state else {
+        let GroupState::Preparing(phase) = self.state else {
             return;
         };
         let all_joined = self.members.len() == self.members.joining() && self.pending.is_empty();
@@ -86,7 +86,7 @@ impl ClassicGroup {
 
     /// Ends the join phase if its time is up.
     pub(super) fn end_join_phase(&mut self, turn: &mut Turn<'_>) {
-        let State::Preparing(phase) = self.state else {
+        let GroupState::Preparing(phase) = self.state else {
             return;
         };
         if phase.ends > turn.context.now {
@@ -103,7 +103,7 @@ impl ClassicGroup {
                         member_came: false,
                     }),
                 };
-                self.state = State::Preparing(extended);
+                self.state = GroupState::Preparing(extended);
             }
             _ => self.complete_join_phase(turn),
         }
@@ -122,7 +122,7 @@ impl ClassicGroup {
         if !self.members.is_empty() && !self.elect_joined_leader() {
             // Only absent static members are left. They return, or their sessions end.
             let ends = turn.context.now + self.rebalance_timeout();
-            self.state = State::Preparing(JoinPhase {
+            self.state = GroupState::Preparing(JoinPhase {
                 ends,
                 initial: None,
             });
@@ -132,11 +132,11 @@ impl ClassicGroup {
         self.generation = self.generation.wrapping_add(1) & i32::MAX;
         self.protocol = self.members.elect_protocol().map(Box::from);
         if self.members.is_empty() {
-            self.enter(State::Empty, turn);
+            self.enter(GroupState::Empty, turn);
             self.store(turn);
             return;
         }
-        self.enter(State::Completing, turn);
+        self.enter(GroupState::Completing, turn);
         let ends = turn.context.now + self.rebalance_timeout();
         self.sync_ends = Some(ends);
         turn.wake_by(ends);
@@ -147,7 +147,7 @@ impl ClassicGroup {
     /// member has joined.
     fn elect_joined_leader(&mut self) -> bool {
         let leader = self.leader.as_ref().and_then(|id| self.members.get(id));
-        if leader.is_some_and(Member::is_joining) {
+        if leader.is_some_and(ClassicMember::is_joining) {
             return true;
         }
         let mut members = self.members.iter();

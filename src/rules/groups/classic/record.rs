@@ -4,8 +4,8 @@
 use streambus_proto::coordinators::group_metadata_value::MemberMetadata;
 use streambus_proto::coordinators::{GroupMetadataKey, GroupMetadataValue};
 
-use super::members::{Member, Members, Protocol};
-use super::{ClassicGroup, State};
+use super::members::{ClassicMember, Members, Protocol};
+use super::{ClassicGroup, GroupState};
 use crate::groups::Turn;
 
 /// Like Kafka, write the newest version that older brokers can read (KIP-915).
@@ -15,7 +15,10 @@ impl ClassicGroup {
     /// Writes the group's record. The group must not be in a rebalance.
     pub(crate) fn store(&self, turn: &mut Turn<'_>) {
         assert!(
-            !matches!(self.state, State::Preparing(_) | State::Completing),
+            !matches!(
+                self.state,
+                GroupState::Preparing(_) | GroupState::Completing
+            ),
             "the log keeps groups that are settled"
         );
         let protocol = self.protocol.as_deref().unwrap_or_default();
@@ -61,7 +64,7 @@ impl ClassicGroup {
             };
             let instance = stored.group_instance_id.as_deref();
             let (client_id, client_host) = (&*stored.client_id, &*stored.client_host);
-            let mut member = Member::new(instance, client_id, client_host, vec![protocol]);
+            let mut member = ClassicMember::new(instance, client_id, client_host, vec![protocol]);
             member.session_timeout_ms = stored.session_timeout;
             member.rebalance_timeout_ms = match stored.rebalance_timeout {
                 -1 => stored.session_timeout,
@@ -75,9 +78,9 @@ impl ClassicGroup {
         let named = |name: &str| (!name.is_empty()).then(|| name.into());
         ClassicGroup {
             state: if members.is_empty() {
-                State::Empty
+                GroupState::Empty
             } else {
-                State::Stable
+                GroupState::Stable
             },
             state_since_ms: (value.current_state_timestamp != -1)
                 .then_some(value.current_state_timestamp),

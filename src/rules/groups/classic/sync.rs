@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::messages::{SyncGroupRequest, SyncGroupResponse};
 
-use super::members::{Member, Waiting};
+use super::members::{ClassicMember, Waiting};
 use super::rebalance::{refuse, sync_refused};
-use super::{ClassicGroup, State};
+use super::{ClassicGroup, GroupState};
 use crate::groups::{Answer, Caller, Turn};
 
 /// From this version on, a member must say which protocol it follows.
@@ -42,7 +42,7 @@ impl ClassicGroup {
         // Answer an earlier request of the same member. Its client no longer waits for it.
         let answers = &mut turn.outcome.answers;
         refuse(before, ErrorCode::RebalanceInProgress, id, answers);
-        if self.state == State::Stable {
+        if self.state == GroupState::Stable {
             self.answer_sync(id, ErrorCode::None, turn);
         } else if self.leader.as_deref() == Some(id) {
             self.assign(request, turn);
@@ -67,7 +67,7 @@ impl ClassicGroup {
         let parts = request.assignments.iter();
         let assigned: usize = parts.map(|part| part.assignment.len()).sum();
         match self.state {
-            State::Preparing(_) => Err(ErrorCode::RebalanceInProgress),
+            GroupState::Preparing(_) => Err(ErrorCode::RebalanceInProgress),
             _ if !self.members.may_be_assigned(assigned, is_full) => {
                 Err(ErrorCode::GroupMaxSizeReached)
             }
@@ -84,7 +84,7 @@ impl ClassicGroup {
             .collect();
         self.members
             .assign(|id| parts.remove(id).unwrap_or_default().into());
-        self.enter(State::Stable, turn);
+        self.enter(GroupState::Stable, turn);
         self.store(turn);
         let ids: Vec<_> = self.members.iter().map(|(id, _)| id.clone()).collect();
         for id in ids {
@@ -95,7 +95,7 @@ impl ClassicGroup {
     /// Answers a member that waits for its assignment, and restarts its session.
     pub(super) fn answer_sync(&mut self, id: &str, error: ErrorCode, turn: &mut Turn<'_>) {
         let member = self.members.get(id);
-        if !member.is_some_and(Member::is_syncing) {
+        if !member.is_some_and(ClassicMember::is_syncing) {
             return;
         }
         let waited = self.members.set_waiting(id, None);

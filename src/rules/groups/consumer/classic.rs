@@ -17,13 +17,13 @@ use streambus_proto::messages::{
 use super::ConsumerGroup;
 use super::current::State;
 use super::heartbeat::Sender;
-use super::member::{ClassicProfile, Member, MemberId};
+use super::member::{ClassicProfile, Member};
 use super::protocol::{ClassicSubscription, write_assignment};
 use crate::groups::classic::{
     BYTES_MAX, CONSUMER_PROTOCOL, ID_REQUIRED_FROM, PROTOCOLS_MAX, answer_leave, join_refused,
     millis, new_member_id,
 };
-use crate::groups::{Caller, Turn};
+use crate::groups::{Caller, MemberId, Turn};
 
 /// The largest subscription of a classic member, which is read in one step. 50,000 owned partitions
 /// take 200 KB.

@@ -2,13 +2,13 @@
 
 use std::rc::Rc;
 
-use super::current::{Current, Held, TopicPartition};
+use super::current::{Current, Held, PartitionId};
 use super::interests::Subscription;
-use super::member::{ClassicProfile, Deadlines, Member, MemberId, Profile};
+use super::member::{ClassicProfile, Deadlines, Member, Profile};
 use super::protocol::{ClassicSubscription, read_assignment, write_assignment};
 use super::{ConsumerGroup, record};
 use crate::groups::classic::{ClassicGroup, Migrant};
-use crate::groups::{Topics, Turn};
+use crate::groups::{MemberId, Topics, Turn};
 
 impl ConsumerGroup {
     /// Creates a consumer group from the members of a classic one and their partitions. `None` if
@@ -139,7 +139,7 @@ impl ConsumerGroup {
 /// Converts a member, with all partitions that it may still use.
 fn migrant(id: MemberId, member: Member, topics: &dyn Topics) -> Migrant {
     let (profile, current) = (member.profile, member.current);
-    let mut held: Vec<TopicPartition> = { current.assigned.iter().chain(&current.revoking) }
+    let mut held: Vec<PartitionId> = { current.assigned.iter().chain(&current.revoking) }
         .map(|held| held.partition)
         .collect();
     held.sort_unstable();

@@ -5,12 +5,12 @@ use streambus_proto::ids::TopicId;
 use super::taken::Taken;
 
 /// A partition of a topic.
-pub(super) type TopicPartition = (TopicId, i32);
+pub(super) type PartitionId = (TopicId, i32);
 
 /// A partition that a member has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Held {
-    pub(super) partition: TopicPartition,
+    pub(super) partition: PartitionId,
     /// The epoch in which the member got it. Commits from earlier epochs do not come from this
     /// member.
     pub(super) since: i32,
@@ -45,12 +45,12 @@ pub(super) struct Goal<'a> {
     /// The epoch of the target assignment.
     pub(super) epoch: i32,
     /// The partitions that the member should have, sorted.
-    pub(super) partitions: &'a [TopicPartition],
+    pub(super) partitions: &'a [PartitionId],
     /// Whether the member subscribes to a topic. Its subscription may have changed since the target
     /// was computed.
     pub(super) subscribes: &'a dyn Fn(TopicId) -> bool,
     /// The partitions that the member says it has, sorted. `None` if it did not say.
-    pub(super) owned: Option<&'a [TopicPartition]>,
+    pub(super) owned: Option<&'a [PartitionId]>,
     /// The partitions that any member has.
     pub(super) taken: &'a Taken,
     /// Whether the member has just changed its subscription.
@@ -118,7 +118,7 @@ impl Current {
     /// First the member gives up partitions outside its target. Then it enters the new epoch, and
     /// gets the partitions that others have given up.
     fn towards(&self, goal: &Goal<'_>) -> Current {
-        let mut wanted: Vec<TopicPartition> = Vec::with_capacity(goal.partitions.len());
+        let mut wanted: Vec<PartitionId> = Vec::with_capacity(goal.partitions.len());
         for topic in goal.partitions.chunk_by(|one, other| one.0 == other.0) {
             if (goal.subscribes)(topic[0].0) {
                 wanted.extend(topic);

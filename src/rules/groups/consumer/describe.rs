@@ -7,9 +7,9 @@ use streambus_proto::messages::consumer_group_describe_response::{
 use streambus_proto::messages::list_groups_response::ListedGroup;
 
 use super::ConsumerGroup;
-use super::current::TopicPartition;
-use super::member::{Member, MemberId};
-use crate::groups::{Topics, Turn};
+use super::current::PartitionId;
+use super::member::Member;
+use crate::groups::{MemberId, Topics, Turn};
 
 /// Values for the protocol that a member uses.
 const CLASSIC_MEMBER: i8 = 0;
@@ -63,7 +63,7 @@ fn described(id: &MemberId, member: &Member, topics: &dyn Topics) -> DescribedMe
     let current = &member.current;
     // Include partitions that a member is giving up, because it may still use them.
     let held = current.assigned.iter().chain(&current.revoking);
-    let mut held: Vec<TopicPartition> = held.map(|held| held.partition).collect();
+    let mut held: Vec<PartitionId> = held.map(|held| held.partition).collect();
     held.sort_unstable();
     let names = profile.subscription.topics.iter();
     let pattern = profile.subscription.pattern.as_deref().unwrap_or_default();
@@ -87,7 +87,7 @@ fn described(id: &MemberId, member: &Member, topics: &dyn Topics) -> DescribedMe
 }
 
 /// Leaves out deleted topics, which have no name.
-fn assignment(partitions: &[TopicPartition], topics: &dyn Topics) -> Assignment<'static> {
+fn assignment(partitions: &[PartitionId], topics: &dyn Topics) -> Assignment<'static> {
     let by_topic = partitions.chunk_by(|one, other| one.0 == other.0);
     let by_topic = by_topic.filter_map(|partitions| {
         let id: TopicId = partitions[0].0;

@@ -12,11 +12,11 @@ use streambus_proto::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHear
 use streambus_proto::wire::Array;
 
 use super::ConsumerGroup;
-use super::current::{Current, TopicPartition};
-use super::member::{Member, MemberId};
+use super::current::{Current, PartitionId};
+use super::member::Member;
 use super::pattern::Pattern;
 use crate::groups::assign::Assignor;
-use crate::groups::{Caller, GroupSettings, ID_BYTES_MAX, Turn};
+use crate::groups::{Caller, GroupSettings, ID_BYTES_MAX, MemberId, Turn};
 
 /// Special values of the member epoch: the member joins, leaves, or leaves for a short time and
 /// keeps its partitions.
@@ -41,14 +41,14 @@ const PATIENT_CLIENTS: [&str; 3] = ["apache-kafka-java", "kgo", "streambus-clien
 
 /// Why a request is refused.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Refusal {
+pub(crate) struct MemberRefusal {
     pub(crate) error: ErrorCode,
     pub(crate) message: String,
 }
 
-impl Refusal {
-    pub(super) fn new(error: ErrorCode, message: impl Into<String>) -> Refusal {
-        Refusal {
+impl MemberRefusal {
+    pub(super) fn new(error: ErrorCode, message: impl Into<String>) -> MemberRefusal {
+        MemberRefusal {
             error,
             message: message.into(),
         }
@@ -81,11 +81,11 @@ pub(crate) fn check(
     caller: &Caller<'_>,
     request: &ConsumerGroupHeartbeatRequest<'_>,
     settings: &GroupSettings,
-) -> Result<(), Refusal> {
-    let invalid = |message: &str| Err(Refusal::new(ErrorCode::InvalidRequest, message));
+) -> Result<(), MemberRefusal> {
+    let invalid = |message: &str| Err(MemberRefusal::new(ErrorCode::InvalidRequest, message));
     if !settings.has_consumer_protocol {
         let message = "The consumer group protocol is not enabled.";
-        return Err(Refusal::new(ErrorCode::UnsupportedVersion, message));
+        return Err(MemberRefusal::new(ErrorCode::UnsupportedVersion, message));
     }
     let epoch = request.member_epoch;
     let names_itself = caller.version >= OWN_ID_FROM || epoch > JOIN || epoch == LEAVE;
@@ -107,7 +107,7 @@ pub(crate) fn check(
         // it left. INVALID_REQUEST is fatal to it. After this error it joins with all fields.
         JOIN if request.topic_partitions.is_none() && is_librdkafka(caller) => {
             let message = "TopicPartitions is missing: join again with all fields.";
-            return Err(Refusal::new(ErrorCode::FencedMemberEpoch, message));
+            return Err(MemberRefusal::new(ErrorCode::FencedMemberEpoch, message));
         }
         JOIN if request.rebalance_timeout_ms == -1 => {
             return invalid("RebalanceTimeoutMs must be provided when joining.");
@@ -147,7 +147,7 @@ pub(crate) fn check(
     }
     let known = assignors().collect::<Vec<_>>().join(", ");
     let message = format!("ServerAssignor {wanted} is not supported, but these are: {known}.");
-    Err(Refusal::new(ErrorCode::UnsupportedAssignor, message))
+    Err(MemberRefusal::new(ErrorCode::UnsupportedAssignor, message))
 }
 
 /// Whether the client gave the name of librdkafka, or of one of its common bindings.
@@ -155,7 +155,7 @@ fn is_librdkafka(caller: &Caller<'_>) -> bool {
     caller.software.contains("rdkafka") || caller.software.starts_with("confluent-kafka")
 }
 
-fn check_lengths(request: &ConsumerGroupHeartbeatRequest<'_>) -> Result<(), Refusal> {
+fn check_lengths(request: &ConsumerGroupHeartbeatRequest<'_>) -> Result<(), MemberRefusal> {
     let instance = request.instance_id.as_deref().unwrap_or_default();
     let rack = request.rack_id.as_deref().unwrap_or_default();
     for (field, bytes, max) in [
@@ -182,9 +182,9 @@ fn names_bytes(request: &ConsumerGroupHeartbeatRequest<'_>) -> usize {
 }
 
 /// The refusal of a field with more than `max` bytes.
-pub(super) fn too_long(field: &str, max: usize) -> Refusal {
+pub(super) fn too_long(field: &str, max: usize) -> MemberRefusal {
     let message = format!("{field} can't be longer than {max} bytes.");
-    Refusal::new(ErrorCode::InvalidRequest, message)
+    MemberRefusal::new(ErrorCode::InvalidRequest, message)
 }
 
 /// Whether the member leaves with this heartbeat.
@@ -199,7 +199,7 @@ impl ConsumerGroup {
         caller: &Caller<'_>,
         request: &ConsumerGroupHeartbeatRequest<'_>,
         turn: &Turn<'_>,
-    ) -> Result<Sender, Refusal> {
+    ) -> Result<Sender, MemberRefusal> {
         let sender = self.sender(caller, request)?;
         if turn.is_full && self.would_grow(&sender, caller, request) {
             return Err(no_room());
@@ -207,7 +207,7 @@ impl ConsumerGroup {
         let max = turn.settings.consumer_max_size;
         if self.members.len() >= max && matches!(sender, Sender::New(_)) {
             let message = format!("The group has {max} members, which is the maximum.");
-            return Err(Refusal::new(ErrorCode::GroupMaxSizeReached, message));
+            return Err(MemberRefusal::new(ErrorCode::GroupMaxSizeReached, message));
         }
         if let Some(expression) = request.subscribed_topic_regex.as_deref()
             && !self.interests.is_used(expression)
@@ -216,7 +216,10 @@ impl ConsumerGroup {
             let message = format!(
                 "SubscribedTopicRegex `{expression:.1000}` is not a valid regular expression: {reason}."
             );
-            return Err(Refusal::new(ErrorCode::InvalidRegularExpression, message));
+            return Err(MemberRefusal::new(
+                ErrorCode::InvalidRegularExpression,
+                message,
+            ));
         }
         Ok(sender)
     }
@@ -251,7 +254,7 @@ impl ConsumerGroup {
         &self,
         caller: &Caller<'_>,
         request: &ConsumerGroupHeartbeatRequest<'_>,
-    ) -> Result<Sender, Refusal> {
+    ) -> Result<Sender, MemberRefusal> {
         let id = &*request.member_id;
         let known = self.members.get_key_value(id);
         let joins = request.member_epoch == JOIN;
@@ -285,15 +288,15 @@ impl ConsumerGroup {
         }
         if !joins {
             let message = format!("Instance {instance} is now member {owner}, not {id}.");
-            return Err(Refusal::new(ErrorCode::FencedInstanceId, message));
+            return Err(MemberRefusal::new(ErrorCode::FencedInstanceId, message));
         }
         if member.current.epoch != LEAVE_FOR_A_WHILE && member.profile.classic.is_none() {
             let message = format!("Instance {instance} is still used by member {owner}.");
-            return Err(Refusal::new(ErrorCode::UnreleasedInstanceId, message));
+            return Err(MemberRefusal::new(ErrorCode::UnreleasedInstanceId, message));
         }
         if known.is_some() {
             let message = format!("Member {id} can't take instance {instance} from {owner}.");
-            return Err(Refusal::new(ErrorCode::FencedInstanceId, message));
+            return Err(MemberRefusal::new(ErrorCode::FencedInstanceId, message));
         }
         Ok(Sender::Returned {
             old: owner.clone(),
@@ -394,14 +397,14 @@ impl ConsumerGroup {
         &mut self,
         request: &ConsumerGroupHeartbeatRequest<'_>,
         turn: &mut Turn<'_>,
-    ) -> Result<ConsumerGroupHeartbeatResponse<'static>, Refusal> {
+    ) -> Result<ConsumerGroupHeartbeatResponse<'static>, MemberRefusal> {
         let id = &*request.member_id;
         let id = match request.instance_id.as_deref() {
             None => self.members.get_key_value(id).map(|(id, _)| id),
             Some(instance) => match self.instances.get(instance) {
                 Some(owner) if **owner != *id => {
                     let message = format!("Instance {instance} is now member {owner}, not {id}.");
-                    return Err(Refusal::new(ErrorCode::FencedInstanceId, message));
+                    return Err(MemberRefusal::new(ErrorCode::FencedInstanceId, message));
                 }
                 owner => owner,
             },
@@ -433,11 +436,14 @@ impl ConsumerGroup {
 impl Member {
     /// Checks the member epoch of a request. A member that missed a response may be one epoch
     /// behind, if it has no partitions that it should have given up.
-    fn check_epoch(&self, request: &ConsumerGroupHeartbeatRequest<'_>) -> Result<(), Refusal> {
+    fn check_epoch(
+        &self,
+        request: &ConsumerGroupHeartbeatRequest<'_>,
+    ) -> Result<(), MemberRefusal> {
         let (said, current) = (request.member_epoch, &self.current);
         let missed_answer = || {
             let owned = request.topic_partitions.as_ref().map(owned);
-            let assigned = |partition: &TopicPartition| {
+            let assigned = |partition: &PartitionId| {
                 let found = current
                     .assigned
                     .binary_search_by_key(partition, |held| held.partition);
@@ -452,24 +458,24 @@ impl Member {
             "The member is in epoch {}, not {said}. It must give up all partitions and join again.",
             current.epoch
         );
-        Err(Refusal::new(ErrorCode::FencedMemberEpoch, message))
+        Err(MemberRefusal::new(ErrorCode::FencedMemberEpoch, message))
     }
 }
 
 /// The refusal of what the coordinator has no memory for. Clients report it to the application.
-pub(super) fn no_room() -> Refusal {
+pub(super) fn no_room() -> MemberRefusal {
     let message =
         "The coordinator has no memory for more groups and members: delete unused groups.";
-    Refusal::new(ErrorCode::GroupMaxSizeReached, message)
+    MemberRefusal::new(ErrorCode::GroupMaxSizeReached, message)
 }
 
-fn unknown_member(name: &str) -> Refusal {
+fn unknown_member(name: &str) -> MemberRefusal {
     let message = format!("{name} is not a member of the group.");
-    Refusal::new(ErrorCode::UnknownMemberId, message)
+    MemberRefusal::new(ErrorCode::UnknownMemberId, message)
 }
 
 /// The partitions that a member says it has, sorted.
-fn owned(topics: &Array<'_, RequestTopic<'_>>) -> Vec<TopicPartition> {
+fn owned(topics: &Array<'_, RequestTopic<'_>>) -> Vec<PartitionId> {
     let mut owned = Vec::new();
     for topic in topics {
         let partitions = topic.partitions.iter();

@@ -3,13 +3,10 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use super::current::{Current, TopicPartition};
+use super::current::{Current, PartitionId};
 use super::interests::Subscription;
 use crate::groups::Caller;
 use crate::groups::assign::Assignor;
-
-/// A member's id.
-pub(crate) type MemberId = Rc<str>;
 
 /// What a member says about itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -63,7 +60,7 @@ pub(super) struct Member {
     pub(super) profile: Profile,
     pub(super) current: Current,
     /// Its target partitions, sorted.
-    pub(super) target: Rc<[TopicPartition]>,
+    pub(super) target: Rc<[PartitionId]>,
     pub(super) deadlines: Deadlines,
 }
 

@@ -41,15 +41,17 @@ use streambus_proto::ids::TopicId;
 use super::assign::{Assignor, Work};
 use super::classic::millis;
 use super::{GroupSettings, Topics, Turn};
-use current::{Current, Goal, State, TopicPartition};
+use current::{Current, Goal, PartitionId, State};
 use heartbeat::Sender;
 use interests::{Interests, Subscription};
 use matching::Matching;
-use member::{Deadlines, Member, MemberId, Profile};
+use member::{Deadlines, Member, Profile};
 pub use pattern::Pattern;
 use record::Replayed;
 use taken::Taken;
 use target::Targeting;
+
+use crate::groups::MemberId;
 
 /// How often regular expressions are compared with new topics. Topics that are created one after
 /// another are then found together.
@@ -302,7 +304,7 @@ impl ConsumerGroup {
         }
     }
 
-    fn set_target(&mut self, id: &MemberId, target: Rc<[TopicPartition]>, turn: &mut Turn<'_>) {
+    fn set_target(&mut self, id: &MemberId, target: Rc<[PartitionId]>, turn: &mut Turn<'_>) {
         // The member may have left.
         if let Some(member) = self.members.get_mut(id) {
             record::put_target(id, &target, turn);
@@ -433,7 +435,7 @@ impl ConsumerGroup {
     fn reconcile(
         &mut self,
         id: &MemberId,
-        owned: Option<&[TopicPartition]>,
+        owned: Option<&[PartitionId]>,
         resubscribed: bool,
         turn: &mut Turn<'_>,
     ) -> bool {

@@ -3,7 +3,7 @@
 use streambus_proto::error_code::ErrorCode;
 
 use super::ConsumerGroup;
-use super::current::TopicPartition;
+use super::current::PartitionId;
 use super::member::Member;
 use crate::groups::offsets::{Committer, Retention};
 
@@ -15,7 +15,7 @@ impl ConsumerGroup {
     pub(crate) fn check_commit(
         &self,
         committer: &Committer<'_>,
-        partitions: &[TopicPartition],
+        partitions: &[PartitionId],
     ) -> Result<(), ErrorCode> {
         let names_member = !committer.member_id.is_empty() || committer.instance.is_some();
         if committer.generation < 0 {
@@ -30,7 +30,7 @@ impl ConsumerGroup {
         let member = member.ok_or(ErrorCode::UnknownMemberId)?;
         // Kafka accepts any partition from a member in its epoch. But a member may stay in its
         // epoch while it gives up one partition after another, and a commit may arrive late.
-        let passed_on = |partition: &TopicPartition| {
+        let passed_on = |partition: &PartitionId| {
             self.taken.of(partition.0).contains(partition.1) && member.since(*partition).is_none()
         };
         let is_classic = member.profile.classic.is_some();
@@ -80,7 +80,7 @@ impl ConsumerGroup {
 
 impl Member {
     /// The epoch in which the member got the partition, if it still has it.
-    fn since(&self, partition: TopicPartition) -> Option<i32> {
+    fn since(&self, partition: PartitionId) -> Option<i32> {
         let lists = [&self.current.assigned, &self.current.revoking].into_iter();
         let mut found = lists.filter_map(|list| {
             let place = list.binary_search_by_key(&partition, |held| held.partition);
@@ -91,7 +91,7 @@ impl Member {
 
     /// Whether the member has had these partitions since the epoch that it names (KIP-1251). It may
     /// not know the newest epoch.
-    fn may_commit(&self, epoch: i32, partitions: &[TopicPartition]) -> bool {
+    fn may_commit(&self, epoch: i32, partitions: &[PartitionId]) -> bool {
         let current = self.current.epoch;
         let mut partitions = partitions.iter();
         epoch == current

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 
 use streambus_proto::wire::{DecodeError, Reader, Writer};
 
-use super::current::TopicPartition;
+use super::current::PartitionId;
 use crate::groups::Topics;
 
 /// The first versions of a subscription that contain the member's partitions and its rack.
@@ -18,7 +18,7 @@ const RACK_FROM: i16 = 3;
 pub(super) struct ClassicSubscription {
     pub(super) topics: Vec<String>,
     /// The partitions that the member has, sorted. It keeps them unless the broker takes them away.
-    pub(super) owned: Vec<TopicPartition>,
+    pub(super) owned: Vec<PartitionId>,
     pub(super) rack: Option<String>,
 }
 
@@ -54,7 +54,7 @@ impl ClassicSubscription {
 pub(super) fn read_assignment(
     bytes: &[u8],
     topics: &dyn Topics,
-) -> Result<Option<Vec<TopicPartition>>, DecodeError> {
+) -> Result<Option<Vec<PartitionId>>, DecodeError> {
     if bytes.is_empty() {
         // The member has joined but has no assignment yet.
         return Ok(Some(Vec::new()));
@@ -69,7 +69,7 @@ pub(super) fn read_assignment(
 /// Writes a member's assignment in the version of its `subscription`.
 pub(super) fn write_assignment(
     subscription: &[u8],
-    partitions: &[TopicPartition],
+    partitions: &[PartitionId],
     topics: &dyn Topics,
 ) -> Vec<u8> {
     let version = Reader::new(subscription).i16().unwrap_or(0);
@@ -96,7 +96,7 @@ pub(super) fn write_assignment(
 fn read_partitions(
     reader: &mut Reader<'_>,
     topics: &dyn Topics,
-) -> Result<Vec<TopicPartition>, DecodeError> {
+) -> Result<Vec<PartitionId>, DecodeError> {
     let mut partitions = Vec::new();
     for _ in 0..reader.i32()? {
         let name = reader.string()?;

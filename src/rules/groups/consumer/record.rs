@@ -18,11 +18,11 @@ use streambus_proto::coordinators::{
 };
 use streambus_proto::ids::TopicId;
 
-use super::current::{Current, Held, State, TopicPartition};
+use super::current::{Current, Held, PartitionId, State};
 use super::interests::{Interests, Matches, Subscription};
-use super::member::{ClassicProfile, MemberId, Profile};
+use super::member::{ClassicProfile, Profile};
 use crate::groups::assign::Assignor;
-use crate::groups::{Topic, Topics, Turn};
+use crate::groups::{MemberId, Topic, Topics, Turn};
 
 /// The version of all values.
 const VERSION: i16 = 0;
@@ -101,7 +101,7 @@ pub(super) fn put_profile(member: &str, profile: &Profile, turn: &mut Turn<'_>) 
     turn.put(&key, &value, VERSION);
 }
 
-pub(super) fn put_target(member: &str, target: &[TopicPartition], turn: &mut Turn<'_>) {
+pub(super) fn put_target(member: &str, target: &[PartitionId], turn: &mut Turn<'_>) {
     let key = ConsumerGroupTargetAssignmentMemberKey {
         group_id: turn.id.into(),
         member_id: member.into(),
@@ -226,7 +226,7 @@ pub(super) struct Replayed {
 pub(super) struct ReplayedMember {
     pub(super) profile: Option<Profile>,
     pub(super) current: Option<Current>,
-    pub(super) target: Rc<[TopicPartition]>,
+    pub(super) target: Rc<[PartitionId]>,
 }
 
 impl Replayed {
@@ -334,8 +334,8 @@ fn profile(value: &ConsumerGroupMemberMetadataValue<'_>, interests: &mut Interes
     }
 }
 
-fn target(value: &ConsumerGroupTargetAssignmentMemberValue<'_>) -> Rc<[TopicPartition]> {
-    let mut target: Vec<TopicPartition> = Vec::new();
+fn target(value: &ConsumerGroupTargetAssignmentMemberValue<'_>) -> Rc<[PartitionId]> {
+    let mut target: Vec<PartitionId> = Vec::new();
     for topic in &value.topic_partitions {
         let partitions = topic.partitions.iter();
         target.extend(partitions.map(|partition| (topic.topic_id, partition)));

@@ -5,7 +5,7 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_proto::messages::consumer_group_describe_response::DescribedGroup;
 use streambus_proto::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 
-use super::heartbeat::{self, Refusal};
+use super::heartbeat::{self, MemberRefusal};
 use super::{ConsumerGroup, record};
 use crate::groups::classic::ClassicGroup;
 use crate::groups::group::Group;
@@ -19,7 +19,7 @@ impl Groups {
         request: &ConsumerGroupHeartbeatRequest<'_>,
         context: &Context<'_>,
     ) -> Outcome {
-        let refused = |refusal: Refusal| Answer::ConsumerHeartbeat(refusal.response());
+        let refused = |refusal: MemberRefusal| Answer::ConsumerHeartbeat(refusal.response());
         if let Err(refusal) = heartbeat::check(caller, request, &self.settings) {
             return self.answer(caller.ticket, refused(refusal));
         }
@@ -53,7 +53,7 @@ impl Groups {
         id: &str,
         context: &Context<'_>,
     ) -> Outcome {
-        let refused = |Refusal { error, message }: Refusal| {
+        let refused = |MemberRefusal { error, message }: MemberRefusal| {
             Answer::ConsumerDescribed(DescribedGroup {
                 error_code: error.into(),
                 error_message: Some(message.into()),
@@ -107,7 +107,7 @@ impl Group {
         caller: &Caller<'_>,
         request: &ConsumerGroupHeartbeatRequest<'_>,
         turn: &mut Turn<'_>,
-    ) -> Result<ConsumerGroupHeartbeatResponse<'static>, Refusal> {
+    ) -> Result<ConsumerGroupHeartbeatResponse<'static>, MemberRefusal> {
         match self {
             Group::Consumer(group) if heartbeat::is_departure(request) => {
                 group.depart(request, turn)
@@ -142,12 +142,12 @@ impl Group {
 }
 
 /// Converts a classic group with members to a consumer group. Does not change the classic one.
-fn upgraded(classic: &ClassicGroup, turn: &Turn<'_>) -> Result<ConsumerGroup, Refusal> {
+fn upgraded(classic: &ClassicGroup, turn: &Turn<'_>) -> Result<ConsumerGroup, MemberRefusal> {
     let id = turn.id;
     let refused = |reason: &str| {
         let message =
             format!("Group {id} is a classic group with members, and can't change over: {reason}.");
-        Refusal::new(ErrorCode::GroupIdNotFound, message)
+        MemberRefusal::new(ErrorCode::GroupIdNotFound, message)
     };
     let settings = turn.settings;
     if !settings.consumer_migration_policy.allows_upgrade() {
@@ -163,12 +163,12 @@ fn upgraded(classic: &ClassicGroup, turn: &Turn<'_>) -> Result<ConsumerGroup, Re
     group.ok_or_else(|| refused("its assignment strategy says more than topics and partitions"))
 }
 
-fn not_found(id: &str) -> Refusal {
-    Refusal::new(ErrorCode::GroupIdNotFound, format!("Group {id} not found."))
+fn not_found(id: &str) -> MemberRefusal {
+    MemberRefusal::new(ErrorCode::GroupIdNotFound, format!("Group {id} not found."))
 }
 
-fn not_a_consumer_group(id: &str) -> Refusal {
-    Refusal::new(
+fn not_a_consumer_group(id: &str) -> MemberRefusal {
+    MemberRefusal::new(
         ErrorCode::GroupIdNotFound,
         format!("Group {id} is not a consumer group."),
     )

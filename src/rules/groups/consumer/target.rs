@@ -7,11 +7,11 @@ use rustc_hash::FxHashMap;
 use streambus_proto::ids::TopicId;
 
 use super::ConsumerGroup;
-use super::current::TopicPartition;
+use super::current::PartitionId;
 use super::interests::{Reading, Subscription};
-use super::member::{Member, MemberId};
+use super::member::Member;
 use crate::groups::assign::{Assignor, Computation, GroupSpec, NOBODY, Progress, RACKS_MAX, Work};
-use crate::groups::{GroupSettings, Topics, Turn};
+use crate::groups::{GroupSettings, MemberId, Topics, Turn};
 
 /// A target assignment that is being computed. If the group changes meanwhile, this target belongs
 /// to an earlier epoch, and another one follows.
@@ -37,7 +37,7 @@ struct Subject {
     /// The index of its rack.
     rack: Option<usize>,
     /// Its previous target.
-    target: Rc<[TopicPartition]>,
+    target: Rc<[PartitionId]>,
 }
 
 #[derive(Debug, Clone)]
@@ -52,7 +52,7 @@ enum Stage {
     /// Sort the partitions into the lists of their owners.
     Sort(Sorting),
     /// Set the targets of members, from this member on.
-    Tell(Vec<Vec<TopicPartition>>, usize),
+    Tell(Vec<Vec<PartitionId>>, usize),
     Finished,
 }
 
@@ -69,7 +69,7 @@ struct Readers {
 #[derive(Debug, Clone)]
 struct Sorting {
     owners: Vec<u32>,
-    lists: Vec<Vec<TopicPartition>>,
+    lists: Vec<Vec<PartitionId>>,
     /// The next topic, and its first partition.
     topic: usize,
     first: usize,
@@ -232,7 +232,7 @@ impl Targeting {
 
     fn tell(
         &self,
-        mut lists: Vec<Vec<TopicPartition>>,
+        mut lists: Vec<Vec<PartitionId>>,
         next: usize,
         group: &mut ConsumerGroup,
         turn: &mut Turn<'_>,

@@ -23,11 +23,11 @@ const WINDOW_BYTES: u64 = 8 << 20;
 pub(super) struct FoundWal {
     names: WalFiles,
     /// By epoch.
-    files: BTreeMap<u64, FoundFile>,
+    files: BTreeMap<u64, FoundWalFile>,
     window: Window,
 }
 
-struct FoundFile {
+struct FoundWalFile {
     file: Rc<File>,
     bytes: u64,
 }
@@ -62,7 +62,7 @@ impl FoundWal {
                     });
                 }
             }
-            files.insert(*epoch, FoundFile { file, bytes });
+            files.insert(*epoch, FoundWalFile { file, bytes });
         }
         // The first manifest is written before the first WAL file, the second after it.
         let begun = manifest.generation > 1;
@@ -120,7 +120,7 @@ impl FoundWal {
         mut place: WalPlace,
     ) -> Result<(BTreeMap<u64, Rc<File>>, WalPlace), StorageError> {
         let FoundWal { names, files, .. } = self;
-        let right = |found: &FoundFile| found.bytes == names.file_bytes();
+        let right = |found: &FoundWalFile| found.bytes == names.file_bytes();
         // If the size in the settings was changed, old files are read but not written.
         if files.get(&place.epoch).is_some_and(|found| !right(found)) {
             place.epoch += 1;
