@@ -65,6 +65,8 @@ pub struct ProduceMetrics {
     pub batches: Counter,
     /// Producers that were forgotten early to make room for others.
     pub producers_evicted: Counter,
+    /// Memory for the state of idempotent producers.
+    pub producer_bytes: Gauge,
 }
 
 /// Fetch requests. Times are in nanoseconds.
@@ -289,6 +291,7 @@ impl CoreMetrics {
                 records: counter(families::PRODUCE_RECORDS),
                 batches: counter(families::PRODUCE_BATCHES),
                 producers_evicted: counter(families::PRODUCERS_EVICTED),
+                producer_bytes: gauge(families::PRODUCER_STATE_BYTES),
             },
             fetch: FetchMetrics {
                 parse_ns: fetch("parse"),

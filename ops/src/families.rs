@@ -41,6 +41,8 @@ families! {
         "Record batches appended.";
     PRODUCERS_EVICTED = "streambus_producers_evicted_total", Kind::Counter,
         "Idempotent producers forgotten early, to make room for others.";
+    PRODUCER_STATE_BYTES = "streambus_producer_state_bytes", Kind::Gauge,
+        "Memory for the state of idempotent producers.";
     FETCH_STAGE = "streambus_fetch_stage_seconds", LATENCY,
         "Time a fetch request spends in a stage: parse, wait, read, respond, total.";
     FETCH_BYTES = "streambus_fetch_bytes_total", Kind::Counter,

@@ -21,6 +21,7 @@ use streambus_rules::transactions::{Asker, Refusal};
 use streambus_shards::{CoreId, Task, now, rng_u64, spawn, wall_ms, yield_if_needed};
 use streambus_storage::PartitionKey;
 
+use super::LISTED_BYTES_MAX;
 use super::requests::{self, Event, GroupRequest};
 use super::seat::{Effects, Place, Rules, Seat};
 use super::settings::{group_settings, own_settings};
@@ -203,7 +204,7 @@ impl GroupCoordinator {
         client: &Client<'_>,
         request: &ListGroupsRequest<'_>,
     ) -> Result<Vec<ListedGroup<'static>>, ErrorCode> {
-        let mut groups = Vec::new();
+        let (mut groups, mut bytes) = (Vec::new(), 0);
         for seat in self.seats_in_order() {
             let mut after = None;
             loop {
@@ -213,6 +214,12 @@ impl GroupCoordinator {
                 let Answer::Listed(mut part) = handle(&seat, "", client, list).await? else {
                     unreachable!("the rules answer a request with its response");
                 };
+                for group in &part.groups {
+                    bytes += size_of_val(group) + group.group_id.len() + group.protocol_type.len();
+                }
+                if bytes > LISTED_BYTES_MAX {
+                    return Err(ErrorCode::PolicyViolation);
+                }
                 groups.append(&mut part.groups);
                 after = part.next;
                 if after.is_none() {

@@ -26,3 +26,6 @@ pub mod transactions;
 
 #[cfg(test)]
 mod tests;
+
+/// The most memory for one core's list of groups or transactions: about 250,000 ordinary ids.
+const LISTED_BYTES_MAX: usize = 32 << 20;

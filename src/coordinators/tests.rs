@@ -3,8 +3,10 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use streambus_metadata::Change;
+use streambus_metadata::{Change, NodeId, Registration};
 use streambus_proto::error_code::ErrorCode;
+use streambus_proto::ids::TopicId;
+use streambus_proto::messages::consumer_group_describe_response::DescribedGroup;
 use streambus_proto::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
@@ -12,7 +14,8 @@ use streambus_proto::messages::offset_fetch_request::{
     OffsetFetchRequestGroup, OffsetFetchRequestTopics,
 };
 use streambus_proto::messages::{
-    OffsetCommitRequest, OffsetCommitResponse, OffsetDeleteRequest, OffsetFetchRequest,
+    ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest, OffsetCommitRequest,
+    OffsetCommitResponse, OffsetDeleteRequest, OffsetFetchRequest,
 };
 use streambus_rules::groups::Answer;
 use streambus_shards::sleep;
@@ -20,7 +23,7 @@ use streambus_shards::sleep;
 use super::groups::{Client, GroupCoordinator};
 use super::requests::GroupRequest;
 use super::topics::OFFSETS_TOPIC;
-use crate::shard::tests::{absorb, create, on_a_core};
+use crate::shard::tests::{absorb, create, on_a_core, place_on};
 use crate::shard::{LeadershipObserver, Shard};
 
 /// How long a client waits while the coordinator reads its log.
@@ -135,4 +138,60 @@ fn committed_offsets_are_read_back_from_the_log() {
     // gets without the topic, and for a partition of another node; that a request from another core
     // gets the same answer; and that deleting a topic deletes its offsets.
     on_a_core(offsets_outlive);
+}
+
+async fn racks(shard: Rc<Shard>) {
+    for node in [1, 2] {
+        let registration = Registration {
+            lanes: 1,
+            rack: Some(format!("rack-{node}")),
+            ..Registration::default()
+        };
+        absorb(
+            &shard,
+            Change::NodeRegistered {
+                node: NodeId(node),
+                registration,
+            },
+        );
+    }
+    create(&shard, OFFSETS_TOPIC, &[0]);
+    let groups = GroupCoordinator::start(&shard);
+    assert_eq!(committed(&groups, "g").await, -1);
+    for rack in ["rack-1", "rack-2"] {
+        let join = ConsumerGroupHeartbeatRequest {
+            group_id: "g".into(),
+            member_id: rack.into(),
+            rack_id: Some(rack.into()),
+            rebalance_timeout_ms: 60_000,
+            subscribed_topic_names: Some(vec!["data".into()].into()),
+            topic_partitions: Some(Vec::new().into()),
+            ..Default::default()
+        };
+        groups
+            .call("g", &CLIENT, GroupRequest::ConsumerGroupHeartbeat(&join))
+            .await
+            .unwrap();
+    }
+    let created = Change::TopicCreated {
+        name: "data".to_owned(),
+        id: TopicId([1; 16]),
+        partitions: [2, 1, 1, 2, 2, 1].map(|node| place_on(&[node])).into(),
+        configs: [].into(),
+    };
+    absorb(&shard, created);
+    sleep(Duration::from_secs(3)).await;
+    let describe = GroupRequest::ConsumerGroupDescribe(&ConsumerGroupDescribeRequest::default());
+    let described = groups.call("g", &CLIENT, describe).await.unwrap();
+    let group = DescribedGroup::try_from(described).unwrap();
+    let shares = group.members.iter().map(|member| {
+        let topic = member.target_assignment.topic_partitions.iter().next();
+        topic.unwrap().partitions.iter().collect()
+    });
+    assert_eq!(shares.collect::<Vec<Vec<i32>>>(), [[1, 2, 5], [0, 3, 4]]);
+}
+
+#[test]
+fn members_get_the_partitions_of_their_own_rack() {
+    on_a_core(racks);
 }

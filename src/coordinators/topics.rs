@@ -30,6 +30,15 @@ impl Topics for ImageTopics<'_> {
         let behind = self.0.topics_behind(name);
         Box::new(behind.map(|topic| &*topic.name))
     }
+
+    fn racks(&self, topic: TopicId, partition: u32, each: &mut dyn FnMut(&str)) {
+        let topic = self.0.topic_by_id(topic);
+        let place = topic.and_then(|topic| topic.partitions.get(partition as usize));
+        let copies = place.into_iter().flat_map(|place| &place.replicas);
+        copies
+            .filter_map(|copy| self.0.rack(copy.node))
+            .for_each(each);
+    }
 }
 
 fn seen(topic: &streambus_metadata::Topic) -> Topic<'_> {

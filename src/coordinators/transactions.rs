@@ -23,6 +23,7 @@ use streambus_rules::transactions::{
 use streambus_shards::{Task, now, sleep, spawn, wall_ms, yield_if_needed};
 use streambus_storage::PartitionKey;
 
+use super::LISTED_BYTES_MAX;
 use super::producer_ids::ProducerIds;
 use super::seat::{Effects, Place, Rules, Seat};
 use super::settings::transaction_settings;
@@ -33,9 +34,6 @@ use crate::shard::asks::{
 };
 use crate::shard::elsewhere::Markers;
 use crate::shard::{Handled, LeaderLog, LeadershipObserver, Shard};
-
-/// The most memory for one core's answer to `ListTransactions`: about 300,000 ordinary ids.
-const LISTED_BYTES_MAX: usize = 32 << 20;
 
 /// The transaction coordinator of one core.
 pub struct TransactionCoordinator {

@@ -378,6 +378,13 @@ fn delete_topic(image: &Image, id: TopicId, file: &NodeFile) -> Result<Change, R
         ));
     }
     match image.topic_by_id(id) {
+        Some(topic) if topic.is_internal() => {
+            let message = format!(
+                "{} can't be deleted: groups and transactions would lose their state; delete single groups instead",
+                topic.name
+            );
+            Err(Refusal::new(ErrorCode::InvalidTopicException, message))
+        }
         Some(_) if image.deleted_topics().len() >= DELETED_TOPICS_MAX => {
             let message = format!(
                 "the space of {DELETED_TOPICS_MAX} deleted topics is still being freed; try again"

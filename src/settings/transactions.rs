@@ -27,7 +27,7 @@ section! {
             Tested("transactions_have_the_brokers_settings");
         /// How long an idempotent producer is remembered after its last write.
         producer_id_expiration_ms: i32 = 86_400_000, AtLeast(1), Cluster(&["producer.id.expiration.ms"]),
-            Tested("idle_producers_expire");
+            Tested("a_core_forgets_producers_after_the_set_time");
         /// The number of partitions of the topic of transactions. It can't change once the topic
         /// exists.
         state_log_num_partitions: i32 = 50, AtLeast(1), Node(&["transaction.state.log.num.partitions"]),

@@ -310,8 +310,11 @@ impl Shard {
 
     /// The refusal of a batch for a reason that passes, so that its client sends it again.
     fn passing_refusal(&self, led: &Hosted, item: &AppendItem) -> Option<AppendRefusal> {
-        self.space_refusal()
-            .or_else(|| lacks_copies(led, item.acks))
+        let no_space = match item.origin {
+            AppendOrigin::Coordinator => self.coordinator_space_refusal(),
+            AppendOrigin::Client | AppendOrigin::VerifiedClient(_) => self.space_refusal(),
+        };
+        no_space.or_else(|| lacks_copies(led, item.acks))
     }
 
     /// The refusal of a batch whose sequence is not the next one.

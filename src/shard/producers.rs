@@ -33,6 +33,11 @@ impl Default for KnownProducers {
 }
 
 impl KnownProducers {
+    /// The memory for the producers of all partitions.
+    pub(super) fn bytes(&self) -> usize {
+        self.ages.borrow().bytes()
+    }
+
     /// Records that a partition has a new producer.
     pub(super) fn entered(&self, key: PartitionKey, id: ProducerId, at_ms: i64) {
         self.ages.borrow_mut().entered(key, id, at_ms);

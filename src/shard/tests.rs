@@ -21,7 +21,7 @@ use streambus_rules::partition::Isolation;
 use streambus_rules::partition::producers::TransactionEnd;
 use streambus_shards::probe::thread_cpu_time;
 use streambus_shards::sim::{Simulation, run};
-use streambus_shards::{Buf, MeshSeed, mesh_seeds, sleep, spawn, timeout};
+use streambus_shards::{Buf, MeshSeed, mesh_seeds, sleep, spawn, timeout, wall_ms};
 use streambus_storage::{Lane, LaneConfig, PartitionKey};
 
 use super::asks::{
@@ -31,7 +31,7 @@ use super::asks::{
 use super::elsewhere::Markers;
 use super::{Handled, LeaderLog, LeadershipObserver, OpenedLane, Shard, Space};
 use streambus_metadata::{
-    Change, Delta, Identity, Image, Limits, MetadataIndex, NodeFile, NodeId, NodeView,
+    Change, ConfigScope, Delta, Identity, Image, Limits, MetadataIndex, NodeFile, NodeId, NodeView,
     PartitionPlace, Registration, Replica, Topic,
 };
 use streambus_settings::layers::ConfigMap;
@@ -128,7 +128,7 @@ pub(crate) fn absorb(shard: &Rc<Shard>, change: Change) {
 }
 
 /// The place of a partition on these nodes. The first one leads it, and is alone in sync.
-fn place_on(nodes: &[u16]) -> PartitionPlace {
+pub(crate) fn place_on(nodes: &[u16]) -> PartitionPlace {
     let replica = |node: &u16| Replica {
         node: NodeId(*node),
         lane: 0,
@@ -597,25 +597,34 @@ async fn flush(shard: &Rc<Shard>, key: PartitionKey) {
     }
 }
 
-/// Appends a record in a transaction of this producer, and aborts it. Returns its first offset.
-async fn abort(shard: &Rc<Shard>, key: PartitionKey, producer_id: ProducerId) -> Offset {
-    let producer_epoch = ProducerEpoch(0);
+/// The first batch of a producer's transaction.
+fn transactional(producer_id: ProducerId) -> Buf {
     let mut builder = BatchBuilder::new(Codec::None);
-    builder.set_producer(producer_id, producer_epoch, 0);
+    builder.set_producer(producer_id, ProducerEpoch(0), 0);
     builder.set_transactional();
     builder.push(&NewRecord::default());
+    Buf::from(builder.build())
+}
+
+/// Appends a record in a transaction of this producer, and aborts it. Returns its first offset.
+async fn abort(shard: &Rc<Shard>, key: PartitionKey, producer_id: ProducerId) -> Offset {
     let item = AppendItem {
         key,
-        records: Buf::from(builder.build()),
+        records: transactional(producer_id),
         acks: Acks::All { deadline: None },
         awaited: None,
         origin: AppendOrigin::Coordinator,
         writer: None,
     };
     let outcome = shard.append(vec![item]).await.committed().await;
+    write_abort(shard, key, producer_id).await;
+    outcome[0].as_ref().unwrap().base_offset
+}
+
+async fn write_abort(shard: &Rc<Shard>, key: PartitionKey, producer_id: ProducerId) {
     let end = TransactionEnd {
         producer_id,
-        producer_epoch,
+        producer_epoch: ProducerEpoch(0),
         marker: EndTransactionMarker {
             kind: ControlKind::Abort,
             coordinator_epoch: 0,
@@ -634,7 +643,6 @@ async fn abort(shard: &Rc<Shard>, key: PartitionKey, producer_id: ProducerId) ->
     };
     let ended = shard.write_markers(markers).await;
     assert_eq!(ended, [Ok(())]);
-    outcome[0].as_ref().unwrap().base_offset
 }
 
 /// The producers and first offsets of the aborted transactions that a reader of the whole log gets.
@@ -659,6 +667,52 @@ async fn aborted(shard: &Rc<Shard>, key: PartitionKey) -> Vec<(i64, i64)> {
         found.extend(aborted.map(|one| (one.producer_id.0, one.first_offset.0)));
         from = read.next_offset;
     }
+}
+
+async fn marker_in_line(shard: Rc<Shard>) {
+    let (log, producer) = (log(&shard), ProducerId(1));
+    let key = log.key();
+    // Stands for a batch that waits for the full lane.
+    let first = shard.lanes.get(0).unwrap().line().join();
+    let appended = log.append(transactional(producer));
+    let aborting = Rc::clone(&shard);
+    let aborted = spawn(async move { write_abort(&aborting, key, producer).await });
+    sleep(Duration::from_secs(1)).await;
+    drop(first);
+    assert_eq!(appended.await, Ok(Offset(1)));
+    aborted.await;
+    let led = shard.partitions.led(key).unwrap();
+    assert_eq!(led.partition.last_stable_offset(), Offset(2));
+}
+
+#[test]
+fn a_marker_does_not_overtake_a_batch_that_waits_for_its_lane() {
+    on_a_core(marker_in_line);
+}
+
+async fn idle_producer(shard: Rc<Shard>) {
+    let key = log(&shard).key();
+    let configs = [("producer.id.expiration.ms".into(), "5000".into())].into();
+    absorb(
+        &shard,
+        Change::BrokerConfigsSet {
+            scope: ConfigScope::Cluster,
+            configs,
+        },
+    );
+    abort(&shard, key, ProducerId(1)).await;
+    for is_known in [true, false] {
+        sleep(Duration::from_secs(3)).await;
+        shard.expire_producers(wall_ms()).await;
+        let led = shard.partitions.led(key).unwrap();
+        assert_eq!(led.partition.producers().knows(ProducerId(1)), is_known);
+        assert_eq!(shard.producers.bytes() > 0, is_known);
+    }
+}
+
+#[test]
+fn a_core_forgets_producers_after_the_set_time() {
+    on_a_core(idle_producer);
 }
 
 async fn restarts(_: Rc<Shard>) {

@@ -15,6 +15,7 @@ use crate::wire::Wire;
 const UNKNOWN_TOPIC_OR_PARTITION: i16 = 3;
 const INVALID_TOPIC: i16 = 17;
 const INVALID_PARTITIONS: i16 = 37;
+const INVALID_CONFIG: i16 = 40;
 const INVALID_REQUEST: i16 = 42;
 const POLICY_VIOLATION: i16 = 44;
 
@@ -212,7 +213,12 @@ fn clients_never_create_a_topic_of_the_broker() {
     ] {
         let expected = (UNKNOWN_TOPIC_OR_PARTITION, is_internal, 0);
         assert_eq!(looked_up(&mut wire, name), expected, "{name}");
-        assert_eq!(ask(&mut wire, name, 1), INVALID_REQUEST, "{name}");
+        let refusal = if is_internal {
+            INVALID_CONFIG
+        } else {
+            INVALID_REQUEST
+        };
+        assert_eq!(ask(&mut wire, name, 1), refusal, "{name}");
         assert_eq!(looked_up(&mut wire, name), expected, "{name}");
     }
     assert_eq!(names(&mut wire), Vec::<String>::new());

@@ -231,7 +231,15 @@ impl<'a, T: Element<'a>> ArrayBuilder<T> {
         self.write(&element)
     }
 
-    fn write(&mut self, element: &T) -> Result<(), EncodeError> {
+    /// Adds an element that may be large, so that [`ArrayBuilder::written_bytes`] counts it at once.
+    ///
+    /// # Errors
+    /// If it cannot be encoded.
+    ///
+    /// # Panics
+    /// If [`ArrayBuilder::push`] still holds earlier elements.
+    pub fn write(&mut self, element: &T) -> Result<(), EncodeError> {
+        assert!(self.items.is_empty(), "elements out of order");
         self.written += 1;
         element.encode(&mut self.elements, self.version)
     }

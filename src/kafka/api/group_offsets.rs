@@ -6,6 +6,7 @@ use std::iter::from_fn;
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
+use streambus_proto::messages::offset_commit_response::OffsetCommitResponseTopic;
 use streambus_proto::messages::offset_fetch_request::{
     OffsetFetchRequestGroup, OffsetFetchRequestTopics,
 };
@@ -23,7 +24,9 @@ use super::call::Call;
 use super::dispatch::CloseReason;
 use super::groups::{GROUPS_AT_ONCE, ask, part};
 use super::request_memory::Steps;
+use super::response_room::ResponseRoom;
 use super::together::together;
+use super::whole_topics::WholeTopics;
 use crate::coordinators::requests::GroupRequest;
 
 /// The most topics and partitions that a group handles in one event, about 200 µs of work. Larger
@@ -39,7 +42,11 @@ pub(crate) async fn offset_commit<'a>(
     request: &OffsetCommitRequest<'a>,
 ) -> Result<OffsetCommitResponse<'a>, CloseReason> {
     let flexible_from = OffsetCommitResponse::FLEXIBLE_FROM;
-    let mut answered = ArrayBuilder::new(call.version, flexible_from);
+    let mut answered = WholeTopics::new(
+        call.version,
+        flexible_from,
+        |topic: &mut OffsetCommitResponseTopic<'a>| &mut topic.partitions,
+    );
     let mut steps = Steps::default();
     for topics in turns(&request.topics, |topic| &mut topic.partitions) {
         steps.take(A_TURN).await;
@@ -58,7 +65,7 @@ pub(crate) async fn offset_commit<'a>(
         }
     }
     Ok(OffsetCommitResponse {
-        topics: answered.finish(),
+        topics: answered.finish()?,
         ..OffsetCommitResponse::default()
     })
 }
@@ -104,7 +111,12 @@ pub(crate) async fn offset_fetch<'a>(
     };
     let group = asked.once(group).await.expect("the first is no repeat");
     let flexible_from = OffsetFetchResponse::FLEXIBLE_FROM;
-    let mut topics = ArrayBuilder::new(call.version, flexible_from);
+    let mut topics = WholeTopics::new(
+        call.version,
+        flexible_from,
+        |topic: &mut OffsetFetchResponseTopic<'a>| &mut topic.partitions,
+    );
+    let room = ResponseRoom::new(call);
     let push = |topic: OffsetFetchResponseTopics<'a>| {
         let partitions = topic.partitions.iter();
         topics.push(OffsetFetchResponseTopic {
@@ -120,9 +132,9 @@ pub(crate) async fn offset_fetch<'a>(
                 .collect(),
         })
     };
-    match fetch_group(call, &group, request.require_stable, push).await? {
+    match fetch_group(call, &room, &group, request.require_stable, push).await? {
         ErrorCode::None => Ok(OffsetFetchResponse {
-            topics: topics.finish(),
+            topics: topics.finish()?,
             ..OffsetFetchResponse::default()
         }),
         code => call.refuse(request, code, None).await,
@@ -139,14 +151,19 @@ async fn several_groups<'a>(
     for group in &request.groups {
         groups.extend(asked.once(group).await);
     }
+    let room = ResponseRoom::new(call);
     let fetch = async |group: OffsetFetchRequestGroup<'a>| {
-        let mut topics = ArrayBuilder::new(call.version, flexible_from);
+        let mut topics = WholeTopics::new(
+            call.version,
+            flexible_from,
+            |topic: &mut OffsetFetchResponseTopics<'a>| &mut topic.partitions,
+        );
         let push = |topic| topics.push(topic);
-        let code = fetch_group(call, &group, request.require_stable, push).await?;
+        let code = fetch_group(call, &room, &group, request.require_stable, push).await?;
         Ok::<_, EncodeError>(OffsetFetchResponseGroup {
             group_id: group.group_id,
             topics: match code {
-                ErrorCode::None => topics.finish(),
+                ErrorCode::None => topics.finish()?,
                 _ => Array::default(),
             },
             error_code: code.into(),
@@ -211,6 +228,7 @@ impl<'a> RepeatFilter<'a> {
 /// the group.
 async fn fetch_group<'a>(
     call: &Call,
+    room: &ResponseRoom<'_>,
     group: &OffsetFetchRequestGroup<'a>,
     require_stable: bool,
     mut push: impl FnMut(OffsetFetchResponseTopics<'a>) -> Result<(), EncodeError>,
@@ -224,6 +242,9 @@ async fn fetch_group<'a>(
     let mut steps = Steps::default();
     for topics in parts {
         steps.take(A_TURN).await;
+        if let Err(code) = room.check() {
+            return Ok(code);
+        }
         // Without a clone of all topics.
         let turn = OffsetFetchRequestGroup {
             group_id: group.group_id.clone(),
@@ -237,13 +258,29 @@ async fn fetch_group<'a>(
             ..OffsetFetchRequest::default()
         };
         let fetch = GroupRequest::OffsetFetch(&turn);
-        match part::<OffsetFetchResponseGroup<'_>>(call, &group.group_id, fetch).await {
-            Ok(found) if found.error_code == 0 => found.topics.iter().try_for_each(&mut push)?,
+        let found = match part::<OffsetFetchResponseGroup<'_>>(call, &group.group_id, fetch).await {
+            Ok(found) if found.error_code == 0 => found,
             Ok(refused) => return Ok(ErrorCode::from_i16(refused.error_code)),
             Err(code) => return Ok(code),
+        };
+        for topic in &found.topics {
+            room.add(encoded_bytes(&topic));
+            if let Err(code) = room.check() {
+                return Ok(code);
+            }
+            push(topic)?;
         }
     }
     Ok(ErrorCode::None)
+}
+
+/// About the bytes that a topic's offsets take in a response.
+fn encoded_bytes(topic: &OffsetFetchResponseTopics<'_>) -> usize {
+    const PARTITION_BYTES: usize = 20;
+    let texts = topic.partitions.iter().filter_map(|one| one.metadata);
+    topic.name.len()
+        + topic.partitions.len() * PARTITION_BYTES
+        + texts.map(|text| text.len()).sum::<usize>()
 }
 
 /// Splits the topics of a request into parts of at most [`A_TURN`] topics and partitions. Returns

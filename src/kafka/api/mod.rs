@@ -26,6 +26,7 @@ mod replicas;
 pub(super) mod request_memory;
 mod resolve;
 pub(super) mod response;
+mod response_room;
 mod security;
 pub(super) mod table;
 #[cfg(test)]
@@ -34,3 +35,4 @@ mod together;
 mod topic_partitions;
 mod topics;
 mod transactions;
+mod whole_topics;

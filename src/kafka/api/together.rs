@@ -15,6 +15,7 @@ use streambus_proto::wire::{Array, ArrayBuilder, Element};
 use super::call::Call;
 use super::dispatch::CloseReason;
 use super::request_memory::Steps;
+use super::response_room::ResponseRoom;
 
 /// The most names of one request that are described at the same time.
 const DESCRIBED_AT_ONCE: usize = 32;
@@ -53,21 +54,21 @@ pub(super) async fn describe_each<'a, T: Element<'a>, F: Future<Output = T>>(
     names: impl IntoIterator<Item = Cow<'a, str>>,
     mut describe: impl FnMut(Cow<'a, str>, Result<(), ErrorCode>) -> F,
 ) -> Result<Array<'a, T>, CloseReason> {
-    let bytes_max = call.memory.described_bytes_max();
+    let room = ResponseRoom::new(call);
     let mut described = ArrayBuilder::new(call.version, flexible_from);
     let names = without_repeats(names).await;
     let mut steps = Steps::default();
     for names in names.chunks(DESCRIBED_AT_ONCE) {
         steps.take(STEPS_OF_A_DESCRIPTION * names.len()).await;
-        let room = if described.written_bytes() < bytes_max {
-            Ok(())
-        } else {
-            Err(ErrorCode::CoordinatorLoadInProgress)
-        };
-        let names = names.iter().cloned();
-        for one in together(DESCRIBED_AT_ONCE, names, |name| describe(name, room)).await {
-            described.push(one)?;
+        let (names, before) = (names.iter().cloned(), described.written_bytes());
+        for one in together(DESCRIBED_AT_ONCE, names, |name| {
+            describe(name, room.check())
+        })
+        .await
+        {
+            described.write(&one)?;
         }
+        room.add(described.written_bytes() - before);
     }
     Ok(described.finish())
 }

@@ -64,8 +64,7 @@ pub(crate) async fn create_topics(
             let message = "Duplicate topic name.";
             Err(Refusal::new(ErrorCode::InvalidRequest, message))
         } else if topic_name::is_reserved(&topic.name) {
-            let message = format!("Creation of internal topic {} is prohibited.", topic.name);
-            Err(Refusal::new(ErrorCode::InvalidRequest, message))
+            Err(reserved(&topic.name))
         } else {
             creation(host, view, &topic).await
         };
@@ -253,6 +252,16 @@ fn topic_configs(image: &NodeView, configs: &ConfigMap) -> Vec<CreatableTopicCon
         }
     };
     table::topics().map(entry).collect()
+}
+
+/// The refusal to create a topic whose name belongs to the broker.
+fn reserved(name: &str) -> Refusal {
+    if topic_name::is_internal(name) {
+        let message = format!("the broker creates {name} itself, with its own settings");
+        return Refusal::new(ErrorCode::InvalidConfig, message);
+    }
+    let message = format!("Creation of internal topic {name} is prohibited.");
+    Refusal::new(ErrorCode::InvalidRequest, message)
 }
 
 /// `DeleteTopics`, by name or, from version 6 on, by id.

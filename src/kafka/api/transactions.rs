@@ -16,6 +16,7 @@ use streambus_proto::messages::describe_transactions_response::{
     TopicData, TransactionState as DescribedTransaction,
 };
 use streambus_proto::messages::list_transactions_response::TransactionState as ListedTransaction;
+use streambus_proto::messages::txn_offset_commit_response::TxnOffsetCommitResponseTopic;
 use streambus_proto::messages::write_txn_markers_request::WritableTxnMarker;
 use streambus_proto::messages::write_txn_markers_response::{
     WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
@@ -45,6 +46,7 @@ use super::groups::part;
 use super::request_memory::Steps;
 use super::resolve::{Operation, partition};
 use super::together::describe_each;
+use super::whole_topics::WholeTopics;
 use crate::coordinators::requests::GroupRequest;
 use crate::coordinators::topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, partition_of};
 use crate::shard::asks::MarkerPlace;
@@ -319,7 +321,11 @@ pub(crate) async fn txn_offset_commit<'a>(
         return call.refuse(request, code, None).await;
     }
     let flexible_from = TxnOffsetCommitResponse::FLEXIBLE_FROM;
-    let mut answered = ArrayBuilder::new(call.version, flexible_from);
+    let mut answered = WholeTopics::new(
+        call.version,
+        flexible_from,
+        |topic: &mut TxnOffsetCommitResponseTopic<'a>| &mut topic.partitions,
+    );
     let mut steps = Steps::default();
     for topics in turns(&request.topics, |topic| &mut topic.partitions) {
         steps.take(A_TURN).await;
@@ -338,7 +344,7 @@ pub(crate) async fn txn_offset_commit<'a>(
         }
     }
     Ok(TxnOffsetCommitResponse {
-        topics: answered.finish(),
+        topics: answered.finish()?,
         ..TxnOffsetCommitResponse::default()
     })
 }

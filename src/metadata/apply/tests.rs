@@ -141,6 +141,13 @@ fn topics_of_the_broker_keep_their_partitions_and_are_compacted() {
         ErrorCode::InvalidPartitions,
         "lose their state",
     );
+    let id = image.topic(name).unwrap().id;
+    expect(
+        &image,
+        &Command::DeleteTopic { id },
+        ErrorCode::InvalidTopicException,
+        "lose their state",
+    );
     let alter = |alteration| Command::AlterTopicConfig {
         topic: name.into(),
         alteration,

@@ -25,12 +25,13 @@ pub struct ProducerAges<K> {
 }
 
 impl<K: Copy + Ord> ProducerAges<K> {
+    const EACH_BYTES: usize = PRODUCER_BYTES + size_of::<Reverse<(i64, K, i64)>>();
+
     /// Creates an empty list. The producers of all partitions together may use `bytes_max`.
     pub fn new(bytes_max: usize) -> ProducerAges<K> {
-        let each = PRODUCER_BYTES + size_of::<Reverse<(i64, K, i64)>>();
         ProducerAges {
             by_age: BinaryHeap::new(),
-            producers_max: (bytes_max / each).max(1),
+            producers_max: (bytes_max / Self::EACH_BYTES).max(1),
             evicted: 0,
         }
     }
@@ -49,6 +50,11 @@ impl<K: Copy + Ord> ProducerAges<K> {
     /// Whether there are too many producers. If so, call [`ProducerAges::forget_some`] soon.
     pub fn is_over(&self) -> bool {
         self.by_age.len() > self.producers_max
+    }
+
+    /// The memory that the producers take.
+    pub fn bytes(&self) -> usize {
+        self.by_age.len() * Self::EACH_BYTES
     }
 
     /// The number of producers removed early to make room, since the start.

@@ -27,9 +27,9 @@ impl Transactions {
         self.log_end = log_end;
     }
 
-    /// The end of the partition's log once all returned records are appended. The driver compares
-    /// it with the real log end, because nobody else may write there.
-    pub fn log_end(&self) -> Offset {
+    /// The end of the partition's log once all returned records are appended.
+    #[cfg(test)]
+    pub(super) fn log_end(&self) -> Offset {
         self.log_end
     }
 

@@ -97,14 +97,17 @@ impl Shard {
         end: &TransactionEnd,
         epoch_is_new: bool,
     ) -> Result<Goal, ErrorCode> {
-        let line = {
+        let lines = {
             let led = self.partitions.led(place.key);
-            Rc::clone(&led.ok_or(ErrorCode::NotLeaderOrFollower)?.line)
+            let led = led.ok_or(ErrorCode::NotLeaderOrFollower)?;
+            [Rc::clone(&led.line), Rc::clone(led.lane.line())]
         };
         // The marker must come after the batches that arrived before it.
-        let turn = (!line.is_empty()).then(|| line.join());
-        if let Some(turn) = &turn {
+        let mut turns = Vec::new();
+        for line in lines.iter().filter(|line| !line.is_empty()) {
+            let turn = line.join();
             turn.first().await;
+            turns.push(turn);
         }
         loop {
             match self.try_write_marker(place, end, epoch_is_new) {

@@ -59,6 +59,8 @@ impl Shard {
         let full = self.mesh.full();
         mesh.full
             .increment(full - figures.full_counted.replace(full));
+        let producer_bytes = gauge(self.producers.bytes() as u64);
+        figures.metrics.produce.producer_bytes.set(producer_bytes);
         let lanes: Vec<LaneStats> = self.lanes.each().map(|lane| lane.stats()).collect();
         let sum = |of: fn(&LaneStats) -> u64| lanes.iter().map(of).sum::<u64>();
         let storage = &figures.metrics.storage;

@@ -126,6 +126,14 @@ impl Shard {
         self.space.watermark.get().refusal()
     }
 
+    /// The same for the records of a coordinator. They may use half of the space that must stay
+    /// free, so that consumers can go on reading.
+    pub(in crate::shard) fn coordinator_space_refusal(&self) -> Option<AppendRefusal> {
+        let refusal = self.space_refusal()?;
+        let watermark = self.space.watermark.get();
+        (watermark.free_bytes < watermark.min_free_bytes / 2).then_some(refusal)
+    }
+
     /// Reads the free space. Batches are refused while it is below the limit.
     pub fn look_at_space(&self) {
         self.space.looked.set(now());

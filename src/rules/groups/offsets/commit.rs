@@ -33,6 +33,9 @@ const VALUE_VERSION: i16 = 4;
 /// The most bytes that a group's id takes in the keys of all its offsets: 100,000 offsets with an
 /// id of 160 bytes. Deleting the group writes all these keys in one event.
 const REPEATED_ID_BYTES_MAX: usize = 16 << 20;
+/// Above this memory, the offsets of a group get no further metadata. One response must be able to
+/// carry all of them.
+const WITH_METADATA_BYTES_MAX: usize = 32 << 20;
 
 /// The client that commits, as its request describes it.
 #[derive(Debug, Clone, Copy)]
@@ -153,6 +156,10 @@ impl Commit<'_> {
         let before = offsets.replaced_bytes(self.producer, topic.name, asked.partition_index);
         if turn.is_full && committed.bytes() > before {
             return self.committer.no_room();
+        }
+        let adds_metadata = !metadata.is_empty() && committed.bytes() > before;
+        if adds_metadata && offsets.bytes() >= WITH_METADATA_BYTES_MAX {
+            return ErrorCode::OffsetMetadataTooLarge;
         }
         write(topic.name, asked.partition_index, &committed, turn);
         offsets.commit(self.producer, topic.name, asked.partition_index, committed);

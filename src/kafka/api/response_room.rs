@@ -1,0 +1,54 @@
+//! Bounds responses whose size depends on the state of the broker, and not on the request.
+
+use std::cell::Cell;
+
+use streambus_proto::error_code::ErrorCode;
+
+use super::call::Call;
+
+/// A response may reach this size even if its core is full.
+const ALWAYS_BYTES: usize = 256 << 10;
+
+/// Counts a response that is being built among the unsent responses of its core.
+pub(super) struct ResponseRoom<'a> {
+    call: &'a Call,
+    bytes: Cell<usize>,
+}
+
+impl<'a> ResponseRoom<'a> {
+    pub(super) fn new(call: &'a Call) -> ResponseRoom<'a> {
+        ResponseRoom {
+            call,
+            bytes: Cell::new(0),
+        }
+    }
+
+    /// Whether the response may grow.
+    ///
+    /// # Errors
+    /// The code for its remaining entries. Clients ask for these again.
+    pub(super) fn check(&self) -> Result<(), ErrorCode> {
+        let (broker, bytes) = (&self.call.broker, self.bytes.get());
+        let is_full = bytes >= self.call.memory.described_bytes_max()
+            || broker.fetch_bytes.get() >= broker.limits_config().fetch_bytes_per_core_max;
+        if is_full && bytes >= ALWAYS_BYTES {
+            return Err(ErrorCode::CoordinatorLoadInProgress);
+        }
+        Ok(())
+    }
+
+    /// The response has grown by this many bytes.
+    pub(super) fn add(&self, bytes: usize) {
+        self.bytes.update(|own| own + bytes);
+        self.call.broker.fetch_bytes.update(|all| all + bytes);
+    }
+}
+
+impl Drop for ResponseRoom<'_> {
+    fn drop(&mut self) {
+        self.call
+            .broker
+            .fetch_bytes
+            .update(|all| all - self.bytes.get());
+    }
+}
