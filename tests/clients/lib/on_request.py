@@ -1,11 +1,11 @@
 """Parts that run only if `--only` names them. Each module has SETTINGS for its broker, and `run`."""
 
-from lib import java_groups, kafka_go, librdkafka_more, rust_rdkafka, tools
+from lib import group_failures, java_groups, kafka_go, librdkafka_more, rust_rdkafka, tools
 from lib.broker import Broker
 from lib.outcome import Outcome
 
 PARTS = {"java-groups": java_groups, "kafka-go": kafka_go, "librdkafka-more": librdkafka_more,
-         "rust-rdkafka": rust_rdkafka}
+         "rust-rdkafka": rust_rdkafka, "group-failures": group_failures}
 
 
 def run(only, logs, binary=None, bootstrap=None):
