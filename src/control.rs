@@ -13,7 +13,7 @@ pub mod log;
 mod old_log;
 pub mod quorum;
 
-pub use controller::{Controller, Publish, Submit};
+pub use controller::{Controller, Publish, Submit, stops};
 pub use quorum::{Leaseholder, QuorumState};
 
 /// The limits on the metadata, from a node's settings.

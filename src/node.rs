@@ -15,6 +15,8 @@ use streambus_shards::{
     run_node, try_ring_memory, watch_stop,
 };
 
+mod control_link;
+mod control_thread;
 mod core;
 mod listeners;
 mod prepare;
@@ -26,7 +28,7 @@ pub use self::prepare::{
     LANE_PREFIX, METADATA_DIR, Prepared, REPAIRED, Start, Surroundings, prepare,
 };
 use crate::config::core_count;
-use streambus_metadata::Image;
+use streambus_metadata::{Image, Versions};
 use streambus_settings::Config;
 use streambus_settings::limits::LimitsConfig;
 use streambus_settings::node::Advertise;
@@ -115,7 +117,9 @@ pub fn run(
     config.limits.connections_max = connections_within(probe::raise_open_files(), &config.limits)?;
     catch_stop_signals().map_err(|failed| NodeError::Machine(failed.to_string()))?;
     let cores = core_count(&config.node);
-    try_ring_memory(cores).map_err(|refused| NodeError::Machine(refused.to_string()))?;
+    let control_threads = usize::from(config.cluster.address.is_some());
+    try_ring_memory(cores + control_threads)
+        .map_err(|refused| NodeError::Machine(refused.to_string()))?;
     // If the same broker is started twice, its ports are in use too. The error should name the
     // directory, so check it first.
     refuse_in_use(&PathBuf::from(&config.data.dir))?;
@@ -138,6 +142,7 @@ pub fn run(
         admin: ops.admin_address(),
         began,
         ready: Box::new(ready),
+        versions: Versions::OWN,
         metadata: Box::new(|_: &Image| {}),
     };
     let plan = NodePlan {

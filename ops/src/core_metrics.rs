@@ -161,6 +161,30 @@ pub struct ClusterMetrics {
     pub sends: Counter,
 }
 
+/// The circuit breakers for the addresses of other nodes. Those of the control thread count for
+/// core 0.
+#[derive(Debug, Clone)]
+pub struct BreakerMetrics {
+    /// The number of open ones.
+    pub open: Gauge,
+    /// The number of half-open ones.
+    pub half_open: Gauge,
+    /// Changes of state.
+    pub changes: Counter,
+}
+
+impl BreakerMetrics {
+    /// The metrics of a core.
+    pub fn new(registry: &Registry, core: usize) -> BreakerMetrics {
+        let labels = [("core", &*core.to_string())];
+        BreakerMetrics {
+            open: registry.gauge(families::BREAKERS_OPEN, &labels),
+            half_open: registry.gauge(families::BREAKERS_HALF_OPEN, &labels),
+            changes: registry.counter(families::BREAKER_CHANGES, &labels),
+        }
+    }
+}
+
 /// Commits of one core's lanes.
 pub struct WalMetrics {
     /// From the write to the end of its sync.

@@ -20,8 +20,8 @@ mod thread;
 mod topic_metrics;
 
 pub use core_metrics::{
-    ClusterMetrics, ConnectionMetrics, CoreMetrics, FetchMetrics, MeshMetrics, ProduceMetrics,
-    RefusalReason, StorageMetrics, WalMetrics, WrittenMetrics,
+    BreakerMetrics, ClusterMetrics, ConnectionMetrics, CoreMetrics, FetchMetrics, MeshMetrics,
+    ProduceMetrics, RefusalReason, StorageMetrics, WalMetrics, WrittenMetrics,
 };
 pub use error::OpsError;
 pub use group_metrics::{CoreGroups, GroupLags};

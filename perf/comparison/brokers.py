@@ -8,6 +8,7 @@ import signal
 import socket
 import subprocess
 import time
+import urllib.request
 
 READY_S = 90
 STOP_S = 30
@@ -88,6 +89,12 @@ def ours(binary, home, port, more=(), name=OURS):
                "--log-format", "text", "--set", f"listeners.main.core_port_first={port + 1}"]
     command += [word for setting in more for word in ("--set", setting)]
     return Broker(name, command, home, port)
+
+
+def metric(broker, name):
+    """The sum of a metric of our broker over all its labels."""
+    with urllib.request.urlopen(f"http://{broker.admin}/metrics", timeout=READY_S) as answer:
+        return sum(float(line.split()[-1]) for line in answer.read().decode().splitlines() if line.startswith(name))
 
 
 def kafka(jars, home, port, synced, ports=()):

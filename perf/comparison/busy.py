@@ -4,9 +4,8 @@ a backlog that no memory holds."""
 import contextlib
 import dataclasses
 import subprocess
-import urllib.request
 
-from comparison.brokers import OURS
+from comparison.brokers import OURS, metric
 from comparison.rows import Void, call
 
 FEED, FEED_PARTITIONS, FEED_BYTES, FEED_RATE = "busy-feed", 16, 1_024, 8_000
@@ -76,9 +75,7 @@ def counters(broker):
     """How often what our broker did in the background; of the others nothing is known."""
     if broker.name != OURS:
         return {}
-    with urllib.request.urlopen(f"http://{broker.admin}/metrics", timeout=START_S) as answer:
-        lines = answer.read().decode().splitlines()
-    return {name: sum(float(line.split()[-1]) for line in lines if line.startswith(name)) for name in COUNTED}
+    return {name: metric(broker, name) for name in COUNTED}
 
 
 def said(kit, broker):

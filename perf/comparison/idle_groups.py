@@ -29,18 +29,23 @@ LATER = (14, 15, 16)
 class Member:
     """Sends a heartbeat and reads its answer, in turn."""
 
-    def __init__(self, connection, group, number):
+    def __init__(self, connection, group, number, topics=(TOPIC,)):
         self.connection, self.group, self.id = connection, group, f"{group}-member-{number}"
         self.epoch, self.partitions, self.beats = 0, 0, 0
         self._sent_at, self._last_answer, self._interval_s = None, None, ANSWER_S
         connection.ask(APIS["ApiVersions"], 3, {"client_software_name": "apache-kafka-java",
                                                 "client_software_version": "4.3.1"})
-        self._prepare(rebalance_timeout_ms=300_000, subscribed_topic_names=[TOPIC], topic_partitions=[])
+        self._prepare(rebalance_timeout_ms=300_000, subscribed_topic_names=list(topics), topic_partitions=[])
 
     def _prepare(self, **more):
         fields = {"group_id": self.group, "member_id": self.id, "member_epoch": self.epoch,
                   "rebalance_timeout_ms": -1, "subscribed_topic_names": None, **more}
         self._request = wire.request(HEARTBEAT, 1, fields)
+
+    def leave(self):
+        """Leaves the group. Does not read the answer."""
+        self._prepare(member_epoch=-1)
+        self.connection.socket.sendall(self._request)
 
     def step(self, now):
         """Returns when the next step is due."""
@@ -74,6 +79,10 @@ class Heartbeats:
     def __init__(self, members):
         now = time.monotonic()
         self._due = [(now + index / len(members), index, member) for index, member in enumerate(members)]
+
+    def remove_one(self):
+        """Returns a member, which sends no more heartbeats."""
+        return self._due.pop()[2]
 
     def run(self, seconds):
         """Lets the members work for a while."""
@@ -133,7 +142,7 @@ def commit(member, deadline):
 
 
 def measure(broker, count, seconds, limit_s):
-    """Percent of a core, heartbeats a second, and KiB a group without its connections."""
+    """Percent of a core, heartbeats a second, KiB a group without its connections, and KiB of that in memtables."""
     deadline = time.monotonic() + limit_s
     addresses = coordinators(broker, [f"idle-{number}" for number in range(count)], deadline)
     with contextlib.ExitStack() as stack:
@@ -150,4 +159,5 @@ def measure(broker, count, seconds, limit_s):
         cpu, beats = cpu_seconds(broker), sum(member.beats for member in members)
         heartbeats.run(seconds)
         cpu, beats = cpu_seconds(broker) - cpu, sum(member.beats for member in members) - beats
-        return [100 * cpu / seconds, beats / seconds, (memory_kib(broker) - memory) / count]
+        logged = brokers.metric(broker, "streambus_memtable_bytes") / 1024 if broker.name == brokers.OURS else 0
+        return [100 * cpu / seconds, beats / seconds, (memory_kib(broker) - memory) / count, logged / count]

@@ -49,7 +49,7 @@ pub(crate) fn apis(out: &mut String, apis: &[Api]) {
     for api in apis {
         let _ = writeln!(out, "        ApiKey::{},", api.name);
     }
-    out.push_str("    ];\n\n    /// What the message table says of it.\n    pub fn info(self) -> ApiInfo {\n        match self {\n");
+    out.push_str("    ];\n\n    /// What the message table says of it.\n    #[expect(clippy::too_many_lines, reason = \"one arm for each API\")]\n    pub fn info(self) -> ApiInfo {\n        match self {\n");
     for Api { name, request, .. } in apis {
         let flexible = if request.flexible.is_empty() {
             i16::MAX

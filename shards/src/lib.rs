@@ -11,7 +11,7 @@
 //! | [`File`], [`disk`] | files, through the core's own `io_uring` |
 //! | [`Listener`], [`Stream`] | TCP |
 //! | [`Mesh`], [`CoreId`] | requests and replies between cores |
-//! | [`run_node`], [`run_alone`] | starting executors |
+//! | [`run_node`], [`run_alone`], [`spawn_thread`] | starting executors |
 //! | [`probe`], [`try_ring_memory`], [`memory_bytes`] | what the machine allows |
 //! | `sim` | the simulated world, with the feature `sim` |
 //!
@@ -69,7 +69,7 @@ pub use mesh::{CoreId, Mesh, MeshSeed, Reply, Stopped, Traffic, mesh_seeds};
 pub use net::{BoundAddress, Listener, Stream, Written, check_free};
 pub use node::{
     CoreContext, NodePlan, StartFailed, abort_on_panic, give_memory_back, halt,
-    keep_large_allocations, online_cpus, run_alone, run_node,
+    keep_large_allocations, online_cpus, run_alone, run_node, spawn_thread,
 };
 pub use ring_memory::try_ring_memory;
 pub use rng::rng_u64;

@@ -152,6 +152,48 @@ pub fn run_alone<T: 'static>(future: impl Future<Output = T>) -> Result<T, Start
     Ok(run_on(&executor, sockets, Duration::ZERO, future))
 }
 
+/// Runs a future on a new thread with an executor of its own. The thread may use every CPU of the
+/// process, also if a pinned core calls this. If it gets no executor, the process ends.
+///
+/// # Errors
+/// If the system has no room for a thread.
+pub fn spawn_thread<F: Future<Output = ()> + 'static>(
+    name: &'static str,
+    body: impl FnOnce() -> F + Send + 'static,
+) -> io::Result<()> {
+    if let Some(world) = world::current() {
+        world.spawn_thread(async move { body().await });
+        return Ok(());
+    }
+    let run = move || {
+        unpin();
+        if let Err(failed) = run_alone(async move { body().await }) {
+            exit(&format!("the thread {name} can't start: {}", failed.reason));
+        }
+    };
+    thread::Builder::new()
+        .name(name.to_owned())
+        .spawn(run)
+        .map(drop)
+}
+
+/// Gives this thread the CPUs of the process's first thread. If that fails, it keeps its own.
+fn unpin() {
+    if let Some(set) = cpus_of(std::process::id().cast_signed()) {
+        // SAFETY: the set is valid for its size.
+        unsafe { libc::sched_setaffinity(0, size_of_val(&set), &raw const set) };
+    }
+}
+
+/// The CPUs that a thread may use. 0 means the calling one.
+fn cpus_of(thread: libc::pid_t) -> Option<libc::cpu_set_t> {
+    // SAFETY: an all-zero set is a valid value of the type.
+    let mut set: libc::cpu_set_t = unsafe { std::mem::zeroed() };
+    // SAFETY: the set is valid for its size.
+    let failed = unsafe { libc::sched_getaffinity(thread, size_of_val(&set), &raw mut set) };
+    (failed == 0).then_some(set)
+}
+
 pub(crate) fn executor(placement: &Placement) -> io::Result<LocalExecutor> {
     patiently(|| {
         LocalExecutorBuilder::new(placement.clone())
@@ -192,13 +234,9 @@ fn run_on<T>(
 
 /// The CPUs that this process may use.
 pub fn online_cpus() -> Vec<usize> {
-    // SAFETY: an all-zero set is a valid value of the type.
-    let mut set: libc::cpu_set_t = unsafe { std::mem::zeroed() };
-    // SAFETY: the set is valid for its size.
-    let failed = unsafe { libc::sched_getaffinity(0, size_of::<libc::cpu_set_t>(), &raw mut set) };
-    if failed != 0 {
+    let Some(set) = cpus_of(0) else {
         return vec![0];
-    }
+    };
     let most = usize::try_from(libc::CPU_SETSIZE).unwrap_or(1_024);
     // SAFETY: the index is below CPU_SETSIZE.
     (0..most)
@@ -245,6 +283,38 @@ pub async fn halt<T>(reason: &str) -> T {
         world.halt(reason);
         return std::future::pending().await;
     }
+    exit(reason)
+}
+
+fn exit(reason: &str) -> ! {
     eprintln!("streambus: {reason}");
     std::process::exit(1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_thread_of_a_pinned_core_may_use_all_cpus() {
+        let plan = NodePlan {
+            cores: 1,
+            pin: true,
+            spin: Duration::ZERO,
+        };
+        let (tell, told) = mpsc::channel();
+        let pinned = run_node(&plan, move |_: CoreContext<(), ()>| {
+            let tell = tell.clone();
+            async move {
+                spawn_thread(
+                    "test",
+                    move || async move { tell.send(online_cpus()).unwrap() },
+                )
+                .unwrap();
+                online_cpus().len()
+            }
+        });
+        assert_eq!(pinned.unwrap(), [1]);
+        assert_eq!(told.recv().unwrap(), online_cpus());
+    }
 }

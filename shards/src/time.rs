@@ -54,7 +54,8 @@ impl Sub for Instant {
     }
 }
 
-/// The current time of the monotonic clock.
+/// The current time of the monotonic clock. It also counts while the machine is suspended, so that
+/// a lease ends when other nodes expect it.
 pub fn now() -> Instant {
     if let Some(world) = world::current() {
         return Instant(world.monotonic_ns());
@@ -63,8 +64,8 @@ pub fn now() -> Instant {
         tv_sec: 0,
         tv_nsec: 0,
     };
-    // SAFETY: `time` is a valid timespec to write to; CLOCK_MONOTONIC always exists.
-    let failed = unsafe { libc::clock_gettime(libc::CLOCK_MONOTONIC, &raw mut time) };
+    // SAFETY: `time` is a valid timespec to write to; CLOCK_BOOTTIME always exists.
+    let failed = unsafe { libc::clock_gettime(libc::CLOCK_BOOTTIME, &raw mut time) };
     assert_eq!(failed, 0, "the monotonic clock answers");
     let seconds = u64::try_from(time.tv_sec).expect("monotonic time is positive");
     let nanos = u64::try_from(time.tv_nsec).expect("nanoseconds are positive");

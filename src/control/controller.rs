@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_shards::sync::{Notified, Notify, Slot};
-use streambus_shards::{Instant, now, yield_if_needed};
+use streambus_shards::{Instant, now, spawn_begun, yield_if_needed};
 use streambus_storage::StorageError;
 
 use streambus_metadata::{Command, Decision, Delta, Image, NodeFile, Refusal, apply};
@@ -45,7 +45,7 @@ pub(super) struct Submission {
     since: Instant,
 }
 
-/// The queue of commands. It is on core 0. Commands wait in it until `run` is called.
+/// The queue of commands. They wait in it until they are decided or passed on.
 #[derive(Default)]
 pub struct Controller {
     waiting: RefCell<VecDeque<Submission>>,
@@ -117,6 +117,19 @@ impl Controller {
             }
             !is_over
         });
+    }
+
+    /// Passes all commands on in order, to the controller of a cluster. Never returns.
+    pub async fn pass_on(&self, to: impl Submit + Clone + 'static) {
+        loop {
+            let came = self.came.notified();
+            while let Some(next) = self.next() {
+                let to = to.clone();
+                spawn_begun(async move { next.answer.fill(to.submit(next.command).await) })
+                    .detach();
+            }
+            came.await;
+        }
     }
 
     /// Decides commands until the log fails. `image` is the content of the log.
@@ -228,6 +241,12 @@ impl Controller {
             waiting.answer.fill(Err(refusal.clone()));
         }
     }
+}
+
+/// The refusal of a command whose node has stopped meanwhile.
+pub fn stops() -> Refusal {
+    let message = "the node stops, and the change may or may not be made; look, and try again";
+    Refusal::new(ErrorCode::RequestTimedOut, message)
 }
 
 pub(super) fn too_large() -> Refusal {

@@ -8,27 +8,25 @@
 //! All seeds come to the same result, so only the one with the lowest number acts. The others wait
 //! until it tells them about the new cluster.
 
-use std::cell::RefCell;
 use std::collections::BTreeSet;
+use std::io;
 use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
 use streambus_metadata::codec::{Bytes, put_members, put_option, put_text};
-use streambus_metadata::{Member, MetadataIndex, NodeId};
+use streambus_metadata::{FIRST_VERSION, Member, MetadataIndex, NodeId};
 use streambus_shards::{
-    Buf, DiskError, File, Listener, OpenOptions, Stream, disk, rng_u64, sleep, spawn, timeout,
+    Buf, DiskError, File, Listener, OpenOptions, disk, now, rng_u64, sleep, spawn,
 };
 
 use super::quorum::Own;
-use crate::peers::{Frame, FrameReader, accept, send_frame};
+use crate::peers::{Frame, FrameReader, Network, PeerStream, send_frame};
 
 /// The kind of the only frame that a node without a cluster sends, and of the answer.
 const FIND: u8 = 255;
 /// How often the seeds are asked.
 const ASK_EVERY: Duration = Duration::from_millis(100);
-/// How long a seed may take to answer.
-const ANSWER_WITHIN: Duration = Duration::from_secs(1);
 /// After so many rounds, the log tells which seeds are missing.
 const ROUNDS_UNTOLD: u32 = 30;
 const RAFT_ID: &str = "raft-id";
@@ -40,6 +38,8 @@ pub struct Known {
     pub cluster_id: String,
     /// Its metadata as of this index say who belongs to it.
     pub index: MetadataIndex,
+    /// The version whose formats its nodes write.
+    pub version: u8,
     /// The nodes that vote on its metadata.
     pub voters: Vec<Member>,
     /// The nodes that only receive the metadata.
@@ -141,16 +141,17 @@ fn judge(own: u64, answers: &[(String, Option<SeedAnswer>)]) -> Conclusion {
 /// Finds the cluster of a node without metadata, or founds it.
 ///
 /// # Errors
-/// Why this node can't be part of a cluster.
+/// Why this node can't be part of a cluster, also if seeds are still missing after `patience`.
 pub async fn find(
+    network: &Rc<Network>,
     own: Candidate,
-    seeds: &[String],
+    (seeds, patience): (&[String], Duration),
     listener: Listener,
     new_cluster_id: impl Fn() -> String,
 ) -> Result<Known, String> {
     let raft_id = own.raft_id;
     let telling = SeedAnswer::Empty(own);
-    let _answering = spawn(accept(listener, move |stream| {
+    let _answering = spawn(Rc::clone(network).accept(listener, move |stream| {
         let own = telling.clone();
         async move {
             if let Ok(asked) = FrameReader::new(stream.clone()).first().await
@@ -160,26 +161,15 @@ pub async fn find(
             }
         }
     }));
+    let began = now();
     for round in 1_u32.. {
-        let answers = Rc::new(RefCell::new(Vec::new()));
-        let mut asking = Vec::new();
-        for seed in seeds {
-            let (seed, answers) = (seed.clone(), Rc::clone(&answers));
-            asking.push(spawn(async move {
-                let answer = ask(&seed).await;
-                answers.borrow_mut().push((seed, answer));
-            }));
-        }
-        for one in asking {
-            one.await;
-        }
-        let mut answers = answers.take();
-        answers.sort_by(|(one, _), (other, _)| one.cmp(other));
+        let answers = ask_all(network, seeds).await?;
         match judge(raft_id, &answers) {
             Conclusion::Wait => {}
             Conclusion::Found(voters) => {
                 return Ok(Known {
                     cluster_id: new_cluster_id(),
+                    version: FIRST_VERSION,
                     index: MetadataIndex::default(),
                     voters,
                     observers: Vec::new(),
@@ -198,11 +188,20 @@ pub async fn find(
                 ));
             }
         }
+        let missing = answers.iter().filter(|(_, answer)| answer.is_none());
+        let missing = missing
+            .map(|(seed, _)| &**seed)
+            .collect::<Vec<_>>()
+            .join(", ");
+        if !missing.is_empty() && began.elapsed() >= patience {
+            return Err(format!(
+                "{missing} of cluster.seeds did not answer within cluster.seeds_timeout_ms={}; start all seeds, or correct the list",
+                patience.as_millis()
+            ));
+        }
         if round.is_multiple_of(ROUNDS_UNTOLD) {
-            let missing = answers.iter().filter(|(_, answer)| answer.is_none());
-            let missing: Vec<&str> = missing.map(|(seed, _)| &**seed).collect();
             tracing::info!(
-                missing = missing.join(", "),
+                missing,
                 "waiting for the other nodes of cluster.seeds: a cluster begins only when all of them answer"
             );
         }
@@ -211,21 +210,46 @@ pub async fn find(
     unreachable!("the rounds never end")
 }
 
-async fn ask(seed: &str) -> Option<SeedAnswer> {
-    let stream = Stream::connect_to(seed, ANSWER_WITHIN).await.ok()?;
-    let answer = async {
-        send_frame(&stream, FIND, &[]).await.ok()?;
-        let frame = FrameReader::new(stream.clone()).next().await.ok()?;
-        SeedAnswer::take(&frame.body)
-    };
-    timeout(ANSWER_WITHIN, answer).await.ok()?
+/// The answers of all seeds, in the order of their addresses. Fails if a seed's release is too far
+/// from this one.
+async fn ask_all(
+    network: &Rc<Network>,
+    seeds: &[String],
+) -> Result<Vec<(String, Option<SeedAnswer>)>, String> {
+    let asking = seeds.iter().cloned().map(|seed| {
+        let network = Rc::clone(network);
+        spawn(async move { (ask(&network, &seed).await, seed) })
+    });
+    let mut answers = Vec::new();
+    for one in asking.collect::<Vec<_>>() {
+        match one.await {
+            (Err(error), seed) if error.kind() == io::ErrorKind::Unsupported => {
+                return Err(format!("seed {seed}: {error}"));
+            }
+            (answer, seed) => answers.push((seed, answer.ok())),
+        }
+    }
+    answers.sort_by(|(one, _), (other, _)| one.cmp(other));
+    Ok(answers)
+}
+
+async fn ask(network: &Rc<Network>, seed: &str) -> io::Result<SeedAnswer> {
+    let stream = network.connect(seed).await?;
+    send_frame(&stream, FIND, &[]).await?;
+    let frame = FrameReader::new(stream).next_of_living().await?;
+    Ok(SeedAnswer::take(&frame.body).ok_or(io::ErrorKind::InvalidData)?)
 }
 
 /// Asks the members of the cluster, as of this index, whether it has removed this node since. Then
 /// none of them sends it anything any more.
-pub(super) async fn was_removed(own: &Own, members: &[Member], index: MetadataIndex) -> bool {
+pub(super) async fn was_removed(
+    network: &Rc<Network>,
+    own: &Own,
+    members: &[Member],
+    index: MetadataIndex,
+) -> bool {
     for member in members {
-        if let Some(SeedAnswer::Member(known)) = ask(&member.address).await
+        if let Ok(SeedAnswer::Member(known)) = ask(network, &member.address).await
             && known.cluster_id == own.cluster_id
             && known.has_removed(own.raft_id, index)
         {
@@ -235,18 +259,14 @@ pub(super) async fn was_removed(own: &Own, members: &[Member], index: MetadataIn
     false
 }
 
-async fn answer(stream: &Stream, own: &SeedAnswer) {
+async fn answer(stream: &PeerStream, own: &SeedAnswer) {
     // A node that went away asks again.
-    let _ = timeout(
-        ANSWER_WITHIN,
-        send_frame(stream, FIND, &[Buf::from(own.encode())]),
-    )
-    .await;
+    let _ = send_frame(stream, FIND, &[Buf::from(own.encode())]).await;
 }
 
 /// Answers a node without metadata. Returns `false` if the frame does not come from such a node.
 pub(super) async fn answer_if_asked(
-    stream: &Stream,
+    stream: &PeerStream,
     first: &Frame,
     known: impl Fn() -> Known,
 ) -> bool {
@@ -273,6 +293,7 @@ impl SeedAnswer {
                 out.push(1);
                 put_text(&mut out, &known.cluster_id);
                 out.extend_from_slice(&known.index.0.to_le_bytes());
+                out.push(known.version);
                 put_members(&mut out, &known.voters);
                 put_members(&mut out, &known.observers);
             }
@@ -292,6 +313,7 @@ impl SeedAnswer {
         Some(SeedAnswer::Member(Known {
             cluster_id: bytes.text()?,
             index: MetadataIndex(bytes.u64()?),
+            version: bytes.u8()?,
             voters: bytes.members()?,
             observers: bytes.members()?,
         }))
@@ -349,6 +371,7 @@ mod tests {
         // Proves who founds a cluster: the lowest of all seeds, once every one of them answers that
         // it is empty. A seed that knows a cluster decides, whatever the others say.
         let known = Known {
+            version: 1,
             cluster_id: "c".to_owned(),
             index: MetadataIndex(1),
             voters: Vec::new(),
@@ -409,6 +432,7 @@ mod tests {
             address: String::new(),
         };
         let known = Known {
+            version: 1,
             cluster_id: String::new(),
             index: MetadataIndex(5),
             voters: vec![member(1)],
@@ -446,6 +470,7 @@ mod tests {
             address: "10.0.0.1:9".to_owned(),
         };
         let member = SeedAnswer::Member(Known {
+            version: 2,
             cluster_id: "c".to_owned(),
             index: MetadataIndex(8),
             voters: vec![voter.clone()],

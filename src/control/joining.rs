@@ -4,23 +4,20 @@
 //! present metadata, from which the node starts. It is an observer then, until the controller gives
 //! it a vote.
 
+use std::rc::Rc;
 use std::time::Duration;
 
 use streambus_metadata::codec::{Bytes, put_bytes};
 use streambus_metadata::{Change, Delta, Joining, NodeId, Refusal};
 use streambus_proto::error_code::ErrorCode;
-use streambus_shards::{Buf, Stream, now, sleep, timeout};
+use streambus_shards::{Buf, now, sleep, timeout};
 use streambus_storage::journal::EntryId;
 
 use super::founding::Known;
-use crate::peers::{FrameReader, send_frame};
+use crate::peers::{FrameReader, Network, send_frame};
 
 /// The kind of the request, and of the answer.
 pub(super) const JOIN: u8 = 254;
-/// How long a connection may take to open.
-const CONNECT_WITHIN: Duration = Duration::from_secs(1);
-/// How long an answer may take. A command waits up to ten seconds for a controller.
-const ANSWER_WITHIN: Duration = Duration::from_secs(15);
 /// How long to wait before the voters are asked again.
 const ASK_EVERY: Duration = Duration::from_millis(200);
 
@@ -40,14 +37,21 @@ pub struct Joined {
 ///
 /// # Errors
 /// Why the cluster does not accept the node.
-pub async fn join(known: &Known, joining: &Joining, patience: Duration) -> Result<Joined, String> {
+pub async fn join(
+    network: &Rc<Network>,
+    known: &Known,
+    joining: &Joining,
+    patience: Duration,
+) -> Result<Joined, String> {
     let began = now();
     let mut is_told = false;
     loop {
         // If this node has lost its directory, it may be among the voters.
         let others = known.voters.iter();
         for voter in others.filter(|voter| voter.address != joining.address) {
-            let answer = timeout(ANSWER_WITHIN, ask(&voter.address, joining)).await;
+            // The voter itself may wait for a controller.
+            let within = network.timeouts().command + network.timeouts().request;
+            let answer = timeout(within, ask(network, &voter.address, joining)).await;
             let refusal = match answer.ok().flatten() {
                 None => continue,
                 Some(Ok(joined)) => return Ok(joined),
@@ -69,8 +73,12 @@ pub async fn join(known: &Known, joining: &Joining, patience: Duration) -> Resul
     }
 }
 
-async fn ask(voter: &str, joining: &Joining) -> Option<Result<Joined, Refusal>> {
-    let stream = Stream::connect_to(voter, CONNECT_WITHIN).await.ok()?;
+async fn ask(
+    network: &Rc<Network>,
+    voter: &str,
+    joining: &Joining,
+) -> Option<Result<Joined, Refusal>> {
+    let stream = network.connect(voter).await.ok()?;
     let mut body = Vec::new();
     joining.encode(&mut body);
     send_frame(&stream, JOIN, &[Buf::from(body)]).await.ok()?;

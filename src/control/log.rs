@@ -112,7 +112,7 @@ pub struct Opened {
     pub cut_bytes: u64,
 }
 
-/// The open log. Only the controller writes to it, on core 0.
+/// The open log. Only the controller writes to it.
 #[derive(Debug)]
 pub struct MetadataLog {
     journal: Journal,

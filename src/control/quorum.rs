@@ -1,15 +1,17 @@
 //! The controller of a cluster: Raft over the metadata log.
 //!
-//! Each voter runs [`Quorum::run`] on core 0. The voter that Raft elects decides commands on an
-//! image that includes its own uncommitted deltas. This image is dropped with the leadership. Other
-//! nodes send their commands to it. A delta is applied on every node when it is committed, and a
-//! command is answered when the node that received it has absorbed the delta.
+//! Each voter runs [`Quorum::run`] on its control thread. The voter that Raft elects decides
+//! commands on an image that includes its own uncommitted deltas. This image is dropped with the
+//! leadership. Other nodes send their commands to it. A delta is applied on every node when it is
+//! committed, and a command is answered when the node that received it has absorbed the delta.
 
 mod heartbeats;
 mod leading;
 mod message;
 mod office;
 mod store;
+#[cfg(test)]
+mod tests;
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -20,8 +22,8 @@ use std::time::Duration;
 use raft::eraftpb::{ConfChange, ConfChangeType, Entry, Message, MessageType, Snapshot};
 use raft::{RawNode, ReadState, SnapshotStatus, StateRole, Storage as _};
 use streambus_metadata::{
-    Change, Command, Decision, Delta, Image, Member, MetadataIndex, NodeFile, RecordError, Refusal,
-    Standing, apply, next_voter,
+    Change, Command, Decision, Delta, Image, Member, MetadataIndex, NodeFile, NodeId, RecordError,
+    Refusal, Standing, apply, next_voter,
 };
 use streambus_shards::sync::{Slot, either};
 use streambus_shards::{Instant, now, rng_u64, sleep};
@@ -49,8 +51,6 @@ const UNCOMMITTED_BYTES_MAX: u64 = 64 << 20;
 const SNAPSHOT_WITHIN: Duration = Duration::from_secs(1);
 /// An observer may get a vote if it lacks no more entries than this.
 const ENTRIES_BEHIND_MAX: u64 = 100;
-/// How long a command waits while the cluster has no controller.
-const LEADERLESS_MAX: Duration = Duration::from_secs(10);
 
 /// An answer that is true once an entry is committed.
 struct PendingAnswer {
@@ -270,8 +270,9 @@ impl Quorum {
         }
         if self.stands_at.is_some_and(|at| at <= now()) {
             self.stands_at = None;
-            if self.raft.raft.leader_id == raft::INVALID_ID {
-                // An error means that this node has no vote.
+            // Raft would let an observer stand, and win.
+            if self.raft.raft.leader_id == raft::INVALID_ID && self.raft.raft.promotable() {
+                // After an error, the election timeout follows.
                 let _ = self.call(RawNode::campaign);
             }
         }
@@ -357,8 +358,8 @@ impl Quorum {
         }
     }
 
-    /// Lets the voter with the most entries become the controller, if this node stops or should get
-    /// less work.
+    /// Lets the voter with the most entries become the controller, if this node stops, is stuck, or
+    /// should get less work.
     fn resign_if_asked(&mut self) {
         let raft = &self.raft.raft;
         if self.leading.is_none() || raft.lead_transferee.is_some() {
@@ -430,7 +431,8 @@ impl Quorum {
     fn expire_commands(&mut self) {
         if self.leading.is_none() {
             let voters = self.image.borrow().voters().len();
-            self.office.controller().expire(LEADERLESS_MAX, || {
+            let limit = self.office.network().timeouts().command;
+            self.office.controller().expire(limit, || {
                 format!("the cluster has no controller: fewer than {} of its {voters} voters reach each other; start them, or check the network between them", voters / 2 + 1)
             });
         }
@@ -444,11 +446,19 @@ impl Quorum {
         file: &NodeFile,
     ) -> Result<(MetadataIndex, Option<Refusal>), ()> {
         let leading = self.leading.as_mut().ok_or(())?;
-        if command.changes_members() && !leading.image.members().eq(self.image.borrow().members()) {
+        let is_applied = |image: &Image| {
+            leading.image.voters() == image.voters()
+                && leading.image.observers() == image.observers()
+        };
+        if command.changes_members() && !is_applied(&self.image.borrow()) {
             // Two majorities might not share a node if two changes were under way.
             return Err(());
         }
         let last = leading.image.index();
+        let node = self.office.own().node;
+        if *command == (Command::SetVote { node, votes: false }) {
+            return Ok((last, Some(keeps_its_vote(node))));
+        }
         let delta = match apply(&leading.image, command, file) {
             Ok(delta) => delta,
             Err(refusal) => return Ok((last, Some(refusal))),
@@ -623,6 +633,15 @@ fn not_controller() -> Refusal {
         NotController,
         "another node has become the controller; try again",
     )
+}
+
+/// Raft lets a leader without a vote go on leading, so another node must take over first.
+fn keeps_its_vote(NodeId(node): NodeId) -> Refusal {
+    use streambus_proto::error_code::ErrorCode::InvalidRequest;
+    let message = format!(
+        "node {node} is the controller; `streambus cluster maintenance {node}` lets another node take over"
+    );
+    Refusal::new(InvalidRequest, message)
 }
 
 /// The refusal of a command whose entry may be lost.

@@ -6,13 +6,11 @@ use std::time::Duration;
 
 use streambus_ops::GroupLags;
 use streambus_rules::groups::Position;
-use streambus_rules::partition::Isolation;
 use streambus_shards::{sleep, yield_if_needed};
 use streambus_storage::PartitionKey;
 
 use super::groups::GroupCoordinator;
 use crate::shard::Shard;
-use crate::shard::asks::{FindOffset, LATEST};
 
 /// The time between two updates.
 const EVERY: Duration = Duration::from_secs(10);
@@ -91,17 +89,12 @@ fn existing<'a>(positions: impl Iterator<Item = Position<'a>>, shard: &Shard) ->
 
 /// Asks for the ends of the partitions and adds the lag of each.
 async fn add(lags: &mut GroupLags, committed: &[Committed], shard: &Rc<Shard>) {
-    let questions = committed.iter().map(|one| FindOffset {
-        key: one.key,
-        timestamp: LATEST,
-        isolation: Isolation::ReadUncommitted,
-        current_leader_epoch: -1,
-    });
-    let ends = shard.ask_each(questions.collect()).await;
+    let keys: Vec<PartitionKey> = committed.iter().map(|one| one.key).collect();
+    let ends = shard.high_watermarks(&keys).await;
     for (one, end) in committed.iter().zip(ends) {
-        // A deleted partition has no lag.
-        if let Ok(end) = end {
-            let lag = u64::try_from(end.offset.saturating_sub(one.offset)).unwrap_or(0);
+        // A partition without a leader shows no lag.
+        if let Some(end) = end {
+            let lag = u64::try_from(end.0.saturating_sub(one.offset)).unwrap_or(0);
             lags.add(&one.topic, one.key.index, lag);
         }
     }

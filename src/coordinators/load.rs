@@ -1,5 +1,6 @@
 //! Reads the state of a coordinator from the log of its partition.
 
+use streambus_planted as planted;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
 use streambus_proto::records::{
@@ -37,7 +38,9 @@ pub(super) async fn load<R: Rules>(log: &LeaderLog, rules: &mut R) -> Result<(),
         // Do not read at the end: a lane does not know a partition that was never written.
         let (_, end) = log.ends().map_err(LoadError::Log)?;
         if from == end {
-            log.committed(end).await.map_err(LoadError::Log)?;
+            if !planted::on("serve-before-it-is-committed") {
+                log.committed(end).await.map_err(LoadError::Log)?;
+            }
             // The marker of a transaction may have been appended meanwhile.
             if log.ends().map_err(LoadError::Log)?.1 == end {
                 rules.loaded(end);

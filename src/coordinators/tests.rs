@@ -18,12 +18,13 @@ use streambus_proto::messages::{
     OffsetCommitResponse, OffsetDeleteRequest, OffsetFetchRequest,
 };
 use streambus_rules::groups::Answer;
-use streambus_shards::sleep;
+use streambus_shards::{sleep, timeout};
+use streambus_storage::PartitionKey;
 
 use super::groups::{Client, GroupCoordinator};
 use super::requests::GroupRequest;
 use super::topics::OFFSETS_TOPIC;
-use crate::shard::tests::{absorb, create, on_a_core, place_on};
+use crate::shard::tests::{absorb, catches, create, lead, on_a_core, place_on};
 use crate::shard::{LeadershipObserver, Shard};
 
 /// How long a client waits while the coordinator reads its log.
@@ -138,6 +139,29 @@ fn committed_offsets_are_read_back_from_the_log() {
     // gets without the topic, and for a partition of another node; that a request from another core
     // gets the same answer; and that deleting a topic deletes its offsets.
     on_a_core(offsets_outlive);
+}
+
+async fn uncommitted_state(shard: Rc<Shard>) {
+    create(&shard, "data", &[0]);
+    let key = PartitionKey {
+        topic: create(&shard, OFFSETS_TOPIC, &[0]),
+        index: 0,
+    };
+    lead(&shard, key, 3, &[0, 1]);
+    let groups = GroupCoordinator::start(&shard);
+    let long = Duration::from_secs(5);
+    assert!(timeout(long, commit(&groups, "g", 7)).await.is_err());
+    lead(&shard, key, 4, &[0, 1]);
+    assert!(timeout(long, committed(&groups, "g")).await.is_err());
+    lead(&shard, key, 4, &[0]);
+    assert_eq!(committed(&groups, "g").await, 7);
+}
+
+#[test]
+fn a_new_coordinator_waits_until_its_log_is_committed() {
+    catches("serve-before-it-is-committed", || {
+        on_a_core(uncommitted_state);
+    });
 }
 
 async fn racks(shard: Rc<Shard>) {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
-use streambus_settings::cluster::{MAINTENANCE, SLOW_DISK};
+use streambus_settings::cluster::{MAINTENANCE, NO_VOTE, SLOW_DISK};
 use streambus_settings::layers::{ConfigMap, Layers};
 use streambus_settings::topics::TopicsConfig;
 use streambus_settings::{NodeSettings, groups, table, topics};
@@ -17,7 +17,7 @@ use super::image::{ConfigScope, Image, PartitionPlace, Replica, Topic};
 use super::node::NodeId;
 use super::placement::Placement;
 use super::view::NodeFile;
-use super::{eligible, members, moves, standing, topic_name};
+use super::{eligible, members, moves, standing, topic_name, versions};
 
 /// The limits on the size of the metadata.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq)]
@@ -95,6 +95,8 @@ pub fn apply(image: &Image, command: &Command, file: &NodeFile) -> Result<Delta,
         } => moves::elect(image, (*id, *index), *election)?,
         Command::Join(joining) => members::join(image, joining)?,
         Command::Promote { raft_id } => members::promote(image, *raft_id)?,
+        Command::SetVote { node, votes } => members::set_vote(image, *node, *votes)?,
+        Command::FinalizeVersion { version } => versions::finalize(image, *version)?,
         Command::RemoveNode { node } => members::remove(image, *node)?,
     };
     Ok(Delta {
@@ -563,7 +565,7 @@ fn alter_broker_config(
     }
     let of_one_node = alteration
         .names_with_values()
-        .find(|name| [MAINTENANCE, SLOW_DISK].contains(name));
+        .find(|name| [MAINTENANCE, NO_VOTE, SLOW_DISK].contains(name));
     if let (ConfigScope::Cluster, Some(name)) = (scope, of_one_node) {
         let message = format!("{name} can't hold for all nodes; set it for one broker");
         return Err(Refusal::new(ErrorCode::InvalidRequest, message));

@@ -106,6 +106,15 @@ impl PartitionPlace {
         })
     }
 
+    /// The place without any complete copy. Nobody leads it until an unclean election, which
+    /// prefers the node `best`.
+    pub(super) fn offline(&self, best: NodeId) -> PartitionPlace {
+        PartitionPlace {
+            in_sync: Vec::new(),
+            ..self.led_by(best)
+        }
+    }
+
     /// The place with another in-sync set. Copies that leave the set are eligible, unless records
     /// can be committed without them: see [`super::eligible`].
     fn with_in_sync(&self, in_sync: Vec<NodeId>) -> PartitionPlace {
@@ -140,6 +149,7 @@ pub(super) fn register(
     registration: &Registration,
 ) -> Result<Vec<Change>, Refusal> {
     let refused = |message| Err(Refusal::new(ErrorCode::InvalidRegistration, message));
+    registration.versions.check(image.version())?;
     let mut members = image.members();
     if members.any(|member| member.node == node && member.raft_id != raft_id) {
         return refused(format!(
@@ -182,8 +192,10 @@ pub(super) fn register(
         }
         // A leader may have lost records that were not durable, and that its followers have. So
         // what it writes from now on needs another epoch.
-        let led_anew = || (place.leader == node).then(|| place.led_by(node));
-        let without = || place.without_lost(node, image);
+        let leads = place.leader == node && !place.in_sync.is_empty();
+        let led_anew = || leads.then(|| place.led_by(node));
+        let offline = || (leads && place.replicas.len() > 1).then(|| place.offline(place.leader));
+        let without = || place.without_lost(node, image).or_else(offline);
         let place = (!is_whole).then(without).flatten().or_else(led_anew)?;
         Some(Change::PartitionChanged { id, index, place })
     }));
@@ -406,6 +418,43 @@ mod tests {
         let repaired = register(&image, NodeId(1), repaired, &registration()).unwrap();
         absorb(&mut image, repaired);
         assert_eq!(state(&image), (2, 3, 3, vec![2]));
+    }
+
+    #[test]
+    fn a_partition_whose_last_copy_was_repaired_waits_for_an_unclean_election() {
+        let mut image = cluster();
+        fence(&mut image, 0, true);
+        fence(&mut image, 1, true);
+        let is_led = |image: &Image| image.is_led(&image.topic("t").unwrap().partitions[0]);
+        // A further restart changes nothing.
+        for is_whole in [false, true] {
+            let directory = DataDirectory {
+                is_whole,
+                ..whole(2)
+            };
+            let registered = register(&image, NodeId(2), directory, &registration()).unwrap();
+            absorb(&mut image, registered);
+            fence(&mut image, 2, false);
+            assert!(!is_led(&image));
+        }
+        fence(&mut image, 0, false);
+        // The repaired copy is elected, unless its disk is replaced first.
+        let mut replaced = image.clone();
+        fence(&mut replaced, 2, true);
+        let joining = crate::Joining {
+            node: Some(NodeId(2)),
+            raft_id: 9,
+            address: "two:1".to_owned(),
+        };
+        let joined = crate::members::join(&replaced, &joining).unwrap();
+        absorb(&mut replaced, joined);
+        fence(&mut replaced, 2, false);
+        for (mut image, leader) in [(image, 2), (replaced, 0)] {
+            let elected = moves::elect(&image, (TOPIC, 0), moves::Election::Unclean).unwrap();
+            absorb(&mut image, elected);
+            assert!(is_led(&image));
+            assert_eq!(state(&image).3, [leader]);
+        }
     }
 
     #[test]

@@ -128,6 +128,18 @@ pub enum Command {
         /// Its number in Raft.
         raft_id: u64,
     },
+    /// Give a node a vote or take it away, because an operator says so.
+    SetVote {
+        /// The node.
+        node: NodeId,
+        /// Whether it votes from now on.
+        votes: bool,
+    },
+    /// Raise the version of the cluster.
+    FinalizeVersion {
+        /// The new version.
+        version: u8,
+    },
     /// Remove a node that has stopped and holds no copies.
     RemoveNode {
         /// The node.
@@ -141,7 +153,10 @@ impl Command {
     pub fn changes_members(&self) -> bool {
         matches!(
             self,
-            Command::Join(_) | Command::Promote { .. } | Command::RemoveNode { .. }
+            Command::Join(_)
+                | Command::Promote { .. }
+                | Command::SetVote { .. }
+                | Command::RemoveNode { .. }
         )
     }
 }

@@ -136,6 +136,11 @@ pub enum Change {
         /// Where it moves to. `None` if it stays where it is.
         moving: Option<Move>,
     },
+    /// The nodes write the formats of another version from now on.
+    VersionFinalized {
+        /// The version.
+        version: u8,
+    },
     /// A node has left the cluster.
     NodeRemoved {
         /// The node.

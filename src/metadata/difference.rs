@@ -13,6 +13,10 @@ impl Image {
     /// It skips the indexes between them.
     pub fn difference(&self, newer: &Image) -> Delta {
         let mut changes = Vec::new();
+        if self.version() != newer.version() {
+            let version = newer.version();
+            changes.push(Change::VersionFinalized { version });
+        }
         if self.voters() != newer.voters() {
             let voters = newer.voters().to_vec();
             changes.push(Change::VotersSet { voters });
@@ -48,6 +52,9 @@ impl Image {
                 first: newer.next_producer_id(),
                 count: 0,
             });
+        }
+        if planted::on("keep-a-deleted-topic") {
+            changes.retain(|change| !matches!(change, Change::TopicDeleted { .. }));
         }
         if planted::on("snapshot-misses-a-delta") {
             changes.retain(|change| !matches!(change, Change::PartitionChanged { .. }));

@@ -12,6 +12,7 @@ use super::delta::{Change, Delta, MetadataIndex};
 use super::moves::Move;
 use super::node::{Member, NodeId, Registration};
 use super::record::RecordError;
+use super::versions::FIRST_VERSION;
 use super::{snapshot, topic_name};
 
 /// The nodes that a broker setting applies to.
@@ -43,7 +44,7 @@ pub struct PartitionPlace {
     pub leader_epoch: LeaderEpoch,
     /// Increases with each change of this struct.
     pub partition_epoch: i32,
-    /// The nodes whose copies have all committed records.
+    /// The nodes whose copies have all committed records. Empty if the last one has lost some.
     pub in_sync: Vec<NodeId>,
     /// Nodes outside of the in-sync set whose copies still have all committed records (KIP-966).
     pub eligible_leaders: Vec<NodeId>,
@@ -155,6 +156,7 @@ pub struct Image {
     moves: BTreeMap<(TopicId, i32), Move>,
     voters: Vec<Member>,
     observers: Vec<Member>,
+    finalized: Option<u8>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -169,6 +171,16 @@ impl Image {
     /// The index of the last absorbed delta.
     pub fn index(&self) -> MetadataIndex {
         self.index
+    }
+
+    /// The version whose formats the nodes write.
+    pub fn version(&self) -> u8 {
+        self.finalized.unwrap_or(FIRST_VERSION)
+    }
+
+    /// Whether a partition has a leader that serves it.
+    pub fn is_led(&self, place: &PartitionPlace) -> bool {
+        self.serves(place.leader) && !place.in_sync.is_empty()
     }
 
     /// A topic by name.
@@ -483,9 +495,7 @@ impl Image {
                     self.group_configs.insert(group.clone(), configs.clone());
                 }
             }
-            Change::DeletedTopicsSet { ids } => {
-                self.deleted_topics = ids.iter().copied().collect();
-            }
+            Change::DeletedTopicsSet { ids } => self.deleted_topics = ids.iter().copied().collect(),
             Change::ProducerIdsAllocated { first, count } => {
                 assert!(
                     *first >= self.next_producer_id,
@@ -513,6 +523,7 @@ impl Image {
                     self.moves.remove(&(*id, *index));
                 }
             },
+            Change::VersionFinalized { version } => self.finalized = Some(*version),
             Change::NodeRemoved { node } => {
                 self.nodes.remove(node);
             }

@@ -25,6 +25,7 @@ mod record;
 pub mod snapshot;
 mod standing;
 pub mod topic_name;
+mod versions;
 mod view;
 mod wire;
 
@@ -39,4 +40,5 @@ pub use moves::{Destination, Election, Move};
 pub use node::{CLUSTER_ENDPOINT, Endpoint, Member, NodeId, Registration};
 pub use record::RecordError;
 pub use standing::Standing;
+pub use versions::{FIRST_VERSION, Versions};
 pub use view::{Identity, NodeFile, NodeView};

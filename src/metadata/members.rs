@@ -5,6 +5,7 @@
 //! the new ones, and two controllers can't be elected at once (Raft dissertation, section 4.1).
 
 use streambus_proto::error_code::ErrorCode;
+use streambus_settings::cluster::NO_VOTE;
 
 use super::command::Refusal;
 use super::delta::Change;
@@ -118,7 +119,14 @@ fn free_number(image: &Image) -> Result<NodeId, Refusal> {
 /// Takes a node out of all in-sync sets, because its data directory is gone. Refused if it had the
 /// only copy with all committed records: an empty one must not take its place.
 fn forget_copies(image: &Image, node: NodeId) -> Result<Vec<Change>, Refusal> {
-    let without = |place: &PartitionPlace| place.without_lost(node, image);
+    let without = |place: &PartitionPlace| {
+        if place.in_sync.is_empty() && place.leader == node {
+            // An unclean election prefers the last leader. It must not be the empty one.
+            let other = place.replicas.iter().find(|copy| copy.node != node)?;
+            return Some(place.offline(other.node));
+        }
+        place.without_lost(node, image)
+    };
     let is_last = |(_, _, place): &&places::Place<'_>| {
         place.in_sync == [node] && without(place).is_none_or(|place| place.in_sync == [node])
     };
@@ -159,6 +167,62 @@ pub(super) fn promote(image: &Image, raft_id: u64) -> Result<Vec<Change>, Refusa
     ])
 }
 
+/// Gives a node a vote, or takes it away until an operator gives it back.
+pub(super) fn set_vote(
+    image: &Image,
+    node: NodeId,
+    is_wanted: bool,
+) -> Result<Vec<Change>, Refusal> {
+    let refused = |code, what| Err(Refusal::new(code, format!("node {} {what}", node.0)));
+    let (mut voters, mut observers) = (image.voters().to_vec(), image.observers().to_vec());
+    let seat = voters.iter().position(|member| member.node == node);
+    let observer = observers.iter().find(|member| member.node == node);
+    let scope = ConfigScope::Node(node);
+    let mut configs = image.broker_configs(scope).cloned().unwrap_or_default();
+    let mut changes = match (is_wanted, seat, observer.filter(|_| image.serves(node))) {
+        (true, Some(_), _) => return refused(ErrorCode::DuplicateVoter, "is a voter already"),
+        (true, None, None) => {
+            return refused(
+                ErrorCode::InvalidRequest,
+                "does not run in a cluster; start it first",
+            );
+        }
+        (false, None, _) => return refused(ErrorCode::VoterNotFound, "is not a voter"),
+        (true, None, Some(observer)) => {
+            configs.remove(NO_VOTE);
+            promote(image, observer.raft_id)?
+        }
+        (false, Some(at), _) => {
+            observers.push(voters.remove(at));
+            check_majority(image, &voters, node)?;
+            configs.insert(NO_VOTE.to_owned(), "true".to_owned());
+            vec![
+                Change::VotersSet { voters },
+                Change::ObserversSet { observers },
+            ]
+        }
+    };
+    changes.push(Change::BrokerConfigsSet { scope, configs });
+    Ok(changes)
+}
+
+/// Checks that most of the voters run that remain without `node`.
+fn check_majority(image: &Image, voters: &[Member], node: NodeId) -> Result<(), Refusal> {
+    let running = voters
+        .iter()
+        .filter(|voter| image.serves(voter.node))
+        .count();
+    if running > voters.len() / 2 {
+        return Ok(());
+    }
+    let message = format!(
+        "without node {}, only {running} of {} voters would run, and the cluster needs more than half; start or remove the other stopped voters first",
+        node.0,
+        voters.len()
+    );
+    Err(Refusal::new(ErrorCode::PolicyViolation, message))
+}
+
 /// Removes a node that has stopped and holds no copies.
 pub(super) fn remove(image: &Image, node: NodeId) -> Result<Vec<Change>, Refusal> {
     let number = node.0;
@@ -184,17 +248,7 @@ pub(super) fn remove(image: &Image, node: NodeId) -> Result<Vec<Change>, Refusal
     let (mut voters, mut observers) = (image.voters().to_vec(), image.observers().to_vec());
     voters.retain(|member| member.node != node);
     observers.retain(|member| member.node != node);
-    let running = voters
-        .iter()
-        .filter(|voter| image.serves(voter.node))
-        .count();
-    if running <= voters.len() / 2 {
-        let message = format!(
-            "without node {number}, only {running} of {} voters would run, and the cluster needs more than half; start or remove the other stopped voters first",
-            voters.len()
-        );
-        return refused(ErrorCode::PolicyViolation, message);
-    }
+    check_majority(image, &voters, node)?;
     let mut changes = vec![
         Change::VotersSet { voters },
         Change::ObserversSet { observers },
@@ -223,6 +277,7 @@ pub fn next_voter(
     let voters = image.voters().len();
     let missing = if voters % 2 == 1 { 2 } else { 1 };
     let ready = image.observers().iter();
+    let ready = ready.filter(|member| !image.is_set(member.node, NO_VOTE));
     let ready = ready.filter(|member| image.serves(member.node) && is_current(member));
     let ready: Vec<u64> = ready.map(|member| member.raft_id).collect();
     let grows = voters + missing <= voters_max && ready.len() >= missing;

@@ -332,7 +332,7 @@ pub(super) fn elect(
             let may_lead = |node: &NodeId| serves(node) && place.in_sync.contains(node);
             (preferred.is_some(), preferred.filter(may_lead))
         }
-        Election::Unclean => (!serves(&place.leader), any_leader(image, place)),
+        Election::Unclean => (!image.is_led(place), any_leader(image, place)),
     };
     if !is_needed {
         let message = "Leader election not needed for topic partition.";
@@ -358,7 +358,13 @@ pub(super) fn elect(
 pub(super) fn any_leader(image: &Image, place: &PartitionPlace) -> Option<NodeId> {
     let copies = place.replicas.iter().map(|copy| copy.node);
     let serving = copies.filter(|node| image.serves(*node));
-    serving.min_by_key(|node| (!place.in_sync.contains(node), !place.is_complete_on(*node)))
+    serving.min_by_key(|node| {
+        (
+            !place.in_sync.contains(node),
+            !place.is_complete_on(*node),
+            *node != place.leader,
+        )
+    })
 }
 
 #[cfg(test)]

@@ -1,5 +1,7 @@
 //! The nodes of the cluster.
 
+use super::versions::Versions;
+
 /// The id of a node, from the setting `node.id`. It differs from a broker id, because a node can
 /// show each of its cores as a broker.
 #[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -20,6 +22,8 @@ pub struct Registration {
     pub broker_epoch: u64,
     /// A random number of this start.
     pub incarnation: u64,
+    /// The versions of a cluster that its release knows.
+    pub versions: Versions,
 }
 
 /// The name of the endpoint for other nodes. No listener for clients can have it.

@@ -12,6 +12,7 @@ use super::delta::Change;
 use super::image::{ConfigScope, PartitionPlace, Replica};
 use super::moves::Move;
 use super::node::{Endpoint, NodeId, Registration};
+use super::versions::Versions;
 
 /// Types 1 and 3 are of builds for a single node. A place was a leader, its lane, and the nodes of
 /// the replicas.
@@ -28,12 +29,15 @@ const GROUP_CONFIGS_SET: u16 = 9;
 const TOPIC_CREATED: u16 = 10;
 const PARTITIONS_ADDED: u16 = 11;
 const PARTITION_CHANGED: u16 = 12;
-const NODE_REGISTERED: u16 = 13;
+/// From releases that know only the first version.
+const NODE_REGISTERED_WITHOUT_VERSIONS: u16 = 13;
 const NODE_FENCED: u16 = 14;
 const VOTERS_SET: u16 = 15;
 const OBSERVERS_SET: u16 = 16;
 const NODE_REMOVED: u16 = 17;
 const MOVE_SET: u16 = 18;
+const NODE_REGISTERED: u16 = 19;
+const VERSION_FINALIZED: u16 = 20;
 
 const SCOPE_CLUSTER: u8 = 0;
 const SCOPE_NODE: u8 = 1;
@@ -142,7 +146,12 @@ fn encode(change: &Change, out: &mut Vec<u8>) {
         Change::NodeRegistered { node, registration } => {
             out.extend_from_slice(&node.0.to_le_bytes());
             put_registration(out, registration);
-            NODE_REGISTERED
+            if registration.versions == Versions::default() {
+                NODE_REGISTERED_WITHOUT_VERSIONS
+            } else {
+                registration.versions.encode(out);
+                NODE_REGISTERED
+            }
         }
         Change::NodeFenced { node, is_fenced } => {
             out.extend_from_slice(&node.0.to_le_bytes());
@@ -165,6 +174,10 @@ fn encode(change: &Change, out: &mut Vec<u8>) {
                 put_nodes(out, &moving.before);
             });
             MOVE_SET
+        }
+        Change::VersionFinalized { version } => {
+            out.push(*version);
+            VERSION_FINALIZED
         }
         Change::NodeRemoved { node } => {
             out.extend_from_slice(&node.0.to_le_bytes());
@@ -193,6 +206,7 @@ pub(super) fn put_scope(out: &mut Vec<u8>, scope: ConfigScope) {
     out.extend_from_slice(&node.0.to_le_bytes());
 }
 
+/// Leaves out the versions.
 pub(super) fn put_registration(out: &mut Vec<u8>, registration: &Registration) {
     out.extend_from_slice(&registration.cores.to_le_bytes());
     out.extend_from_slice(&registration.lanes.to_le_bytes());
@@ -255,7 +269,13 @@ fn decode(bytes: &mut Bytes<'_>) -> Result<Change, RecordError> {
         PRODUCER_IDS_ALLOCATED => producer_ids_allocated(&mut body),
         DELETED_TOPICS_SET => deleted_topics_set(&mut body),
         LANES_ADDED => lanes_added(&mut body),
-        NODE_REGISTERED => node_registered(&mut body),
+        NODE_REGISTERED => node_registered(&mut body, Bytes::registration),
+        NODE_REGISTERED_WITHOUT_VERSIONS => {
+            node_registered(&mut body, Bytes::registration_without_versions)
+        }
+        VERSION_FINALIZED => body
+            .u8()
+            .map(|version| Change::VersionFinalized { version }),
         NODE_FENCED => node_fenced(&mut body),
         VOTERS_SET => { body.members() }.map(|voters| Change::VotersSet { voters }),
         OBSERVERS_SET => { body.members() }.map(|observers| Change::ObserversSet { observers }),
@@ -341,10 +361,13 @@ fn lanes_added(body: &mut Bytes<'_>) -> Option<Change> {
     })
 }
 
-fn node_registered(body: &mut Bytes<'_>) -> Option<Change> {
+fn node_registered<'a>(
+    body: &mut Bytes<'a>,
+    registration: fn(&mut Bytes<'a>) -> Option<Registration>,
+) -> Option<Change> {
     Some(Change::NodeRegistered {
         node: body.node()?,
-        registration: body.registration()?,
+        registration: registration(body)?,
     })
 }
 
@@ -379,6 +402,12 @@ impl Bytes<'_> {
     }
 
     pub(super) fn registration(&mut self) -> Option<Registration> {
+        let mut registration = self.registration_without_versions()?;
+        registration.versions = Versions::take(self)?;
+        Some(registration)
+    }
+
+    fn registration_without_versions(&mut self) -> Option<Registration> {
         Some(Registration {
             cores: self.u16()?,
             lanes: self.u16()?,
@@ -386,6 +415,7 @@ impl Bytes<'_> {
             incarnation: self.u64()?,
             rack: self.few(Bytes::text)?.pop(),
             listeners: self.few(Bytes::endpoint)?,
+            versions: Versions::default(),
         })
     }
 
@@ -471,11 +501,16 @@ pub(super) mod tests {
                     rack: Some("a".to_owned()),
                     broker_epoch: 10,
                     incarnation: 77,
+                    versions: Versions::default(),
                 },
             },
             Change::NodeRegistered {
                 node: NodeId(1),
                 registration: Registration {
+                    versions: Versions {
+                        oldest: 1,
+                        newest: 2,
+                    },
                     lanes: 8,
                     ..Registration::default()
                 },
@@ -550,6 +585,7 @@ pub(super) mod tests {
                 }],
             },
             Change::NodeRemoved { node: NodeId(1) },
+            Change::VersionFinalized { version: 2 },
         ]
     }
 

@@ -2,6 +2,7 @@
 
 use super::delta::Change;
 use super::image::Image;
+use super::versions::FIRST_VERSION;
 
 /// The approximate size of a piece. A larger change gets a piece of its own.
 const PIECE_BYTES: usize = 1 << 16;
@@ -73,7 +74,9 @@ fn changes(image: &Image) -> impl Iterator<Item = Change> {
     });
     let rest = brokers.chain(groups).chain(topics).chain(moves);
     let nodes = nodes.chain(fenced);
-    let members = voters.into_iter().chain(observers);
+    let version = image.version();
+    let version = (version > FIRST_VERSION).then_some(Change::VersionFinalized { version });
+    let members = version.into_iter().chain(voters).chain(observers);
     single.into_iter().chain(members).chain(nodes).chain(rest)
 }
 

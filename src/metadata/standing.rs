@@ -25,18 +25,20 @@ pub enum Standing {
 }
 
 impl Image {
+    /// Whether one of the states of a node is on.
+    pub(super) fn is_set(&self, node: NodeId, name: &str) -> bool {
+        let configs = self.broker_configs(ConfigScope::Node(node));
+        let value = configs.and_then(|configs| configs.get(name));
+        value.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
+    }
+
     /// How much work a node should get.
     pub fn standing(&self, node: NodeId) -> Standing {
-        let configs = self.broker_configs(ConfigScope::Node(node));
-        let is_set = |name: &str| {
-            let value = configs.and_then(|configs| configs.get(name));
-            value.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
-        };
         if !self.serves(node) {
             Standing::OutOfService
-        } else if is_set(SLOW_DISK) {
+        } else if self.is_set(node, SLOW_DISK) {
             Standing::SlowDisk
-        } else if is_set(MAINTENANCE) {
+        } else if self.is_set(node, MAINTENANCE) {
             Standing::Maintenance
         } else {
             Standing::Full
@@ -54,7 +56,7 @@ pub(super) fn balance(image: &Image, file: &NodeFile) -> Result<Vec<Change>, Ref
                 .or_else(|| without_slow_disk(image, place, settings))
                 .or_else(|| {
                     let is_wanted =
-                        !image.serves(place.leader) && settings().unclean_leader_election_enable;
+                        !image.is_led(place) && settings().unclean_leader_election_enable;
                     let leader = is_wanted.then(|| moves::any_leader(image, place))??;
                     Some(place.led_by(leader))
                 });
@@ -72,7 +74,7 @@ pub(super) fn balance(image: &Image, file: &NodeFile) -> Result<Vec<Change>, Ref
 /// The place with a leader of a better standing, or with the first copy as its leader.
 fn better_leader(image: &Image, place: &PartitionPlace) -> Option<PartitionPlace> {
     // A leader that has just restarted keeps its partitions. A silent one loses them by its fence.
-    if !image.serves(place.leader) {
+    if !image.is_led(place) {
         return None;
     }
     let first = place.replicas.first()?.node;

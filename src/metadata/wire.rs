@@ -1,5 +1,5 @@
-//! The bytes of commands and refusals, as nodes send them to the controller and back. All nodes of
-//! a cluster must have the same version of this layout.
+//! The bytes of commands and refusals, as nodes send them to the controller and back. Another
+//! layout needs a new version: see [`super::versions`].
 
 use std::sync::Arc;
 
@@ -41,6 +41,8 @@ numbers! {
     MOVE_PARTITION = 16;
     SPREAD_INTERNAL_TOPICS = 17;
     ELECT_LEADER = 18;
+    SET_VOTE = 19;
+    FINALIZE_VERSION = 20;
 }
 
 impl Command {
@@ -109,6 +111,7 @@ impl Command {
                 out.extend_from_slice(&directory.raft_id.to_le_bytes());
                 out.push(u8::from(directory.is_whole));
                 put_registration(out, registration);
+                registration.versions.encode(out);
             }
             Command::SetFenced {
                 node,
@@ -157,6 +160,12 @@ impl Command {
                 out.push(PROMOTE);
                 out.extend_from_slice(&raft_id.to_le_bytes());
             }
+            Command::SetVote { node, votes } => {
+                out.push(SET_VOTE);
+                put_node(out, *node);
+                out.push(u8::from(*votes));
+            }
+            Command::FinalizeVersion { version } => out.extend([FINALIZE_VERSION, *version]),
             Command::RemoveNode { node } => {
                 out.push(REMOVE_NODE);
                 put_node(out, *node);
@@ -236,6 +245,13 @@ impl Command {
             JOIN => Command::Join(Joining::take(bytes)?),
             PROMOTE => Command::Promote {
                 raft_id: bytes.u64()?,
+            },
+            SET_VOTE => Command::SetVote {
+                node: bytes.node()?,
+                votes: bytes.bool()?,
+            },
+            FINALIZE_VERSION => Command::FinalizeVersion {
+                version: bytes.u8()?,
             },
             REMOVE_NODE => Command::RemoveNode {
                 node: bytes.node()?,
@@ -533,6 +549,11 @@ mod tests {
                     in_sync: vec![(NodeId(0), 5), (NodeId(1), 6)],
                 }],
             },
+            Command::SetVote {
+                node: NodeId(3),
+                votes: true,
+            },
+            Command::FinalizeVersion { version: 2 },
             Command::BalanceLeaders,
             Command::Join(Joining {
                 node: Some(NodeId(1)),

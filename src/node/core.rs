@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use streambus_ops::{CoreMetrics, State, WalMetrics};
-use streambus_rules::lease::Lease;
 use streambus_shards::sync::either;
 use streambus_shards::{
     CoreContext, Queue, disk, halt, now, sleep, spawn, spawn_in, stop_requested, timeout,
@@ -14,19 +13,19 @@ use streambus_shards::{
 use streambus_storage::{Lane, RecoveredPartition, Recovery};
 
 use super::NodeError;
+use super::control_link::{ControlLink, ForControl};
+use super::control_thread;
 use super::listeners::listen;
 use super::prepare::{LANE_PREFIX, METADATA_DIR, Membership, Start, open_metadata};
 use crate::config::lane_config;
 use crate::control::log::{MetadataLog, Opened};
-use crate::control::quorum::{ClusterRules, Office, Quorum};
-use crate::control::{Controller, Leaseholder, Submit, limits};
+use crate::control::{Controller, limits};
 use crate::kafka::Broker;
-use crate::peers::accept;
 use crate::replication;
 use crate::shard::asks::{AnyAnswer, AnyAsk};
 use crate::shard::elsewhere::OtherNodes;
 use crate::shard::{OpenedLane, Shard, Space, gauge, saved_producers};
-use streambus_metadata::{Command, DataDirectory, Image, NodeFile, NodeId, NodeView};
+use streambus_metadata::{Image, NodeFile, NodeId, NodeView};
 
 /// Opens the lanes of a core, serves until the node stops, and then completes open requests.
 ///
@@ -40,12 +39,13 @@ pub async fn run_core(
     let directory = PathBuf::from(&start.config.data.dir);
     start.around.health.set(State::Recovering);
     let leads = core == 0;
-    let (image, log) = or_halt(metadata(&start, &directory, leads).await).await;
+    let writes = leads && start.cluster.is_none();
+    let (image, log) = or_halt(metadata(&start, &directory, writes).await).await;
     let topics_max = start.config.metrics.topics_max;
     let metrics = Rc::new(CoreMetrics::new(&start.around.registry, core, topics_max));
     let lanes = or_halt(open_lanes(&start, core, &image, &metrics.wal).await).await;
     let controller = leads.then(Rc::<Controller>::default);
-    let controller_image = leads.then(|| image.clone());
+    let log = log.map(|log| (image.clone(), log));
     let file = NodeFile {
         node: start.identity.node,
         settings: Arc::new(start.config.by_kafkas_names()),
@@ -67,12 +67,12 @@ pub async fn run_core(
     spawn_in(Queue::Background, retention).detach();
     spawn(stop_on_failure(Rc::clone(&shard))).detach();
     spawn(report(Rc::clone(&shard), Arc::clone(&start))).detach();
-    let mut office = None;
-    if let (Some(controller), Some(image), Some(log)) = (controller, controller_image, log) {
+    let mut control = None;
+    if let Some(controller) = controller {
         // The other cores also read the files of the metadata, so nothing may be written there
         // until they have started.
         shard.all_started().await;
-        office = or_halt(begin_control(&start, &shard, controller, image, log)).await;
+        control = or_halt(begin_control(&start, &shard, controller, log)).await;
     }
     let broker = Broker::new(
         Rc::clone(&shard),
@@ -82,12 +82,9 @@ pub async fn run_core(
     let lag = Rc::clone(&broker.groups).keep_lag(start.config.metrics.groups_max);
     spawn_in(Queue::Background, lag).detach();
     if leads {
-        spawn(stop_when_asked(Rc::clone(&shard), office)).detach();
+        spawn(stop_when_asked(Rc::clone(&shard), control.clone())).detach();
     }
-    let other_nodes = match &start.cluster {
-        Some(member) => Some(meet_other_nodes(member, &shard).await),
-        None => None,
-    };
+    let other_nodes = meet_other_nodes(&start, &shard).await;
     let accepting = or_halt(listen(&start, core, &broker)).await;
     if leads {
         start.around.health.set(State::Ready);
@@ -99,22 +96,24 @@ pub async fn run_core(
     drain(&start, &shard, &broker).await;
     shard.close().await;
     drop(other_nodes);
+    if let Some(control) = control {
+        control.ask_to_stop(ForControl::End).await;
+    }
     start.around.health.end(core);
     Ok(())
 }
 
-/// Begins to decide changes of the metadata, alone or together with other nodes. Returns the node's
-/// office in its cluster.
+/// Begins to decide changes of the metadata, alone or together with other nodes. A node that is
+/// alone brings its metadata log.
 fn begin_control(
-    start: &Start,
+    start: &Arc<Start>,
     shard: &Rc<Shard>,
     controller: Rc<Controller>,
-    image: Image,
-    log: MetadataLog,
-) -> Result<Option<Rc<Office>>, String> {
-    if let Some(member) = &start.cluster {
-        return take_part(start, member, shard, controller, image, log).map(Some);
-    }
+    log: Option<(Image, MetadataLog)>,
+) -> Result<Option<ControlLink>, String> {
+    let Some((image, log)) = log else {
+        return control_thread::begin(start, shard, controller).map(Some);
+    };
     spawn_in(Queue::Background, Rc::clone(shard).keep_forgetting()).detach();
     let publisher = Rc::clone(shard);
     spawn(async move {
@@ -128,121 +127,17 @@ fn begin_control(
 }
 
 /// Waits until the cluster has accepted the node, and begins to copy partitions.
-async fn meet_other_nodes(member: &Membership, shard: &Rc<Shard>) -> Rc<dyn OtherNodes> {
+async fn meet_other_nodes(start: &Start, shard: &Rc<Shard>) -> Option<Rc<dyn OtherNodes>> {
+    let (member, core) = (start.cluster.as_ref()?, usize::from(shard.core().0));
+    shard
+        .keep_checkpoints(Path::new(&start.config.data.dir))
+        .await;
     let accepted = shard.in_service(member.registration.incarnation);
     either(accepted, shard.stop_began()).await;
-    let listener = member.taken.own[usize::from(shard.core().0)].listen();
+    let listener = member.taken.own[core].listen();
     let listener = listener.map_err(|error| format!("{}: {error}", member.taken.address));
-    replication::start(shard, or_halt(listener).await)
-}
-
-/// How long a node that stops waits for others to take over its partitions.
-const HAND_OVER_WITHIN: Duration = Duration::from_secs(1);
-
-/// Lets other nodes lead the partitions of this one and decide about the metadata, before it stops.
-async fn hand_over(shard: &Rc<Shard>, office: &Office) {
-    // A core that is stuck answers no client either.
-    let _ = timeout(HAND_OVER_WITHIN, office.end_session(shard)).await;
-    let command = shard.image(|image| Command::SetFenced {
-        node: image.node(),
-        broker_epoch: broker_epoch(image),
-        is_fenced: true,
-    });
-    match timeout(HAND_OVER_WITHIN, shard.submit(command)).await {
-        Ok(Ok(_)) => {}
-        Ok(Err(refusal)) => tracing::warn!(%refusal, "stopping without a successor"),
-        Err(_) => tracing::warn!("stopping without a successor: the controller did not answer"),
-    }
-    // An error means that no other voter is there.
-    let _ = timeout(HAND_OVER_WITHIN, office.resign()).await;
-    // Requests that still wait for other nodes get their errors.
-    let _ = timeout(HAND_OVER_WITHIN, shard.renew(Lease::default(), None)).await;
-}
-
-/// The broker epoch of this node's latest registration.
-fn broker_epoch(image: &NodeView) -> u64 {
-    let registration = image.registration(image.node());
-    registration.map_or(0, |registration| registration.broker_epoch)
-}
-
-/// Why a node ends that the cluster no longer has.
-const REMOVED: &str = "this node was removed from the cluster, or another data directory has taken its place; to join again, choose an empty directory";
-
-/// Begins to take part in the cluster: votes, registers the node, and shows that it is there.
-fn take_part(
-    start: &Start,
-    member: &Membership,
-    shard: &Rc<Shard>,
-    controller: Rc<Controller>,
-    image: Image,
-    log: MetadataLog,
-) -> Result<Rc<Office>, String> {
-    let rules = ClusterRules {
-        heartbeat_every: Duration::from_millis(start.config.cluster.heartbeat_ms),
-        session_timeout: Duration::from_millis(start.config.cluster.session_timeout_ms),
-        voters_max: start.config.cluster.voters,
-    };
-    let file = shard.image(|image| image.file().clone());
-    let office = Office::new(member.own.clone(), file, rules, controller, image);
-    let listener = member.taken.shared.listen();
-    let listener = listener.map_err(|error| format!("{}: {error}", member.taken.address))?;
-    let serving = Rc::clone(&office);
-    spawn(accept(listener, move |stream| {
-        Rc::clone(&serving).serve(stream)
-    }))
-    .detach();
-    spawn(Rc::clone(&office).keep_publishing(Rc::clone(shard))).detach();
-    let cleaning = Rc::clone(&office);
-    let telling = Rc::clone(shard);
-    let telling = telling.keep_telling_what_is_clean(move |index| cleaning.is_clean(index));
-    spawn_in(Queue::Background, telling).detach();
-    let quorum = Quorum::new(Rc::clone(&office), log.into_journal());
-    spawn(async move {
-        let reason = quorum.run().await;
-        halt::<()>(&reason).await;
-    })
-    .detach();
-    let command = Command::RegisterNode {
-        node: member.own.node,
-        directory: DataDirectory {
-            raft_id: member.own.raft_id,
-            is_whole: member.marks.is_empty(),
-        },
-        registration: member.registration.clone(),
-    };
-    let (mut marks, incarnation) = (member.marks.clone(), member.registration.incarnation);
-    let (shard, member) = (Rc::clone(shard), Rc::clone(&office));
-    spawn(async move {
-        let own_epoch = |image: &NodeView| {
-            let registered = image.registration(image.node())?;
-            (registered.incarnation == incarnation).then_some(registered.broker_epoch)
-        };
-        // A late request of an earlier start may replace the registration. Then it is made again.
-        while !member.has_left() {
-            register(&shard, &member, &command, std::mem::take(&mut marks)).await;
-            member.keep_beating(&shard, || shard.image(own_epoch)).await;
-        }
-    })
-    .detach();
-    Ok(office)
-}
-
-/// Registers this start of the node, and then removes the marks. Ends the process if it is refused.
-async fn register(shard: &Rc<Shard>, office: &Office, command: &Command, marks: Vec<PathBuf>) {
-    while let Err(refusal) = shard.submit(command.clone()).await {
-        if !refusal.code.is_retriable() {
-            return halt(&refusal.message).await;
-        }
-        if office.was_removed().await {
-            return halt(REMOVED).await;
-        }
-        tracing::info!(%refusal, "the node is not registered yet; it tries again");
-    }
-    for mark in marks {
-        if let Err(failed) = disk::remove_file(&mark).await {
-            tracing::warn!(mark = %mark.display(), error = %failed, "could not remove a mark; after the next start, the copies on this node have to catch up again");
-        }
-    }
+    let network = start.around.network(&start.config, core);
+    Some(replication::start(shard, network, or_halt(listener).await))
 }
 
 /// Answers the open requests, and closes the connections.
@@ -299,23 +194,23 @@ async fn stop_on_failure(shard: Rc<Shard>) {
     .await;
 }
 
-async fn stop_when_asked(shard: Rc<Shard>, office: Option<Rc<Office>>) {
+async fn stop_when_asked(shard: Rc<Shard>, control: Option<ControlLink>) {
     stop_requested().await;
     tracing::info!("stopping: answering open requests");
     // All cores serve until then, so that they can name the new leaders to their clients.
-    if let Some(office) = office {
-        hand_over(&shard, &office).await;
+    if let Some(control) = control {
+        control.ask_to_stop(ForControl::HandOver).await;
     }
     shard.stop_all();
 }
 
-/// Reads the metadata. On the core that `leads`, also opens its log.
+/// Reads the metadata. On the core that `writes` it, also opens its log.
 async fn metadata(
     start: &Start,
     directory: &Path,
-    leads: bool,
+    writes: bool,
 ) -> Result<(Image, Option<MetadataLog>), String> {
-    if leads {
+    if writes {
         let opened = open_metadata(directory, &start.identity, &start.config).await;
         let Opened { image, log, .. } = opened.map_err(|error| error.to_string())?;
         return Ok((image, Some(log)));

@@ -3,10 +3,11 @@
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use streambus_ops::{Health, Registry};
+use streambus_ops::{BreakerMetrics, Health, Registry};
 use streambus_settings::Config;
 use streambus_shards::{DirLock, Instant, LockError, disk, memory_bytes, probe, rng_u64};
 use streambus_storage::Lane;
@@ -18,7 +19,8 @@ use crate::control::joining;
 use crate::control::log::{LogError, MetadataLog, Opened};
 use crate::control::quorum::Own;
 use crate::kafka::ConnectionLimits;
-use streambus_metadata::{Identity, Image, Joining, Member, NodeId, Registration};
+use crate::peers::Network;
+use streambus_metadata::{Identity, Image, Joining, Member, NodeId, Registration, Versions};
 
 /// Lane directories are `lane-0`, `lane-1`, and so on.
 pub const LANE_PREFIX: &str = "lane-";
@@ -45,6 +47,19 @@ pub struct Surroundings {
     pub ready: Box<dyn Fn(Ready) + Send + Sync>,
     /// Called regularly on every core, with its metadata. The simulator compares the cores.
     pub metadata: Box<dyn Fn(&Image) + Send + Sync>,
+    /// The versions that the node knows. The simulator plays other releases too.
+    pub versions: Versions,
+}
+
+impl Surroundings {
+    /// A way to the other nodes, for the calling thread. Its metrics are those of `core`.
+    pub(super) fn network(&self, config: &Config, core: usize) -> Rc<Network> {
+        Network::new(
+            self.versions,
+            &config.cluster,
+            BreakerMetrics::new(&self.registry, core),
+        )
+    }
 }
 
 /// What all cores need to start.
@@ -108,12 +123,13 @@ pub async fn prepare(
         reason,
     };
     if let Some(cluster) = &cluster {
-        let joined = join(&directory, &config, cluster).await;
+        let joined = join(&directory, &config, cluster, &around).await;
         joined.map_err(failed)?;
     }
     let mut opened = identify(&directory, &config).await?;
     let identity = opened.identity.clone();
-    let registration = registration(&opened, &config, cores, &listeners).map_err(failed)?;
+    let registration =
+        registration(&opened, &config, cores, &listeners, around.versions).map_err(failed)?;
     let lanes = registration.lanes;
     let cluster = if let Some(taken) = cluster {
         let begun = begin_cluster(&directory, &mut opened, &taken).await;
@@ -202,11 +218,7 @@ async fn identify(directory: &Path, config: &Config) -> Result<Opened, NodeError
         reason,
     };
     let new = Identity {
-        cluster_id: config
-            .node
-            .cluster_id
-            .clone()
-            .unwrap_or_else(new_cluster_id),
+        cluster_id: cluster_id(config),
         node: node_id(config).unwrap_or(NodeId(0)),
     };
     refuse_lanes_alone(directory).map_err(failed)?;
@@ -241,7 +253,12 @@ async fn identify(directory: &Path, config: &Config) -> Result<Opened, NodeError
 }
 
 /// Finds or founds the cluster of a node that has no metadata yet.
-async fn join(directory: &Path, config: &Config, cluster: &TakenCluster) -> Result<(), String> {
+async fn join(
+    directory: &Path,
+    config: &Config,
+    cluster: &TakenCluster,
+    around: &Surroundings,
+) -> Result<(), String> {
     let metadata = directory.join(METADATA_DIR);
     let told = |error: &dyn std::fmt::Display| error.to_string();
     if MetadataLog::is_in(&metadata).map_err(|error| told(&error))? {
@@ -252,19 +269,17 @@ async fn join(directory: &Path, config: &Config, cluster: &TakenCluster) -> Resu
     let raft_id = founding::raft_id(&metadata).await;
     let raft_id = raft_id.map_err(|error| told(&error))?;
     let listener = cluster.shared.listen().map_err(|error| told(&error))?;
-    let new_id = || {
-        config
-            .node
-            .cluster_id
-            .clone()
-            .unwrap_or_else(new_cluster_id)
-    };
+    let new_id = || cluster_id(config);
     let own = Candidate {
         node,
         raft_id,
         address: cluster.address.clone(),
     };
-    let known = founding::find(own, &cluster.seeds, listener, new_id).await?;
+    let network = around.network(config, 0);
+    let patience = Duration::from_millis(config.cluster.seeds_timeout_ms);
+    let known = founding::find(&network, own, (&cluster.seeds, patience), listener, new_id).await?;
+    let fits = around.versions.check(known.version);
+    fits.map_err(|refusal| refusal.message)?;
     if let Some(wanted) = &config.node.cluster_id
         && *wanted != known.cluster_id
     {
@@ -282,7 +297,7 @@ async fn join(directory: &Path, config: &Config, cluster: &TakenCluster) -> Resu
             address: cluster.address.clone(),
         };
         let patience = Duration::from_millis(config.cluster.session_timeout_ms) * 3;
-        let joined = joining::join(&known, &joining, patience).await?;
+        let joined = joining::join(&network, &known, &joining, patience).await?;
         tracing::info!(
             cluster = known.cluster_id,
             node = joined.node.0,
@@ -384,7 +399,10 @@ fn registration(
     config: &Config,
     cores: usize,
     listeners: &[TakenListener],
+    versions: Versions,
 ) -> Result<Registration, String> {
+    let fits = versions.check(opened.image.version());
+    fits.map_err(|refusal| refusal.message)?;
     let registered = opened.image.registration(opened.identity.node);
     let before = registered.map_or(0, |registered| registered.lanes);
     let cores = u16::try_from(cores).expect("bounded by the settings");
@@ -408,6 +426,7 @@ fn registration(
         rack: config.node.rack.clone(),
         broker_epoch: 0,
         incarnation: rng_u64(),
+        versions,
     })
 }
 
@@ -449,7 +468,11 @@ fn refuse_lanes_alone(directory: &Path) -> Result<(), String> {
     }
 }
 
-fn new_cluster_id() -> String {
+/// The id for a new cluster.
+fn cluster_id(config: &Config) -> String {
+    if let Some(id) = &config.node.cluster_id {
+        return id.clone();
+    }
     let bits = u128::from(rng_u64()) << 64 | u128::from(rng_u64());
     streambus_proto::ids::TopicId(bits.to_be_bytes()).to_string()
 }

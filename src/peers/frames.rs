@@ -1,13 +1,17 @@
-//! Frames: a length, a kind, and a body.
+//! Frames: a length, a kind, a body, and a checksum.
 //!
 //! ```text
-//! length of the body u32, kind u8, body
+//! length of the body u32, kind u8, body, CRC-32 of all this u32
 //! ```
+//!
+//! TCP's checksum misses some damage, and that of a batch leaves out its offset and leader epoch.
 
 use std::io;
 use std::time::Duration;
 
-use streambus_shards::{Buf, BufMut, Stream, Written, sleep, timeout, yield_if_needed};
+use streambus_shards::{Buf, BufMut, Written, sleep, timeout, yield_if_needed};
+
+use super::PeerStream;
 
 /// The largest body. A snapshot of the metadata must fit.
 pub const FRAME_BYTES_MAX: usize = 1 << 30;
@@ -15,10 +19,9 @@ pub const FRAME_BYTES_MAX: usize = 1 << 30;
 /// The largest body of the first frame on a connection, which says who connects. Until then, it may
 /// be anybody.
 const FIRST_BYTES_MAX: usize = 16 << 10;
-/// How long the first frame may take.
-const FIRST_WITHIN: Duration = Duration::from_secs(5);
 
 const HEADER_BYTES: usize = 5;
+const CHECKSUM_BYTES: usize = 4;
 /// The buffer for frames of ordinary size.
 const READ_BYTES: usize = 64 << 10;
 /// The buffer after a large frame, because more of them usually follow.
@@ -33,12 +36,6 @@ const COPIED_PER_STEP: usize = 256 << 10;
 const ALIVE: u8 = 253;
 /// How often a sender without anything else to send shows that it is there.
 pub const ALIVE_EVERY: Duration = Duration::from_millis(500);
-/// How long the other end may send nothing. TCP alone notices a dead connection only when it has
-/// something to send, and then tries again at intervals of up to two minutes.
-const SILENT_MAX: Duration = Duration::from_secs(3);
-
-/// How long the other end may take no bytes at all.
-const SEND_WITHIN: Duration = Duration::from_secs(5);
 
 /// A frame that has arrived.
 #[derive(Debug, Clone)]
@@ -66,15 +63,23 @@ impl Frames {
     pub fn push(&mut self, kind: u8, head: &[u8], rest: &[Buf]) {
         let length = head.len() + rest.iter().map(|part| part.len()).sum::<usize>();
         assert!(length <= FRAME_BYTES_MAX, "a frame of {length} bytes");
-        self.bytes += HEADER_BYTES + length;
+        self.bytes += HEADER_BYTES + length + CHECKSUM_BYTES;
+        let start = self.open.len();
         let length = u32::try_from(length).expect("it is below the limit");
         self.open.extend_from_slice(&length.to_le_bytes());
         self.open.push(kind);
         self.open.extend_from_slice(head);
+        let mut checksum = crc32fast::Hasher::new();
+        checksum.update(&self.open[start..]);
+        for part in rest {
+            checksum.update(part);
+        }
         if !rest.is_empty() {
             self.slices.push(std::mem::take(&mut self.open).into());
             self.slices.extend_from_slice(rest);
         }
+        self.open
+            .extend_from_slice(&checksum.finalize().to_le_bytes());
     }
 
     /// Adds a frame that only shows that the sender is there.
@@ -92,13 +97,16 @@ impl Frames {
     /// # Errors
     /// The kernel's error, or [`io::ErrorKind::TimedOut`] if the other end takes nothing for too
     /// long. Any part may have been sent.
-    pub async fn send(mut self, stream: &Stream) -> io::Result<()> {
+    pub async fn send(mut self, stream: &PeerStream) -> io::Result<()> {
         if !self.open.is_empty() {
             self.slices.push(self.open.into());
         }
         let mut written = Written::default();
         while !written.all(&self.slices) {
-            let some = timeout(SEND_WITHIN, stream.write(&self.slices, &mut written));
+            let some = timeout(
+                stream.timeouts().silence,
+                stream.write(&self.slices, &mut written),
+            );
             some.await.map_err(|_| io::ErrorKind::TimedOut)??;
         }
         Ok(())
@@ -112,7 +120,7 @@ impl Frames {
 ///
 /// # Panics
 /// If the body is larger than [`FRAME_BYTES_MAX`].
-pub async fn send_frame(stream: &Stream, kind: u8, body: &[Buf]) -> io::Result<()> {
+pub async fn send_frame(stream: &PeerStream, kind: u8, body: &[Buf]) -> io::Result<()> {
     let mut frames = Frames::default();
     frames.push(kind, &[], body);
     frames.send(stream).await
@@ -120,7 +128,7 @@ pub async fn send_frame(stream: &Stream, kind: u8, body: &[Buf]) -> io::Result<(
 
 /// Shows the other end that this one is there, until the connection ends. Nothing else may be sent
 /// on the connection.
-pub async fn show_life(stream: &Stream) {
+pub async fn show_life(stream: &PeerStream) {
     loop {
         let mut frames = Frames::default();
         frames.push_alive();
@@ -133,7 +141,7 @@ pub async fn show_life(stream: &Stream) {
 
 /// Splits the bytes of a connection into frames.
 pub struct FrameReader {
-    stream: Stream,
+    stream: PeerStream,
     /// Lost if a read is cancelled. Then the connection must not be used any more.
     buf: Option<BufMut>,
     /// The size of the next buffer.
@@ -142,7 +150,7 @@ pub struct FrameReader {
 
 impl FrameReader {
     /// Reads from the beginning of a connection.
-    pub fn new(stream: Stream) -> FrameReader {
+    pub fn new(stream: PeerStream) -> FrameReader {
         FrameReader {
             stream,
             buf: None,
@@ -156,18 +164,24 @@ impl FrameReader {
     /// # Errors
     /// [`io::ErrorKind::TimedOut`] if it takes too long, and those of [`FrameReader::next`].
     pub async fn first(&mut self) -> io::Result<Frame> {
-        let first = timeout(FIRST_WITHIN, self.read_frame(FIRST_BYTES_MAX, None)).await;
+        let first = timeout(
+            self.stream.timeouts().silence,
+            self.read_frame(FIRST_BYTES_MAX, None),
+        )
+        .await;
         first.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
     }
 
-    /// Reads the next frame of a connection whose other end shows regularly that it is there.
+    /// Reads the next frame of a connection whose other end shows regularly that it is there. TCP
+    /// alone notices a dead connection only when it has something to send, and then after minutes.
     ///
     /// # Errors
-    /// [`io::ErrorKind::TimedOut`] after [`SILENT_MAX`] without a byte, and those of
+    /// [`io::ErrorKind::TimedOut`] after too long without a byte, and those of
     /// [`FrameReader::next`].
     pub async fn next_of_living(&mut self) -> io::Result<Frame> {
         loop {
-            let frame = self.read_frame(FRAME_BYTES_MAX, Some(SILENT_MAX)).await?;
+            let silence = self.stream.timeouts().silence;
+            let frame = self.read_frame(FRAME_BYTES_MAX, Some(silence)).await?;
             if frame.kind != ALIVE {
                 return Ok(frame);
             }
@@ -178,7 +192,7 @@ impl FrameReader {
     ///
     /// # Errors
     /// [`io::ErrorKind::UnexpectedEof`] at the end of the connection, `InvalidData` for a length
-    /// above [`FRAME_BYTES_MAX`], or the kernel's error.
+    /// above [`FRAME_BYTES_MAX`] or a wrong checksum, or the kernel's error.
     pub async fn next(&mut self) -> io::Result<Frame> {
         self.read_frame(FRAME_BYTES_MAX, None).await
     }
@@ -198,16 +212,25 @@ impl FrameReader {
                     let what = format!("a frame of {length} bytes is above {bytes_max}");
                     return Err(io::Error::new(io::ErrorKind::InvalidData, what));
                 }
-                wanted += length;
+                wanted += length + CHECKSUM_BYTES;
                 let is_large = wanted > READ_BYTES / 2;
                 self.read_bytes = if is_large { BULK_BYTES } else { READ_BYTES };
                 if buf.len() >= wanted {
                     let frame = buf.split_to(wanted);
                     // An empty rest would keep the whole buffer allocated.
                     self.buf = Some(buf).filter(|rest| !rest.is_empty());
+                    let end = wanted - CHECKSUM_BYTES;
+                    if frame[end..] != crc32fast::hash(&frame[..end]).to_le_bytes() {
+                        let peer = self.stream.peer_addr().ok();
+                        tracing::warn!(
+                            ?peer,
+                            "a frame of another node does not match its checksum; check the network and the memory of both"
+                        );
+                        return Err(io::ErrorKind::InvalidData.into());
+                    }
                     return Ok(Frame {
                         kind,
-                        body: frame.slice(HEADER_BYTES..wanted),
+                        body: frame.slice(HEADER_BYTES..end),
                     });
                 }
             }

@@ -8,14 +8,13 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use streambus_shards::sync::{Notify, either};
-use streambus_shards::{Buf, Stream, sleep, spawn};
+use streambus_shards::{Buf, sleep, spawn};
 
+use super::Network;
 use super::frames::{ALIVE_EVERY, FrameReader, Frames};
 
 /// The kind of the first frame on each connection.
 pub(super) const HELLO: u8 = 0;
-/// How long a connection may take to open.
-const CONNECT_WITHIN: Duration = Duration::from_secs(1);
 /// How long to wait after a failure.
 const RETRY_AFTER: Duration = Duration::from_millis(50);
 /// The most frames and bytes that wait for the connection. Further frames are dropped, as all are
@@ -25,6 +24,7 @@ const BYTES_MAX: usize = 64 << 20;
 
 /// The frames for one node.
 pub(super) struct Link {
+    network: Rc<Network>,
     waiting: RefCell<VecDeque<(u8, Buf)>>,
     waiting_bytes: Cell<usize>,
     came: Notify,
@@ -35,8 +35,9 @@ pub(super) struct Link {
 
 impl Link {
     /// Sends frames to this address until the last reference is dropped.
-    pub(super) fn open(to: &str, hello: Buf) -> Rc<Link> {
+    pub(super) fn open(network: &Rc<Network>, to: &str, hello: Buf) -> Rc<Link> {
         let link = Rc::new(Link {
+            network: Rc::clone(network),
             waiting: RefCell::default(),
             waiting_bytes: Cell::new(0),
             came: Notify::new(),
@@ -118,7 +119,7 @@ async fn keep_sending(link: Weak<Link>, to: String, hello: Buf) {
 
 /// Sends until the connection fails.
 async fn connect_and_send(link: &Link, to: &str, hello: &Buf) -> io::Error {
-    let connected = Stream::connect_to(to, CONNECT_WITHIN).await;
+    let connected = link.network.connect(to).await;
     let is_refused = |failed: &io::Error| failed.kind() == io::ErrorKind::ConnectionRefused;
     link.has_ended
         .set(connected.as_ref().is_err_and(is_refused));

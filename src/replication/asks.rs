@@ -14,18 +14,17 @@ use streambus_shards::{sleep, spawn, timeout};
 
 use super::follower::connect;
 use super::wire::{put_request, take_answer};
-use crate::peers::{ALIVE_EVERY, FrameReader, Frames};
+use crate::peers::{ALIVE_EVERY, FrameReader, Frames, Network};
 use crate::shard::Shard;
-use crate::shard::elsewhere::{Codes, CoreElsewhere, OtherNodes, Request};
+use crate::shard::elsewhere::{CoreElsewhere, OtherNodes, PartitionResults, Request};
 
-/// How long an answer may take. The caller then asks again, or has its client ask again.
-const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 /// How long to wait after a connection has ended.
 const RETRY_AFTER: Duration = Duration::from_millis(50);
 
 /// The requests of one core to all others.
 pub(super) struct Asks {
     shard: Rc<Shard>,
+    network: Rc<Network>,
     lines: RefCell<BTreeMap<CoreElsewhere, Rc<Line>>>,
 }
 
@@ -35,14 +34,15 @@ struct Line {
     waiting: RefCell<Frames>,
     came: Notify,
     /// Those that were not answered yet, by their numbers.
-    open: RefCell<FxHashMap<u64, Rc<Slot<Codes>>>>,
+    open: RefCell<FxHashMap<u64, Rc<Slot<PartitionResults>>>>,
     last: Cell<u64>,
 }
 
 impl Asks {
-    pub(super) fn new(shard: Rc<Shard>) -> Rc<Asks> {
+    pub(super) fn new(shard: Rc<Shard>, network: Rc<Network>) -> Rc<Asks> {
         Rc::new(Asks {
             shard,
+            network,
             lines: RefCell::default(),
         })
     }
@@ -53,6 +53,7 @@ impl Asks {
             let line = Rc::new(Line::default());
             spawn(keep_asking(
                 Rc::clone(&self.shard),
+                Rc::clone(&self.network),
                 core,
                 Rc::downgrade(&line),
             ))
@@ -64,7 +65,11 @@ impl Asks {
 }
 
 impl OtherNodes for Asks {
-    fn ask(&self, core: CoreElsewhere, request: Request) -> Pin<Box<dyn Future<Output = Codes>>> {
+    fn ask(
+        &self,
+        core: CoreElsewhere,
+        request: Request,
+    ) -> Pin<Box<dyn Future<Output = PartitionResults>>> {
         let line = self.line(core);
         let number = line.last.get() + 1;
         line.last.set(number);
@@ -72,35 +77,47 @@ impl OtherNodes for Asks {
         line.open.borrow_mut().insert(number, Rc::clone(&slot));
         put_request(&mut line.waiting.borrow_mut(), number, &request);
         line.came.notify_one();
+        // After this time the caller asks again, or has its client ask again.
+        let within = self.network.timeouts().request;
         Box::pin(async move {
-            let answer = timeout(ANSWER_WITHIN, slot.take()).await;
+            let answer = timeout(within, slot.take()).await;
             line.open.borrow_mut().remove(&number);
             answer.unwrap_or_default()
         })
     }
 }
 
-async fn keep_asking(shard: Rc<Shard>, core: CoreElsewhere, line: Weak<Line>) {
+async fn keep_asking(
+    shard: Rc<Shard>,
+    network: Rc<Network>,
+    core: CoreElsewhere,
+    line: Weak<Line>,
+) {
     while let Some(line) = line.upgrade() {
         while line.waiting.borrow().bytes() == 0 {
             line.came.notified().await;
         }
         // The callers learn that there is no answer, and ask again.
-        let _ = ask_until_it_ends(&shard, core, &line).await;
+        let _ = ask_until_it_ends(&shard, &network, core, &line).await;
         line.waiting.take();
         for slot in line.open.take().into_values() {
-            slot.fill(Codes::new());
+            slot.fill(PartitionResults::new());
         }
         sleep(RETRY_AFTER).await;
     }
 }
 
-async fn ask_until_it_ends(shard: &Shard, core: CoreElsewhere, line: &Line) -> io::Result<()> {
-    let stream = connect(shard, core).await?;
+async fn ask_until_it_ends(
+    shard: &Shard,
+    network: &Rc<Network>,
+    core: CoreElsewhere,
+    line: &Line,
+) -> io::Result<()> {
+    let stream = connect(shard, network, core).await?;
     let receiving = async {
         let mut reader = FrameReader::new(stream.clone());
         while let Ok(frame) = reader.next_of_living().await {
-            let Some((number, codes)) = take_answer(&frame) else {
+            let Some((number, results)) = take_answer(&frame) else {
                 tracing::warn!(
                     node = core.0.0,
                     kind = frame.kind,
@@ -110,7 +127,7 @@ async fn ask_until_it_ends(shard: &Shard, core: CoreElsewhere, line: &Line) -> i
             };
             // If it is gone, the answer was late.
             if let Some(slot) = line.open.borrow_mut().remove(&number) {
-                slot.fill(codes);
+                slot.fill(results);
             }
         }
     };
@@ -132,4 +149,53 @@ async fn ask_until_it_ends(shard: &Shard, core: CoreElsewhere, line: &Line) -> i
     either(receiving, sending).await;
     stream.shutdown();
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use streambus_metadata::{CLUSTER_ENDPOINT, Change, Endpoint, NodeId, Registration};
+    use streambus_settings::cluster::ClusterConfig;
+    use streambus_shards::{Listener, now};
+
+    use super::*;
+    use crate::peers::show_life;
+    use crate::peers::tests::network;
+    use crate::shard::tests::{absorb, on_a_core};
+
+    async fn stuck(shard: Rc<Shard>) {
+        let listener = Listener::bind(([10, 0, 0, 1], 7).into(), false).unwrap();
+        let _stuck = spawn(network().accept(listener, async |stream| show_life(&stream).await));
+        let endpoint = Endpoint {
+            name: CLUSTER_ENDPOINT.to_owned(),
+            host: "10.0.0.1".to_owned(),
+            port: 1,
+            core_ports: vec![7],
+        };
+        let registration = Registration {
+            lanes: 1,
+            listeners: vec![endpoint],
+            ..Registration::default()
+        };
+        let node = NodeId(1);
+        absorb(&shard, Change::NodeRegistered { node, registration });
+        let asks = Asks::new(shard, network());
+        for (request_timeout_ms, seconds) in [(8_000, 8), (1_000, 1)] {
+            asks.network.configure(&ClusterConfig {
+                request_timeout_ms,
+                ..ClusterConfig::default()
+            });
+            let began = now();
+            assert_eq!(
+                asks.ask((node, 0), Request::HighWatermarks(Vec::new()))
+                    .await,
+                []
+            );
+            assert_eq!(began.elapsed().as_secs(), seconds);
+        }
+    }
+
+    #[test]
+    fn requests_to_a_stuck_node_end_at_the_set_times() {
+        on_a_core(stuck);
+    }
 }

@@ -7,28 +7,26 @@ use std::time::Duration;
 
 use streambus_metadata::CLUSTER_ENDPOINT;
 use streambus_shards::sync::either;
-use streambus_shards::{Stream, sleep, timeout, yield_if_needed};
+use streambus_shards::{sleep, timeout, yield_if_needed};
 
 use super::wire::{Hello, put_report, take_news};
-use crate::peers::{ALIVE_EVERY, FrameReader, Frames};
+use crate::peers::{ALIVE_EVERY, FrameReader, Frames, Network, PeerStream};
 use crate::shard::Shard;
 use crate::shard::copies::Source;
 use crate::shard::elsewhere::CoreElsewhere;
 
-/// How long a connection may take to open.
-const CONNECT_WITHIN: Duration = Duration::from_secs(1);
 /// How long to wait after a connection has ended.
 const RETRY_AFTER: Duration = Duration::from_millis(50);
 
 /// Copies partitions from one core of another node, for as long as this core runs.
-pub(super) async fn copy_from(shard: Rc<Shard>, source: Source) {
+pub(super) async fn copy_from(shard: Rc<Shard>, network: Rc<Network>, source: Source) {
     loop {
         let came = source.outbox.came();
         if !shard.begin_again(&source).await {
             came.await;
             continue;
         }
-        if let Err(failed) = copy(&shard, &source).await {
+        if let Err(failed) = copy(&shard, &network, &source).await {
             tracing::debug!(node = source.node.0, core = source.core, error = %failed, "can't copy from a node now");
         }
         sleep(RETRY_AFTER).await;
@@ -36,7 +34,11 @@ pub(super) async fn copy_from(shard: Rc<Shard>, source: Source) {
 }
 
 /// Connects to a core of another node.
-pub(super) async fn connect(shard: &Shard, (node, core): CoreElsewhere) -> io::Result<Stream> {
+pub(super) async fn connect(
+    shard: &Shard,
+    network: &Rc<Network>,
+    (node, core): CoreElsewhere,
+) -> io::Result<PeerStream> {
     let (address, hello) = shard.image(|image| {
         let leader = image.registration(node);
         let listeners = leader.map(|leader| &*leader.listeners).unwrap_or_default();
@@ -55,8 +57,7 @@ pub(super) async fn connect(shard: &Shard, (node, core): CoreElsewhere) -> io::R
         (address, hello)
     });
     let address = address.ok_or(io::ErrorKind::AddrNotAvailable)?;
-    let stream = timeout(CONNECT_WITHIN, Stream::connect(address)).await;
-    let stream = stream.map_err(|_| io::ErrorKind::TimedOut)??;
+    let stream = network.connect(&address.to_string()).await?;
     let mut frames = Frames::default();
     hello.put(&mut frames);
     frames.send(&stream).await?;
@@ -64,8 +65,8 @@ pub(super) async fn connect(shard: &Shard, (node, core): CoreElsewhere) -> io::R
 }
 
 /// Copies over one connection until it ends.
-async fn copy(shard: &Rc<Shard>, source: &Source) -> io::Result<()> {
-    let stream = connect(shard, (source.node, source.core)).await?;
+async fn copy(shard: &Rc<Shard>, network: &Rc<Network>, source: &Source) -> io::Result<()> {
+    let stream = connect(shard, network, (source.node, source.core)).await?;
     let receiving = async {
         let mut reader = FrameReader::new(stream.clone());
         while let Ok(frame) = reader.next_of_living().await {

@@ -5,10 +5,10 @@ use std::io;
 use std::rc::Rc;
 
 use streambus_shards::sync::{Notify, either};
-use streambus_shards::{Stream, spawn, timeout, yield_if_needed};
+use streambus_shards::{spawn, timeout, yield_if_needed};
 
 use super::wire::{Hello, put_answer, put_news, take_report, take_request};
-use crate::peers::{ALIVE_EVERY, Frame, FrameReader, Frames};
+use crate::peers::{ALIVE_EVERY, Frame, FrameReader, Frames, PeerStream};
 use crate::shard::Shard;
 use crate::shard::copies::{Comparison, FollowingNode, NextNews, Outbox, Report};
 
@@ -22,7 +22,7 @@ const SEND_BYTES: usize = 256 << 10;
 const REQUESTS_MAX: usize = 10_000;
 
 /// Sends partitions to a core of another node, until the connection ends.
-pub(super) async fn serve(shard: Rc<Shard>, stream: Stream) {
+pub(super) async fn serve(shard: Rc<Shard>, stream: PeerStream) {
     let mut reader = FrameReader::new(stream.clone());
     let hello = match reader.first().await {
         Ok(frame) => Hello::take(&frame),
@@ -97,8 +97,8 @@ impl Connected {
             }
             let own = Rc::clone(self);
             spawn(async move {
-                let codes = own.shard.answer_elsewhere(request).await;
-                put_answer(&mut own.frames.borrow_mut(), number, &codes);
+                let results = own.shard.answer_elsewhere(request).await;
+                put_answer(&mut own.frames.borrow_mut(), number, &results);
                 own.outbox.wake();
             })
             .detach();
@@ -126,7 +126,7 @@ impl Connected {
     }
 
     /// Sends what is new for the other node, for as long as it takes it.
-    async fn send(&self, stream: &Stream) -> io::Result<()> {
+    async fn send(&self, stream: &PeerStream) -> io::Result<()> {
         let Connected { shard, outbox, .. } = self;
         loop {
             let came = outbox.came();
@@ -163,7 +163,7 @@ impl Connected {
         self.frames.borrow().bytes()
     }
 
-    async fn flush(&self, stream: &Stream) -> io::Result<()> {
+    async fn flush(&self, stream: &PeerStream) -> io::Result<()> {
         let frames = self.frames.take();
         self.were_taken.notify_all();
         self.shard

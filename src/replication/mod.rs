@@ -13,32 +13,50 @@ mod leader;
 mod wire;
 
 use std::rc::Rc;
+use std::time::Duration;
 
-use streambus_shards::{Listener, spawn};
+use streambus_shards::{Listener, sleep, spawn};
 
-use crate::peers::accept;
+use crate::peers::Network;
 use crate::shard::Shard;
 use crate::shard::elsewhere::OtherNodes;
+
+/// How often a core's network gets the present settings.
+const CONFIGURE_EVERY: Duration = Duration::from_secs(1);
 
 /// Copies partitions from other nodes and sends them to others, for as long as the core runs.
 /// The node must have registered.
 /// The result must be kept for as long.
-pub fn start(shard: &Rc<Shard>, listener: Listener) -> Rc<dyn OtherNodes> {
+pub fn start(shard: &Rc<Shard>, network: Rc<Network>, listener: Listener) -> Rc<dyn OtherNodes> {
+    spawn(keep_configuring(Rc::clone(shard), Rc::clone(&network))).detach();
     let leading = Rc::clone(shard);
-    spawn(accept(listener, move |stream| {
+    spawn(Rc::clone(&network).accept(listener, move |stream| {
         leader::serve(Rc::clone(&leading), stream)
     }))
     .detach();
-    let following = Rc::clone(shard);
+    let (following, calling) = (Rc::clone(shard), Rc::clone(&network));
     spawn(async move {
         loop {
             let source = following.next_source().await;
-            spawn(follower::copy_from(Rc::clone(&following), source)).detach();
+            spawn(follower::copy_from(
+                Rc::clone(&following),
+                Rc::clone(&calling),
+                source,
+            ))
+            .detach();
         }
     })
     .detach();
     spawn(Rc::clone(shard).keep_in_sync()).detach();
-    let nodes: Rc<dyn OtherNodes> = asks::Asks::new(Rc::clone(shard));
+    let nodes: Rc<dyn OtherNodes> = asks::Asks::new(Rc::clone(shard), network);
     shard.connect_nodes(&nodes);
     nodes
+}
+
+async fn keep_configuring(shard: Rc<Shard>, network: Rc<Network>) {
+    loop {
+        shard.image(|image| network.configure(&image.settings().cluster));
+        network.forget_unused();
+        sleep(CONFIGURE_EVERY).await;
+    }
 }

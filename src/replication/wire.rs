@@ -16,7 +16,7 @@ use streambus_rules::transactions::{Asker, ProducerIdAndEpoch, TopicPartition};
 use crate::peers::{Frame, Frames};
 use crate::shard::asks::MarkerPlace;
 use crate::shard::copies::{Comparison, Content, FollowingNode, News, Positions, Report};
-use crate::shard::elsewhere::{Codes, Markers, Request, TakesPart};
+use crate::shard::elsewhere::{Markers, PartitionResults, Request, TakesPart};
 
 const HELLO: u8 = 0;
 const COMPARE: u8 = 1;
@@ -28,6 +28,7 @@ const NOT_LED: u8 = 6;
 const TAKES_PART: u8 = 7;
 const WRITE_MARKERS: u8 = 8;
 const ANSWER: u8 = 9;
+const HIGH_WATERMARKS: u8 = 10;
 
 /// Who connects.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -65,20 +66,27 @@ impl Hello {
     }
 }
 
+fn put_key(out: &mut Vec<u8>, key: PartitionKey) {
+    out.extend_from_slice(&key.topic.0);
+    out.extend_from_slice(&key.index.to_le_bytes());
+}
+
+fn take_key(bytes: &mut Bytes<'_>) -> Option<PartitionKey> {
+    Some(PartitionKey {
+        topic: bytes.topic_id()?,
+        index: bytes.i32()?,
+    })
+}
+
 fn about(key: PartitionKey, leader_epoch: LeaderEpoch) -> Vec<u8> {
     let mut head = Vec::with_capacity(64);
-    head.extend_from_slice(&key.topic.0);
-    head.extend_from_slice(&key.index.to_le_bytes());
+    put_key(&mut head, key);
     head.extend_from_slice(&leader_epoch.0.to_le_bytes());
     head
 }
 
 fn take_about(bytes: &mut Bytes<'_>) -> Option<(PartitionKey, LeaderEpoch)> {
-    let key = PartitionKey {
-        topic: bytes.topic_id()?,
-        index: bytes.i32()?,
-    };
-    Some((key, LeaderEpoch(bytes.i32()?)))
+    Some((take_key(bytes)?, LeaderEpoch(bytes.i32()?)))
 }
 
 fn put_offset(out: &mut Vec<u8>, offset: Offset) {
@@ -234,13 +242,16 @@ pub(super) fn put_request(frames: &mut Frames, number: u64, request: &Request) {
             put_bytes(&mut head, &batch);
             head.push(u8::from(*epoch_is_new));
             put_many(&mut head, places.iter(), |out, place| {
-                out.extend_from_slice(&place.key.topic.0);
-                out.extend_from_slice(&place.key.index.to_le_bytes());
+                put_key(out, place.key);
                 put_option(out, place.leader_epoch, |out, epoch| {
                     out.extend_from_slice(&epoch.0.to_le_bytes());
                 });
             });
             frames.push(WRITE_MARKERS, &head, &[]);
+        }
+        Request::HighWatermarks(keys) => {
+            put_many(&mut head, keys.iter(), |out, key| put_key(out, *key));
+            frames.push(HIGH_WATERMARKS, &head, &[]);
         }
     }
 }
@@ -262,6 +273,7 @@ pub(super) fn take_request(frame: &Frame) -> Option<(u64, Request)> {
             },
             asker: ASKERS.get(usize::from(bytes.u8()?))?(bytes.i16()?),
         }),
+        HIGH_WATERMARKS => Request::HighWatermarks(bytes.many(take_key)?),
         WRITE_MARKERS => {
             let batch = BatchView::whole(bytes.bytes()?).ok()?;
             Request::WriteMarkers(Markers {
@@ -283,35 +295,35 @@ pub(super) fn take_request(frame: &Frame) -> Option<(u64, Request)> {
 
 fn take_place(bytes: &mut Bytes<'_>) -> Option<MarkerPlace> {
     Some(MarkerPlace {
-        key: PartitionKey {
-            topic: bytes.topic_id()?,
-            index: bytes.i32()?,
-        },
+        key: take_key(bytes)?,
         leader_epoch: bytes.option(|bytes| bytes.i32().map(LeaderEpoch))?,
     })
 }
 
-pub(super) fn put_answer(frames: &mut Frames, number: u64, codes: &Codes) {
+pub(super) fn put_answer(frames: &mut Frames, number: u64, results: &PartitionResults) {
     let mut head = number.to_le_bytes().to_vec();
-    put_many(&mut head, codes.iter(), |out, code| {
-        let code = i16::from(code.err().unwrap_or_default());
+    put_many(&mut head, results.iter(), |out, result| {
+        let code = i16::from(result.err().unwrap_or_default());
         out.extend_from_slice(&code.to_le_bytes());
+        if let Ok(offset) = result {
+            put_option(out, *offset, put_offset);
+        }
     });
     frames.push(ANSWER, &head, &[]);
 }
 
 /// An answer with the number of its request. `None` if the frame is malformed.
-pub(super) fn take_answer(frame: &Frame) -> Option<(u64, Codes)> {
+pub(super) fn take_answer(frame: &Frame) -> Option<(u64, PartitionResults)> {
     let mut bytes = Bytes(&frame.body);
     let number = bytes.u64()?;
-    let codes = bytes.many(|bytes| {
+    let results = bytes.many(|bytes| {
         Some(match ErrorCode::from_i16(bytes.i16()?) {
-            ErrorCode::None => Ok(()),
+            ErrorCode::None => Ok(bytes.option(take_offset)?),
             code => Err(code),
         })
     })?;
     bytes.end().filter(|()| frame.kind == ANSWER)?;
-    Some((number, codes))
+    Some((number, results))
 }
 
 #[cfg(test)]
@@ -322,6 +334,7 @@ mod tests {
 
     use super::*;
     use crate::peers::FrameReader;
+    use crate::peers::tests::peer;
 
     const KEY: PartitionKey = PartitionKey {
         topic: TopicId([7; 16]),
@@ -337,9 +350,9 @@ mod tests {
             let address = listener.local_addr().unwrap();
             let sending = streambus_shards::spawn(async move {
                 let stream = streambus_shards::Stream::connect(address).await.unwrap();
-                frames.send(&stream).await.unwrap();
+                frames.send(&peer(stream)).await.unwrap();
             });
-            let mut reader = FrameReader::new(listener.accept().await.unwrap());
+            let mut reader = FrameReader::new(peer(listener.accept().await.unwrap()));
             for _ in 0..count {
                 told.send(reader.next().await.unwrap()).unwrap();
             }
@@ -405,7 +418,7 @@ mod tests {
         askers
             .map(takes_part)
             .into_iter()
-            .chain([markers])
+            .chain([markers, Request::HighWatermarks(vec![KEY])])
             .collect()
     }
 
@@ -420,8 +433,12 @@ mod tests {
         for (number, request) in (0..).zip(&requests) {
             put_request(&mut frames, number, request);
         }
-        let codes = vec![Ok(()), Err(ErrorCode::NotLeaderOrFollower)];
-        put_answer(&mut frames, 6, &codes);
+        let results = vec![
+            Ok(None),
+            Ok(Some(Offset(7))),
+            Err(ErrorCode::NotLeaderOrFollower),
+        ];
+        put_answer(&mut frames, 6, &results);
         let content = Content::Batches {
             from: Offset(1),
             positions: Positions::default(),
@@ -443,7 +460,7 @@ mod tests {
         for (number, request) in (0..).zip(requests) {
             assert_eq!(take_request(next.next().unwrap()), Some((number, request)));
         }
-        assert_eq!(take_answer(next.next().unwrap()), Some((6, codes)));
+        assert_eq!(take_answer(next.next().unwrap()), Some((6, results)));
         let news = take_news(next.next().unwrap()).unwrap();
         let Content::Batches { from, batches, .. } = news.content else {
             panic!("{news:?}");

@@ -19,6 +19,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod breaker;
 pub mod deletions;
 pub mod groups;
 pub mod lease;

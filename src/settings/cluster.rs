@@ -15,6 +15,8 @@ const ADDRESS_BYTES_MAX: usize = 259;
 pub const MAINTENANCE: &str = "node.maintenance";
 /// The broker setting by which the controller takes work from a node.
 pub const SLOW_DISK: &str = "node.slow.disk";
+/// The broker setting that keeps the controller from giving a node a vote.
+pub const NO_VOTE: &str = "node.no.vote";
 
 /// States of one node. They are settings, so that Kafka's tools can show and change them.
 pub(crate) const STATES: &[Setting] = &[
@@ -26,6 +28,13 @@ pub(crate) const STATES: &[Setting] = &[
         &[SLOW_DISK],
         "Set by the controller while the disk of this node is full, or much slower than the others. Its copies leave the in-sync sets that can spare them.",
     ),
+    Setting {
+        effect: Tested("an_operator_chooses_the_voters"),
+        ..state(
+            &[NO_VOTE],
+            "Whether this node gets no vote by itself. Set when an operator removes it from the voters.",
+        )
+    },
 ];
 
 const fn state(names: &'static [&'static str], description: &'static str) -> Setting {
@@ -52,6 +61,9 @@ section! {
         /// there.
         seeds: TextList = TextList(Vec::new()), Any, File,
             Tested("three_nodes_make_one_cluster");
+        /// How long a node without a cluster waits for seeds that do not answer. Then it ends.
+        seeds_timeout_ms: u64 = 300_000, Between(100, 86_400_000), File,
+            Tested("a_seed_that_is_not_there_ends_the_start");
         /// The most nodes that store the metadata and vote on it. More survive more failures, and
         /// make changes slower. Further nodes only receive the metadata.
         voters: usize = 3, Between(1, 9), File,
@@ -70,5 +82,24 @@ section! {
         /// of a node that was away.
         catch_up_bytes_per_second: i64 = i64::MAX, AtLeast(0), Cluster(&["leader.replication.throttled.rate"]),
             Tested("a_throttle_slows_a_move_and_no_producer");
+        /// How long it may take to open a connection to another node, with the greetings.
+        connect_timeout_ms: i32 = 1_000, Between(1_000, 60_000), Cluster(&["cluster.connect.timeout.ms"]),
+            Tested("a_node_that_does_not_greet_opens_the_breaker");
+        /// How long another node may send no bytes, or take none. Then its connection is replaced.
+        silence_timeout_ms: i32 = 3_000, Between(1_000, 600_000), Cluster(&["cluster.silence.timeout.ms"]),
+            Tested("a_timeout_changes_for_open_connections");
+        /// How long another node may take to answer a question about its partitions.
+        request_timeout_ms: i32 = 5_000, Between(500, 600_000), Cluster(&["cluster.request.timeout.ms"]),
+            Tested("requests_to_a_stuck_node_end_at_the_set_times");
+        /// How long a change of the metadata may wait for a controller, and for its answer.
+        command_timeout_ms: i32 = 10_000, Between(1_000, 600_000), Cluster(&["cluster.command.timeout.ms"]),
+            Tested("a_command_waits_for_a_controller_as_long_as_is_set");
+        /// After this many failed attempts in a row to connect to an address, its circuit breaker
+        /// opens: further attempts fail at once.
+        breaker_failures: i32 = 5, Between(1, 1_000_000), Cluster(&["cluster.breaker.failures"]),
+            Tested("a_node_that_does_not_greet_opens_the_breaker");
+        /// How long a circuit breaker stays open before one attempt may pass.
+        breaker_open_ms: i32 = 100, Between(10, 30_000), Cluster(&["cluster.breaker.open.ms"]),
+            Tested("a_node_that_does_not_greet_opens_the_breaker");
     }
 }

@@ -75,6 +75,13 @@ static GROUPS: LazyLock<ByName> = LazyLock::new(|| {
 const UNLISTED: &[&str] = &[
     cluster::MAINTENANCE,
     cluster::SLOW_DISK,
+    cluster::NO_VOTE,
+    "cluster.breaker.failures",
+    "cluster.breaker.open.ms",
+    "cluster.command.timeout.ms",
+    "cluster.connect.timeout.ms",
+    "cluster.request.timeout.ms",
+    "cluster.silence.timeout.ms",
     "follower.replication.throttled.rate",
     "leader.replication.throttled.rate",
     "replica.alter.log.dirs.io.max.bytes.per.second",

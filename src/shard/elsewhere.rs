@@ -1,5 +1,5 @@
-//! Asks the cores of other nodes about partitions that they lead. Transactions need this: their
-//! coordinator and their partitions may be on different nodes.
+//! Asks the cores of other nodes about partitions that they lead. Coordinators need this: the
+//! partitions of a transaction or a group may be on any node.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -7,13 +7,15 @@ use std::pin::Pin;
 use std::rc::{Rc, Weak};
 
 use streambus_proto::error_code::ErrorCode;
+use streambus_proto::ids::Offset;
 use streambus_proto::partition::PartitionKey;
+use streambus_rules::partition::Isolation;
 use streambus_rules::partition::producers::TransactionEnd;
 use streambus_rules::transactions::{Asker, ProducerIdAndEpoch, TopicPartition};
 use streambus_shards::spawn;
 
 use super::Shard;
-use super::asks::{MarkerOutcome, MarkerPlace};
+use super::asks::{FindOffset, LATEST, MarkerOutcome, MarkerPlace};
 use streambus_metadata::NodeId;
 
 /// A core of another node.
@@ -26,6 +28,8 @@ pub enum Request {
     TakesPart(TakesPart),
     /// To end a transaction in these partitions.
     WriteMarkers(Markers),
+    /// The high watermarks of these partitions.
+    HighWatermarks(Vec<PartitionKey>),
 }
 
 /// See [`Request::TakesPart`].
@@ -52,14 +56,19 @@ pub struct Markers {
     pub places: Vec<MarkerPlace>,
 }
 
-/// One result for each partition of a request. Empty if the other node did not answer.
-pub type Codes = Vec<Result<(), ErrorCode>>;
+/// One result for each partition of a request, with an offset if it asks for one. Empty if the
+/// other node did not answer.
+pub type PartitionResults = Vec<Result<Option<Offset>, ErrorCode>>;
 
 /// The connections to the other nodes. They use the shard, so the shard knows them only through
 /// this trait.
 pub trait OtherNodes {
     /// Sends a request to a core.
-    fn ask(&self, core: CoreElsewhere, request: Request) -> Pin<Box<dyn Future<Output = Codes>>>;
+    fn ask(
+        &self,
+        core: CoreElsewhere,
+        request: Request,
+    ) -> Pin<Box<dyn Future<Output = PartitionResults>>>;
 }
 
 impl Shard {
@@ -79,21 +88,49 @@ impl Shard {
     }
 
     /// Asks a core of another node. The result is empty if it did not answer.
-    pub(super) async fn ask_elsewhere(&self, core: CoreElsewhere, request: Request) -> Codes {
+    pub(super) async fn ask_elsewhere(
+        &self,
+        core: CoreElsewhere,
+        request: Request,
+    ) -> PartitionResults {
         let nodes = self.cluster.nodes.borrow().as_ref().and_then(Weak::upgrade);
         match nodes {
             Some(nodes) => nodes.ask(core, request).await,
-            None => Codes::new(),
+            None => PartitionResults::new(),
         }
     }
 
     /// Answers another node. Never asks a further one, so that two nodes that disagree on the
     /// leader do not ask each other forever.
-    pub async fn answer_elsewhere(self: &Rc<Self>, request: Request) -> Codes {
-        match request {
+    pub async fn answer_elsewhere(self: &Rc<Self>, request: Request) -> PartitionResults {
+        let results = match request {
             Request::TakesPart(question) => vec![self.takes_part_here(question).await],
             Request::WriteMarkers(markers) => self.write_markers_here(markers).await,
-        }
+            Request::HighWatermarks(keys) => return self.high_watermarks_here(keys).await,
+        };
+        results
+            .into_iter()
+            .map(|done| done.map(|()| None))
+            .collect()
+    }
+
+    async fn high_watermarks_here(self: &Rc<Self>, keys: Vec<PartitionKey>) -> PartitionResults {
+        let questions = keys.into_iter().map(|key| FindOffset {
+            key,
+            timestamp: LATEST,
+            isolation: Isolation::ReadUncommitted,
+            current_leader_epoch: -1,
+        });
+        let ends = self.ask_each(questions.collect()).await.into_iter();
+        ends.map(|end| Ok(Some(Offset(end?.offset)))).collect()
+    }
+
+    /// The high watermarks of partitions on any node. `None` for one whose leader does not answer.
+    pub async fn high_watermarks(self: &Rc<Self>, keys: &[PartitionKey]) -> Vec<Option<Offset>> {
+        let ends = self
+            .ask_leaders(keys, |key| *key, Request::HighWatermarks)
+            .await;
+        ends.into_iter().map(|end| end.ok().flatten()).collect()
     }
 
     /// Writes markers to partitions on any node. The results are in the order of the partitions.
@@ -107,33 +144,44 @@ impl Shard {
             epoch_is_new,
             places,
         } = markers;
-        let mut outcomes = vec![Err(ErrorCode::NotLeaderOrFollower); places.len()];
+        let request = |places| {
+            Request::WriteMarkers(Markers {
+                end,
+                epoch_is_new,
+                places,
+            })
+        };
+        let written = self.ask_leaders(&places, |place| place.key, request).await;
+        written.into_iter().map(|one| one.map(drop)).collect()
+    }
+
+    /// Sends each leader a request with its items. The results are in the order of the items.
+    async fn ask_leaders<T: Copy>(
+        self: &Rc<Self>,
+        items: &[T],
+        key: impl Fn(&T) -> PartitionKey,
+        request: impl Fn(Vec<T>) -> Request,
+    ) -> PartitionResults {
+        let mut outcomes = vec![Err(ErrorCode::NotLeaderOrFollower); items.len()];
         let mut by_core: BTreeMap<Option<CoreElsewhere>, Vec<usize>> = BTreeMap::new();
-        for (nth, place) in places.iter().enumerate() {
-            let core = self.led_elsewhere(place.key);
+        for (nth, item) in items.iter().enumerate() {
+            let core = self.led_elsewhere(key(item));
             by_core.entry(core).or_default().push(nth);
         }
         let mut asked = Vec::with_capacity(by_core.len());
         for (core, numbers) in by_core {
-            let markers = Markers {
-                end,
-                epoch_is_new,
-                places: numbers.iter().map(|nth| places[*nth]).collect(),
-            };
+            let request = request(numbers.iter().map(|nth| items[*nth]).collect());
             let shard = Rc::clone(self);
-            let written = spawn(async move {
+            let answer = spawn(async move {
                 match core {
-                    Some(core) => {
-                        let request = Request::WriteMarkers(markers);
-                        shard.ask_elsewhere(core, request).await
-                    }
-                    None => shard.write_markers_here(markers).await,
+                    Some(core) => shard.ask_elsewhere(core, request).await,
+                    None => shard.answer_elsewhere(request).await,
                 }
             });
-            asked.push((numbers, written));
+            asked.push((numbers, answer));
         }
-        for (numbers, written) in asked {
-            for (nth, outcome) in numbers.into_iter().zip(written.await) {
+        for (numbers, answer) in asked {
+            for (nth, outcome) in numbers.into_iter().zip(answer.await) {
                 outcomes[nth] = outcome;
             }
         }

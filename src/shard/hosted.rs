@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
 use streambus_ops::TopicMetrics;
+use streambus_planted as planted;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{LeaderEpoch, Offset, TopicId};
 use streambus_proto::partition::{LogEnds, PartitionKey};
@@ -174,6 +175,7 @@ impl Shard {
                 | Change::GroupConfigsSet { .. }
                 | Change::DeletedTopicsSet { .. }
                 | Change::ProducerIdsAllocated { .. }
+                | Change::VersionFinalized { .. }
                 // What these mean for partitions is in changes of their own.
                 | Change::NodeRegistered { .. }
                 | Change::NodeFenced { .. }
@@ -289,10 +291,13 @@ impl Shard {
         place: &PartitionPlace,
         role: Role,
     ) {
-        let is_same = std::mem::replace(&mut hosted.role, role) == role;
+        let mut is_same = std::mem::replace(&mut hosted.role, role) == role;
         if !is_same {
             hosted.partition.begin_epoch(role.epoch());
             hosted.waiters.wake_all();
+        }
+        if planted::on("count-positions-of-an-older-epoch") {
+            is_same |= hosted.is_led();
         }
         match &mut hosted.copies {
             Copies::Led(led) if is_same && place.replicas.len() > 1 => {

@@ -40,6 +40,10 @@ impl Lanes {
         self.by_number.values()
     }
 
+    pub(super) fn numbers(&self) -> impl Iterator<Item = u16> {
+        self.by_number.keys().copied()
+    }
+
     /// A lane begins to drop a partition.
     pub(super) fn begin_dropping(&self, key: PartitionKey) {
         self.dropping.borrow_mut().insert(key);

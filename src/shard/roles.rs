@@ -32,7 +32,8 @@ pub(super) enum Role {
 impl Role {
     /// The role of `node` for the partition at this place. `None` if the node has no replica of it.
     pub(super) fn of(node: NodeId, place: &PartitionPlace) -> Option<Role> {
-        if place.leader == node {
+        // Without a copy in sync, the last leader waits for an election as the others do.
+        if place.leader == node && !place.in_sync.is_empty() {
             Some(Role::Leader(place.leader_epoch))
         } else if place.lane_on(node).is_some() {
             Some(Role::Follower(place.leader_epoch, place.leader))

@@ -17,8 +17,8 @@ use streambus_proto::records::{
     BatchBuilder, BatchView, Codec, ControlKind, EndTransactionMarker, NewRecord,
 };
 use streambus_rules::lease::Lease;
-use streambus_rules::partition::Isolation;
 use streambus_rules::partition::producers::TransactionEnd;
+use streambus_rules::partition::{Isolation, LogTail};
 use streambus_shards::probe::thread_cpu_time;
 use streambus_shards::sim::{Simulation, run};
 use streambus_shards::{Buf, MeshSeed, mesh_seeds, sleep, spawn, timeout, wall_ms};
@@ -28,6 +28,7 @@ use super::asks::{
     Acks, AnyAnswer, AnyAsk, AppendItem, AppendOrigin, AppendRefusal, AwaitItem,
     CoordinatorRequest, HasStarted, MarkerPlace, ReadFrom, ReadItem,
 };
+use super::copies::{Comparison, FollowingNode};
 use super::elsewhere::Markers;
 use super::{Handled, LeaderLog, LeadershipObserver, OpenedLane, Shard, Space};
 use streambus_metadata::{
@@ -667,6 +668,80 @@ async fn aborted(shard: &Rc<Shard>, key: PartitionKey) -> Vec<(i64, i64)> {
         found.extend(aborted.map(|one| (one.producer_id.0, one.first_offset.0)));
         from = read.next_offset;
     }
+}
+
+/// Fails unless `test` passes, and fails with this planted bug.
+pub(crate) fn catches(bug: &'static str, test: fn()) {
+    test();
+    streambus_planted::plant(Some(bug));
+    let ended = std::panic::catch_unwind(test);
+    streambus_planted::plant(None);
+    assert!(ended.is_err(), "{bug} is not caught");
+}
+
+/// Lets node 0 lead a partition with three copies, of which these are in sync.
+pub(crate) fn lead(shard: &Rc<Shard>, key: PartitionKey, leader_epoch: i32, in_sync: &[u16]) {
+    let (id, index) = (key.topic, key.index);
+    let before = shard.image(|image| image.topic_by_id(id)?.partition(index).cloned());
+    let place = PartitionPlace {
+        leader_epoch: LeaderEpoch(leader_epoch),
+        partition_epoch: before.unwrap().partition_epoch + 1,
+        in_sync: in_sync.iter().copied().map(NodeId).collect(),
+        ..place_on(&[0, 1, 2])
+    };
+    absorb(shard, Change::PartitionChanged { id, index, place });
+}
+
+/// A partition with one record of leader epoch 3, which only this node has.
+pub(super) async fn uncommitted(shard: &Rc<Shard>) -> PartitionKey {
+    let log = log(shard);
+    lead(shard, log.key(), 3, &[0, 1, 2]);
+    log.append(batch(&["a"])).await.unwrap();
+    sleep(Duration::from_secs(1)).await;
+    log.key()
+}
+
+async fn older_positions(shard: Rc<Shard>) {
+    let key = uncommitted(&shard).await;
+    let outbox = Rc::default();
+    let report = |leader_epoch| {
+        let follower = FollowingNode {
+            node: NodeId(1),
+            broker_epoch: 0,
+        };
+        let tail = LogTail {
+            end: Offset(1),
+            epoch: Some(LeaderEpoch(3)),
+        };
+        shard.compare(
+            &outbox,
+            follower,
+            &Comparison {
+                key,
+                leader_epoch,
+                tail,
+            },
+        );
+        shard.copied(&outbox, key, leader_epoch, (Offset(0), Offset(1)));
+        shard
+            .partitions
+            .get(key)
+            .unwrap()
+            .partition
+            .high_watermark()
+    };
+    assert_eq!(report(LeaderEpoch(3)), Offset(0), "node 2 lacks the record");
+    // Node 2 has led in between, so node 1 may have removed the record.
+    lead(&shard, key, 5, &[0, 1]);
+    assert_eq!(report(LeaderEpoch(3)), Offset(0));
+    assert_eq!(report(LeaderEpoch(5)), Offset(1));
+}
+
+#[test]
+fn positions_of_an_older_leader_epoch_do_not_count() {
+    catches("count-positions-of-an-older-epoch", || {
+        on_a_core(older_positions);
+    });
 }
 
 async fn marker_in_line(shard: Rc<Shard>) {

@@ -200,7 +200,7 @@ impl Shard {
         let answer = match elsewhere {
             Some(core) => {
                 let codes = self.ask_elsewhere(core, Request::TakesPart(question)).await;
-                let answer = codes.first().copied();
+                let answer = codes.first().map(|result| result.map(drop));
                 answer.unwrap_or_else(|| Err(Refusal::StillCompleting.code(asker)))
             }
             None => self.takes_part_here(question).await,

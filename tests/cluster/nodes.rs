@@ -6,6 +6,7 @@ use std::path::Path;
 use std::thread;
 
 use crate::cli::good;
+use crate::groups::assert_row;
 use crate::listeners::{counter, scrape};
 use crate::process::{Broker, eventually, refused};
 
@@ -260,4 +261,75 @@ fn a_node_that_was_replaced_ends() {
     let (ended, said) = refused(&data.join("2"), &settings);
     assert_eq!(ended.status.code(), Some(1));
     assert!(said.contains("choose an empty directory"), "{said}");
+}
+
+#[test]
+fn an_operator_chooses_the_voters() {
+    // Proves both commands with their refusals, and that no command leaves the voters without a
+    // majority. Also the commands of an upgrade.
+    let home = tempfile::tempdir().unwrap();
+    let [one, _two, dead] = start_all(home.path(), free_ports());
+    let run = |line: &str| crate::cli::run(one.core, &line.split(' ').collect::<Vec<_>>(), b"");
+    let says = |line: &str, part: &str| eventually(line, || run(line).errors.contains(part));
+    says("cluster upgrade finalize", "the cluster has version 1");
+    says("cluster maintenance 1", "leads no partitions");
+    eventually("another node is the controller", || {
+        let roles = listed(&one, 1);
+        roles[0] == "controller" || roles[2] == "controller"
+    });
+    says("cluster remove-voter 1", "is an observer");
+    says("cluster remove-voter 1", "is not a voter");
+    assert_eq!(listed(&one, 1)[1], "observer");
+    says("cluster add-voter 1", "is a voter");
+    says("cluster add-voter 1", "a voter already");
+    dead.kill();
+    eventually(
+        "the first node is the controller, and the last is down",
+        || listed(&one, 1)[0] == "controller" && listed(&one, 2)[2] == "down",
+    );
+    says("cluster remove-voter 0", "is the controller");
+    says("cluster remove-voter 1", "only 1 of 2 voters would run");
+    says("cluster remove-voter 2", "is an observer");
+    says("cluster add-voter 2", "start it first");
+    let status = run("cluster upgrade status").out;
+    assert_row(&status, &["0", "1", "1", "1"]);
+    assert_row(&status, &["2", "-", "-", "-"]);
+}
+
+#[test]
+fn the_lag_of_a_group_includes_partitions_on_other_nodes() {
+    let home = tempfile::tempdir().unwrap();
+    let nodes = start_all(home.path(), free_ports());
+    let run = |line: &str, input| good(nodes[0].core, &line.split(' ').collect::<Vec<_>>(), input);
+    eventually("all run", || listed(&nodes[0], 2) == ["running"; 3]);
+    run("topic create lines -p 3 -r 1", b"" as &[u8]);
+    for partition in 0..3 {
+        run(
+            &format!("topic produce lines --partition {partition}"),
+            b"a",
+        );
+    }
+    run("group seek readers --to=earliest --topic=lines", b"");
+    eventually("the coordinator shows all three records", || {
+        nodes
+            .iter()
+            .any(|node| counter(&scrape(node.admin), "streambus_group_lag_sum") == 3)
+    });
+}
+
+#[test]
+fn a_seed_that_is_not_there_ends_the_start() {
+    let home = tempfile::tempdir().unwrap();
+    let own = format!("127.0.0.1:{}", free_ports()[0]);
+    let settings = [
+        ("STREAMBUS_CLUSTER__ADDRESS", &*own),
+        ("STREAMBUS_CLUSTER__SEEDS", &format!("{own},127.0.0.1:1")),
+        ("STREAMBUS_CLUSTER__SEEDS_TIMEOUT_MS", "100"),
+    ];
+    let (ended, said) = refused(home.path(), &settings);
+    assert_eq!(ended.status.code(), Some(1));
+    assert!(
+        said.contains("127.0.0.1:1") && said.contains("start all seeds"),
+        "{said}"
+    );
 }

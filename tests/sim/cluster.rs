@@ -1,6 +1,6 @@
 //! Brokers in the simulated world: each node a host with a disk, running the code that ships.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use streambus::node::{Prepared, Start, Surroundings, prepare, run_core, take_listeners};
 use streambus::shard::asks::{AnyAnswer, AnyAsk};
-use streambus_metadata::Image;
+use streambus_metadata::{Image, Versions};
 use streambus_ops::{Health, Registry, State};
 use streambus_settings::node::{Advertise, ListenerConfig};
 use streambus_settings::{Config, TextList};
@@ -40,6 +40,7 @@ pub struct Node {
     config: RefCell<Config>,
     /// The latest life's process, and how far it came.
     life: RefCell<Option<Life>>,
+    versions: Cell<Versions>,
     images: Images,
 }
 
@@ -101,6 +102,7 @@ impl Node {
             world: world.clone(),
             config: RefCell::new(config(address, u32::from(id))),
             life: RefCell::default(),
+            versions: Cell::new(Versions::OWN),
             images: Images::default(),
         }
     }
@@ -167,13 +169,18 @@ impl Node {
         change(&mut self.config.borrow_mut());
     }
 
+    /// Plays a release that knows these versions, from the next start on.
+    pub fn install(&self, oldest: u8, newest: u8) {
+        self.versions.set(Versions { oldest, newest });
+    }
+
     /// Starts the broker's process.
     ///
     /// # Panics
     /// If it runs.
     pub fn start(&self) {
         let config = self.config.borrow().clone();
-        let cores = config.node.cores;
+        let (cores, versions) = (config.node.cores, self.versions.get());
         let health = Arc::new(Health::new(cores));
         let beginning = Rc::new(Beginning::default());
         let told = Arc::clone(&health);
@@ -183,7 +190,7 @@ impl Node {
             let (health, images) = (Arc::clone(&told), Arc::clone(&images));
             async move {
                 if context.core.0 == 0 {
-                    begin(config, cores, health, images, &beginning).await;
+                    begin(config, versions, health, images, &beginning).await;
                 }
                 let start = await_start(&beginning).await;
                 if let Err(failed) = run_core(start, context).await {
@@ -271,12 +278,14 @@ impl Node {
 
 async fn begin(
     config: Config,
-    cores: usize,
+    versions: Versions,
     health: Arc<Health>,
     images: Images,
     beginning: &Beginning,
 ) {
+    let cores = config.node.cores;
     let around = Surroundings {
+        versions,
         registry: Registry::new(),
         health,
         admin: None,

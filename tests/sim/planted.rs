@@ -80,7 +80,7 @@ const fn bug_of_clusters(name: &'static str, breaks: Rule, within: u64) -> Bug {
 }
 
 /// Every bug there is.
-pub const BUGS: [Bug; 36] = [
+pub const BUGS: [Bug; 37] = [
     bug("acknowledge-before-sync", Rule::LostWrite, 100),
     bug("skip-wal-crc", Rule::Garbage, 400),
     bug_of_decay("skip-table-crc", Rule::Garbage, 40),
@@ -116,6 +116,7 @@ pub const BUGS: [Bug; 36] = [
     bug_of_clusters("shrink-without-the-controller", Rule::TwoValues, 300),
     bug_of_clusters("cut-repeats-aborted", Rule::Garbage, 300),
     bug_of_clusters("lease-never-ends", Rule::HighWatermark, 300),
+    bug_of_clusters("keep-a-deleted-topic", Rule::Metadata, 300),
     bug_of_clusters("snapshot-misses-a-delta", Rule::Metadata, 300),
 ];
 

@@ -4,6 +4,8 @@ mod decommission;
 mod health;
 mod info;
 mod maintenance;
+mod upgrade;
+mod voters;
 
 use argh::FromArgs;
 
@@ -26,6 +28,9 @@ enum ClusterVerb {
     Maintenance(maintenance::Maintenance),
     Recommission(maintenance::Recommission),
     Remove(decommission::Remove),
+    AddVoter(voters::AddVoter),
+    RemoveVoter(voters::RemoveVoter),
+    Upgrade(upgrade::Upgrade),
 }
 
 impl ClusterCommand {
@@ -41,6 +46,9 @@ impl ClusterCommand {
             ClusterVerb::Maintenance(maintenance) => maintenance.run().map(|()| true),
             ClusterVerb::Recommission(recommission) => recommission.run().map(|()| true),
             ClusterVerb::Remove(remove) => remove.run().map(|()| true),
+            ClusterVerb::AddVoter(add) => add.run().map(|()| true),
+            ClusterVerb::RemoveVoter(remove) => remove.run().map(|()| true),
+            ClusterVerb::Upgrade(upgrade) => upgrade.run().map(|()| true),
         }
     }
 }

@@ -110,6 +110,7 @@ fn every_family_has_a_series_from_the_start() {
     lags.begin("billing");
     lags.add(&"orders".into(), 0, 1);
     core.groups.show(lags);
+    crate::BreakerMetrics::new(&registry, 0);
     let config = OpsConfig {
         admin_address: Some(([127, 0, 0, 1], 0).into()),
     };

@@ -107,6 +107,8 @@ requests! {
     ShareGroupDescribe: ShareGroupDescribeRequest<'_> => ShareGroupDescribeResponse<'f>;
     ShareFetch: ShareFetchRequest<'_> => ShareFetchResponse<'f>;
     ShareAcknowledge: ShareAcknowledgeRequest<'_> => ShareAcknowledgeResponse<'f>;
+    AddRaftVoter: AddRaftVoterRequest<'_> => AddRaftVoterResponse<'f>;
+    RemoveRaftVoter: RemoveRaftVoterRequest<'_> => RemoveRaftVoterResponse<'f>;
     DescribeShareGroupOffsets: DescribeShareGroupOffsetsRequest<'_> => DescribeShareGroupOffsetsResponse<'f>;
     AlterShareGroupOffsets: AlterShareGroupOffsetsRequest<'_> => AlterShareGroupOffsetsResponse<'f>;
     DeleteShareGroupOffsets: DeleteShareGroupOffsetsRequest<'_> => DeleteShareGroupOffsetsResponse<'f>;

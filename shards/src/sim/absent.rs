@@ -36,6 +36,9 @@ pub(crate) mod world {
         pub(crate) fn spawn<T>(&self, _: Option<Queue>, _: impl Future<Output = T>) -> SimTask<T> {
             match *self {}
         }
+        pub(crate) fn spawn_thread(&self, _: impl Future<Output = ()>) {
+            match *self {}
+        }
         pub(crate) fn halt(&self, _: &str) {
             match *self {}
         }

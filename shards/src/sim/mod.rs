@@ -30,7 +30,7 @@ pub use host::{HostId, Kill, Running};
 pub use mutations::mutated;
 pub use network::NetworkFaults;
 pub use stream::Stream;
-pub use world::Failure;
+pub use world::{Failure, OTHER_THREADS};
 
 use crate::node::CoreContext;
 use crate::task::{Queue, Task};

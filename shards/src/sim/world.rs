@@ -14,6 +14,9 @@ use super::network::Network;
 use super::stream::{Stream, Streams, mix};
 use crate::task::Queue;
 
+/// The number of a host's core that runs what [`spawn_thread`](crate::spawn_thread) has started.
+pub const OTHER_THREADS: u16 = 256;
+
 /// One in this many calls of `yield_if_needed` finds that the task has used up its time.
 const YIELDS_ONE_IN: u64 = 4;
 
@@ -209,6 +212,15 @@ impl World {
     ) -> SimTask<T> {
         let queue = queue.unwrap_or_else(|| self.executor.queue());
         SimTask::spawn(self, self.place(), queue, future)
+    }
+
+    /// Starts a task that goes on while the cores of its host stall.
+    pub(crate) fn spawn_thread(&self, future: impl Future<Output = ()> + 'static) {
+        let place = Location {
+            core: OTHER_THREADS,
+            ..self.place()
+        };
+        SimTask::spawn(self, place, Queue::Foreground, future).detach();
     }
 
     /// Whether the running task must let others run.

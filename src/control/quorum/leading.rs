@@ -154,13 +154,17 @@ impl Leading {
                 // The standing of a node may have changed.
                 Change::BrokerConfigsSet { .. } => self.next_balance = now(),
                 Change::PartitionChanged { id, index, place } => {
-                    if let Some(topic) = self.image.topic_by_id(*id)
-                        && let Some(before) = topic.partition(*index)
+                    let Some(topic) = self.image.topic_by_id(*id) else {
+                        continue;
+                    };
+                    if place.in_sync.is_empty() {
+                        tracing::error!(topic = %topic.name, index, node = place.leader.0, "the last complete copy of a partition was repaired and may lack acknowledged records; the partition has no leader until an unclean election; that prefers this node, so stop it first if the other copies have more");
+                    } else if let Some(before) = topic.partition(*index)
                         && !place
                             .in_sync
                             .iter()
                             .any(|node| before.is_complete_on(*node))
-                        && !self.image.serves(before.leader)
+                        && !self.image.is_led(before)
                     {
                         tracing::error!(topic = %topic.name, index, leader = place.leader.0, "unclean election: the new leader may lack acknowledged records");
                     }

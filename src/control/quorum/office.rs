@@ -15,7 +15,7 @@ use streambus_metadata::{
 use streambus_proto::error_code::ErrorCode;
 use streambus_rules::lease::{Certainty, Grants, Lease};
 use streambus_shards::sync::{Notified, Notify, Slot, either};
-use streambus_shards::{Buf, Instant, Stream, now, rng_u64, sleep, spawn, timeout};
+use streambus_shards::{Buf, Instant, now, rng_u64, sleep, spawn, timeout};
 use streambus_storage::journal::EntryId;
 
 use super::heartbeats::{Grant, Heartbeat, Leaseholder, QuorumState};
@@ -23,11 +23,8 @@ use super::not_controller;
 use crate::control::controller::{Controller, Publish, Submission};
 use crate::control::founding::{self, Known, answer_if_asked};
 use crate::control::joining::{JOIN, Joined, encode_answer, number_in};
-use crate::peers::{FrameReader, Peers, send_frame, show_life};
+use crate::peers::{FrameReader, Network, PeerStream, Peers, send_frame, show_life};
 
-/// The version of everything that nodes tell each other. It follows the cluster's id in the first
-/// frame.
-const PROTOCOL: u8 = 1;
 /// The most nodes whose addresses are kept besides those in the metadata.
 const CALLERS_MAX: usize = 256;
 /// The most messages that wait for Raft. It sends again what was dropped.
@@ -40,10 +37,7 @@ const SUBMIT: u8 = 3;
 const DECIDED: u8 = 4;
 const GRANT: u8 = 5;
 
-/// How long the controller may take to answer. Then nobody knows whether it has carried out the
-/// command.
-const ANSWER_WITHIN: Duration = Duration::from_secs(10);
-/// The same for commands that may be sent twice.
+/// How long the controller may take to answer a command that may be sent twice.
 const REPEAT_AFTER: Duration = Duration::from_millis(500);
 /// How often to look whether there is another controller.
 const LOOK_EVERY: Duration = Duration::from_millis(5);
@@ -86,6 +80,8 @@ struct NodeSession {
     quorum: RefCell<Option<Arc<QuorumState>>>,
     /// When Raft last took a message of another node.
     reached: Cell<Option<Instant>>,
+    /// Since when the cores have not taken the lease.
+    renewing: Cell<Option<Instant>>,
     /// Whether the node stops.
     has_ended: Cell<bool>,
 }
@@ -135,21 +131,21 @@ impl Office {
         own: Own,
         file: NodeFile,
         rules: ClusterRules,
-        controller: Rc<Controller>,
+        network: Rc<Network>,
         image: Image,
     ) -> Rc<Office> {
+        network.configure(&file.layers(&image).resolve());
         let mut hello = Vec::new();
         put_text(&mut hello, &own.cluster_id);
-        hello.push(PROTOCOL);
         hello.extend_from_slice(&own.raft_id.to_le_bytes());
         put_text(&mut hello, &own.address);
         Rc::new(Office {
-            peers: Peers::new(hello),
+            peers: Peers::new(network, hello),
             callers: RefCell::default(),
             own,
             file,
             rules,
-            controller,
+            controller: Rc::default(),
             messages: RefCell::default(),
             heard: RefCell::default(),
             session: NodeSession::default(),
@@ -165,6 +161,26 @@ impl Office {
             // An answer to an earlier start of this node may still arrive.
             last_ticket: Cell::new(rng_u64() / 2),
         })
+    }
+
+    /// The way to the other nodes.
+    pub fn network(&self) -> &Rc<Network> {
+        self.peers.network()
+    }
+
+    /// Has a command of this node decided.
+    ///
+    /// # Errors
+    /// The controller's refusal.
+    pub async fn submit(&self, command: Command) -> Decision {
+        self.controller.submit(command, self.file.clone()).await
+    }
+
+    /// The broker epoch that the cluster gave this start of the node, if it is the latest one.
+    pub fn broker_epoch(&self, incarnation: u64) -> Option<u64> {
+        let image = self.image.borrow();
+        let registered = image.registration(self.own.node)?;
+        (registered.incarnation == incarnation).then_some(registered.broker_epoch)
     }
 
     pub(super) fn own(&self) -> &Own {
@@ -237,7 +253,7 @@ impl Office {
             let image = self.image.borrow();
             (image.members().cloned().collect::<Vec<_>>(), image.index())
         };
-        founding::was_removed(&self.own, &members, index).await
+        founding::was_removed(self.network(), &self.own, &members, index).await
     }
 
     /// See [`Peers::has_ended`].
@@ -245,8 +261,10 @@ impl Office {
         self.peers.has_ended(address)
     }
 
+    /// Whether the node stops, or a core is stuck. A controller never fences its own node.
     pub(super) fn resigns(&self) -> bool {
-        self.resigns.get()
+        let is_stuck = |since: Instant| since.elapsed() >= self.rules.session_timeout / 2;
+        self.resigns.get() || self.session.renewing.get().is_some_and(is_stuck)
     }
 
     /// Keeps a message for the next look.
@@ -260,6 +278,11 @@ impl Office {
 
     /// Sends a committed delta to the cores, and then the answers.
     pub(super) fn publish(&self, delta: Arc<Delta>, answers: Vec<(Rc<Slot<Decision>>, Decision)>) {
+        let has_settings = |change: &Change| matches!(change, Change::BrokerConfigsSet { .. });
+        if delta.changes.iter().any(has_settings) {
+            self.network()
+                .configure(&self.file.layers(&self.image.borrow()).resolve());
+        }
         let delta = Some(delta);
         self.published
             .borrow_mut()
@@ -308,16 +331,15 @@ impl Office {
         }
     }
 
-    /// Sends heartbeats and renews the lease, for as long as `broker_epoch` returns that of this
-    /// start of the node. A core that is stuck holds up the heartbeats, so that others take over.
-    pub async fn keep_beating(
-        &self,
-        cores: &impl Leaseholder,
-        broker_epoch: impl Fn() -> Option<u64>,
-    ) {
+    /// Sends heartbeats and renews the lease, for as long as this start of the node is the
+    /// registered one. A core that is stuck holds up the heartbeats, so that others take over.
+    pub async fn keep_beating(&self, cores: &impl Leaseholder, incarnation: u64) {
         let (session, every) = (&self.session, self.rules.heartbeat_every);
         let (mut was_cut_off, mut commit_time) = (true, Duration::ZERO);
-        while let Some(broker_epoch) = broker_epoch().filter(|_| !session.has_ended.get()) {
+        while let Some(broker_epoch) = self.broker_epoch(incarnation)
+            && !self.has_left()
+        {
+            self.network().forget_unused();
             let (sent, granted) = (now(), session.was_granted.notified());
             session.broker_epoch.set(broker_epoch);
             let heartbeat = Heartbeat {
@@ -351,7 +373,9 @@ impl Office {
                 );
             }
             let quorum = session.quorum.borrow().clone();
+            session.renewing.set(Some(now()));
             commit_time = cores.renew(lease, quorum).await;
+            session.renewing.set(None);
             sleep((sent + every).since(now())).await;
         }
     }
@@ -435,7 +459,11 @@ impl Office {
         next.file.encode(&mut body);
         self.peers.send(&leader, SUBMIT, body);
         let repeats = may_repeat(&next.command);
-        let within = if repeats { REPEAT_AFTER } else { ANSWER_WITHIN };
+        let within = if repeats {
+            REPEAT_AFTER
+        } else {
+            self.network().timeouts().command
+        };
         let mut decided = None;
         let answer = async { decided = Some(slot.take().await) };
         // If the time is up, there is no answer.
@@ -472,7 +500,7 @@ impl Office {
     }
 
     /// Serves the connection of another node.
-    pub async fn serve(self: Rc<Self>, stream: Stream) {
+    pub async fn serve(self: Rc<Self>, stream: PeerStream) {
         let mut reader = FrameReader::new(stream.clone());
         let Ok(hello) = reader.first().await else {
             return;
@@ -480,6 +508,7 @@ impl Office {
         let known = || Known {
             cluster_id: self.own.cluster_id.clone(),
             index: self.image.borrow().index(),
+            version: self.image.borrow().version(),
             voters: self.image.borrow().voters().to_vec(),
             observers: self.image.borrow().observers().to_vec(),
         };
@@ -501,16 +530,7 @@ impl Office {
             );
             return;
         }
-        let version = hello.u8();
-        let (Some(PROTOCOL), Some(raft_id), Some(address)) = (version, hello.u64(), hello.text())
-        else {
-            let peer = stream.peer_addr().ok();
-            tracing::warn!(
-                ?peer,
-                ?version,
-                own = PROTOCOL,
-                "refused a node that speaks another protocol; run the same version on all nodes"
-            );
+        let (Some(raft_id), Some(address)) = (hello.u64(), hello.text()) else {
             return;
         };
         self.remember_caller(raft_id, address);
@@ -549,13 +569,13 @@ impl Office {
     }
 
     /// Answers a node that wants to join.
-    async fn admit(&self, stream: &Stream, body: &Buf) {
+    async fn admit(&self, stream: &PeerStream, body: &Buf) {
         let Some(joining) = Joining::take(&mut Bytes(body)) else {
             return;
         };
         let raft_id = joining.raft_id;
         let command = Command::Join(joining);
-        let decision = self.controller.submit(command, self.file.clone()).await;
+        let decision = self.submit(command).await;
         let answer = decision.map(|delta| {
             let image = self.image.borrow();
             Joined {
@@ -569,7 +589,7 @@ impl Office {
         });
         let answer = Buf::from(encode_answer(&answer));
         // A node that went away asks again.
-        let _ = timeout(ANSWER_WITHIN, send_frame(stream, JOIN, &[answer])).await;
+        let _ = send_frame(stream, JOIN, &[answer]).await;
     }
 
     /// Handles a frame. `None` if it is malformed.
@@ -631,6 +651,7 @@ fn may_repeat(command: &Command) -> bool {
         | Command::SpreadInternalTopics
         | Command::MovePartition { .. }
         | Command::Join(_)
+        | Command::FinalizeVersion { .. }
         | Command::Promote { .. } => true,
         Command::CreateTopic { .. }
         | Command::DeleteTopic { .. }
@@ -639,6 +660,7 @@ fn may_repeat(command: &Command) -> bool {
         | Command::AlterBrokerConfig { .. }
         | Command::AlterGroupConfig { .. }
         | Command::ElectLeader { .. }
+        | Command::SetVote { .. }
         | Command::RemoveNode { .. } => false,
     }
 }

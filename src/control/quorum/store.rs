@@ -6,6 +6,7 @@ use std::rc::Rc;
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError as Missing};
 use streambus_metadata::{Image, Member, snapshot};
+use streambus_planted as planted;
 use streambus_storage::StorageError;
 use streambus_storage::journal::{self, EntryId, Journal, Room};
 
@@ -46,11 +47,14 @@ impl Store {
 
     /// Adds Raft's own state to the next write.
     pub(super) async fn set_hard_state(&mut self, state: &HardState) -> Result<(), StorageError> {
-        let state = journal::HardState {
+        let mut state = journal::HardState {
             term: state.term,
             vote: state.vote,
             commit: state.commit,
         };
+        if planted::on("forget-the-vote") {
+            state.vote = raft::INVALID_ID;
+        }
         if self.journal.set_hard_state(state) != Room::Fits {
             self.roll().await?;
             let room = self.journal.set_hard_state(state);

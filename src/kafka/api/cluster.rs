@@ -14,7 +14,7 @@ use super::call::Call;
 use super::dispatch::CloseReason;
 use super::topics::told;
 use crate::kafka::routing::{BrokerPlace, Routing};
-use streambus_metadata::{Command, Refusal};
+use streambus_metadata::{Command, NodeId, Refusal};
 
 /// The endpoint types that a request may ask for, by Kafka's numbers.
 const ENDPOINT_BROKERS: i8 = 1;
@@ -94,24 +94,35 @@ pub(crate) async fn describe_cluster(
     })
 }
 
-/// `UnregisterBroker`: removes a node that has stopped and holds no partitions.
-pub(crate) async fn unregister_broker(
-    call: &Call<impl Host>,
-    request: &UnregisterBrokerRequest,
-) -> Result<UnregisterBrokerResponse<'static>, CloseReason> {
-    let broker = BrokerId(request.broker_id);
+/// The node that a client means by one of its brokers.
+pub(super) fn node_of(call: &Call<impl Host>, broker: BrokerId) -> Result<NodeId, Refusal> {
     let place = call.routing(|routing| routing.place_of(broker));
     // A node that has joined and was then refused is a member without a registration.
     let member = call.broker.image(|image| {
         let mut members = image.members().map(|member| member.node);
         members.find(|node| call.conn.view.of(image).broker_of(*node, 0) == broker)
     });
-    let removed = if let Some(node) = place.map(|BrokerPlace { node, .. }| node).or(member) {
-        let command = Command::RemoveNode { node };
-        call.broker.submit(command).await.map(drop)
-    } else {
-        let message = format!("Broker ID {} is not currently registered", broker.0);
-        Err(Refusal::new(ErrorCode::BrokerIdNotRegistered, message))
+    place
+        .map(|BrokerPlace { node, .. }| node)
+        .or(member)
+        .ok_or_else(|| {
+            let message = format!("Broker ID {} is not currently registered", broker.0);
+            Refusal::new(ErrorCode::BrokerIdNotRegistered, message)
+        })
+}
+
+/// `UnregisterBroker`: removes a node that has stopped and holds no partitions.
+pub(crate) async fn unregister_broker(
+    call: &Call<impl Host>,
+    request: &UnregisterBrokerRequest,
+) -> Result<UnregisterBrokerResponse<'static>, CloseReason> {
+    let removed = match node_of(call, BrokerId(request.broker_id)) {
+        Ok(node) => call
+            .broker
+            .submit(Command::RemoveNode { node })
+            .await
+            .map(drop),
+        Err(unknown) => Err(unknown),
     };
     let (error_code, error_message) = told(removed);
     Ok(UnregisterBrokerResponse {

@@ -197,8 +197,9 @@ pub(crate) async fn dispatch(
         }
         // Respond in version 0, so that the client learns which versions are served (KIP-511).
         reply_to.version = 0;
-        let epoch = broker.shard.image(|image| image.index());
-        let versions = features::versions(ErrorCode::UnsupportedVersion, epoch);
+        let versions = broker
+            .shard
+            .image(|image| features::versions(ErrorCode::UnsupportedVersion, image));
         return Ok(Answer::Now(reply_to.with(&versions)?));
     }
     let message_bytes = reader.rest().len();

@@ -1,8 +1,8 @@
 //! `ApiVersions` and `UpdateFeatures`: what the broker supports.
 //!
 //! A finalized feature tells clients which protocol to use: `transaction.version` 2 makes producers
-//! omit `AddPartitionsToTxn`, and `group.version` 1 lets consumers use KIP-848. All features are
-//! finalized at the version listed here and cannot be turned off.
+//! omit `AddPartitionsToTxn`, and `group.version` 1 lets consumers use KIP-848. These cannot be
+//! turned off. Only `streambus.version`, the version of the cluster, can be raised.
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::messages::api_versions_response::{
@@ -17,10 +17,13 @@ use super::call::Call;
 use super::dispatch::CloseReason;
 use super::table::TABLE;
 use super::topics::told;
-use streambus_metadata::{MetadataIndex, Refusal};
+use streambus_metadata::{Command, NodeView, Refusal};
 
 /// The features and their versions.
 const FEATURES: [(&str, i16); 2] = [("group.version", 1), ("transaction.version", 2)];
+
+/// The feature for the version of the cluster.
+const CLUSTER_VERSION: &str = "streambus.version";
 
 /// The first version in which a client names its library.
 const NAMED_FROM: i16 = 3;
@@ -43,8 +46,7 @@ pub(crate) async fn api_versions(
         }
         call.conn.set_software(name, version);
     }
-    let epoch = call.broker.image(|image| image.index());
-    Ok(versions(ErrorCode::None, epoch))
+    Ok(call.broker.image(|image| versions(ErrorCode::None, image)))
 }
 
 /// Letters and digits, with `-` and `.` allowed in between (KIP-511).
@@ -58,9 +60,19 @@ fn is_software_name(name: &str) -> bool {
 }
 
 /// The served versions, with an error if the client's version of `ApiVersions` is not served.
-///
-/// `epoch` is the index of the metadata. Clients keep the features with the highest epoch.
-pub(crate) fn versions(code: ErrorCode, epoch: MetadataIndex) -> ApiVersionsResponse<'static> {
+pub(crate) fn versions(code: ErrorCode, image: &NodeView) -> ApiVersionsResponse<'static> {
+    let own = image
+        .registration(image.node())
+        .map(|own| own.versions)
+        .unwrap_or_default();
+    // Each feature with its oldest, its finalized and its newest version.
+    let mut features = FEATURES
+        .map(|(name, version)| (name, [version; 3]))
+        .to_vec();
+    features.push((
+        CLUSTER_VERSION,
+        [own.oldest, image.version(), own.newest].map(i16::from),
+    ));
     let keys = TABLE.iter().map(|row| ApiVersion {
         api_key: row.api as i16,
         min_version: row.first,
@@ -69,18 +81,19 @@ pub(crate) fn versions(code: ErrorCode, epoch: MetadataIndex) -> ApiVersionsResp
     ApiVersionsResponse {
         error_code: code.into(),
         api_keys: keys.collect(),
-        supported_features: { FEATURES.iter() }
-            .map(|(name, version)| SupportedFeatureKey {
+        supported_features: { features.iter() }
+            .map(|(name, [oldest, _, newest])| SupportedFeatureKey {
                 name: (*name).into(),
                 // Not 0, although other features start there: Java clients before 4.0 close the
                 // connection if they read 0 (KAFKA-17492).
-                min_version: *version,
-                max_version: *version,
+                min_version: *oldest,
+                max_version: *newest,
             })
             .collect(),
-        finalized_features_epoch: i64::try_from(epoch.0).unwrap_or(i64::MAX),
-        finalized_features: { FEATURES.iter() }
-            .map(|(name, version)| FinalizedFeatureKey {
+        // Clients keep the features with the highest epoch.
+        finalized_features_epoch: i64::try_from(image.index().0).unwrap_or(i64::MAX),
+        finalized_features: { features.iter() }
+            .map(|(name, [_, version, _])| FinalizedFeatureKey {
                 name: (*name).into(),
                 max_version_level: *version,
                 min_version_level: *version,
@@ -90,26 +103,38 @@ pub(crate) fn versions(code: ErrorCode, epoch: MetadataIndex) -> ApiVersionsResp
     }
 }
 
-/// `UpdateFeatures`: accepts only the current versions. As in Kafka, one refused update refuses
-/// all.
+/// `UpdateFeatures`. As in Kafka, one refused update refuses all.
 pub(crate) async fn update_features(
     call: &Call<impl Host>,
     request: &UpdateFeaturesRequest<'_>,
 ) -> Result<UpdateFeaturesResponse<'static>, CloseReason> {
-    let holds = |update: &FeatureUpdateKey<'_>| {
-        FEATURES.contains(&(&*update.feature, update.max_version_level))
-    };
-    let mut updates = request.feature_updates.iter();
-    let outcome = match updates.find(|update| !holds(update)) {
-        None => Ok(()),
-        Some(first) => Err(refused(&first, call.version)),
-    };
-    let (error_code, error_message) = told(outcome);
+    let (error_code, error_message) = told(update(call, request).await);
     Ok(UpdateFeaturesResponse {
         error_code,
         error_message: error_message.map(Into::into),
         ..UpdateFeaturesResponse::default()
     })
+}
+
+async fn update(
+    call: &Call<impl Host>,
+    request: &UpdateFeaturesRequest<'_>,
+) -> Result<(), Refusal> {
+    let mut command = None;
+    for update in &request.feature_updates {
+        match (&*update.feature, u8::try_from(update.max_version_level)) {
+            (CLUSTER_VERSION, Ok(version)) => command = Some(Command::FinalizeVersion { version }),
+            (name, _) if FEATURES.contains(&(name, update.max_version_level)) => {}
+            _ => return Err(refused(&update, call.version)),
+        }
+    }
+    match command {
+        Some(command) if request.validate_only => {
+            call.broker.image(|image| image.judge(&command)).map(drop)
+        }
+        Some(command) => call.broker.submit(command).await.map(drop),
+        None => Ok(()),
+    }
 }
 
 /// Why an update fails, in Kafka's words.
@@ -150,7 +175,7 @@ mod tests {
         // Proves that each supported feature is finalized, and that a version that is not served still
         // gets the list of those that are.
         for code in [ErrorCode::None, ErrorCode::UnsupportedVersion] {
-            let answer = versions(code, MetadataIndex(7));
+            let answer = versions(code, &crate::shard::tests::view());
             assert_eq!(answer.error_code, i16::from(code));
             assert_eq!(answer.api_keys.len(), TABLE.len());
             let finalized = answer.finalized_features.iter();
@@ -159,11 +184,12 @@ mod tests {
                 .collect();
             assert_eq!(
                 finalized,
-                FEATURES.map(|(name, version)| (name.to_owned(), version))
+                [FEATURES[0], FEATURES[1], (CLUSTER_VERSION, 1)]
+                    .map(|(name, version)| (name.to_owned(), version))
             );
             let mut supported = answer.supported_features.iter();
             assert!(supported.all(|feature| feature.min_version > 0));
-            assert_eq!(answer.finalized_features_epoch, 7);
+            assert_eq!(answer.finalized_features_epoch, 3);
         }
     }
 

@@ -1,18 +1,25 @@
-//! `DescribeQuorum`: which node decides about metadata, and which nodes vote.
+//! `DescribeQuorum`, `AddRaftVoter`, `RemoveRaftVoter`: which node decides about metadata, and
+//! which nodes vote.
 
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::messages::DescribeQuorumRequest;
+use streambus_proto::ids::BrokerId;
 use streambus_proto::messages::describe_quorum_response::{
     DescribeQuorumResponse, Listener, Node, PartitionData, ReplicaState, TopicData,
 };
+use streambus_proto::messages::{
+    AddRaftVoterRequest, AddRaftVoterResponse, DescribeQuorumRequest, RemoveRaftVoterRequest,
+    RemoveRaftVoterResponse,
+};
 
-use super::admin::Host;
+use super::admin::{Host, shown};
 use super::call::Call;
+use super::cluster::node_of;
 use super::dispatch::CloseReason;
 use super::request_memory::Steps;
+use super::topics::told;
 use crate::control::QuorumState;
 use crate::kafka::routing::Routing;
-use streambus_metadata::{Member, MetadataIndex, NodeId, NodeView, topic_name};
+use streambus_metadata::{Command, Member, MetadataIndex, NodeId, NodeView, Refusal, topic_name};
 
 /// The controller of a single node never changes, so its first term is its only one.
 const ONLY_TERM: u64 = 1;
@@ -55,6 +62,55 @@ pub(crate) async fn describe_quorum(
         nodes: nodes.collect(),
         ..DescribeQuorumResponse::default()
     })
+}
+
+/// `AddRaftVoter` (KIP-853). The node has joined before, so its directory and address are known.
+pub(crate) async fn add_raft_voter(
+    call: &Call<impl Host>,
+    request: &AddRaftVoterRequest<'_>,
+) -> Result<AddRaftVoterResponse<'static>, CloseReason> {
+    let set = set_vote(call, request.cluster_id.as_deref(), request.voter_id, true);
+    let (error_code, error_message) = told(set.await);
+    Ok(AddRaftVoterResponse {
+        error_code,
+        error_message: error_message.map(Into::into),
+        ..AddRaftVoterResponse::default()
+    })
+}
+
+/// `RemoveRaftVoter` (KIP-853). The node stays an observer.
+pub(crate) async fn remove_raft_voter(
+    call: &Call<impl Host>,
+    request: &RemoveRaftVoterRequest<'_>,
+) -> Result<RemoveRaftVoterResponse<'static>, CloseReason> {
+    let set = set_vote(call, request.cluster_id.as_deref(), request.voter_id, false);
+    let (error_code, error_message) = told(set.await);
+    Ok(RemoveRaftVoterResponse {
+        error_code,
+        error_message: error_message.map(Into::into),
+        ..RemoveRaftVoterResponse::default()
+    })
+}
+
+async fn set_vote(
+    call: &Call<impl Host>,
+    cluster_id: Option<&str>,
+    broker: i32,
+    votes: bool,
+) -> Result<(), Refusal> {
+    let own = call.broker.image(|image| image.cluster_id().to_owned());
+    if let Some(other) = cluster_id.filter(|id| *id != own) {
+        let message = format!(
+            "the request is for cluster {}, and this is {own}",
+            shown(other)
+        );
+        return Err(Refusal::new(ErrorCode::InconsistentClusterId, message));
+    }
+    let node = node_of(call, BrokerId(broker))?;
+    call.broker
+        .submit(Command::SetVote { node, votes })
+        .await
+        .map(drop)
 }
 
 /// The metadata log. A node has the id of its first broker, and -1 means unknown.

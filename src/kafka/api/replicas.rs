@@ -122,7 +122,7 @@ fn election_result(partition_id: i32, outcome: Result<(), Refusal>) -> Partition
 fn in_need(image: &NodeView, election: Election) -> Vec<(String, Vec<i32>)> {
     let needs = |place: &PartitionPlace| match election {
         Election::Preferred => place.replicas.first().map(|copy| copy.node) != Some(place.leader),
-        Election::Unclean => !image.serves(place.leader),
+        Election::Unclean => !image.is_led(place),
     };
     let topics = image.topics().map(|topic| {
         let places = (0_i32..).zip(&topic.partitions);

@@ -136,6 +136,8 @@ pub(crate) const TABLE: &[Row] = table! {
     ConsumerGroupDescribe        0-1   STRUCTS  InTurn groups::consumer_group_describe;
     ListConfigResources          0-1   STRUCTS  InTurn configs::list_config_resources;
     DescribeTopicPartitions      0-0   STRUCTS  InTurn topic_partitions::describe_topic_partitions;
+    AddRaftVoter                 0-1   STRUCTS  InTurn quorum::add_raft_voter;
+    RemoveRaftVoter              0-0   STRUCTS  InTurn quorum::remove_raft_voter;
 };
 
 impl Row {

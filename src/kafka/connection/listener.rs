@@ -187,7 +187,7 @@ impl Routing for ClusterView<'_> {
     }
 
     fn leader_of(&self, place: &PartitionPlace) -> BrokerId {
-        if self.image.serves(place.leader) {
+        if self.image.is_led(place) {
             self.broker_of(place.leader, place.leader_lane())
         } else {
             NO_BROKER

@@ -2,13 +2,12 @@
 
 use std::rc::Rc;
 
-use streambus_proto::error_code::ErrorCode;
 use streambus_shards::{CoreId, Traffic};
 
 use super::Ask;
-use crate::control::Submit;
+use crate::control::{Submit, stops};
 use crate::shard::Shard;
-use streambus_metadata::{Command, Decision, NodeFile, Refusal};
+use streambus_metadata::{Command, Decision, NodeFile};
 
 /// The core that the controller runs on.
 pub const CONTROLLER_CORE: CoreId = CoreId(0);
@@ -38,10 +37,6 @@ impl Submit for Rc<Shard> {
         let submitted = SubmitCommand(Box::new((command, file)));
         self.ask(CONTROLLER_CORE, submitted)
             .await
-            .unwrap_or_else(|_| {
-                let message =
-                    "the node stops, and the change may or may not be made; look, and try again";
-                Err(Refusal::new(ErrorCode::RequestTimedOut, message))
-            })
+            .unwrap_or_else(|_| Err(stops()))
     }
 }

@@ -26,6 +26,9 @@ const ASK_AGAIN_AFTER: Duration = Duration::from_millis(50);
 /// The same while its disk is full, because each answer brings batches.
 const FULL_DISK_PAUSE: Duration = Duration::from_secs(1);
 
+/// How long to wait before a log is cut again, after the disk has refused it.
+const CUT_AGAIN_AFTER: Duration = Duration::from_secs(2);
+
 /// How far a follower is on its present connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Step {
@@ -470,12 +473,21 @@ impl Shard {
         let (shard, lane) = (Rc::clone(self), Rc::clone(&hosted.lane));
         let high_watermark = hosted.partition.high_watermark();
         tracing::info!(partition = %key, ?cut, log_end = log_end.0, "removing records that the leader does not have");
+        // Identifies the partition, which may leave this node and come back meanwhile.
+        let waiters = Rc::clone(&hosted.waiters);
+        let is_here = move |shard: &Shard| {
+            let hosted = shard.partitions.get(key);
+            hosted.is_some_and(|hosted| Rc::ptr_eq(&hosted.waiters, &waiters))
+        };
         spawn(async move {
-            match cut_log(&lane, key, cut).await {
-                Ok((ends, producers)) => shard.cut(key, ends, high_watermark, producers),
-                // It stays out of service. If the disk has failed, the node stops.
-                Err(failed) => {
-                    tracing::error!(partition = %key, error = %failed, "a copy can't be made the same as the leader's; restart the node");
+            while is_here(&shard) {
+                match cut_log(&lane, key, cut).await {
+                    _ if !is_here(&shard) => return,
+                    Ok((ends, producers)) => return shard.cut(key, ends, high_watermark, producers),
+                    Err(failed) => {
+                        tracing::error!(partition = %key, error = %failed, "a copy can't be made the same as the leader's, and is out of service; trying again");
+                        sleep(CUT_AGAIN_AFTER).await;
+                    }
                 }
             }
         })

@@ -32,7 +32,7 @@ impl Shard {
 
     /// Tells again and again up to which index of the metadata no lane of this node has data of
     /// deleted topics. Runs on one core of a node in a cluster, until the node stops.
-    pub async fn keep_telling_what_is_clean(self: Rc<Self>, tell: impl Fn(MetadataIndex)) {
+    pub async fn keep_telling_what_is_clean(self: Rc<Self>, tell: impl AsyncFn(MetadataIndex)) {
         loop {
             sleep(EVERY).await;
             let answers = self.ask_all(&DroppingTopics).await;
@@ -42,7 +42,7 @@ impl Shard {
             });
             let clean: Option<Vec<MetadataIndex>> = clean.collect();
             if let Some(index) = clean.and_then(|clean| clean.into_iter().min()) {
-                tell(index);
+                tell(index).await;
             }
         }
     }

@@ -1,6 +1,7 @@
 //! What a core does in the background: retention, free space, deleted topics, in-sync sets,
-//! metrics.
+//! checkpoints, metrics.
 
+mod checkpoints;
 mod deleted_topics;
 mod figures;
 mod in_sync;

@@ -85,11 +85,16 @@ impl Memtables {
 
     /// Adds a batch of `partition` to the active memtable.
     pub(super) fn push(&mut self, partition: &mut Partition, batch: FramedBatch, now_ms: i64) {
+        self.include(partition, batch.slot);
+        partition.note_time(now_ms);
+        partition.mem.push(self.active.id, batch);
+    }
+
+    /// Has the flush of the active memtable store the partition's log end.
+    pub(super) fn include(&mut self, partition: &mut Partition, slot: usize) {
         let active = &mut self.active;
         let is_known = partition.memtable.replace(active.id) == Some(active.id);
-        active.count_in(batch.slot, is_known);
-        partition.note_time(now_ms);
-        partition.mem.push(active.id, batch);
+        active.count_in(slot, is_known);
     }
 
     /// Whether appends must wait. `open_bytes` is the size of the open commit.

@@ -143,7 +143,10 @@ impl Lane {
         mut see: impl FnMut(ProducerReplay<'_>),
     ) -> Result<(), StorageError> {
         let (source, memory) = {
-            let state = self.state.borrow();
+            let mut state = self.state.borrow_mut();
+            // A truncation that removed nothing has left the last batches in the open commit. Their
+            // append has woken the writer.
+            state.seal();
             let partition = state.partition(key);
             let partition = partition.ok_or(StorageError::UnknownPartition(key))?;
             let memory: Vec<Buf> = partition.mem.iter().map(MemBatch::bytes).collect();

@@ -25,7 +25,8 @@ OWN_SETTINGS = (r"(advertised\.)?listeners|listener\.security\.protocol\.map|con
                 r"(offsets|transaction\.state|share\.coordinator\.state)\..*(replication\.factor|min\.isr)")
 ALLOWED = [
     Allowed("ApiVersions", ".*", r"(supported|finalized)_features.*",
-            "no feature is served yet, so none is promised"),
+            "only the features that are served are listed, with the version of the cluster"),
+    Allowed("(Add|Remove)RaftVoter", ".*", "error_message", "the message names both clusters"),
     Allowed("ApiVersions", ".*", r"api_keys\[.*",
             "APIs that are not served yet; the versions of each that is must be Kafka's, or its own part fails"),
     Allowed("Produce", "damaged", r".*\.error_message", "the message says what is damaged; Kafka has none"),

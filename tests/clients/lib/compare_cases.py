@@ -348,6 +348,8 @@ CASES = [
     ("UpdateFeatures", "negative level", features(-3), 0),
     ("UpdateFeatures", "unknown kind", features(1, kind=7), 1),
 
+    ("AddRaftVoter", "another cluster", {**TIMEOUT, "cluster_id": "other", "voter_id": 7777, "ack_when_committed": True}, 0),
+    ("RemoveRaftVoter", "another cluster", {"cluster_id": "other", "voter_id": 7777}, 0),
     ("UnregisterBroker", "unknown broker", {"broker_id": 7777}, 0),
     ("UnregisterBroker", "negative id", {"broker_id": -1}, 0),
 

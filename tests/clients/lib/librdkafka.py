@@ -51,7 +51,7 @@ def run_row(work, bootstrap, logs, test, part, protocols):
     return outcome
 
 
-def run_test(work, bootstrap, logs, test, part, protocol, whole=False):
+def run_test(work, bootstrap, logs, test, part, protocol, whole=False, scenario="default"):
     """A result and, when it did not pass, why. `whole` leaves out no slow part of the test."""
     name = test if part is None else f"{test} {part}"
     place = logs / re.sub(r"\W+", "-", f"{name} {protocol}")
@@ -65,6 +65,7 @@ def run_test(work, bootstrap, logs, test, part, protocol, whole=False):
         "RDKAFKA_TEST_CONF": str(place / "test.conf"),
         "TEST_KAFKA_VERSION": "4.0.0",
         "TESTS": test,
+        "TEST_SCENARIO": scenario,
         "TEST_CONSUMER_GROUP_PROTOCOL": protocol,
         "LD_LIBRARY_PATH": f"{work}/src:{work}/src-cpp",
     }

@@ -1,11 +1,15 @@
-"""Parts that run only if `--only` names them. Each module has SETTINGS for its broker, and `run`."""
+"""Parts that run only if `--only` names them. Each module has SETTINGS for its broker, and `run`.
+One that needs a cluster has NODES."""
 
-from lib import group_failures, java_groups, kafka_go, librdkafka_more, rust_rdkafka, tools
+import functools
+
+from lib import group_failures, java_groups, kafka_go, librdkafka_more, librdkafka_nodes, rust_rdkafka, tools
 from lib.broker import Broker
+from lib.cluster import Cluster
 from lib.outcome import Outcome
 
 PARTS = {"java-groups": java_groups, "kafka-go": kafka_go, "librdkafka-more": librdkafka_more,
-         "rust-rdkafka": rust_rdkafka, "group-failures": group_failures}
+         "librdkafka-nodes": librdkafka_nodes, "rust-rdkafka": rust_rdkafka, "group-failures": group_failures}
 
 
 def run(only, logs, binary=None, bootstrap=None):
@@ -20,7 +24,8 @@ def run(only, logs, binary=None, bootstrap=None):
             if bootstrap:
                 yield from part.run(bootstrap, place, tests)
                 continue
-            with Broker(binary, logs, name, part.SETTINGS) as broker:
+            brokers = functools.partial(Cluster, count=part.NODES) if hasattr(part, "NODES") else Broker
+            with brokers(binary, logs, name, part.SETTINGS) as broker:
                 port = part.SETTINGS.get("STREAMBUS_LISTENERS__NODE__PORT")
                 yield from part.run(f"localhost:{port}" if port else broker.bootstrap["node"], place, tests)
                 if not broker.alive():

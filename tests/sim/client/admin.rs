@@ -16,6 +16,7 @@ use streambus_proto::messages::delete_records_request::{
 };
 use streambus_proto::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
 use streambus_proto::messages::list_partition_reassignments_request::ListPartitionReassignmentsRequest;
+use streambus_proto::messages::update_features_request::{FeatureUpdateKey, UpdateFeaturesRequest};
 use streambus_shards::sleep;
 
 use super::{CallError, Client};
@@ -177,6 +178,30 @@ impl Client {
             }
         }
         Ok(())
+    }
+
+    /// Raises the version of the cluster. Returns the reason if that is refused.
+    pub async fn finalize(&self, version: i16) -> Option<String> {
+        let update = FeatureUpdateKey {
+            feature: "streambus.version".into(),
+            max_version_level: version,
+            ..Default::default()
+        };
+        let request = UpdateFeaturesRequest {
+            feature_updates: vec![update].into(),
+            ..Default::default()
+        };
+        loop {
+            if let Ok(reply) = self.call(None, &request).await
+                && let Ok(answer) = reply.read()
+            {
+                return answer
+                    .error_message
+                    .filter(|_| answer.error_code != 0)
+                    .map(Into::into);
+            }
+            sleep(self.config().retry_pause).await;
+        }
     }
 
     /// The number of topics with partitions that move.

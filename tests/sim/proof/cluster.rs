@@ -361,6 +361,78 @@ fn consumers_read_in_their_own_rack() {
     clustered(0, 2, racks);
 }
 
+impl Rig {
+    /// Restarts a node with a release that knows these versions.
+    async fn install(&self, node: &Node, oldest: u8, newest: u8) -> Result<(), String> {
+        if node.is_alive() {
+            assert!(node.stop().await);
+        }
+        node.install(oldest, newest);
+        node.start();
+        let started = timeout(RESTART_LIMIT, node.ready()).await;
+        assert_eq!(self.produce(30, 30_000).await, 30);
+        started.expect("it serves or ends")
+    }
+
+    async fn finalize(&self, version: i16) -> Option<String> {
+        let client = Rc::clone(&self.client);
+        self.on_client(async move { client.finalize(version).await })
+            .await
+    }
+}
+
+async fn upgrade(rig: Rc<Rig>) {
+    let says = |refusal: Option<String>, part: &str| {
+        assert!(
+            refusal.as_ref().is_some_and(|text| text.contains(part)),
+            "{refusal:?}"
+        );
+    };
+    let last = &rig.others[1];
+    for node in rig.nodes() {
+        assert_eq!(rig.install(node, 1, 2).await, Ok(()));
+    }
+    says(rig.install(last, 2, 3).await.err(), "a release in between");
+    assert_eq!(rig.install(last, 1, 1).await, Ok(()), "it can go back");
+    says(rig.finalize(2).await, "node 2 knows only version 1");
+    assert_eq!(rig.install(last, 1, 2).await, Ok(()));
+    // It learns of the new version only from the controller.
+    assert!(last.stop().await);
+    assert_eq!(rig.finalize(2).await, None);
+    says(rig.finalize(1).await, "can't go back");
+    says(rig.install(last, 1, 1).await.err(), "start a later release");
+    last.configure(|config| "/other".clone_into(&mut config.data.dir));
+    says(rig.install(last, 1, 1).await.err(), "start a later release");
+    says(rig.install(last, 3, 4).await.err(), "one release at a time");
+    assert_eq!(rig.install(last, 2, 3).await, Ok(()));
+    rig.verify().await;
+    rig.same_metadata();
+}
+
+#[test]
+fn nodes_of_two_releases_work_together_until_the_upgrade_is_finalized() {
+    for seed in 0..3 {
+        clustered(seed, 3, upgrade);
+    }
+}
+
+async fn stuck_core(rig: Rc<Rig>) {
+    for node in rig.nodes() {
+        rig.world.stall(node.host(), 0, Duration::from_hours(1));
+        assert_eq!(rig.produce(60, 30_000).await, 60);
+        rig.world.end_stalls(node.host());
+        sleep(Duration::from_secs(10)).await;
+    }
+    rig.verify().await;
+}
+
+#[test]
+fn row_40_partitions_leave_a_stuck_core_also_on_the_controller() {
+    for seed in 0..3 {
+        clustered(seed, 3, stuck_core);
+    }
+}
+
 async fn cut_off(rig: Rc<Rig>) {
     assert_eq!(rig.produce(60, 30_000).await, 60);
     let nodes: Vec<&Node> = rig.nodes().collect();

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 
-use streambus_shards::sim::{DiskFaults, HostId, Kill};
+use streambus_shards::sim::{DiskFaults, HostId, Kill, OTHER_THREADS};
 use streambus_shards::{Task, now, sleep, spawn, timeout};
 
 use super::{Scene, decay};
@@ -155,7 +155,11 @@ async fn happen(scene: &Rc<Scene>, kind: FaultKind, passing: &Passing) {
         FaultKind::Stall => {
             let core = u16::try_from(scene.trouble.count(0, node.cores() - 1));
             let core = core.expect("few cores");
-            world.stall(host, core, scene.trouble.time(1, 2_500));
+            let time = scene.trouble.time(1, 2_500);
+            world.stall(host, core, time);
+            if scene.mix.cluster.is_some() && scene.trouble.percent(50) {
+                world.stall(host, OTHER_THREADS, time);
+            }
         }
         FaultKind::Clock => world.skew_wall_clock(host, clock_jump_ms(scene)),
         FaultKind::SyncNoSpace => disk.refuse_syncs(&under, 1),

@@ -108,7 +108,10 @@ impl Opening {
         let (slot, partition) = self.state.partitions.get_or_create(key, sequence);
         let is_cut = |cut: &Cut| info.next_offset() > cut.offset;
         if partition.cuts_since(sequence).any(is_cut) {
-            return Ok(()); // The batch was truncated later.
+            // The batch was truncated later. If the cut is in a gap before it, the log end is
+            // still beyond that of the tables.
+            self.state.memtables.include(partition, slot);
+            return Ok(());
         }
         // Offsets have no gaps, with two exceptions: a log start that moved past the log end, and a
         // partition that a later record drops, which the manifest no longer names.

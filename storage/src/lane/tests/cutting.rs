@@ -323,3 +323,52 @@ fn nothing_is_appended_while_a_log_is_cut() {
     })
     .unwrap();
 }
+
+#[test]
+fn a_log_that_was_cut_in_a_gap_keeps_its_end() {
+    // Proves that the end reaches a manifest although the replay skips all batches of the log. Found
+    // by history 1498.
+    let dir = tempfile::tempdir().unwrap();
+    run_alone(async {
+        let lane = truncating(dir.path()).await;
+        follow(&lane, 0, 4, 0).await.unwrap();
+        flushed(&lane, 1).await;
+        follow(&lane, 10, 4, 0).await.unwrap();
+        lane.truncate_to(key(0), Offset(7)).await.unwrap();
+        lane.close().await.unwrap();
+        // As after a merge: the manifest has the cut, and its floor is still before the batch.
+        let manifest = {
+            let state = lane.state.borrow();
+            state.manifest(state.wal.floor(), &[])
+        };
+        lane.write_manifest(&manifest).await.unwrap();
+        for start in 0..2 {
+            let lane = truncating(dir.path()).await;
+            assert_eq!(lane.ends(key(0)).unwrap().end, Offset(7), "start {start}");
+            flushed(&lane, 2).await;
+            lane.close().await.unwrap();
+        }
+    })
+    .unwrap();
+}
+
+#[test]
+fn producers_are_replayed_up_to_the_log_end() {
+    // Proves that a batch counts before its commit is sealed. Found by history 1586.
+    let dir = tempfile::tempdir().unwrap();
+    run_alone(async {
+        let lane = truncating(dir.path()).await;
+        let mut bytes = crate::samples::produced(4, 0, &[7; 900]);
+        place(&mut bytes, Offset(0), LeaderEpoch(0));
+        let batch = BatchView::whole(&bytes).unwrap();
+        let ends = lane.append_replica(key(0), &batch).unwrap();
+        lane.truncate_to(key(0), ends.end).await.unwrap();
+        let mut batches = 0;
+        lane.replay_producers(key(0), |_| batches += 1)
+            .await
+            .unwrap();
+        assert_eq!(batches, 1);
+        lane.close().await.unwrap();
+    })
+    .unwrap();
+}

@@ -1,0 +1,93 @@
+//! Shows how far a rolling upgrade is, and ends it.
+
+use argh::FromArgs;
+use streambus_client::blocking::{Client, Feature};
+
+use crate::{
+    CliError,
+    connect::{connect, local_broker},
+    node::Node,
+    output::{print, table},
+};
+
+/// The feature that stands for the version of a cluster.
+const VERSION: &str = "streambus.version";
+
+/// The version of the cluster, during and after a rolling upgrade.
+#[derive(FromArgs, Debug)]
+#[argh(subcommand, name = "upgrade")]
+pub(super) struct Upgrade {
+    #[argh(subcommand)]
+    verb: UpgradeVerb,
+}
+
+#[derive(FromArgs, Debug)]
+#[argh(subcommand)]
+enum UpgradeVerb {
+    Status(UpgradeStatus),
+    Finalize(Finalize),
+}
+
+/// Show the version that each node uses, and those that its release knows.
+#[derive(FromArgs, Debug)]
+#[argh(subcommand, name = "status")]
+struct UpgradeStatus {
+    /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
+    #[argh(option, short = 'b', default = "local_broker()")]
+    bootstrap: String,
+}
+
+/// Use the newest version, once all nodes know it. Afterwards no node can go back.
+#[derive(FromArgs, Debug)]
+#[argh(subcommand, name = "finalize")]
+struct Finalize {
+    /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
+    #[argh(option, short = 'b', default = "local_broker()")]
+    bootstrap: String,
+}
+
+impl Upgrade {
+    pub(super) fn run(&self) -> Result<(), CliError> {
+        match &self.verb {
+            UpgradeVerb::Status(verb) => status(&mut connect(&verb.bootstrap)?),
+            UpgradeVerb::Finalize(verb) => finalize(&mut connect(&verb.bootstrap)?),
+        }
+    }
+}
+
+/// Each node's number, with its versions unless it is down.
+fn versions(client: &mut Client) -> Result<Vec<(i32, Option<Feature>)>, CliError> {
+    let nodes = Node::all(client)?.into_iter();
+    let versions = nodes.map(|node| match node.brokers.first() {
+        Some(broker) => Ok((node.number, client.feature(broker.id, VERSION)?)),
+        None => Ok((node.number, None)),
+    });
+    versions.collect()
+}
+
+fn status(client: &mut Client) -> Result<(), CliError> {
+    let rows = versions(client)?.into_iter().map(|(node, feature)| {
+        let numbers =
+            feature.map(|one| [one.finalized, one.oldest, one.newest].map(|n| n.to_string()));
+        let cells = numbers.unwrap_or_else(|| ["-"; 3].map(str::to_owned));
+        [node.to_string()].into_iter().chain(cells).collect()
+    });
+    let text = table(
+        &["NODE", "USES", "OLDEST", "NEWEST"],
+        &rows.collect::<Vec<_>>(),
+    );
+    print(&text).map(drop).map_err(CliError::Output)
+}
+
+fn finalize(client: &mut Client) -> Result<(), CliError> {
+    let known = versions(client)?.into_iter().filter_map(|(_, one)| one);
+    let newest = known.map(|one| one.newest).max();
+    let newest = newest.ok_or_else(|| {
+        CliError::Refused(format!(
+            "no running node has the feature {VERSION}; start the nodes"
+        ))
+    })?;
+    client.finalize_feature(VERSION, newest)?;
+    eprintln!("the cluster has version {newest}");
+    Ok(())
+}

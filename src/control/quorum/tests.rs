@@ -1,0 +1,158 @@
+//! Tests one of three voters in a simulation. The tests play the others.
+
+use std::path::Path;
+
+use streambus_metadata::{ConfigScope, Identity};
+use streambus_shards::spawn;
+
+use super::*;
+use crate::control::log::MetadataLog;
+use crate::peers::tests::{network, on_a_host};
+use crate::shard::tests::{catches, view};
+
+/// Starts the voter from its disk.
+async fn start() -> Quorum {
+    let (dir, bytes) = (Path::new("/metadata"), 64 << 10);
+    let voters = (0..3).map(|node| Member {
+        raft_id: u64::from(node) + 1,
+        node: NodeId(node),
+        address: format!("10.0.0.1:700{node}"),
+    });
+    let own = Own {
+        cluster_id: "test".to_owned(),
+        node: NodeId(0),
+        raft_id: 1,
+        address: "10.0.0.1:7000".to_owned(),
+    };
+    let identity = Identity {
+        cluster_id: own.cluster_id.clone(),
+        node: own.node,
+    };
+    if !MetadataLog::is_in(dir).unwrap() {
+        MetadataLog::found(dir, &identity, voters.collect(), bytes)
+            .await
+            .unwrap();
+    }
+    let opened = MetadataLog::open(dir, &identity, bytes).await.unwrap();
+    let rules = ClusterRules {
+        heartbeat_every: TICK,
+        session_timeout: 20 * TICK,
+        voters_max: 3,
+    };
+    let office = Office::new(own, view().file().clone(), rules, network(), opened.image);
+    Quorum::new(office, opened.log.into_journal())
+}
+
+async fn receive(quorum: &mut Quorum, message: Message) {
+    quorum
+        .raft
+        .step(Message {
+            to: 1,
+            term: 5,
+            ..message
+        })
+        .unwrap();
+    quorum.carry_out().await.unwrap();
+}
+
+/// Another voter leads, and commits the first entry.
+async fn commit(quorum: &mut Quorum, changes: &[Change]) {
+    let mut data = Vec::new();
+    for change in changes {
+        change.encode(&mut data);
+    }
+    let entry = Entry {
+        term: 5,
+        index: 1,
+        data: data.into(),
+        ..Entry::default()
+    };
+    let append = Message {
+        msg_type: MessageType::MsgAppend,
+        from: 2,
+        commit: 1,
+        entries: vec![entry].into(),
+        ..Message::default()
+    };
+    receive(quorum, append).await;
+}
+
+/// The changes that make a voter an observer.
+fn without_vote(quorum: &Quorum, node: usize) -> Vec<Change> {
+    let mut voters = quorum.image.borrow().voters().to_vec();
+    let observers = vec![voters.remove(node)];
+    vec![
+        Change::VotersSet { voters },
+        Change::ObserversSet { observers },
+    ]
+}
+
+#[test]
+fn a_change_of_the_voters_waits_for_the_one_before() {
+    // The first change leaves the members, and their order, as they are.
+    on_a_host(async {
+        let mut quorum = start().await;
+        let mut image = quorum.image.borrow().clone();
+        image.absorb(&Delta {
+            after: image.index(),
+            index: image.index().next(),
+            changes: without_vote(&quorum, 2),
+        });
+        quorum.leading = Some(Leading::new(5, image, TICK));
+        let second = Command::SetVote {
+            node: NodeId(1),
+            votes: false,
+        };
+        assert!(quorum.decide(&second, view().file()).is_err());
+    });
+}
+
+#[test]
+fn only_a_voter_stands_for_election() {
+    for (observer, role) in [(0, StateRole::Follower), (2, StateRole::PreCandidate)] {
+        on_a_host(async move {
+            let mut quorum = start().await;
+            let changes = without_vote(&quorum, observer);
+            commit(&mut quorum, &changes).await;
+            quorum.raft.raft.become_follower(5, raft::INVALID_ID);
+            quorum.stands_at = Some(now());
+            quorum.notice_dead_controller();
+            assert_eq!(quorum.raft.raft.state, role);
+        });
+    }
+}
+
+async fn two_candidates() {
+    for from in [2, 3] {
+        let mut quorum = start().await;
+        let asked = Message {
+            msg_type: MessageType::MsgRequestVote,
+            from,
+            ..Message::default()
+        };
+        receive(&mut quorum, asked).await;
+        assert_eq!(quorum.raft.raft.vote, 2);
+    }
+}
+
+#[test]
+fn a_voter_that_restarts_votes_once_in_a_term() {
+    catches("forget-the-vote", || on_a_host(two_candidates()));
+}
+
+#[test]
+fn a_command_waits_for_a_controller_as_long_as_is_set() {
+    // Proves that the timeout changes while the node runs.
+    on_a_host(async {
+        let mut quorum = start().await;
+        let configs = [("cluster.command.timeout.ms".into(), "30000".into())].into();
+        let scope = ConfigScope::Cluster;
+        commit(&mut quorum, &[Change::BrokerConfigsSet { scope, configs }]).await;
+        let office = Rc::clone(&quorum.office);
+        let _running = spawn(quorum.run());
+        let began = now();
+        let refusal = office.submit(Command::BalanceLeaders).await.unwrap_err();
+        assert!(refusal.message.contains("no controller"), "{refusal}");
+        assert_eq!(began.elapsed().as_secs(), 30);
+    });
+}

@@ -1,0 +1,109 @@
+//! The version of a cluster: which formats its nodes write, on disk and to each other.
+//!
+//! A release knows a range of versions, and writes only what the cluster's version allows. So nodes
+//! are upgraded one by one, and can go back, until an operator finalizes the new version (KIP-584).
+
+use std::fmt;
+
+use streambus_proto::error_code::ErrorCode;
+
+use super::codec::Bytes;
+use super::command::Refusal;
+use super::delta::Change;
+use super::image::Image;
+
+/// The version of a cluster that has never finalized one.
+pub const FIRST_VERSION: u8 = 1;
+
+/// The versions of a cluster that a release can take part in.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Versions {
+    /// The first of them.
+    pub oldest: u8,
+    /// The last of them.
+    pub newest: u8,
+}
+
+/// Those of the first release.
+impl Default for Versions {
+    fn default() -> Versions {
+        Versions {
+            oldest: FIRST_VERSION,
+            newest: FIRST_VERSION,
+        }
+    }
+}
+
+impl Versions {
+    /// Those of this release. A release with a new format raises `newest`.
+    pub const OWN: Versions = Versions {
+        oldest: 1,
+        newest: 1,
+    };
+
+    /// Whether `version` is one of them.
+    pub fn has(self, version: u8) -> bool {
+        (self.oldest..=self.newest).contains(&version)
+    }
+
+    /// Checks that a node with these versions may run in a cluster of `version`.
+    ///
+    /// # Errors
+    /// The reason, and what to do.
+    pub fn check(self, version: u8) -> Result<(), Refusal> {
+        let remedy = match version {
+            _ if self.has(version) => return Ok(()),
+            _ if version > self.newest => {
+                "start a later release, because a finalized upgrade can't be undone"
+            }
+            _ => {
+                "first upgrade to a release in between, and run `streambus cluster upgrade finalize`"
+            }
+        };
+        let message =
+            format!("the cluster has version {version}, and this release knows {self}; {remedy}");
+        Err(Refusal::new(ErrorCode::UnsupportedVersion, message))
+    }
+
+    /// Appends their bytes to `out`.
+    pub fn encode(self, out: &mut Vec<u8>) {
+        out.extend([self.oldest, self.newest]);
+    }
+
+    /// Decodes them. `None` if the bytes are too few.
+    pub fn take(bytes: &mut Bytes<'_>) -> Option<Versions> {
+        Some(Versions {
+            oldest: bytes.u8()?,
+            newest: bytes.u8()?,
+        })
+    }
+}
+
+impl fmt::Display for Versions {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.oldest == self.newest {
+            return write!(f, "only version {}", self.oldest);
+        }
+        write!(f, "versions {} to {}", self.oldest, self.newest)
+    }
+}
+
+/// Raises the cluster's version, if every node knew the new one at its latest start.
+pub(super) fn finalize(image: &Image, version: u8) -> Result<Vec<Change>, Refusal> {
+    let refused = |message: String| Err(Refusal::new(ErrorCode::InvalidUpdateVersion, message));
+    let present = image.version();
+    if version < present {
+        return refused(format!(
+            "the cluster has finalized version {present}, and can't go back to {version}"
+        ));
+    }
+    if let Some((node, old)) = image.nodes().find(|(_, one)| !one.versions.has(version)) {
+        return refused(format!(
+            "node {} knows {}, not {version}; upgrade it, or remove it",
+            node.0, old.versions
+        ));
+    }
+    Ok(Vec::from_iter(
+        (version > present).then_some(Change::VersionFinalized { version }),
+    ))
+}

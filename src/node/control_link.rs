@@ -1,0 +1,164 @@
+//! Messages between core 0 and the control thread.
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use streambus_metadata::{Command, Decision, Delta, MetadataIndex};
+use streambus_rules::lease::Lease;
+use streambus_shards::{CoreId, Mesh, MeshSeed, Traffic, mesh_seeds, spawn, timeout};
+
+use crate::control::{Leaseholder, Publish, QuorumState, Submit, stops};
+use crate::shard::Shard;
+
+/// What core 0 asks the control thread.
+pub(super) enum ForControl {
+    Submit(Box<Command>),
+    /// The node has no data of topics that were deleted before this index.
+    IsClean(MetadataIndex),
+    /// Let other nodes take over.
+    HandOver,
+    /// Write nothing more.
+    End,
+}
+
+/// What the control thread asks all cores.
+enum ForCores {
+    Publish(Vec<Arc<Delta>>),
+    Renew(Lease, Option<Arc<QuorumState>>),
+}
+
+/// How long a stop waits for the control thread. Longer than all steps of a hand-over.
+const STOP_WITHIN: Duration = Duration::from_secs(5);
+
+/// The two ends of each mesh here.
+const CORE: CoreId = CoreId(0);
+const THREAD: CoreId = CoreId(1);
+
+/// Creates one end of the link, on its own thread.
+pub(super) struct LinkSeed(
+    MeshSeed<ForControl, Option<Decision>>,
+    MeshSeed<ForCores, Duration>,
+);
+
+/// The seeds for core 0 and for the control thread.
+pub(super) fn link_seeds() -> [LinkSeed; 2] {
+    let (mut up, mut down) = (mesh_seeds(2), mesh_seeds(2));
+    [CORE, THREAD].map(|_| LinkSeed(up.remove(0), down.remove(0)))
+}
+
+impl LinkSeed {
+    /// Core 0's end. It passes what the control thread asks to all cores.
+    pub(super) fn on_core(self, shard: Rc<Shard>) -> ControlLink {
+        serve(self.1, move |asked| {
+            let shard = Rc::clone(&shard);
+            async move {
+                match asked {
+                    ForCores::Renew(lease, quorum) => shard.renew(lease, quorum).await,
+                    ForCores::Publish(deltas) => {
+                        shard.publish(&deltas).await;
+                        Duration::ZERO
+                    }
+                }
+            }
+        });
+        ControlLink(serve(self.0, async |_| unreachable!("only core 0 asks")))
+    }
+
+    /// The control thread's end. `answer` returns the decision of a command.
+    pub(super) fn on_thread<F: Future<Output = Option<Decision>> + 'static>(
+        self,
+        answer: impl Fn(CoresLink, ForControl) -> F + 'static,
+    ) -> CoresLink {
+        let cores = CoresLink(serve(self.1, async |_| {
+            unreachable!("only the thread asks")
+        }));
+        let link = cores.clone();
+        serve(self.0, move |asked| answer(link.clone(), asked));
+        cores
+    }
+}
+
+/// Takes requests and answers out of a mesh, for as long as this thread runs.
+fn serve<Q: Send + 'static, R: Send + 'static, F: Future<Output = R> + 'static>(
+    seed: MeshSeed<Q, R>,
+    answer: impl Fn(Q) -> F + 'static,
+) -> Mesh<Q, R> {
+    let mesh = seed.grow();
+    let serving = mesh.clone();
+    spawn(async move { serving.serve(move |_, asked| Box::pin(answer(asked))).await }).detach();
+    mesh
+}
+
+/// The control thread, as core 0 sees it.
+#[derive(Clone)]
+pub(super) struct ControlLink(Mesh<ForControl, Option<Decision>>);
+
+impl ControlLink {
+    /// Returns when the thread has done it.
+    pub(super) async fn ask(&self, asked: ForControl) {
+        // A thread that has ended has nothing to do.
+        let _ = self.0.call(THREAD, Traffic::Control, asked).await;
+    }
+
+    /// Asks for a step of a stop. A thread that is stuck must not keep the node running.
+    pub(super) async fn ask_to_stop(&self, asked: ForControl) {
+        if timeout(STOP_WITHIN, self.ask(asked)).await.is_err() {
+            tracing::warn!("the control thread does not answer; stopping without it");
+        }
+    }
+}
+
+impl Submit for ControlLink {
+    async fn submit(&self, command: Command) -> Decision {
+        let asked = ForControl::Submit(Box::new(command));
+        let decided = self.0.call(THREAD, Traffic::Work, asked).await;
+        decided.ok().flatten().unwrap_or_else(|| Err(stops()))
+    }
+}
+
+/// The cores, as the control thread sees them.
+#[derive(Clone)]
+pub(super) struct CoresLink(Mesh<ForCores, Duration>);
+
+impl CoresLink {
+    async fn ask(&self, asked: ForCores) -> Duration {
+        // Cores that have stopped need nothing.
+        self.0
+            .call(CORE, Traffic::Control, asked)
+            .await
+            .unwrap_or_default()
+    }
+}
+
+impl Publish for CoresLink {
+    async fn publish(&self, deltas: &[Arc<Delta>]) {
+        self.ask(ForCores::Publish(deltas.to_vec())).await;
+    }
+}
+
+impl Leaseholder for CoresLink {
+    async fn renew(&self, lease: Lease, quorum: Option<Arc<QuorumState>>) -> Duration {
+        self.ask(ForCores::Renew(lease, quorum)).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use streambus_shards::now;
+
+    use super::*;
+    use crate::peers::tests::on_a_host;
+
+    #[test]
+    fn a_stop_does_not_wait_for_a_thread_that_never_starts() {
+        on_a_host(async {
+            let [core, _thread] = link_seeds();
+            let began = now();
+            ControlLink(core.0.grow())
+                .ask_to_stop(ForControl::HandOver)
+                .await;
+            assert_eq!(began.elapsed().as_secs(), STOP_WITHIN.as_secs());
+        });
+    }
+}

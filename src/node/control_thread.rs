@@ -1,0 +1,187 @@
+//! The control thread of a node in a cluster: it votes, registers the node, and sends heartbeats.
+//!
+//! It is not pinned. So a busy core does not delay Raft, and a large decision delays no client.
+
+use std::cell::Cell;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use streambus_metadata::{Command, DataDirectory, Decision, NodeFile};
+use streambus_rules::lease::Lease;
+use streambus_shards::{
+    DiskError, Queue, Task, disk, halt, spawn, spawn_in, spawn_thread, timeout,
+};
+
+use super::control_link::{ControlLink, CoresLink, ForControl, LinkSeed, link_seeds};
+use super::prepare::{Membership, Start, open_metadata};
+use crate::control::log::Opened;
+use crate::control::quorum::{ClusterRules, Office, Quorum};
+use crate::control::{Controller, Leaseholder};
+use crate::shard::Shard;
+
+/// How long each step may take when other nodes take over from one that stops.
+const HAND_OVER_WITHIN: Duration = Duration::from_secs(1);
+/// Why a node ends that the cluster no longer has.
+const REMOVED: &str = "this node was removed from the cluster, or another data directory has taken its place; to join again, choose an empty directory";
+
+/// Starts the thread, which lasts as long as the process. Call this on core 0, once no core reads
+/// the files of the metadata any more.
+pub(super) fn begin(
+    start: &Arc<Start>,
+    shard: &Rc<Shard>,
+    commands: Rc<Controller>,
+) -> Result<ControlLink, String> {
+    let [own, other] = link_seeds();
+    let (start, file) = (Arc::clone(start), shard.image(|image| image.file().clone()));
+    let spawned = spawn_thread("control", move || async move {
+        match run(start, file, other).await {
+            Ok(()) => std::future::pending().await,
+            Err(reason) => halt(&reason).await,
+        }
+    });
+    spawned.map_err(|error| format!("the control thread can't start: {error}"))?;
+    let link = own.on_core(Rc::clone(shard));
+    let to = link.clone();
+    spawn(async move { commands.pass_on(to).await }).detach();
+    let to = link.clone();
+    let tell = async move |index| to.ask(ForControl::IsClean(index)).await;
+    spawn_in(
+        Queue::Background,
+        Rc::clone(shard).keep_telling_what_is_clean(tell),
+    )
+    .detach();
+    Ok(link)
+}
+
+/// What the thread has.
+struct ControlThread {
+    start: Arc<Start>,
+    office: Rc<Office>,
+    /// The only task that writes the metadata log.
+    quorum: Cell<Option<Task<()>>>,
+}
+
+fn member(start: &Start) -> &Membership {
+    start
+        .cluster
+        .as_ref()
+        .expect("a node that is alone has no control thread")
+}
+
+/// Takes part in the cluster. Returns when the node has left it, or must end.
+async fn run(start: Arc<Start>, file: NodeFile, link: LinkSeed) -> Result<(), String> {
+    let (member, config) = (member(&start), &start.config);
+    let opened = open_metadata(Path::new(&config.data.dir), &start.identity, config).await;
+    let Opened { image, log, .. } = opened.map_err(|error| error.to_string())?;
+    let rules = ClusterRules {
+        heartbeat_every: Duration::from_millis(config.cluster.heartbeat_ms),
+        session_timeout: Duration::from_millis(config.cluster.session_timeout_ms),
+        voters_max: config.cluster.voters,
+    };
+    let network = start.around.network(config, 0);
+    let office = Office::new(member.own.clone(), file, rules, Rc::clone(&network), image);
+    let listener = member.taken.shared.listen();
+    let listener = listener.map_err(|error| format!("{}: {error}", member.taken.address))?;
+    let serving = Rc::clone(&office);
+    spawn(network.accept(listener, move |stream| Rc::clone(&serving).serve(stream))).detach();
+    let quorum = Quorum::new(Rc::clone(&office), log.into_journal());
+    let quorum = Cell::new(Some(spawn(async move { halt(&quorum.run().await).await })));
+    let thread = Rc::new(ControlThread {
+        start,
+        office,
+        quorum,
+    });
+    let answering = Rc::clone(&thread);
+    let cores = link.on_thread(move |cores, asked| Rc::clone(&answering).answer(cores, asked));
+    spawn(Rc::clone(&thread.office).keep_publishing(cores.clone())).detach();
+    thread.stay_registered(&cores).await
+}
+
+impl ControlThread {
+    async fn answer(self: Rc<Self>, cores: CoresLink, asked: ForControl) -> Option<Decision> {
+        match asked {
+            ForControl::Submit(command) => return Some(self.office.submit(*command).await),
+            ForControl::IsClean(index) => self.office.is_clean(index),
+            ForControl::HandOver => self.hand_over(&cores).await,
+            ForControl::End => self.quorum.take()?.cancel().await?,
+        }
+        None
+    }
+
+    async fn stay_registered(&self, cores: &CoresLink) -> Result<(), String> {
+        let member = member(&self.start);
+        let mut marks = member.marks.as_slice();
+        // A late request of an earlier start may replace the registration. Then it is made again.
+        while !self.office.has_left() {
+            self.register(marks.is_empty()).await?;
+            let removed = self.remove_marks(std::mem::take(&mut marks)).await;
+            removed
+                .map_err(|error| format!("{error}; check the disk, and start the node again"))?;
+            self.office
+                .keep_beating(cores, member.registration.incarnation)
+                .await;
+        }
+        Ok(())
+    }
+
+    async fn register(&self, is_whole: bool) -> Result<(), String> {
+        let Membership {
+            own, registration, ..
+        } = member(&self.start);
+        let command = Command::RegisterNode {
+            node: own.node,
+            directory: DataDirectory {
+                raft_id: own.raft_id,
+                is_whole,
+            },
+            registration: registration.clone(),
+        };
+        while let Err(refusal) = self.office.submit(command.clone()).await {
+            if !refusal.code.is_retriable() {
+                return Err(refusal.message);
+            }
+            if self.office.was_removed().await {
+                return Err(REMOVED.to_owned());
+            }
+            tracing::info!(%refusal, "the node is not registered yet; it tries again");
+        }
+        Ok(())
+    }
+
+    /// The marks must be gone for good before the node serves. At a later start, they would take
+    /// complete copies out of their in-sync sets.
+    async fn remove_marks(&self, marks: &[PathBuf]) -> Result<(), DiskError> {
+        for mark in marks {
+            disk::remove_file(mark).await?;
+        }
+        // The last start may have ended between these two steps.
+        disk::sync_dir(Path::new(&self.start.config.data.dir)).await
+    }
+
+    /// Lets other nodes lead the partitions of this one and decide about the metadata.
+    async fn hand_over(&self, cores: &CoresLink) {
+        let (office, member) = (&self.office, member(&self.start));
+        // A core that is stuck answers no client either.
+        let _ = timeout(HAND_OVER_WITHIN, office.end_session(cores)).await;
+        if let Some(broker_epoch) = office.broker_epoch(member.registration.incarnation) {
+            let command = Command::SetFenced {
+                node: member.own.node,
+                broker_epoch,
+                is_fenced: true,
+            };
+            match timeout(HAND_OVER_WITHIN, office.submit(command)).await {
+                Ok(Ok(_)) => {}
+                Ok(Err(refusal)) => tracing::warn!(%refusal, "stopping without a successor"),
+                Err(_) => {
+                    tracing::warn!("stopping without a successor: the controller did not answer");
+                }
+            }
+        }
+        // An error means that no other voter is there.
+        let _ = timeout(HAND_OVER_WITHIN, office.resign()).await;
+        // Requests that still wait for other nodes get their errors.
+        let _ = timeout(HAND_OVER_WITHIN, cores.renew(Lease::default(), None)).await;
+    }
+}

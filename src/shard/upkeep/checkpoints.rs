@@ -1,0 +1,191 @@
+//! Checkpoints of the high watermarks of partitions with other copies, one file for each lane.
+//!
+//! Without one, a node that has restarted shows no records until enough copies are in sync again.
+//! Nothing else depends on it, so a file that is missing or damaged is ignored.
+//!
+//! ```text
+//! count u32, each: topic id, index i32, high watermark i64, leader epoch i32; CRC-32 of all this
+//! ```
+
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::time::Duration;
+
+use streambus_metadata::codec::{Bytes, put_many};
+use streambus_proto::ids::{LeaderEpoch, Offset};
+use streambus_shards::{DiskError, File, OpenOptions, Queue, disk, sleep, spawn_in};
+use streambus_storage::{Lane, PartitionKey};
+
+use crate::shard::{LongWork, Shard};
+
+/// As Kafka's `replica.high.watermark.checkpoint.interval.ms`.
+const EVERY: Duration = Duration::from_secs(5);
+
+/// The high watermark of one partition.
+#[derive(Debug, PartialEq, Eq)]
+struct Checkpoint {
+    key: PartitionKey,
+    high_watermark: Offset,
+    /// That of the last committed record. After an unclean election, another record may have its
+    /// offset.
+    leader_epoch: LeaderEpoch,
+}
+
+impl Checkpoint {
+    /// `None` if the log has no record before `high_watermark`.
+    fn of(lane: &Lane, key: PartitionKey, high_watermark: Offset) -> Option<Checkpoint> {
+        let mut epochs = lane.leader_epochs(key).into_iter();
+        let (leader_epoch, _) = epochs.rfind(|(_, start)| *start < high_watermark)?;
+        Some(Checkpoint {
+            key,
+            high_watermark,
+            leader_epoch,
+        })
+    }
+}
+
+impl Shard {
+    /// Reads the checkpoints in the data directory, and writes new ones from then on.
+    pub async fn keep_checkpoints(self: &Rc<Self>, directory: &Path) {
+        for lane in self.lanes.numbers() {
+            let path = directory.join(format!("HIGH-WATERMARKS-OF-LANE-{lane}"));
+            let bytes = disk::read_file(&path).await.unwrap_or_default();
+            for checkpoint in decode(&bytes).unwrap_or_default() {
+                self.restore(&checkpoint);
+            }
+            spawn_in(Queue::Background, Rc::clone(self).keep_writing(lane, path)).detach();
+        }
+    }
+
+    fn restore(&self, checkpoint: &Checkpoint) {
+        let (key, to) = (checkpoint.key, checkpoint.high_watermark);
+        if let Some(mut hosted) = self.partitions.get_mut(key)
+            && to <= hosted.partition.durable_end()
+            && Checkpoint::of(&hosted.lane, key, to).as_ref() == Some(checkpoint)
+        {
+            hosted.advance(key, |partition| {
+                partition.advance_high_watermark(to);
+            });
+        }
+    }
+
+    async fn keep_writing(self: Rc<Self>, lane: u16, path: PathBuf) {
+        let lane = self.lanes.get(lane).expect("it is one of this core's");
+        let mut written = Vec::new();
+        loop {
+            sleep(EVERY).await;
+            let (mut present, mut work) = (Vec::new(), LongWork::default());
+            for key in lane.partitions() {
+                if let Some(hosted) = self
+                    .partitions
+                    .get(key)
+                    .filter(|one| one.is_copied() && !one.is_being_cut)
+                {
+                    present.extend(Checkpoint::of(lane, key, hosted.partition.high_watermark()));
+                }
+                work.yield_if_needed().await;
+            }
+            if present == written {
+                continue;
+            }
+            match write(&path, encode(&present)).await {
+                Ok(()) => written = present,
+                Err(error) => {
+                    tracing::warn!(%error, "the high watermarks were not written; trying again");
+                }
+            }
+        }
+    }
+}
+
+/// Overwrites the file, so that a full disk does not matter.
+async fn write(path: &Path, bytes: Vec<u8>) -> Result<(), DiskError> {
+    let is_new = !disk::exists(path);
+    let options = OpenOptions {
+        write: true,
+        create: true,
+        ..OpenOptions::default()
+    };
+    File::open(path, options)
+        .await?
+        .write_synced(0, &bytes.into())
+        .await?;
+    match path.parent().filter(|_| is_new) {
+        Some(directory) => disk::sync_dir(directory).await,
+        None => Ok(()),
+    }
+}
+
+fn encode(checkpoints: &[Checkpoint]) -> Vec<u8> {
+    let mut out = Vec::new();
+    put_many(&mut out, checkpoints.iter(), |out, one| {
+        out.extend_from_slice(&one.key.topic.0);
+        out.extend_from_slice(&one.key.index.to_le_bytes());
+        out.extend_from_slice(&one.high_watermark.0.to_le_bytes());
+        out.extend_from_slice(&one.leader_epoch.0.to_le_bytes());
+    });
+    out.extend(crc32fast::hash(&out).to_le_bytes());
+    out
+}
+
+/// Ignores what is left of a longer file.
+fn decode(file: &[u8]) -> Option<Vec<Checkpoint>> {
+    let mut bytes = Bytes(file);
+    let checkpoints = bytes.many(|bytes| {
+        Some(Checkpoint {
+            key: PartitionKey {
+                topic: bytes.topic_id()?,
+                index: bytes.i32()?,
+            },
+            high_watermark: Offset(bytes.i64()?),
+            leader_epoch: LeaderEpoch(bytes.i32()?),
+        })
+    })?;
+    let checksum = crc32fast::hash(&file[..file.len() - bytes.0.len()]);
+    (bytes.u32()? == checksum).then_some(checkpoints)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::shard::tests::{on_a_core, uncommitted};
+
+    async fn restarts(shard: Rc<Shard>) {
+        let key = uncommitted(&shard).await;
+        let (directory, path) = (
+            Path::new("/data"),
+            Path::new("/data/HIGH-WATERMARKS-OF-LANE-0"),
+        );
+        let checkpoint = |offset, epoch| {
+            [Checkpoint {
+                key,
+                high_watermark: Offset(offset),
+                leader_epoch: LeaderEpoch(epoch),
+            }]
+        };
+        let mut damaged = encode(&checkpoint(1, 3));
+        *damaged.last_mut().unwrap() ^= 1;
+        for (bytes, expected) in [
+            (damaged, 0),
+            (encode(&checkpoint(2, 3)), 0),
+            (encode(&checkpoint(1, 2)), 0),
+            (encode(&checkpoint(1, 3)), 1),
+        ] {
+            write(path, bytes).await.unwrap();
+            shard.keep_checkpoints(directory).await;
+            let hosted = shard.partitions.get(key).unwrap();
+            assert_eq!(hosted.partition.high_watermark(), Offset(expected));
+        }
+        disk::remove_file(path).await.unwrap();
+        sleep(2 * EVERY).await;
+        assert_eq!(
+            decode(&disk::read_file(path).await.unwrap()).unwrap(),
+            checkpoint(1, 3)
+        );
+    }
+
+    #[test]
+    fn a_checkpoint_counts_if_it_is_whole_and_lies_on_the_log() {
+        on_a_core(restarts);
+    }
+}
