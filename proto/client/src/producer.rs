@@ -363,6 +363,19 @@ impl Producer {
         sends
     }
 
+    /// Whether a batch before one of these has failed since they were handed out. Ask this after
+    /// any wait, and report them as lost instead of sending them: a partition that does not know
+    /// the producer yet would accept them first.
+    pub fn would_overtake(&self, sends: &[ToSend]) -> bool {
+        sends.iter().any(|send| {
+            let queue = self.queues.get(&send.partition);
+            let batches = queue.into_iter().flat_map(|queue| &queue.batches);
+            batches
+                .take_while(|batch| batch.id != send.batch)
+                .any(|batch| batch.in_flight.is_none())
+        })
+    }
+
     /// Takes the outcome of a sending. Returns the batch's end, if this is it; else the batch
     /// will be handed out again. The caller refreshes its metadata if the outcome asks for it:
     /// see [`crate::reaction::Reaction`].

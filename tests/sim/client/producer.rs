@@ -203,7 +203,8 @@ impl Shared {
     /// the old one lost.
     async fn send_to(self: &Rc<Self>, broker: BrokerId, mut sends: Vec<ToSend>) {
         let link = self.client.link(Some(broker)).await.ok();
-        let link = link.filter(|link| self.may_use(broker, link));
+        let is_next = !self.core.borrow().would_overtake(&sends);
+        let link = link.filter(|link| is_next && self.may_use(broker, link));
         let Some(link) = link else {
             return self.lose(sends);
         };

@@ -354,6 +354,10 @@ impl BlockingProducer<'_> {
         while self.awaited.len() >= REQUESTS_IN_FLIGHT_MAX {
             self.take_answer();
         }
+        if self.core.would_overtake(sends) {
+            self.finish(&batches, BatchResult::Lost);
+            return false;
+        }
         let sent = self.client.on_link(Some(broker), |link| {
             if acks == Acks::None {
                 return link.send_unanswered(&request, &spliced).map(|()| None);

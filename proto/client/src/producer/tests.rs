@@ -58,6 +58,15 @@ fn three_in_flight(config: ProducerConfig) -> (Producer, Vec<ToSend>) {
 }
 
 #[test]
+fn a_batch_does_not_overtake_one_that_is_lost_meanwhile() {
+    let (mut producer, sends) = three_in_flight(config());
+    assert!(!producer.would_overtake(&sends));
+    producer.finished(sends[1].batch, BatchResult::Lost, 10);
+    assert!(!producer.would_overtake(&sends[..1]));
+    assert!(producer.would_overtake(&sends[2..]));
+}
+
+#[test]
 fn records_share_a_batch_until_it_is_full_or_due() {
     // Small records gather for the linger time; a full batch goes at once; tickets count up.
     let mut producer = producer(config());
