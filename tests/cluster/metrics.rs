@@ -308,6 +308,7 @@ fn work(seen: &mut Seen, data: &Path) {
     }
     records::create(&mut wire, "quiet", &[]);
     wire.ask(&greedy("quiet", 1, 1, 100), FETCH, |_| ());
+    records::send(&mut wire, "quiet", &sequenced(), PRODUCE);
     ask_in_vain(&mut wire);
     seen.look(&broker);
     delete(&mut wire, &DOOMED);
@@ -327,6 +328,7 @@ fn work(seen: &mut Seen, data: &Path) {
         &[
             "streambus_cleanings_total",
             "streambus_merges_total",
+            "streambus_producer_state_bytes",
             "streambus_storage_written_bytes_total{stage=\"rewrite\"}",
             "streambus_connections_refused_total{reason=\"slow_reader\"}",
         ],
@@ -345,6 +347,20 @@ fn work(seen: &mut Seen, data: &Path) {
     }
     drop(deaf);
     broker.kill();
+}
+
+/// The first three records of an idempotent producer.
+fn sequenced() -> Vec<u8> {
+    let mut builder = BatchBuilder::new(Codec::None);
+    builder.set_producer(ProducerId(7), ProducerEpoch(0), 0);
+    for _ in 0..3 {
+        builder.push(&NewRecord {
+            timestamp: now_ms(),
+            value: Some(b"value"),
+            ..NewRecord::default()
+        });
+    }
+    builder.build()
 }
 
 #[test]
@@ -396,16 +412,7 @@ fn produce_counts_what_was_appended_and_errors_what_was_answered() {
     let broker = Broker::start(home.path(), &[]);
     let mut wire = Wire::connect(broker.node);
     records::create(&mut wire, "counted", &[]);
-    let mut builder = BatchBuilder::new(Codec::None);
-    builder.set_producer(ProducerId(7), ProducerEpoch(0), 0);
-    for _ in 0..3 {
-        builder.push(&NewRecord {
-            timestamp: now_ms(),
-            value: Some(b"value"),
-            ..NewRecord::default()
-        });
-    }
-    let sequenced = builder.build();
+    let sequenced = sequenced();
     for _ in 0..2 {
         let told = records::send(&mut wire, "counted", &sequenced, PRODUCE);
         assert_eq!(told.code, 0, "{told:?}");
