@@ -311,6 +311,11 @@ impl History {
         SendId(self.sends.len() - 1)
     }
 
+    /// Where a send is to go.
+    pub fn log_of(&self, id: SendId) -> Log {
+        self.sends[id.0].log
+    }
+
     /// Notes that a send was put on the wire once more.
     pub fn sending(&mut self, id: SendId) {
         self.sends[id.0].sendings += 1;

@@ -252,8 +252,10 @@ impl Shared {
         let batches: Vec<Batch> = sends
             .iter()
             .map(|send| {
-                let log = self.client.log_of(&send.partition);
-                let topic = log.map(|log| log.topic).unwrap_or_default();
+                // The topic that the history names. A request that waited on an isolated node may
+                // have created another one of its name.
+                let first = self.sends.borrow()[&send.batch][0];
+                let topic = self.recorder.with(|history| history.log_of(first)).topic;
                 (send.batch, send.partition.clone(), topic)
             })
             .collect();

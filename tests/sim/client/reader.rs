@@ -301,14 +301,25 @@ impl Reader {
         Ok(count)
     }
 
-    fn note_bounds(&self, log: Log, data: &PartitionData<'_>, invoked: Duration) {
+    fn note_bounds(
+        &self,
+        log: Log,
+        name: &TopicPartition,
+        data: &PartitionData<'_>,
+        invoked: Duration,
+    ) {
+        let end = match self.isolation {
+            Isolation::ReadCommitted => data.last_stable_offset,
+            Isolation::ReadUncommitted => data.high_watermark,
+        };
+        let has_more = self.position(name).is_some_and(|position| position.0 < end);
         let (completed, known) = (self.recorder.now(), |at: i64| {
             (at >= 0).then_some(Offset(at))
         });
         self.recorder.with(|history| {
             // A leader that may not know the latest bounds still serves committed records. Only an
-            // answer without records says that there are no more.
-            if history.is_of_cluster && !data.records.bytes().unwrap_or_default().is_empty() {
+            // answer at the end says that there are no more. Others may be empty for lack of room.
+            if history.is_of_cluster && has_more {
                 return;
             }
             history.sighting(Sighting {
@@ -337,7 +348,7 @@ impl Reader {
         }
         let (recorder, reader) = (self.recorder.clone(), self.number);
         let at = recorder.now();
-        self.note_bounds(log, data, invoked);
+        self.note_bounds(log, name, data, invoked);
         let aborted = data.aborted_transactions.iter().flatten();
         let aborted: Vec<AbortedTransaction> = aborted
             .map(|aborted| AbortedTransaction {
