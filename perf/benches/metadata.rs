@@ -20,7 +20,9 @@ fn run(image: &mut Image, command: &Command) -> usize {
         settings: Arc::default(),
         limits: Limits {
             partitions_max: usize::MAX,
-            ..Limits::default()
+            topics_max: usize::MAX,
+            partitions_per_topic_max: usize::MAX,
+            message_bytes_max: usize::MAX,
         },
     };
     let delta = apply(image, command, &file).expect("a valid command");
