@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::rc::Rc;
+use std::time::Duration;
 
 use streambus_client::member::{
     Farewell, GroupError, GroupMetadata, GroupRequest, Member, MemberConfig, MemberRequest, Step,
@@ -39,6 +40,9 @@ pub struct GroupMember {
     has_coordinator: bool,
     /// The newest entry of the history for each partition that the member has.
     tenures: BTreeMap<TopicPartition, usize>,
+    /// When the group last confirmed the member. Requests that fail after that can take longer than
+    /// its session.
+    answered: Duration,
     recorder: Recorder,
 }
 
@@ -68,6 +72,7 @@ impl GroupMember {
             client,
             has_coordinator: false,
             tenures: BTreeMap::new(),
+            answered: Duration::ZERO,
             recorder,
         }
     }
@@ -158,6 +163,7 @@ impl GroupMember {
         };
         self.core.answered::<R>(&reply.read()?, clock_ms())?;
         if self.core.has_joined() {
+            self.answered = self.recorder.now();
             self.recorder.with(|history| {
                 for tenure in self.tenures.values() {
                     history.tenures[*tenure].confirmed = Some(invoked);
@@ -193,7 +199,7 @@ impl GroupMember {
             member: self.number,
             generation: self.core.metadata().generation,
         };
-        let from = self.recorder.now();
+        let from = self.answered;
         for partition in self.core.partitions() {
             let Some(log) = self.client.log_of(partition) else {
                 continue;
