@@ -231,7 +231,7 @@ impl<'a, T: Element<'a>> ArrayBuilder<T> {
         self.write(&element)
     }
 
-    /// Adds an element that may be large, so that [`ArrayBuilder::written_bytes`] counts it at once.
+    /// Adds an element that may be large. [`ArrayBuilder::written_bytes`] counts it at once.
     ///
     /// # Errors
     /// If it cannot be encoded.

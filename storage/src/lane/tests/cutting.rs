@@ -326,8 +326,8 @@ fn nothing_is_appended_while_a_log_is_cut() {
 
 #[test]
 fn a_log_that_was_cut_in_a_gap_keeps_its_end() {
-    // Proves that the end reaches a manifest although the replay skips all batches of the log. Found
-    // by history 1498.
+    // Proves that the end reaches a manifest although the replay skips all batches of the log.
+    // Found by history 1498.
     let dir = tempfile::tempdir().unwrap();
     run_alone(async {
         let lane = truncating(dir.path()).await;
