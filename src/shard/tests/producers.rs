@@ -1,0 +1,186 @@
+//! Tests what a core knows of producers and their transactions.
+
+use super::*;
+
+/// Appends records to a partition until another memtable is flushed.
+async fn flush(shard: &Rc<Shard>, key: PartitionKey) {
+    let lane = Rc::clone(shard.lanes.get(0).unwrap());
+    let flushes = lane.stats().flushes;
+    let value = "x".repeat(5_000);
+    while lane.stats().flushes == flushes {
+        let item = AppendItem {
+            key,
+            records: batch(&[&value]),
+            acks: Acks::All { deadline: None },
+            awaited: None,
+            origin: AppendOrigin::Client,
+            writer: None,
+        };
+        let outcome = shard.append(vec![item]).await.committed().await;
+        assert!(outcome[0].is_ok(), "{outcome:?}");
+    }
+}
+
+/// The first batch of a producer's transaction.
+fn transactional(producer_id: ProducerId) -> Buf {
+    let mut builder = BatchBuilder::new(Codec::None);
+    builder.set_producer(producer_id, ProducerEpoch(0), 0);
+    builder.set_transactional();
+    builder.push(&NewRecord::default());
+    Buf::from(builder.build())
+}
+
+/// Appends a record in a transaction of this producer, and aborts it. Returns its first offset.
+async fn abort(shard: &Rc<Shard>, key: PartitionKey, producer_id: ProducerId) -> Offset {
+    let item = AppendItem {
+        key,
+        records: transactional(producer_id),
+        acks: Acks::All { deadline: None },
+        awaited: None,
+        origin: AppendOrigin::Coordinator,
+        writer: None,
+    };
+    let outcome = shard.append(vec![item]).await.committed().await;
+    write_abort(shard, key, producer_id).await;
+    outcome[0].as_ref().unwrap().base_offset
+}
+
+async fn write_abort(shard: &Rc<Shard>, key: PartitionKey, producer_id: ProducerId) {
+    let end = TransactionEnd {
+        producer_id,
+        producer_epoch: ProducerEpoch(0),
+        marker: EndTransactionMarker {
+            kind: ControlKind::Abort,
+            coordinator_epoch: 0,
+            decision: None,
+        },
+        timestamp_ms: 0,
+    };
+    let place = MarkerPlace {
+        key,
+        leader_epoch: None,
+    };
+    let markers = Markers {
+        end,
+        epoch_is_new: false,
+        places: vec![place],
+    };
+    let ended = shard.write_markers(markers).await;
+    assert_eq!(ended, [Ok(())]);
+}
+
+/// The producers and first offsets of the aborted transactions that a reader of the whole log gets.
+async fn aborted(shard: &Rc<Shard>, key: PartitionKey) -> Vec<(i64, i64)> {
+    let (mut from, mut found) = (0, BTreeSet::new());
+    loop {
+        let item = ReadItem {
+            copy: ReadFrom::Leader,
+            key,
+            from,
+            bytes_max: 20_000,
+            whole_first: true,
+            isolation: Isolation::ReadCommitted,
+            current_leader_epoch: -1,
+        };
+        let read = shard.read(vec![item], 20_000).await.remove(0);
+        assert_eq!(read.error, ErrorCode::None);
+        if read.records.is_empty() {
+            return found.into_iter().collect();
+        }
+        let aborted = read.aborted.iter();
+        found.extend(aborted.map(|one| (one.producer_id.0, one.first_offset.0)));
+        from = read.next_offset;
+    }
+}
+
+async fn marker_in_line(shard: Rc<Shard>) {
+    let (log, producer) = (log(&shard), ProducerId(1));
+    let key = log.key();
+    // Stands for a batch that waits for the full lane.
+    let first = shard.lanes.get(0).unwrap().line().join();
+    let appended = log.append(transactional(producer));
+    let aborting = Rc::clone(&shard);
+    let aborted = spawn(async move { write_abort(&aborting, key, producer).await });
+    sleep(Duration::from_secs(1)).await;
+    drop(first);
+    assert_eq!(appended.await, Ok(Offset(1)));
+    aborted.await;
+    let led = shard.partitions.led(key).unwrap();
+    assert_eq!(led.partition.last_stable_offset(), Offset(2));
+}
+
+#[test]
+fn a_marker_does_not_overtake_a_batch_that_waits_for_its_lane() {
+    on_a_core(marker_in_line);
+}
+
+async fn idle_producer(shard: Rc<Shard>) {
+    let key = log(&shard).key();
+    let configs = [("producer.id.expiration.ms".into(), "5000".into())].into();
+    absorb(
+        &shard,
+        Change::BrokerConfigsSet {
+            scope: ConfigScope::Cluster,
+            configs,
+        },
+    );
+    abort(&shard, key, ProducerId(1)).await;
+    for is_known in [true, false] {
+        sleep(Duration::from_secs(3)).await;
+        shard.expire_producers(wall_ms()).await;
+        let led = shard.partitions.led(key).unwrap();
+        assert_eq!(led.partition.producers().knows(ProducerId(1)), is_known);
+        assert_eq!(shard.producers.bytes() > 0, is_known);
+    }
+}
+
+#[test]
+fn a_core_forgets_producers_after_the_set_time() {
+    on_a_core(idle_producer);
+}
+
+async fn restarts(_: Rc<Shard>) {
+    let mut view = view();
+    let (topic, created) = created("data", &[0]);
+    view.absorb(&Delta {
+        after: view.index(),
+        index: view.index().next(),
+        changes: vec![created],
+    });
+    let key = PartitionKey { topic, index: 0 };
+    let mut expected = Vec::new();
+    for start in 0..4 {
+        let config = LaneConfig {
+            memtable_bytes: 64 << 10,
+            ..LaneConfig::default()
+        };
+        let opened = Lane::open(Path::new("/data/other"), config).await;
+        let (lane, recovery) = opened.unwrap();
+        let lane = OpenedLane {
+            number: 0,
+            lane,
+            partitions: recovery.partitions,
+        };
+        let shard = core_knowing(view.clone(), mesh_seeds(1).remove(0), vec![lane]);
+        assert_eq!(aborted(&shard, key).await, expected, "start {start}");
+        for nth in 0..2 {
+            let id = ProducerId(start * 2 + nth);
+            expected.push((id.0, abort(&shard, key, id).await.0));
+            assert_eq!(aborted(&shard, key).await, expected, "in memory");
+            // The last one is only in the WAL when the lane is opened again.
+            if nth == 0 {
+                flush(&shard, key).await;
+                flush(&shard, key).await;
+                assert_eq!(aborted(&shard, key).await, expected, "in a table");
+            }
+        }
+        shard.close().await;
+    }
+}
+
+#[test]
+fn readers_hear_of_aborted_transactions_after_any_restart() {
+    // Proves that each aborted transaction is returned once, whether it is in the leader's memory,
+    // in a table, or in the unflushed WAL.
+    on_a_core(restarts);
+}
