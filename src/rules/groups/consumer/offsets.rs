@@ -1,5 +1,8 @@
 //! Decides who may commit and read the offsets of a consumer group.
 
+use std::cell::LazyCell;
+use std::collections::BTreeSet;
+
 use streambus_proto::error_code::ErrorCode;
 
 use super::ConsumerGroup;
@@ -28,16 +31,12 @@ impl ConsumerGroup {
         }
         let member = self.members.get(committer.member_id);
         let member = member.ok_or(ErrorCode::UnknownMemberId)?;
-        // Kafka accepts any partition from a member in its epoch. But a member may stay in its
-        // epoch while it gives up one partition after another, and a commit may arrive late.
-        let passed_on = |partition: &PartitionId| {
-            self.taken.of(partition.0).contains(partition.1) && member.since(*partition).is_none()
-        };
         let is_classic = member.profile.classic.is_some();
         if !committer.is_transactional && !is_classic && committer.version < EPOCH_FROM {
             return Err(ErrorCode::UnsupportedVersion);
         }
-        if member.may_commit(committer.generation, partitions) && !partitions.iter().any(passed_on)
+        if member.may_commit(committer.generation, partitions)
+            && !self.passed_on(member, partitions)
         {
             Ok(())
         } else if is_classic {
@@ -45,6 +44,24 @@ impl ConsumerGroup {
         } else {
             Err(ErrorCode::StaleMemberEpoch)
         }
+    }
+
+    /// Whether another member has one of these partitions, or may have had it after this member.
+    ///
+    /// Kafka accepts any partition from a member in its epoch. But a member may stay in its epoch
+    /// while it gives up one partition after another, and a commit may arrive late.
+    fn passed_on(&self, member: &Member, partitions: &[PartitionId]) -> bool {
+        let is_behind = member.current.epoch < self.target_epoch;
+        let shared = LazyCell::new(|| {
+            let topics = self.interests.topics();
+            topics.map(|(_, seen)| seen.id).collect::<BTreeSet<_>>()
+        });
+        let mut foreign = partitions
+            .iter()
+            .filter(|one| member.since(**one).is_none());
+        foreign.any(|(topic, index)| {
+            self.taken.of(*topic).contains(*index) || is_behind && shared.contains(topic)
+        })
     }
 
     /// Whether offsets may be read: by a member in its current epoch, or by a client that names no

@@ -378,6 +378,37 @@ fn administrators_see_who_has_what() {
 }
 
 #[test]
+fn a_late_commit_is_refused_while_its_partition_has_no_owner() {
+    // Found by seed 49897. The first member stays in its epoch, because it must give up more.
+    let mut stage = stage();
+    stage.accepted(Beat::joining("one", &["a"]));
+    stage.accepted(Beat::joining("two", &["a"]));
+    let kept = stage.accepted(Beat::of("one", 1)).assigned.unwrap();
+    stage.accepted(Beat::joining("three", &["a"]));
+    stage.accepted(Beat::joining("four", &["a"]));
+    assert_eq!(stage.accepted(Beat::of("one", 1).owning(&kept)).epoch, 1);
+    let given = stage.accepted(Beat::of("two", 2)).assigned.unwrap();
+    stage.accepted(Beat::of("two", -1));
+    for (topic, partition, expected) in [
+        ("a", given[0].1, ErrorCode::StaleMemberEpoch),
+        ("a", kept[0].1, ErrorCode::None),
+        ("a", kept[1].1, ErrorCode::None),
+        // The group does not share this topic.
+        ("b", 0, ErrorCode::None),
+    ] {
+        let errors = stage.commit(Commit {
+            member: "one",
+            generation: 1,
+            topic,
+            offsets: &[(partition, 5)],
+            version: 9,
+            ..Commit::default()
+        });
+        assert_eq!(errors, [expected], "{topic} {partition}");
+    }
+}
+
+#[test]
 fn offsets_are_committed_for_what_a_member_has() {
     // Proves who may commit: members in their epoch, or in an earlier one for partitions that were theirs since
     // (KIP-1251), but not what others have, and nobody else while there are members.
