@@ -170,7 +170,13 @@ async fn several_groups<'a>(
         })
     };
     let mut answered = ArrayBuilder::new(call.version, flexible_from);
-    for group in together(GROUPS_AT_ONCE, groups, &fetch).await {
+    // All offsets of a group may take 32 MiB, and they count only once they are here.
+    let at_once = if asked.whole.is_empty() {
+        GROUPS_AT_ONCE
+    } else {
+        1
+    };
+    for group in together(at_once, groups, &fetch).await {
         asked.steps.next().await;
         answered.push(group?)?;
     }
