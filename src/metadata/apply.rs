@@ -379,8 +379,11 @@ fn delete_topic(image: &Image, id: TopicId, file: &NodeFile) -> Result<Change, R
             "Topic deletion is disabled: topics.delete_topic_enable is false",
         ));
     }
+    // If all copies of a partition are lost, only a new topic gives its groups a coordinator again.
+    let has_a_copy =
+        |place: &PartitionPlace| place.replicas.iter().any(|copy| image.serves(copy.node));
     match image.topic_by_id(id) {
-        Some(topic) if topic.is_internal() => {
+        Some(topic) if topic.is_internal() && topic.partitions.iter().all(has_a_copy) => {
             let message = format!(
                 "{} can't be deleted: groups and transactions would lose their state; delete single groups instead",
                 topic.name

@@ -148,6 +148,18 @@ fn topics_of_the_broker_keep_their_partitions_and_are_compacted() {
         ErrorCode::InvalidTopicException,
         "lose their state",
     );
+    // It may be deleted if all copies of a partition are gone.
+    let (mut lost, node) = (image.clone(), image.nodes().next().unwrap().0);
+    let broker_epoch = lost.registration(node).unwrap().broker_epoch;
+    done(
+        &mut lost,
+        &Command::SetFenced {
+            node,
+            broker_epoch,
+            is_fenced: true,
+        },
+    );
+    done(&mut lost, &Command::DeleteTopic { id });
     let alter = |alteration| Command::AlterTopicConfig {
         topic: name.into(),
         alteration,
