@@ -1,4 +1,4 @@
-//! The controller: one task on core 0 that decides every change of the metadata.
+//! The controller: one task that decides every change of the metadata.
 //!
 //! It decides all waiting commands, writes the deltas with one sync, and sends them to every core.
 //! Only then it responds. So when a client learns that a topic exists, every core knows the topic.
@@ -23,6 +23,11 @@ use super::log::{LogError, MetadataLog, Room};
 /// How many commands can wait. Each belongs to a waiting client, and all of them wait for one disk.
 /// Further commands are refused.
 const WAITING_MAX: usize = 4_096;
+
+fn too_many() -> Refusal {
+    let message = format!("{WAITING_MAX} changes of the metadata are already waiting; try again");
+    Refusal::new(ErrorCode::RequestTimedOut, message)
+}
 
 /// Sends commands to the controller.
 pub trait Submit {
@@ -70,9 +75,7 @@ impl Controller {
         }
         let mut waiting = self.waiting.borrow_mut();
         if waiting.len() >= WAITING_MAX {
-            let message =
-                format!("{WAITING_MAX} changes of the metadata are already waiting; try again");
-            return Err(Refusal::new(ErrorCode::RequestTimedOut, message));
+            return Err(too_many());
         }
         let answer = Rc::new(Slot::new());
         waiting.push_back(Submission {
@@ -120,11 +123,17 @@ impl Controller {
     }
 
     /// Passes all commands on in order, to the controller of a cluster. Never returns.
-    pub async fn pass_on(&self, to: impl Submit + Clone + 'static) {
+    pub async fn pass_on(&self, to: impl Submit + 'static) {
+        // Each command that is under way has a reference.
+        let to = Rc::new(to);
         loop {
             let came = self.came.notified();
             while let Some(next) = self.next() {
-                let to = to.clone();
+                if Rc::strong_count(&to) > WAITING_MAX {
+                    next.answer.fill(Err(too_many()));
+                    continue;
+                }
+                let to = Rc::clone(&to);
                 spawn_begun(async move { next.answer.fill(to.submit(next.command).await) })
                     .detach();
             }

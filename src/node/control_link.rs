@@ -148,7 +148,26 @@ mod tests {
     use streambus_shards::now;
 
     use super::*;
+    use crate::control::Controller;
     use crate::peers::tests::on_a_host;
+    use crate::shard::tests::view;
+
+    #[test]
+    fn commands_for_a_thread_that_never_starts_are_bounded() {
+        on_a_host(async {
+            let [core, _thread] = link_seeds();
+            let commands = Rc::new(Controller::default());
+            let passing = Rc::clone(&commands);
+            let _task = spawn(async move { passing.pass_on(ControlLink(core.0.grow())).await });
+            let (file, mut refused) = (view().file().clone(), 0);
+            for _ in 0..4_100 {
+                let submitted = commands.submit(Command::BalanceLeaders, file.clone());
+                let answer = timeout(Duration::from_millis(10), submitted).await;
+                refused += usize::from(matches!(answer, Ok(Err(_))));
+            }
+            assert_eq!(refused, 4);
+        });
+    }
 
     #[test]
     fn a_stop_does_not_wait_for_a_thread_that_never_starts() {

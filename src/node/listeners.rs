@@ -36,7 +36,7 @@ pub struct TakenAddresses {
 
 /// The addresses for other nodes.
 pub(super) struct TakenCluster {
-    /// For the controller and the first contact, on core 0.
+    /// For the controller and the first contact, on the control thread.
     pub(super) shared: BoundAddress,
     /// `cluster.address`. Other nodes look it up each time they connect.
     pub(super) address: String,
