@@ -50,7 +50,8 @@ impl Timeouts {
             breaker: BreakerSettings {
                 failures: config.breaker_failures.unsigned_abs(),
                 open: time(config.breaker_open_ms),
-                call: time(config.connect_timeout_ms),
+                // The connection, and then the handshake.
+                call: 2 * time(config.connect_timeout_ms),
             },
         }
     }

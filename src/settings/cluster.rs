@@ -82,7 +82,7 @@ section! {
         /// of a node that was away.
         catch_up_bytes_per_second: i64 = i64::MAX, AtLeast(0), Cluster(&["leader.replication.throttled.rate"]),
             Tested("a_throttle_slows_a_move_and_no_producer");
-        /// How long it may take to open a connection to another node, with the greetings.
+        /// How long it may take to open a connection to another node, and again to greet it.
         connect_timeout_ms: i32 = 1_000, Between(1_000, 60_000), Cluster(&["cluster.connect.timeout.ms"]),
             Tested("a_node_that_does_not_greet_opens_the_breaker");
         /// How long another node may send no bytes, or take none. Then its connection is replaced.
