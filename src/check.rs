@@ -75,15 +75,15 @@ impl Finding {
     }
 }
 
-/// Looks at everything, for data in `data_dir` and so many cores.
-pub fn run(data_dir: &Path, cores: usize) -> Vec<Finding> {
+/// Looks at everything, for data in `data_dir` and so many executors.
+pub fn run(data_dir: &Path, executors: usize) -> Vec<Finding> {
     let uring = io_uring();
     let allowed = uring.verdict != Verdict::Fail;
     let mut findings = vec![kernel(&probe::kernel_release()), uring];
     if allowed {
         findings.push(memlock(
             probe::memlock_bytes(),
-            try_ring_memory(cores).is_ok(),
+            try_ring_memory(executors).is_ok(),
         ));
     }
     // As a start does, before it counts them.

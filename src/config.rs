@@ -3,6 +3,7 @@
 //!
 //! Which settings there are stands in `src/settings`.
 
+use streambus_settings::Config;
 use streambus_settings::node::NodeConfig;
 use streambus_settings::storage::{CommitSync, StorageConfig};
 use streambus_shards::online_cpus;
@@ -25,6 +26,11 @@ pub fn core_count(node: &NodeConfig) -> usize {
         0 => online_cpus().len(),
         cores => cores,
     }
+}
+
+/// The number of threads with an executor: the cores, and in a cluster the control thread.
+pub fn executor_count(config: &Config) -> usize {
+    core_count(&config.node) + usize::from(config.cluster.address.is_some())
 }
 
 /// What each lane is opened with.

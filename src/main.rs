@@ -178,10 +178,7 @@ fn run_check(check: &Check) -> ExitCode {
         Ok(loaded) => loaded.config,
         Err(line) => return outcome(Err(line)),
     };
-    let mut findings = check::run(
-        Path::new(&config.data.dir),
-        config::core_count(&config.node),
-    );
+    let mut findings = check::run(Path::new(&config.data.dir), config::executor_count(&config));
     findings.extend(check::listeners(&config));
     let text = match check.format {
         Format::Text => check::to_text(&findings),

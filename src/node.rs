@@ -27,7 +27,7 @@ use self::prepare::refuse_in_use;
 pub use self::prepare::{
     LANE_PREFIX, METADATA_DIR, Prepared, REPAIRED, Start, Surroundings, prepare,
 };
-use crate::config::core_count;
+use crate::config::{core_count, executor_count};
 use streambus_metadata::{Image, Versions};
 use streambus_settings::Config;
 use streambus_settings::limits::LimitsConfig;
@@ -117,8 +117,7 @@ pub fn run(
     config.limits.connections_max = connections_within(probe::raise_open_files(), &config.limits)?;
     catch_stop_signals().map_err(|failed| NodeError::Machine(failed.to_string()))?;
     let cores = core_count(&config.node);
-    let control_threads = usize::from(config.cluster.address.is_some());
-    try_ring_memory(cores + control_threads)
+    try_ring_memory(executor_count(&config))
         .map_err(|refused| NodeError::Machine(refused.to_string()))?;
     // If the same broker is started twice, its ports are in use too. The error should name the
     // directory, so check it first.
