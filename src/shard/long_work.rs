@@ -34,9 +34,14 @@ impl LongWork {
 
     async fn pause_if_due(&mut self) {
         if self.since.get_or_insert_with(now).elapsed() >= PAUSE_EVERY {
-            // Boxed, so that the futures of short work stay small.
-            Box::pin(sleep(PAUSE)).await;
-            self.since = Some(now());
+            self.pause().await;
         }
+    }
+
+    /// For a step that was long by itself.
+    pub(crate) async fn pause(&mut self) {
+        // Boxed, so that the futures of short work stay small.
+        Box::pin(sleep(PAUSE)).await;
+        self.since = Some(now());
     }
 }

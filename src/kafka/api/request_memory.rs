@@ -13,6 +13,11 @@ use crate::shard::LongWork;
 
 /// Entries that a handler processes before other tasks of its core run: about 100 µs.
 const ENTRIES_PER_STEP: usize = 256;
+/// Entries that take about 0.2 ms to decode.
+const ENTRIES_OF_LONG_STEP: usize = 16_384;
+/// A request is decoded in one step. So it may have one entry for each so many bytes of the limit,
+/// however little memory its entries take: by default 262,144, which take about 2.5 ms.
+const LIMIT_BYTES_PER_ENTRY: usize = 192;
 
 /// How many copies of a request's text exist at most: in the request's structs, in the response's
 /// structs, and in the encoded response.
@@ -67,7 +72,8 @@ impl RequestMemory {
             entries_max: 0,
         };
         let left = bytes_max.checked_sub(copied_bytes);
-        memory.entries_max = left.ok_or_else(|| memory.too_much())? / row.entry_bytes;
+        let fitting = left.ok_or_else(|| memory.too_much())? / row.entry_bytes;
+        memory.entries_max = fitting.min(bytes_max / LIMIT_BYTES_PER_ENTRY);
         Ok(memory)
     }
 
@@ -105,7 +111,7 @@ impl RequestMemory {
         TooMuch {
             name: self.row.api.info().name,
             body_bytes: self.body_bytes,
-            entry_bytes: self.row.entry_bytes,
+            entry_bytes: self.row.entry_bytes.max(LIMIT_BYTES_PER_ENTRY),
             bytes_max: self.bytes_max,
         }
     }
@@ -129,7 +135,9 @@ impl Steps {
     #[inline]
     pub(crate) async fn take(&mut self, entries: usize) {
         self.taken += entries;
-        if self.taken > ENTRIES_PER_STEP {
+        if entries > ENTRIES_OF_LONG_STEP {
+            self.work.pause().await;
+        } else if self.taken > ENTRIES_PER_STEP {
             self.taken = 0;
             self.work.yield_now().await;
         }
@@ -155,6 +163,7 @@ mod tests {
         assert_eq!(entries(ApiKey::Metadata, 16 << 20), Some(0));
         assert_eq!(entries(ApiKey::Metadata, (16 << 20) + 1), None);
         assert_eq!(entries(ApiKey::Produce, 100 << 20), Some(157_286));
+        assert_eq!(entries(ApiKey::ListOffsets, 1 << 20), Some(262_144));
         let mut produce = bound(ApiKey::Produce, 100 << 20).unwrap();
         assert_eq!(produce.copy(15 << 20), Ok(()));
         assert_eq!(produce.cost_bytes(2), (45 << 20) + 640);

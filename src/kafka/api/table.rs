@@ -132,7 +132,7 @@ pub(crate) const TABLE: &[Row] = table! {
     UnregisterBroker             0-0   STRUCTS  InTurn cluster::unregister_broker;
     DescribeTransactions         0-0   STRUCTS  InTurn transactions::describe_transactions;
     ListTransactions             0-2   STRUCTS  InTurn transactions::list_transactions;
-    ConsumerGroupHeartbeat       0-1   STRUCTS  InTurn groups::consumer_group_heartbeat;
+    ConsumerGroupHeartbeat       0-1   NAMED    InTurn groups::consumer_group_heartbeat;
     ConsumerGroupDescribe        0-1   STRUCTS  InTurn groups::consumer_group_describe;
     ListConfigResources          0-1   STRUCTS  InTurn configs::list_config_resources;
     DescribeTopicPartitions      0-0   STRUCTS  InTurn topic_partitions::describe_topic_partitions;
