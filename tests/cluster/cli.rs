@@ -63,7 +63,11 @@ pub(crate) struct Running {
 
 impl Running {
     pub(crate) fn start(broker: SocketAddr, arguments: &[&str]) -> Self {
-        let mut process = command(broker, arguments)
+        Self::spawn(command(broker, arguments))
+    }
+
+    fn spawn(mut command: Command) -> Self {
+        let mut process = command
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
@@ -154,6 +158,34 @@ fn lines_are_written_as_they_come_and_ctrl_c_loses_none() {
     );
     let read = good(broker.node, &["topic", "consume", "typed"], b"");
     assert_eq!(read.out, format!("first\n{lines}"));
+}
+
+#[test]
+fn no_progress_is_drawn_over_what_a_person_types() {
+    let home = tempfile::tempdir().unwrap();
+    let broker = Broker::start(home.path(), &[]);
+    let mut client = client(broker.node);
+    for (topic, pipe, is_drawn) in [("typed", "", false), ("piped", "cat |", true)] {
+        good(broker.node, &["topic", "create", topic], b"");
+        let line = format!(
+            "{pipe} '{PROGRAM}' topic produce {topic} -b {}",
+            broker.node
+        );
+        // `script`, of util-linux, runs a command on a terminal.
+        let mut script = Command::new("script");
+        script
+            .args(["-qec", &line, "/dev/null"])
+            .env("TERM", "xterm")
+            .env_remove("NO_COLOR");
+        let mut produce = Running::spawn(script);
+        produce.write("first\n");
+        await_records(&mut client, topic, 1);
+        // Ctrl-D.
+        produce.write("\x04");
+        let ran = produce.end_by_itself();
+        assert!(ran.out.contains("1 record written"), "{ran:?}");
+        assert_eq!(ran.out.contains("producing to"), is_drawn, "{ran:?}");
+    }
 }
 
 #[test]

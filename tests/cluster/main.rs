@@ -8,6 +8,7 @@ mod cores;
 mod crash;
 mod deletion;
 mod descriptors;
+mod dev;
 mod entries;
 mod extremes;
 mod full_disk;

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::net::TcpListener;
+use std::time::{Duration, Instant};
 
 use crate::process::{Broker, refused, refused_under};
 
@@ -42,7 +43,13 @@ fn second_broker_on_one_directory_is_refused_with_the_first_ones_process() {
     ];
     // With ports of its own, and with those of the first, as after a second `start`: the directory is to blame.
     for settings in [&[][..], &same[..]] {
-        let (output, errors) = refused(home.path(), settings);
+        // It waits neither for the lock nor for a port. A busy machine delays some tries.
+        let at_once = |_| {
+            let began = Instant::now();
+            let ended = refused(home.path(), settings);
+            (began.elapsed() < Duration::from_millis(500)).then_some(ended)
+        };
+        let (output, errors) = (0..20).find_map(at_once).expect("it ends at once");
         assert_eq!(output.status.code(), Some(1), "{errors}");
         let line = line_of(&errors);
         assert!(

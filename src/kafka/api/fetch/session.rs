@@ -358,6 +358,7 @@ impl FetchSessions {
 #[cfg(test)]
 mod tests {
     use streambus_shards::now;
+    use streambus_shards::sim::{Simulation, run};
 
     use super::*;
 
@@ -529,6 +530,24 @@ mod tests {
             .expect("ok");
         assert_ne!(third.session_id, 0, "the old one made room");
         assert_eq!(sessions.len(), 1);
+    }
+
+    #[test]
+    fn a_jump_of_the_wall_clock_ages_no_session() {
+        let report = run(Simulation::new(0), |world| async move {
+            let host = world.add_host([10, 0, 0, 1].into());
+            world.boot(host);
+            let mut sessions = FetchSessions::new(1, 3, 1);
+            let mut ids = Vec::new();
+            for skew_ms in [0, 3_600_000] {
+                world.skew_wall_clock(host, skew_ms);
+                let now = world.spawn_on(host, async { now() }).await;
+                let plan = sessions.plan(request(0, INITIAL_EPOCH, vec![wanted(0, 0)]), now);
+                ids.push(plan.unwrap().session_id);
+            }
+            ids
+        });
+        assert_eq!(report.result.unwrap(), [1, 0]);
     }
 
     #[test]

@@ -1,0 +1,53 @@
+//! `streambus dev`.
+
+use std::fs::{self, File};
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::process::{Child, Command};
+
+use crate::cli::good;
+use crate::process::eventually;
+
+/// Below the ports that the system chooses.
+const FIRST_PORT: u16 = 21_092;
+
+/// Gets Ctrl-C when it is dropped.
+struct Dev(Child);
+
+impl Drop for Dev {
+    fn drop(&mut self) {
+        Command::new("kill")
+            .args(["-INT", &self.0.id().to_string()])
+            .status()
+            .unwrap();
+        assert!(self.0.wait().unwrap().success() || std::thread::panicking());
+    }
+}
+
+#[test]
+fn one_command_starts_three_nodes_and_ctrl_c_stops_all() {
+    let local = |port| SocketAddr::from(([127, 0, 0, 1], port));
+    let mut fixed = [9_644, 9_744, 9_844, 33_145, 33_146, 33_147].into_iter();
+    if let Some(port) = fixed.find(|port| TcpListener::bind(local(*port)).is_err()) {
+        return eprintln!("SKIP: `streambus dev` needs port {port}, which is in use");
+    }
+    let home = tempfile::tempdir().unwrap();
+    let log = home.path().join("log");
+    let mut command = Command::new(env!("CARGO_BIN_EXE_streambus"));
+    command.args(["dev", "-n", "3", "--port", &FIRST_PORT.to_string()]);
+    command
+        .current_dir(home.path())
+        .stderr(File::create(&log).unwrap());
+    let dev = Dev(command.spawn().unwrap());
+    for part in ["3 nodes at", "node 0 | ", "node 1 | ", "node 2 | "] {
+        eventually(part, || fs::read_to_string(&log).unwrap().contains(part));
+    }
+    let nodes = [0, 100, 200].map(|step| local(FIRST_PORT + step));
+    good(nodes[0], &["topic", "create", "hello", "-r", "3"], b"");
+    good(nodes[0], &["topic", "produce", "hello"], b"world");
+    assert_eq!(
+        good(nodes[2], &["topic", "consume", "hello"], b"").out,
+        "world\n"
+    );
+    drop(dev);
+    assert!(nodes.iter().all(|node| TcpStream::connect(node).is_err()));
+}
