@@ -68,7 +68,7 @@ public final class Groups {
         String verb = words.next();
         return switch (verb) {
             case "transactions" -> transactions(words.nextDouble(), words.nextInt());
-            case "produce" -> produce(words.nextDouble(), words.nextBoolean());
+            case "produce" -> produce(words.nextDouble(), words.next());
             case "commits" -> commits(words.nextDouble());
             case "grow" -> grow(words.next(), words.nextInt(), words.nextInt(), words.nextLong());
             case "leave" -> leave(words.nextInt(), words.nextInt(), words.nextLong());
@@ -145,8 +145,9 @@ public final class Groups {
         }
     }
 
-    /** MB/s of acknowledged 1 KiB records, in transactions of 100 ms or only idempotent. */
-    private List<Number> produce(double seconds, boolean transactional) throws Exception {
+    /** MB/s of acknowledged 1 KiB records. Every 100 ms comes a "commit", a "flush" or "nothing". */
+    private List<Number> produce(double seconds, String between) throws Exception {
+        boolean transactional = between.equals("commit");
         createTopic(16);
         var bytes = new AtomicLong();
         var value = new byte[1_024];
@@ -162,6 +163,8 @@ public final class Groups {
                 }
                 if (transactional) {
                     producer.commitTransaction();
+                } else if (between.equals("flush")) {
+                    producer.flush();
                 }
             }
             producer.flush();

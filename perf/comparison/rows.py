@@ -65,10 +65,11 @@ class Topic:
         if found != [str(records), str(records * record_bytes)]:
             raise Void(f"{records} records of {record_bytes} were acknowledged, {found[0]} consumed")
 
-    def fill(self):
+    def fill(self, per_second=None):
         """Produces the row's records, acks=all; seconds from the first to the last acknowledgement."""
         row = self.row
         settings = [word for setting in row.batch for word in ("-X", setting)]
+        settings += ["-r", per_second] if per_second else []
         out = call([self.kit.rdkafka_performance, "-P", "-q", "-t", self.name, "-b", self.broker.bootstrap, "-a", -1,
                      "-s", row.record_bytes, "-c", row.records, "-i", 600_000, *settings,
                      "-X", "queue.buffering.max.messages=2000000", "-X", "queue.buffering.max.kbytes=1048576"])

@@ -49,7 +49,7 @@ class Broker:
         first = first or free_block()
         ports = {"node": first, "admin": first + 1, "core": first + 2}
         self.bootstrap = {mode: f"{host}:{ports[mode]}" for mode in ("core", "node")}
-        self._admin = f"{host}:{ports['admin']}"
+        self.admin = f"{host}:{ports['admin']}"
         self._command = [str(binary), "start"]
         self._log = pathlib.Path(logs) / f"broker-{name}.log"
         self._home = pathlib.Path(tempfile.mkdtemp(prefix="streambus-clients-"))
@@ -64,7 +64,7 @@ class Broker:
             "STREAMBUS_LISTENERS__NODE__HOST": host,
             "STREAMBUS_LISTENERS__NODE__PORT": str(ports["node"]),
             "STREAMBUS_LISTENERS__NODE__ADVERTISE": "node",
-            "STREAMBUS_ADMIN__ADDRESS": self._admin,
+            "STREAMBUS_ADMIN__ADDRESS": self.admin,
             "STREAMBUS_STORAGE__MIN_FREE_BYTES": str(64 << 20),
             **(settings or {}),
         }
@@ -96,7 +96,7 @@ class Broker:
 
     def _ready(self):
         try:
-            with urllib.request.urlopen(f"http://{self._admin}/health/ready", timeout=2) as answer:
+            with urllib.request.urlopen(f"http://{self.admin}/health/ready", timeout=2) as answer:
                 return answer.status == 200
         except (urllib.error.URLError, OSError):
             return False
