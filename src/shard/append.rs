@@ -194,7 +194,7 @@ impl Shard {
         let (batch, _turn) = match inspected {
             Inspected::Sound(batch) => (batch, None),
             Inspected::Unseen(inspection) => {
-                // Only one such batch per lane, until it is in the log: decompressing and
+                // Only one such batch per core, until it is in the log: decompressing and
                 // recompressing take memory.
                 let takes_memory = inspection.takes_memory();
                 let turn = takes_memory.then(|| lane.decompressions().join());

@@ -27,6 +27,9 @@ pub(super) struct Lanes {
 
 impl Lanes {
     pub(super) fn add(&mut self, number: u16, lane: Rc<Lane>) {
+        if let Some(first) = self.each().next() {
+            lane.share_decompressions(first);
+        }
         let before = self.by_number.insert(number, lane);
         assert!(before.is_none(), "lane {number} is opened twice");
     }

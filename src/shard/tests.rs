@@ -23,7 +23,7 @@ use streambus_rules::partition::producers::TransactionEnd;
 use streambus_rules::partition::{Isolation, LogTail};
 use streambus_shards::probe::thread_cpu_time;
 use streambus_shards::sim::{Simulation, run};
-use streambus_shards::{Buf, MeshSeed, mesh_seeds, sleep, spawn, timeout, wall_ms};
+use streambus_shards::{Buf, MeshSeed, mesh_seeds, now, sleep, spawn, timeout, wall_ms};
 use streambus_storage::{Lane, LaneConfig, PartitionKey};
 
 use super::asks::{
@@ -453,6 +453,44 @@ async fn too_few_copies(shard: Rc<Shard>) {
     }
 }
 
+async fn silent_followers(shard: Rc<Shard>) {
+    let (topic, mut change) = created("strict", &[0]);
+    if let Change::TopicCreated { configs, .. } = &mut change {
+        configs.insert("min.insync.replicas".to_owned(), "2".to_owned());
+    }
+    absorb(&shard, change);
+    let key = PartitionKey { topic, index: 0 };
+    lead(&shard, key, 3, &[0, 1, 2]);
+    for (in_sync, code) in [
+        (&[0, 1][..], ErrorCode::RequestTimedOut),
+        (&[0], ErrorCode::NotEnoughReplicasAfterAppend),
+    ] {
+        let deadline = now() + Duration::from_secs(1);
+        let item = AppendItem {
+            key,
+            records: batch(&["a"]),
+            acks: Acks::All {
+                deadline: Some(deadline),
+            },
+            awaited: None,
+            origin: AppendOrigin::Client,
+            writer: None,
+        };
+        let appended = shard.append(vec![item]).await;
+        lead(&shard, key, 3, in_sync);
+        assert_eq!(
+            appended.committed().await[0].as_ref().unwrap_err().code,
+            code
+        );
+        assert!(deadline.elapsed() < Duration::from_millis(10));
+    }
+}
+
+#[test]
+fn a_record_that_followers_do_not_confirm_is_answered_in_time() {
+    on_a_core(silent_followers);
+}
+
 async fn refused_in_order(shard: Rc<Shard>) {
     let (id, change) = created("strict", &[0]);
     absorb(&shard, change);
@@ -513,6 +551,60 @@ fn only_coordinators_write_to_internal_topics() {
     // Proves the rule for each origin, the offset of the batch, and that a marker can't be written
     // like a batch of records.
     on_a_core(client);
+}
+
+async fn two_lanes(_: Rc<Shard>) {
+    let mut lanes = Vec::new();
+    for number in 0..2 {
+        let directory = format!("/data/lane-{number}");
+        let (lane, _) = Lane::open(Path::new(&directory), LaneConfig::default())
+            .await
+            .unwrap();
+        lanes.push(OpenedLane {
+            number,
+            lane,
+            partitions: Vec::new(),
+        });
+    }
+    let shard = core_with(mesh_seeds(1).remove(0), lanes);
+    let (topic, mut change) = created("compacted", &[0, 0]);
+    if let Change::TopicCreated { configs, .. } = &mut change {
+        configs.insert("cleanup.policy".to_owned(), "compact".to_owned());
+    }
+    absorb(&shard, change);
+    let append = async |index, codec| {
+        let mut builder = BatchBuilder::new(codec);
+        builder.push(&NewRecord {
+            key: Some(b"key"),
+            // Too much for one step.
+            value: Some(&vec![0; 900_000]),
+            ..NewRecord::default()
+        });
+        let item = AppendItem {
+            key: PartitionKey { topic, index },
+            records: builder.build().into(),
+            acks: Acks::Leader,
+            awaited: None,
+            origin: AppendOrigin::Client,
+            writer: None,
+        };
+        shard.append(vec![item]).await.committed().await[0].is_ok()
+    };
+    let of_other_lane = shard.lanes.get(1).unwrap().decompressions().join();
+    let mut compressed = pin!(append(0, Codec::Zstd));
+    assert!(
+        timeout(Duration::from_secs(1), &mut compressed)
+            .await
+            .is_err()
+    );
+    assert!(append(1, Codec::None).await, "others do not wait");
+    drop(of_other_lane);
+    assert!(compressed.await);
+}
+
+#[test]
+fn a_core_decompresses_one_batch_at_a_time_whatever_its_lanes() {
+    on_a_core(two_lanes);
 }
 
 async fn many_partitions(shard: Rc<Shard>) {

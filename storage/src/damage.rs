@@ -50,6 +50,11 @@ impl KnownDamage {
         self.places.retain(|(table, _), _| is_there(*table));
     }
 
+    /// The tables and positions of all places.
+    pub(crate) fn places(&self) -> impl Iterator<Item = (u64, u64)> {
+        self.places.keys().copied()
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.places.len()
     }

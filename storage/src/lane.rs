@@ -25,6 +25,7 @@ mod partitions;
 mod producers;
 mod read;
 mod replace;
+mod restore;
 mod scrub;
 mod space;
 mod state;
@@ -53,6 +54,7 @@ pub(crate) use self::open::free_name;
 pub use self::open::{RecoveredPartition, Recovery};
 pub use self::producers::{ProducedBatch, ProducerReplay};
 pub use self::read::{Batches, ColdRead, ReadPlan};
+pub use self::restore::DamagedBlock;
 use self::state::{State, Status};
 pub use self::times::TimestampHit;
 use crate::cache::BlockCache;
@@ -97,7 +99,7 @@ pub struct Lane {
     /// The order in which these callers wait.
     line: Rc<Line>,
     /// See [`Lane::decompressions`].
-    decompressions: Rc<Line>,
+    decompressions: RefCell<Rc<Line>>,
     tasks: RefCell<Vec<Task<()>>>,
     cache: Rc<BlockCache>,
     table_files: Rc<TableFiles>,
@@ -201,8 +203,13 @@ impl Lane {
 
     /// The queue for calls that decompress a batch in steps: appends that check the records, and
     /// look-ups by time. Only one of them runs at a time, because each may need 128 MiB of memory.
-    pub fn decompressions(&self) -> &Rc<Line> {
-        &self.decompressions
+    pub fn decompressions(&self) -> Rc<Line> {
+        Rc::clone(&self.decompressions.borrow())
+    }
+
+    /// Uses the queue of another lane on this core, so that more lanes need no more memory.
+    pub fn share_decompressions(&self, other: &Lane) {
+        self.decompressions.replace(other.decompressions());
     }
 
     /// A random number that was drawn when the lane was created.

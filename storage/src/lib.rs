@@ -151,6 +151,7 @@ mod observer;
 pub mod offline;
 mod partition;
 mod retention;
+mod salvage;
 #[cfg(test)]
 mod samples;
 mod scrub;
@@ -163,8 +164,8 @@ pub use config::{LaneConfig, SyncMode};
 pub use damage::Damage;
 pub use error::{AppendError, StorageError};
 pub use lane::{
-    Batches, ColdRead, KeyHit, Lane, ProducedBatch, ProducerReplay, ReadPlan, RecoveredPartition,
-    Recovery, TimestampHit,
+    Batches, ColdRead, DamagedBlock, KeyHit, Lane, ProducedBatch, ProducerReplay, ReadPlan,
+    RecoveredPartition, Recovery, TimestampHit,
 };
 pub use observer::{CommitMeasured, LaneObserver, Snapshot};
 pub use stats::LaneStats;

@@ -210,6 +210,9 @@ pub struct Examined {
     /// Files that do not belong to the lane. They are not damage. The next start moves them to
     /// `quarantine/`.
     pub unknown: Vec<PathBuf>,
+    /// The partitions that lose a part of a table in a repair, each with the offset before which it
+    /// loses nothing. Their log ends do not show the loss.
+    pub holes: BTreeMap<PartitionKey, Offset>,
     manifest: Option<Manifest>,
     /// The leader epochs in the manifest and the tables, by partition and first offset.
     epochs: LeaderEpochs,
@@ -221,6 +224,11 @@ pub struct Examined {
 }
 
 impl Examined {
+    /// See [`Lane::id`](crate::Lane::id). `None` without a valid manifest.
+    pub fn id(&self) -> Option<u64> {
+        Some(self.manifest.as_ref()?.nonce)
+    }
+
     /// Whether some data is damaged or lost.
     pub fn is_damaged(&self) -> bool {
         self.findings
@@ -262,6 +270,7 @@ pub async fn examine(dir: &Path, depth: Depth, see: &mut dyn FnMut(Seen)) -> Exa
         totals: Totals::default(),
         findings: Vec::new(),
         unknown: Vec::new(),
+        holes: BTreeMap::new(),
         manifest: None,
         epochs: LeaderEpochs::new(),
         bad: BTreeMap::new(),
@@ -302,10 +311,19 @@ pub async fn examine(dir: &Path, depth: Depth, see: &mut dyn FnMut(Seen)) -> Exa
             let lost = finding.lost.iter();
             let needed = lost.filter_map(|lost| examined.logs.needed_of(*lost));
             finding.lost = needed.collect();
+            for lost in &finding.lost {
+                note_hole(&mut examined.holes, lost.key, lost.start);
+            }
         }
     }
     examined.manifest = Some(manifest);
     examined
+}
+
+/// Adds a hole to a list such as [`Examined::holes`], which keeps the first one of each partition.
+pub fn note_hole(holes: &mut BTreeMap<PartitionKey, Offset>, key: PartitionKey, start: Offset) {
+    let first = holes.entry(key).or_insert(start);
+    *first = start.min(*first);
 }
 
 fn note_epochs(known: &mut LeaderEpochs, key: PartitionKey, epochs: &[(LeaderEpoch, Offset)]) {

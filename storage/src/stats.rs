@@ -55,6 +55,8 @@ pub struct LaneStats {
     pub scrub_passes: u64,
     /// Damaged places that were found in tables.
     pub damage_found: u64,
+    /// Damaged blocks that were restored from other copies.
+    pub damage_restored: u64,
     /// Places that are currently known to be damaged.
     pub damaged: u64,
     /// The current memory of memtables that are not flushed.

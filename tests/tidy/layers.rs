@@ -40,7 +40,7 @@ const STORAGE: Layers = Layers {
         &["observer", "retention", "samples", "scrub", "stats"],
         &["config"],
         &["wal"],
-        &["journal", "key_hash", "manifest", "memtable"],
+        &["journal", "key_hash", "manifest", "memtable", "salvage"],
         &["clean"],
         &["table"],
         &["cache", "partition"],

@@ -235,7 +235,7 @@ impl Opening {
             last_commit: Cell::default(),
             writable_wake: Notify::new(),
             line: Rc::default(),
-            decompressions: Rc::default(),
+            decompressions: RefCell::default(),
             tasks: RefCell::default(),
             table_files: self.table_files,
         };

@@ -216,7 +216,12 @@ impl ColdRead {
         let (table, part) = (&range.table, range.part());
         let mut span = table.range_for(part, wanted);
         loop {
-            let bytes = self.lane.cache.fetch(table, span.clone()).await?;
+            let fetched = self.lane.cache.fetch(table, span.clone()).await;
+            if matches!(&fetched, Err(StorageError::Disk { source, .. }) if source.is_of_medium()) {
+                // The error does not say which block it is.
+                Box::pin(self.lane.scrub_blocks(table.id(), table.blocks_of(&span))).await;
+            }
+            let bytes = fetched?;
             match Table::pick(part, &bytes, span.start, wanted) {
                 Ok(Some(read)) => return Ok(Some(read)),
                 Ok(None) => return Ok(None),

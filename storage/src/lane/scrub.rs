@@ -75,7 +75,7 @@ impl Lane {
         step
     }
 
-    async fn scrub_blocks(&self, id: u64, blocks: Range<u64>) {
+    pub(super) async fn scrub_blocks(&self, id: u64, blocks: Range<u64>) {
         let Some(table) = self.table(id) else { return };
         if table.read_blocks(blocks.clone()).await.is_ok() {
             self.note_sound(&table, &blocks);
@@ -102,14 +102,17 @@ impl Lane {
         self.state.borrow_mut().stats.scrubbed_bytes += end.end - end.start;
     }
 
-    fn table(&self, id: u64) -> Option<Rc<Table>> {
+    pub(super) fn table(&self, id: u64) -> Option<Rc<Table>> {
         let state = self.state.borrow();
         Some(Rc::clone(&state.tables.get(id)?.table))
     }
 
-    fn note_sound(&self, table: &Table, bytes: &Range<u64>) {
+    pub(super) fn note_sound(&self, table: &Table, bytes: &Range<u64>) {
         let cleared = self.state.borrow_mut().damage.clear(table.id(), bytes);
         if cleared > 0 {
+            // If the table has more damage, the next merge finds it.
+            self.state.borrow_mut().tables.set_readable(table.id());
+            self.keeper_wake.notify_one();
             let (file, position) = (table.path().display(), bytes.start);
             tracing::info!(%file, position, "damaged bytes can be verified again");
         }
@@ -137,7 +140,7 @@ impl Lane {
             file = %table.path().display(),
             position,
             what,
-            "a table is damaged, so reads of these bytes fail; stop the node and run `streambus storage verify`"
+            "a table is damaged, so reads of these bytes fail; unless another node restores them, stop the node and run `streambus storage verify`"
         );
     }
 }

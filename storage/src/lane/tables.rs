@@ -305,6 +305,13 @@ impl Tables {
         }
     }
 
+    /// Undoes [`Tables::set_unreadable`].
+    pub(crate) fn set_readable(&mut self, id: u64) {
+        if self.contains(id) {
+            self.change(id, |live| live.unreadable = false);
+        }
+    }
+
     /// Remembers that a part was replaced with another table. Ignores deleted tables.
     pub(crate) fn note_replaced(&mut self, id: u64, part: u32) {
         if let Some(live) = self.live.get_mut(&id) {

@@ -190,7 +190,7 @@ impl Lane {
     }
 
     /// Searches the records of a batch from `from` on. Decompresses it in steps. Only one batch of
-    /// the lane is decompressed at a time, to limit the memory.
+    /// the core is decompressed at a time, to limit the memory.
     async fn first_record(
         &self,
         hit: &BatchHit,
@@ -198,7 +198,7 @@ impl Lane {
         timestamp: i64,
     ) -> Result<Option<TimestampHit>, RecordsError> {
         let (batch, _) = BatchView::split_first(&hit.batch)?;
-        let turn = (batch.codec()? != Codec::None).then(|| self.decompressions.join());
+        let turn = (batch.codec()? != Codec::None).then(|| self.decompressions().join());
         if let Some(turn) = &turn {
             turn.first().await;
         }

@@ -4,11 +4,12 @@ use std::path::{Path, PathBuf};
 
 use streambus_shards::{DiskError, File, OpenOptions, disk};
 
-use super::reading::{self, twice};
+use super::reading;
 use super::{Examined, Finding, Remedy};
 use crate::error::StorageError;
 use crate::manifest::{MANIFEST_VERSION, Manifest, ManifestError};
 use crate::names::{self, FileKind};
+use crate::salvage::twice;
 
 /// The kind of a file, according to its name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

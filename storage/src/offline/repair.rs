@@ -10,7 +10,6 @@ use streambus_shards::{Buf, DiskError, File, OpenOptions, disk, rng_u64};
 
 use super::holes::{epoch_at, fill};
 use super::logs::Logs;
-use super::reading::read_around;
 use super::tables::{self, Bad, Step, Walk, hits};
 use super::{Examined, Finding, LeaderEpochs, Lost, Remedy, files};
 use crate::config::LaneConfig;
@@ -19,6 +18,7 @@ use crate::lane::{free_name, write_manifest};
 use crate::manifest::{Manifest, TableEntry};
 use crate::memtable::MemBatch;
 use crate::names;
+use crate::salvage::read_around;
 use crate::table::footer::TablePart;
 use crate::table::reader::Table;
 use crate::table::writer::TableWriter;
@@ -28,9 +28,9 @@ use crate::wal::record::{FIRST_COMMIT_POSITION, Nonce};
 /// The bytes of one copy.
 const COPY_BYTES: u64 = 1 << 20;
 
-/// Repairs what [`super::examine`] found with [`super::Depth::Everything`]. Returns the findings
-/// that can't be repaired. If a file could not be read, these are all findings, because that file
-/// may contain the records that seem to be lost.
+/// Repairs what [`super::examine`] found. Returns the findings that can't be repaired. If a file
+/// could not be read, these are all findings, because that file may contain the records that seem
+/// to be lost.
 ///
 /// # Errors
 /// If the disk fails. A part of the repair may be done then, so examine the lane again.
@@ -351,16 +351,7 @@ async fn blank_wal(
     let path = dir.join(names::wal(epoch));
     let failed = |source| StorageError::disk(&path, source);
     let bytes = if disk::exists(&path) {
-        let bytes = files::length(&path).await?;
-        let aside = free_name(&quarantine_of(dir).await?, &names::wal(epoch));
-        let piece = FilePart {
-            bytes,
-            length: bytes,
-            needed_from: bytes,
-            end: &Buf::from(Vec::new()),
-        };
-        copy(&path, &aside, piece).await.map_err(failed)?;
-        bytes
+        files::length(&path).await?
     } else {
         position.max(FIRST_COMMIT_POSITION)
     };
@@ -377,6 +368,17 @@ async fn blank_wal(
         end: commits,
     };
     copy(&path, &new, piece).await.map_err(failed)?;
+    // Only now, or a repair that keeps failing would fill the disk with copies.
+    if disk::exists(&path) {
+        let aside = free_name(&quarantine_of(dir).await?, &names::wal(epoch));
+        let piece = FilePart {
+            bytes,
+            length: bytes,
+            needed_from: bytes,
+            end: &Buf::from(Vec::new()),
+        };
+        copy(&path, &aside, piece).await.map_err(failed)?;
+    }
     disk::rename(&new, &path).await.map_err(failed)?;
     disk::sync_dir(dir).await.map_err(failed)
 }

@@ -9,11 +9,12 @@ use streambus_proto::records::{BATCH_BYTES_MIN, BatchHeader};
 use streambus_shards::{Buf, disk, yield_if_needed};
 
 use super::logs::Logs;
-use super::reading::{self, twice};
-use super::{Depth, Examined, Finding, Lost, Remedy, Seen, note_epochs};
+use super::reading;
+use super::{Depth, Examined, Finding, Lost, Remedy, Seen, note_epochs, note_hole};
 use crate::error::StorageError;
 use crate::manifest::{Manifest, TableEntry};
 use crate::names;
+use crate::salvage::twice;
 use crate::table::footer::TablePart;
 use crate::table::reader::Table;
 use crate::wal::record::Nonce;
@@ -111,6 +112,14 @@ async fn examine_data(
     examined.totals.table_bytes += table.footer.data_bytes - bad_bytes;
     if bad.is_empty() {
         return Ok(());
+    }
+    for (part, end) in examined.logs.parts(table, entry) {
+        // Without its notes, a part would show the records of aborted transactions.
+        let notes = part.position + part.bytes..part.position + part.stored_bytes();
+        let (key, start) = (part.key, part.start);
+        if hits(&bad, &notes) && examined.logs.needed_of(Lost { key, start, end }).is_some() {
+            note_hole(&mut examined.holes, key, start);
+        }
     }
     let lost = lost_with(table, entry, &examined.logs, &bad).await?;
     for (bad, lost) in bad.iter().zip(lost) {

@@ -13,11 +13,12 @@ use streambus_shards::{Buf, File, OpenOptions, yield_if_needed};
 use super::behind::Behind;
 use super::files::{FileRole, FoundFile};
 use super::holes::{self, WalFirsts};
-use super::reading::{self, Unreadable, read_around, twice};
+use super::reading;
 use super::{Examined, Finding, Remedy, Seen};
 use crate::error::StorageError;
 use crate::manifest::Manifest;
 use crate::names;
+use crate::salvage::{Unreadable, read_around, twice};
 use crate::wal::record::{
     BLOCK_BYTES, CommitHeader, FIRST_COMMIT_POSITION, FileHeader, FileHeaderRead, Nonce, RecordAt,
     RecordHeader, RecordKind, WAL_VERSION, read_commit,
