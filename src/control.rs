@@ -12,6 +12,7 @@ pub mod joining;
 pub mod log;
 mod old_log;
 pub mod quorum;
+pub mod spare;
 
 pub use controller::{Controller, Publish, Submit, stops};
 pub use quorum::{Leaseholder, QuorumState};

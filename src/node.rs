@@ -20,13 +20,13 @@ mod control_thread;
 mod core;
 mod listeners;
 mod prepare;
+mod repair;
 
 pub use self::core::run_core;
 pub use self::listeners::{TakenAddresses, take_listeners};
 use self::prepare::refuse_in_use;
-pub use self::prepare::{
-    LANE_PREFIX, METADATA_DIR, Prepared, REPAIRED, Start, Surroundings, prepare,
-};
+pub use self::prepare::{LANE_PREFIX, METADATA_DIR, Prepared, Start, Surroundings, prepare};
+pub use self::repair::{mark_repaired, repair_lane};
 use crate::config::{core_count, executor_count};
 use streambus_metadata::{Image, Versions};
 use streambus_settings::Config;

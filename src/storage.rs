@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use argh::FromArgs;
 use serde_json::{Value, json};
 use streambus::control::log::{LogError, MetadataLog};
-use streambus::node::{LANE_PREFIX, METADATA_DIR, REPAIRED};
+use streambus::node::{LANE_PREFIX, METADATA_DIR, mark_repaired, repair_lane};
 use streambus_cli::{Format, output::print, parse::EXIT_USAGE, progress::Progress};
 use streambus_metadata::{Identity, Image};
 use streambus_proto::ids::TopicId;
@@ -163,16 +163,8 @@ fn repair(verb: &Repair) -> Result<u8, CommandFailure> {
     let note = "repairing; replaced files are moved to quarantine/";
     said(&report.shown(verb.format, Some(note)))?;
     let code = report.exit_code();
-    let mark = directory.path.join(REPAIRED);
-    let marked =
-        run_alone(disk::replace_file(&mark, Vec::new())).map_err(|error| machine(&error))?;
-    marked.map_err(|error| {
-        let mark = mark.display();
-        CommandFailure(
-            format!("{mark}: {error}; make it writable and try again"),
-            code,
-        )
-    })?;
+    let marked = run_alone(mark_repaired(&directory.path)).map_err(|error| machine(&error))?;
+    marked.map_err(|error| CommandFailure(error, code))?;
     for (lane, _) in std::mem::take(&mut report.missing) {
         let begun = run_alone(offline::begin(&lane)).map_err(|error| machine(&error))?;
         begun.map_err(|error| {
@@ -184,7 +176,7 @@ fn repair(verb: &Repair) -> Result<u8, CommandFailure> {
     let mut failed = false;
     for lane in lanes {
         let name = lane.dir.display().to_string();
-        match run_alone(offline::repair(lane)).map_err(|error| machine(&error))? {
+        match run_alone(repair_lane(lane)).map_err(|error| machine(&error))? {
             Ok(findings) => left += findings.len(),
             Err(error) => {
                 failed = true;

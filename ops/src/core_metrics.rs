@@ -225,6 +225,8 @@ pub struct StorageMetrics {
     pub scrub_passes: Counter,
     /// Damaged places found in tables.
     pub damage_found: Counter,
+    /// Damaged blocks restored from other nodes.
+    pub damage_restored: Counter,
     /// Damaged places in tables now.
     pub damaged: Gauge,
     /// Completed key compactions.
@@ -275,6 +277,7 @@ impl StorageMetrics {
             scrubbed_bytes: counter(families::SCRUBBED_BYTES),
             scrub_passes: counter(families::SCRUB_PASSES),
             damage_found: counter(families::DAMAGE_FOUND),
+            damage_restored: counter(families::DAMAGE_RESTORED),
             damaged: gauge(families::DAMAGED_PLACES),
             cleanings: counter(families::CLEANINGS),
             cleaned_away_bytes: counter(families::CLEANED_AWAY_BYTES),

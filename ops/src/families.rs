@@ -113,6 +113,8 @@ families! {
         "Completed verifications of all tables of a lane.";
     DAMAGE_FOUND = "streambus_damage_found_total", Kind::Counter,
         "Damaged places found in tables, in the background or by a read.";
+    DAMAGE_RESTORED = "streambus_damage_restored_total", Kind::Counter,
+        "Damaged blocks of tables that were restored from other nodes.";
     DAMAGED_PLACES = "streambus_damaged_places", Kind::Gauge,
         "Damaged places in tables now. Reads of them fail.";
     CLEANINGS = "streambus_cleanings_total", Kind::Counter,

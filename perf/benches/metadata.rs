@@ -12,8 +12,10 @@ use streambus_proto::ids::TopicId;
 
 const TOPICS: u128 = 334;
 const PARTITIONS: i32 = 1_000;
+/// As with the default size of the metadata log.
+const PIECE_BYTES: usize = 32 << 10;
 
-/// Applies a command. Returns the size of its entry in the metadata log.
+/// Applies a command. Returns the size of its entries in the metadata log.
 fn run(image: &mut Image, command: &Command) -> usize {
     let file = NodeFile {
         node: NodeId(0),
@@ -26,12 +28,16 @@ fn run(image: &mut Image, command: &Command) -> usize {
         },
     };
     let delta = apply(image, command, &file).expect("a valid command");
-    let mut entry = Vec::new();
-    for change in &delta.changes {
-        change.encode(&mut entry);
+    let mut bytes = 0;
+    for piece in delta.into_pieces(PIECE_BYTES) {
+        let mut entry = Vec::new();
+        for change in &piece.changes {
+            change.encode(&mut entry);
+        }
+        image.restore(piece.index, &entry).expect("a valid entry");
+        bytes += entry.len();
     }
-    image.restore(delta.index, &entry).expect("a valid entry");
-    entry.len()
+    bytes
 }
 
 fn set_fenced(image: &mut Image, node: NodeId, is_fenced: bool) -> usize {
@@ -52,6 +58,7 @@ fn three_nodes() -> Image {
         let directory = DataDirectory {
             raft_id: u64::from(node.0),
             is_whole: true,
+            has_torn_tail: false,
         };
         let registration = Registration {
             cores: 8,

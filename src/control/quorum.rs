@@ -47,6 +47,9 @@ const STANDS_WITHIN_MS: u64 = 100;
 const MESSAGE_BYTES_MAX: u64 = 1 << 20;
 /// The most bytes of entries that are not committed. Further commands wait.
 const UNCOMMITTED_BYTES_MAX: u64 = 64 << 20;
+/// A large delta is split into pieces, of which so many fill a log file. By default a piece then
+/// changes about 600 partitions, which a core absorbs without a long pause.
+const PIECES_PER_FILE: usize = 512;
 /// How long a node may take to install a snapshot. Then Raft looks whether it has it.
 const SNAPSHOT_WITHIN: Duration = Duration::from_secs(1);
 /// An observer may get a vote if it lacks no more entries than this.
@@ -463,15 +466,34 @@ impl Quorum {
             Ok(delta) => delta,
             Err(refusal) => return Ok((last, Some(refusal))),
         };
-        let data = encode(&delta);
-        if data.len() > self.raft.store().entry_bytes_max() {
+        let bytes_max = self.raft.store().entry_bytes_max();
+        let pieces = delta.into_pieces(bytes_max / PIECES_PER_FILE);
+        let entry = |piece| Entry {
+            data: encode(piece).into(),
+            ..Entry::default()
+        };
+        let entries: Vec<Entry> = pieces.iter().map(entry).collect();
+        if entries.iter().any(|entry| entry.data.len() > bytes_max) {
             return Ok((last, Some(too_large())));
         }
-        self.raft.propose(Vec::new(), data).map_err(|_| ())?;
-        let last = self.raft.raft.raft_log.last_index();
-        assert_eq!(last, delta.index.0, "only the controller adds entries");
-        leading.decided(&delta);
-        Ok((delta.index, None))
+        // Raft accepts all entries of one proposal, or none.
+        let proposal = Message {
+            msg_type: MessageType::MsgPropose,
+            from: self.raft.raft.id,
+            entries: entries.into(),
+            ..Message::default()
+        };
+        self.raft.step(proposal).map_err(|_| ())?;
+        for piece in &pieces {
+            leading.decided(piece);
+        }
+        let last = leading.image.index();
+        assert_eq!(
+            self.raft.raft.raft_log.last_index(),
+            last.0,
+            "only the controller adds entries"
+        );
+        Ok((last, None))
     }
 
     /// Does what Raft wants: write, apply and send.

@@ -78,6 +78,7 @@ pub fn apply(image: &Image, command: &Command, file: &NodeFile) -> Result<Delta,
         Command::ChangeInSync { leader, changes } => {
             cluster::change_in_sync(image, *leader, changes)?
         }
+        Command::Barrier => Vec::new(),
         Command::BalanceLeaders => standing::balance(image, file)?,
         Command::MovePartition {
             id,

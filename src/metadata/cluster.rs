@@ -139,13 +139,20 @@ pub struct DataDirectory {
     pub raft_id: u64,
     /// Whether it still has all records. A repair may have dropped some.
     pub is_whole: bool,
+    /// Whether a write-ahead log ended with an incomplete commit. Usually a crash has interrupted
+    /// it, but an acknowledged commit that was damaged later looks the same.
+    pub has_torn_tail: bool,
 }
 
 /// Registers a node that has started.
 pub(super) fn register(
     image: &Image,
     node: NodeId,
-    DataDirectory { raft_id, is_whole }: DataDirectory,
+    DataDirectory {
+        raft_id,
+        is_whole,
+        has_torn_tail,
+    }: DataDirectory,
     registration: &Registration,
 ) -> Result<Vec<Change>, Refusal> {
     let refused = |message| Err(Refusal::new(ErrorCode::InvalidRegistration, message));
@@ -169,12 +176,7 @@ pub(super) fn register(
             node.0, registration.lanes
         ));
     }
-    if let Some((other, address)) = advertised_twice(image, node, registration) {
-        return refused(format!(
-            "this node advertises {address} to clients, and so does node {}; correct the port, advertised_host or advertised_port of its listener",
-            other.0
-        ));
-    }
+    check_advertised(image, node, addresses(registration))?;
     let registration = Registration {
         broker_epoch: image.index().next().0,
         ..registration.clone()
@@ -193,7 +195,9 @@ pub(super) fn register(
         // A leader may have lost records that were not durable, and that its followers have. So
         // what it writes from now on needs another epoch.
         let leads = place.leader == node && !place.in_sync.is_empty();
-        let led_anew = || leads.then(|| place.led_by(node));
+        let mut others = place.in_sync.iter().filter(|other| **other != node);
+        let leader = others.next().filter(|_| has_torn_tail).unwrap_or(&node);
+        let led_anew = || leads.then(|| place.led_by(*leader));
         let offline = || (leads && place.replicas.len() > 1).then(|| place.offline(place.leader));
         let without = || place.without_lost(node, image).or_else(offline);
         let place = (!is_whole).then(without).flatten().or_else(led_anew)?;
@@ -202,19 +206,25 @@ pub(super) fn register(
     Ok(changes)
 }
 
-/// An address that clients would get for this node and for one that is in service.
-fn advertised_twice(
+/// Refuses an address that clients would get for this node and for one that is in service.
+pub(super) fn check_advertised<'a>(
     image: &Image,
     node: NodeId,
-    registration: &Registration,
-) -> Option<(NodeId, String)> {
-    let own: BTreeSet<(&str, u16)> = addresses(registration).collect();
-    let mut others = image.nodes();
-    others.find_map(|(other, registered)| {
-        let mut taken = addresses(registered).filter(|address| own.contains(address));
-        let (host, port) = taken.next()?;
-        (other != node && image.serves(other)).then(|| (other, format!("{host}:{port}")))
-    })
+    own: impl Iterator<Item = (&'a str, u16)>,
+) -> Result<(), Refusal> {
+    let own: BTreeSet<(&str, u16)> = own.collect();
+    let others = image
+        .nodes()
+        .filter(|(other, _)| *other != node && image.serves(*other));
+    for (NodeId(other), registered) in others {
+        if let Some((host, port)) = addresses(registered).find(|address| own.contains(address)) {
+            let message = format!(
+                "this node advertises {host}:{port} to clients, and so does node {other}; correct the port, advertised_host or advertised_port of its listener"
+            );
+            return Err(Refusal::new(ErrorCode::InvalidRegistration, message));
+        }
+    }
+    Ok(())
 }
 
 /// The addresses that a node advertises to clients.
@@ -330,6 +340,7 @@ mod tests {
         DataDirectory {
             raft_id,
             is_whole: true,
+            has_torn_tail: false,
         }
     }
 
@@ -442,6 +453,7 @@ mod tests {
         let mut replaced = image.clone();
         fence(&mut replaced, 2, true);
         let joining = crate::Joining {
+            advertised: Vec::new(),
             node: Some(NodeId(2)),
             raft_id: 9,
             address: "two:1".to_owned(),
@@ -674,8 +686,8 @@ mod tests {
         let mut image = waiting();
         assert_eq!(eligible(&image), [NodeId(1)]);
         let lost = DataDirectory {
-            raft_id: 1,
             is_whole: false,
+            ..whole(1)
         };
         let registered = register(&image, NodeId(1), lost, &registration()).unwrap();
         absorb(&mut image, registered);

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use streambus_proto::ids::TopicId;
+use streambus_proto::partition::PartitionKey;
 
 use super::node::{Member, NodeId};
 
@@ -14,6 +15,12 @@ use super::node::{Member, NodeId};
 pub fn put_length(out: &mut Vec<u8>, length: usize) {
     let length = u32::try_from(length).expect("a request that is larger never got here");
     out.extend_from_slice(&length.to_le_bytes());
+}
+
+/// A partition: the id of its topic, and its index.
+pub fn put_key(out: &mut Vec<u8>, key: PartitionKey) {
+    out.extend_from_slice(&key.topic.0);
+    out.extend_from_slice(&key.index.to_le_bytes());
 }
 
 /// Bytes with their length.
@@ -145,6 +152,13 @@ impl<'a> Bytes<'a> {
 
     pub fn topic_id(&mut self) -> Option<TopicId> {
         self.array().map(TopicId)
+    }
+
+    pub fn key(&mut self) -> Option<PartitionKey> {
+        Some(PartitionKey {
+            topic: self.topic_id()?,
+            index: self.i32()?,
+        })
     }
 
     pub fn node(&mut self) -> Option<NodeId> {

@@ -99,6 +99,8 @@ pub enum Command {
         /// The partitions, with their new sets.
         changes: Vec<InSyncChange>,
     },
+    /// Change nothing. Once this is answered, the node has all changes that were made before.
+    Barrier,
     /// Let the preferred copies lead again.
     BalanceLeaders,
     /// Move a partition to other nodes.

@@ -19,6 +19,7 @@ mod image;
 mod members;
 mod moves;
 mod node;
+mod pieces;
 mod placement;
 mod places;
 mod record;

@@ -7,6 +7,7 @@
 use streambus_proto::error_code::ErrorCode;
 use streambus_settings::cluster::NO_VOTE;
 
+use super::cluster::check_advertised;
 use super::command::Refusal;
 use super::delta::Change;
 use super::image::{ConfigScope, Image, PartitionPlace};
@@ -27,6 +28,8 @@ pub struct Joining {
     pub raft_id: u64,
     /// Where other nodes connect to, as ADDRESS:PORT.
     pub address: String,
+    /// The host and the first port that each of its listeners advertises.
+    pub advertised: Vec<(String, u16)>,
 }
 
 /// Adds a node as an observer. If it replaces a node that has lost its data directory, that one
@@ -36,6 +39,7 @@ pub(super) fn join(image: &Image, joining: &Joining) -> Result<Vec<Change>, Refu
         node,
         raft_id,
         address,
+        advertised,
     } = joining;
     let (mut voters, mut observers) = (image.voters().to_vec(), image.observers().to_vec());
     let lists = |voters, observers| {
@@ -48,32 +52,7 @@ pub(super) fn join(image: &Image, joining: &Joining) -> Result<Vec<Change>, Refu
         // The node asks again, because the first answer was lost.
         return Ok(lists(voters, observers));
     }
-    let neighbour = image.members().find(|member| member.address == *address);
-    let node = match (node, neighbour) {
-        (Some(node), Some(other)) if other.node != *node => {
-            let other = other.node.0;
-            return Err(Refusal::new(
-                ErrorCode::InvalidRegistration,
-                format!(
-                    "{address} is the address of node {other}, and this node has node.id={}; correct cluster.address or node.id",
-                    node.0
-                ),
-            ));
-        }
-        (Some(node), _) => *node,
-        // It is the same machine with another disk.
-        (None, Some(before)) => before.node,
-        (None, None) => free_number(image)?,
-    };
-    if node.0 > NODE_ID_MAX {
-        return Err(Refusal::new(
-            ErrorCode::InvalidRegistration,
-            format!(
-                "node.id={} is above {NODE_ID_MAX}; choose a lower one",
-                node.0
-            ),
-        ));
-    }
+    let node = number(image, *node, address)?;
     let others = image.members().filter(|member| member.node != node);
     if others.count() >= MEMBERS_MAX {
         return Err(Refusal::new(
@@ -93,6 +72,11 @@ pub(super) fn join(image: &Image, joining: &Joining) -> Result<Vec<Change>, Refu
             ),
         ));
     }
+    check_advertised(
+        image,
+        node,
+        advertised.iter().map(|(host, port)| (&**host, *port)),
+    )?;
     let mut changes = forget_copies(image, node)?;
     voters.retain(|member| member.node != node);
     observers.retain(|member| member.node != node);
@@ -103,6 +87,25 @@ pub(super) fn join(image: &Image, joining: &Joining) -> Result<Vec<Change>, Refu
     });
     changes.extend(lists(voters, observers));
     Ok(changes)
+}
+
+/// The number of a node that joins at this address.
+fn number(image: &Image, wanted: Option<NodeId>, address: &str) -> Result<NodeId, Refusal> {
+    let refused = |message| Err(Refusal::new(ErrorCode::InvalidRegistration, message));
+    let neighbour = image.members().find(|member| member.address == address);
+    match (wanted, neighbour) {
+        (Some(node), Some(other)) if other.node != node => refused(format!(
+            "{address} is the address of node {}, and this node has node.id={}; correct cluster.address or node.id",
+            other.node.0, node.0
+        )),
+        (Some(NodeId(node)), _) if node > NODE_ID_MAX => refused(format!(
+            "node.id={node} is above {NODE_ID_MAX}; choose a lower one"
+        )),
+        (Some(node), _) => Ok(node),
+        // It is the same machine with another disk.
+        (None, Some(before)) => Ok(before.node),
+        (None, None) => free_number(image),
+    }
 }
 
 fn free_number(image: &Image) -> Result<NodeId, Refusal> {
@@ -352,6 +355,7 @@ mod tests {
 
     fn ask(node: Option<u16>, raft_id: u64, address: &str) -> Joining {
         Joining {
+            advertised: Vec::new(),
             node: node.map(NodeId),
             raft_id,
             address: address.to_owned(),

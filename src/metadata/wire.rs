@@ -43,6 +43,7 @@ numbers! {
     ELECT_LEADER = 18;
     SET_VOTE = 19;
     FINALIZE_VERSION = 20;
+    BARRIER = 21;
 }
 
 impl Command {
@@ -110,6 +111,7 @@ impl Command {
                 out.extend_from_slice(&node.0.to_le_bytes());
                 out.extend_from_slice(&directory.raft_id.to_le_bytes());
                 out.push(u8::from(directory.is_whole));
+                out.push(u8::from(directory.has_torn_tail));
                 put_registration(out, registration);
                 registration.versions.encode(out);
             }
@@ -128,6 +130,7 @@ impl Command {
                 out.extend_from_slice(&leader.0.to_le_bytes());
                 put_many(out, changes.iter(), put_in_sync);
             }
+            Command::Barrier => out.push(BARRIER),
             Command::BalanceLeaders => out.push(BALANCE_LEADERS),
             Command::MovePartition {
                 id,
@@ -214,6 +217,7 @@ impl Command {
                 directory: DataDirectory {
                     raft_id: bytes.u64()?,
                     is_whole: bytes.bool()?,
+                    has_torn_tail: bytes.bool()?,
                 },
                 registration: bytes.registration()?,
             },
@@ -226,6 +230,7 @@ impl Command {
                 leader: bytes.node()?,
                 changes: bytes.many(Bytes::in_sync)?,
             },
+            BARRIER => Command::Barrier,
             BALANCE_LEADERS => Command::BalanceLeaders,
             MOVE_PARTITION => Command::MovePartition {
                 id: bytes.topic_id()?,
@@ -267,6 +272,10 @@ impl Joining {
         put_option(out, self.node, put_node);
         out.extend_from_slice(&self.raft_id.to_le_bytes());
         put_text(out, &self.address);
+        put_many(out, self.advertised.iter(), |out, (host, port)| {
+            put_text(out, host);
+            out.extend_from_slice(&port.to_le_bytes());
+        });
     }
 
     /// Decodes a request. `None` if the bytes are not one.
@@ -275,6 +284,7 @@ impl Joining {
             node: bytes.option(Bytes::node)?,
             raft_id: bytes.u64()?,
             address: bytes.text()?,
+            advertised: bytes.many(|bytes| Some((bytes.text()?, bytes.u16()?)))?,
         })
     }
 }
@@ -527,6 +537,7 @@ mod tests {
                 directory: DataDirectory {
                     raft_id: u64::MAX,
                     is_whole: true,
+                    has_torn_tail: false,
                 },
                 registration: Registration {
                     lanes: 2,
@@ -555,7 +566,9 @@ mod tests {
             },
             Command::FinalizeVersion { version: 2 },
             Command::BalanceLeaders,
+            Command::Barrier,
             Command::Join(Joining {
+                advertised: vec![("one".to_owned(), 9_092)],
                 node: Some(NodeId(1)),
                 raft_id: 2,
                 address: "a:3".to_owned(),

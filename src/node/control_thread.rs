@@ -6,6 +6,7 @@ use std::cell::Cell;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use streambus_metadata::{Command, DataDirectory, Decision, NodeFile};
@@ -15,7 +16,7 @@ use streambus_shards::{
 };
 
 use super::control_link::{ControlLink, CoresLink, ForControl, LinkSeed, link_seeds};
-use super::prepare::{Membership, Start, open_metadata};
+use super::prepare::{Membership, Start, marks, open_metadata};
 use crate::control::log::Opened;
 use crate::control::quorum::{ClusterRules, Office, Quorum};
 use crate::control::{Controller, Leaseholder};
@@ -112,11 +113,11 @@ impl ControlThread {
 
     async fn stay_registered(&self, cores: &CoresLink) -> Result<(), String> {
         let member = member(&self.start);
-        let mut marks = member.marks.as_slice();
+        let mut marks = marks(Path::new(&self.start.config.data.dir));
         // A late request of an earlier start may replace the registration. Then it is made again.
         while !self.office.has_left() {
             self.register(marks.is_empty()).await?;
-            let removed = self.remove_marks(std::mem::take(&mut marks)).await;
+            let removed = self.remove_marks(&std::mem::take(&mut marks)).await;
             removed
                 .map_err(|error| format!("{error}; check the disk, and start the node again"))?;
             self.office
@@ -128,13 +129,17 @@ impl ControlThread {
 
     async fn register(&self, is_whole: bool) -> Result<(), String> {
         let Membership {
-            own, registration, ..
+            own,
+            registration,
+            has_torn_tail,
+            ..
         } = member(&self.start);
         let command = Command::RegisterNode {
             node: own.node,
             directory: DataDirectory {
                 raft_id: own.raft_id,
                 is_whole,
+                has_torn_tail: has_torn_tail.load(Ordering::Acquire),
             },
             registration: registration.clone(),
         };

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use streambus_ops::{CoreMetrics, State, WalMetrics};
@@ -10,19 +11,23 @@ use streambus_shards::sync::either;
 use streambus_shards::{
     CoreContext, Queue, disk, halt, now, sleep, spawn, spawn_in, stop_requested, timeout,
 };
-use streambus_storage::{Lane, RecoveredPartition, Recovery};
+use streambus_storage::offline::{self, Depth};
+use streambus_storage::{Lane, RecoveredPartition, Recovery, StorageError};
 
 use super::NodeError;
 use super::control_link::{ControlLink, ForControl};
 use super::control_thread;
 use super::listeners::listen;
 use super::prepare::{LANE_PREFIX, METADATA_DIR, Membership, Start, open_metadata};
+use super::repair::repair_at_start;
 use crate::config::lane_config;
 use crate::control::log::{MetadataLog, Opened};
+use crate::control::spare::can_spare;
 use crate::control::{Controller, limits};
 use crate::kafka::Broker;
 use crate::replication;
 use crate::shard::asks::{AnyAnswer, AnyAsk};
+use crate::shard::copies::Holes;
 use crate::shard::elsewhere::OtherNodes;
 use crate::shard::{OpenedLane, Shard, Space, gauge, saved_producers};
 use streambus_metadata::{Image, NodeFile, NodeId, NodeView};
@@ -132,8 +137,18 @@ async fn meet_other_nodes(start: &Start, shard: &Rc<Shard>) -> Option<Rc<dyn Oth
     shard
         .keep_checkpoints(Path::new(&start.config.data.dir))
         .await;
+    let mut holes = Vec::new();
+    for lane in lanes_of(start, core) {
+        holes.push(or_halt(Holes::of(&lane_directory(start, lane)).await).await);
+    }
     let accepted = shard.in_service(member.registration.incarnation);
     either(accepted, shard.stop_began()).await;
+    if shard.is_stopping() {
+        return None;
+    }
+    for of_lane in holes {
+        shard.cut_out(of_lane);
+    }
     let listener = member.taken.own[core].listen();
     let listener = listener.map_err(|error| format!("{}: {error}", member.taken.address));
     let network = start.around.network(&start.config, core);
@@ -233,8 +248,8 @@ async fn open_lanes(
     figures: &WalMetrics,
 ) -> Result<Vec<OpenedLane>, String> {
     let mut opened = Vec::new();
-    for number in (0..start.lanes).filter(|lane| usize::from(*lane) % start.cores == core) {
-        let directory = Path::new(&start.config.data.dir).join(format!("{LANE_PREFIX}{number}"));
+    for number in lanes_of(start, core) {
+        let directory = lane_directory(start, number);
         let known = image.lane_partitions(start.identity.node);
         let known = known.get(usize::from(number));
         let known = known.copied().unwrap_or(0);
@@ -246,12 +261,9 @@ async fn open_lanes(
             ));
         }
         let began = now();
-        let (lane, recovery) = Lane::open(&directory, lane_config(&start.config.storage))
+        let (lane, recovery) = open_lane(start, image, number)
             .await
             .map_err(|error| format!("lane {number} can't be opened: {error}"))?;
-        if let Some(member) = &start.cluster {
-            check_identity(&directory, number, &lane, member).await?;
-        }
         let Recovery {
             partitions,
             tables,
@@ -301,19 +313,67 @@ async fn open_lanes(
     Ok(opened)
 }
 
+fn lanes_of(start: &Start, core: usize) -> impl Iterator<Item = u16> {
+    (0..start.lanes).filter(move |lane| usize::from(*lane) % start.cores == core)
+}
+
+fn lane_directory(start: &Start, number: u16) -> PathBuf {
+    Path::new(&start.config.data.dir).join(format!("{LANE_PREFIX}{number}"))
+}
+
+/// Opens a lane. Repairs it first if it is damaged and other nodes have its records.
+async fn open_lane(
+    start: &Start,
+    image: &Image,
+    number: u16,
+) -> Result<(Rc<Lane>, Recovery), String> {
+    let (config, directory) = (&start.config, lane_directory(start, number));
+    let open = || Lane::open(&directory, lane_config(&config.storage));
+    let mut opened = open().await;
+    // The first repair leaves damaged blocks alone, because the running node can restore them.
+    for depth in [Depth::Listing, Depth::Everything] {
+        let member = start
+            .cluster
+            .as_ref()
+            .filter(|_| config.cluster.repair_at_start);
+        let (Err(error @ StorageError::Corrupt { .. }), Some(member)) = (&opened, member) else {
+            break;
+        };
+        tracing::warn!(lane = number, %error, "a lane is damaged; it is repaired if other nodes lead all partitions of this one");
+        let examined = Box::pin(offline::examine(&directory, depth, &mut |_| {})).await;
+        let Some(id) = examined.id() else { break };
+        check_identity(&directory, number, id, member).await?;
+        let network = start
+            .around
+            .network(config, usize::from(number) % start.cores);
+        if !can_spare(&network, image, &start.identity, number).await {
+            break;
+        }
+        Box::pin(repair_at_start(Path::new(&config.data.dir), examined)).await?;
+        opened = open().await;
+    }
+    let (lane, recovery) = opened.map_err(|error| error.to_string())?;
+    if let Some(member) = &start.cluster {
+        check_identity(&directory, number, lane.id(), member).await?;
+        member
+            .has_torn_tail
+            .fetch_or(recovery.cut_bytes > 0, Ordering::Release);
+    }
+    Ok((lane, recovery))
+}
+
 /// Checks that a lane is the one that this node had at its last start. With another one, the node
 /// would lead its partitions without their records, and the other copies would remove theirs.
 async fn check_identity(
     directory: &Path,
     number: u16,
-    lane: &Lane,
+    id: u64,
     member: &Membership,
 ) -> Result<(), String> {
     let path = directory.with_file_name(format!("ID-OF-LANE-{number}"));
-    let id = format!("{:016x}\n", lane.id()).into_bytes();
+    let id = format!("{id:016x}\n").into_bytes();
     let failed = |error| format!("{}: {error}", path.display());
-    // With a mark, the copies on this node have to catch up anyway.
-    if !disk::exists(&path) || !member.marks.is_empty() {
+    if !disk::exists(&path) || member.may_have_new_lanes {
         return disk::replace_file(&path, id).await.map_err(failed);
     }
     if disk::read_file(&path).await.map_err(failed)? == id {

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use streambus_ops::{BreakerMetrics, Health, Registry};
@@ -28,7 +29,9 @@ pub const LANE_PREFIX: &str = "lane-";
 pub const METADATA_DIR: &str = "metadata";
 /// A file that says that a repair may have dropped records. In a cluster, the copies on this node
 /// then have to catch up before they count.
-pub const REPAIRED: &str = "REPAIRED";
+pub(super) const REPAIRED: &str = "REPAIRED";
+/// The same for a repair at a start. That never replaces a lane with a new one.
+pub(super) const REPAIRED_AT_START: &str = "REPAIRED-AT-START";
 /// A file that says that the node has joined a cluster and its lanes may not exist yet. The cluster
 /// may know partitions on them, of an earlier directory of this node.
 const JOINED: &str = "JOINED";
@@ -81,11 +84,22 @@ pub(super) struct Membership {
     pub(super) own: Own,
     /// Sent to the controller once the node can serve.
     pub(super) registration: Registration,
-    /// Files to remove once the cluster has accepted this start: [`REPAIRED`] and [`JOINED`]. If
-    /// there are any, the copies on this node have to catch up before they count.
-    pub(super) marks: Vec<PathBuf>,
+    /// Whether lanes may be other ones than at the last start.
+    pub(super) may_have_new_lanes: bool,
     /// Whether lanes may be missing.
     pub(super) is_new: bool,
+    /// Whether a core found an incomplete commit at the end of a lane.
+    pub(super) has_torn_tail: AtomicBool,
+}
+
+/// Files to remove once the cluster has accepted this start. If there are any, the copies on this
+/// node have to catch up before they count.
+pub(super) fn marks(directory: &Path) -> Vec<PathBuf> {
+    let marks = [REPAIRED, REPAIRED_AT_START, JOINED].map(|name| directory.join(name));
+    marks
+        .into_iter()
+        .filter(|mark| disk::exists(mark))
+        .collect()
 }
 
 /// A node that is ready to start. Its data directory is locked until this is dropped.
@@ -123,7 +137,7 @@ pub async fn prepare(
         reason,
     };
     if let Some(cluster) = &cluster {
-        let joined = join(&directory, &config, cluster, &around).await;
+        let joined = join(&directory, &config, cluster, &listeners, &around).await;
         joined.map_err(failed)?;
     }
     let mut opened = identify(&directory, &config).await?;
@@ -135,12 +149,8 @@ pub async fn prepare(
         let begun = begin_cluster(&directory, &mut opened, &taken).await;
         begun.map_err(failed)?;
         let mut member = membership(&opened, taken, registration).map_err(failed)?;
-        let marks = [REPAIRED, JOINED].map(|name| directory.join(name));
-        member.marks = marks
-            .into_iter()
-            .filter(|mark| disk::exists(mark))
-            .collect();
         member.is_new = disk::exists(&directory.join(JOINED));
+        member.may_have_new_lanes = member.is_new || disk::exists(&directory.join(REPAIRED));
         Some(member)
     } else {
         let registered = register(opened, registration).await;
@@ -257,6 +267,7 @@ async fn join(
     directory: &Path,
     config: &Config,
     cluster: &TakenCluster,
+    listeners: &[TakenListener],
     around: &Surroundings,
 ) -> Result<(), String> {
     let metadata = directory.join(METADATA_DIR);
@@ -291,10 +302,12 @@ async fn join(
     let bytes = config.data.metadata_log_bytes;
     let own = known.voters.iter().find(|voter| voter.raft_id == raft_id);
     let Some(own) = own else {
+        let endpoints = listeners.iter().map(TakenListener::endpoint);
         let joining = Joining {
             node,
             raft_id,
             address: cluster.address.clone(),
+            advertised: endpoints.map(|one| (one.host, one.port)).collect(),
         };
         let patience = Duration::from_millis(config.cluster.session_timeout_ms) * 3;
         let joined = joining::join(&network, &known, &joining, patience).await?;
@@ -382,8 +395,9 @@ fn membership(
         },
         taken,
         registration,
-        marks: Vec::new(),
+        may_have_new_lanes: false,
         is_new: false,
+        has_torn_tail: AtomicBool::new(false),
     })
 }
 

@@ -4,10 +4,12 @@ use std::cell::RefCell;
 use std::io;
 use std::rc::Rc;
 
+use streambus_proto::ids::Offset;
+use streambus_proto::partition::PartitionKey;
 use streambus_shards::sync::{Notify, either};
 use streambus_shards::{spawn, timeout, yield_if_needed};
 
-use super::wire::{Hello, put_answer, put_news, take_report, take_request};
+use super::wire::{Hello, put_answer, put_news, put_stored, take_read, take_report, take_request};
 use crate::peers::{ALIVE_EVERY, Frame, FrameReader, Frames, PeerStream};
 use crate::shard::Shard;
 use crate::shard::copies::{Comparison, FollowingNode, NextNews, Outbox, Report};
@@ -49,7 +51,9 @@ pub(super) async fn serve(shard: Rc<Shard>, stream: PeerStream) {
     });
     let receiving = async {
         while let Ok(frame) = reader.next_of_living().await {
-            if !follower.take(&frame) {
+            if let Some((key, from)) = take_read(&frame) {
+                follower.send_stored(key, from).await;
+            } else if !follower.take(&frame) {
                 return;
             }
             yield_if_needed().await;
@@ -125,6 +129,21 @@ impl Connected {
         true
     }
 
+    /// Sends batches to a node whose own are damaged.
+    async fn send_stored(&self, key: PartitionKey, from: Offset) {
+        let batches = self.shard.stored(key, from, PARTITION_BYTES_MAX).await;
+        put_stored(&mut self.frames.borrow_mut(), &batches.unwrap_or_default());
+        self.outbox.wake();
+        self.room().await;
+    }
+
+    /// Waits until few bytes wait to be sent.
+    async fn room(&self) {
+        while self.waiting_bytes() >= SEND_BYTES {
+            self.were_taken.notified().await;
+        }
+    }
+
     /// Sends what is new for the other node, for as long as it takes it.
     async fn send(&self, stream: &PeerStream) -> io::Result<()> {
         let Connected { shard, outbox, .. } = self;
@@ -184,9 +203,7 @@ impl Connected {
                     put_news(&mut self.frames.borrow_mut(), &news);
                     self.outbox.wake();
                 }
-                while self.waiting_bytes() >= SEND_BYTES {
-                    self.were_taken.notified().await;
-                }
+                self.room().await;
                 yield_if_needed().await;
             }
         }

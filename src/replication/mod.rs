@@ -10,12 +10,13 @@
 mod asks;
 mod follower;
 mod leader;
+mod restore;
 mod wire;
 
 use std::rc::Rc;
 use std::time::Duration;
 
-use streambus_shards::{Listener, sleep, spawn};
+use streambus_shards::{Listener, Queue, sleep, spawn, spawn_in};
 
 use crate::peers::Network;
 use crate::shard::Shard;
@@ -48,6 +49,11 @@ pub fn start(shard: &Rc<Shard>, network: Rc<Network>, listener: Listener) -> Rc<
     })
     .detach();
     spawn(Rc::clone(shard).keep_in_sync()).detach();
+    for lane in shard.lanes() {
+        let restoring =
+            restore::keep_restoring(Rc::clone(shard), Rc::clone(&network), Rc::clone(lane));
+        spawn_in(Queue::Background, restoring).detach();
+    }
     let nodes: Rc<dyn OtherNodes> = asks::Asks::new(Rc::clone(shard), network);
     shard.connect_nodes(&nodes);
     nodes

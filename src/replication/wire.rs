@@ -1,10 +1,10 @@
 //! The bytes of what a leader and a follower tell each other.
 //!
 //! The first frame of whoever connects is a [`Hello`]. A follower then sends [`Report`]s and gets
-//! [`News`]. Others send [`Request`]s and get answers.
+//! [`News`]. Others send [`Request`]s and get answers, or read stored batches.
 
 use streambus_metadata::NodeId;
-use streambus_metadata::codec::{Bytes, put_bytes, put_many, put_option, put_text};
+use streambus_metadata::codec::{Bytes, put_bytes, put_key, put_many, put_option, put_text};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 use streambus_proto::partition::PartitionKey;
@@ -12,6 +12,7 @@ use streambus_proto::records::{BatchView, EndTransactionMarker};
 use streambus_rules::partition::producers::TransactionEnd;
 use streambus_rules::partition::{LogTail, Overlap};
 use streambus_rules::transactions::{Asker, ProducerIdAndEpoch, TopicPartition};
+use streambus_shards::Buf;
 
 use crate::peers::{Frame, Frames};
 use crate::shard::asks::MarkerPlace;
@@ -29,6 +30,8 @@ const TAKES_PART: u8 = 7;
 const WRITE_MARKERS: u8 = 8;
 const ANSWER: u8 = 9;
 const HIGH_WATERMARKS: u8 = 10;
+const READ: u8 = 11;
+const STORED: u8 = 12;
 
 /// Who connects.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -66,18 +69,6 @@ impl Hello {
     }
 }
 
-fn put_key(out: &mut Vec<u8>, key: PartitionKey) {
-    out.extend_from_slice(&key.topic.0);
-    out.extend_from_slice(&key.index.to_le_bytes());
-}
-
-fn take_key(bytes: &mut Bytes<'_>) -> Option<PartitionKey> {
-    Some(PartitionKey {
-        topic: bytes.topic_id()?,
-        index: bytes.i32()?,
-    })
-}
-
 fn about(key: PartitionKey, leader_epoch: LeaderEpoch) -> Vec<u8> {
     let mut head = Vec::with_capacity(64);
     put_key(&mut head, key);
@@ -86,7 +77,7 @@ fn about(key: PartitionKey, leader_epoch: LeaderEpoch) -> Vec<u8> {
 }
 
 fn take_about(bytes: &mut Bytes<'_>) -> Option<(PartitionKey, LeaderEpoch)> {
-    Some((take_key(bytes)?, LeaderEpoch(bytes.i32()?)))
+    Some((bytes.key()?, LeaderEpoch(bytes.i32()?)))
 }
 
 fn put_offset(out: &mut Vec<u8>, offset: Offset) {
@@ -206,6 +197,31 @@ pub(super) fn take_news(frame: &Frame) -> Option<News> {
     })
 }
 
+/// Asks for the batches that a copy has from an offset on.
+pub(super) fn put_read(frames: &mut Frames, key: PartitionKey, from: Offset) {
+    let mut head = Vec::new();
+    put_key(&mut head, key);
+    put_offset(&mut head, from);
+    frames.push(READ, &head, &[]);
+}
+
+/// `None` if the frame is not from [`put_read`].
+pub(super) fn take_read(frame: &Frame) -> Option<(PartitionKey, Offset)> {
+    let mut bytes = (frame.kind == READ).then(|| Bytes(&frame.body))?;
+    let read = (bytes.key()?, take_offset(&mut bytes)?);
+    bytes.end().map(|()| read)
+}
+
+/// Answers [`put_read`].
+pub(super) fn put_stored(frames: &mut Frames, batches: &[Buf]) {
+    frames.push(STORED, &[], batches);
+}
+
+/// `None` if the frame is not from [`put_stored`].
+pub(super) fn take_stored(frame: Frame) -> Option<Buf> {
+    (frame.kind == STORED).then_some(frame.body)
+}
+
 /// The requests of clients that lead to [`TakesPart`], by their numbers in the frame.
 const ASKERS: [fn(i16) -> Asker; 2] = [Asker::Produce, Asker::TxnOffsetCommit];
 
@@ -273,7 +289,7 @@ pub(super) fn take_request(frame: &Frame) -> Option<(u64, Request)> {
             },
             asker: ASKERS.get(usize::from(bytes.u8()?))?(bytes.i16()?),
         }),
-        HIGH_WATERMARKS => Request::HighWatermarks(bytes.many(take_key)?),
+        HIGH_WATERMARKS => Request::HighWatermarks(bytes.many(Bytes::key)?),
         WRITE_MARKERS => {
             let batch = BatchView::whole(bytes.bytes()?).ok()?;
             Request::WriteMarkers(Markers {
@@ -295,7 +311,7 @@ pub(super) fn take_request(frame: &Frame) -> Option<(u64, Request)> {
 
 fn take_place(bytes: &mut Bytes<'_>) -> Option<MarkerPlace> {
     Some(MarkerPlace {
-        key: take_key(bytes)?,
+        key: bytes.key()?,
         leader_epoch: bytes.option(|bytes| bytes.i32().map(LeaderEpoch))?,
     })
 }

@@ -64,6 +64,10 @@ section! {
         /// How long a node without a cluster waits for seeds that do not answer. Then it ends.
         seeds_timeout_ms: u64 = 300_000, Between(100, 86_400_000), File,
             Tested("a_seed_that_is_not_there_ends_the_start");
+        /// Whether a node repairs a damaged lane at its start, if other nodes have all its records.
+        /// Otherwise it does not start before `streambus storage repair`.
+        repair_at_start: bool = true, Any, File,
+            Tested("a_node_repairs_nothing_that_only_it_has_or_if_it_must_not");
         /// The most nodes that store the metadata and vote on it. More survive more failures, and
         /// make changes slower. Further nodes only receive the metadata.
         voters: usize = 3, Between(1, 9), File,

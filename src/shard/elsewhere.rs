@@ -12,11 +12,12 @@ use streambus_proto::partition::PartitionKey;
 use streambus_rules::partition::Isolation;
 use streambus_rules::partition::producers::TransactionEnd;
 use streambus_rules::transactions::{Asker, ProducerIdAndEpoch, TopicPartition};
-use streambus_shards::spawn;
+use streambus_shards::{Buf, spawn};
+use streambus_storage::ReadPlan;
 
 use super::Shard;
 use super::asks::{FindOffset, LATEST, MarkerOutcome, MarkerPlace};
-use streambus_metadata::NodeId;
+use streambus_metadata::{NodeId, Replica};
 
 /// A core of another node.
 pub type CoreElsewhere = (NodeId, u16);
@@ -85,6 +86,45 @@ impl Shard {
             let is_elsewhere = place.leader != image.node();
             is_elsewhere.then(|| (place.leader, place.leader_lane() % cores))
         })
+    }
+
+    /// The cores of other nodes in service that have a copy of a partition.
+    pub fn other_copies(&self, key: PartitionKey) -> Vec<CoreElsewhere> {
+        self.image(|image| {
+            let place = image
+                .topic_by_id(key.topic)
+                .and_then(|topic| topic.partition(key.index));
+            let copies = place.into_iter().flat_map(|place| &place.replicas);
+            let others = copies.filter(|copy| copy.node != image.node() && image.serves(copy.node));
+            let core = |copy: &Replica| {
+                Some((
+                    copy.node,
+                    copy.lane % image.registration(copy.node)?.cores.max(1),
+                ))
+            };
+            others.filter_map(core).collect()
+        })
+    }
+
+    /// About `bytes_max` bytes of this core's copy of a partition, committed or not. `None` if they
+    /// can't be read.
+    pub async fn stored(
+        &self,
+        key: PartitionKey,
+        from: Offset,
+        bytes_max: usize,
+    ) -> Option<Vec<Buf>> {
+        let lane = Rc::clone(&self.partitions.get(key)?.lane);
+        let ends = lane.ends(key)?;
+        // The log may start within the batch that is asked for.
+        let batches = match lane
+            .read(key, from.max(ends.start), bytes_max, ends.durable_end)
+            .ok()?
+        {
+            ReadPlan::Ready(batches) => batches,
+            ReadPlan::Cold(cold) => cold.read().await.ok()?,
+        };
+        Some(batches.bufs)
     }
 
     /// Asks a core of another node. The result is empty if it did not answer.

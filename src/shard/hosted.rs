@@ -38,6 +38,8 @@ pub(super) struct Hosted {
     /// Whether records are being removed that the leader does not have. Nobody uses the partition
     /// then.
     pub(super) is_being_cut: bool,
+    /// The offset from which a repair may have dropped records.
+    pub(super) hole: Option<Offset>,
     /// Requests that wait for the partition to reach an offset.
     pub(super) waiters: Rc<Waiters>,
     /// The queue of batches that wait while the records of an earlier one are scanned.
@@ -260,6 +262,7 @@ impl Shard {
                 partition: partition(role, place, recovered.remove(&key)),
                 copies: Copies::None,
                 is_being_cut: false,
+                hole: None,
                 lane: Rc::clone(lane),
                 settings: Rc::clone(&settings),
                 is_internal: topic.is_internal(),

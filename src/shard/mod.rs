@@ -47,7 +47,7 @@ use streambus_proto::records::BatchHeader;
 use streambus_rules::lease::Lease;
 use streambus_rules::throttle::Throttle;
 use streambus_shards::{CoreId, Mesh};
-use streambus_storage::{CommitMeasured, LaneObserver, Snapshot, StorageError};
+use streambus_storage::{CommitMeasured, Lane, LaneObserver, Snapshot, StorageError};
 
 use crate::control::{Controller, QuorumState};
 use asks::{AnyAnswer, AnyAsk, TransactionService};
@@ -191,6 +191,11 @@ impl Shard {
     /// The number of this core.
     pub fn core(&self) -> CoreId {
         self.mesh.core()
+    }
+
+    /// The lanes of this core.
+    pub fn lanes(&self) -> impl Iterator<Item = &Rc<Lane>> {
+        self.lanes.each()
     }
 
     /// The number of cores of the node.

@@ -5,10 +5,16 @@ use std::net::TcpListener;
 use std::path::Path;
 use std::thread;
 
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::messages::DescribeLogDirsRequest;
+
 use crate::cli::good;
 use crate::groups::assert_row;
 use crate::listeners::{counter, scrape};
 use crate::process::{Broker, eventually, refused};
+use crate::records::{honest, list_offset, send};
+use crate::scrub::{damage, tables};
+use crate::wire::Wire;
 
 /// Ports for other nodes, which all nodes must know before any of them starts.
 fn free_ports() -> [u16; 3] {
@@ -30,6 +36,8 @@ fn start(home: &Path, node: usize, ports: [u16; 3]) -> Broker {
         ("STREAMBUS_NODE__CORES", "1".to_owned()),
         ("STREAMBUS_CLUSTER__ADDRESS", address(ports[node])),
         ("STREAMBUS_CLUSTER__SEEDS", seeds),
+        ("STREAMBUS_STORAGE__MEMTABLE_BYTES", "1048576".to_owned()),
+        ("STREAMBUS_STORAGE__WAL_FILE_BYTES", "4194304".to_owned()),
     ];
     let settings = settings.each_ref().map(|(name, value)| (*name, &**value));
     Broker::start(&directory, &settings)
@@ -315,6 +323,159 @@ fn the_lag_of_a_group_includes_partitions_on_other_nodes() {
             .iter()
             .any(|node| counter(&scrape(node.admin), "streambus_group_lag_sum") == 3)
     });
+}
+
+/// Runs a command that must succeed. Spaces separate its words.
+fn operate(broker: &Broker, line: &str) {
+    good(broker.core, &line.split(' ').collect::<Vec<_>>(), b"");
+}
+
+/// The bytes of all copies that `DescribeLogDirs` reports.
+fn log_bytes(broker: &Broker) -> i64 {
+    let request = DescribeLogDirsRequest { topics: None };
+    Wire::connect(broker.node).ask(&request, 2, |answer| {
+        let directory = answer.results.iter().next().unwrap();
+        let topics = directory.topics.iter();
+        topics
+            .map(|topic| {
+                topic
+                    .partitions
+                    .iter()
+                    .map(|one| one.partition_size)
+                    .sum::<i64>()
+            })
+            .sum()
+    })
+}
+
+#[test]
+fn a_node_gets_damaged_and_lost_records_from_the_others() {
+    // Proves rows 6 and 7 on a real disk, and the same after `storage repair`.
+    let home = tempfile::tempdir().unwrap();
+    let (data, ports) = (home.path(), free_ports());
+    let [mut own, other, _third] = start_all(data, ports);
+    let directory = data.join("0");
+    let lines: Vec<String> = (0..6_000).map(|line| format!("{line:01000}")).collect();
+    operate(&other, "topic create lines -p 1 -r 3");
+    good(
+        other.core,
+        &["topic", "produce", "lines"],
+        lines.join("\n").as_bytes(),
+    );
+    for how in ["restore", "repair at start", "repair by command"] {
+        eventually("it has all, and a table", || {
+            log_bytes(&own) == log_bytes(&other) && !tables(&directory).is_empty()
+        });
+        own.stop();
+        for table in tables(&directory) {
+            if how == "repair at start" {
+                std::fs::remove_file(table).unwrap();
+            } else {
+                damage(&table).unwrap();
+            }
+        }
+        if how == "repair by command" {
+            let mut repair = std::process::Command::new(env!("CARGO_BIN_EXE_streambus"));
+            repair
+                .args(["storage", "repair", "--yes", "--data-dir"])
+                .arg(&directory);
+            assert!(repair.output().unwrap().status.success());
+        }
+        own = start(data, 0, ports);
+        if how == "restore" {
+            eventually(how, || {
+                counter(&scrape(own.admin), "streambus_damage_restored_total") > 0
+            });
+        }
+    }
+    operate(&other, "partition move lines 0 --to=0");
+    eventually("only the damaged node has a copy", || {
+        log_bytes(&other) == 0
+    });
+    assert!(consumed(&own) == lines.into_iter().collect());
+}
+
+#[test]
+fn nothing_is_committed_while_too_few_copies_are_in_sync() {
+    // Proves row 11, and that a new leader names no end of the log before it is sure (KIP-207).
+    let home = tempfile::tempdir().unwrap();
+    let (data, ports) = (home.path(), free_ports());
+    let [last, dead, other] = start_all(data, ports);
+    operate(
+        &other,
+        "topic create lines -p 1 -r 2 --config min.insync.replicas=2",
+    );
+    operate(&other, "partition move lines 0 --to=0,1000");
+    operate(&other, "cluster health --watch --exit-when-healthy");
+    good(other.core, &["topic", "produce", "lines"], b"a");
+    dead.stop();
+    let mut wire = Wire::connect(last.node);
+    eventually("one copy is in sync", || {
+        counter(
+            &scrape(last.admin),
+            "streambus_cluster_under_min_in_sync_partitions",
+        ) == 1
+    });
+    eventually("acks=all is refused", || {
+        send(&mut wire, "lines", &honest(), 9).code == i16::from(ErrorCode::NotEnoughReplicas)
+    });
+    good(
+        last.core,
+        &["topic", "produce", "lines", "--acks", "1"],
+        b"b",
+    );
+    assert!(list_offset(&mut wire, "lines", -1, 5).1 <= 1);
+    last.kill();
+    let last = start(data, 0, ports);
+    let mut wire = Wire::connect(last.node);
+    for (version, code) in [
+        (5, ErrorCode::OffsetNotAvailable),
+        (4, ErrorCode::LeaderNotAvailable),
+    ] {
+        assert_eq!(
+            list_offset(&mut wire, "lines", -1, version).0,
+            i16::from(code)
+        );
+    }
+    let _back = start(data, 1, ports);
+    eventually("it is committed", || {
+        list_offset(&mut wire, "lines", -1, 5).1 >= 2
+    });
+    assert_eq!(consumed(&last), ["a", "b"].map(str::to_owned).into());
+}
+
+#[test]
+fn a_node_that_does_not_fit_the_cluster_ends_with_the_reason() {
+    let home = tempfile::tempdir().unwrap();
+    let [seed, own, _] = free_ports().map(|port| format!("127.0.0.1:{port}"));
+    let first = Broker::start(
+        &home.path().join("first"),
+        &[("STREAMBUS_CLUSTER__ADDRESS", &seed)],
+    );
+    let taken = first.node.port().to_string();
+    for (setting, reason) in [
+        (
+            ("STREAMBUS_NODE__CLUSTER_ID", "another"),
+            "node.cluster_id is another",
+        ),
+        (("STREAMBUS_NODE__ID", "0"), "set node.id to a free number"),
+        (
+            ("STREAMBUS_LISTENERS__NODE__ADVERTISED_PORT", &taken),
+            "and so does node 0",
+        ),
+    ] {
+        let directory = home.path().join(setting.0);
+        let settings = [
+            ("STREAMBUS_CLUSTER__ADDRESS", &*own),
+            ("STREAMBUS_CLUSTER__SEEDS", &seed),
+            setting,
+        ];
+        let (ended, said) = refused(&directory, &settings);
+        assert_eq!(ended.status.code(), Some(1), "{said}");
+        assert!(said.contains(reason), "{said}");
+        assert!(!directory.join("lane-0").exists(), "{reason}");
+        assert_eq!(listed(&first, 0), ["0"]);
+    }
 }
 
 #[test]

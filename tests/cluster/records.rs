@@ -121,6 +121,16 @@ fn log_end(wire: &mut Wire, topic: &str) -> i64 {
 
 /// The latest offset for -1, the earliest for -2.
 pub(crate) fn offset_of(wire: &mut Wire, topic: &str, timestamp: i64) -> i64 {
+    list_offset(wire, topic, timestamp, 4).1
+}
+
+/// The same with the error code first.
+pub(crate) fn list_offset(
+    wire: &mut Wire,
+    topic: &str,
+    timestamp: i64,
+    version: i16,
+) -> (i16, i64) {
     let request = ListOffsetsRequest {
         replica_id: -1,
         topics: vec![list::ListOffsetsTopic {
@@ -135,9 +145,10 @@ pub(crate) fn offset_of(wire: &mut Wire, topic: &str, timestamp: i64) -> i64 {
         .into(),
         ..ListOffsetsRequest::default()
     };
-    wire.ask(&request, 4, |answer| {
+    wire.ask(&request, version, |answer| {
         let topic = answer.topics.iter().next().unwrap();
-        topic.partitions.iter().next().unwrap().offset
+        let partition = topic.partitions.iter().next().unwrap();
+        (partition.error_code, partition.offset)
     })
 }
 
@@ -151,7 +162,7 @@ fn crc32c(bytes: &[u8]) -> u32 {
 }
 
 /// Three keyed records, uncompressed.
-fn honest() -> Vec<u8> {
+pub(crate) fn honest() -> Vec<u8> {
     let mut builder = BatchBuilder::new(Codec::None);
     for value in [b"a", b"b", b"c"] {
         builder.push(&NewRecord {

@@ -49,6 +49,7 @@ type Images = Arc<Mutex<BTreeSet<(u64, u32)>>>;
 
 struct Life {
     running: Running<()>,
+    registry: Registry,
     health: Arc<Health>,
 }
 
@@ -183,14 +184,15 @@ impl Node {
         let (cores, versions) = (config.node.cores, self.versions.get());
         let health = Arc::new(Health::new(cores));
         let beginning = Rc::new(Beginning::default());
-        let told = Arc::clone(&health);
+        let registry = Registry::new();
+        let told = (Arc::clone(&health), registry.clone());
         let images = Arc::clone(&self.images);
         let body = move |context: CoreContext<AnyAsk, AnyAnswer>| {
             let (config, beginning) = (config.clone(), Rc::clone(&beginning));
-            let (health, images) = (Arc::clone(&told), Arc::clone(&images));
+            let (told, images) = (told.clone(), Arc::clone(&images));
             async move {
                 if context.core.0 == 0 {
-                    begin(config, versions, health, images, &beginning).await;
+                    begin(config, versions, told, images, &beginning).await;
                 }
                 let start = await_start(&beginning).await;
                 if let Err(failed) = run_core(start, context).await {
@@ -199,7 +201,11 @@ impl Node {
             }
         };
         let running = self.world.start(self.host, cores, body);
-        *self.life.borrow_mut() = Some(Life { running, health });
+        *self.life.borrow_mut() = Some(Life {
+            running,
+            registry,
+            health,
+        });
     }
 
     /// Resolves when the node serves.
@@ -242,6 +248,21 @@ impl Node {
         self.images.lock().expect("nobody panics with it").clone()
     }
 
+    /// The metrics of its latest start, as Prometheus reads them.
+    pub fn metrics(&self) -> String {
+        self.life
+            .borrow()
+            .as_ref()
+            .map(|life| life.registry.render())
+            .unwrap_or_default()
+    }
+
+    /// Whether it repairs damaged lanes at its start.
+    pub fn repairs(&self) -> bool {
+        let cluster = &self.config.borrow().cluster;
+        cluster.address.is_some() && cluster.repair_at_start
+    }
+
     /// The files below its data directory.
     pub fn files(&self) -> Vec<FileOnDisk> {
         let files = self.world.disk(self.host).files();
@@ -279,14 +300,14 @@ impl Node {
 async fn begin(
     config: Config,
     versions: Versions,
-    health: Arc<Health>,
+    (health, registry): (Arc<Health>, Registry),
     images: Images,
     beginning: &Beginning,
 ) {
     let cores = config.node.cores;
     let around = Surroundings {
         versions,
-        registry: Registry::new(),
+        registry,
         health,
         admin: None,
         began: now(),

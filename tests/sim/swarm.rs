@@ -41,6 +41,8 @@ impl ClusterMix {
     /// Puts it into a node's settings.
     pub(crate) fn configure(&self, config: &mut Config) {
         config.cluster.voters = self.nodes.into();
+        // Only one node may lose records. The faults choose it.
+        config.cluster.repair_at_start = false;
         config.cluster.replica_lag_max_ms = self.lag_max_ms;
         // Few partitions, so that each sees the faults, and a seed takes little time.
         config.groups.offsets_topic_num_partitions = 3;

@@ -23,6 +23,7 @@ use super::not_controller;
 use crate::control::controller::{Controller, Publish, Submission};
 use crate::control::founding::{self, Known, answer_if_asked};
 use crate::control::joining::{JOIN, Joined, encode_answer, number_in};
+use crate::control::spare::{self, SPARE};
 use crate::peers::{FrameReader, Network, PeerStream, Peers, send_frame, show_life};
 
 /// The most nodes whose addresses are kept besides those in the metadata.
@@ -515,6 +516,10 @@ impl Office {
         if answer_if_asked(&stream, &hello, known).await {
             return;
         }
+        if hello.kind == SPARE {
+            let is_spare = spare::judge(&hello.body, &self.own.cluster_id, &self.image.borrow());
+            return spare::answer(&stream, is_spare == Some(true)).await;
+        }
         if hello.kind == JOIN {
             return self.admit(&stream, &hello.body).await;
         }
@@ -647,6 +652,7 @@ fn may_repeat(command: &Command) -> bool {
         | Command::SetFenced { .. }
         | Command::ChangeInSync { .. }
         | Command::ForgetTopics { .. }
+        | Command::Barrier
         | Command::BalanceLeaders
         | Command::SpreadInternalTopics
         | Command::MovePartition { .. }

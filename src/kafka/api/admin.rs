@@ -58,6 +58,22 @@ pub(super) const STEPS_OF_A_COMMAND: usize = 16;
 /// that one client does not fill the controller's queue.
 const SUBMITTED_MAX: usize = 256;
 
+/// Waits until this node has all changes so far. A handler that looks up the topics of its commands
+/// calls this first, or it would deny a topic that another node has just created.
+///
+/// # Errors
+/// The code to refuse the request with, together with [`NO_CONTROLLER`].
+pub(super) async fn catch_up(host: &impl Host) -> Result<(), ErrorCode> {
+    if host.image(|image| image.voters().is_empty()) {
+        return Ok(());
+    }
+    let decision = host.submit(Command::Barrier).await;
+    decision.map(drop).map_err(|refusal| refusal.code)
+}
+
+/// See [`catch_up`].
+pub(super) const NO_CONTROLLER: &str = "no controller answered, so nothing was changed; check `streambus cluster health`, and try again";
+
 /// Submits all commands. Returns the decisions in the order of the commands.
 pub(super) async fn submit_all(host: &impl Host, commands: Vec<Command>) -> Vec<Decision> {
     together(SUBMITTED_MAX, commands, |command| host.submit(command)).await

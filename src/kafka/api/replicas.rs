@@ -25,7 +25,7 @@ use streambus_proto::messages::{
 };
 use streambus_proto::wire::Array;
 
-use super::admin::{Host, shown};
+use super::admin::{self, Host, shown};
 use super::call::Call;
 use super::dispatch::CloseReason;
 use super::request_memory::Steps;
@@ -46,10 +46,13 @@ const UNCLEAN: i8 = 1;
 const AT_ONCE: usize = 100;
 
 /// `ElectLeaders`.
-pub(crate) async fn elect_leaders(
+pub(crate) async fn elect_leaders<'a>(
     call: &Call<impl Host>,
-    request: &ElectLeadersRequest<'_>,
-) -> Result<ElectLeadersResponse<'static>, CloseReason> {
+    request: &ElectLeadersRequest<'a>,
+) -> Result<ElectLeadersResponse<'a>, CloseReason> {
+    if let Err(code) = admin::catch_up(&*call.broker).await {
+        return call.refuse(request, code, admin::NO_CONTROLLER).await;
+    }
     let election = match request.election_type {
         _ if call.version == 0 => Some(Election::Preferred),
         PREFERRED => Some(Election::Preferred),
@@ -226,10 +229,13 @@ pub(crate) async fn list_partition_reassignments(
 
 /// `AlterPartitionReassignments`: begins or cancels moves. The response does not wait for their
 /// ends.
-pub(crate) async fn alter_partition_reassignments(
+pub(crate) async fn alter_partition_reassignments<'a>(
     call: &Call<impl Host>,
-    request: &AlterPartitionReassignmentsRequest<'_>,
-) -> Result<AlterPartitionReassignmentsResponse<'static>, CloseReason> {
+    request: &AlterPartitionReassignmentsRequest<'a>,
+) -> Result<AlterPartitionReassignmentsResponse<'a>, CloseReason> {
+    if let Err(code) = admin::catch_up(&*call.broker).await {
+        return call.refuse(request, code, admin::NO_CONTROLLER).await;
+    }
     let may_resize = request.allow_replication_factor_change;
     let mut steps = Steps::default();
     let mut responses = Vec::with_capacity(request.topics.len());

@@ -265,10 +265,13 @@ fn reserved(name: &str) -> Refusal {
 }
 
 /// `DeleteTopics`, by name or, from version 6 on, by id.
-pub(crate) async fn delete_topics(
+pub(crate) async fn delete_topics<'a>(
     call: &Call<impl Host>,
-    request: &DeleteTopicsRequest<'_>,
-) -> Result<DeleteTopicsResponse<'static>, CloseReason> {
+    request: &DeleteTopicsRequest<'a>,
+) -> Result<DeleteTopicsResponse<'a>, CloseReason> {
+    if let Err(code) = admin::catch_up(&*call.broker).await {
+        return call.refuse(request, code, admin::NO_CONTROLLER).await;
+    }
     let (host, version) = (&*call.broker, call.version);
     let mut steps = Steps::default();
     let mut wanted: Vec<(Option<String>, TopicId)> = Vec::new();

@@ -278,6 +278,10 @@ impl Shard {
         let continues = end == from;
         // The leader has none of this copy's records any more.
         let begins_anew = !continues && from.max(end) <= leaders_start;
+        let mut hole = self.hole(&mut hosted, key);
+        if planted::on("keep-the-holes") {
+            hole = None;
+        }
         let Some(followed) = followed(&mut hosted, &source.outbox, leader_epoch) else {
             return false;
         };
@@ -288,6 +292,11 @@ impl Shard {
                 false
             }
             Step::Asked if continues => {
+                if let Some(hole) = hole {
+                    tracing::info!(partition = %key, from = hole.0, "copying records again that a repair has dropped");
+                    self.begin_cut(&mut hosted, key, Cut::From(hole));
+                    return false;
+                }
                 followed.step = Step::Copy;
                 // The leader needs to know what is durable here already.
                 followed.tell(key);
@@ -469,10 +478,14 @@ impl Shard {
                 Cut::From(first)
             }
         };
+        tracing::info!(partition = %key, ?cut, log_end = log_end.0, "removing records that the leader does not have");
+        self.begin_cut(&mut hosted, key, cut);
+    }
+
+    fn begin_cut(self: &Rc<Self>, hosted: &mut Hosted, key: PartitionKey, cut: Cut) {
         hosted.is_being_cut = true;
         let (shard, lane) = (Rc::clone(self), Rc::clone(&hosted.lane));
         let high_watermark = hosted.partition.high_watermark();
-        tracing::info!(partition = %key, ?cut, log_end = log_end.0, "removing records that the leader does not have");
         // Identifies the partition, which may leave this node and come back meanwhile.
         let waiters = Rc::clone(&hosted.waiters);
         let is_here = move |shard: &Shard| {

@@ -8,6 +8,7 @@
 //! not have. Everything that a leader and a follower tell each other belongs to one leader epoch.
 
 mod following;
+mod holes;
 mod leading;
 
 use std::cell::RefCell;
@@ -25,6 +26,7 @@ use super::roles::Role;
 use super::waiters::End;
 pub use following::Source;
 pub(super) use following::{CopySources, Followed};
+pub use holes::Holes;
 pub(super) use leading::Led;
 pub use leading::{FollowingNode, NextNews};
 use streambus_metadata::PartitionPlace;

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
 
-use streambus_metadata::codec::{Bytes, put_many};
+use streambus_metadata::codec::{Bytes, put_key, put_many};
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_shards::{DiskError, File, OpenOptions, Queue, disk, sleep, spawn_in};
 use streambus_storage::{Lane, PartitionKey};
@@ -119,8 +119,7 @@ async fn write(path: &Path, bytes: Vec<u8>) -> Result<(), DiskError> {
 fn encode(checkpoints: &[Checkpoint]) -> Vec<u8> {
     let mut out = Vec::new();
     put_many(&mut out, checkpoints.iter(), |out, one| {
-        out.extend_from_slice(&one.key.topic.0);
-        out.extend_from_slice(&one.key.index.to_le_bytes());
+        put_key(out, one.key);
         out.extend_from_slice(&one.high_watermark.0.to_le_bytes());
         out.extend_from_slice(&one.leader_epoch.0.to_le_bytes());
     });
@@ -133,10 +132,7 @@ fn decode(file: &[u8]) -> Option<Vec<Checkpoint>> {
     let mut bytes = Bytes(file);
     let checkpoints = bytes.many(|bytes| {
         Some(Checkpoint {
-            key: PartitionKey {
-                topic: bytes.topic_id()?,
-                index: bytes.i32()?,
-            },
+            key: bytes.key()?,
             high_watermark: Offset(bytes.i64()?),
             leader_epoch: LeaderEpoch(bytes.i32()?),
         })

@@ -83,6 +83,9 @@ impl Shard {
             .absolute(sum(|lane| lane.scrubbed_bytes));
         storage.scrub_passes.absolute(sum(|lane| lane.scrub_passes));
         storage.damage_found.absolute(sum(|lane| lane.damage_found));
+        storage
+            .damage_restored
+            .absolute(sum(|lane| lane.damage_restored));
         storage.damaged.set(gauge(sum(|lane| lane.damaged)));
         storage
             .appended_bytes

@@ -9,14 +9,16 @@ use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::BrokerId;
 use streambus_shards::sim::Kill;
 use streambus_shards::{now, rng_u64, sleep, spawn, timeout};
-use streambus_tests::cluster::Node;
+use streambus_tests::client::{Client, ClientConfig};
+use streambus_tests::cluster::{CORE_PORT, Node};
+use streambus_tests::history::Recorder;
 
 use crate::rig::{Rig, TOPIC, clustered, growing};
 
 const RESTART_LIMIT: Duration = Duration::from_secs(30);
 
 impl Rig {
-    fn nodes(&self) -> impl Iterator<Item = &Node> {
+    pub(crate) fn nodes(&self) -> impl Iterator<Item = &Node> {
         std::iter::once(&self.node).chain(&self.others)
     }
 
@@ -254,6 +256,18 @@ impl Rig {
         began.elapsed()
     }
 
+    /// The 99th percentile of the waits of the last 300 records.
+    fn last_p99(&self) -> Duration {
+        let mut waits: Vec<Duration> = self.recorder.with(|history| {
+            let sends = history.sends.iter().rev().take(300);
+            sends
+                .map(|send| send.end.as_ref().unwrap().0.saturating_sub(send.invoked))
+                .collect()
+        });
+        waits.sort_unstable();
+        waits[296]
+    }
+
     /// The size of the largest in-sync set.
     async fn in_sync(&self) -> Option<usize> {
         let client = Rc::clone(&self.client);
@@ -267,7 +281,7 @@ impl Rig {
 }
 
 async fn slow_disk(rig: Rc<Rig>) {
-    let usual = rig.time_to_produce().await;
+    let (usual, usual_p99) = (rig.time_to_produce().await, rig.last_p99());
     let node = rig
         .nodes()
         .nth(usize::try_from(draw(3)).expect("a small number"));
@@ -282,6 +296,8 @@ async fn slow_disk(rig: Rc<Rig>) {
     }
     let without = rig.time_to_produce().await;
     assert!(without < usual * 5 / 4, "{without:?} after {usual:?}");
+    let p99 = rig.last_p99();
+    assert!(p99 <= usual_p99 * 2, "{p99:?} after {usual_p99:?}");
     disk.slow("/", 1);
     for in_sync in [2, 3] {
         sleep(Duration::from_secs(40)).await;
@@ -413,6 +429,55 @@ async fn upgrade(rig: Rc<Rig>) {
 fn nodes_of_two_releases_work_together_until_the_upgrade_is_finalized() {
     for seed in 0..3 {
         clustered(seed, 3, upgrade);
+    }
+}
+
+async fn many_partitions(rig: Rc<Rig>) {
+    // Their changes have 300 KB together, and a file of the metadata log has 256 KiB.
+    for topic in ["a", "b", "c"] {
+        let client = Rc::clone(&rig.client);
+        let made = async move {
+            client
+                .create_topic(topic, 2_000, &[], 50, &Recorder::new())
+                .await
+        };
+        assert!(rig.on_client(made).await.is_some());
+    }
+    rig.node.kill(Kill::Power);
+    sleep(Duration::from_secs(5)).await;
+    assert_eq!(rig.in_sync().await, Some(2));
+    assert_eq!(rig.produce(60, 30_000).await, 60);
+    rig.all_serve().await;
+    rig.verify().await;
+    rig.same_metadata();
+}
+
+#[test]
+fn a_node_is_fenced_although_that_changes_more_than_a_log_entry_holds() {
+    clustered(0, 3, many_partitions);
+}
+
+async fn outdated_node(rig: Rc<Rig>) {
+    let only = |node: &Node| Client::new(vec![node.bootstrap(CORE_PORT)], ClientConfig::default());
+    for other in &rig.others {
+        rig.world.network().partition(rig.node.host(), other.host());
+    }
+    sleep(Duration::from_secs(3)).await;
+    let (outdated, current) = (only(&rig.node), only(&rig.others[0]));
+    let deleting = async move {
+        let recorder = Recorder::new();
+        let id = current.create_topic("new", 1, &[], 50, &recorder).await;
+        outdated
+            .delete_topic("new", id.unwrap(), 1, &recorder)
+            .await
+    };
+    assert!(!rig.on_client(deleting).await, "it must not count as gone");
+}
+
+#[test]
+fn a_node_with_old_metadata_does_not_say_that_a_topic_to_delete_is_gone() {
+    for seed in 0..4 {
+        clustered(seed, 3, outdated_node);
     }
 }
 

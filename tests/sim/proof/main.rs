@@ -4,6 +4,7 @@
 
 mod checkers;
 mod cluster;
+mod damage;
 mod faults;
 mod node;
 mod rig;

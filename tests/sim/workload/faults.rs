@@ -164,10 +164,7 @@ async fn happen(scene: &Rc<Scene>, kind: FaultKind, passing: &Passing) {
         FaultKind::Clock => world.skew_wall_clock(host, clock_jump_ms(scene)),
         FaultKind::SyncNoSpace => disk.refuse_syncs(&under, 1),
         FaultKind::Rot | FaultKind::Misplace | FaultKind::Unreadable => {
-            decay::happen(scene, node, kind);
-            passing.undo_after(scene, move |scene| {
-                scene.world.disk(host).mend();
-            });
+            damage(scene, node, kind, passing);
         }
         FaultKind::Reset
         | FaultKind::HalfOpen
@@ -188,6 +185,22 @@ async fn blackout(scene: &Scene, lagging: &DiskFaults) {
         node.kill(Kill::Power);
     }
     lagging.slow(DATA_DIR, 1);
+}
+
+fn damage(scene: &Rc<Scene>, node: &Node, kind: FaultKind, passing: &Passing) {
+    let host = node.host();
+    let may_lose_records = scene
+        .mix
+        .cluster
+        .is_some_and(|cluster| cluster.in_sync_min > 1);
+    if may_lose_records && !passing.has_lost_a_disk.replace(true) {
+        // This node loses records by its repairs, so no node loses its disk.
+        node.configure(|config| config.cluster.repair_at_start = true);
+    }
+    decay::happen(scene, node, kind);
+    passing.undo_after(scene, move |scene| {
+        scene.world.disk(host).mend();
+    });
 }
 
 fn wipe(scene: &Scene, node: &Node, passing: &Passing) {

@@ -194,7 +194,12 @@ async fn disk_at_rest(scene: &Rc<Scene>) -> Vec<Breach> {
     };
     let end = now() + DISK_LIMIT;
     loop {
-        let check = |node: &Node| disk::check(&node.files(), allowance);
+        let check = |node: &Node| {
+            let mut files = node.files();
+            // A repair keeps the files that it replaces.
+            files.retain(|file| !(node.repairs() && file.path.contains("/quarantine/")));
+            disk::check(&files, allowance)
+        };
         let breaches: Vec<Breach> = scene.nodes.iter().flat_map(check).collect();
         if breaches.is_empty() || now() >= end {
             return breaches;

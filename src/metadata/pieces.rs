@@ -1,0 +1,157 @@
+//! Splits a large delta into several entries of the metadata log.
+//!
+//! A node that fails or starts changes all its partitions, and no limit may refuse that. If the
+//! controller fails, only the first pieces may be committed. Each change of a partition is safe
+//! alone. The change of the node is in the last piece, so the command is repeated without it.
+
+use super::delta::{Change, Delta};
+
+impl Delta {
+    /// Consecutive deltas with the same effect. Each has about `bytes_max` bytes of changes of
+    /// partitions. A delta that changes topics or moves stays whole.
+    pub fn into_pieces(self, bytes_max: usize) -> Vec<Delta> {
+        let mut bytes = Vec::new();
+        let mut size = |change: &Change| {
+            bytes.clear();
+            change.encode(&mut bytes);
+            bytes.len()
+        };
+        let mut changes = self.changes.iter();
+        let fits = changes.try_fold(bytes_max, |left, change| left.checked_sub(size(change)));
+        if fits.is_some() || !self.changes.iter().all(may_be_split) {
+            return vec![self];
+        }
+        let is_of_partition = |change: &Change| matches!(change, Change::PartitionChanged { .. });
+        let (of_partitions, of_nodes): (Vec<_>, Vec<_>) =
+            self.changes.into_iter().partition(is_of_partition);
+        let (mut pieces, mut piece, mut used) = (Vec::new(), earlier_start(&of_nodes), 0);
+        for change in of_partitions {
+            if used >= bytes_max {
+                pieces.push(std::mem::take(&mut piece));
+                used = 0;
+            }
+            used += size(&change);
+            piece.push(change);
+        }
+        piece.extend(of_nodes);
+        pieces.push(piece);
+        let mut index = self.after;
+        let numbered = |changes| {
+            let after = index;
+            index = index.next();
+            Delta {
+                after,
+                index,
+                changes,
+            }
+        };
+        pieces.into_iter().map(numbered).collect()
+    }
+}
+
+fn may_be_split(change: &Change) -> bool {
+    matches!(
+        change,
+        Change::PartitionChanged { .. }
+            | Change::NodeRegistered { .. }
+            | Change::NodeFenced { .. }
+            | Change::VotersSet { .. }
+            | Change::ObserversSet { .. }
+    )
+}
+
+/// Followers must know the cores of a node before its new leader epochs. So a registration also
+/// goes first, as that of another start. The node waits for its own.
+fn earlier_start(of_nodes: &[Change]) -> Vec<Change> {
+    let Some(Change::NodeRegistered {
+        node,
+        mut registration,
+    }) = of_nodes.first().cloned()
+    else {
+        return Vec::new();
+    };
+    registration.incarnation = !registration.incarnation;
+    vec![
+        Change::NodeRegistered { node, registration },
+        Change::NodeFenced {
+            node,
+            is_fenced: true,
+        },
+    ]
+}
+
+#[cfg(test)]
+mod tests {
+    use streambus_proto::ids::TopicId;
+
+    use super::*;
+    use crate::{MetadataIndex, NodeId, PartitionPlace, Registration, Replica};
+
+    const NODE: NodeId = NodeId(1);
+    const ID: TopicId = TopicId([1; 16]);
+
+    fn changed(index: i32) -> Change {
+        let place = PartitionPlace::new(vec![Replica {
+            node: NODE,
+            lane: 0,
+        }]);
+        Change::PartitionChanged {
+            id: ID,
+            index,
+            place,
+        }
+    }
+
+    fn registered(incarnation: u64) -> Change {
+        let registration = Registration {
+            incarnation,
+            ..Registration::default()
+        };
+        Change::NodeRegistered {
+            node: NODE,
+            registration,
+        }
+    }
+
+    #[test]
+    fn a_command_counts_as_done_only_with_its_last_piece() {
+        let fenced = || Change::NodeFenced {
+            node: NODE,
+            is_fenced: true,
+        };
+        let moved = || Change::MoveSet {
+            id: ID,
+            index: 0,
+            moving: None,
+        };
+        for (first, bytes_max, expected) in [
+            (
+                fenced(),
+                1_000,
+                vec![vec![fenced(), changed(0), changed(1)]],
+            ),
+            (
+                fenced(),
+                1,
+                vec![vec![changed(0)], vec![changed(1), fenced()]],
+            ),
+            (moved(), 1, vec![vec![moved(), changed(0), changed(1)]]),
+            (
+                registered(7),
+                1,
+                vec![
+                    vec![registered(!7), fenced(), changed(0)],
+                    vec![changed(1), registered(7)],
+                ],
+            ),
+        ] {
+            let delta = |(after, changes)| Delta {
+                after: MetadataIndex(after),
+                index: MetadataIndex(after + 1),
+                changes,
+            };
+            let pieces = delta((4, vec![first, changed(0), changed(1)])).into_pieces(bytes_max);
+            assert_eq!(pieces, (4..).zip(expected).map(delta).collect::<Vec<_>>());
+        }
+    }
+}

@@ -1,0 +1,76 @@
+//! Repairs a lane of a node, by command or at its start.
+
+use std::path::Path;
+
+use streambus_shards::{File, OpenOptions, disk};
+use streambus_storage::offline::{self, Examined, Finding, Remedy};
+
+use super::prepare::{REPAIRED, REPAIRED_AT_START};
+use crate::shard::copies::Holes;
+
+/// Notes in a data directory that a repair may drop records. Call this before any repair.
+///
+/// # Errors
+/// If the disk fails.
+pub async fn mark_repaired(directory: &Path) -> Result<(), String> {
+    mark(directory, REPAIRED).await
+}
+
+async fn mark(directory: &Path, name: &str) -> Result<(), String> {
+    let mark = directory.join(name);
+    // Several cores may do this at once.
+    let marked = async {
+        let options = OpenOptions {
+            write: true,
+            create: true,
+            ..OpenOptions::default()
+        };
+        File::open(&mark, options).await?.datasync().await?;
+        disk::sync_dir(directory).await
+    };
+    marked.await.map_err(|error| {
+        format!(
+            "{}: {error}; make it writable and try again",
+            mark.display()
+        )
+    })
+}
+
+/// Repairs a lane, and notes the holes that other nodes must fill. Returns the findings that can't
+/// be repaired.
+///
+/// # Errors
+/// If the disk fails. A part of the repair may be done then.
+pub async fn repair_lane(examined: Examined) -> Result<Vec<Finding>, String> {
+    if !examined.holes.is_empty() {
+        Holes::of(&examined.dir).await?.add(&examined.holes).await?;
+    }
+    offline::repair(examined)
+        .await
+        .map_err(|error| error.to_string())
+}
+
+/// Repairs a damaged lane without an operator. Leaves it alone if a repair would drop all of it, or
+/// would not be enough.
+pub(super) async fn repair_at_start(directory: &Path, examined: Examined) -> Result<(), String> {
+    let needs_operator = |finding: &Finding| {
+        matches!(
+            finding.remedy,
+            Remedy::EmptyLane | Remedy::None | Remedy::Unread
+        )
+    };
+    if examined.findings.is_empty() || examined.findings.iter().any(needs_operator) {
+        return Ok(());
+    }
+    for Finding {
+        file,
+        position,
+        what,
+        ..
+    } in &examined.findings
+    {
+        tracing::error!(file = %file.display(), position, what, "a file is damaged and moves to quarantine/; its records are copied from other nodes; check the disk");
+    }
+    mark(directory, REPAIRED_AT_START).await?;
+    repair_lane(examined).await.map(drop)
+}

@@ -1,0 +1,169 @@
+//! Holes that a repair has left in copies.
+//!
+//! A repair replaces lost records with empty batches. Comparing leader epochs does not show that,
+//! so such a copy could get into the in-sync set, and lead without acknowledged records. Therefore
+//! the repair notes its holes, and the follower cuts its log at the first one once a leader answers.
+//!
+//! A copy that counts as complete keeps its holes: it is the only one, or won an unclean election.
+//!
+//! ```text
+//! count u32, each: topic id, index i32, offset i64; CRC-32 of all this
+//! ```
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::time::Duration;
+
+use streambus_metadata::codec::{Bytes, put_key, put_length};
+use streambus_proto::ids::Offset;
+use streambus_proto::partition::PartitionKey;
+use streambus_shards::{Queue, disk, sleep, spawn_in};
+use streambus_storage::offline::note_hole;
+
+use crate::shard::Shard;
+use crate::shard::hosted::Hosted;
+
+/// How often a core looks whether a lane still has holes.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+
+/// The first hole of each partition of a lane, and their file.
+pub struct Holes {
+    path: PathBuf,
+    first: BTreeMap<PartitionKey, Offset>,
+}
+
+impl Holes {
+    /// Reads the holes of the lane in this directory. Their file is next to the directory.
+    ///
+    /// # Errors
+    /// If the file exists, but is damaged or can't be read.
+    pub async fn of(lane: &Path) -> Result<Holes, String> {
+        let name = lane.file_name().unwrap_or_default().to_string_lossy();
+        let path = lane.with_file_name(format!("HOLES-OF-{}", name.to_uppercase()));
+        let mut first = BTreeMap::new();
+        if disk::exists(&path) {
+            let bytes = disk::read_file(&path).await;
+            let bytes = bytes.map_err(|error| format!("{error}; check the disk"))?;
+            first = decode(&bytes).ok_or_else(|| {
+                format!("{} is damaged, so it is unknown which records a repair has dropped; start the node with an empty directory, and it copies everything again", path.display())
+            })?;
+        }
+        Ok(Holes { path, first })
+    }
+
+    /// Adds holes, durably.
+    ///
+    /// # Errors
+    /// If the file can't be written.
+    pub async fn add(mut self, more: &BTreeMap<PartitionKey, Offset>) -> Result<(), String> {
+        for (key, start) in more {
+            note_hole(&mut self.first, *key, *start);
+        }
+        let written = disk::replace_file(&self.path, encode(&self.first)).await;
+        written.map_err(|error| format!("{error}; make it writable and try again"))
+    }
+}
+
+impl Shard {
+    /// Has the holes of a lane cut out, and then removes their file. Call this before partitions
+    /// are copied, and after the cluster has accepted this start.
+    pub fn cut_out(self: &Rc<Self>, Holes { path, mut first }: Holes) {
+        for (key, start) in &first {
+            if let Some(mut hosted) = self.partitions.get_mut(*key) {
+                hosted.hole = Some(*start);
+            }
+        }
+        let shard = Rc::clone(self);
+        let removing = async move {
+            let mut written = first.len();
+            while written > 0 {
+                sleep(LOOK_EVERY).await;
+                first.retain(|key, _| {
+                    let hosted = shard.partitions.get_mut(*key);
+                    hosted.is_some_and(|mut hosted| shard.hole(&mut hosted, *key).is_some())
+                });
+                // If the old file stays, records may be copied once more after a restart.
+                let shortened = match first.len() {
+                    left if left == written => continue,
+                    0 => disk::remove_file(&path).await,
+                    _ => disk::replace_file(&path, encode(&first)).await,
+                };
+                match shortened {
+                    Ok(()) => written = first.len(),
+                    Err(error) => {
+                        tracing::warn!(%error, "a list of holes was not updated; trying again");
+                    }
+                }
+            }
+        };
+        spawn_in(Queue::Background, removing).detach();
+    }
+
+    /// Where a log must be cut before it may get into the in-sync set. Forgets a hole that is gone,
+    /// or that stays.
+    pub(super) fn hole(&self, hosted: &mut Hosted, key: PartitionKey) -> Option<Offset> {
+        let start = hosted.hole?.max(hosted.partition.log_start());
+        let is_complete = self.image(|image| {
+            let place = image
+                .topic_by_id(key.topic)
+                .and_then(|topic| topic.partition(key.index));
+            place.is_some_and(|place| place.is_complete_on(image.node()))
+        });
+        if is_complete || start >= hosted.partition.log_end() {
+            hosted.hole = None;
+        }
+        hosted.hole
+    }
+}
+
+fn encode(first: &BTreeMap<PartitionKey, Offset>) -> Vec<u8> {
+    let mut out = Vec::new();
+    put_length(&mut out, first.len());
+    for (key, start) in first {
+        put_key(&mut out, *key);
+        out.extend_from_slice(&start.0.to_le_bytes());
+    }
+    out.extend(crc32fast::hash(&out).to_le_bytes());
+    out
+}
+
+fn decode(file: &[u8]) -> Option<BTreeMap<PartitionKey, Offset>> {
+    let (body, checksum) = file.split_last_chunk()?;
+    let holes = Bytes(body).many(|bytes| Some((bytes.key()?, Offset(bytes.i64()?))))?;
+    (crc32fast::hash(body).to_le_bytes() == *checksum).then(|| holes.into_iter().collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use streambus_proto::ids::TopicId;
+
+    use super::*;
+    use crate::peers::tests::on_a_host;
+
+    #[test]
+    fn a_second_repair_keeps_the_earlier_holes_and_a_damaged_file_is_an_error() {
+        on_a_host(async {
+            let holes = |all: &[(i32, i64)]| -> BTreeMap<_, _> {
+                let key = |index| PartitionKey {
+                    topic: TopicId([1; 16]),
+                    index,
+                };
+                all.iter()
+                    .map(|(index, start)| (key(*index), Offset(*start)))
+                    .collect()
+            };
+            let lane = Path::new("/lane-3");
+            for more in [holes(&[(0, 5), (1, 5), (2, 5)]), holes(&[(0, 3), (1, 7)])] {
+                Holes::of(lane).await.unwrap().add(&more).await.unwrap();
+            }
+            let Holes { path, first } = Holes::of(lane).await.unwrap();
+            assert_eq!(first, holes(&[(0, 3), (1, 5), (2, 5)]));
+            let mut damaged = encode(&first);
+            damaged[10] ^= 1;
+            disk::replace_file(&path, damaged).await.unwrap();
+            let error = Holes::of(lane).await.err().unwrap();
+            assert!(error.contains("/HOLES-OF-LANE-3 is damaged"), "{error}");
+        });
+    }
+}

@@ -1,0 +1,238 @@
+//! Damaged files on a node of a cluster: rows 6 to 9 of the fault table.
+
+use std::path::PathBuf;
+use std::rc::Rc;
+use std::time::Duration;
+
+use streambus_shards::sim::Kill;
+use streambus_shards::sleep;
+use streambus_tests::cluster::Node;
+use streambus_tests::history::payload;
+
+use crate::rig::{Rig, clustered};
+
+const SEEDS: u64 = 4;
+
+impl Rig {
+    /// Writes records, and kills the first node. Returns where that has the first record, in a file
+    /// with this extension.
+    async fn first_record_in(&self, extension: &str) -> (PathBuf, u64) {
+        let count = if extension == "tbl" { 600 } else { 60 };
+        assert_eq!(self.produce(count, 30_000).await, count as usize);
+        sleep(Duration::from_secs(5)).await;
+        self.node.kill(Kill::Process);
+        self.place_of_first_record(extension)
+    }
+
+    fn place_of_first_record(&self, extension: &str) -> (PathBuf, u64) {
+        let record = payload(self.recorder.with(|history| history.sends[0].value), 1_000);
+        let disk = self.world.disk(self.node.host());
+        let files = disk.files().into_iter().map(|(path, _)| path);
+        let mut files = files.filter(|path| path.extension().is_some_and(|own| own == extension));
+        let found = files.find_map(|path| {
+            let at = disk
+                .read(&path)?
+                .windows(record.len())
+                .position(|bytes| bytes == record)?;
+            Some((path, at as u64))
+        });
+        found.expect("a file has the record")
+    }
+
+    fn has_file(&self, part: &str) -> bool {
+        self.node
+            .files()
+            .iter()
+            .any(|file| file.path.contains(part))
+    }
+
+    /// Reads everything from the first node, after the others have removed their copies.
+    async fn verify_alone(&self) {
+        assert_eq!(self.produce(30, 30_000).await, 30);
+        self.move_to(&[0]).await;
+        self.verify().await;
+    }
+}
+
+async fn damaged_block(rig: Rc<Rig>, kind: u64, scrubs: bool) {
+    let (path, at) = rig.first_record_in("tbl").await;
+    let disk = rig.world.disk(rig.node.host());
+    let (sound, sector) = (disk.read(&path), at / 512 * 512);
+    assert!(match kind {
+        0 => disk.rot(&path, at),
+        1 => disk.misplace((&path, sector + 2_048), (&path, sector)),
+        _ => disk.lose_sector(&path, sector),
+    });
+    rig.node.configure(|config| {
+        config.storage.scrub_bytes_per_second = if scrubs { 8 << 20 } else { 0 }
+    });
+    assert_eq!(rig.restart().await, Ok(()));
+    rig.move_to(&[0, 1, 2]).await;
+    sleep(Duration::from_secs(20)).await;
+    if !scrubs {
+        // The node leads again, so a consumer finds the damage.
+        assert!(rig.read_all(700).await.is_some());
+        // Metrics are updated twice a second.
+        sleep(Duration::from_secs(1)).await;
+    }
+    let metrics = rig.node.metrics();
+    for line in [
+        "streambus_damage_restored_total{core=\"0\"} 1",
+        "streambus_damaged_places{core=\"0\"} 0",
+    ] {
+        assert!(metrics.lines().any(|one| one == line), "{line}: {metrics}");
+    }
+    assert!(disk.read(&path) == sound && !rig.has_file("quarantine"));
+    rig.verify_alone().await;
+}
+
+#[test]
+fn rows_6_and_9_a_damaged_block_is_restored_from_another_node() {
+    for seed in 0..6 {
+        clustered(seed, 3, move |rig| damaged_block(rig, seed % 3, seed < 3));
+    }
+}
+
+async fn damaged_log(rig: Rc<Rig>) {
+    let (path, at) = rig.first_record_in("log").await;
+    assert!(rig.world.disk(rig.node.host()).rot(&path, at));
+    assert_eq!(rig.restart().await, Ok(()));
+    assert!(rig.has_file("quarantine/wal-"));
+    rig.verify_alone().await;
+}
+
+#[test]
+fn row_7_a_node_cuts_its_damaged_log_and_copies_the_records_again() {
+    for seed in 0..SEEDS {
+        clustered(seed, 3, damaged_log);
+    }
+}
+
+async fn lost_table(rig: Rc<Rig>) {
+    let (path, _) = rig.first_record_in("tbl").await;
+    let disk = rig.world.disk(rig.node.host());
+    let trailer = disk
+        .read(&path)
+        .unwrap()
+        .windows(4)
+        .rposition(|bytes| bytes == b"SBTB");
+    assert!(disk.rot(&path, trailer.unwrap() as u64));
+    assert_eq!(rig.restart().await, Ok(()));
+    assert!(rig.has_file("quarantine/table-") && rig.has_file("HOLES"));
+    // The holes must not be forgotten if the node ends before it has cut them out.
+    rig.node.kill(Kill::Power);
+    assert_eq!(rig.restart().await, Ok(()));
+    rig.verify_alone().await;
+    sleep(Duration::from_secs(2)).await;
+    assert!(!rig.has_file("HOLES"));
+}
+
+#[test]
+fn records_that_a_repair_drops_are_copied_again() {
+    for seed in 0..SEEDS {
+        clustered(seed, 3, lost_table);
+    }
+}
+
+#[test]
+#[should_panic(expected = "LogStart")]
+fn a_copy_that_keeps_the_holes_of_a_repair_is_found() {
+    streambus_planted::plant(Some("keep-the-holes"));
+    clustered(0, 3, lost_table);
+}
+
+#[test]
+fn a_node_repairs_nothing_that_only_it_has_or_if_it_must_not() {
+    for is_alone in [true, false] {
+        clustered(0, 3, move |rig| async move {
+            if is_alone {
+                rig.move_to(&[0]).await;
+            }
+            rig.node
+                .configure(|config| config.cluster.repair_at_start = is_alone);
+            let (path, at) = rig.first_record_in("log").await;
+            assert!(rig.world.disk(rig.node.host()).rot(&path, at));
+            let said = rig.restart().await.unwrap_err();
+            assert!(said.contains("storage repair"), "{said}");
+            assert!(!rig.has_file("quarantine") && !rig.has_file("REPAIRED"));
+        });
+    }
+}
+
+#[test]
+fn nodes_that_are_damaged_together_repair_nothing() {
+    clustered(0, 3, |rig| async move {
+        let (path, at) = rig.first_record_in("log").await;
+        for node in rig.nodes() {
+            node.kill(Kill::Power);
+            assert!(rig.world.disk(node.host()).rot(&path, at));
+        }
+        rig.nodes().for_each(Node::start);
+        for node in rig.nodes() {
+            assert!(node.ready().await.is_err());
+            assert!(
+                node.files()
+                    .iter()
+                    .all(|file| !file.path.contains("REPAIRED"))
+            );
+        }
+    });
+}
+
+#[test]
+fn a_leader_whose_last_commit_is_damaged_gets_it_from_a_follower() {
+    for seed in 0..SEEDS {
+        clustered(seed, 3, |rig| async move {
+            rig.move_to(&[0, 1, 2]).await;
+            // The first copies lead by then.
+            sleep(Duration::from_secs(6)).await;
+            assert_eq!(rig.produce(1, 30_000).await, 1);
+            rig.nodes().for_each(|node| node.kill(Kill::Power));
+            let (path, at) = rig.place_of_first_record("log");
+            assert!(rig.world.disk(rig.node.host()).rot(&path, at));
+            rig.nodes().for_each(Node::start);
+            sleep(Duration::from_secs(10)).await;
+            rig.verify_alone().await;
+        });
+    }
+}
+
+#[test]
+fn a_repair_survives_power_failures() {
+    for seed in 0..SEEDS {
+        clustered(seed, 3, |rig| async move {
+            let (path, at) = rig.first_record_in("log").await;
+            assert!(rig.world.disk(rig.node.host()).rot(&path, at));
+            sleep(Duration::from_secs(3)).await;
+            for step in 0..100 {
+                rig.node.start();
+                sleep(Duration::from_micros(400) * step).await;
+                rig.node.kill(Kill::Power);
+            }
+            assert!(rig.has_file("quarantine/wal-"));
+            assert_eq!(rig.restart().await, Ok(()));
+            rig.verify_alone().await;
+        });
+    }
+}
+
+#[test]
+fn row_8_a_node_with_a_damaged_manifest_or_metadata_stays_down_and_the_others_go_on() {
+    for name in ["MANIFEST", "metadata/"] {
+        clustered(0, 3, move |rig| async move {
+            rig.first_record_in("tbl").await;
+            let disk = rig.world.disk(rig.node.host());
+            for (path, bytes) in disk.files() {
+                if bytes > 40 && path.to_string_lossy().contains(name) {
+                    assert!(disk.rot(&path, 40));
+                }
+            }
+            let before = rig.node.files();
+            let said = rig.restart().await.unwrap_err();
+            assert!(said.contains(name), "{said}");
+            assert_eq!(rig.node.files(), before);
+            assert_eq!(rig.produce(30, 30_000).await, 30);
+            rig.verify().await;
+        });
+    }
+}
