@@ -44,7 +44,7 @@ enum Inner<'a, T> {
 /// Elements that an [`ArrayBuilder`] has encoded.
 #[derive(Debug, Clone)]
 struct Written {
-    elements: Encoded,
+    chunks: Vec<Encoded>,
     count: usize,
     version: i16,
 }
@@ -52,6 +52,10 @@ struct Written {
 /// The most elements that an [`ArrayBuilder`] keeps before it encodes them. Most responses have
 /// fewer, and this many are encoded in one short step.
 const ITEMS_MAX: usize = 256;
+
+/// The size at which an [`ArrayBuilder`] begins another buffer. A buffer is copied when it grows,
+/// which takes 5 ms for 16 MiB.
+const CHUNK_BYTES: usize = 1_000_000;
 
 /// An array of elements. A received array stays encoded; its elements were checked, and are decoded
 /// during iteration. An array to be sent is made [from a vector](From), or [one by
@@ -171,7 +175,9 @@ impl<'a, T: Element<'a>> Array<'a, T> {
             }
             Inner::Written(written) => {
                 assert_eq!(written.version, version, "written as it is sent");
-                writer.append(&written.elements);
+                for chunk in &written.chunks {
+                    writer.append(chunk);
+                }
                 Ok(())
             }
             Inner::Wire { .. } => self.encode_again(writer, version),
@@ -193,8 +199,11 @@ impl<'a, T: Element<'a>> Array<'a, T> {
 pub struct ArrayBuilder<T> {
     /// The first elements, until there are too many.
     items: Vec<T>,
-    /// All elements, once there are too many.
+    /// All elements, once there are too many: the full chunks, and then the last one.
+    chunks: Vec<Encoded>,
     elements: Writer,
+    /// The size of the full chunks.
+    chunk_bytes: usize,
     /// The number of encoded elements.
     written: usize,
     version: i16,
@@ -208,7 +217,9 @@ impl<'a, T: Element<'a>> ArrayBuilder<T> {
         elements.set_flexible(version >= flexible_from);
         ArrayBuilder {
             items: Vec::new(),
+            chunks: Vec::new(),
             elements,
+            chunk_bytes: 0,
             written: 0,
             version,
         }
@@ -240,22 +251,33 @@ impl<'a, T: Element<'a>> ArrayBuilder<T> {
     /// If [`ArrayBuilder::push`] still holds earlier elements.
     pub fn write(&mut self, element: &T) -> Result<(), EncodeError> {
         assert!(self.items.is_empty(), "elements out of order");
+        if self.elements.len() >= CHUNK_BYTES {
+            self.end_chunk();
+        }
         self.written += 1;
         element.encode(&mut self.elements, self.version)
     }
 
+    fn end_chunk(&mut self) {
+        let full = std::mem::take(&mut self.elements);
+        self.elements.set_flexible(full.flexible());
+        self.chunk_bytes += full.total_len();
+        self.chunks.push(full.into());
+    }
+
     /// The size of the encoded elements. 0 while there are few.
     pub fn written_bytes(&self) -> usize {
-        self.elements.total_len()
+        self.chunk_bytes + self.elements.total_len()
     }
 
     /// Returns the array.
-    pub fn finish(self) -> Array<'a, T> {
+    pub fn finish(mut self) -> Array<'a, T> {
         if self.written == 0 {
             return Array(Inner::Items(self.items));
         }
+        self.end_chunk();
         Array(Inner::Written(Box::new(Written {
-            elements: self.elements.into(),
+            chunks: self.chunks,
             count: self.written,
             version: self.version,
         })))

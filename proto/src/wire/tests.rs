@@ -286,11 +286,12 @@ fn many_elements_are_sent_as_few_are() {
 #[test]
 fn a_long_array_is_sent_from_where_it_was_encoded() {
     // Proves that its bytes are those of an array of items, and that few of them are copied.
-    let numbers = 0..100_000_i64;
+    let numbers = 0..300_000_i64;
     let mut builder = ArrayBuilder::new(0, 0);
     for number in numbers.clone() {
         builder.push(number).unwrap();
     }
+    assert_eq!(builder.written_bytes(), 2_400_000);
     let [writer, copied] = [builder.finish(), numbers.collect()].map(|array| {
         let mut writer = Writer::new();
         writer.set_flexible(true);
@@ -302,11 +303,12 @@ fn a_long_array_is_sent_from_where_it_was_encoded() {
     assert!(writer.len() < 10);
     assert_eq!(writer.total_len(), copied.len());
     let (bytes, splices) = writer.into_parts();
-    let [splice] = &splices[..] else {
-        panic!("{} splices", splices.len());
-    };
-    let (elements, begin) = splice.encoded.as_ref().unwrap();
-    let (before, after) = bytes.split_at(splice.position);
-    let elements = &elements[*begin..begin + splice.len];
-    assert!([before, elements, after].concat() == copied.as_slice());
+    assert_eq!(splices.len(), 3, "no buffer grows much beyond a megabyte");
+    let (before, after) = bytes.split_at(splices[0].position);
+    let mut sent = before.to_vec();
+    for splice in &splices {
+        let (elements, begin) = splice.encoded.as_ref().unwrap();
+        sent.extend_from_slice(&elements[*begin..begin + splice.len]);
+    }
+    assert!([&sent, after].concat() == copied.as_slice());
 }

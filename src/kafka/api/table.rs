@@ -58,6 +58,8 @@ const NAMED: usize = 768;
 /// Cost of an entry with structs for names, commands, results and messages. The high value also
 /// limits the number of entries, so that reading or writing all of them takes one short step.
 const STRUCTS: usize = 1_536;
+/// Cost of a member that leaves. It allows about 10,000, because a group handles all in one step.
+const MEMBER: usize = 3 * STRUCTS;
 
 /// Builds the table. A handler is an `async fn(&Call, &Request) -> Result<Response, CloseReason>`.
 macro_rules! table {
@@ -94,7 +96,7 @@ pub(crate) const TABLE: &[Row] = table! {
     FindCoordinator              0-6   STRUCTS  InTurn coordinators::find_coordinator;
     JoinGroup                    0-9   STRUCTS  InTurn groups::join_group;
     Heartbeat                    0-4   STRUCTS  InTurn groups::heartbeat;
-    LeaveGroup                   0-5   STRUCTS  InTurn groups::leave_group;
+    LeaveGroup                   0-5   MEMBER   InTurn groups::leave_group;
     SyncGroup                    0-5   STRUCTS  InTurn groups::sync_group;
     DescribeGroups               0-6   STRUCTS  InTurn groups::describe_groups;
     ListGroups                   0-5   STRUCTS  InTurn groups::list_groups;
