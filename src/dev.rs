@@ -18,9 +18,11 @@ use streambus_shards::{ask_to_stop, catch_stop_signals, wait_for_stop_signal};
 
 /// The distance between the ports of two nodes.
 const PORT_STEP: u16 = 100;
-/// The ports of the first node.
-const ADMIN_PORT: u16 = 9_644;
-const CLUSTER_PORT: u16 = 33_145;
+/// The distances of a node's other ports from that for clients: by default 9644 and 9093.
+const ADMIN_DISTANCE: u16 = 552;
+const CLUSTER_DISTANCE: u16 = 1;
+/// The highest `--port` that leaves room for all other ports.
+const PORT_MAX: u16 = 63_000;
 /// Each node may keep so many bytes of recent records in memory, because they share the machine.
 const KEPT_BYTES: usize = 64 << 20;
 const NODES_MAX: u16 = 9;
@@ -56,6 +58,12 @@ impl Dev {
             return Err(format!(
                 "--nodes {} is refused: it must be from 1 to {NODES_MAX}",
                 self.nodes
+            ));
+        }
+        if !(1..=PORT_MAX).contains(&self.port) {
+            return Err(format!(
+                "--port {} is refused: it must be from 1 to {PORT_MAX}",
+                self.port
             ));
         }
         catch_stop_signals().map_err(|error| format!("signals can't be caught: {error}"))?;
@@ -128,9 +136,11 @@ impl Dev {
     }
 
     fn arguments(&self, node: u16) -> Vec<String> {
-        let local = |port: u16| format!("127.0.0.1:{port}");
+        let local = |node: u16, distance: u16| {
+            format!("127.0.0.1:{}", self.port + node * PORT_STEP + distance)
+        };
         let seeds: Vec<String> = (0..self.nodes)
-            .map(|one| local(CLUSTER_PORT + one))
+            .map(|one| local(one, CLUSTER_DISTANCE))
             .collect();
         let directory = self.data_dir.join(format!("node-{node}"));
         let settings = [
@@ -141,8 +151,8 @@ impl Dev {
                 "listeners.main.port",
                 (self.port + node * PORT_STEP).to_string(),
             ),
-            ("admin.address", local(ADMIN_PORT + node * PORT_STEP)),
-            ("cluster.address", local(CLUSTER_PORT + node)),
+            ("admin.address", local(node, ADMIN_DISTANCE)),
+            ("cluster.address", local(node, CLUSTER_DISTANCE)),
             ("cluster.seeds", seeds.join(",")),
             ("storage.memtables_kept_bytes", KEPT_BYTES.to_string()),
             ("log.format", "text".to_owned()),
@@ -211,7 +221,7 @@ mod tests {
             let mut found = arguments.iter().filter_map(|one| one.strip_prefix(&start));
             found.next().map(str::to_owned).unwrap_or_default()
         };
-        let seeds = "127.0.0.1:33145,127.0.0.1:33146,127.0.0.1:33147";
+        let seeds = "127.0.0.1:9093,127.0.0.1:9193,127.0.0.1:9293";
         for node in 0..3 {
             assert_eq!(value(node, "cluster.seeds"), seeds);
         }

@@ -1,7 +1,7 @@
 //! `streambus dev`.
 
 use std::fs::{self, File};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpStream};
 use std::process::{Child, Command};
 
 use crate::cli::good;
@@ -26,10 +26,6 @@ impl Drop for Dev {
 #[test]
 fn one_command_starts_three_nodes_and_ctrl_c_stops_all() {
     let local = |port| SocketAddr::from(([127, 0, 0, 1], port));
-    let mut fixed = [9_644, 9_744, 9_844, 33_145, 33_146, 33_147].into_iter();
-    if let Some(port) = fixed.find(|port| TcpListener::bind(local(*port)).is_err()) {
-        return eprintln!("SKIP: `streambus dev` needs port {port}, which is in use");
-    }
     let home = tempfile::tempdir().unwrap();
     let log = home.path().join("log");
     let mut command = Command::new(env!("CARGO_BIN_EXE_streambus"));
