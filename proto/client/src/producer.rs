@@ -629,13 +629,15 @@ impl Batch {
 }
 
 /// Whether a broker that answers with this error may have appended the batch: it stopped waiting
-/// for followers or for its disk, or the topic was deleted meanwhile.
+/// for followers or for its disk, it lost the leadership, or the topic was deleted meanwhile.
 fn may_be_stored(code: ErrorCode) -> bool {
     matches!(
         code,
         ErrorCode::RequestTimedOut
             | ErrorCode::NotEnoughReplicasAfterAppend
             | ErrorCode::KafkaStorageError
+            | ErrorCode::NotLeaderOrFollower
+            | ErrorCode::UnknownTopicId
             | ErrorCode::UnknownTopicOrPartition
     )
 }
