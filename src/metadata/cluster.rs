@@ -195,8 +195,11 @@ pub(super) fn register(
         // A leader may have lost records that were not durable, and that its followers have. So
         // what it writes from now on needs another epoch.
         let leads = place.leader == node && !place.in_sync.is_empty();
-        let mut others = place.in_sync.iter().filter(|other| **other != node);
-        let leader = others.next().filter(|_| has_torn_tail).unwrap_or(&node);
+        // After a torn tail the next copy leads, so that two such nodes do not hand over to each
+        // other while a third one is sound.
+        let from_own = place.in_sync.iter().skip_while(|other| **other != node);
+        let next = from_own.chain(&place.in_sync).nth(1);
+        let leader = next.filter(|_| has_torn_tail).unwrap_or(&node);
         let led_anew = || leads.then(|| place.led_by(*leader));
         let offline = || (leads && place.replicas.len() > 1).then(|| place.offline(place.leader));
         let without = || place.without_lost(node, image).or_else(offline);
@@ -429,6 +432,21 @@ mod tests {
         let repaired = register(&image, NodeId(1), repaired, &registration()).unwrap();
         absorb(&mut image, repaired);
         assert_eq!(state(&image), (2, 3, 3, vec![2]));
+    }
+
+    #[test]
+    fn after_a_torn_tail_the_next_copy_leads_and_nobody_leaves_the_set() {
+        let mut image = cluster();
+        for (node, next) in [(0, 1), (1, 2), (2, 0)] {
+            let torn = DataDirectory {
+                has_torn_tail: true,
+                ..whole(node.into())
+            };
+            let changes = register(&image, NodeId(node), torn, &registration()).unwrap();
+            absorb(&mut image, changes);
+            let (leader, _, _, in_sync) = state(&image);
+            assert_eq!((leader, in_sync), (next, vec![0, 1, 2]));
+        }
     }
 
     #[test]

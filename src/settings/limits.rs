@@ -19,7 +19,7 @@ section! {
         request_bytes_max: usize = 100 << 20, Between(1 << 20, GIB), Node(&["socket.request.max.bytes"]),
             Tested("slow_and_silent_clients_are_closed_and_limits_hold");
         /// Memory that one request and its response may use besides the request's own bytes. Each
-        /// entry of its arrays (a topic, a partition, a resource) counts 128 to 4,608 bytes,
+        /// entry of its arrays (a topic, a partition, a resource) counts 192 to 4,608 bytes,
         /// depending on the API, and its text three times: 65,000 topics, or 250,000 partitions of
         /// `ListOffsets`. The broker closes the connection of a larger one.
         request_memory_bytes_max: usize = 48 << 20, Between(1 << 20, 4 * GIB), File,

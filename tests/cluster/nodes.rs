@@ -424,7 +424,10 @@ fn nothing_is_committed_while_too_few_copies_are_in_sync() {
         &["topic", "produce", "lines", "--acks", "1"],
         b"b",
     );
-    assert!(list_offset(&mut wire, "lines", -1, 5).1 <= 1);
+    let latest = list_offset(&mut wire, "lines", -1, 5);
+    // The node may have become the leader before it knew of the commit.
+    let unsure = (ErrorCode::OffsetNotAvailable.into(), -1);
+    assert!([(0, 1), unsure].contains(&latest), "{latest:?}");
     last.kill();
     let last = start(data, 0, ports);
     let mut wire = Wire::connect(last.node);

@@ -517,8 +517,12 @@ impl Office {
             return;
         }
         if hello.kind == SPARE {
-            let is_spare = spare::judge(&hello.body, &self.own.cluster_id, &self.image.borrow());
-            return spare::answer(&stream, is_spare == Some(true)).await;
+            let judge = || {
+                spare::judge(&hello.body, &self.own.cluster_id, &self.image.borrow()) == Some(true)
+            };
+            // Without a controller, the metadata here may be old too.
+            let is_spare = judge() && self.submit(Command::Barrier).await.is_ok() && judge();
+            return spare::answer(&stream, is_spare).await;
         }
         if hello.kind == JOIN {
             return self.admit(&stream, &hello.body).await;

@@ -218,8 +218,7 @@ impl ColdRead {
         loop {
             let fetched = self.lane.cache.fetch(table, span.clone()).await;
             if matches!(&fetched, Err(StorageError::Disk { source, .. }) if source.is_of_medium()) {
-                // The error does not say which block it is.
-                Box::pin(self.lane.scrub_blocks(table.id(), table.blocks_of(&span))).await;
+                Box::pin(self.lane.find_unreadable(table, &span)).await;
             }
             let bytes = fetched?;
             match Table::pick(part, &bytes, span.start, wanted) {

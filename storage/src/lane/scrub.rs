@@ -75,7 +75,17 @@ impl Lane {
         step
     }
 
-    pub(super) async fn scrub_blocks(&self, id: u64, blocks: Range<u64>) {
+    /// Finds the blocks that made a read fail; the disk's error does not name them. Known damage is
+    /// not read again, because each try may take seconds.
+    pub(super) async fn find_unreadable(&self, table: &Table, bytes: &Range<u64>) {
+        let blocks = table.blocks_of(bytes);
+        let is_inside = |(id, position)| id == table.id() && blocks.contains(&position);
+        if !self.state.borrow().damage.places().any(is_inside) {
+            self.scrub_blocks(table.id(), blocks).await;
+        }
+    }
+
+    async fn scrub_blocks(&self, id: u64, blocks: Range<u64>) {
         let Some(table) = self.table(id) else { return };
         if table.read_blocks(blocks.clone()).await.is_ok() {
             self.note_sound(&table, &blocks);

@@ -377,7 +377,11 @@ async fn blank_wal(
             needed_from: bytes,
             end: &Buf::from(Vec::new()),
         };
-        copy(&path, &aside, piece).await.map_err(failed)?;
+        if let Err(error) = copy(&path, &aside, piece).await {
+            // The original is still there. The first error is the one to report.
+            let _ = disk::remove_file(&aside).await;
+            return Err(failed(error));
+        }
     }
     disk::rename(&new, &path).await.map_err(failed)?;
     disk::sync_dir(dir).await.map_err(failed)

@@ -180,6 +180,17 @@ fn nodes_that_are_damaged_together_repair_nothing() {
 }
 
 #[test]
+fn a_node_without_a_controller_allows_no_repair() {
+    clustered(0, 3, |rig| async move {
+        let (path, at) = rig.first_record_in("log").await;
+        assert!(rig.world.disk(rig.node.host()).rot(&path, at));
+        sleep(Duration::from_secs(3)).await;
+        rig.others[0].kill(Kill::Power);
+        assert!(rig.restart().await.is_err() && !rig.has_file("quarantine"));
+    });
+}
+
+#[test]
 fn a_leader_whose_last_commit_is_damaged_gets_it_from_a_follower() {
     for seed in 0..SEEDS {
         clustered(seed, 3, |rig| async move {
