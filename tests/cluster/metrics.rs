@@ -36,7 +36,11 @@ const VALUE_BYTES: usize = 64 << 10;
 const BATCHES: usize = 40;
 
 /// Series that nothing here can move, and why.
-const STILL: [(&str, &str); 5] = [
+const STILL: [(&str, &str); 6] = [
+    (
+        "streambus_damage_restored_total",
+        "needs other nodes: tested in `nodes`",
+    ),
     (
         "streambus_producers_evicted_total",
         "a core would have to know more producers than fit into its memory for them; `rules` tests the bound",
