@@ -2,7 +2,7 @@
 //!
 //! A repair replaces lost records with empty batches. Comparing leader epochs does not show that,
 //! so such a copy could get into the in-sync set, and lead without acknowledged records. Therefore
-//! the repair notes its holes, and the follower cuts its log at the first one once a leader answers.
+//! the repair notes its holes, and the follower cuts its log at the first once a leader answers.
 //!
 //! A copy that counts as complete keeps its holes: it is the only one, or won an unclean election.
 //!
