@@ -63,6 +63,10 @@ pub(super) async fn read_all(scene: &Scene, client: &Client) -> bool {
             if now() >= end {
                 return false;
             }
+            if scene.recorder.with(|history| history.commits.is_empty()) {
+                // Only this request creates the coordinators' topic. The next read shows a failure.
+                let _ = client.find_coordinator(group).await;
+            }
             sleep(client.config().retry_pause).await;
         }
     }
