@@ -87,6 +87,11 @@ impl Notify {
         }
     }
 
+    /// Whether a task waits and has not been woken yet.
+    pub fn is_awaited(&self) -> bool {
+        !self.waiting.borrow().is_empty()
+    }
+
     /// Whether `notify_one` has woken this waiter. Returns true only once.
     fn take_ring(&self, id: u64) -> bool {
         let mut rung = self.rung.borrow_mut();
@@ -278,7 +283,9 @@ mod tests {
         let mut second = pin!(bell.notified());
         assert!(!poll(first.as_mut()) && !poll(second.as_mut()));
         bell.notify_one();
+        assert!(bell.is_awaited());
         drop(first);
+        assert!(!bell.is_awaited());
         assert!(poll(second), "the dropped waiter's ring went to the next");
         assert!(!poll(pin!(bell.notified())), "and is gone with it");
     }

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use streambus_proto::ids::{LeaderEpoch, Offset, TopicId};
 use streambus_proto::partition::LogEnds;
 use streambus_proto::records::{AbortedTransaction, BatchHeader, BatchView};
-use streambus_shards::{Buf, run_alone};
+use streambus_shards::{Buf, run_alone, yield_now};
 
 use super::*;
 use crate::config::LaneConfig;
@@ -142,6 +142,20 @@ pub(super) async fn append(lane: &Lane, key: PartitionKey, bytes: &[u8]) -> Offs
 pub(super) async fn durable(lane: &Lane, key: PartitionKey, end: Offset) {
     while lane.ends(key).unwrap().durable_end < end {
         lane.durable_wake.notified().await;
+    }
+}
+
+/// Whether the lane has nothing to write, flush, merge or clean. The active memtable stays in
+/// memory.
+pub(super) fn is_settled(lane: &Lane) -> bool {
+    lane.wal_wake.is_awaited() && lane.keeper_wake.is_awaited()
+}
+
+/// Waits until the lane [`is_settled`].
+pub(super) async fn settled(lane: &Lane) {
+    while !is_settled(lane) {
+        assert!(!lane.is_stopped(), "the lane stopped");
+        yield_now().await;
     }
 }
 

@@ -7,10 +7,9 @@ use std::time::Duration;
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_shards::disk::READ_PIECE_BYTES;
 use streambus_shards::sim::{self, Simulation};
-use streambus_shards::{Buf, now, run_alone, sleep, spawn, yield_now};
+use streambus_shards::{Buf, now, run_alone, sleep, spawn};
 
-use super::merging::is_settled;
-use super::{append, durable, key, read, small, started};
+use super::{append, durable, key, read, settled, small, started};
 use crate::cache::{BESIDE_COMMITS_BYTES, COMMITS_EXPECTED};
 use crate::config::LaneConfig;
 use crate::lane::Lane;
@@ -36,9 +35,7 @@ async fn filled(lane: &Rc<Lane>) {
     }
     durable(lane, key(1), Offset(150)).await;
     // Wait for the end of merges, because they replace cached tables.
-    while !is_settled(lane) {
-        yield_now().await;
-    }
+    settled(lane).await;
 }
 
 /// Reads the first hundred batches of partition 1, like a consumer with a small lag. Returns the

@@ -7,8 +7,7 @@ use streambus_proto::ids::Offset;
 use streambus_proto::records::BatchHeader;
 use streambus_shards::{run_alone, yield_now};
 
-use super::merging::is_settled;
-use super::{ALL, append, durable, key, read, read_all, small, started};
+use super::{ALL, append, durable, is_settled, key, read, read_all, small, started};
 use crate::config::LaneConfig;
 use crate::lane::Lane;
 use crate::samples::batch;

@@ -1,7 +1,6 @@
 //! Tests look-ups of the newest record of a key. They rarely read more than one table.
 
 use streambus_proto::records::{BatchBuilder, Codec, NewRecord};
-use streambus_shards::yield_now;
 
 use super::*;
 use crate::clean::CleanPolicy;
@@ -31,17 +30,6 @@ async fn latest(lane: &Rc<Lane>, name: &str, upto: Offset) -> Option<(i64, Optio
     let hit = hit.unwrap()?;
     let text = |value| String::from_utf8(value).unwrap();
     Some((hit.offset.0, hit.value.map(text)))
-}
-
-/// Waits until there is nothing to flush, merge or clean. The active memtable stays in memory.
-pub(super) async fn settled(lane: &Lane) {
-    let mut idle = 0;
-    while idle < 50 {
-        let stats = lane.stats();
-        yield_now().await;
-        let same = lane.stats() == stats && stats.memtables_frozen == 0;
-        idle = if same { idle + 1 } else { 0 };
-    }
 }
 
 /// Appends the keys `from..to`, each with a value of a few hundred bytes.

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_shards::{run_alone, yield_now};
 
-use super::{append, durable, key, read_all, small, started};
+use super::{append, durable, is_settled, key, read_all, small, started};
 use crate::config::LaneConfig;
 use crate::lane::Lane;
 use crate::lane::read::ReadPlan;
@@ -55,16 +55,6 @@ fn ranges(lane: &Lane, index: i32) -> Vec<TableRange> {
 
 fn nothing_frozen(lane: &Lane) -> bool {
     lane.stats().memtables_frozen == 0
-}
-
-/// Whether there is no more background work.
-pub(super) fn is_settled(lane: &Lane) -> bool {
-    let state = lane.state.borrow();
-    let nothing_planned = state.memtables.frozen().len() == 0 && state.tables.obsolete().len() == 0;
-    drop(state);
-    let rewrite = lane.begin_rewrite().is_some();
-    let merge = lane.begin_merge().is_some() || lane.begin_gathering().is_some();
-    nothing_planned && !rewrite && !merge
 }
 
 #[test]

@@ -8,8 +8,7 @@ use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::partition::PartitionKey;
 use streambus_shards::{run_alone, yield_now};
 
-use super::lookup::settled;
-use super::{ALL, Owner, append, durable, keeping, key, read_all, started};
+use super::{ALL, Owner, append, durable, keeping, key, read_all, settled, started};
 use crate::lane::{Lane, Recovery};
 use crate::samples::{batch, place};
 use crate::wal::tests::Chance;
@@ -254,24 +253,17 @@ fn run_seed(seed: u64) -> u64 {
     .unwrap()
 }
 
-/// The number of seeds that always run.
-const SEEDS_MIN: u64 = 10;
-/// The most seeds. The test fails if there are too few merges then.
-const SEEDS_MAX: u64 = 60;
+const SEEDS: u64 = 10;
 /// The least number of merges in all seeds together.
 const MERGES_MIN: u64 = 20;
 
 #[test]
 fn random_operations_with_restarts_and_crashes_match_the_reference() {
     // Proves that reads return exactly the appended batches, also after flushes, rewrites, merges,
-    // restarts and crashes at any moment, and that durable batches are never lost. The number of
-    // merges depends on the speed of the disk, so more seeds run if there are few.
-    let mut merges = 0;
-    for seed in 0..SEEDS_MAX {
-        merges += run_seed(seed);
-        if seed + 1 >= SEEDS_MIN && merges > MERGES_MIN {
-            return;
-        }
-    }
-    panic!("{merges} merges in {SEEDS_MAX} seeds: the model hardly meets them");
+    // restarts and crashes at any moment, and that durable batches are never lost.
+    let merges: u64 = (0..SEEDS).map(run_seed).sum();
+    assert!(
+        merges > MERGES_MIN,
+        "{merges} merges in {SEEDS} seeds: the model hardly meets them"
+    );
 }
