@@ -193,9 +193,8 @@ fn tables_without_filters_are_read() {
             spread(&lane, nth).await;
             nth += 1;
             assert!(nth < 2_000, "{:?}", filters(&lane));
-            if nth % 50 == 0 {
-                settled(&lane).await;
-            }
+            // Small tables: larger ones would never get into the tier of the first.
+            settled(&lane).await;
         }
         assert!(lane.stats().merges > 0);
         let (offset, _) = latest(&lane, "key-17", Offset(i64::MAX)).await.unwrap();
