@@ -347,10 +347,10 @@ fn manual_places(
             _ => factor = Some(replicas.len()),
         }
         let mut chosen = partition.lane;
-        let replicas = replicas.iter().map(|node| Replica {
+        let replicas = replicas.iter().enumerate().map(|(rank, node)| Replica {
             node: *node,
             // The client chose a lane only for the preferred leader.
-            lane: chosen.take().unwrap_or_else(|| placement.lane(*node)),
+            lane: chosen.take().unwrap_or_else(|| placement.lane(*node, rank)),
         });
         let replicas: Vec<Replica> = replicas.collect();
         let lanes = |replica: &Replica| image.lane_partitions(replica.node).len();

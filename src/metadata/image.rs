@@ -40,11 +40,12 @@ pub struct PartitionPlace {
     pub replicas: Vec<Replica>,
     /// The node of the leading copy.
     pub leader: NodeId,
-    /// Increases when the leader changes.
+    /// Increases when the leader changes or restarts, and when a copy is removed.
     pub leader_epoch: LeaderEpoch,
     /// Increases with each change of this struct.
     pub partition_epoch: i32,
-    /// The nodes whose copies have all committed records. Empty if the last one has lost some.
+    /// The nodes whose copies have all committed records, in the order in which they are elected.
+    /// Empty if the last one has lost some.
     pub in_sync: Vec<NodeId>,
     /// Nodes outside of the in-sync set whose copies still have all committed records (KIP-966).
     pub eligible_leaders: Vec<NodeId>,
@@ -164,6 +165,8 @@ struct Node {
     registration: Registration,
     /// The number of partitions on each lane.
     lane_partitions: Vec<usize>,
+    /// The number of those whose first copy is there.
+    lane_first_copies: Vec<usize>,
     is_fenced: bool,
 }
 
@@ -306,6 +309,12 @@ impl Image {
     pub fn lane_partitions(&self, node: NodeId) -> &[usize] {
         let node = self.nodes.get(&node);
         node.map_or(&[], |node| &node.lane_partitions)
+    }
+
+    /// The same for the partitions whose first copy, the preferred leader, is on the lane.
+    pub(super) fn lane_first_copies(&self, node: NodeId) -> &[usize] {
+        let node = self.nodes.get(&node);
+        node.map_or(&[], |node| &node.lane_first_copies)
     }
 
     /// A checksum of the content. Images with the same index have the same checksum. This takes as
@@ -507,6 +516,7 @@ impl Image {
                 let node = self.nodes.entry(*node).or_default();
                 let lanes = usize::from(registration.lanes);
                 node.lane_partitions.resize(lanes, 0);
+                node.lane_first_copies.resize(lanes, 0);
                 node.registration = registration.clone();
             }
             Change::NodeFenced { node, is_fenced } => {
@@ -580,12 +590,15 @@ impl Image {
 
     /// Updates the number of partitions on each lane.
     fn count(&mut self, partitions: &[PartitionPlace], change: impl Fn(usize) -> usize) {
-        for replica in partitions.iter().flat_map(|place| &place.replicas) {
-            let node = self.nodes.get_mut(&replica.node);
-            let lane =
-                node.and_then(|node| node.lane_partitions.get_mut(usize::from(replica.lane)));
-            let lane = lane.expect("partitions are placed on lanes that exist");
-            *lane = change(*lane);
+        let copies = partitions.iter();
+        for (rank, copy) in copies.flat_map(|place| place.replicas.iter().enumerate()) {
+            let node = self.nodes.get_mut(&copy.node);
+            let node = node.expect("partitions are placed on lanes that exist");
+            let lane = usize::from(copy.lane);
+            node.lane_partitions[lane] = change(node.lane_partitions[lane]);
+            if rank == 0 {
+                node.lane_first_copies[lane] = change(node.lane_first_copies[lane]);
+            }
         }
     }
 }

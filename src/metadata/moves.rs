@@ -233,12 +233,16 @@ impl PartitionPlace {
         let in_sync: Vec<NodeId> = self.in_sync.iter().copied().filter(stays).collect();
         let copies = replicas.iter().map(|copy| copy.node);
         let may_lead = copies.filter(|copy| in_sync.contains(copy));
-        let (leader, leader_epoch) = if in_sync.contains(&self.leader) {
-            (self.leader, self.leader_epoch)
+        let leader = if in_sync.contains(&self.leader) {
+            self.leader
         } else {
-            let next = LeaderEpoch(self.leader_epoch.0 + 1);
-            (may_lead.min_by_key(|copy| !serves(*copy))?, next)
+            may_lead.min_by_key(|copy| !serves(*copy))?
         };
+        // A removed copy may be added again before its node knows of either. The node would then
+        // drop a log that counts as in sync. With a new epoch, the leader refuses it until it knows.
+        let loses_copy = self.replicas.iter().any(|copy| !stays(&copy.node));
+        let is_new = loses_copy || leader != self.leader;
+        let leader_epoch = LeaderEpoch(self.leader_epoch.0 + i32::from(is_new));
         Some(PartitionPlace {
             leader,
             leader_epoch,
@@ -276,12 +280,7 @@ pub(super) fn spread(
         });
     for (topic, index, place) in few.take(SPREAD_MAX) {
         let wanted = copies_of(topic).min(nodes);
-        let mut replicas = place.replicas.clone();
-        for copy in placement.replicas(nodes) {
-            if replicas.len() < wanted && place.lane_on(copy.node).is_none() {
-                replicas.push(copy);
-            }
-        }
+        let replicas = placement.more_replicas(&place.replicas, wanted);
         let nodes = |copies: &[Replica]| copies.iter().map(|copy| copy.node).collect();
         let moving = Move {
             target: nodes(&replicas),
@@ -468,17 +467,17 @@ mod tests {
     #[test]
     fn a_move_can_change_or_be_cancelled() {
         // Proves that what was begun is taken back, and that a partition never loses the copies
-        // that it had before.
+        // that it had before. Each removed copy begins a leader epoch.
         let mut image = cluster("t", &[0]);
         assert!(cancel(&image, TOPIC, 0).is_err());
-        for (target, copies) in [(2, vec![2, 0]), (3, vec![3, 0])] {
+        for (target, copies, epoch) in [(2, vec![2, 0], 0), (3, vec![3, 0], 1)] {
             let started = start(&image, PLACE, &to(&[target])).unwrap();
             absorb(&mut image, started);
-            assert_eq!(state(&image), (copies, vec![0], (0, 0), true));
+            assert_eq!(state(&image), (copies, vec![0], (0, epoch), true));
         }
         let cancelled = cancel(&image, TOPIC, 0).unwrap();
         absorb(&mut image, cancelled);
-        assert_eq!(state(&image), (vec![0], vec![0], (0, 0), false));
+        assert_eq!(state(&image), (vec![0], vec![0], (0, 2), false));
         let started = start(&image, PLACE, &to(&[3])).unwrap();
         absorb(&mut image, started);
         absorb(&mut image, vec![Change::TopicDeleted { id: TOPIC }]);

@@ -4,6 +4,9 @@
 //! Always choosing the least loaded lane would put many partitions of a new topic on one lane if
 //! older topics are spread unevenly. But the load of one topic should be spread over all nodes and
 //! cores.
+//!
+//! First copies lead, and second copies take over when a node fails. So the copies of each rank are
+//! spread by themselves.
 
 use std::collections::BTreeMap;
 
@@ -12,35 +15,52 @@ use super::node::NodeId;
 
 /// Chooses places for the partitions of one command.
 pub(super) struct Placement<'a> {
+    image: &'a Image,
     /// The nodes in service and their racks. Neighbours are in different racks if possible.
     ring: Vec<(NodeId, Option<&'a str>)>,
     /// The nodes with a worse standing. They get copies only if there are not enough others.
     absent: Vec<NodeId>,
     /// The position in the ring where the next partition starts.
     next: usize,
-    lanes: BTreeMap<NodeId, Turn>,
+    lanes: BTreeMap<NodeId, Turn<'a>>,
 }
 
 /// Chooses one lane of a node after the other.
-struct Turn {
-    next: usize,
-    lanes: usize,
+struct Turn<'a> {
+    /// The copies that each lane had before, and the first copies among them.
+    copies: &'a [usize],
+    first_copies: &'a [usize],
+    /// The copies that each lane got from this command.
+    given: Vec<usize>,
+    /// The same for each rank.
+    given_by_rank: Vec<Vec<usize>>,
 }
 
-impl Turn {
-    fn of(lane_partitions: &[usize]) -> Turn {
-        let lanes = lane_partitions.len();
-        // The first one of equally loaded lanes, so that the result depends on the image only.
-        let next = (0..lanes).min_by_key(|&lane| lane_partitions[lane]);
+impl<'a> Turn<'a> {
+    fn of(copies: &'a [usize], first_copies: &'a [usize]) -> Turn<'a> {
         Turn {
-            next: next.expect("a node has at least one lane"),
-            lanes,
+            copies,
+            first_copies,
+            given: vec![0; copies.len()],
+            given_by_rank: Vec::new(),
         }
     }
 
-    fn take(&mut self) -> u16 {
-        let lane = self.next;
-        self.next = (lane + 1) % self.lanes;
+    /// The lane for a copy with this place in the list of its partition.
+    fn take(&mut self, rank: usize) -> u16 {
+        let lanes = self.copies.len();
+        if self.given_by_rank.len() <= rank {
+            self.given_by_rank.resize(rank + 1, vec![0; lanes]);
+        }
+        let of_rank = &mut self.given_by_rank[rank];
+        // The first one of equally loaded lanes, so that the result depends on the image only.
+        let lane = (0..lanes).min_by_key(|&lane| {
+            let leads = (rank == 0).then(|| self.first_copies[lane]);
+            (of_rank[lane], leads, self.given[lane], self.copies[lane])
+        });
+        let lane = lane.expect("a node has at least one lane");
+        of_rank[lane] += 1;
+        self.given[lane] += 1;
         u16::try_from(lane).expect("lanes are counted in 16 bits")
     }
 }
@@ -52,7 +72,8 @@ impl Placement<'_> {
         let (mut lanes, mut absent) = (BTreeMap::new(), Vec::new());
         let best = image.nodes().map(|(node, _)| image.standing(node)).min();
         for (node, registration) in image.nodes() {
-            lanes.insert(node, Turn::of(image.lane_partitions(node)));
+            let turn = Turn::of(image.lane_partitions(node), image.lane_first_copies(node));
+            lanes.insert(node, turn);
             if image.serves(node) && Some(image.standing(node)) == best {
                 let rack = registration.rack.as_deref();
                 racks.entry(rack).or_default().push(node);
@@ -72,9 +93,13 @@ impl Placement<'_> {
             .into_iter()
             .map(|(_, rack, node)| (node, rack))
             .collect();
-        let load = |(node, _): &(NodeId, _)| image.lane_partitions(*node).iter().sum::<usize>();
+        let load = |(node, _): &(NodeId, _)| {
+            let counts = [image.lane_first_copies(*node), image.lane_partitions(*node)];
+            counts.map(|lanes| lanes.iter().sum::<usize>())
+        };
         let next = (0..ring.len()).min_by_key(|&at| load(&ring[at]));
         Placement {
+            image,
             next: next.unwrap_or(0),
             ring,
             absent,
@@ -97,65 +122,83 @@ impl Placement<'_> {
     /// # Panics
     /// If there are more copies than [`Placement::nodes`].
     pub(super) fn replicas(&mut self, replication_factor: usize) -> Vec<Replica> {
+        self.more_replicas(&[], replication_factor)
+    }
+
+    /// As [`Placement::replicas`], for a partition that has some of its copies already.
+    pub(super) fn more_replicas(&mut self, present: &[Replica], count: usize) -> Vec<Replica> {
         assert!(
-            replication_factor <= self.nodes(),
-            "{replication_factor} copies on {} nodes",
+            count <= self.nodes(),
+            "{count} copies on {} nodes",
             self.nodes()
         );
         let nodes = self.ring.len();
         let from_here = || (0..nodes).map(|step| self.ring[(self.next + step) % nodes]);
-        let mut chosen: Vec<(NodeId, Option<&str>)> = Vec::with_capacity(replication_factor);
+        let with_rack = |copy: &Replica| (copy.node, self.image.rack(copy.node));
+        let mut chosen: Vec<(NodeId, Option<&str>)> = present.iter().map(with_rack).collect();
         for (node, rack) in from_here() {
             if chosen.iter().all(|(_, other)| *other != rack) {
                 chosen.push((node, rack));
             }
         }
-        for one in from_here() {
-            if !chosen.contains(&one) {
-                chosen.push(one);
+        let absent = self.absent.iter().map(|node| (*node, None));
+        for (node, rack) in from_here().chain(absent) {
+            if chosen.iter().all(|(other, _)| *other != node) {
+                chosen.push((node, rack));
             }
         }
-        chosen.extend(self.absent.iter().map(|node| (*node, None)));
-        chosen.truncate(replication_factor);
         self.next = (self.next + 1) % nodes;
-        let replica = |(node, _)| Replica {
-            node,
-            lane: self.lane(node),
-        };
-        chosen.into_iter().map(replica).collect()
+        let mut replicas = present.to_vec();
+        for (rank, (node, _)) in chosen
+            .into_iter()
+            .enumerate()
+            .take(count)
+            .skip(present.len())
+        {
+            let lane = self.lane(node, rank);
+            replicas.push(Replica { node, lane });
+        }
+        replicas
     }
 
-    /// The next lane of a node.
+    /// The next lane of a node, for a copy with this place in the list of its partition.
     ///
     /// # Panics
     /// If the node is not registered.
-    pub(super) fn lane(&mut self, node: NodeId) -> u16 {
+    pub(super) fn lane(&mut self, node: NodeId, rank: usize) -> u16 {
         let turn = self.lanes.get_mut(&node);
         turn.expect("only nodes that are registered get partitions")
-            .take()
+            .take(rank)
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use streambus_proto::ids::TopicId;
+
     use super::*;
-    use crate::{Change, Delta, Registration};
+    use crate::{Change, Delta, PartitionPlace, Registration};
+
+    const LANES: u16 = 6;
+
+    fn absorb(image: &mut Image, change: Change) {
+        image.absorb(&Delta {
+            after: image.index(),
+            index: image.index().next(),
+            changes: vec![change],
+        });
+    }
 
     fn cluster(nodes: &[(u16, Option<&str>)]) -> Image {
         let mut image = Image::default();
         for (node, rack) in nodes {
-            image.absorb(&Delta {
-                after: image.index(),
-                index: image.index().next(),
-                changes: vec![Change::NodeRegistered {
-                    node: NodeId(*node),
-                    registration: Registration {
-                        lanes: 2,
-                        rack: rack.map(str::to_owned),
-                        ..Registration::default()
-                    },
-                }],
-            });
+            let registration = Registration {
+                lanes: LANES,
+                rack: rack.map(str::to_owned),
+                ..Registration::default()
+            };
+            let node = NodeId(*node);
+            absorb(&mut image, Change::NodeRegistered { node, registration });
         }
         image
     }
@@ -164,8 +207,8 @@ mod tests {
     fn lanes_take_turns_from_the_least_loaded_on() {
         // Proves the order of the lanes, and that the lowest of equally loaded lanes is the first.
         let lanes = |load: &[usize], count: usize| -> Vec<u16> {
-            let mut turn = Turn::of(load);
-            (0..count).map(|_| turn.take()).collect()
+            let mut turn = Turn::of(load, load);
+            (0..count).map(|_| turn.take(0)).collect()
         };
         assert_eq!(lanes(&[0, 0, 0], 4), [0, 1, 2, 0]);
         assert_eq!(lanes(&[3, 1, 2], 4), [1, 2, 0, 1]);
@@ -199,16 +242,54 @@ mod tests {
             is_fenced: true,
         };
         let mut image = image;
-        image.absorb(&Delta {
-            after: image.index(),
-            index: image.index().next(),
-            changes: vec![fenced],
-        });
+        absorb(&mut image, fenced);
         let replicas = Placement::new(&image).replicas(4);
         let nodes: Vec<u16> = replicas.iter().map(|replica| replica.node.0).collect();
         assert_eq!(nodes, [1, 4, 2, 3], "a node out of service comes last");
         let alone = cluster(&[(7, None)]);
         let replicas = Placement::new(&alone).replicas(1);
         assert_eq!((replicas[0].node, replicas[0].lane), (NodeId(7), 0));
+    }
+
+    #[test]
+    fn each_lane_leads_as_many_partitions_as_the_others() {
+        // Proves the spread of 36 partitions over 18 lanes, in topics of any size.
+        for (partitions, copies) in [(36, 3), (36, 2), (6, 3), (4, 3), (1, 3), (1, 1)] {
+            let mut image = cluster(&[(0, None), (1, None), (2, None)]);
+            for topic in 0..36 / partitions {
+                let mut placement = Placement::new(&image);
+                let place = |_| PartitionPlace::new(placement.replicas(copies));
+                let created = Change::TopicCreated {
+                    name: topic.to_string(),
+                    id: TopicId([topic; 16]),
+                    partitions: (0..partitions).map(place).collect(),
+                    configs: BTreeMap::new(),
+                };
+                absorb(&mut image, created);
+            }
+            let case = format!("topics of {partitions} partitions with {copies} copies");
+            let mut leads: BTreeMap<(NodeId, u16), usize> = BTreeMap::new();
+            for place in image.topics().flat_map(|topic| &topic.partitions) {
+                *leads
+                    .entry((place.leader, place.leader_lane()))
+                    .or_default() += 1;
+            }
+            assert_eq!(leads.into_values().collect::<Vec<_>>(), [2; 18], "{case}");
+            let mut held = (0..3).flat_map(|node| image.lane_partitions(NodeId(node)));
+            assert!(held.all(|held| held.abs_diff(2 * copies) <= 1), "{case}");
+        }
+    }
+
+    #[test]
+    fn further_copies_avoid_the_racks_of_the_present_ones() {
+        let racks = ["a", "b", "c", "a"];
+        let image = cluster(&[0, 1, 2, 3].map(|node| (node, Some(racks[usize::from(node)]))));
+        let present = Replica {
+            node: NodeId(3),
+            lane: 0,
+        };
+        let replicas = Placement::new(&image).more_replicas(&[present], 3);
+        let nodes: Vec<u16> = replicas.iter().map(|replica| replica.node.0).collect();
+        assert_eq!(nodes, [3, 1, 2]);
     }
 }

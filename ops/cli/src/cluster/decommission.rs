@@ -160,7 +160,7 @@ fn on_node(topics: &[Topic], node: &Node) -> Vec<TopicPartition> {
 }
 
 /// Chooses another node for each of these partitions: the one with the fewest copies that has none
-/// of the partition.
+/// of the partition, if possible in a rack that has none either.
 fn plan(
     takers: &[Node],
     topics: &[Topic],
@@ -179,8 +179,19 @@ fn plan(
         let found = topic.and_then(|topic| topic.partitions.get(&partition.index));
         let Some(found) = found else { continue };
         let free = takers.iter().filter(|node| !node.is_among(&found.replicas));
-        let free = free.flat_map(|node| &node.brokers).map(|broker| broker.id);
-        let to = free.min_by_key(|broker| (load.get(broker).copied().unwrap_or(0), *broker));
+        let staying = takers
+            .iter()
+            .filter(|node| node.number != from.number && node.is_among(&found.replicas));
+        let staying = staying.flat_map(|node| &node.brokers);
+        let racks: Vec<&str> = staying
+            .filter_map(|broker| broker.rack.as_deref())
+            .collect();
+        let to = free.flat_map(|node| &node.brokers).min_by_key(|broker| {
+            let shares_rack = (broker.rack.as_deref()).is_some_and(|rack| racks.contains(&rack));
+            let copies = load.get(&broker.id).copied().unwrap_or(0);
+            (shares_rack, copies, broker.id)
+        });
+        let to = to.map(|broker| broker.id);
         let Some(to) = to else {
             return Err(CliError::Refused(format!(
                 "{partition} has {} and there is no further node to take the one of node {}; add a node first",
@@ -273,5 +284,18 @@ mod tests {
         let held = on_node(&topics, &cluster[1]);
         let refused = plan(&cluster, &topics, &cluster[1], &held).expect_err("no node is free");
         assert!(refused.to_string().contains("add a node first"));
+    }
+
+    #[test]
+    fn a_copy_goes_to_a_rack_without_one() {
+        let cluster = [(0, "a"), (1_000, "b"), (2_000, "a"), (3_000, "b")].map(|(id, rack)| {
+            let mut node = node(&[id]);
+            node.brokers[0].rack = Some(rack.into());
+            node
+        });
+        let topics = [topic(&[&[0, 1_000], &[3_000]])];
+        let held = on_node(&topics, &cluster[1]);
+        let moves = plan(&cluster, &topics, &cluster[1], &held).expect("there is room");
+        assert_eq!(moves[0].1, [BrokerId(0), BrokerId(3_000)]);
     }
 }
