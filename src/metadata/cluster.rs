@@ -6,6 +6,9 @@
 //!
 //! A restart alone takes no copy out of an in-sync set: what the copy reported was durable. After a
 //! power failure of all nodes, any of them can lead.
+//!
+//! Elections prefer the front of the in-sync set, and of the eligible copies. A copy whose log had a
+//! torn tail goes to the back: an acknowledged commit that was damaged looks the same.
 
 use std::collections::BTreeSet;
 
@@ -55,8 +58,8 @@ impl PartitionPlace {
                 return Some(self.led_by(any));
             }
         }
-        let Some(leader) = self.best_of(&in_sync, image) else {
-            let leader = self.best_of(&self.eligible_leaders, image)?;
+        let Some(leader) = best_of(&in_sync, image) else {
+            let leader = best_of(&self.eligible_leaders, image)?;
             return image.serves(leader).then(|| self.led_by(leader));
         };
         Some(PartitionPlace {
@@ -66,11 +69,24 @@ impl PartitionPlace {
         })
     }
 
-    /// The first copy on these nodes with the best standing.
-    fn best_of(&self, nodes: &[NodeId], image: &Image) -> Option<NodeId> {
-        let copies = self.replicas.iter().map(|copy| copy.node);
-        let copies = copies.filter(|copy| nodes.contains(copy));
-        copies.min_by_key(|copy| image.standing(*copy))
+    /// The place after a start of `node` that found a torn tail. `None` if nothing changes.
+    fn with_torn_tail(&self, node: NodeId) -> Option<PartitionPlace> {
+        let is_before_others =
+            |nodes: &[NodeId]| nodes.iter().rev().skip(1).any(|one| *one == node);
+        if !is_before_others(&self.in_sync)
+            && !is_before_others(&self.eligible_leaders)
+            && self.leader != node
+        {
+            return None;
+        }
+        let mut place = self.with_in_sync(self.in_sync.clone());
+        place.in_sync.sort_by_key(|other| *other == node);
+        place.eligible_leaders.sort_by_key(|other| *other == node);
+        if self.leader == node {
+            place.leader = *place.in_sync.first()?;
+            place.leader_epoch = next_epoch(self.leader_epoch);
+        }
+        Some(place)
     }
 
     /// The place with another leader. One that was not in the in-sync set is alone in it then.
@@ -96,7 +112,7 @@ impl PartitionPlace {
     pub(super) fn without_lost(&self, node: NodeId, image: &Image) -> Option<PartitionPlace> {
         let is_eligible = self.eligible_leaders.contains(&node);
         let place = self.without(node, image).or_else(|| {
-            let next = self.best_of(&self.eligible_leaders, image)?;
+            let next = best_of(&self.eligible_leaders, image)?;
             (self.leader == node).then(|| self.led_by(next))
         });
         let place = place.or_else(|| is_eligible.then(|| self.with_in_sync(self.in_sync.clone())));
@@ -118,7 +134,7 @@ impl PartitionPlace {
     /// The place with another in-sync set. Copies that leave the set are eligible, unless records
     /// can be committed without them: see [`super::eligible`].
     fn with_in_sync(&self, in_sync: Vec<NodeId>) -> PartitionPlace {
-        let before = self.in_sync.iter().chain(&self.eligible_leaders).copied();
+        let before = self.eligible_leaders.iter().chain(&self.in_sync).copied();
         PartitionPlace {
             eligible_leaders: before.filter(|node| !in_sync.contains(node)).collect(),
             in_sync,
@@ -126,6 +142,12 @@ impl PartitionPlace {
             ..self.clone()
         }
     }
+}
+
+/// The first of these nodes with the best standing.
+fn best_of(nodes: &[NodeId], image: &Image) -> Option<NodeId> {
+    let nodes = nodes.iter().copied();
+    nodes.min_by_key(|node| image.standing(*node))
 }
 
 fn next_epoch(epoch: LeaderEpoch) -> LeaderEpoch {
@@ -195,12 +217,8 @@ pub(super) fn register(
         // A leader may have lost records that were not durable, and that its followers have. So
         // what it writes from now on needs another epoch.
         let leads = place.leader == node && !place.in_sync.is_empty();
-        // After a torn tail the next copy leads, so that two such nodes do not hand over to each
-        // other while a third one is sound.
-        let from_own = place.in_sync.iter().skip_while(|other| **other != node);
-        let next = from_own.chain(&place.in_sync).nth(1);
-        let leader = next.filter(|_| has_torn_tail).unwrap_or(&node);
-        let led_anew = || leads.then(|| place.led_by(*leader));
+        let torn = || has_torn_tail.then(|| place.with_torn_tail(node)).flatten();
+        let led_anew = || torn().or_else(|| leads.then(|| place.led_by(node)));
         let offline = || (leads && place.replicas.len() > 1).then(|| place.offline(place.leader));
         let without = || place.without_lost(node, image).or_else(offline);
         let place = (!is_whole).then(without).flatten().or_else(led_anew)?;
@@ -435,17 +453,30 @@ mod tests {
     }
 
     #[test]
-    fn after_a_torn_tail_the_next_copy_leads_and_nobody_leaves_the_set() {
-        let mut image = cluster();
-        for (node, next) in [(0, 1), (1, 2), (2, 0)] {
-            let torn = DataDirectory {
-                has_torn_tail: true,
-                ..whole(node.into())
-            };
-            let changes = register(&image, NodeId(node), torn, &registration()).unwrap();
-            absorb(&mut image, changes);
-            let (leader, _, _, in_sync) = state(&image);
-            assert_eq!((leader, in_sync), (next, vec![0, 1, 2]));
+    fn copies_with_a_torn_tail_stay_in_sync_and_lead_last() {
+        // Each row: the nodes that start with a torn tail, the node that then fails, and the leader.
+        for (torn, failed, leader) in [
+            (&[0][..], None, 1),
+            (&[0, 1], None, 2),
+            (&[1, 0], None, 2),
+            (&[0, 1, 2], None, 0),
+            (&[1], Some(0), 2),
+        ] {
+            let mut image = cluster();
+            for node in torn.iter().copied() {
+                let directory = DataDirectory {
+                    has_torn_tail: true,
+                    ..whole(node.into())
+                };
+                let changes = register(&image, NodeId(node), directory, &registration()).unwrap();
+                absorb(&mut image, changes);
+                fence(&mut image, node, false);
+            }
+            assert_eq!(state(&image).3.len(), 3, "{torn:?}");
+            if let Some(node) = failed {
+                fence(&mut image, node, true);
+            }
+            assert_eq!(state(&image).0, leader, "{torn:?}");
         }
     }
 
