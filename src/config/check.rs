@@ -14,6 +14,7 @@ impl Loaded {
     pub(super) fn check(&self) -> Result<(), ConfigError> {
         self.check_sizes()?;
         self.check_heartbeats()?;
+        self.check_seeds()?;
         self.check_lane()?;
         self.check_admin()?;
         self.check_log()?;
@@ -105,6 +106,18 @@ impl Loaded {
             self.origin("cluster.heartbeat_ms"),
             cluster.session_timeout_ms,
             self.origin("cluster.session_timeout_ms"),
+        )))
+    }
+
+    /// Without an address the node would found a cluster of its own, and could not join later.
+    fn check_seeds(&self) -> Result<(), ConfigError> {
+        let cluster = &self.config.cluster;
+        if cluster.seeds.0.is_empty() || cluster.address.is_some() {
+            return Ok(());
+        }
+        Err(conflict(format!(
+            "cluster.seeds ({}) needs cluster.address; set it to the HOST:PORT at which other nodes find this one",
+            self.origin("cluster.seeds"),
         )))
     }
 

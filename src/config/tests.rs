@@ -187,6 +187,11 @@ fn settings_that_exclude_one_another_are_refused() {
              whenever a heartbeat is late",
         ),
         (
+            "[cluster]\nseeds = \"a:1\"\n",
+            "cluster.seeds (streambus.toml:2) needs cluster.address; set it to the HOST:PORT at \
+             which other nodes find this one",
+        ),
+        (
             "[storage]\nblock_bytes = 5_000\n",
             "storage.block_bytes = 5000: it must be a multiple of 4096 up to 1 MiB",
         ),

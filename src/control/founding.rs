@@ -14,8 +14,8 @@ use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
-use streambus_metadata::codec::{Bytes, put_members, put_option, put_text};
-use streambus_metadata::{FIRST_VERSION, Member, MetadataIndex, NodeId};
+use streambus_metadata::codec::{Bytes, put_members, put_text};
+use streambus_metadata::{FIRST_VERSION, Joining, Member, MetadataIndex, NodeId};
 use streambus_shards::{
     Buf, DiskError, File, Listener, OpenOptions, disk, now, rng_u64, sleep, spawn,
 };
@@ -58,20 +58,9 @@ impl Known {
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum SeedAnswer {
     /// The node has no metadata yet.
-    Empty(Candidate),
+    Empty(Joining),
     /// The node belongs to a cluster.
     Member(Known),
-}
-
-/// A node that has no cluster yet.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Candidate {
-    /// The number in its settings.
-    pub node: Option<NodeId>,
-    /// Its number in Raft.
-    pub raft_id: u64,
-    /// Its `cluster.address`.
-    pub address: String,
 }
 
 /// What follows from the answers.
@@ -85,6 +74,8 @@ enum Conclusion {
     Join(Known),
     /// Two seeds have the same number.
     SameNumber(NodeId),
+    /// Two seeds give clients the same host and port.
+    SameAdvertised(String, u16),
     /// The node at this seed has another address in its settings.
     OtherAddress { seed: String, address: String },
 }
@@ -119,6 +110,14 @@ fn judge(own: u64, answers: &[(String, Option<SeedAnswer>)]) -> Conclusion {
     if let Some(twice) = chosen.find(|node| !numbers.insert(*node)) {
         return Conclusion::SameNumber(twice);
     }
+    let mut advertised = BTreeSet::new();
+    for (_, candidate) in &empty {
+        // Listeners of one node may share an advertised address.
+        let own: BTreeSet<_> = candidate.advertised.iter().collect();
+        if let Some((host, port)) = own.into_iter().find(|one| !advertised.insert(*one)) {
+            return Conclusion::SameAdvertised(host.clone(), *port);
+        }
+    }
     // Nodes without a number get the free ones, in the order of their addresses.
     let mut free = (0..).map(NodeId).filter(|node| !numbers.contains(node));
     let voters = empty.iter().map(|(_, candidate)| Member {
@@ -144,7 +143,7 @@ fn judge(own: u64, answers: &[(String, Option<SeedAnswer>)]) -> Conclusion {
 /// Why this node can't be part of a cluster, also if seeds are still missing after `patience`.
 pub async fn find(
     network: &Rc<Network>,
-    own: Candidate,
+    own: Joining,
     (seeds, patience): (&[String], Duration),
     listener: Listener,
     new_cluster_id: impl Fn() -> String,
@@ -180,6 +179,11 @@ pub async fn find(
                 return Err(format!(
                     "two of cluster.seeds have node.id={}; give each node a number of its own",
                     node.0
+                ));
+            }
+            Conclusion::SameAdvertised(host, port) => {
+                return Err(format!(
+                    "two of cluster.seeds advertise {host}:{port} to clients; set the host of each listener to 0.0.0.0 or to the node's own address, or correct its port, advertised_host or advertised_port"
                 ));
             }
             Conclusion::OtherAddress { seed, address } => {
@@ -259,6 +263,22 @@ pub(super) async fn was_removed(
     false
 }
 
+/// A seed that belongs to another cluster than this node, with the id of that cluster.
+pub async fn foreign_seed<'a>(
+    network: &Rc<Network>,
+    own: &Own,
+    seeds: &'a [String],
+) -> Option<(&'a str, String)> {
+    for seed in seeds {
+        if let Ok(SeedAnswer::Member(known)) = ask(network, seed).await
+            && known.cluster_id != own.cluster_id
+        {
+            return Some((seed, known.cluster_id));
+        }
+    }
+    None
+}
+
 async fn answer(stream: &PeerStream, own: &SeedAnswer) {
     // A node that went away asks again.
     let _ = send_frame(stream, FIND, &[Buf::from(own.encode())]).await;
@@ -283,11 +303,7 @@ impl SeedAnswer {
         match self {
             SeedAnswer::Empty(candidate) => {
                 out.push(0);
-                put_option(&mut out, candidate.node, |out, node| {
-                    out.extend_from_slice(&node.0.to_le_bytes());
-                });
-                out.extend_from_slice(&candidate.raft_id.to_le_bytes());
-                put_text(&mut out, &candidate.address);
+                candidate.encode(&mut out);
             }
             SeedAnswer::Member(known) => {
                 out.push(1);
@@ -304,11 +320,7 @@ impl SeedAnswer {
     fn take(bytes: &[u8]) -> Option<SeedAnswer> {
         let mut bytes = Bytes(bytes);
         if !bytes.bool()? {
-            return Some(SeedAnswer::Empty(Candidate {
-                node: bytes.option(Bytes::node)?,
-                raft_id: bytes.u64()?,
-                address: bytes.text()?,
-            }));
+            return Joining::take(&mut bytes).map(SeedAnswer::Empty);
         }
         Some(SeedAnswer::Member(Known {
             cluster_id: bytes.text()?,
@@ -359,9 +371,10 @@ mod tests {
     const SEEDS: [&str; 3] = ["a:1", "b:1", "c:1"];
 
     fn empty(node: u16) -> SeedAnswer {
-        SeedAnswer::Empty(Candidate {
+        SeedAnswer::Empty(Joining {
             node: Some(NodeId(node)),
             raft_id: u64::from(node) + 100,
+            advertised: vec![("host".to_owned(), node)],
             address: String::new(),
         })
     }
@@ -406,8 +419,15 @@ mod tests {
         assert_eq!(verdict(100, one_is_there), Conclusion::Join(known));
         let twice = verdict(100, [Some(empty(1)), Some(empty(0)), Some(empty(1))]);
         assert_eq!(twice, Conclusion::SameNumber(NodeId(1)));
+        let SeedAnswer::Empty(mut twin) = empty(1) else {
+            unreachable!("see above")
+        };
+        twin.node = None;
+        let twins = verdict(100, [empty(0), empty(1), SeedAnswer::Empty(twin)].map(Some));
+        assert_eq!(twins, Conclusion::SameAdvertised("host".to_owned(), 1));
         let unnumbered = |raft_id| {
-            Some(SeedAnswer::Empty(Candidate {
+            Some(SeedAnswer::Empty(Joining {
+                advertised: Vec::new(),
                 node: None,
                 raft_id,
                 address: String::new(),

@@ -10,6 +10,7 @@ use std::time::Duration;
 use streambus_metadata::codec::{Bytes, put_bytes};
 use streambus_metadata::{Change, Delta, Joining, NodeId, Refusal};
 use streambus_proto::error_code::ErrorCode;
+use streambus_settings::cluster::ClusterConfig;
 use streambus_shards::{Buf, now, sleep, timeout};
 use streambus_storage::journal::EntryId;
 
@@ -32,20 +33,21 @@ pub struct Joined {
     pub state: Vec<u8>,
 }
 
-/// Joins a cluster. If the node replaces one that still counts as running, it asks again for as
-/// long as `patience`.
+/// Joins a cluster. Asks again while the cluster has no controller, or while the node that this one
+/// replaces still counts as running.
 ///
 /// # Errors
-/// Why the cluster does not accept the node.
+/// Why the cluster does not accept the node, also if no controller answers for `seeds_timeout_ms`.
 pub async fn join(
     network: &Rc<Network>,
     known: &Known,
     joining: &Joining,
-    patience: Duration,
+    config: &ClusterConfig,
 ) -> Result<Joined, String> {
     let began = now();
     let mut is_told = false;
-    loop {
+    let sessions = Duration::from_millis(config.session_timeout_ms) * 3;
+    while began.elapsed() < Duration::from_millis(config.seeds_timeout_ms) {
         // If this node has lost its directory, it may be among the voters.
         let others = known.voters.iter();
         for voter in others.filter(|voter| voter.address != joining.address) {
@@ -58,7 +60,7 @@ pub async fn join(
                 Some(Err(refusal)) => refusal,
             };
             let may_pass = match refusal.code {
-                ErrorCode::DuplicateBrokerRegistration => began.elapsed() < patience,
+                ErrorCode::DuplicateBrokerRegistration => began.elapsed() < sessions,
                 code => code.is_retriable(),
             };
             if !may_pass {
@@ -71,6 +73,12 @@ pub async fn join(
         }
         sleep(ASK_EVERY).await;
     }
+    let voters: Vec<&str> = known.voters.iter().map(|voter| &*voter.address).collect();
+    Err(format!(
+        "no controller accepted this node within cluster.seeds_timeout_ms={}; more than half of the voters must run with their data: {}",
+        config.seeds_timeout_ms,
+        voters.join(", ")
+    ))
 }
 
 async fn ask(
@@ -134,7 +142,44 @@ fn take_answer(bytes: &[u8]) -> Option<Result<Joined, Refusal>> {
 
 #[cfg(test)]
 mod tests {
+    use streambus_metadata::{Member, MetadataIndex};
+
     use super::*;
+    use crate::peers::tests::{network, on_a_host};
+
+    #[test]
+    fn a_node_gives_up_if_no_voter_answers() {
+        on_a_host(async {
+            let voter = Member {
+                raft_id: 1,
+                node: NodeId(0),
+                address: "10.0.0.1:7000".to_owned(),
+            };
+            let known = Known {
+                cluster_id: "c".to_owned(),
+                index: MetadataIndex(1),
+                version: 1,
+                voters: vec![voter],
+                observers: Vec::new(),
+            };
+            let joining = Joining {
+                node: None,
+                raft_id: 2,
+                address: "10.0.0.1:7001".to_owned(),
+                advertised: Vec::new(),
+            };
+            let (network, config) = (network(), ClusterConfig::default());
+            let joined = timeout(
+                Duration::from_hours(1),
+                join(&network, &known, &joining, &config),
+            );
+            let reason = joined.await.unwrap().unwrap_err();
+            assert!(
+                reason.ends_with("with their data: 10.0.0.1:7000"),
+                "{reason}"
+            );
+        });
+    }
 
     #[test]
     fn answers_arrive_as_they_were_sent() {

@@ -37,10 +37,8 @@ use leading::{BALANCE_EVERY, Leading};
 pub use office::{ClusterRules, Office, Own};
 use store::Store;
 
-/// Raft counts time in ticks. A leader sends heartbeats with each, and a node that has not heard
-/// from a leader for 10 to 20 of them stands for election.
+/// Raft counts time in ticks. A leader sends heartbeats with each.
 const TICK: Duration = Duration::from_millis(50);
-const ELECTION_TICKS: usize = 10;
 /// Voters that notice the end of a controller stand for election at different times.
 const STANDS_WITHIN_MS: u64 = 100;
 /// The most bytes of entries in one message.
@@ -90,7 +88,7 @@ impl Quorum {
         let store = Store::new(journal, Rc::clone(&image));
         let config = raft::Config {
             id: office.own().raft_id,
-            election_tick: ELECTION_TICKS,
+            election_tick: election_ticks(office.rules()),
             heartbeat_tick: 1,
             applied,
             max_size_per_msg: MESSAGE_BYTES_MAX,
@@ -117,8 +115,8 @@ impl Quorum {
         quorum
     }
 
-    /// Takes part until the disk fails, or another version wrote something that this one cannot
-    /// read. Returns the reason. The process must end then.
+    /// Takes part until the disk fails, a core is stuck for good, or another version wrote
+    /// something that this one cannot read. Returns the reason. The process must end then.
     pub async fn run(mut self) -> String {
         if let [only] = self.image.borrow().voters()
             && only.raft_id == self.id()
@@ -130,7 +128,7 @@ impl Quorum {
             let office = Rc::clone(&self.office);
             let came = office.came();
             self.tick();
-            if let Err(failed) = self.take_messages() {
+            if let Err(failed) = self.take_messages().and_then(|()| office.check_cores()) {
                 return failed;
             }
             self.look_after_nodes();
@@ -161,7 +159,7 @@ impl Quorum {
     /// Replaces Raft's random election timeout by one from this node's generator, which the
     /// simulator controls. Called after everything that may begin a term or a role.
     fn draw_timeout(&mut self) {
-        let ticks = ELECTION_TICKS as u64;
+        let ticks = election_ticks(self.office.rules()) as u64;
         let drawn = usize::try_from(ticks + rng_u64() % ticks).expect("a few ticks");
         self.raft.raft.set_randomized_election_timeout(drawn);
     }
@@ -641,6 +639,12 @@ impl Quorum {
         self.office.publish(Arc::new(delta), Vec::new());
         Ok(())
     }
+}
+
+/// A voter stands for election after one to two times this many ticks without a controller.
+fn election_ticks(rules: &ClusterRules) -> usize {
+    let ticks = rules.election_timeout.as_millis() / TICK.as_millis();
+    usize::try_from(ticks).expect("bounded by the settings")
 }
 
 fn failed(error: StorageError) -> String {

@@ -17,6 +17,7 @@ use streambus_shards::{
 
 use super::control_link::{ControlLink, CoresLink, ForControl, LinkSeed, link_seeds};
 use super::prepare::{Membership, Start, marks, open_metadata};
+use crate::control::founding::foreign_seed;
 use crate::control::log::Opened;
 use crate::control::quorum::{ClusterRules, Office, Quorum};
 use crate::control::{Controller, Leaseholder};
@@ -79,6 +80,7 @@ async fn run(start: Arc<Start>, file: NodeFile, link: LinkSeed) -> Result<(), St
     let rules = ClusterRules {
         heartbeat_every: Duration::from_millis(config.cluster.heartbeat_ms),
         session_timeout: Duration::from_millis(config.cluster.session_timeout_ms),
+        election_timeout: Duration::from_millis(config.cluster.election_timeout_ms),
         voters_max: config.cluster.voters,
     };
     let network = start.around.network(config, 0);
@@ -149,6 +151,13 @@ impl ControlThread {
             }
             if self.office.was_removed().await {
                 return Err(REMOVED.to_owned());
+            }
+            let seeds = &member(&self.start).taken.seeds;
+            if let Some((seed, other)) = foreign_seed(self.office.network(), own, seeds).await {
+                return Err(format!(
+                    "this data directory belongs to cluster {}, which does not answer, and seed {seed} to cluster {other}; choose an empty directory to join that one, or correct cluster.seeds",
+                    own.cluster_id
+                ));
             }
             tracing::info!(%refusal, "the node is not registered yet; it tries again");
         }

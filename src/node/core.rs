@@ -336,7 +336,8 @@ async fn open_lane(
             .cluster
             .as_ref()
             .filter(|_| config.cluster.repair_at_start);
-        let (Err(error @ StorageError::Corrupt { .. }), Some(member)) = (&opened, member) else {
+        let damage = opened.as_ref().err().filter(|error| is_damage(error));
+        let (Some(error), Some(member)) = (damage, member) else {
             break;
         };
         tracing::warn!(lane = number, %error, "a lane is damaged; it is repaired if other nodes lead all partitions of this one");
@@ -360,6 +361,15 @@ async fn open_lane(
             .fetch_or(recovery.cut_bytes > 0, Ordering::Release);
     }
     Ok((lane, recovery))
+}
+
+/// Whether the bytes of a file are wrong, or the disk can't read them.
+fn is_damage(error: &StorageError) -> bool {
+    match error {
+        StorageError::Corrupt { .. } => true,
+        StorageError::Disk { source, .. } => source.is_of_medium(),
+        _ => false,
+    }
 }
 
 /// Checks that a lane is the one that this node had at its last start. With another one, the node

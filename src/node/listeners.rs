@@ -252,9 +252,12 @@ pub(super) fn listen(
 }
 
 impl TakenListener {
-    /// The address of the listener, for the registration of the node.
-    pub(super) fn endpoint(&self) -> Endpoint {
-        let host = self.config.advertised_host.clone();
+    /// The address of the listener, for the registration of the node. Other nodes give it to their
+    /// clients. So a listener on all addresses has the host at which these nodes find this one.
+    pub(super) fn endpoint(&self, cluster: Option<&TakenCluster>) -> Endpoint {
+        let cluster = cluster.filter(|_| self.address.ip().is_unspecified());
+        let in_cluster = || Some(host_and_port(&cluster?.address)?.0.to_owned());
+        let host = self.config.advertised_host.clone().or_else(in_cluster);
         let ports = self.core_ports().into_iter();
         Endpoint {
             name: self.name.clone(),

@@ -15,13 +15,15 @@ use streambus_storage::Lane;
 
 use super::listeners::{TakenAddresses, TakenCluster, TakenListener};
 use super::{NodeError, Ready, ReadyListener};
-use crate::control::founding::{self, Candidate};
+use crate::control::founding;
 use crate::control::joining;
 use crate::control::log::{LogError, MetadataLog, Opened};
 use crate::control::quorum::Own;
 use crate::kafka::ConnectionLimits;
 use crate::peers::Network;
-use streambus_metadata::{Identity, Image, Joining, Member, NodeId, Registration, Versions};
+use streambus_metadata::{
+    Endpoint, Identity, Image, Joining, Member, NodeId, Registration, Versions,
+};
 
 /// Lane directories are `lane-0`, `lane-1`, and so on.
 pub const LANE_PREFIX: &str = "lane-";
@@ -136,14 +138,16 @@ pub async fn prepare(
         path: directory.display().to_string(),
         reason,
     };
+    let endpoints = listeners.iter().map(|one| one.endpoint(cluster.as_ref()));
+    let endpoints: Vec<Endpoint> = endpoints.collect();
     if let Some(cluster) = &cluster {
-        let joined = join(&directory, &config, cluster, &listeners, &around).await;
+        let joined = join(&directory, &config, cluster, &endpoints, &around).await;
         joined.map_err(failed)?;
     }
     let mut opened = identify(&directory, &config).await?;
     let identity = opened.identity.clone();
     let registration =
-        registration(&opened, &config, cores, &listeners, around.versions).map_err(failed)?;
+        registration(&opened, &config, cores, endpoints, around.versions).map_err(failed)?;
     let lanes = registration.lanes;
     let cluster = if let Some(taken) = cluster {
         let begun = begin_cluster(&directory, &mut opened, &taken).await;
@@ -267,7 +271,7 @@ async fn join(
     directory: &Path,
     config: &Config,
     cluster: &TakenCluster,
-    listeners: &[TakenListener],
+    endpoints: &[Endpoint],
     around: &Surroundings,
 ) -> Result<(), String> {
     let metadata = directory.join(METADATA_DIR);
@@ -281,14 +285,17 @@ async fn join(
     let raft_id = raft_id.map_err(|error| told(&error))?;
     let listener = cluster.shared.listen().map_err(|error| told(&error))?;
     let new_id = || cluster_id(config);
-    let own = Candidate {
+    let advertised = endpoints.iter().map(|one| (one.host.clone(), one.port));
+    let candidate = Joining {
         node,
         raft_id,
         address: cluster.address.clone(),
+        advertised: advertised.collect(),
     };
     let network = around.network(config, 0);
     let patience = Duration::from_millis(config.cluster.seeds_timeout_ms);
-    let known = founding::find(&network, own, (&cluster.seeds, patience), listener, new_id).await?;
+    let seeds = (&*cluster.seeds, patience);
+    let known = founding::find(&network, candidate.clone(), seeds, listener, new_id).await?;
     let fits = around.versions.check(known.version);
     fits.map_err(|refusal| refusal.message)?;
     if let Some(wanted) = &config.node.cluster_id
@@ -302,15 +309,7 @@ async fn join(
     let bytes = config.data.metadata_log_bytes;
     let own = known.voters.iter().find(|voter| voter.raft_id == raft_id);
     let Some(own) = own else {
-        let endpoints = listeners.iter().map(TakenListener::endpoint);
-        let joining = Joining {
-            node,
-            raft_id,
-            address: cluster.address.clone(),
-            advertised: endpoints.map(|one| (one.host, one.port)).collect(),
-        };
-        let patience = Duration::from_millis(config.cluster.session_timeout_ms) * 3;
-        let joined = joining::join(&network, &known, &joining, patience).await?;
+        let joined = joining::join(&network, &known, &candidate, &config.cluster).await?;
         tracing::info!(
             cluster = known.cluster_id,
             node = joined.node.0,
@@ -412,7 +411,7 @@ fn registration(
     opened: &Opened,
     config: &Config,
     cores: usize,
-    listeners: &[TakenListener],
+    listeners: Vec<Endpoint>,
     versions: Versions,
 ) -> Result<Registration, String> {
     let fits = versions.check(opened.image.version());
@@ -436,7 +435,7 @@ fn registration(
     Ok(Registration {
         cores,
         lanes,
-        listeners: listeners.iter().map(TakenListener::endpoint).collect(),
+        listeners,
         rack: config.node.rack.clone(),
         broker_epoch: 0,
         incarnation: rng_u64(),

@@ -22,6 +22,9 @@ const SEND_BYTES: usize = 256 << 10;
 
 /// The most requests of one core that are open at a time.
 const REQUESTS_MAX: usize = 10_000;
+/// Nothing more is read from a core while this many bytes wait to be sent to it, or it has
+/// [`REQUESTS_MAX`] comparisons open.
+const BACKLOG_BYTES_MAX: usize = 16 << 20;
 
 /// Sends partitions to a core of another node, until the connection ends.
 pub(super) async fn serve(shard: Rc<Shard>, stream: PeerStream) {
@@ -55,6 +58,9 @@ pub(super) async fn serve(shard: Rc<Shard>, stream: PeerStream) {
                 follower.send_stored(key, from).await;
             } else if !follower.take(&frame) {
                 return;
+            }
+            while follower.has_backlog() {
+                follower.were_taken.notified().await;
             }
             yield_if_needed().await;
         }
@@ -135,6 +141,11 @@ impl Connected {
         put_stored(&mut self.frames.borrow_mut(), &batches.unwrap_or_default());
         self.outbox.wake();
         self.room().await;
+    }
+
+    /// Whether the other node asks faster than it reads the answers.
+    fn has_backlog(&self) -> bool {
+        self.asked.borrow().len() >= REQUESTS_MAX || self.waiting_bytes() >= BACKLOG_BYTES_MAX
     }
 
     /// Waits until few bytes wait to be sent.

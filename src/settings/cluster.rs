@@ -61,7 +61,8 @@ section! {
         /// there.
         seeds: TextList = TextList(Vec::new()), Any, File,
             Tested("three_nodes_make_one_cluster");
-        /// How long a node without a cluster waits for seeds that do not answer. Then it ends.
+        /// How long a node without a cluster waits for seeds or voters that do not answer. Then it
+        /// ends.
         seeds_timeout_ms: u64 = 300_000, Between(100, 86_400_000), File,
             Tested("a_seed_that_is_not_there_ends_the_start");
         /// Whether a node repairs a damaged lane at its start, if other nodes have all its records.
@@ -79,6 +80,10 @@ section! {
         /// value on all nodes.
         session_timeout_ms: u64 = 1_000, Between(100, 600_000), File,
             Tested("three_nodes_make_one_cluster");
+        /// A voter that hears nothing from the controller stands for election after one to two
+        /// times this long. Raise it for slow links. Use the same value on all nodes.
+        election_timeout_ms: u64 = 500, Between(200, 60_000), File,
+            Tested("a_voter_waits_for_the_controller_as_long_as_is_set");
         /// How long a copy may lag behind its leader before it leaves the in-sync set.
         replica_lag_max_ms: i64 = 10_000, AtLeast(1_000), Node(&["replica.lag.time.max.ms"]),
             Tested("a_copy_that_lags_leaves_the_set");

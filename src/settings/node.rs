@@ -87,7 +87,8 @@ section! {
         /// What is advertised as a broker: "core" (each core) or "node" (the node as one).
         advertise: Advertise = Advertise::Core, OneOf(Advertise::NAMES), File,
             Tested("core_mode_makes_no_hop_and_both_modes_agree");
-        /// The advertised host. When unset, the address that the client connected to.
+        /// The advertised host. When unset, the address that the client connected to. Other nodes
+        /// then name `host`, or the host in `cluster.address` if `host` is 0.0.0.0.
         advertised_host: Option<String> = None, TextBytes(HOST_BYTES_MAX), File,
             Tested("a_node_shows_what_its_file_says_of_it");
         /// The advertised bootstrap port. In core mode, core i is advertised with this + 1000 + i.

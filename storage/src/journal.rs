@@ -122,6 +122,12 @@ impl Journal {
         room - commit_bytes(record_bytes(0))
     }
 
+    /// Makes the next log files large enough for an entry of this size, until the next start.
+    pub fn grow_for(&mut self, entry_bytes: usize) {
+        let needed = FIRST_COMMIT_POSITION + commit_bytes(record_bytes(entry_bytes)) as u64;
+        self.config.file_bytes = self.config.file_bytes.max(needed.next_multiple_of(4_096));
+    }
+
     /// Adds an entry to the next commit. It replaces an entry with the same index and all later
     /// ones.
     ///

@@ -34,7 +34,7 @@ impl From<Output> for Ran {
     }
 }
 
-fn command(broker: SocketAddr, arguments: &[&str]) -> Command {
+pub(crate) fn command(broker: SocketAddr, arguments: &[&str]) -> Command {
     let mut command = Command::new(PROGRAM);
     command.args(arguments).arg("-b").arg(broker.to_string());
     command

@@ -1,12 +1,14 @@
 //! Three processes as one cluster.
 
 use std::collections::BTreeSet;
+use std::io::{BufRead, BufReader};
 use std::net::TcpListener;
 use std::path::Path;
+use std::process::Stdio;
 use std::thread;
 
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::messages::DescribeLogDirsRequest;
+use streambus_proto::messages::{DescribeLogDirsRequest, FindCoordinatorRequest};
 
 use crate::cli::good;
 use crate::groups::assert_row;
@@ -84,13 +86,20 @@ fn a_cluster_survives_each_of_its_nodes() {
     let in_a_group = ["topic", "consume", "lines", "--group", "readers"];
     let read = good(one.core, &in_a_group, b"");
     assert_eq!(read.out.lines().count(), written.len());
-    let offsets = good(one.core, &["topic", "list", "--internal"], b"");
-    let offsets = offsets
-        .out
-        .lines()
-        .find(|line| line.starts_with("__consumer_offsets"));
-    let copies = offsets.and_then(|line| line.split_whitespace().last().map(str::to_owned));
-    assert_eq!(copies.as_deref(), Some("3"));
+    let find = FindCoordinatorRequest {
+        key: "payments".into(),
+        key_type: 1,
+        ..Default::default()
+    };
+    eventually("transactions have a coordinator", || {
+        Wire::connect(one.core).ask(&find, 3, |answer| answer.error_code == 0)
+    });
+    let topics = good(one.core, &["topic", "list", "--internal"], b"").out;
+    for topic in ["__consumer_offsets", "__transaction_state"] {
+        let line = topics.lines().find(|line| line.starts_with(topic));
+        let copies = line.and_then(|line| line.split_whitespace().last());
+        assert_eq!(copies, Some("3"), "{topic}");
+    }
 }
 
 #[test]
@@ -496,4 +505,70 @@ fn a_seed_that_is_not_there_ends_the_start() {
         said.contains("127.0.0.1:1") && said.contains("start all seeds"),
         "{said}"
     );
+}
+
+#[test]
+fn the_directory_of_another_cluster_ends_the_start() {
+    let home = tempfile::tempdir().unwrap();
+    let (data, ports) = (home.path(), free_ports());
+    for node in start_all(data, ports) {
+        node.kill();
+    }
+    let seed = format!("127.0.0.1:{}", free_ports()[0]);
+    let _other = Broker::start(
+        &data.join("other"),
+        &[("STREAMBUS_CLUSTER__ADDRESS", &seed)],
+    );
+    let settings = [
+        (
+            "STREAMBUS_CLUSTER__ADDRESS",
+            &*format!("localhost:{}", ports[0]),
+        ),
+        ("STREAMBUS_CLUSTER__SEEDS", &seed),
+        ("STREAMBUS_CLUSTER__COMMAND_TIMEOUT_MS", "1000"),
+    ];
+    let (ended, said) = refused(&data.join("0"), &settings);
+    assert_eq!(ended.status.code(), Some(1), "{said}");
+    assert!(said.contains(&format!("seed {seed} to cluster")), "{said}");
+}
+
+#[test]
+fn others_name_a_node_that_listens_on_all_addresses_by_its_cluster_address() {
+    let home = tempfile::tempdir().unwrap();
+    let [first, second, _] = free_ports();
+    let (seed, own) = (format!("127.0.0.1:{first}"), format!("127.0.0.2:{second}"));
+    let first = Broker::start(
+        &home.path().join("0"),
+        &[("STREAMBUS_CLUSTER__ADDRESS", &seed)],
+    );
+    let settings = [
+        ("STREAMBUS_CLUSTER__ADDRESS", &*own),
+        ("STREAMBUS_CLUSTER__SEEDS", &seed),
+        ("STREAMBUS_LISTENERS__CORE__HOST", "0.0.0.0"),
+    ];
+    let _second = Broker::start(&home.path().join("1"), &settings);
+    eventually("the second node is named", || {
+        good(first.core, &["cluster", "info"], b"")
+            .out
+            .contains("127.0.0.2")
+    });
+}
+
+#[test]
+fn watching_the_health_waits_for_a_broker_that_starts() {
+    let home = tempfile::tempdir().unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    drop(listener);
+    let mut watch = crate::cli::command(
+        address,
+        &["cluster", "health", "--watch", "--exit-when-healthy"],
+    );
+    let mut watch = watch.stderr(Stdio::piped()).spawn().unwrap();
+    let mut errors = BufReader::new(watch.stderr.take().unwrap()).lines();
+    assert!(errors.next().unwrap().unwrap().ends_with("trying again"));
+    let port = address.port().to_string();
+    let settings = [("STREAMBUS_LISTENERS__NODE__PORT", &*port)];
+    let _broker = Broker::start(home.path(), &settings);
+    assert!(watch.wait().unwrap().success());
 }

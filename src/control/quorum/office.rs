@@ -31,6 +31,10 @@ const CALLERS_MAX: usize = 256;
 /// The most messages that wait for Raft. It sends again what was dropped.
 const MESSAGES_MAX: usize = 4_096;
 
+/// The most deltas and answers that wait for the cores. The failure of a node with a million
+/// partitions takes 2,000 deltas.
+pub(super) const PUBLISHED_MAX: usize = 50_000;
+
 /// The kinds of frames. [`crate::peers`] uses 0.
 const MESSAGE: u8 = 1;
 const HEARTBEAT: u8 = 2;
@@ -65,6 +69,8 @@ pub struct ClusterRules {
     pub heartbeat_every: Duration,
     /// How long a node may be silent before others take over its partitions.
     pub session_timeout: Duration,
+    /// How long a voter hears nothing from the controller before it may stand for election.
+    pub election_timeout: Duration,
     /// The most voters. Further nodes stay observers.
     pub voters_max: usize,
 }
@@ -298,6 +304,16 @@ impl Office {
             answers: vec![(answer, decision)],
         });
         self.was_published.notify_one();
+    }
+
+    /// Fails if the cores no longer absorb what is published, which would fill the memory.
+    pub(super) fn check_cores(&self) -> Result<(), String> {
+        if self.published.borrow().len() < PUBLISHED_MAX {
+            return Ok(());
+        }
+        Err(format!(
+            "a core is stuck: it has not absorbed the last {PUBLISHED_MAX} changes of the metadata; start the node again"
+        ))
     }
 
     /// Sends what was decided to the cores, for as long as the node runs.

@@ -37,9 +37,11 @@ impl Store {
                 data: entry.data.to_vec(),
             };
             if self.journal.append(entry.clone()) != Room::Fits {
+                // The controller may have a larger `data.metadata_log_bytes` than this node.
+                self.journal.grow_for(entry.data.len());
                 self.roll().await?;
                 let room = self.journal.append(entry);
-                assert_eq!(room, Room::Fits, "the leader bounds entries");
+                assert_eq!(room, Room::Fits, "the new file is large enough");
             }
         }
         Ok(())

@@ -10,6 +10,8 @@ use crate::control::log::MetadataLog;
 use crate::peers::tests::{network, on_a_host};
 use crate::shard::tests::{catches, view};
 
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// Starts the voter from its disk.
 async fn start() -> Quorum {
     let (dir, bytes) = (Path::new("/metadata"), 64 << 10);
@@ -37,6 +39,7 @@ async fn start() -> Quorum {
     let rules = ClusterRules {
         heartbeat_every: TICK,
         session_timeout: 20 * TICK,
+        election_timeout: ELECTION_TIMEOUT,
         voters_max: 3,
     };
     let office = Office::new(own, view().file().clone(), rules, network(), opened.image);
@@ -154,5 +157,51 @@ fn a_command_waits_for_a_controller_as_long_as_is_set() {
         let refusal = office.submit(Command::BalanceLeaders).await.unwrap_err();
         assert!(refusal.message.contains("no controller"), "{refusal}");
         assert_eq!(began.elapsed().as_secs(), 30);
+    });
+}
+
+#[test]
+fn a_voter_stores_an_entry_that_is_larger_than_its_log_files() {
+    on_a_host(async {
+        let configs = [("a".into(), "b".repeat(100_000))].into();
+        let group = "g".to_owned();
+        commit(
+            &mut start().await,
+            &[Change::GroupConfigsSet { group, configs }],
+        )
+        .await;
+        let restarted = start().await;
+        assert!(restarted.image.borrow().group_configs("g").is_some());
+    });
+}
+
+#[test]
+fn a_voter_waits_for_the_controller_as_long_as_is_set() {
+    on_a_host(async {
+        let mut quorum = start().await;
+        let began = now();
+        while quorum.raft.raft.state == StateRole::Follower {
+            sleep(TICK).await;
+            quorum.tick();
+        }
+        let waited = began.elapsed();
+        assert!(
+            (ELECTION_TIMEOUT..ELECTION_TIMEOUT * 21 / 10).contains(&waited),
+            "{waited:?}"
+        );
+    });
+}
+
+#[test]
+fn a_node_ends_if_a_core_absorbs_no_metadata() {
+    on_a_host(async {
+        let quorum = start().await;
+        let answer = || (Rc::new(Slot::new()), Err(unknown()));
+        for _ in 0..office::PUBLISHED_MAX {
+            assert_eq!(quorum.office.check_cores(), Ok(()));
+            let (slot, decision) = answer();
+            quorum.office.publish_answer(slot, decision);
+        }
+        assert!(quorum.run().await.contains("a core is stuck"));
     });
 }

@@ -147,7 +147,7 @@ impl Client {
         let mut is_asked = false;
         for _ in 0..tries {
             if !is_asked {
-                is_asked = self.try_move(name, partitions, to).await.is_ok();
+                is_asked = self.try_move(name, partitions, Some(to)).await.is_ok();
             } else if matches!(self.moving().await, Ok(0)) {
                 return true;
             }
@@ -156,10 +156,19 @@ impl Client {
         false
     }
 
-    async fn try_move(&self, name: &str, partitions: i32, to: &[i32]) -> Result<(), CallError> {
+    /// Begins to move all partitions of a topic, or cancels their moves.
+    ///
+    /// # Errors
+    /// [`CallError`]: the request may have had its effect or not.
+    pub async fn try_move(
+        &self,
+        name: &str,
+        partitions: i32,
+        to: Option<&[i32]>,
+    ) -> Result<(), CallError> {
         let partitions = (0..partitions).map(|partition_index| ReassignablePartition {
             partition_index,
-            replicas: Some(to.to_vec().into()),
+            replicas: to.map(|to| to.to_vec().into()),
         });
         let request = AlterPartitionReassignmentsRequest {
             topics: vec![ReassignableTopic {

@@ -1,7 +1,7 @@
 //! Three nodes as one broker.
 
 use std::cell::Cell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -11,9 +11,9 @@ use streambus_shards::sim::Kill;
 use streambus_shards::{now, rng_u64, sleep, spawn, timeout};
 use streambus_tests::client::{Client, ClientConfig};
 use streambus_tests::cluster::{CORE_PORT, Node};
-use streambus_tests::history::Recorder;
+use streambus_tests::history::{Recorder, Seen};
 
-use crate::rig::{Rig, TOPIC, clustered, growing};
+use crate::rig::{PARTITIONS, Rig, TOPIC, clustered, clustered_with, growing};
 
 const RESTART_LIMIT: Duration = Duration::from_secs(30);
 
@@ -334,6 +334,70 @@ async fn throttled(rig: Rc<Rig>) {
 #[test]
 fn a_throttle_slows_a_move_and_no_producer() {
     growing(0, throttled);
+}
+
+async fn cancelled_moves(rig: Rc<Rig>) {
+    rig.move_to(&[0]).await;
+    assert_eq!(rig.produce(300, 30_000).await, 300);
+    // No move to this node can end.
+    rig.others[1].kill(Kill::Power);
+    sleep(Duration::from_secs(3)).await;
+    let client = Rc::clone(&rig.client);
+    let moving = async move {
+        for to in [Some(&[1_000, 2_000][..]), None].repeat(3) {
+            while client.try_move(TOPIC, PARTITIONS, to).await.is_err() {
+                sleep(Duration::from_millis(100)).await;
+            }
+            sleep(Duration::from_millis(draw(500))).await;
+        }
+        client.all_topics().await.unwrap()
+    };
+    for partition in rig.on_client(moving).await[0].partitions.values() {
+        assert_eq!(partition.replicas, [BrokerId(0)]);
+    }
+    assert_eq!(rig.produce(60, 30_000).await, 60);
+    rig.move_to(&[1]).await;
+    rig.verify().await;
+}
+
+#[test]
+fn a_move_that_was_cancelled_can_begin_again() {
+    for seed in 0..4 {
+        clustered(seed, 1, cancelled_moves);
+    }
+}
+
+async fn unclean_election(rig: Rc<Rig>) {
+    rig.move_to(&[0, 1]).await;
+    assert_eq!(rig.produce(60, 30_000).await, 60);
+    rig.others[0].kill(Kill::Power);
+    assert_eq!(rig.produce(90, 30_000).await, 90);
+    // The first node has a checkpoint by then, with records that the election loses.
+    sleep(Duration::from_secs(6)).await;
+    rig.node.kill(Kill::Power);
+    rig.others[0].start();
+    assert_eq!(rig.produce(30, 60_000).await, 30);
+    rig.all_serve().await;
+    rig.move_to(&[0]).await;
+    assert!(rig.read_all(700).await.is_some());
+    let mut read: BTreeMap<u32, usize> = BTreeMap::new();
+    rig.recorder.with(|history| {
+        for one in &history.reads {
+            let Seen::Value(value) = one.seen else {
+                panic!("{one:?}");
+            };
+            *read.entry(value.producer).or_default() += 1;
+        }
+    });
+    assert_eq!(read, [(1, 60), (3, 30)].into(), "records by producer");
+}
+
+#[test]
+fn after_an_unclean_election_the_old_leader_drops_what_only_it_had() {
+    for seed in 0..4 {
+        let configs = vec![("unclean.leader.election.enable", "true".to_owned())];
+        clustered_with(seed, 2, configs, unclean_election);
+    }
 }
 
 async fn racks(rig: Rc<Rig>) {

@@ -9,7 +9,7 @@ use streambus_shards::sleep;
 use streambus_tests::cluster::Node;
 use streambus_tests::history::payload;
 
-use crate::rig::{Rig, clustered};
+use crate::rig::{Rig, clustered, clustered_with};
 
 const SEEDS: u64 = 4;
 
@@ -93,9 +93,14 @@ fn rows_6_and_9_a_damaged_block_is_restored_from_another_node() {
     }
 }
 
-async fn damaged_log(rig: Rc<Rig>) {
+async fn damaged_log(rig: Rc<Rig>, is_readable: bool) {
     let (path, at) = rig.first_record_in("log").await;
-    assert!(rig.world.disk(rig.node.host()).rot(&path, at));
+    let disk = rig.world.disk(rig.node.host());
+    assert!(if is_readable {
+        disk.rot(&path, at)
+    } else {
+        disk.lose_sector(&path, at / 512 * 512)
+    });
     assert_eq!(rig.restart().await, Ok(()));
     assert!(rig.has_file("quarantine/wal-"));
     rig.verify_alone().await;
@@ -104,7 +109,7 @@ async fn damaged_log(rig: Rc<Rig>) {
 #[test]
 fn row_7_a_node_cuts_its_damaged_log_and_copies_the_records_again() {
     for seed in 0..SEEDS {
-        clustered(seed, 3, damaged_log);
+        clustered(seed, 3, move |rig| damaged_log(rig, seed % 2 == 0));
     }
 }
 
@@ -131,6 +136,12 @@ async fn lost_table(rig: Rc<Rig>) {
 fn records_that_a_repair_drops_are_copied_again() {
     for seed in 0..SEEDS {
         clustered(seed, 3, lost_table);
+        let compacted = [
+            ("cleanup.policy", "compact"),
+            ("min.compaction.lag.ms", "3600000"),
+        ];
+        let configs = compacted.map(|(name, value)| (name, value.to_owned()));
+        clustered_with(seed, 3, configs.to_vec(), lost_table);
     }
 }
 

@@ -17,7 +17,7 @@ use streambus_tests::cluster::{CORE_PORT, Node, small_config};
 use streambus_tests::history::{Acks, End, Pass, Recorder};
 
 pub(crate) const TOPIC: &str = "rows";
-const PARTITIONS: i32 = 3;
+pub(crate) const PARTITIONS: i32 = 3;
 
 const START_LIMIT: Duration = Duration::from_secs(30);
 const FLUSH_LIMIT: Duration = Duration::from_mins(1);
@@ -77,8 +77,22 @@ where
     T: 'static,
     F: Future<Output = T> + 'static,
 {
+    clustered_with(seed, copies, Vec::new(), body)
+}
+
+/// As [`clustered`], with settings of the topic.
+pub(crate) fn clustered_with<T, F>(
+    seed: u64,
+    copies: i16,
+    configs: Vec<(&'static str, String)>,
+    body: impl FnOnce(Rc<Rig>) -> F + 'static,
+) -> T
+where
+    T: 'static,
+    F: Future<Output = T> + 'static,
+{
     let nodes = |world: &World| Node::cluster(world, one_lane, 3);
-    run_rig(seed, nodes, copies, Vec::new(), body)
+    run_rig(seed, nodes, copies, configs, body)
 }
 
 /// As [`rigged`], with a node that is alone, and two others that do not run yet: see

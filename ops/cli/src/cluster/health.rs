@@ -4,7 +4,7 @@ use std::{thread::sleep, time::Duration};
 
 use argh::FromArgs;
 use serde_json::json;
-use streambus_client::router::Topic;
+use streambus_client::{blocking::Client, router::Topic};
 
 use crate::{
     CliError, Format,
@@ -21,7 +21,7 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 #[derive(FromArgs, Debug)]
 #[argh(subcommand, name = "health")]
 pub(super) struct Health {
-    /// show it again each second
+    /// show it again each second, and wait for a broker that does not answer
     #[argh(switch)]
     watch: bool,
     /// with --watch: end as soon as the cluster is healthy
@@ -37,15 +37,16 @@ pub(super) struct Health {
 
 impl Health {
     pub(super) fn run(&self) -> Result<bool, CliError> {
-        let mut client = connect(&self.bootstrap)?;
+        let mut client = None;
         loop {
-            let moving = client.moving_partitions()?.len();
-            let nodes = Node::all(&mut client)?;
-            let topics = known_topics(&mut client, &nodes)?;
-            let figures = Figures {
-                nodes_down: nodes.iter().filter(|node| node.brokers.is_empty()).count(),
-                lacks_controller: topics.is_none(),
-                ..Figures::of(&topics.unwrap_or_default(), moving)
+            let figures = match self.look(&mut client) {
+                // The broker may be starting.
+                Err(error @ CliError::Client { .. }) if self.watch => {
+                    eprintln!("{error}; trying again");
+                    sleep(LOOK_EVERY);
+                    continue;
+                }
+                figures => figures?,
             };
             let text = match self.format {
                 Format::Text => figures.to_text(),
@@ -58,6 +59,20 @@ impl Health {
             }
             sleep(LOOK_EVERY);
         }
+    }
+
+    /// Asks the cluster. Keeps the client for the next call, unless it failed.
+    fn look(&self, kept: &mut Option<Client>) -> Result<Figures, CliError> {
+        let mut client = kept.take().map_or_else(|| connect(&self.bootstrap), Ok)?;
+        let moving = client.moving_partitions()?.len();
+        let nodes = Node::all(&mut client)?;
+        let topics = known_topics(&mut client, &nodes)?;
+        *kept = Some(client);
+        Ok(Figures {
+            nodes_down: nodes.iter().filter(|node| node.brokers.is_empty()).count(),
+            lacks_controller: topics.is_none(),
+            ..Figures::of(&topics.unwrap_or_default(), moving)
+        })
     }
 }
 
