@@ -261,7 +261,8 @@ impl GroupCoordinator {
         // Clients know no other code for a coordinator that has moved. Java's stop at any other.
         let admission = log.admit(&batch, verified);
         match admission.map_err(|_| ErrorCode::NotCoordinator)? {
-            Admission::Append { .. } => Ok(()),
+            // A marker that waits would end the transaction before these offsets are in the log.
+            Admission::Append { .. } if !log.has_queue() => Ok(()),
             Admission::FencedProducer => Err(Refusal::Fenced.code(asker)),
             _ => Err(Refusal::StillCompleting.code(asker)),
         }
@@ -324,14 +325,10 @@ impl LeadershipObserver for GroupCoordinator {
         let seat = Seat::new(log);
         let (shard, members) = (Rc::clone(&self.shard), Rc::clone(&self.members));
         let memory = self.memory.clone();
-        let begin = move || {
-            let mut rules = GroupRules {
-                groups: Groups::default().sharing(&memory),
-                shard: Rc::clone(&shard),
-                core_members: Rc::clone(&members),
-            };
-            rules.learn_all();
-            rules
+        let begin = move || GroupRules {
+            groups: Groups::default().sharing(&memory),
+            shard: Rc::clone(&shard),
+            core_members: Rc::clone(&members),
         };
         let serving = spawn(Rc::clone(&seat).run(begin));
         let led = GroupSeat {
@@ -459,6 +456,11 @@ impl Rules for GroupRules {
     fn replay_marker(&mut self, producer: ProducerId, is_committed: bool) {
         // While the log is read, no request waits for these groups.
         let _groups = self.groups.replay_marker(producer, is_committed);
+    }
+
+    fn loaded(&mut self, _: Offset) {
+        // Not earlier, because changes do not reach the rules while the log is read.
+        self.learn_all();
     }
 
     fn end_transaction(&mut self, producer: ProducerId, is_committed: bool) {

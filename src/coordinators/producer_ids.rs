@@ -17,6 +17,8 @@ const BLOCK: u32 = 1_000;
 pub struct ProducerIds {
     next: Cell<i64>,
     end: Cell<i64>,
+    /// Whether an id was missing, and nobody has asked for a block since.
+    has_missed: Cell<bool>,
 }
 
 impl ProducerIds {
@@ -26,6 +28,7 @@ impl ProducerIds {
         ProducerIds {
             next: Cell::new(first),
             end: Cell::new(first + count),
+            has_missed: Cell::new(false),
         }
     }
 
@@ -50,9 +53,15 @@ impl ProducerIds {
     /// Returns an id, or `None` if the block is used up.
     pub(super) fn at_hand(&self) -> Option<ProducerId> {
         if self.is_empty() {
+            self.has_missed.set(true);
             return None;
         }
         Some(ProducerId(self.next.replace(self.next.get() + 1)))
+    }
+
+    /// Whether the caller should get a new block, because an id was missing.
+    pub(super) fn take_miss(&self) -> bool {
+        self.has_missed.take()
     }
 
     /// Gets a new block.
@@ -60,6 +69,7 @@ impl ProducerIds {
     /// # Errors
     /// The controller's refusal.
     pub(super) async fn fill(&self, submit: &impl Submit) -> Result<(), Refusal> {
+        self.has_missed.set(false);
         let command = Command::AllocateProducerIds { count: BLOCK };
         let delta = submit.submit(command).await?;
         let Some(Change::ProducerIdsAllocated { first, count }) = delta.changes.first() else {

@@ -76,7 +76,7 @@ pub(super) trait Rules: 'static {
     fn replay_marker(&mut self, producer: ProducerId, is_committed: bool);
 
     /// Called when the whole log was read. It ends at this offset.
-    fn loaded(&mut self, _log_end: Offset) {}
+    fn loaded(&mut self, log_end: Offset);
 
     /// Applies the end of a producer's transaction that the partition has just appended. It counts
     /// as a batch.

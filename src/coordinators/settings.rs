@@ -75,7 +75,7 @@ pub(super) fn transaction_settings(image: &NodeView) -> TransactionSettings {
     TransactionSettings {
         max_timeout: millis(transactions.max_timeout_ms),
         id_expiration: millis(transactions.transactional_id_expiration_ms),
-        wait_max: Duration::from_millis(transactions.completion_wait_max_ms),
+        wait_max: millis(transactions.completion_wait_max_ms),
         ..TransactionSettings::default()
     }
 }
@@ -124,10 +124,12 @@ mod tests {
         let image = view(&[
             ("transaction.max.timeout.ms", "1"),
             ("transactional.id.expiration.ms", "2"),
+            ("transaction.completion.wait.max.ms", "3"),
         ]);
         let expected = TransactionSettings {
             max_timeout: millis(1),
             id_expiration: millis(2),
+            wait_max: millis(3),
             ..TransactionSettings::default()
         };
         assert_eq!(transaction_settings(&image), expected);

@@ -164,6 +164,41 @@ fn a_new_coordinator_waits_until_its_log_is_committed() {
     });
 }
 
+#[test]
+fn settings_that_change_while_the_log_is_read_count() {
+    on_a_core(|shard| async move {
+        create(&shard, "data", &[0]);
+        let topic = create(&shard, OFFSETS_TOPIC, &[0]);
+        let key = PartitionKey { topic, index: 0 };
+        lead(&shard, key, 3, &[0, 1]);
+        let groups = GroupCoordinator::start(&shard);
+        let long = Duration::from_secs(5);
+        assert!(timeout(long, commit(&groups, "g", 7)).await.is_err());
+        // The new coordinator waits until that commit is committed.
+        lead(&shard, key, 4, &[0, 1]);
+        sleep(long).await;
+        let configs = [("consumer.heartbeat.interval.ms".into(), "7000".into())].into();
+        let group = "h".to_owned();
+        absorb(&shard, Change::GroupConfigsSet { group, configs });
+        lead(&shard, key, 4, &[0]);
+        assert_eq!(committed(&groups, "g").await, 7);
+        let join = ConsumerGroupHeartbeatRequest {
+            group_id: "h".into(),
+            member_id: "m".into(),
+            rebalance_timeout_ms: 60_000,
+            subscribed_topic_names: Some(vec!["data".into()].into()),
+            topic_partitions: Some(Vec::new().into()),
+            ..Default::default()
+        };
+        let request = GroupRequest::ConsumerGroupHeartbeat(&join);
+        let answer = groups.call("h", &CLIENT, request).await;
+        let Ok(Answer::ConsumerHeartbeat(answer)) = answer else {
+            panic!("{answer:?}");
+        };
+        assert_eq!(answer.heartbeat_interval_ms, 7_000);
+    });
+}
+
 async fn racks(shard: Rc<Shard>) {
     for node in [1, 2] {
         let registration = Registration {

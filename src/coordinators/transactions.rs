@@ -8,7 +8,7 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use rustc_hash::FxHashMap;
-use streambus_metadata::{Change, Delta, Topic};
+use streambus_metadata::{Change, Command, Delta, Image, Topic};
 use streambus_planted as planted;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{Offset, ProducerId};
@@ -28,6 +28,7 @@ use super::producer_ids::ProducerIds;
 use super::seat::{Effects, Place, Rules, Seat};
 use super::settings::transaction_settings;
 use super::topics::{TRANSACTIONS_TOPIC, partition_of};
+use crate::control::Submit;
 use crate::shard::asks::{
     CoordinatorRequest, MarkerOutcome, MarkerPlace, TransactOutcome, TransactionService,
     TransactionsListed,
@@ -104,24 +105,30 @@ async fn deliver(
     let Some(shard) = coordinator.upgrade().map(|own| Rc::clone(&own.shard)) else {
         return;
     };
+    let is_known = |partition| {
+        shard
+            .image(|image| marker_place(image, partition))
+            .is_some()
+    };
+    let is_alone = shard.image(|image| image.voters().is_empty());
+    // The leader of a partition may know it before this node does. So an unknown partition counts
+    // as deleted only if this node has all changes so far.
+    let mut if_unknown = MarkerResult::Done;
+    if !is_alone
+        && !task.partitions.iter().all(is_known)
+        && shard.submit(Command::Barrier).await.is_err()
+    {
+        if_unknown = MarkerResult::Failed;
+    }
     let mut results = Vec::with_capacity(task.partitions.len());
     let (mut waiting, mut places) = (Vec::new(), Vec::new());
     shard.image(|image| {
         for partition in task.partitions {
-            let topic = image.topic(&partition.topic);
-            let found = topic.and_then(|topic| Some((topic, topic.partition(partition.index)?)));
-            let Some((topic, place)) = found else {
-                // Its topic was deleted, so there is no transaction to end.
-                results.push((partition, MarkerResult::Done));
+            let Some(place) = marker_place(image, &partition) else {
+                results.push((partition, if_unknown));
                 continue;
             };
-            places.push(MarkerPlace {
-                key: PartitionKey {
-                    topic: topic.id,
-                    index: partition.index,
-                },
-                leader_epoch: Some(place.leader_epoch),
-            });
+            places.push(place);
             waiting.push(partition);
         }
     });
@@ -152,6 +159,17 @@ async fn deliver(
     if let Some(coordinator) = coordinator.upgrade() {
         coordinator.delivered(keeper, &task.transactional_id, &task.end, &results);
     }
+}
+
+fn marker_place(image: &Image, partition: &TopicPartition) -> Option<MarkerPlace> {
+    let (topic, index) = (image.topic(&partition.topic)?, partition.index);
+    Some(MarkerPlace {
+        key: PartitionKey {
+            topic: topic.id,
+            index,
+        },
+        leader_epoch: Some(topic.partition(index)?.leader_epoch),
+    })
 }
 
 fn result(outcome: MarkerOutcome) -> MarkerResult {
@@ -368,6 +386,11 @@ impl Rules for TransactionRules {
     fn end_transaction(&mut self, _: ProducerId, _: bool) {}
 
     fn loaded(&mut self, log_end: Offset) {
+        if let Some(coordinator) = self.coordinator.upgrade() {
+            // They may have changed while the log was read.
+            let settings = coordinator.shard.image(transaction_settings);
+            self.transactions.set_settings(settings);
+        }
         self.transactions.loaded(log_end);
     }
 
@@ -376,7 +399,16 @@ impl Rules for TransactionRules {
     }
 
     fn elapsed(&mut self) -> Effects<TransactionAnswers> {
-        self.turn(Transactions::elapsed)
+        let effects = self.turn(Transactions::elapsed);
+        // An abort after a timeout may need a new producer id, and no client may ever ask for one.
+        if self.producer_ids.take_miss()
+            && let Some(coordinator) = self.coordinator.upgrade()
+        {
+            let (ids, shard) = (Rc::clone(&self.producer_ids), Rc::clone(&coordinator.shard));
+            // After a refusal, the next miss asks again.
+            spawn(async move { ids.fill(&shard).await }).detach();
+        }
+        effects
     }
 
     fn forget(&mut self, transactional_id: &str, ticket: Ticket) {

@@ -57,11 +57,12 @@ section! {
         /// The longest time that a fetch waits for records, whatever the client asks for.
         fetch_wait_max_ms: u64 = 300_000, Between(100, 3_600_000), File,
             Tested("greedy_fetches_get_what_the_limits_allow");
-        /// Incremental fetch sessions of one core. A new session replaces the oldest one.
+        /// Incremental fetch sessions of one core. A new session replaces one that was idle for
+        /// two minutes. Otherwise its client fetches without a session.
         fetch_sessions_max: usize = 1_000, Between(1, 100_000),
             Node(&["max.incremental.fetch.session.cache.slots"]),
             Tested("full_cache_serves_without_a_session_until_one_is_old");
-        /// Partitions of one fetch session.
+        /// Partitions in all fetch sessions of one core. Further clients fetch without a session.
         fetch_session_partitions_max: usize = 20_000, Between(1, 1_000_000), File,
             Tested("a_partition_that_is_forgotten_twice_makes_room_once");
         /// Topics of the cluster.

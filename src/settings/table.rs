@@ -85,6 +85,7 @@ const UNLISTED: &[&str] = &[
     "follower.replication.throttled.rate",
     "leader.replication.throttled.rate",
     "replica.alter.log.dirs.io.max.bytes.per.second",
+    "transaction.completion.wait.max.ms",
 ];
 
 /// The settings that a broker lists, by name. `is_set` tells whether a name has a value.

@@ -3,7 +3,7 @@
 use crate::section::section;
 use crate::value::Bound::{Any, AtLeast, Between};
 use crate::{Effect::Absent, Effect::Tested};
-use crate::{Scope::Cluster, Scope::File, Scope::Node};
+use crate::{Scope::Cluster, Scope::Node};
 
 /// Why settings of replicas have no effect yet.
 const NOT_SERVED: &str = "the setting min.insync.replicas of the topic counts";
@@ -16,7 +16,7 @@ section! {
             Tested("transactions_have_the_brokers_settings");
         /// How long the next transaction of a producer waits in the broker while the previous one
         /// is completed. After this, the client is told to try again.
-        completion_wait_max_ms: u64 = 1_000, Between(0, 60_000), File,
+        completion_wait_max_ms: i32 = 1_000, Between(0, 60_000), Cluster(&["transaction.completion.wait.max.ms"]),
             Tested("transactions_have_the_brokers_settings");
         /// Whether a partition asks the coordinator before it accepts the first batch of a
         /// transaction.

@@ -17,11 +17,11 @@ use streambus_shards::sync::{Line, Place};
 use streambus_shards::{Instant, LastingTask, now, spawn, timeout, wall_ms};
 use streambus_storage::{AppendError, Lane, PartitionKey};
 
-use super::Shard;
 use super::asks::{Acks, AppendItem, AppendOrigin, AppendOutcome, AppendRefusal, Appended};
 use super::hosted::Hosted;
-use super::inspect::{Inspected, SoundBatch, coordinated, inspect, too_large};
+use super::inspect::{Inspected, Inspection, SoundBatch, coordinated, inspect, too_large};
 use super::waiters::End;
+use super::{LongWork, Shard};
 use crate::error;
 use streambus_rules::lease::Certainty;
 use streambus_rules::partition::refusals::TopicRef;
@@ -31,6 +31,12 @@ use streambus_settings::topics::TimestampSource;
 /// The most small batches of one request that are decompressed at once, about half a millisecond
 /// for all. Further ones wait in line.
 const SCANS_AT_ONCE_MAX: usize = 5;
+
+/// The bytes of batches that are checked and appended without a yield, in about half a millisecond.
+/// Most clients send no larger requests. One batch is never split.
+const STEP_BYTES: usize = 1 << 20;
+/// What a batch costs besides its bytes, counted as bytes.
+const BATCH_BYTES: usize = 1 << 10;
 
 /// The state of a batch after it was handed in.
 #[derive(Debug)]
@@ -144,16 +150,28 @@ impl Shard {
     }
 
     /// Appends batches of this core's partitions, in order. Returns when each is in its log or
-    /// refused.
-    pub async fn append_here(self: &Rc<Self>, items: &[AppendItem]) -> Vec<Pending> {
+    /// refused. A large request yields in between, so later ones must wait: a connection reads none
+    /// meanwhile, and those from other cores wait for `turn`.
+    pub(super) async fn append_here(
+        self: &Rc<Self>,
+        items: &[AppendItem],
+        turn: Option<Place>,
+    ) -> Vec<Pending> {
         // All take their place before any of them waits. So a batch that waits delays no other
         // partition, and the next request can't overtake it.
         self.bound_producers();
         let mut scans_left = SCANS_AT_ONCE_MAX;
-        let begun: Vec<Begun> = items
-            .iter()
-            .map(|item| self.begin_append(item, &mut scans_left))
-            .collect();
+        let (mut work, mut bytes) = (LongWork::default(), 0);
+        let mut begun = Vec::with_capacity(items.len());
+        for item in items {
+            if bytes > STEP_BYTES {
+                work.yield_now().await;
+                bytes = 0;
+            }
+            bytes += item.records.len() + BATCH_BYTES;
+            begun.push(self.begin_append(item, &mut scans_left));
+        }
+        drop(turn);
         let mut pending = Vec::with_capacity(begun.len());
         for one in begun {
             pending.push(one.done().await);
@@ -193,19 +211,10 @@ impl Shard {
     ) -> Pending {
         let (batch, _turn) = match inspected {
             Inspected::Sound(batch) => (batch, None),
-            Inspected::Unseen(inspection) => {
-                // Only one such batch per core, until it is in the log: decompressing and
-                // recompressing take memory.
-                let takes_memory = inspection.takes_memory();
-                let turn = takes_memory.then(|| lane.decompressions().join());
-                if let Some(turn) = &turn {
-                    turn.first().await;
-                }
-                match inspection.in_steps().await {
-                    Ok(batch) => (batch, turn),
-                    Err(refusal) => return Pending::Refused(refusal),
-                }
-            }
+            Inspected::Unseen(inspection) => match self.scan(&inspection, lane).await {
+                Ok(scanned) => scanned,
+                Err(refusal) => return Pending::Refused(refusal),
+            },
         };
         if lane.line().is_empty()
             && let Ok(pending) = self.try_append(item, &batch)
@@ -214,6 +223,29 @@ impl Shard {
         }
         let place = lane.line().join();
         self.append_from_line(item, &batch, place).await
+    }
+
+    /// Scans the records of a batch. Keep the returned turn until the batch is in the log.
+    ///
+    /// Decompressing takes memory, so a core does it for only two batches at a time: one of the
+    /// usual size, and one that has turned out larger. So usual batches never wait for a large one.
+    async fn scan(
+        &self,
+        inspection: &Inspection,
+        lane: &Lane,
+    ) -> Result<(SoundBatch, Option<Place>), AppendRefusal> {
+        if !inspection.takes_memory() {
+            return Ok((inspection.in_steps().await?, None));
+        }
+        let turn = self.lanes.short_scans.join();
+        turn.first().await;
+        if let Some(batch) = inspection.if_short().await? {
+            return Ok((batch, Some(turn)));
+        }
+        drop(turn);
+        let turn = lane.decompressions().join();
+        turn.first().await;
+        Ok((inspection.in_steps().await?, Some(turn)))
     }
 
     /// Appends a batch that has a place in the lane's line, once it is first and the lane has room.

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::pin::Pin;
 use std::rc::{Rc, Weak};
+use std::time::Duration;
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
@@ -76,6 +77,12 @@ impl Shard {
     /// Registers the connections to other nodes, until they are dropped.
     pub fn connect_nodes(&self, nodes: &Rc<dyn OtherNodes>) {
         *self.cluster.nodes.borrow_mut() = Some(Rc::downgrade(nodes));
+    }
+
+    /// How long another node may take to answer a request.
+    pub(super) fn request_timeout(&self) -> Duration {
+        let ms = self.image(|image| image.settings().cluster.request_timeout_ms);
+        Duration::from_millis(ms.unsigned_abs().into())
     }
 
     /// The core that leads a partition, if it is on another node.

@@ -32,6 +32,10 @@ const REWRITTEN_BYTES_MAX: usize = 4 << 10;
 /// Bytes that are recompressed between two yields.
 const REWRITE_STEP_BYTES: usize = 8 << 10;
 
+/// The most bytes of records in a batch of the usual size. Clients fill batches up to about 1 MB,
+/// most of them before compression.
+const SHORT_BYTES_MAX: usize = 8 << 20;
+
 /// A batch that passed all checks.
 #[derive(Debug, Clone)]
 pub(super) struct SoundBatch {
@@ -156,7 +160,7 @@ impl Inspection {
     /// Scans all records in one step. `None` if there are too many.
     fn at_once(&self) -> Result<Option<SoundBatch>, AppendRefusal> {
         let batch = BatchView::produced(&self.records).map_err(|error| broken(&error))?;
-        let mut scan = begin(&batch)?;
+        let mut scan = begin(&batch, DecompressLimits::default())?;
         let mut contents = Contents::new(self.rules.clone());
         let progress = scan.step(|record| contents.see(record));
         if progress.map_err(|error| unsound(&error))? == Progress::More {
@@ -183,9 +187,28 @@ impl Inspection {
     ///
     /// # Errors
     /// As [`inspect`].
-    pub(super) async fn in_steps(self) -> Result<SoundBatch, AppendRefusal> {
+    pub(super) async fn in_steps(&self) -> Result<SoundBatch, AppendRefusal> {
+        self.scan(DecompressLimits::default()).await
+    }
+
+    /// As [`Inspection::in_steps`], but returns `None` if the batch is larger than usual.
+    pub(super) async fn if_short(&self) -> Result<Option<SoundBatch>, AppendRefusal> {
+        if self.records.len() > SHORT_BYTES_MAX {
+            return Ok(None);
+        }
+        let limits = DecompressLimits {
+            bytes_max: SHORT_BYTES_MAX,
+            ..DecompressLimits::default()
+        };
+        match self.scan(limits).await {
+            Err(refusal) if refusal.code == ErrorCode::MessageTooLarge => Ok(None),
+            scanned => scanned.map(Some),
+        }
+    }
+
+    async fn scan(&self, limits: DecompressLimits) -> Result<SoundBatch, AppendRefusal> {
         let batch = BatchView::produced(&self.records).map_err(|error| broken(&error))?;
-        let mut scan = begin(&batch)?;
+        let mut scan = begin(&batch, limits)?;
         let mut contents = Contents::new(self.rules.clone());
         let level = self.settings.compression_level();
         let mut rewrite = self
@@ -239,8 +262,11 @@ impl Inspection {
     }
 }
 
-fn begin<'a>(batch: &BatchView<'a>) -> Result<RecordScan<'a>, AppendRefusal> {
-    RecordScan::new(batch, DecompressLimits::default()).map_err(|error| unsound(&error))
+fn begin<'a>(
+    batch: &BatchView<'a>,
+    limits: DecompressLimits,
+) -> Result<RecordScan<'a>, AppendRefusal> {
+    RecordScan::new(batch, limits).map_err(|error| unsound(&error))
 }
 
 fn sound(records: Buf, batch: &BatchView<'_>, max_timestamp: i64) -> SoundBatch {
@@ -317,7 +343,7 @@ mod tests {
     }
 
     /// No executor runs here, so this polls through the pauses.
-    fn in_steps(inspection: Inspection) -> Result<SoundBatch, AppendRefusal> {
+    fn in_steps(inspection: &Inspection) -> Result<SoundBatch, AppendRefusal> {
         let mut context = Context::from_waker(Waker::noop());
         let mut steps = std::pin::pin!(inspection.in_steps());
         let began = streambus_shards::now();
@@ -338,7 +364,7 @@ mod tests {
         match inspect(&records, settings, NOW, &mut 1) {
             Ok(Inspected::Sound(batch)) => (true, Ok(batch)),
             Ok(Inspected::Unseen(inspection)) => {
-                (false, in_steps(inspection).map_err(|refusal| refusal.code))
+                (false, in_steps(&inspection).map_err(|refusal| refusal.code))
             }
             Err(refusal) => (true, Err(refusal.code)),
         }

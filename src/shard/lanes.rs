@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use streambus_proto::ids::TopicId;
+use streambus_shards::sync::Line;
 use streambus_storage::{Lane, PartitionKey, RecoveredPartition};
 
 /// An opened lane.
@@ -23,6 +24,10 @@ pub(super) struct Lanes {
     by_number: BTreeMap<u16, Rc<Lane>>,
     /// Partitions that left this node, and that the lanes have not durably dropped yet.
     dropping: RefCell<BTreeSet<PartitionKey>>,
+    /// The queue of batches of the usual size that must be decompressed.
+    pub(super) short_scans: Rc<Line>,
+    /// The queue of appends that other cores have sent. A later one must not overtake a large one.
+    pub(super) remote_appends: Rc<Line>,
 }
 
 impl Lanes {

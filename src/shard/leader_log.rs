@@ -116,6 +116,11 @@ impl LeaderLog {
         })
     }
 
+    /// Whether a marker waits for the log, or batches behind one.
+    pub fn has_queue(&self) -> bool {
+        self.led().is_ok_and(|led| !led.line.is_empty())
+    }
+
     /// Appends one batch of records, and returns the offset after it. Batches are in the log in the
     /// order of the calls. They are not committed yet: see [`LeaderLog::committed`].
     ///

@@ -27,7 +27,7 @@ use streambus_shards::{Buf, MeshSeed, mesh_seeds, now, sleep, spawn, timeout, wa
 use streambus_storage::{Lane, LaneConfig, PartitionKey};
 
 use super::asks::{
-    Acks, AnyAnswer, AnyAsk, AppendItem, AppendOrigin, AppendRefusal, AwaitItem,
+    Acks, AnyAnswer, AnyAsk, Append, AppendItem, AppendOrigin, AppendRefusal, Ask, AwaitItem,
     CoordinatorRequest, HasStarted, MarkerPlace, ReadFrom, ReadItem,
 };
 use super::copies::{Comparison, FollowingNode};
@@ -111,7 +111,8 @@ fn core_knowing(
         seed.grow(),
         view,
         lanes,
-        None,
+        // Nobody runs it, so commands wait.
+        Some(Rc::default()),
         Rc::new(CoreMetrics::new(&Registry::new(), 0, 1)),
         Space::new("/nowhere".into(), 0),
     );
@@ -144,7 +145,13 @@ pub(crate) fn place_on(nodes: &[u16]) -> PartitionPlace {
 }
 
 /// Moves a partition to these nodes. The first one leads it.
-fn move_to(shard: &Rc<Shard>, id: TopicId, index: i32, nodes: &[u16], leader_epoch: LeaderEpoch) {
+pub(super) fn move_to(
+    shard: &Rc<Shard>,
+    id: TopicId,
+    index: i32,
+    nodes: &[u16],
+    leader_epoch: LeaderEpoch,
+) {
     let before = shard.image(|image| {
         let topic = image.topic_by_id(id).unwrap();
         topic.partition(index).unwrap().partition_epoch
@@ -181,7 +188,7 @@ fn created(name: &str, leaders: &[u16]) -> (TopicId, Change) {
     (id, created)
 }
 
-fn batch(values: &[&str]) -> Buf {
+pub(super) fn batch(values: &[&str]) -> Buf {
     let mut builder = BatchBuilder::new(Codec::None);
     for value in values {
         builder.push(&NewRecord {
@@ -319,7 +326,7 @@ fn a_change_of_a_partition_does_not_cost_its_topic() {
 }
 
 /// The log of the one partition of an internal topic.
-fn log(shard: &Rc<Shard>) -> LeaderLog {
+pub(super) fn log(shard: &Rc<Shard>) -> LeaderLog {
     let heard = Rc::new(Heard::default());
     let observer: Rc<dyn LeadershipObserver> = Rc::clone(&heard) as Rc<dyn LeadershipObserver>;
     create(shard, INTERNAL, &[0]);
@@ -572,14 +579,16 @@ async fn two_lanes(_: Rc<Shard>) {
         configs.insert("cleanup.policy".to_owned(), "compact".to_owned());
     }
     absorb(&shard, change);
-    let append = async |index, codec| {
-        let mut builder = BatchBuilder::new(codec);
-        builder.push(&NewRecord {
-            key: Some(b"key"),
-            // Too much for one step.
-            value: Some(&vec![0; 900_000]),
-            ..NewRecord::default()
-        });
+    let append = async |index, records| {
+        let mut builder = BatchBuilder::new(Codec::Lz4);
+        for _ in 0..records {
+            builder.push(&NewRecord {
+                key: Some(b"key"),
+                // Too much for one step.
+                value: Some(&vec![0; 900_000]),
+                ..NewRecord::default()
+            });
+        }
         let item = AppendItem {
             key: PartitionKey { topic, index },
             records: builder.build().into(),
@@ -591,20 +600,46 @@ async fn two_lanes(_: Rc<Shard>) {
         shard.append(vec![item]).await.committed().await[0].is_ok()
     };
     let of_other_lane = shard.lanes.get(1).unwrap().decompressions().join();
-    let mut compressed = pin!(append(0, Codec::Zstd));
+    let mut compressed = pin!(append(0, 10));
     assert!(
         timeout(Duration::from_secs(1), &mut compressed)
             .await
             .is_err()
     );
-    assert!(append(1, Codec::None).await, "others do not wait");
+    assert!(append(1, 1).await, "usual batches do not wait");
     drop(of_other_lane);
     assert!(compressed.await);
 }
 
 #[test]
-fn a_core_decompresses_one_batch_at_a_time_whatever_its_lanes() {
+fn a_core_decompresses_one_large_batch_at_a_time_whatever_its_lanes() {
     on_a_core(two_lanes);
+}
+
+#[test]
+fn a_large_request_lets_others_run_and_is_not_overtaken() {
+    on_a_core(|shard| async move {
+        let topic = create(&shard, "many", &[0; 8]);
+        let item = |index, bytes| AppendItem {
+            key: PartitionKey { topic, index },
+            records: batch(&[&"a".repeat(bytes)]),
+            acks: Acks::Leader,
+            awaited: None,
+            origin: AppendOrigin::Client,
+            writer: None,
+        };
+        let run = |items| Append(items).run(Rc::clone(&shard));
+        let mut large = pin!(run((0..8).map(|index| item(index, 900_000)).collect()));
+        let mut later = pin!(run(vec![item(7, 1)]));
+        let mut context = Context::from_waker(Waker::noop());
+        assert!(large.as_mut().poll(&mut context).is_pending());
+        assert!(later.as_mut().poll(&mut context).is_pending());
+        let last = PartitionKey { topic, index: 7 };
+        let end = shard.partitions.get(last).unwrap().partition.log_end();
+        assert_eq!(end, Offset(0), "neither has reached it yet");
+        assert_eq!(large.await[7].as_ref().unwrap().base_offset, Offset(0));
+        assert_eq!(later.await[0].as_ref().unwrap().base_offset, Offset(1));
+    });
 }
 
 async fn many_partitions(shard: Rc<Shard>) {

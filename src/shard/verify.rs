@@ -7,6 +7,7 @@
 
 use std::cell::RefCell;
 use std::rc::Rc;
+use std::time::Duration;
 
 use rustc_hash::FxHashMap;
 use streambus_proto::error_code::ErrorCode;
@@ -16,8 +17,8 @@ use streambus_rules::transactions::{
     Asker, ProducerIdAndEpoch, Refusal, TopicPartition, TransactionAnswer, TransactionRequest,
     TransactionVersion,
 };
-use streambus_shards::spawn;
 use streambus_shards::sync::Line;
+use streambus_shards::{spawn, timeout};
 use streambus_storage::PartitionKey;
 
 use super::Shard;
@@ -233,13 +234,17 @@ impl Shard {
                 partitions,
             }
         };
-        match self.transact(&transactional_id, request).await {
+        // The coordinator answers only once its records are committed. That may take until other
+        // nodes return, and each retry of the client would wait here with its batch.
+        let wait_ms = self.image(|image| image.settings().transactions.completion_wait_max_ms);
+        let limit = Duration::from_millis(wait_ms.unsigned_abs().into()) + self.request_timeout();
+        let answer = timeout(limit, self.transact(&transactional_id, request)).await;
+        match answer.unwrap_or(Err(ErrorCode::RequestTimedOut)) {
             Ok(TransactionAnswer::Added) => Ok(()),
             Ok(TransactionAnswer::Verified(take_part)) if take_part == [true] => Ok(()),
             Ok(TransactionAnswer::Refused(refusal)) => Err(refusal.code(asker)),
             Ok(_) => Err(Refusal::NotInTransaction.code(asker)),
-            // The coordinator is moving or loading its log. This ends soon, so the client should
-            // simply retry.
+            // The coordinator is moving, loading its log, or slow. The client should simply retry.
             Err(_) => Err(Refusal::StillCompleting.code(asker)),
         }
     }

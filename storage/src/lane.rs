@@ -201,7 +201,7 @@ impl Lane {
         &self.line
     }
 
-    /// The queue for calls that decompress a batch in steps: appends that check the records, and
+    /// The queue for calls that decompress a batch in steps: appends of large batches, and
     /// look-ups by time. Only one of them runs at a time, because each may need 128 MiB of memory.
     pub fn decompressions(&self) -> Rc<Line> {
         Rc::clone(&self.decompressions.borrow())

@@ -86,7 +86,13 @@ fn a_data_directory_of_an_earlier_build_opens() {
         .status();
     assert!(unpacked.unwrap().success());
 
-    let broker = Broker::start(home.path(), &[]);
+    let log = tempfile::tempdir().unwrap();
+    let log = log.path().join("log");
+    let broker = Broker::start_logged(home.path(), &[], &log);
+    let said = std::fs::read_to_string(log).unwrap();
+    for part in ["converted the metadata log", "converted the lane"] {
+        assert!(said.contains(part), "{said}");
+    }
     check(&broker, ORDERS);
     let mut wire = Wire::connect(broker.core);
     let last = stored(&mut wire, "orders", ORDERS - 1);

@@ -3,21 +3,25 @@
 use std::time::{Duration, Instant};
 
 use streambus_client::blocking::{Client, ClientConfig};
+use streambus_client::request::encode;
+use streambus_proto::ids::{ProducerEpoch, ProducerId};
 use streambus_proto::messages::{
-    CreateTopicsRequest, ListOffsetsRequest, ProduceRequest, ProduceResponse,
-    create_topics_request as create, list_offsets_request as list, produce_request as produce,
+    CreateTopicsRequest, DescribeProducersRequest, FindCoordinatorRequest, ListOffsetsRequest,
+    ProduceRequest, ProduceResponse, create_topics_request as create, describe_producers_request,
+    describe_producers_response, list_offsets_request as list, produce_request as produce,
     produce_response,
 };
 use streambus_proto::records::{BatchBuilder, Codec, NewRecord};
 use streambus_proto::wire::Records;
 
-use crate::process::{Broker, resident, resident_at_rest};
+use crate::process::{Broker, eventually, resident, resident_at_rest};
 use crate::wire::Wire;
 
 /// Produce by topic name, with record errors: the newest version that has both.
 pub(crate) const PRODUCE: i16 = 12;
 const CORRUPT_MESSAGE: i16 = 2;
 const MESSAGE_TOO_LARGE: i16 = 10;
+const INVALID_TOPIC_EXCEPTION: i16 = 17;
 const INVALID_TIMESTAMP: i16 = 32;
 const UNSUPPORTED_FOR_MESSAGE_FORMAT: i16 = 43;
 const TRANSACTIONAL_ID_AUTHORIZATION_FAILED: i16 = 53;
@@ -429,4 +433,66 @@ fn records_go_by_age_as_often_as_is_set_and_by_size_soon() {
         }
     }
     assert_eq!(offset_of(&mut seldom, "old", -2), 0);
+}
+
+#[test]
+fn a_repeated_partition_names_its_producers_once() {
+    let home = tempfile::tempdir().unwrap();
+    let broker = Broker::start(home.path(), &[]);
+    let mut wire = Wire::connect(broker.node);
+    create(&mut wire, "t", &[]);
+    let first_batch = |producer| {
+        let mut builder = BatchBuilder::new(Codec::None);
+        builder.set_producer(ProducerId(producer), ProducerEpoch(0), 0);
+        builder.push(&NewRecord::default());
+        builder.build()
+    };
+    send_all(
+        &mut wire,
+        "t",
+        &(0..100).map(first_batch).collect::<Vec<_>>(),
+    );
+    let topic = describe_producers_request::TopicRequest {
+        name: "t".into(),
+        partition_indexes: vec![0; 10_000].into(),
+    };
+    let request = DescribeProducersRequest {
+        topics: vec![topic; 2].into(),
+    };
+    let producers: usize = wire.ask(&request, 0, |answer| {
+        let count = |topic: describe_producers_response::TopicResponse<'_>| -> usize {
+            topic
+                .partitions
+                .iter()
+                .map(|one| one.active_producers.len())
+                .sum()
+        };
+        answer.topics.iter().map(count).sum()
+    });
+    assert_eq!(producers, 100);
+}
+
+#[test]
+fn no_client_id_may_write_to_an_internal_topic() {
+    // Kafka makes an exception for this one.
+    let home = tempfile::tempdir().unwrap();
+    let broker = Broker::start(home.path(), &[]);
+    let mut wire = Wire::connect(broker.node);
+    let find = FindCoordinatorRequest {
+        key: "g".into(),
+        ..Default::default()
+    };
+    eventually("the topic exists", || {
+        wire.ask(&find, 3, |answer| answer.error_code == 0)
+    });
+    let batch = honest();
+    let frame = encode(
+        &request("__consumer_offsets", &batch),
+        PRODUCE,
+        1,
+        "__admin_client",
+    );
+    wire.raw(&frame.unwrap().bytes).unwrap();
+    let code = wire.answer::<ProduceRequest<'_>, _>(PRODUCE, |answer| told(&answer).code);
+    assert_eq!(code, INVALID_TOPIC_EXCEPTION);
 }

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use streambus_metadata::{ConfigScope, Member, NodeId};
 use streambus_proto::ids::ProducerEpoch;
 use streambus_proto::messages::TxnOffsetCommitRequest;
 use streambus_proto::messages::txn_offset_commit_request::{
@@ -12,17 +13,17 @@ use streambus_proto::records::{BatchBuilder, Codec, NewRecord};
 use streambus_rules::groups::Answer;
 use streambus_rules::partition::Isolation;
 use streambus_rules::transactions::{ProducerIdAndEpoch, TransactionVersion};
-use streambus_shards::sleep;
+use streambus_shards::{sleep, timeout};
 
 use super::*;
 use crate::coordinators::groups::{Client, GroupCoordinator};
 use crate::coordinators::requests::GroupRequest;
 use crate::coordinators::topics::OFFSETS_TOPIC;
 use crate::shard::asks::{
-    Acks, AppendItem, AppendOrigin, AppendOutcome, ReadFrom, ReadItem, ReadOutcome,
+    Acks, AppendItem, AppendOrigin, AppendOutcome, AwaitItem, ReadFrom, ReadItem, ReadOutcome,
     TransactionalWriter,
 };
-use crate::shard::tests::{create, on_a_core};
+use crate::shard::tests::{absorb, create, lead, on_a_core};
 
 const ID: &str = "payments";
 const RETRY_AFTER: Duration = Duration::from_millis(10);
@@ -115,6 +116,41 @@ impl Rig {
         }
     }
 
+    /// The request that commits an offset of `data`-0 in the transaction.
+    fn offset_commit(&self, offset: i64) -> TxnOffsetCommitRequest<'static> {
+        let partition = TxnOffsetCommitRequestPartition {
+            committed_offset: offset,
+            ..TxnOffsetCommitRequestPartition::default()
+        };
+        TxnOffsetCommitRequest {
+            transactional_id: ID.into(),
+            group_id: "g".into(),
+            producer_id: self.producer.id.0,
+            producer_epoch: self.producer.epoch.0,
+            generation_id: -1,
+            topics: vec![TxnOffsetCommitRequestTopic {
+                name: "data".into(),
+                partitions: vec![partition].into(),
+            }]
+            .into(),
+            ..TxnOffsetCommitRequest::default()
+        }
+    }
+
+    /// Adds the first partition of a topic to the transaction.
+    async fn add(&mut self, topic: &str, version: TransactionVersion) {
+        let partition = TopicPartition {
+            topic: topic.into(),
+            index: 0,
+        };
+        let add = TransactionRequest::AddPartitions {
+            producer: self.producer,
+            partitions: vec![partition],
+            version,
+        };
+        assert_eq!(self.ask(add).await, TransactionAnswer::Added);
+    }
+
     /// Sends batches. Tries again while the coordinator reads its log, so some of them may be
     /// duplicates.
     async fn append(&self, items: Vec<AppendItem>) -> Vec<AppendOutcome> {
@@ -199,16 +235,7 @@ async fn verification(shard: Rc<Shard>) {
     let batch = rig.batch(key, PRODUCE_V1);
     let refused = rig.append(vec![batch.clone()]).await.remove(0).unwrap_err();
     assert_eq!(refused.code, ErrorCode::TransactionAbortable);
-    let partition = TopicPartition {
-        topic: "data".into(),
-        index: 0,
-    };
-    let add = TransactionRequest::AddPartitions {
-        producer: rig.producer,
-        partitions: vec![partition],
-        version: TransactionVersion::V1,
-    };
-    assert_eq!(rig.ask(add).await, TransactionAnswer::Added);
+    rig.add("data", TransactionVersion::V1).await;
     assert!(rig.append(vec![batch.clone()]).await.remove(0).is_ok());
     rig.end(true, TransactionVersion::V1).await;
     rig.settled(key).await;
@@ -239,23 +266,7 @@ async fn offsets(shard: Rc<Shard>) {
     let groups = GroupCoordinator::start(&shard);
     let mut rig = Rig::new(Rc::clone(&shard)).await;
     for (offset, commits, seen) in [(7, true, 7), (9, false, 7)] {
-        let partition = TxnOffsetCommitRequestPartition {
-            committed_offset: offset,
-            ..TxnOffsetCommitRequestPartition::default()
-        };
-        let request = TxnOffsetCommitRequest {
-            transactional_id: ID.into(),
-            group_id: "g".into(),
-            producer_id: rig.producer.id.0,
-            producer_epoch: rig.producer.epoch.0,
-            generation_id: -1,
-            topics: vec![TxnOffsetCommitRequestTopic {
-                name: "data".into(),
-                partitions: vec![partition].into(),
-            }]
-            .into(),
-            ..TxnOffsetCommitRequest::default()
-        };
+        let request = rig.offset_commit(offset);
         let answer = loop {
             let request = GroupRequest::TxnOffsetCommit(&request);
             match groups.call("g", &CLIENT, request).await {
@@ -285,4 +296,137 @@ fn offsets_are_committed_with_their_transaction() {
     // Proves that the marker of a commit makes the offsets visible, and that the marker of an abort
     // drops them.
     on_a_core(offsets);
+}
+
+/// Longer than any wait that should end.
+const LONG: Duration = Duration::from_mins(1);
+
+/// Creates a topic with one partition.
+fn partition(shard: &Rc<Shard>, name: &str) -> PartitionKey {
+    let topic = create(shard, name, &[0]);
+    PartitionKey { topic, index: 0 }
+}
+
+#[test]
+fn a_partition_that_the_coordinator_does_not_know_yet_gets_its_marker() {
+    on_a_core(|shard| async move {
+        let voters = vec![Member {
+            raft_id: 1,
+            node: NodeId(1),
+            address: String::new(),
+        }];
+        absorb(&shard, Change::VotersSet { voters });
+        let mut rig = Rig::new(Rc::clone(&shard)).await;
+        rig.add("data", TransactionVersion::V2).await;
+        rig.end(true, TransactionVersion::V2).await;
+        sleep(Duration::from_secs(1)).await;
+        let key = partition(&shard, "data");
+        sleep(LONG).await;
+        let read = rig.read(key, Isolation::ReadCommitted).await;
+        assert_eq!(read.high_watermark, 1);
+    });
+}
+
+#[test]
+fn waits_for_partitions_that_commit_nothing_end() {
+    // Proves it for a marker, and for a batch whose coordinator has such a partition.
+    on_a_core(|shard| async move {
+        let key = partition(&shard, "data");
+        let mut rig = Rig::new(Rc::clone(&shard)).await;
+        rig.add("data", TransactionVersion::V2).await;
+        lead(&shard, key, 3, &[0, 1]);
+        rig.end(false, TransactionVersion::V2).await;
+        sleep(5 * LONG).await;
+        assert!(shard.waiting() <= 1, "{} markers wait", shard.waiting());
+        lead(&shard, key, 3, &[0]);
+        sleep(LONG).await;
+        lead(
+            &shard,
+            rig.coordinator.partition_of(ID).unwrap(),
+            3,
+            &[0, 1],
+        );
+        let appending = shard.append(vec![rig.batch(key, PRODUCE_V2)]);
+        let outcome = timeout(LONG, appending).await.unwrap().committed().await;
+        let refusal = outcome[0].as_ref().unwrap_err();
+        assert_eq!(refusal.code, ErrorCode::ConcurrentTransactions);
+    });
+}
+
+#[test]
+fn offsets_are_refused_behind_a_marker_that_waits_for_its_lane() {
+    on_a_core(|shard| async move {
+        partition(&shard, "data");
+        partition(&shard, OFFSETS_TOPIC);
+        let groups = GroupCoordinator::start(&shard);
+        let mut rig = Rig::new(Rc::clone(&shard)).await;
+        rig.add(OFFSETS_TOPIC, TransactionVersion::V1).await;
+        let client = Client {
+            version: 3,
+            ..CLIENT
+        };
+        let request = rig.offset_commit(7);
+        let commit = || groups.call("g", &client, GroupRequest::TxnOffsetCommit(&request));
+        commit().await.unwrap();
+        // The lane fills up after the decision, and before the marker.
+        let ending = TransactionRequest::End {
+            producer: rig.producer,
+            commits: false,
+            version: TransactionVersion::V1,
+        };
+        let mut ending = std::pin::pin!(rig.ask(ending));
+        assert!(timeout(Duration::ZERO, &mut ending).await.is_err());
+        let full = shard.lanes().next().unwrap().line().join();
+        ending.await;
+        sleep(Duration::from_secs(1)).await;
+        let late = timeout(LONG, commit()).await;
+        assert_eq!(late, Ok(Err(ErrorCode::CoordinatorLoadInProgress)));
+        drop(full);
+        sleep(Duration::from_secs(1)).await;
+        assert_eq!(committed_offset(&groups).await, -1);
+    });
+}
+
+#[test]
+fn settings_that_change_while_the_log_is_read_count() {
+    on_a_core(|shard| async move {
+        let mut rig = Rig::new(Rc::clone(&shard)).await;
+        let key = rig.coordinator.partition_of(ID).unwrap();
+        lead(&shard, key, 3, &[0, 1]);
+        let init = TransactionRequest::InitProducerId {
+            timeout_ms: 60_000,
+            producer: None,
+        };
+        assert!(timeout(LONG, rig.ask(init.clone())).await.is_err());
+        // The new coordinator waits until the last record is committed.
+        lead(&shard, key, 4, &[0, 1]);
+        sleep(LONG).await;
+        let configs = [("transaction.max.timeout.ms".into(), "1000".into())].into();
+        let scope = ConfigScope::Cluster;
+        absorb(&shard, Change::BrokerConfigsSet { scope, configs });
+        lead(&shard, key, 4, &[0]);
+        let refused = TransactionAnswer::Refused(Refusal::InvalidTimeout);
+        assert_eq!(rig.ask(init).await, refused);
+    });
+}
+
+#[test]
+fn a_marker_wakes_a_reader_of_committed_records() {
+    on_a_core(|shard| async move {
+        let key = partition(&shard, "data");
+        let mut rig = Rig::new(Rc::clone(&shard)).await;
+        let item = AwaitItem {
+            copy: ReadFrom::Leader,
+            key,
+            seen: Offset(0),
+            isolation: Isolation::ReadCommitted,
+            bytes_max: 1 << 20,
+        };
+        let mut waiting = std::pin::pin!(shard.await_records(vec![item], 1));
+        let batch = rig.batch(key, PRODUCE_V2);
+        assert!(rig.append(vec![batch]).await[0].is_ok());
+        assert!(timeout(Duration::from_secs(1), &mut waiting).await.is_err());
+        rig.end(true, TransactionVersion::V2).await;
+        assert!(timeout(Duration::from_secs(1), waiting).await.is_ok());
+    });
 }

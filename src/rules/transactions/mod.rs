@@ -62,7 +62,7 @@ const BYTES_MAX: usize = NEW_IDS_BYTES_MAX + (128 << 20);
 /// The most ids that one step checks for expiry, about 50 µs.
 const EXPIRY_STEP_IDS: usize = 1_000;
 
-/// Provides new producer ids. The driver keeps a block of them ready.
+/// Provides new producer ids. The driver gets a new block after a `None`.
 pub trait ProducerIds {
     /// An unused id. `None` while the next block is being allocated.
     fn next(&self) -> Option<ProducerId>;

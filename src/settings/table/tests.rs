@@ -303,3 +303,13 @@ fn a_type_is_as_wide_as_its_bound() {
     assert_eq!(kind("storage", "cache_bytes"), Kind::Long);
     assert_eq!(kind("limits", "connections_max"), Kind::Int);
 }
+
+#[test]
+fn settings_that_cores_read_from_the_metadata_have_a_broker_name() {
+    // Without one, a value in the file would not reach `NodeSettings`, and have no effect.
+    let is_read =
+        |file: crate::FileKey| ["topics", "groups", "transactions"].contains(&file.section);
+    for setting in all().filter(|setting| setting.file.is_some_and(is_read)) {
+        assert!(setting.broker_name().is_some(), "{:?}", setting.file);
+    }
+}

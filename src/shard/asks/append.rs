@@ -8,6 +8,7 @@ use rustc_hash::FxHashMap;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
 use streambus_rules::partition::Verified;
+use streambus_shards::sync::Place;
 use streambus_shards::{Buf, Instant};
 use streambus_storage::PartitionKey;
 
@@ -18,14 +19,16 @@ use crate::shard::append::Pending;
 
 /// Batches to append.
 #[derive(Debug)]
-pub struct Append(Vec<AppendItem>);
+pub struct Append(pub(in crate::shard) Vec<AppendItem>);
 
 impl Ask for Append {
     /// In the order of the batches.
     type Answer = Vec<AppendOutcome>;
 
     async fn run(self, shard: Rc<Shard>) -> Vec<AppendOutcome> {
-        let pending = shard.append_counted(self.0).await;
+        let turn = shard.lanes.remote_appends.join();
+        turn.first().await;
+        let pending = shard.append_counted(self.0, Some(turn)).await;
         shard.committed(pending).await
     }
 }
@@ -206,15 +209,19 @@ impl Shard {
             appending.elsewhere.push((places, asked));
         }
         if let Some((places, items)) = own {
-            appending.here = Some((places, self.append_counted(items).await));
+            appending.here = Some((places, self.append_counted(items, None).await));
         }
         appending
     }
 
     /// Appends to this core's lanes and counts the appended batches, without refusals and
     /// duplicates.
-    async fn append_counted(self: &Rc<Self>, items: Vec<AppendItem>) -> Vec<Pending> {
-        let pending = self.append_here(&items).await;
+    async fn append_counted(
+        self: &Rc<Self>,
+        items: Vec<AppendItem>,
+        turn: Option<Place>,
+    ) -> Vec<Pending> {
+        let pending = self.append_here(&items, turn).await;
         let figures = &self.metrics().produce;
         for (item, pending) in items.iter().zip(&pending) {
             if let Pending::Committing { appended, .. } = pending

@@ -7,7 +7,7 @@ use streambus_proto::ids::LeaderEpoch;
 use streambus_proto::records::BatchView;
 use streambus_rules::partition::producers::TransactionEnd;
 use streambus_rules::partition::{MarkerAdmission, MarkerRefusal};
-use streambus_shards::wall_ms;
+use streambus_shards::{now, wall_ms};
 use streambus_storage::{AppendError, Lane, PartitionKey};
 
 use super::Ask;
@@ -102,9 +102,14 @@ impl Shard {
             let led = led.ok_or(ErrorCode::NotLeaderOrFollower)?;
             [Rc::clone(&led.line), Rc::clone(led.lane.line())]
         };
-        // The marker must come after the batches that arrived before it.
+        if lines.iter().all(|line| line.is_empty())
+            && let Ok(outcome) = self.try_write_marker(place, end, epoch_is_new)
+        {
+            return outcome;
+        }
+        // The marker must come after the batches that arrived before it, and before later ones.
         let mut turns = Vec::new();
-        for line in lines.iter().filter(|line| !line.is_empty()) {
+        for line in &lines {
             let turn = line.join();
             turn.first().await;
             turns.push(turn);
@@ -130,12 +135,15 @@ impl Shard {
             return Ok(Err(ErrorCode::NotLeaderOrFollower));
         };
         let leader_epoch = led.partition.leader_epoch();
+        // The coordinator sends the marker again. Without a deadline, its copies would pile up
+        // while too few copies of the partition are in sync.
+        let deadline = led.is_copied().then(|| now() + self.request_timeout() / 2);
         let goal = |offset| Goal {
             key,
             leader_epoch,
             end: End::HighWatermark,
             offset,
-            deadline: None,
+            deadline,
         };
         let admission = led
             .partition

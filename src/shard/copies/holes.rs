@@ -4,6 +4,9 @@
 //! so such a copy could get into the in-sync set, and lead without acknowledged records. Therefore
 //! the repair notes its holes, and the follower cuts its log at the first once a leader answers.
 //!
+//! A compacted log is copied again from its start. The leader may have cleaned away the tombstones
+//! and markers that belong to the records before the hole.
+//!
 //! A copy that counts as complete keeps its holes: it is the only one, or won an unclean election.
 //!
 //! ```text
@@ -113,7 +116,13 @@ impl Shard {
         if is_complete || start >= hosted.partition.log_end() {
             hosted.hole = None;
         }
-        hosted.hole
+        let hole = hosted.hole?;
+        let is_compacted = hosted.settings.cleanup_policy.compact;
+        Some(if is_compacted {
+            hosted.partition.log_start()
+        } else {
+            hole
+        })
     }
 }
 
@@ -136,10 +145,12 @@ fn decode(file: &[u8]) -> Option<BTreeMap<PartitionKey, Offset>> {
 
 #[cfg(test)]
 mod tests {
-    use streambus_proto::ids::TopicId;
+    use streambus_metadata::Change;
+    use streambus_proto::ids::{LeaderEpoch, TopicId};
 
     use super::*;
     use crate::peers::tests::on_a_host;
+    use crate::shard::tests::{absorb, batch, log, move_to, on_a_core};
 
     #[test]
     fn a_second_repair_keeps_the_earlier_holes_and_a_damaged_file_is_an_error() {
@@ -164,6 +175,25 @@ mod tests {
             disk::replace_file(&path, damaged).await.unwrap();
             let error = Holes::of(lane).await.err().unwrap();
             assert!(error.contains("/HOLES-OF-LANE-3 is damaged"), "{error}");
+        });
+    }
+
+    #[test]
+    fn a_compacted_copy_is_cut_at_its_start() {
+        on_a_core(|shard| async move {
+            let log = log(&shard);
+            for value in ["a", "b"] {
+                log.append(batch(&[value])).await.unwrap();
+            }
+            let (key, id) = (log.key(), log.key().topic);
+            move_to(&shard, id, 0, &[1, 0], LeaderEpoch(4));
+            for (policy, cut) in [("delete", 1), ("compact", 0)] {
+                let configs = [("cleanup.policy".into(), policy.into())].into();
+                absorb(&shard, Change::TopicConfigsSet { id, configs });
+                let mut hosted = shard.partitions.get_mut(key).unwrap();
+                hosted.hole = Some(Offset(1));
+                assert_eq!(shard.hole(&mut hosted, key), Some(Offset(cut)));
+            }
         });
     }
 }
