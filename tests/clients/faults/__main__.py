@@ -15,7 +15,8 @@ from lib import tools
 def run(name, cluster):
     """Runs the scenario under load, then judges each node's copies."""
     for topic in TOPICS:
-        cluster.operate("topic", "create", topic, "-p", PARTITIONS, "-r", len(cluster.nodes))
+        cluster.operate("topic", "create", topic, "-p", PARTITIONS, "-r", len(cluster.nodes),
+                        "--config", "min.insync.replicas=2")
     load = Workload(",".join(node.bootstrap["core"] for node in cluster.nodes))
     load.proceeds("at the start")
     load.waits.clear()
