@@ -69,14 +69,9 @@ impl PartitionPlace {
         })
     }
 
-    /// The place after a start of `node` that found a torn tail. `None` if nothing changes.
+    /// The place after a start of `node` that found a torn tail. `None` if its copy does not count.
     fn with_torn_tail(&self, node: NodeId) -> Option<PartitionPlace> {
-        let is_before_others =
-            |nodes: &[NodeId]| nodes.iter().rev().skip(1).any(|one| *one == node);
-        if !is_before_others(&self.in_sync)
-            && !is_before_others(&self.eligible_leaders)
-            && self.leader != node
-        {
+        if !self.is_complete_on(node) {
             return None;
         }
         let mut place = self.with_in_sync(self.in_sync.clone());
@@ -477,6 +472,7 @@ mod tests {
                 fence(&mut image, node, true);
             }
             assert_eq!(state(&image).0, leader, "{torn:?}");
+            assert!(balance(&image).is_err(), "{torn:?}");
         }
     }
 

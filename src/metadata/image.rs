@@ -44,8 +44,8 @@ pub struct PartitionPlace {
     pub leader_epoch: LeaderEpoch,
     /// Increases with each change of this struct.
     pub partition_epoch: i32,
-    /// The nodes whose copies have all committed records, in the order in which they are elected.
-    /// Empty if the last one has lost some.
+    /// The nodes whose copies have all committed records. Empty if the last one has lost some. The
+    /// controller prefers the front when it chooses a leader by itself.
     pub in_sync: Vec<NodeId>,
     /// Nodes outside of the in-sync set whose copies still have all committed records (KIP-966).
     pub eligible_leaders: Vec<NodeId>,

@@ -77,12 +77,18 @@ fn better_leader(image: &Image, place: &PartitionPlace) -> Option<PartitionPlace
     if !image.is_led(place) {
         return None;
     }
+    // A first copy further back in the set may have had a torn tail. Its leader moves it to the
+    // front when it has all records.
     let first = place.replicas.first()?.node;
-    let rank = |node: &NodeId| (image.standing(*node), *node != first, *node != place.leader);
-    let copies = place.replicas.iter().map(|copy| copy.node);
-    let best = copies
-        .filter(|node| place.in_sync.contains(node))
-        .min_by_key(rank)?;
+    let is_preferred = |node: NodeId| node == first && place.in_sync.first() == Some(&first);
+    let rank = |node: &NodeId| {
+        (
+            image.standing(*node),
+            !is_preferred(*node),
+            *node != place.leader,
+        )
+    };
+    let best = place.in_sync.iter().copied().min_by_key(rank)?;
     (best != place.leader).then(|| place.led_by(best))
 }
 

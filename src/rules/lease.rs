@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use streambus_planted as planted;
 
-/// How long a node works on after its lease has ended. The election of a controller takes about a
-/// second, and producers should not notice it.
+/// How long a node works on after its lease has ended. By default the election of a controller
+/// takes about a second, and producers should not notice it.
 const DOUBT_MAX: Duration = Duration::from_secs(2);
 /// The most grants that wait for metadata. Older ones have expired anyway.
 const WAITING_MAX: usize = 64;

@@ -29,7 +29,7 @@ pub(super) struct Leading {
     /// The last heartbeat of each node that waits for its answer.
     unanswered: BTreeMap<NodeId, Heartbeat>,
     /// Answers by their rounds. They wait until most voters confirm that this is still the
-    /// controller. Without that, Raft ends the term within a second.
+    /// controller. Without that, Raft ends the term within two election timeouts.
     rounds: BTreeMap<u64, Vec<(NodeId, Grant)>>,
     last_round: u64,
     disks: SlowDisks<NodeId>,

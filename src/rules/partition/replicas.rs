@@ -32,6 +32,8 @@ struct Follower {
 #[derive(Debug)]
 pub struct Replicas<N> {
     own: N,
+    /// The node that should lead, if it can.
+    preferred: N,
     in_sync: Vec<N>,
     partition_epoch: i32,
     /// The copies that the leader has asked to add in this partition epoch.
@@ -56,6 +58,7 @@ impl<N: Copy + Ord> Replicas<N> {
     ) -> Replicas<N> {
         Replicas {
             own,
+            preferred: own,
             in_sync,
             partition_epoch,
             asked: BTreeSet::new(),
@@ -81,6 +84,11 @@ impl<N: Copy + Ord> Replicas<N> {
     /// Whether the high watermark waits for this copy.
     pub fn counts(&self, node: N) -> bool {
         self.in_sync.contains(&node) || self.asked.contains(&node)
+    }
+
+    /// Names the node that should lead, if it can. See [`Replicas::wanted`].
+    pub fn prefer(&mut self, node: N) {
+        self.preferred = node;
     }
 
     /// The other copies were removed.
@@ -200,6 +208,9 @@ impl<N: Copy + Ord> Replicas<N> {
     /// it has everything that is committed, and everything from before the leader epoch.
     /// `is_running` tells whether a node is in service since the start with this broker epoch. The
     /// controller adds no other node.
+    ///
+    /// The preferred copy goes to the front of the set once it has shown the same since its latest
+    /// start. Only then does the controller let it lead again.
     pub fn wanted(
         &mut self,
         (log_end, high_watermark): (Offset, Offset),
@@ -231,8 +242,13 @@ impl<N: Copy + Ord> Replicas<N> {
                 wanted.push((*node, Some(follower.broker_epoch)));
             }
         }
-        let is_same = wanted.len() == self.in_sync.len()
-            && wanted.iter().all(|(node, _)| self.in_sync.contains(node));
+        let preferred = self.followers.get(&self.preferred);
+        if preferred.is_some_and(|follower| is_running(self.preferred, follower.broker_epoch))
+            && self.may_join(self.preferred, high_watermark)
+        {
+            wanted.sort_by_key(|(node, _)| *node != self.preferred);
+        }
+        let is_same = wanted.iter().map(|(node, _)| node).eq(&self.in_sync);
         // Asking for the same set gives a new partition epoch, so that earlier requests are void.
         if is_same && self.asked.is_empty() {
             return None;
@@ -347,6 +363,23 @@ mod tests {
             if wanted.is_some() {
                 replicas.decided(vec![0, 1, 3], 1);
             }
+        }
+    }
+
+    #[test]
+    fn the_preferred_copy_goes_to_the_front_once_it_has_everything() {
+        // Each row: its end, whether it reported that since its latest start, and the result.
+        for (end, is_running, expected) in [
+            (99, true, None),
+            (100, false, None),
+            (100, true, Some(vec![(2, None), (0, None), (1, None)])),
+        ] {
+            let mut replicas = replicas(&[0, 1, 2]);
+            replicas.prefer(2);
+            join(&mut replicas, 2, end);
+            let ends = (Offset(100), Offset(80));
+            let wanted = replicas.wanted(ends, seconds(1), LAG_MAX, |_, _| is_running);
+            assert_eq!(wanted, expected);
         }
     }
 

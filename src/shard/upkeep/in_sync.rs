@@ -84,6 +84,8 @@ impl Shard {
             };
             let lag_max =
                 Duration::from_millis(image.settings().cluster.replica_lag_max_ms.unsigned_abs());
+            let place = image.topic_by_id(key.topic)?.partition(key.index)?;
+            copies.replicas.prefer(place.replicas.first()?.node);
             let wanted = copies
                 .replicas
                 .wanted(ends, at.since_start(), lag_max, is_running)?;
@@ -92,7 +94,6 @@ impl Shard {
             let in_sync = wanted
                 .into_iter()
                 .map(|(node, broker_epoch)| (node, broker_epoch.or(registered(node)).unwrap_or(0)));
-            let place = image.topic_by_id(key.topic)?.partition(key.index)?;
             Some(InSyncChange {
                 topic: key.topic,
                 index: key.index,
