@@ -67,7 +67,7 @@ pub enum Room {
     /// The log file is full and the record was not added. Call [`Journal::install`], then try
     /// again.
     Full,
-    /// The record is larger than a log file and can never be added.
+    /// The record is larger than a log file. See [`Journal::grow_for`].
     Never,
 }
 

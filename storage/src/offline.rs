@@ -210,8 +210,8 @@ pub struct Examined {
     /// Files that do not belong to the lane. They are not damage. The next start moves them to
     /// `quarantine/`.
     pub unknown: Vec<PathBuf>,
-    /// The partitions that lose a part of a table in a repair, each with the offset before which it
-    /// loses nothing. Their log ends do not show the loss.
+    /// The partitions that may lose records in a repair, each with the offset before which it loses
+    /// nothing. If the WAL is cut, these are all.
     pub holes: BTreeMap<PartitionKey, Offset>,
     manifest: Option<Manifest>,
     /// The leader epochs in the manifest and the tables, by partition and first offset.
@@ -314,6 +314,11 @@ pub async fn examine(dir: &Path, depth: Depth, see: &mut dyn FnMut(Seen)) -> Exa
             for lost in &finding.lost {
                 note_hole(&mut examined.holes, lost.key, lost.start);
             }
+        }
+    }
+    if examined.cut.is_some() {
+        for (key, end) in examined.logs.ends() {
+            note_hole(&mut examined.holes, key, end);
         }
     }
     examined.manifest = Some(manifest);

@@ -4,8 +4,8 @@
 //! so such a copy could get into the in-sync set, and lead without acknowledged records. Therefore
 //! the repair notes its holes, and the follower cuts its log at the first once a leader answers.
 //!
-//! A compacted log is copied again from its start. The leader may have cleaned away the tombstones
-//! and markers that belong to the records before the hole.
+//! A compacted log is copied again from its start, also if it lost only its end. The leader may have
+//! cleaned away the tombstones and markers that belong to the records before the hole.
 //!
 //! A copy that counts as complete keeps its holes: it is the only one, or won an unclean election.
 //!
@@ -106,23 +106,19 @@ impl Shard {
     /// Where a log must be cut before it may get into the in-sync set. Forgets a hole that is gone,
     /// or that stays.
     pub(super) fn hole(&self, hosted: &mut Hosted, key: PartitionKey) -> Option<Offset> {
-        let start = hosted.hole?.max(hosted.partition.log_start());
+        let (hole, log_start) = (hosted.hole?, hosted.partition.log_start());
+        let is_compacted = hosted.settings.cleanup_policy.compact;
+        let cut = if is_compacted { log_start } else { hole };
         let is_complete = self.image(|image| {
             let place = image
                 .topic_by_id(key.topic)
                 .and_then(|topic| topic.partition(key.index));
             place.is_some_and(|place| place.is_complete_on(image.node()))
         });
-        if is_complete || start >= hosted.partition.log_end() {
+        if is_complete || cut.max(log_start) >= hosted.partition.log_end() {
             hosted.hole = None;
         }
-        let hole = hosted.hole?;
-        let is_compacted = hosted.settings.cleanup_policy.compact;
-        Some(if is_compacted {
-            hosted.partition.log_start()
-        } else {
-            hole
-        })
+        hosted.hole.map(|_| cut)
     }
 }
 
@@ -187,12 +183,17 @@ mod tests {
             }
             let (key, id) = (log.key(), log.key().topic);
             move_to(&shard, id, 0, &[1, 0], LeaderEpoch(4));
-            for (policy, cut) in [("delete", 1), ("compact", 0)] {
+            for (policy, hole, cut) in [
+                ("delete", 1, Some(1)),
+                ("delete", 2, None),
+                ("compact", 1, Some(0)),
+                ("compact", 2, Some(0)),
+            ] {
                 let configs = [("cleanup.policy".into(), policy.into())].into();
                 absorb(&shard, Change::TopicConfigsSet { id, configs });
                 let mut hosted = shard.partitions.get_mut(key).unwrap();
-                hosted.hole = Some(Offset(1));
-                assert_eq!(shard.hole(&mut hosted, key), Some(Offset(cut)));
+                hosted.hole = Some(Offset(hole));
+                assert_eq!(shard.hole(&mut hosted, key), cut.map(Offset));
             }
         });
     }

@@ -108,6 +108,11 @@ impl Logs {
         log.note(sequence, kind, offsets);
     }
 
+    /// All partitions with their log ends.
+    pub(super) fn ends(&self) -> impl Iterator<Item = (PartitionKey, Offset)> {
+        self.0.iter().map(|(key, log)| (*key, log.end))
+    }
+
     /// The log end. Zero for unknown partitions.
     pub(super) fn end(&self, key: PartitionKey) -> Offset {
         self.0.get(&key).map_or(Offset(0), |log| log.end)

@@ -21,11 +21,14 @@ impl Rig {
         assert_eq!(self.produce(count, 30_000).await, count as usize);
         sleep(Duration::from_secs(5)).await;
         self.node.kill(Kill::Process);
-        self.place_of_first_record(extension)
+        self.place_of_record(0, extension)
     }
 
-    fn place_of_first_record(&self, extension: &str) -> (PathBuf, u64) {
-        let record = payload(self.recorder.with(|history| history.sends[0].value), 1_000);
+    fn place_of_record(&self, nth: usize, extension: &str) -> (PathBuf, u64) {
+        let record = payload(
+            self.recorder.with(|history| history.sends[nth].value),
+            1_000,
+        );
         let disk = self.world.disk(self.node.host());
         let files = disk.files().into_iter().map(|(path, _)| path);
         let mut files = files.filter(|path| path.extension().is_some_and(|own| own == extension));
@@ -113,6 +116,29 @@ fn row_7_a_node_cuts_its_damaged_log_and_copies_the_records_again() {
     }
 }
 
+/// The settings of a compacted topic whose records all stay.
+fn compacted() -> Vec<(&'static str, String)> {
+    let configs = [
+        ("cleanup.policy", "compact"),
+        ("min.compaction.lag.ms", "3600000"),
+    ];
+    configs.map(|(name, value)| (name, value.to_owned())).into()
+}
+
+#[test]
+fn a_compacted_copy_that_loses_its_end_is_copied_again() {
+    clustered_with(0, 3, compacted(), |rig| async move {
+        rig.first_record_in("log").await;
+        let (path, at) = rig.place_of_record(30, "log");
+        assert!(rig.world.disk(rig.node.host()).rot(&path, at));
+        assert_eq!(rig.restart().await, Ok(()));
+        assert!(rig.has_file("HOLES"));
+        rig.verify_alone().await;
+        sleep(Duration::from_secs(2)).await;
+        assert!(!rig.has_file("HOLES"));
+    });
+}
+
 async fn lost_table(rig: Rc<Rig>) {
     let (path, _) = rig.first_record_in("tbl").await;
     let disk = rig.world.disk(rig.node.host());
@@ -136,12 +162,7 @@ async fn lost_table(rig: Rc<Rig>) {
 fn records_that_a_repair_drops_are_copied_again() {
     for seed in 0..SEEDS {
         clustered(seed, 3, lost_table);
-        let compacted = [
-            ("cleanup.policy", "compact"),
-            ("min.compaction.lag.ms", "3600000"),
-        ];
-        let configs = compacted.map(|(name, value)| (name, value.to_owned()));
-        clustered_with(seed, 3, configs.to_vec(), lost_table);
+        clustered_with(seed, 3, compacted(), lost_table);
     }
 }
 
@@ -210,7 +231,7 @@ fn a_leader_whose_last_commit_is_damaged_gets_it_from_a_follower() {
             sleep(Duration::from_secs(6)).await;
             assert_eq!(rig.produce(1, 30_000).await, 1);
             rig.nodes().for_each(|node| node.kill(Kill::Power));
-            let (path, at) = rig.place_of_first_record("log");
+            let (path, at) = rig.place_of_record(0, "log");
             assert!(rig.world.disk(rig.node.host()).rot(&path, at));
             rig.nodes().for_each(Node::start);
             sleep(Duration::from_secs(10)).await;
