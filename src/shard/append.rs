@@ -5,7 +5,7 @@
 //!
 //! Two things can delay the first step, and each has a queue that keeps batches in order. A batch
 //! whose records must be scanned waits in the line of its partition. A batch that finds its lane
-//! full waits in the line of the lane.
+//! full waits in the line of the lane. Two further queues belong to the core: see `lanes.rs`.
 
 use std::rc::Rc;
 
@@ -157,8 +157,8 @@ impl Shard {
         items: &[AppendItem],
         turn: Option<Place>,
     ) -> Vec<Pending> {
-        // All take their place before any of them waits. So a batch that waits delays no other
-        // partition, and the next request can't overtake it.
+        // All take their place in a line before this waits for any of them. So a batch that waits
+        // delays no other partition, and the next request can't overtake it.
         self.bound_producers();
         let mut scans_left = SCANS_AT_ONCE_MAX;
         let (mut work, mut bytes) = (LongWork::default(), 0);
@@ -192,7 +192,7 @@ impl Shard {
             AppendOrigin::Client | AppendOrigin::VerifiedClient(_) => {
                 inspect(&item.records, &led.settings, wall_ms(), scans_left)?
             }
-            AppendOrigin::Coordinator => Inspected::Sound(coordinated(&item.records)?),
+            AppendOrigin::Coordinator(_) => Inspected::Sound(coordinated(&item.records)?),
         };
         Ok(Judged {
             inspected,
@@ -228,7 +228,8 @@ impl Shard {
     /// Scans the records of a batch. Keep the returned turn until the batch is in the log.
     ///
     /// Decompressing takes memory, so a core does it for only two batches at a time: one of the
-    /// usual size, and one that has turned out larger. So usual batches never wait for a large one.
+    /// usual size, and one that has turned out larger. So a large batch delays usual ones only
+    /// until that is known.
     async fn scan(
         &self,
         inspection: &Inspection,
@@ -270,7 +271,8 @@ impl Shard {
     fn try_append(&self, item: &AppendItem, batch: &SoundBatch) -> Result<Pending, Rc<Lane>> {
         let facts = &batch.facts;
         let led = self.partitions.led_mut(item.key);
-        let Some(mut led) = led.filter(|led| self.may_append(led)) else {
+        let Some(mut led) = led.filter(|led| self.may_append(led) && led.is_open_to(item.origin))
+        else {
             return Ok(Pending::Refused(self.not_led(item)));
         };
         if let Some(refusal) = self.overtakes(&led, item, facts) {
@@ -278,7 +280,7 @@ impl Shard {
         }
         // The rules of coordinators bound their records. A refused one would cost them their state.
         let bytes_max = match item.origin {
-            AppendOrigin::Coordinator => usize::MAX,
+            AppendOrigin::Coordinator(_) => usize::MAX,
             AppendOrigin::Client | AppendOrigin::VerifiedClient(_) => {
                 led.settings.message_max_bytes
             }
@@ -343,7 +345,7 @@ impl Shard {
     /// The refusal of a batch for a reason that passes, so that its client sends it again.
     fn passing_refusal(&self, led: &Hosted, item: &AppendItem) -> Option<AppendRefusal> {
         let no_space = match item.origin {
-            AppendOrigin::Coordinator => self.coordinator_space_refusal(),
+            AppendOrigin::Coordinator(_) => self.coordinator_space_refusal(),
             AppendOrigin::Client | AppendOrigin::VerifiedClient(_) => self.space_refusal(),
         };
         no_space.or_else(|| lacks_copies(led, item.acks))
@@ -437,7 +439,7 @@ impl Shard {
             let led = self
                 .partitions
                 .get(goal.key)
-                .filter(|led| led.is_led_under(goal.leader_epoch));
+                .filter(|led| led.is_led_since(goal.leader_epoch));
             match led.map(|led| self.certainty(&led)) {
                 Some(Certainty::Sure) => Some(Ok(())),
                 Some(Certainty::InDoubt) => None,
@@ -508,7 +510,7 @@ impl Shard {
                 // The partition was deleted.
                 None => return Err(ErrorCode::UnknownTopicOrPartition.into()),
                 Some(hosted)
-                    if !hosted.is_led_under(goal.leader_epoch) || !self.may_append(&hosted) =>
+                    if !hosted.is_led_since(goal.leader_epoch) || !self.may_append(&hosted) =>
                 {
                     return Err(ErrorCode::NotLeaderOrFollower.into());
                 }
@@ -535,6 +537,14 @@ impl Shard {
 }
 
 impl Hosted {
+    /// A coordinator writes only in its own epoch. The next one may have read the log already.
+    fn is_open_to(&self, origin: AppendOrigin) -> bool {
+        match origin {
+            AppendOrigin::Coordinator(epoch) => epoch == self.partition.leader_epoch(),
+            AppendOrigin::Client | AppendOrigin::VerifiedClient(_) => true,
+        }
+    }
+
     /// What a batch of the log waits for that ends before `offset`.
     fn goal(&self, item: &AppendItem, offset: Offset) -> Goal {
         Goal {
@@ -579,7 +589,7 @@ fn admission(
     match partition.admit(facts, bytes_max) {
         // Offsets committed in a transaction. The coordinator of the group had the transaction
         // verified before.
-        Admission::VerifyFirst(asked) if origin == AppendOrigin::Coordinator => {
+        Admission::VerifyFirst(asked) if matches!(origin, AppendOrigin::Coordinator(_)) => {
             let verified = Verified {
                 asked,
                 epoch_is_new: false,

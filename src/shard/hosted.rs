@@ -28,6 +28,8 @@ use streambus_settings::topics::TopicSettings;
 /// A partition on a lane of this core, with everything that belongs to it.
 pub(super) struct Hosted {
     role: Role,
+    /// The first epoch since which this core has led without a break, if it leads.
+    led_since: LeaderEpoch,
     pub(super) partition: Partition,
     pub(super) lane: Rc<Lane>,
     pub(super) settings: Rc<TopicSettings>,
@@ -42,7 +44,7 @@ pub(super) struct Hosted {
     pub(super) hole: Option<Offset>,
     /// Requests that wait for the partition to reach an offset.
     pub(super) waiters: Rc<Waiters>,
-    /// The queue of batches that wait while the records of an earlier one are scanned.
+    /// The queue of batches whose records are scanned, markers that wait, and what follows them.
     pub(super) line: Rc<Line>,
     /// The topic's metrics, shared with its other partitions on this core.
     pub(super) figures: Arc<TopicMetrics>,
@@ -53,8 +55,10 @@ impl Hosted {
         matches!(self.role, Role::Leader(_)) && !self.is_being_cut
     }
 
-    pub(super) fn is_led_under(&self, epoch: LeaderEpoch) -> bool {
-        self.is_led() && self.partition.leader_epoch() == epoch
+    /// Whether this core has led ever since that epoch, so that its log still has all that it
+    /// appended then. The removal of a copy begins an epoch with the same leader.
+    pub(super) fn is_led_since(&self, epoch: LeaderEpoch) -> bool {
+        self.is_led() && self.led_since <= epoch
     }
 
     pub(super) fn role(&self) -> Role {
@@ -259,6 +263,7 @@ impl Shard {
             let before = hosted.get(&key).map(|hosted| hosted.role);
             let hosted = hosted.entry(key).or_insert_with(|| Hosted {
                 role,
+                led_since: role.epoch(),
                 partition: partition(role, place, recovered.remove(&key)),
                 copies: Copies::None,
                 is_being_cut: false,
@@ -294,6 +299,9 @@ impl Shard {
         place: &PartitionPlace,
         role: Role,
     ) {
+        if !hosted.is_led() {
+            hosted.led_since = role.epoch();
+        }
         let mut is_same = std::mem::replace(&mut hosted.role, role) == role;
         if !is_same {
             hosted.partition.begin_epoch(role.epoch());

@@ -135,7 +135,7 @@ impl LeaderLog {
             records: batch,
             acks: Acks::All { deadline: None },
             awaited: None,
-            origin: AppendOrigin::Coordinator,
+            origin: AppendOrigin::Coordinator(self.epoch),
             writer: None,
         };
         let led = self.led().map(drop);

@@ -406,10 +406,15 @@ async fn client(shard: Rc<Shard>) {
         (
             data,
             marker,
-            AppendOrigin::Coordinator,
+            AppendOrigin::Coordinator(LeaderEpoch(3)),
             Some(ErrorCode::InvalidRecord),
         ),
-        (log.key(), batch(&["a"]), AppendOrigin::Coordinator, None),
+        (
+            log.key(),
+            batch(&["a"]),
+            AppendOrigin::Coordinator(LeaderEpoch(3)),
+            None,
+        ),
         (data, batch(&["a"]), AppendOrigin::Client, None),
     ];
     for (key, records, origin, refused) in cases {
@@ -779,5 +784,41 @@ async fn older_positions(shard: Rc<Shard>) {
 fn positions_of_an_older_leader_epoch_do_not_count() {
     catches("count-positions-of-an-older-epoch", || {
         on_a_core(older_positions);
+    });
+}
+
+#[test]
+fn a_batch_is_acknowledged_in_a_later_epoch_only_if_no_other_node_led_meanwhile() {
+    on_a_core(|shard| async move {
+        let topic = create(&shard, "data", &[0, 0]);
+        for (index, leader_between, is_acknowledged) in [(0, 0, true), (1, 1, false)] {
+            let key = PartitionKey { topic, index };
+            lead(&shard, key, 3, &[0, 1]);
+            let item = AppendItem {
+                key,
+                records: batch(&["a"]),
+                acks: Acks::All { deadline: None },
+                awaited: None,
+                origin: AppendOrigin::Client,
+                writer: None,
+            };
+            let appended = shard.append(vec![item]).await;
+            let nodes = [leader_between, 1 - leader_between];
+            move_to(&shard, topic, index, &nodes, LeaderEpoch(4));
+            move_to(&shard, topic, index, &[0], LeaderEpoch(5));
+            assert_eq!(appended.committed().await[0].is_ok(), is_acknowledged);
+        }
+    });
+}
+
+#[test]
+fn a_coordinators_batch_that_waits_does_not_get_into_a_later_epoch() {
+    on_a_core(|shard| async move {
+        let log = log(&shard);
+        let full = shard.lanes.get(0).unwrap().line().join();
+        let append = log.append(batch(&["a"]));
+        lead(&shard, log.key(), 4, &[0]);
+        drop(full);
+        assert_eq!(append.await, Err(ErrorCode::NotLeaderOrFollower.into()));
     });
 }

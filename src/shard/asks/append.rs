@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::ids::Offset;
+use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_rules::partition::Verified;
 use streambus_shards::sync::Place;
 use streambus_shards::{Buf, Instant};
@@ -81,7 +81,8 @@ pub enum AppendOrigin {
     /// A client, whose transaction the coordinator has verified.
     VerifiedClient(Verified),
     /// A coordinator of this cluster, which may write to any topic. Its records are not checked.
-    Coordinator,
+    /// They are appended only in this leader epoch.
+    Coordinator(LeaderEpoch),
 }
 
 /// The result of an [`AppendItem`].

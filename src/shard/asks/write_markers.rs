@@ -135,7 +135,7 @@ impl Shard {
             return Ok(Err(ErrorCode::NotLeaderOrFollower));
         };
         let leader_epoch = led.partition.leader_epoch();
-        // The coordinator sends the marker again. Without a deadline, its copies would pile up
+        // The coordinator repeats its request. Without a deadline, these requests would pile up
         // while too few copies of the partition are in sync.
         let deadline = led.is_copied().then(|| now() + self.request_timeout() / 2);
         let goal = |offset| Goal {

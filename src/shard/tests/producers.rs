@@ -32,12 +32,13 @@ fn transactional(producer_id: ProducerId) -> Buf {
 
 /// Appends a record in a transaction of this producer, and aborts it. Returns its first offset.
 async fn abort(shard: &Rc<Shard>, key: PartitionKey, producer_id: ProducerId) -> Offset {
+    let leader_epoch = shard.partitions.get(key).unwrap().partition.leader_epoch();
     let item = AppendItem {
         key,
         records: transactional(producer_id),
         acks: Acks::All { deadline: None },
         awaited: None,
-        origin: AppendOrigin::Coordinator,
+        origin: AppendOrigin::Coordinator(leader_epoch),
         writer: None,
     };
     let outcome = shard.append(vec![item]).await.committed().await;

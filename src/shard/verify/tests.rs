@@ -106,7 +106,10 @@ async fn next_transaction(shard: Rc<Shard>) {
     });
     let service: Rc<dyn TransactionService> = Rc::clone(&coordinator) as _;
     shard.serve_transactions(&service);
-    let offsets = [(0, AppendOrigin::Coordinator), (1, AppendOrigin::Client)];
+    let offsets = [
+        (0, AppendOrigin::Coordinator(LeaderEpoch(3))),
+        (1, AppendOrigin::Client),
+    ];
     for ((epoch, origin), offset) in offsets.into_iter().zip([0, 2]) {
         let item = first_batch(key, epoch, origin);
         let outcome = shard.append(vec![item]).await.committed().await;
