@@ -167,6 +167,10 @@ mod tests {
         })
     }
 
+    async fn is_pending(timer: &mut CoreTimer) -> bool {
+        poll_fn(|cx| Poll::Ready(Pin::new(&mut *timer).poll(cx).is_pending())).await
+    }
+
     #[test]
     fn a_timer_is_kept_once_and_no_longer_than_it_lives() {
         // Proves that neither polls nor timers that are given up leave anything behind.
@@ -178,8 +182,7 @@ mod tests {
                 tasks.push(spawn(async move {
                     let mut timer = CoreTimer::new(Duration::from_mins(5));
                     for _ in 0..10 {
-                        let polled = poll_fn(|cx| Poll::Ready(Pin::new(&mut timer).poll(cx))).await;
-                        assert!(polled.is_pending());
+                        assert!(is_pending(&mut timer).await);
                     }
                     let rung = timeout(Duration::from_mins(5), bell.notified()).await;
                     assert_eq!(rung, Ok(()));
@@ -201,23 +204,30 @@ mod tests {
     fn timers_fire_in_the_order_of_their_times_and_not_early() {
         // Proves that one that is due before those already waited for is not late, and none is early.
         run_alone(async {
+            let mut far = CoreTimer::new(Duration::from_mins(1));
+            assert!(is_pending(&mut far).await);
+            yield_now().await;
             let fired = Rc::new(RefCell::new(Vec::new()));
-            let begun = now();
             let tasks: Vec<_> = [60, 20, 40, 1, 0]
                 .into_iter()
                 .map(|ms| {
                     let fired = Rc::clone(&fired);
                     spawn(async move {
-                        sleep(Duration::from_millis(ms)).await;
-                        assert!(begun.elapsed() >= Duration::from_millis(ms));
-                        fired.borrow_mut().push(ms);
+                        let (begun, duration) = (now(), Duration::from_millis(ms));
+                        let mut timer = CoreTimer::new(duration);
+                        (&mut timer).await;
+                        assert!(begun.elapsed() >= duration);
+                        // A timer that was due at once has no key, and no place in the order.
+                        fired.borrow_mut().extend(timer.key);
                     })
                 })
                 .collect();
             for task in tasks {
                 task.await;
             }
-            assert_eq!(*fired.borrow(), [0, 1, 20, 40, 60]);
+            assert!(fired.borrow().is_sorted(), "{fired:?}");
+            assert!(is_pending(&mut far).await);
+            drop(far);
             assert_eq!(waiting(), 0);
         })
         .expect("an executor");

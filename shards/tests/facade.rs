@@ -2,12 +2,34 @@
 
 use std::cell::RefCell;
 use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use streambus_shards::{
     CoreContext, CoreId, NodePlan, Traffic, now, run_alone, run_node, sleep, spawn, timeout,
     yield_now,
 };
+
+/// Counts the cores that still send requests. A core must serve until there are none.
+#[derive(Clone)]
+struct Callers(Arc<AtomicUsize>);
+
+impl Callers {
+    fn new(cores: usize) -> Callers {
+        Callers(Arc::new(AtomicUsize::new(cores)))
+    }
+
+    /// Counts this core as done, and waits for the others.
+    async fn finish(&self) {
+        self.0.fetch_sub(1, Ordering::SeqCst);
+        let began = now();
+        while self.0.load(Ordering::SeqCst) > 0 {
+            assert!(began.elapsed() < Duration::from_mins(2), "a core is stuck");
+            sleep(Duration::from_millis(1)).await;
+        }
+    }
+}
 
 #[test]
 fn timeout_ends_waiting_and_not_before() {
@@ -36,7 +58,7 @@ fn cores_flood_each_other_without_deadlock() {
             pin: true,
             spin: Duration::from_micros(50),
         };
-        let sums = run_node(&plan, move |context: CoreContext<u64, u64>| async move {
+        let body = move |context: CoreContext<u64, u64>, callers: Callers| async move {
             let CoreContext { core, mesh, .. } = context;
             let server = mesh.clone();
             let serving = spawn(async move {
@@ -65,12 +87,12 @@ fn cores_flood_each_other_without_deadlock() {
             for task in tasks {
                 task.await;
             }
-            // Others may still ask: serve until they are done too.
-            sleep(Duration::from_millis(200)).await;
+            callers.finish().await;
             drop(serving);
             sum.take()
-        })
-        .unwrap();
+        };
+        let callers = Callers::new(cores);
+        let sums = run_node(&plan, move |context| body(context, callers.clone())).unwrap();
         let expected = 2_000 * u64::try_from(cores - 1).unwrap();
         assert_eq!(sums, vec![expected; cores]);
     }
@@ -85,7 +107,7 @@ fn a_request_ends_though_its_task_answers_within_the_spawn() {
         pin: false,
         spin: Duration::ZERO,
     };
-    let served = run_node(&plan, |context: CoreContext<u64, u64>| async move {
+    let body = |context: CoreContext<u64, u64>, callers: Callers| async move {
         let CoreContext { core, mesh, .. } = context;
         let server = mesh.clone();
         let serving = spawn(async move {
@@ -111,9 +133,9 @@ fn a_request_ends_though_its_task_answers_within_the_spawn() {
             .await;
             assert_eq!(answer, Ok(Ok(waits)));
         }
-        // The other core may still ask.
-        sleep(Duration::from_millis(200)).await;
+        callers.finish().await;
         drop(serving);
-    });
-    served.unwrap();
+    };
+    let callers = Callers::new(plan.cores);
+    run_node(&plan, move |context| body(context, callers.clone())).unwrap();
 }
