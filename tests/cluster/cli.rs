@@ -277,7 +277,8 @@ fn a_broker_that_goes_is_reported_and_given_up_with_an_account() {
     let mut produce = Running::start(broker.node, &["topic", "produce", "lost", "--timeout=4"]);
     produce.write("kept\n");
     await_records(&mut client, "lost", 1);
-    broker.kill();
+    // A kill could come before the acknowledgement.
+    broker.stop();
     produce.write("gone\ngone too\n");
     let began = Instant::now();
     let ran = produce.end_by_itself();

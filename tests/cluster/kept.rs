@@ -21,7 +21,7 @@ use streambus_client::partition::TopicPartition;
 use streambus_client::producer::ProducerConfig;
 
 use crate::inside::stored;
-use crate::process::Broker;
+use crate::process::{Broker, eventually};
 use crate::records::{PRODUCE, offset_of, send};
 use crate::wire::Wire;
 
@@ -89,9 +89,10 @@ fn a_data_directory_of_an_earlier_build_opens() {
     let log = tempfile::tempdir().unwrap();
     let log = log.path().join("log");
     let broker = Broker::start_logged(home.path(), &[], &log);
-    let said = std::fs::read_to_string(log).unwrap();
     for part in ["converted the metadata log", "converted the lane"] {
-        assert!(said.contains(part), "{said}");
+        eventually(part, || {
+            std::fs::read_to_string(&log).unwrap().contains(part)
+        });
     }
     check(&broker, ORDERS);
     let mut wire = Wire::connect(broker.core);

@@ -15,7 +15,7 @@ use streambus_client::producer::ProducerConfig;
 use streambus_proto::ids::Offset;
 
 use crate::cli::client;
-use crate::process::Broker;
+use crate::process::{Broker, eventually};
 
 /// More than enough on a busy machine.
 const PATIENCE: Duration = Duration::from_mins(1);
@@ -214,28 +214,27 @@ fn a_member_that_was_replaced_is_told_so() {
         ("STREAMBUS_GROUPS__INITIAL_REBALANCE_DELAY_MS", "0"),
     ];
     let broker = Broker::start(home.path(), &short);
-    let mut client = client(broker.core);
+    let [mut client, mut watcher] = [(); 2].map(|()| client(broker.core));
     client.create_topic("orders-1", PARTITIONS, 1).unwrap();
     produce(broker.core, "a");
     let heard = RefCell::new(Vec::new());
     let member = MemberConfig {
-        session_timeout_ms: 500,
+        session_timeout_ms: 5_000,
         ..config(GroupProtocol::Classic(Assignor::Range))
     };
     let member = client.group_member(member, Start::Earliest, ConsumerConfig::default());
     let mut consumer = member.unwrap().with_listener(Listener(&heard));
     read_until(&mut consumer, |_, read| read.len() == 4);
     let offsets = [(TopicPartition::new("orders-1", 0), Offset(1))].into();
-    let end = Instant::now() + PATIENCE;
-    loop {
-        // Each commit extends the session.
-        std::thread::sleep(Duration::from_secs(1));
-        match consumer.commit(&offsets) {
-            Err(ClientError::Group(GroupError::Fenced(_))) => break,
-            other => other.unwrap(),
-        }
-        assert!(Instant::now() < end, "the session never ends");
-    }
+    eventually("the session ends", || {
+        let group = watcher.describe_group("billing").unwrap();
+        group.members.is_empty()
+    });
+    let refused = consumer.commit(&offsets);
+    assert!(
+        matches!(refused, Err(ClientError::Group(GroupError::Fenced(_)))),
+        "{refused:?}"
+    );
     read_until(&mut consumer, |_, _| heard.borrow().len() == 3);
     assert_eq!(*heard.borrow(), ["assigned 4", "lost 4", "assigned 4"]);
 }

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
-use std::net::TcpListener;
+use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
 use std::process::Stdio;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread;
 
 use streambus_proto::error_code::ErrorCode;
@@ -18,10 +19,16 @@ use crate::records::{honest, list_offset, send};
 use crate::scrub::{damage, tables};
 use crate::wire::Wire;
 
-/// Ports for other nodes, which all nodes must know before any of them starts.
+/// Ports that must be known before a node starts, and must stay free while it restarts. So they lie
+/// below the range from which the kernel chooses, and no two tests get the same.
 fn free_ports() -> [u16; 3] {
-    let taken = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
-    taken.map(|listener| listener.local_addr().unwrap().port())
+    static USED: AtomicU32 = AtomicU32::new(0);
+    // Another run of these tests starts elsewhere.
+    let first = 20_000 + std::process::id() % 60 * 200;
+    let mut free = std::iter::repeat_with(|| first + USED.fetch_add(1, Ordering::Relaxed))
+        .map(|port| u16::try_from(port).unwrap())
+        .filter(|port| TcpListener::bind(("0.0.0.0", *port)).is_ok());
+    [(); 3].map(|()| free.next().unwrap())
 }
 
 fn start(home: &Path, node: usize, ports: [u16; 3]) -> Broker {
@@ -557,9 +564,7 @@ fn others_name_a_node_that_listens_on_all_addresses_by_its_cluster_address() {
 #[test]
 fn watching_the_health_waits_for_a_broker_that_starts() {
     let home = tempfile::tempdir().unwrap();
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = listener.local_addr().unwrap();
-    drop(listener);
+    let address = SocketAddr::from(([127, 0, 0, 1], free_ports()[0]));
     let mut watch = crate::cli::command(
         address,
         &["cluster", "health", "--watch", "--exit-when-healthy"],

@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use streambus::config::{self, Sources};
 use streambus::node;
 use streambus_ops::logs;
-use streambus_shards::{ask_to_stop, polls, sleep, spawn};
+use streambus_shards::{ask_to_stop, catch_stop_signals, polls, sleep, spawn};
 
 use crate::wire::PATIENCE;
 
@@ -148,6 +148,25 @@ fn address(said: &str, start: &str, word: &str) -> Option<SocketAddr> {
     line.split([' ', '/']).find_map(|part| part.parse().ok())
 }
 
+/// Starts a broker with the stop signals blocked, which it inherits from the starting thread.
+/// Otherwise the test runner's first thread in that process takes SIGTERM, and the process dies.
+pub(crate) fn spawn_stoppable(command: &mut Command) -> Child {
+    std::thread::scope(|scope| {
+        let starter = scope.spawn(|| {
+            catch_stop_signals().unwrap();
+            command.spawn().unwrap()
+        });
+        starter.join().unwrap()
+    })
+}
+
+/// Repeats a measurement that a busy machine can spoil, until it meets its bound. A defect spoils
+/// every try. An error says what was measured.
+pub(crate) fn in_one_of_three_tries(mut measure: impl FnMut() -> Result<(), String>) {
+    let misses: Vec<String> = (0..3).map_while(|_| measure().err()).collect();
+    assert!(misses.len() < 3, "{misses:#?}");
+}
+
 /// Waits until `holds`, or fails.
 pub(crate) fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
     let deadline = Instant::now() + PATIENCE;
@@ -179,7 +198,7 @@ impl Broker {
     }
 
     fn started(mut command: Command) -> Option<Self> {
-        let mut process = command.stdout(Stdio::piped()).spawn().unwrap();
+        let mut process = spawn_stoppable(command.stdout(Stdio::piped()));
         let mut output = BufReader::new(process.stdout.take().unwrap());
         let mut said = String::new();
         while output.read_line(&mut said).unwrap() > 0 {
@@ -204,10 +223,11 @@ impl Broker {
         self.end();
     }
 
-    /// Asks it to stop, and waits until it has ended.
+    /// Asks it to stop, and waits until it has ended without an error.
     pub(crate) fn stop(mut self) {
         ask_to_stop(self.id());
-        self.ended();
+        let status = self.ended();
+        assert!(status.success(), "{status}");
     }
 
     /// The longest time that a task ran without a yield since the last call, or since the first one.

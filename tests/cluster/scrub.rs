@@ -15,7 +15,7 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_proto::messages::{FetchRequest, fetch_request as fetch};
 use streambus_proto::records::{BatchBuilder, BatchView, Codec, NewRecord};
 
-use crate::process::Broker;
+use crate::process::{Broker, eventually};
 use crate::wire::Wire;
 
 const TOPIC: &str = "rotting";
@@ -190,7 +190,11 @@ fn damage_under_a_running_broker_is_told_and_costs_only_its_own_bytes() {
     let metrics = get(&broker, "/metrics");
     let damaged = "streambus_damaged_places{core=\"0\"} 1";
     assert!(metrics.lines().any(|line| line == damaged), "{metrics}");
-    let logged = fs::read_to_string(&log).unwrap();
+    let mut logged = String::new();
+    eventually("the damage is logged", || {
+        logged = fs::read_to_string(&log).unwrap();
+        logged.contains("is damaged") && logged.ends_with('\n')
+    });
     let lines: Vec<_> = logged
         .lines()
         .filter(|line| line.contains("is damaged"))

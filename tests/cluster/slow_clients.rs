@@ -16,7 +16,7 @@ use streambus_proto::wire::Records;
 use crate::hostile::exchange;
 use crate::listeners::{counter, scrape};
 use crate::overload::{FETCH, fill, greedy};
-use crate::process::{Broker, command};
+use crate::process::{Broker, command, spawn_stoppable};
 use crate::wire::{PATIENCE, Wire};
 
 const MIB: usize = 1 << 20;
@@ -248,12 +248,6 @@ fn a_fetch_that_waits_for_many_bytes_reads_when_they_are_there() {
     assert!(reads <= 4 * 8, "{reads} reads for four answers");
 }
 
-/// Has processes that this thread starts take signals to stop: the test runner's first thread, which is in them too,
-/// would else let one end the process. They inherit what is blocked here.
-fn take_signals() {
-    streambus_shards::catch_stop_signals().unwrap();
-}
-
 fn terminate(broker: &Broker) {
     let id = broker.id().to_string();
     let sent = Command::new("kill").args(["-TERM", &id]).status().unwrap();
@@ -266,7 +260,6 @@ fn a_stop_answers_fetches_that_wait_and_ends_at_once() {
     // all are answered, and the process ends well within shutdown.drain_timeout_ms.
     let home = tempfile::tempdir().unwrap();
     let settings = [("STREAMBUS_SHUTDOWN__DRAIN_TIMEOUT_MS", "60000")];
-    take_signals();
     let mut broker = Broker::start(home.path(), &settings);
     let mut client = Client::connect(&broker.node.to_string(), ClientConfig::default()).unwrap();
     client.create_topic("quiet", 4, 1).unwrap();
@@ -296,7 +289,6 @@ fn a_stop_under_load_ends_soon_after_the_last_answer() {
     // the process ends within a second of its last answer.
     const SOON: Duration = Duration::from_secs(if cfg!(debug_assertions) { 5 } else { 1 });
     let home = tempfile::tempdir().unwrap();
-    take_signals();
     let mut broker = Broker::start(home.path(), &[]);
     let mut client = Client::connect(&broker.node.to_string(), ClientConfig::default()).unwrap();
     client.create_topic("busy", 4, 1).unwrap();
@@ -338,13 +330,10 @@ fn a_stop_under_load_ends_soon_after_the_last_answer() {
 fn a_stop_while_the_node_starts_ends_it() {
     // Proves that a signal that is there before any core serves is not lost on one of them: the node starts, stops and
     // ends with 0.
-    take_signals();
     for cores in ["1", "2"] {
         let home = tempfile::tempdir().unwrap();
-        let mut process = command(home.path(), &[("STREAMBUS_NODE__CORES", cores)])
-            .stdout(Stdio::null())
-            .spawn()
-            .unwrap();
+        let mut command = command(home.path(), &[("STREAMBUS_NODE__CORES", cores)]);
+        let mut process = spawn_stoppable(command.stdout(Stdio::null()));
         let id = process.id().to_string();
         let sent = Command::new("kill").args(["-TERM", &id]).status().unwrap();
         assert!(sent.success());
@@ -375,7 +364,6 @@ fn a_stuck_core_does_not_keep_the_process() {
         (crate::process::STUCK, "1"),
         ("STREAMBUS_SHUTDOWN__DRAIN_TIMEOUT_MS", "1000"),
     ];
-    take_signals();
     let mut broker = Broker::start_logged(&data, &settings, &log);
     let deadline = Instant::now() + PATIENCE;
     let live = || {

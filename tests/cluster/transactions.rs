@@ -20,7 +20,7 @@ use streambus_proto::records::{BatchBuilder, Codec, NewRecord};
 use crate::cli::{client, good, run};
 use crate::entries::STALL_MAX_HERE;
 use crate::groups::{assert_refused, assert_row};
-use crate::process::Broker;
+use crate::process::{Broker, eventually};
 use crate::records::request;
 use crate::wire::Wire;
 
@@ -306,9 +306,12 @@ fn the_client_commits_records_and_offsets_together() {
     let [mut writing, mut other, mut reading] = [(); 3].map(|()| client(broker.core));
     let mut assert_copied = |values: &[&str]| {
         assert_committed(&mut reading, "copies", values);
-        let offsets = reading.committed_offsets("copiers").unwrap();
-        let offsets: Vec<String> = offsets.values().map(|it| (it.0 - 1).to_string()).collect();
-        assert_eq!(offsets, values[values.len() - 1..]);
+        // The marker of the offsets may come after that of the records.
+        eventually("the offset follows the last value", || {
+            let offsets = reading.committed_offsets("copiers").unwrap();
+            let offsets: Vec<String> = offsets.values().map(|it| (it.0 - 1).to_string()).collect();
+            offsets == values[values.len() - 1..]
+        });
     };
 
     let mut producer = transactional(&mut writing, Duration::from_mins(1));

@@ -25,7 +25,8 @@ use crate::observer::{LaneObserver, Snapshot};
 use crate::samples::{batch, place};
 
 const PARTITIONS: i32 = 3;
-const BATCHES: i64 = 240;
+/// A memtable holds 16 commits. The last one must not be full, or a flush could empty the WAL.
+const BATCHES: i64 = 237;
 
 fn key(index: i32) -> PartitionKey {
     PartitionKey {

@@ -168,11 +168,12 @@ fn api(header: &RequestHeader<'_>) -> ApiKey {
     ApiKey::from_i16(header.api_key).unwrap()
 }
 
-fn config() -> ClientConfig {
+/// For a broker that does not answer.
+fn impatient(request_timeout_ms: u64) -> ClientConfig {
     ClientConfig {
         patience: Duration::from_secs(5),
         connection: ConnectionConfig {
-            request_timeout_ms: 200,
+            request_timeout_ms,
             ..ConnectionConfig::default()
         },
         ..ClientConfig::default()
@@ -201,7 +202,7 @@ fn a_batch_whose_answer_was_lost_is_sent_again_as_it_was() {
         }
     };
     serve(listener, Box::new(script));
-    let mut client = Client::connect(&address.to_string(), config()).unwrap();
+    let mut client = Client::connect(&address.to_string(), ClientConfig::default()).unwrap();
     let mut producer = client.producer(ProducerConfig {
         codec: Codec::Lz4,
         ..Default::default()
@@ -242,7 +243,7 @@ fn a_refusal_that_names_the_new_leader_is_followed() {
         _ => produced(header, ErrorCode::None, -1, -1),
     };
     serve(new, Box::new(script));
-    let mut client = Client::connect(&first.to_string(), config()).unwrap();
+    let mut client = Client::connect(&first.to_string(), ClientConfig::default()).unwrap();
     let mut producer = client.producer(ProducerConfig::default());
     producer
         .send(&TopicPartition::new("t", 0), None, b"v")
@@ -266,7 +267,7 @@ fn producers_that_are_dropped_leave_a_bounded_trace() {
         _ => produced(header, ErrorCode::None, -1, -1),
     };
     serve(listener, Box::new(script));
-    let mut config = config();
+    let mut config = ClientConfig::default();
     config.connection.in_flight_max = 3;
     let mut client = Client::connect(&address.to_string(), config).unwrap();
     let plain = ProducerConfig {
@@ -309,7 +310,7 @@ fn a_broker_that_does_not_know_our_version_is_asked_in_its_own() {
         _ => metadata(header, &[address], 1, 0),
     };
     serve(listener, Box::new(script));
-    let mut client = Client::connect(&address.to_string(), config()).unwrap();
+    let mut client = Client::connect(&address.to_string(), ClientConfig::default()).unwrap();
     let view = client.metadata(Some(&["t"])).unwrap();
     assert_eq!(view.topics[0].partitions[&0].leader, Some(BrokerId(1)));
 }
@@ -344,7 +345,7 @@ fn a_broker_that_breaks_the_protocol_is_an_error_in_time() {
     for (name, deed) in table {
         let (listener, address) = listen();
         serve(listener, Box::new(move |_, _| deed()));
-        let error = Client::connect(&address.to_string(), config()).unwrap_err();
+        let error = Client::connect(&address.to_string(), impatient(200)).unwrap_err();
         assert!(error.ends_connection(), "{name}: {error}");
     }
 }
@@ -376,7 +377,7 @@ fn a_silent_broker_is_waited_for_as_long_as_asked() {
         _ => Deed::Silence,
     };
     serve(listener, Box::new(script));
-    let mut client = Client::connect(&address.to_string(), config()).unwrap();
+    let mut client = Client::connect(&address.to_string(), impatient(3_000)).unwrap();
     let mut producer = client.producer(ProducerConfig {
         linger_ms: 0,
         buffered_bytes_max: 150,

@@ -14,7 +14,7 @@ use streambus_shards::sim::{self, Simulation};
 use streambus_shards::{now, run_alone, sleep, yield_now};
 
 use super::model::copy_dir;
-use super::{Owner, append, durable, keeping, key, read_all, small, started};
+use super::{Owner, append, durable, keeping, key, read_all, settled, small, started};
 use crate::clean::CleanPolicy;
 use crate::config::LaneConfig;
 use crate::lane::{Lane, Recovery};
@@ -139,19 +139,6 @@ async fn check(lane: &Rc<Lane>, index: i32, reference: &Reference, seed: u64) {
     }
 }
 
-async fn cleaned(lane: &Lane) {
-    let before = lane.stats().cleanings;
-    while !lane.state.borrow().cleans.is_empty() {
-        yield_now().await;
-    }
-    for _ in 0..200 {
-        if lane.stats().cleanings > before {
-            return;
-        }
-        yield_now().await;
-    }
-}
-
 fn reopened(recovery: &Recovery, references: &mut [Reference], seed: u64) {
     assert!(recovery.quarantined.is_empty(), "seed {seed}: {recovery:?}");
     for found in &recovery.partitions {
@@ -179,7 +166,7 @@ fn run_seed(seed: u64) -> u64 {
                         let upto = lane.ends(key(index)).unwrap().durable_end;
                         if lane.clean(key(index), POLICY, upto, 10_000_000) && chance.below(2) == 0
                         {
-                            cleaned(&lane).await;
+                            settled(&lane).await;
                         }
                     }
                     1 if lane.ends(key(index)).is_some() => {
