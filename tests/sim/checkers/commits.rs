@@ -48,12 +48,13 @@ impl Story<'_> {
         let own = self.tenures.iter().filter(|tenure| {
             tenure.by.member == by.member && tenure.by.generation <= by.generation
         });
-        let since = own.map(|tenure| tenure.from).max()?;
+        let own = own.max_by_key(|tenure| tenure.from)?;
+        // An answer may arrive long after the group has replaced its member.
+        let is_late_answer =
+            |other: &Tenure| other.asked < own.from && other.by.generation < own.by.generation;
         let others = self.tenures.iter().filter(|it| it.by.member != by.member);
-        let later = others
-            .map(|tenure| tenure.from)
-            .filter(|from| *from > since);
-        later.min()
+        let later = others.filter(|other| other.from > own.from && !is_late_answer(other));
+        later.map(|other| other.from).min()
     }
 
     /// A commit that was accepted although another member already had the partition.

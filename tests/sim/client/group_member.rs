@@ -43,6 +43,8 @@ pub struct GroupMember {
     /// When the group last confirmed the member. Requests that fail after that can take longer than
     /// its session.
     answered: Duration,
+    /// When the request of that answer was sent.
+    asked: Duration,
     recorder: Recorder,
 }
 
@@ -73,6 +75,7 @@ impl GroupMember {
             has_coordinator: false,
             tenures: BTreeMap::new(),
             answered: Duration::ZERO,
+            asked: Duration::ZERO,
             recorder,
         }
     }
@@ -163,7 +166,7 @@ impl GroupMember {
         };
         self.core.answered::<R>(&reply.read()?, clock_ms())?;
         if self.core.has_joined() {
-            self.answered = self.recorder.now();
+            (self.asked, self.answered) = (invoked, self.recorder.now());
             self.recorder.with(|history| {
                 for tenure in self.tenures.values() {
                     history.tenures[*tenure].confirmed = Some(invoked);
@@ -199,7 +202,7 @@ impl GroupMember {
             member: self.number,
             generation: self.core.metadata().generation,
         };
-        let from = self.answered;
+        let (asked, from) = (self.asked, self.answered);
         for partition in self.core.partitions() {
             let Some(log) = self.client.log_of(partition) else {
                 continue;
@@ -215,6 +218,7 @@ impl GroupMember {
                     group: self.group,
                     log,
                     by,
+                    asked,
                     from,
                     confirmed: None,
                 });

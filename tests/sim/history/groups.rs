@@ -63,6 +63,8 @@ pub struct Tenure {
     pub log: Log,
     /// The member, in the generation that assigned the partition.
     pub by: Committer,
+    /// When the member sent the request whose answer gave it the partition.
+    pub asked: Duration,
     /// When the member learned that it has the partition.
     pub from: Duration,
     /// When the member last sent a request whose answer confirmed that it still has the partition.

@@ -65,6 +65,7 @@ fn tenure(history: &mut History, member: u32, generation: i32, from: u64) {
         group: 1,
         log: LOG,
         by: Committer { member, generation },
+        asked: ms(from),
         from: ms(from),
         confirmed: None,
     });
@@ -88,6 +89,15 @@ fn own(offset: i64, invoked: u64, generation: i32, end: Option<CommitEnd>) -> Co
     }
 }
 
+/// The first member has the partition from 10 ms on, and commits at 60 ms. At 50 ms, the second gets
+/// the partition in an older generation. It has asked at `asked`.
+fn after_an_older_generation(history: &mut History, asked: u64) {
+    tenure(history, 1, 3, 10);
+    tenure(history, 2, 1, 50);
+    history.tenures[1].asked = ms(asked);
+    history.commits.push(own(1, 60, 3, Some(CommitEnd::Stored)));
+}
+
 #[test]
 fn a_replaced_member_commits_nothing() {
     // Proves that its commits count until another member has the partition, answered or not.
@@ -108,6 +118,16 @@ fn a_replaced_member_commits_nothing() {
                 replaced(history);
                 history.commits.push(own(1, 60, 1, STORED));
             },
+            &[StaleCommit],
+        ),
+        (
+            "after an earlier member got a late answer",
+            |history| after_an_older_generation(history, 5),
+            &[],
+        ),
+        (
+            "after the group went back to an older generation",
+            |history| after_an_older_generation(history, 20),
             &[StaleCommit],
         ),
         (

@@ -17,6 +17,7 @@ fn tenures(history: &mut History, tenures: &[(u32, i32, u64, u64)]) {
                 member: *member,
                 generation: *generation,
             },
+            asked: ms(*from),
             from: ms(*from),
             confirmed: Some(ms(*confirmed)),
         });
