@@ -229,10 +229,10 @@ impl Shard {
                 positions,
                 batches,
             } => {
-                // The leader's log may start within its first batch.
+                // A log may start within a batch.
                 let first = batches.first().and_then(|bytes| BatchHeader::read(bytes));
-                let from = first.map_or(from, |header| header.base_offset.min(from));
-                if !self.begin_copy(source, key, leader_epoch, (from, positions.log_start)) {
+                let base = first.map_or(from, |header| header.base_offset.min(from));
+                if !self.begin_copy(source, key, leader_epoch, (from, base, positions.log_start)) {
                     return Ok(());
                 }
                 // Before the batches: if the disk is full, only a new log start frees space.
@@ -262,22 +262,29 @@ impl Shard {
         Ok(())
     }
 
-    /// Whether batches from this offset on continue the log. The first ones show that the leader
-    /// has compared the logs.
+    /// Whether batches continue the log. The leader has read them at `from`, and they begin at
+    /// `base`. The first ones show that the leader has compared the logs.
     fn begin_copy(
         self: &Rc<Self>,
         source: &Source,
         key: PartitionKey,
         leader_epoch: LeaderEpoch,
-        (from, leaders_start): (Offset, Offset),
+        (from, base, leaders_start): (Offset, Offset, Offset),
     ) -> bool {
         let Some(mut hosted) = self.partitions.get_mut(key) else {
             return false;
         };
         let end = hosted.partition.log_end();
-        let continues = end == from;
-        // The leader has none of this copy's records any more.
-        let begins_anew = !continues && from.max(end) <= leaders_start;
+        let continues = end == base;
+        let new_start = if continues {
+            None
+        } else if base.max(end) <= leaders_start {
+            // The leader has none of this copy's records any more.
+            Some(base)
+        } else {
+            // This copy is empty, and starts within a batch. The leader has missed that log start.
+            (from == end && hosted.partition.log_start() == end).then_some(leaders_start)
+        };
         let mut hole = self.hole(&mut hosted, key);
         if planted::on("keep-the-holes") {
             hole = None;
@@ -285,12 +292,12 @@ impl Shard {
         let Some(followed) = followed(&mut hosted, &source.outbox, leader_epoch) else {
             return false;
         };
+        if let Some(start) = new_start.filter(|_| followed.step == Step::Asked) {
+            drop(hosted);
+            self.remove_foreign(source, key, leader_epoch, Overlap::Nothing(start));
+            return false;
+        }
         match followed.step {
-            Step::Asked if begins_anew => {
-                drop(hosted);
-                self.remove_foreign(source, key, leader_epoch, Overlap::Nothing(from));
-                false
-            }
             Step::Asked if continues => {
                 if let Some(hole) = hole {
                     tracing::info!(partition = %key, from = hole.0, "copying records again that a repair has dropped");
@@ -580,4 +587,51 @@ async fn cut_log(
     });
     replayed.await?;
     Ok((ends, producers))
+}
+
+#[cfg(test)]
+mod tests {
+    use streambus_shards::timeout;
+
+    use super::*;
+    use crate::shard::tests::{batch, log, move_to, on_a_core};
+
+    /// Waits until the follower asks its leader to compare the logs. Returns the end of its log.
+    async fn compared_end(shard: &Rc<Shard>, source: &Source, key: PartitionKey) -> Offset {
+        let asked = async {
+            loop {
+                source.outbox.next().await;
+                if let Some(Report::Compare(comparison)) = shard.next_report(source, key) {
+                    return comparison.tail.end;
+                }
+            }
+        };
+        let asked = timeout(Duration::from_secs(10), asked).await;
+        asked.expect("the follower asks")
+    }
+
+    #[test]
+    fn an_empty_copy_that_starts_within_a_batch_begins_anew() {
+        on_a_core(|shard| async move {
+            let (key, leader_epoch) = (log(&shard).key(), LeaderEpoch(4));
+            move_to(&shard, key.topic, 0, &[1, 0], leader_epoch);
+            let source = shard.next_source().await;
+            assert_eq!(compared_end(&shard, &source, key).await, Offset(0));
+            let within = Content::Batches {
+                from: Offset(1),
+                positions: Positions::default(),
+                batches: vec![batch(&["a", "b"])],
+            };
+            let emptied = Content::Differs(Overlap::Nothing(Offset(1)));
+            for (content, end) in [(emptied, 1), (within, 0)] {
+                let news = News {
+                    key,
+                    leader_epoch,
+                    content,
+                };
+                shard.follow(&source, news).await.unwrap();
+                assert_eq!(compared_end(&shard, &source, key).await, Offset(end));
+            }
+        });
+    }
 }
