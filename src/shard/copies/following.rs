@@ -276,15 +276,8 @@ impl Shard {
         };
         let end = hosted.partition.log_end();
         let continues = end == base;
-        let new_start = if continues {
-            None
-        } else if base.max(end) <= leaders_start {
-            // The leader has none of this copy's records any more.
-            Some(base)
-        } else {
-            // This copy is empty, and starts within a batch. The leader has missed that log start.
-            (from == end && hosted.partition.log_start() == end).then_some(leaders_start)
-        };
+        // The leader has none of this copy's records any more.
+        let begins_anew = !continues && base.max(end) <= leaders_start;
         let mut hole = self.hole(&mut hosted, key);
         if planted::on("keep-the-holes") {
             hole = None;
@@ -292,12 +285,19 @@ impl Shard {
         let Some(followed) = followed(&mut hosted, &source.outbox, leader_epoch) else {
             return false;
         };
-        if let Some(start) = new_start.filter(|_| followed.step == Step::Asked) {
-            drop(hosted);
-            self.remove_foreign(source, key, leader_epoch, Overlap::Nothing(start));
-            return false;
-        }
         match followed.step {
+            Step::Asked if begins_anew => {
+                drop(hosted);
+                self.remove_foreign(source, key, leader_epoch, Overlap::Nothing(base));
+                false
+            }
+            // A repair has emptied this copy at its log start, or has replaced several batches of
+            // either log with one.
+            Step::Asked if from == end && !continues => {
+                tracing::info!(partition = %key, from = base.0, log_end = end.0, "a copy ends within a batch of the leader; copying that batch again");
+                self.begin_cut(&mut hosted, key, Cut::From(base));
+                false
+            }
             Step::Asked if continues => {
                 if let Some(hole) = hole {
                     tracing::info!(partition = %key, from = hole.0, "copying records again that a repair has dropped");
@@ -323,15 +323,11 @@ impl Shard {
     /// Asks the leader again after a pause, and ignores what it sends until then.
     fn ask_later(self: &Rc<Self>, source: &Source, key: PartitionKey, leader_epoch: LeaderEpoch) {
         let (shard, outbox) = (Rc::clone(self), Rc::clone(&source.outbox));
-        let set = move |shard: &Shard, step: Step| {
-            if let Some(mut hosted) = shard.partitions.get_mut(key)
-                && let Some(followed) = followed(&mut hosted, &outbox, leader_epoch)
-            {
-                followed.step = step;
-                followed.tell(key);
-            }
-        };
-        set(self, Step::Later);
+        if let Some(mut hosted) = self.partitions.get_mut(key)
+            && let Some(followed) = followed(&mut hosted, &outbox, leader_epoch)
+        {
+            followed.step = Step::Later;
+        }
         spawn(async move {
             let is_full = shard.space_refusal().is_some();
             sleep(if is_full {
@@ -340,7 +336,13 @@ impl Shard {
                 ASK_AGAIN_AFTER
             })
             .await;
-            set(&shard, Step::Compare);
+            // A new connection may have ended the pause.
+            if let Some(mut hosted) = shard.partitions.get_mut(key)
+                && let Some(followed) = followed(&mut hosted, &outbox, leader_epoch)
+                && followed.step == Step::Later
+            {
+                followed.compare_again(key);
+            }
         })
         .detach();
     }
@@ -393,8 +395,15 @@ impl Shard {
         } else {
             hosted.lane.append_replica(key, batch)
         };
+        let (start, end) = (hosted.partition.log_start(), hosted.partition.log_end());
         match appended {
             Ok(_) => {}
+            // After an unclean election. An empty log names no epoch in a comparison, but it
+            // remembers that of its last record.
+            Err(AppendError::EpochGoesBack { .. }) if start == end => {
+                self.begin_cut(&mut hosted, key, Cut::All(start));
+                return Copied::NoMore;
+            }
             Err(AppendError::Full) => return Copied::Full(Rc::clone(&hosted.lane)),
             Err(refused) => {
                 // A full disk is logged where it is found.
@@ -590,48 +599,4 @@ async fn cut_log(
 }
 
 #[cfg(test)]
-mod tests {
-    use streambus_shards::timeout;
-
-    use super::*;
-    use crate::shard::tests::{batch, log, move_to, on_a_core};
-
-    /// Waits until the follower asks its leader to compare the logs. Returns the end of its log.
-    async fn compared_end(shard: &Rc<Shard>, source: &Source, key: PartitionKey) -> Offset {
-        let asked = async {
-            loop {
-                source.outbox.next().await;
-                if let Some(Report::Compare(comparison)) = shard.next_report(source, key) {
-                    return comparison.tail.end;
-                }
-            }
-        };
-        let asked = timeout(Duration::from_secs(10), asked).await;
-        asked.expect("the follower asks")
-    }
-
-    #[test]
-    fn an_empty_copy_that_starts_within_a_batch_begins_anew() {
-        on_a_core(|shard| async move {
-            let (key, leader_epoch) = (log(&shard).key(), LeaderEpoch(4));
-            move_to(&shard, key.topic, 0, &[1, 0], leader_epoch);
-            let source = shard.next_source().await;
-            assert_eq!(compared_end(&shard, &source, key).await, Offset(0));
-            let within = Content::Batches {
-                from: Offset(1),
-                positions: Positions::default(),
-                batches: vec![batch(&["a", "b"])],
-            };
-            let emptied = Content::Differs(Overlap::Nothing(Offset(1)));
-            for (content, end) in [(emptied, 1), (within, 0)] {
-                let news = News {
-                    key,
-                    leader_epoch,
-                    content,
-                };
-                shard.follow(&source, news).await.unwrap();
-                assert_eq!(compared_end(&shard, &source, key).await, Offset(end));
-            }
-        });
-    }
-}
+mod tests;

@@ -1,0 +1,133 @@
+//! Tests a follower against a scripted leader.
+
+use streambus_proto::records::{set_base_offset, set_partition_leader_epoch};
+use streambus_shards::timeout;
+
+use super::*;
+use crate::shard::tests::{batch, log, move_to, on_a_core};
+
+const EPOCH: LeaderEpoch = LeaderEpoch(4);
+
+struct Follower {
+    shard: Rc<Shard>,
+    source: Source,
+    key: PartitionKey,
+}
+
+impl Follower {
+    /// An empty copy that has asked its leader to compare the logs.
+    async fn new(shard: Rc<Shard>) -> Follower {
+        let key = log(&shard).key();
+        move_to(&shard, key.topic, 0, &[1, 0], EPOCH);
+        let source = shard.next_source().await;
+        let follower = Follower { shard, source, key };
+        assert_eq!(follower.next_comparison().await, Some(0));
+        follower
+    }
+
+    /// The log end that it names in its next comparison. `None` if it asks for none.
+    async fn next_comparison(&self) -> Option<i64> {
+        let asked = async {
+            loop {
+                self.source.outbox.next().await;
+                let report = self.shard.next_report(&self.source, self.key);
+                if let Some(Report::Compare(comparison)) = report {
+                    return comparison.tail.end.0;
+                }
+            }
+        };
+        timeout(Duration::from_secs(10), asked).await.ok()
+    }
+
+    async fn reconnect(&self) -> Option<i64> {
+        self.shard.begin_again(&self.source).await;
+        self.next_comparison().await
+    }
+
+    async fn receive(&self, content: Content) {
+        let news = News {
+            key: self.key,
+            leader_epoch: EPOCH,
+            content,
+        };
+        self.shard.follow(&self.source, news).await.unwrap();
+    }
+}
+
+/// One batch from `base` to `end`, which the leader has read at `from`.
+fn read_at(from: i64, (base, end): (i64, i64), epoch: i32) -> Content {
+    let values: Vec<&str> = (base..end).map(|_| "value").collect();
+    let mut bytes = batch(&values).to_vec();
+    set_base_offset(&mut bytes, Offset(base));
+    set_partition_leader_epoch(&mut bytes, LeaderEpoch(epoch));
+    Content::Batches {
+        from: Offset(from),
+        positions: Positions::default(),
+        batches: vec![bytes.into()],
+    }
+}
+
+#[test]
+fn an_empty_copy_that_starts_within_a_batch_goes_back_to_its_base() {
+    on_a_core(|shard| async move {
+        let follower = Follower::new(shard).await;
+        let emptied = Content::Differs(Overlap::Nothing(Offset(2)));
+        follower.receive(emptied).await;
+        assert_eq!(follower.next_comparison().await, Some(2));
+        follower.receive(read_at(2, (1, 3), 0)).await;
+        assert_eq!(follower.next_comparison().await, Some(1));
+    });
+}
+
+#[test]
+fn a_copy_that_ends_within_a_batch_is_cut_at_its_base() {
+    on_a_core(|shard| async move {
+        let follower = Follower::new(shard).await;
+        follower.receive(read_at(0, (0, 1), 0)).await;
+        follower.receive(read_at(1, (1, 2), 0)).await;
+        assert_eq!(follower.reconnect().await, Some(2));
+        // This one was on its way before the comparison.
+        follower.receive(read_at(1, (1, 2), 0)).await;
+        assert_eq!(follower.next_comparison().await, None);
+        follower.receive(read_at(2, (1, 3), 0)).await;
+        assert_eq!(follower.next_comparison().await, Some(1));
+    });
+}
+
+#[test]
+fn an_empty_copy_forgets_the_epoch_of_its_deleted_records() {
+    on_a_core(|shard| async move {
+        let follower = Follower::new(shard).await;
+        follower.receive(read_at(0, (0, 1), 3)).await;
+        let all_deleted = Content::Batches {
+            from: Offset(1),
+            positions: Positions {
+                log_start: Offset(1),
+                high_watermark: Offset(1),
+                all_are_in_sync: true,
+            },
+            batches: Vec::new(),
+        };
+        follower.receive(all_deleted).await;
+        assert_eq!(follower.next_comparison().await, None);
+        for _ in 0..2 {
+            follower.reconnect().await;
+            follower.receive(read_at(1, (1, 2), 2)).await;
+            follower.next_comparison().await;
+        }
+        assert_eq!(follower.reconnect().await, Some(2));
+    });
+}
+
+#[test]
+fn a_new_connection_ends_a_pause() {
+    on_a_core(|shard| async move {
+        let follower = Follower::new(shard).await;
+        follower.receive(Content::NotLed).await;
+        assert_eq!(follower.next_comparison().await, Some(0));
+        follower.receive(Content::NotLed).await;
+        assert_eq!(follower.reconnect().await, Some(0));
+        follower.receive(read_at(0, (0, 1), 0)).await;
+        assert_eq!(follower.next_comparison().await, None);
+    });
+}
