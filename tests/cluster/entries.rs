@@ -41,9 +41,6 @@ pub(crate) const STALL_MAX_HERE: Duration = Duration::from_millis(50);
 /// How often a request is tried whose clients beside it waited too long. Other processes make them
 /// wait too, but not each time.
 const TRIES_MAX: usize = 20;
-/// The same for the broker in this binary. Its polls are measured by CPU time, which includes the
-/// time that the host of a virtual machine takes away.
-const TRIES_MAX_HERE: usize = 2;
 /// Entries to begin with when looking for how many are served; more than any API takes.
 const ENTRIES_FIRST: usize = 450_000;
 /// Many times what an answer takes on a busy machine.
@@ -102,19 +99,13 @@ fn longest_wait<T: Send>(broker: &Broker, work: impl FnOnce() -> T + Send) -> (T
     })
 }
 
-/// The longest stall that is allowed, and how often a request may be tried.
-fn stall_rule() -> (Duration, usize) {
-    match other_binary() {
-        Some(_) => (STALL_MAX, TRIES_MAX),
-        None => (STALL_MAX_HERE, TRIES_MAX_HERE),
-    }
-}
-
 fn measured(broker: &Broker, request: &requests::Request, entries: usize) -> Cost {
-    let (stall_max, tries_max) = stall_rule();
-    let mut tries = (0..tries_max).map(|_| measured_once(broker, request, entries));
+    if other_binary().is_none() {
+        return measured_once(broker, request, entries);
+    }
+    let mut tries = (0..TRIES_MAX).map(|_| measured_once(broker, request, entries));
     let mut best = tries.next().unwrap();
-    while best.stall > stall_max
+    while best.stall > STALL_MAX
         && let Some(cost) = tries.next()
     {
         best.stall = best.stall.min(cost.stall);
@@ -275,7 +266,10 @@ fn entries_cost_no_more_than_is_charged_for_them() {
             }
         }
     }
-    let (stall_max, _) = stall_rule();
+    let stall_max = match other_binary() {
+        Some(_) => STALL_MAX,
+        None => STALL_MAX_HERE,
+    };
     for cost in &costs {
         let most = cost.frame_bytes as u64 + MEMORY_MAX;
         assert!(

@@ -10,7 +10,7 @@ use streambus_proto::records::{
     set_max_timestamp,
 };
 
-use crate::process::{Broker, in_one_of_three_tries};
+use crate::process::Broker;
 use crate::records::{PRODUCE, create, offset_of, request, send};
 use crate::wire::Wire;
 
@@ -318,10 +318,6 @@ fn bombs_are_looked_into_in_steps() {
 fn other_partitions_do_not_wait_for_a_batch_that_is_looked_into() {
     // Proves that a batch for another topic of the same core is answered while the records of earlier batches are still
     // gone over.
-    in_one_of_three_tries(overtake_bombs);
-}
-
-fn overtake_bombs() -> Result<(), String> {
     const BOMBS: usize = 10;
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(home.path(), &[("STREAMBUS_NODE__CORES", "1")]);
@@ -338,13 +334,13 @@ fn overtake_bombs() -> Result<(), String> {
     let plain = batch(Codec::None, &[now_ms()]);
     assert_eq!(send(&mut quick, "plain", &plain, PRODUCE).code, 0);
     let appended = offset_of(&mut quick, "compacted", -1);
+    assert!(
+        appended < i64::try_from(BOMBS).unwrap() * BOMB_RECORDS,
+        "{appended} records came first"
+    );
     for _ in 1..BOMBS {
         slow.answer::<ProduceRequest<'_>, _>(PRODUCE, |_| ());
     }
-    let has_overtaken = appended < i64::try_from(BOMBS).unwrap() * BOMB_RECORDS;
-    has_overtaken
-        .then_some(())
-        .ok_or(format!("{appended} records came first"))
 }
 
 #[test]

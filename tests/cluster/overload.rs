@@ -12,8 +12,7 @@ use streambus_shards::probe;
 
 use crate::listeners::{counter, scrape};
 use crate::process::{
-    Broker, eventually, in_one_of_three_tries, peak_resident, reset_peak_resident, resident,
-    resident_at_rest,
+    Broker, eventually, peak_resident, reset_peak_resident, resident, resident_at_rest,
 };
 use crate::wire::{PATIENCE, Wire};
 
@@ -96,10 +95,6 @@ fn unfinished_requests_cost_little_and_end_by_their_deadline() {
     // Proves fault row 30: a thousand clients that announce 90 MiB and send a byte now and then hold no more
     // memory than they sent, do not slow others down, and are closed by the deadline that began with
     // their first byte.
-    in_one_of_three_tries(send_unfinished_requests);
-}
-
-fn send_unfinished_requests() -> Result<(), String> {
     probe::raise_open_files();
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(
@@ -121,21 +116,20 @@ fn send_unfinished_requests() -> Result<(), String> {
         grown < 1_000 * (64 << 10),
         "{grown} bytes for 1,000 unfinished requests"
     );
-    if crowded >= 2 * alone + Duration::from_millis(25) {
-        return Err(format!("p99 of others went from {alone:?} to {crowded:?}"));
-    }
+    assert!(
+        crowded < 2 * alone + Duration::from_millis(25),
+        "p99 of others went from {alone:?} to {crowded:?}"
+    );
     let mut drips = 0;
     while slow[0].raw(&[0]).is_ok() {
         drips += 1;
         assert!(began.elapsed() < PATIENCE, "still open after {drips} drips");
         std::thread::sleep(Duration::from_millis(50));
     }
+    assert!(drips > 5, "closed after {drips} drips: too early");
     for wire in &mut slow {
         assert_eq!(wire.receive(), None, "each is closed");
     }
-    (drips > 5)
-        .then_some(())
-        .ok_or(format!("closed after {drips} drips: too early"))
 }
 
 #[test]
@@ -266,10 +260,6 @@ fn parked_fetches_cost_little_and_nothing_once_their_clients_are_gone() {
 fn fetches_that_wait_at_another_core_hold_up_nobody() {
     // Proves that waiting fetches take no places of the mesh: of 3,000 through the node's own address about half
     // come to a core that does not own the partition, more than it may ask the other core at a time.
-    in_one_of_three_tries(produce_beside_waiting_fetches);
-}
-
-fn produce_beside_waiting_fetches() -> Result<(), String> {
     probe::raise_open_files();
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(
@@ -294,9 +284,10 @@ fn produce_beside_waiting_fetches() -> Result<(), String> {
         producer.flush().unwrap();
     }
     let took = began.elapsed();
-    (took < Duration::from_secs(4))
-        .then_some(())
-        .ok_or(format!("{took:?} for eight producers"))
+    assert!(
+        took < Duration::from_secs(4),
+        "{took:?} for eight producers"
+    );
 }
 
 #[test]

@@ -160,13 +160,6 @@ pub(crate) fn spawn_stoppable(command: &mut Command) -> Child {
     })
 }
 
-/// Repeats a measurement that a busy machine can spoil, until it meets its bound. A defect spoils
-/// every try. An error says what was measured.
-pub(crate) fn in_one_of_three_tries(mut measure: impl FnMut() -> Result<(), String>) {
-    let misses: Vec<String> = (0..3).map_while(|_| measure().err()).collect();
-    assert!(misses.len() < 3, "{misses:#?}");
-}
-
 /// Waits until `holds`, or fails.
 pub(crate) fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
     let deadline = Instant::now() + PATIENCE;

@@ -269,14 +269,14 @@ fn a_node_shows_what_its_file_says_of_it() {
 fn a_connection_has_as_many_requests_under_way_as_is_set() {
     // Proves that a produce request behind a waiting fetch is handled at once, which ends the
     // fetch. With one request at a time the fetch waits until its timeout.
-    let ends_early = |settings: &[(&str, &str)], wait: Duration| {
+    let ends_early = |settings: &[(&str, &str)]| {
         let home = tempfile::tempdir().unwrap();
         let broker = Broker::start(home.path(), settings);
         let mut wire = Wire::connect(broker.core);
         create(&mut wire, "rows", &[]);
         let fetch = FetchRequest {
             min_bytes: 1,
-            ..greedy("rows", 1, 1, wait.as_millis().try_into().unwrap())
+            ..greedy("rows", 1, 1, 2_000)
         };
         let began = Instant::now();
         wire.send(&fetch, FETCH).unwrap();
@@ -284,14 +284,14 @@ fn a_connection_has_as_many_requests_under_way_as_is_set() {
         wire.send(&request("rows", &batch(now_ms())), PRODUCE)
             .unwrap();
         wire.receive().unwrap();
-        began.elapsed() < wait
+        began.elapsed() < Duration::from_secs(2)
     };
-    assert!(ends_early(&[], Duration::from_secs(10)));
+    assert!(ends_early(&[]));
     let one = (
         "STREAMBUS_LIMITS__IN_FLIGHT_REQUESTS_PER_CONNECTION_MAX",
         "1",
     );
-    assert!(!ends_early(&[one], Duration::from_secs(2)));
+    assert!(!ends_early(&[one]));
 }
 
 #[test]
@@ -308,12 +308,11 @@ fn as_many_fetches_wait_as_is_set() {
     );
     let mut wire = Wire::connect(broker.core);
     assert_eq!(created_by_default(&mut wire, "quiet"), 0);
-    let mut waits = |partitions, wait: Duration| {
-        let fetch = greedy("quiet", partitions, 1, wait.as_millis().try_into().unwrap());
+    let mut waits = |partitions| {
         let began = Instant::now();
-        wire.ask(&fetch, FETCH, |_| ());
-        began.elapsed() >= wait
+        wire.ask(&greedy("quiet", partitions, 1, 1_000), FETCH, |_| ());
+        began.elapsed() >= Duration::from_secs(1)
     };
-    assert!(waits(10, Duration::from_secs(1)));
-    assert!(!waits(11, Duration::from_secs(10)));
+    assert!(waits(10));
+    assert!(!waits(11));
 }

@@ -251,8 +251,6 @@ async fn populate(block: Block) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
     use crate::BufMut;
     use crate::run_alone;
@@ -304,39 +302,30 @@ mod tests {
         assert!(stocked < pages / 4, "{stocked} faults of {pages} pages");
     }
 
-    /// Drops a large buffer. Returns whether its address is unmapped within `patience`.
-    async fn is_unmapped_within(patience: Duration) -> bool {
-        let mut large = BufMut::with_capacity(8 * LOG_PIECE_BYTES);
-        large.put_zeros(8 * LOG_PIECE_BYTES);
-        let start = large.as_mut_slice().as_mut_ptr();
-        drop(large);
-        let (began, mut resident) = (crate::now(), 0_u8);
-        // SAFETY: one page, of which `resident` has room for the answer.
-        while unsafe { libc::mincore(start.cast(), BLOCK_BYTES, &raw mut resident) } == 0 {
-            if began.elapsed() >= patience {
-                return false;
-            }
-            crate::sleep(Duration::from_millis(1)).await;
-        }
-        true
-    }
-
     #[test]
     fn large_memory_goes_back() {
-        // Proves that a mapping is gone at once on a core without a ring, and after a while on one
-        // with a ring. Another test's thread may map the same address, so there are several tries.
-        let goes_back = async |patience| {
-            for _ in 0..5 {
-                if is_unmapped_within(patience).await {
-                    return true;
+        // Proves that a mapping is gone after a while, once on a core with a ring and once on one without.
+        let outcome = run_alone(async {
+            for with_ring in [false, true] {
+                if with_ring {
+                    Uring::current().await.expect("a ring");
+                }
+                let mut large = BufMut::with_capacity(8 * LOG_PIECE_BYTES);
+                large.put_zeros(8 * LOG_PIECE_BYTES);
+                let start = large.as_mut_slice().as_mut_ptr();
+                drop(large);
+                let is_mapped = || {
+                    let mut resident = 0_u8;
+                    // SAFETY: one page, of which `resident` has room for the answer.
+                    let found =
+                        unsafe { libc::mincore(start.cast(), BLOCK_BYTES, &raw mut resident) };
+                    found == 0
+                };
+                assert!(with_ring || !is_mapped(), "nobody else would do it");
+                while is_mapped() {
+                    crate::sleep(std::time::Duration::from_millis(1)).await;
                 }
             }
-            false
-        };
-        let outcome = run_alone(async move {
-            assert!(goes_back(Duration::ZERO).await, "without a ring");
-            Uring::current().await.expect("a ring");
-            assert!(goes_back(Duration::from_secs(5)).await, "with a ring");
         });
         outcome.expect("a core to run on");
     }
