@@ -89,8 +89,8 @@ fn own(offset: i64, invoked: u64, generation: i32, end: Option<CommitEnd>) -> Co
     }
 }
 
-/// The first member has the partition from 10 ms on, and commits at 60 ms. At 50 ms, the second gets
-/// the partition in an older generation. It has asked at `asked`.
+/// The first member has the partition from 10 ms on, and commits at 60 ms. At 50 ms, the second
+/// gets the partition in an older generation. It has asked at `asked`.
 fn after_an_older_generation(history: &mut History, asked: u64) {
     tenure(history, 1, 3, 10);
     tenure(history, 2, 1, 50);
