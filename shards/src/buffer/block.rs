@@ -305,22 +305,25 @@ mod tests {
     #[test]
     fn large_memory_goes_back() {
         // Proves that a mapping is gone after a while, once on a core with a ring and once on one without.
+        use std::os::unix::fs::FileExt;
+        const MARK: [u8; 12] = *b"large memory";
         let outcome = run_alone(async {
+            let memory = std::fs::File::open("/proc/self/mem").expect("Linux has it");
             for with_ring in [false, true] {
                 if with_ring {
                     Uring::current().await.expect("a ring");
                 }
                 let mut large = BufMut::with_capacity(8 * LOG_PIECE_BYTES);
                 large.put_zeros(8 * LOG_PIECE_BYTES);
-                let start = large.as_mut_slice().as_mut_ptr();
-                drop(large);
+                large.as_mut_slice()[..MARK.len()].copy_from_slice(&MARK);
+                let start = large.as_mut_slice().as_ptr().addr() as u64;
+                // Another thread may map the same address at once, but without the mark.
                 let is_mapped = || {
-                    let mut resident = 0_u8;
-                    // SAFETY: one page, of which `resident` has room for the answer.
-                    let found =
-                        unsafe { libc::mincore(start.cast(), BLOCK_BYTES, &raw mut resident) };
-                    found == 0
+                    let mut found = [0; MARK.len()];
+                    memory.read_exact_at(&mut found, start).is_ok() && found == MARK
                 };
+                assert!(is_mapped());
+                drop(large);
                 assert!(with_ring || !is_mapped(), "nobody else would do it");
                 while is_mapped() {
                     crate::sleep(std::time::Duration::from_millis(1)).await;
