@@ -89,25 +89,26 @@ impl Hosted {
     }
 }
 
-/// All partitions of one core.
+/// All partitions of one core. They are boxed, so that the table stays in the CPU's cache and grows
+/// without moving them.
 #[derive(Default)]
-pub(super) struct Partitions(RefCell<FxHashMap<PartitionKey, Hosted>>);
+pub(super) struct Partitions(RefCell<FxHashMap<PartitionKey, Box<Hosted>>>);
 
 impl Partitions {
     /// A partition in any role.
     pub(super) fn get(&self, key: PartitionKey) -> Option<Ref<'_, Hosted>> {
-        Ref::filter_map(self.0.borrow(), |all| all.get(&key)).ok()
+        Ref::filter_map(self.0.borrow(), |all| all.get(&key).map(Box::as_ref)).ok()
     }
 
     /// A partition in any role, mutable.
     pub(super) fn get_mut(&self, key: PartitionKey) -> Option<RefMut<'_, Hosted>> {
-        RefMut::filter_map(self.0.borrow_mut(), |all| all.get_mut(&key)).ok()
+        let all = self.0.borrow_mut();
+        RefMut::filter_map(all, |all| all.get_mut(&key).map(Box::as_mut)).ok()
     }
 
     /// A partition that this core leads.
     pub(super) fn led(&self, key: PartitionKey) -> Option<Ref<'_, Hosted>> {
-        let all = self.0.borrow();
-        Ref::filter_map(all, |all| all.get(&key).filter(|one| one.is_led())).ok()
+        self.get(key).filter(|one| one.is_led())
     }
 
     /// A partition that this core may serve to a consumer.
@@ -118,8 +119,7 @@ impl Partitions {
 
     /// A partition that this core leads, mutable.
     pub(super) fn led_mut(&self, key: PartitionKey) -> Option<RefMut<'_, Hosted>> {
-        let all = self.0.borrow_mut();
-        RefMut::filter_map(all, |all| all.get_mut(&key).filter(|one| one.is_led())).ok()
+        self.get_mut(key).filter(|one| one.is_led())
     }
 
     /// All partitions.
@@ -261,19 +261,21 @@ impl Shard {
             }
             let mut hosted = self.partitions.0.borrow_mut();
             let before = hosted.get(&key).map(|hosted| hosted.role);
-            let hosted = hosted.entry(key).or_insert_with(|| Hosted {
-                role,
-                led_since: role.epoch(),
-                partition: partition(role, place, recovered.remove(&key)),
-                copies: Copies::None,
-                is_being_cut: false,
-                hole: None,
-                lane: Rc::clone(lane),
-                settings: Rc::clone(&settings),
-                is_internal: topic.is_internal(),
-                waiters: Rc::default(),
-                line: Rc::default(),
-                figures: Arc::clone(&figures),
+            let hosted = hosted.entry(key).or_insert_with(|| {
+                Box::new(Hosted {
+                    role,
+                    led_since: role.epoch(),
+                    partition: partition(role, place, recovered.remove(&key)),
+                    copies: Copies::None,
+                    is_being_cut: false,
+                    hole: None,
+                    lane: Rc::clone(lane),
+                    settings: Rc::clone(&settings),
+                    is_internal: topic.is_internal(),
+                    waiters: Rc::default(),
+                    line: Rc::default(),
+                    figures: Arc::clone(&figures),
+                })
             });
             hosted.settings = Rc::clone(&settings);
             hosted.figures = Arc::clone(&figures);

@@ -169,6 +169,10 @@ impl Waiters {
     /// Wakes all requests: the partition was moved or deleted.
     pub(super) fn wake_all(&self) {
         for queue in [&self.high_watermark, &self.last_stable, &self.durable] {
+            // One delta may change the roles of very many partitions, and most are idle.
+            if queue.by_offset.borrow().is_empty() && queue.counted.borrow().is_empty() {
+                continue;
+            }
             for waiter in queue.by_offset.take().into_values() {
                 match waiter {
                     Waiter::Task(waker) => waker.wake(),
