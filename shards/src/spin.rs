@@ -21,6 +21,7 @@ use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use crate::heartbeat;
+use crate::sim::world;
 use crate::sockets::Sockets;
 use crate::task::{Queue, Task, spawn_in};
 use crate::time::{Instant, now};
@@ -38,6 +39,8 @@ const PASS: Duration = Duration::from_nanos(150);
 /// How long a core does not look for work after a background task. A task of another queue may be
 /// ready and would have to wait.
 const BACKGROUND_PAUSE: Duration = Duration::from_millis(10);
+/// The least time between two looks of a busy core. Each is a system call.
+const BUSY_LOOKS_EVERY: Duration = Duration::from_micros(250);
 
 thread_local! {
     static SPIN: RefCell<Option<Rc<Spin>>> = const { RefCell::new(None) };
@@ -47,6 +50,8 @@ thread_local! {
     /// Whether the current task is a background task.
     static IN_BACKGROUND: Cell<bool> = const { Cell::new(false) };
     static BACKGROUND_RAN: Cell<Option<Instant>> = const { Cell::new(None) };
+    /// The last call of [`look_for_work`] that looked.
+    static BUSY_LOOKED: Cell<Option<Instant>> = const { Cell::new(None) };
 }
 
 /// Whether looking has paid off recently. One bit for each of the last waits for work, the newest
@@ -124,6 +129,21 @@ pub(crate) fn look_at(look: impl Fn() -> bool + 'static) {
             spin.looks.borrow_mut().push(Box::new(look));
         }
     });
+}
+
+/// Wakes the tasks whose sockets or files are ready. They run at the caller's next yield. Returns
+/// whether there was any such event.
+///
+/// Call it between the steps of long work: as long as any task is ready, a core looks by itself
+/// only every 5 ms. It looks at most every 250 µs. A simulated core needs no such call.
+pub fn look_for_work() -> bool {
+    let is_recent = |looked: Instant| looked.elapsed() < BUSY_LOOKS_EVERY;
+    if world::current().is_some() || BUSY_LOOKED.get().is_some_and(is_recent) {
+        return false;
+    }
+    BUSY_LOOKED.set(Some(now()));
+    let completed = Uring::reap_own();
+    Sockets::wake_own() || completed
 }
 
 /// Records that work has come from outside of this core.

@@ -1,14 +1,14 @@
 //! The facade in the real world: timers, and two cores that talk.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use streambus_shards::{
-    CoreContext, CoreId, NodePlan, Traffic, now, run_alone, run_node, sleep, spawn, timeout,
-    yield_now,
+    CoreContext, CoreId, Listener, NodePlan, Traffic, look_for_work, now, run_alone, run_node,
+    sleep, spawn, timeout, yield_now,
 };
 
 /// Counts the cores that still send requests. A core must serve until there are none.
@@ -44,6 +44,29 @@ fn timeout_ends_waiting_and_not_before() {
         assert!(start.elapsed() >= Duration::from_millis(20));
         assert_eq!(timeout(Duration::from_mins(1), async { 7 }).await, Ok(7));
         sleep(Duration::from_millis(1)).await;
+    })
+    .unwrap();
+}
+
+#[test]
+fn a_busy_core_sees_a_ready_socket_when_it_looks() {
+    // Proves that a look wakes the task of a socket, although the core is never idle.
+    run_alone(async {
+        let listener = Listener::bind(([127, 0, 0, 1], 0).into(), false).unwrap();
+        let address = listener.local_addr().unwrap();
+        let accepted = Rc::new(Cell::new(false));
+        let told = Rc::clone(&accepted);
+        let _accepting = spawn(async move { told.set(listener.accept().await.is_ok()) });
+        yield_now().await;
+        assert!(!accepted.get());
+        let _client = std::net::TcpStream::connect(address).unwrap();
+        // Without a yield, so that nothing else can look.
+        let began = now();
+        while !look_for_work() {
+            assert!(began.elapsed() < Duration::from_secs(20), "it sees nothing");
+        }
+        yield_now().await;
+        assert!(accepted.get());
     })
     .unwrap();
 }

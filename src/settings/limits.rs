@@ -21,7 +21,8 @@ section! {
         /// Memory that one request and its response may use besides the request's own bytes. Each
         /// entry of its arrays (a topic, a partition, a resource) counts 192 to 4,608 bytes,
         /// depending on the API, and its text three times: 65,000 topics, or 250,000 partitions of
-        /// `ListOffsets`. The broker closes the connection of a larger one.
+        /// `ListOffsets`. The entries may have one short string for each 768 bytes of this limit.
+        /// The broker closes the connection of a larger request.
         request_memory_bytes_max: usize = 48 << 20, Between(1 << 20, 4 * GIB), File,
             Tested("entries_cost_no_more_than_is_charged_for_them");
         /// Bytes of unanswered requests and of responses of one connection. Above it, no further

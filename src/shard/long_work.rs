@@ -1,16 +1,29 @@
 //! Lets a core serve its other clients while one task works for a long time.
 //!
 //! A yield runs only tasks that are ready. As long as any is, the core looks at its sockets and its
-//! disk only every 5 ms. So long work also pauses now and then.
+//! disk only every 5 ms. So long work looks at them itself. It also pauses now and then, for timers
+//! and other cores. A pause alone is not enough: it may be over before the core is idle.
 
 use std::time::Duration;
 
-use streambus_shards::{Instant, now, sleep, yield_if_needed, yield_now};
+use streambus_shards::{Instant, look_for_work, now, sleep, yield_if_needed, yield_now};
 
 /// The time between two pauses. Shorter work has none.
 const PAUSE_EVERY: Duration = Duration::from_micros(750);
 /// Long enough that the timer is not due before the core looks for events.
 const PAUSE: Duration = Duration::from_micros(20);
+/// The turns of tasks that a short request takes from its socket to its response.
+const TURNS_OF_A_REQUEST: usize = 3;
+
+/// Lets requests that have arrived run to their end. With one turn after each step of long work,
+/// they would wait for several steps.
+async fn serve_others() {
+    if look_for_work() {
+        for _ in 0..TURNS_OF_A_REQUEST {
+            yield_now().await;
+        }
+    }
+}
 
 /// Work of many steps. Call one of its methods between them.
 #[derive(Debug, Default)]
@@ -22,6 +35,7 @@ pub(crate) struct LongWork {
 impl LongWork {
     /// Lets every other ready task run once.
     pub(crate) async fn yield_now(&mut self) {
+        serve_others().await;
         yield_now().await;
         self.pause_if_due().await;
     }
@@ -40,6 +54,7 @@ impl LongWork {
 
     /// For a step that was long by itself.
     pub(crate) async fn pause(&mut self) {
+        serve_others().await;
         // Boxed, so that the futures of short work stay small.
         Box::pin(sleep(PAUSE)).await;
         self.since = Some(now());

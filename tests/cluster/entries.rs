@@ -4,6 +4,7 @@
 use std::cell::Cell;
 use std::io::{Read, Write};
 use std::net::TcpStream;
+use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -22,6 +23,7 @@ use streambus_proto::messages::{
 use crate::process::{Broker, other_binary, peak_resident, reset_peak_resident, resident};
 use crate::wire::Wire;
 
+mod long;
 mod requests;
 #[path = "../../proto/generator/table.rs"]
 #[allow(dead_code, reason = "the generator uses what this test doesn't")]
@@ -99,6 +101,31 @@ fn longest_wait<T: Send>(broker: &Broker, work: impl FnOnce() -> T + Send) -> (T
     })
 }
 
+/// Sends a frame. Returns the size of its answer, and how long it kept the core from other work.
+fn stall_of(broker: &Broker, frame: &[u8]) -> (Option<usize>, Duration) {
+    if other_binary().is_some() {
+        return longest_wait(broker, || answered(broker, frame));
+    }
+    broker.longest_poll();
+    let answer_bytes = answered(broker, frame);
+    (answer_bytes, broker.longest_poll())
+}
+
+fn stall_max() -> Duration {
+    match other_binary() {
+        Some(_) => STALL_MAX,
+        None => STALL_MAX_HERE,
+    }
+}
+
+fn start(home: &Path) -> (Broker, Client) {
+    // A client that waits for its core has to be on the same one.
+    let cores = if other_binary().is_some() { "1" } else { "2" };
+    let broker = Broker::start(home, &[("STREAMBUS_NODE__CORES", cores)]);
+    let client = Client::connect(&broker.core.to_string(), ClientConfig::default()).unwrap();
+    (broker, client)
+}
+
 fn measured(broker: &Broker, request: &requests::Request, entries: usize) -> Cost {
     if other_binary().is_none() {
         return measured_once(broker, request, entries);
@@ -117,13 +144,7 @@ fn measured_once(broker: &Broker, request: &requests::Request, entries: usize) -
     let frame = request.frame(entries);
     let before = resident(broker.id());
     reset_peak_resident(broker.id());
-    let (answer_bytes, stall) = if other_binary().is_some() {
-        longest_wait(broker, || answered(broker, &frame))
-    } else {
-        broker.longest_poll();
-        let answer_bytes = answered(broker, &frame);
-        (answer_bytes, broker.longest_poll())
-    };
+    let (answer_bytes, stall) = stall_of(broker, &frame);
     Cost {
         api: ApiKey::from_i16(request.key).unwrap(),
         version: request.version,
@@ -233,10 +254,7 @@ fn entries_cost_no_more_than_is_charged_for_them() {
     // largest that is answered, all of the smallest entries there are, memory grows by its own bytes and 64 MiB
     // at most, none of it stays, and no task runs for long without a yield.
     let home = tempfile::tempdir().unwrap();
-    // A client that waits for its core has to be on the same one.
-    let cores = if other_binary().is_some() { "1" } else { "2" };
-    let broker = Broker::start(home.path(), &[("STREAMBUS_NODE__CORES", cores)]);
-    let mut client = Client::connect(&broker.core.to_string(), ClientConfig::default()).unwrap();
+    let (broker, mut client) = start(home.path());
     client.create_topic(requests::TOPIC, 1, 1).unwrap();
     give_much_to_tell(&broker, &mut client);
     let before = resident(broker.id());
@@ -266,10 +284,7 @@ fn entries_cost_no_more_than_is_charged_for_them() {
             }
         }
     }
-    let stall_max = match other_binary() {
-        Some(_) => STALL_MAX,
-        None => STALL_MAX_HERE,
-    };
+    let stall_max = stall_max();
     for cost in &costs {
         let most = cost.frame_bytes as u64 + MEMORY_MAX;
         assert!(

@@ -52,6 +52,8 @@ struct Written {
 /// The most elements that an [`ArrayBuilder`] keeps before it encodes them. Most responses have
 /// fewer, and this many are encoded in one short step.
 const ITEMS_MAX: usize = 256;
+/// The same for the elements of their own arrays, in all.
+const NESTED_MAX: usize = 2_048;
 
 /// The size at which an [`ArrayBuilder`] begins another buffer. A buffer is copied when it grows,
 /// which takes 5 ms for 16 MiB.
@@ -199,6 +201,8 @@ impl<'a, T: Element<'a>> Array<'a, T> {
 pub struct ArrayBuilder<T> {
     /// The first elements, until there are too many.
     items: Vec<T>,
+    /// The number of elements that are nested in them.
+    nested: usize,
     /// All elements, once there are too many: the full chunks, and then the last one.
     chunks: Vec<Encoded>,
     elements: Writer,
@@ -217,6 +221,7 @@ impl<'a, T: Element<'a>> ArrayBuilder<T> {
         elements.set_flexible(version >= flexible_from);
         ArrayBuilder {
             items: Vec::new(),
+            nested: 0,
             chunks: Vec::new(),
             elements,
             chunk_bytes: 0,
@@ -230,9 +235,18 @@ impl<'a, T: Element<'a>> ArrayBuilder<T> {
     /// # Errors
     /// [`EncodeError`]: discard the array.
     pub fn push(&mut self, element: T) -> Result<(), EncodeError> {
+        self.push_with(0, element)
+    }
+
+    /// Adds an element that has `nested` elements in arrays of its own.
+    ///
+    /// # Errors
+    /// [`EncodeError`]: discard the array.
+    pub fn push_with(&mut self, nested: usize, element: T) -> Result<(), EncodeError> {
         if self.written == 0 {
             self.items.push(element);
-            if self.items.len() > ITEMS_MAX {
+            self.nested += nested;
+            if self.items.len() > ITEMS_MAX || self.nested > NESTED_MAX {
                 return std::mem::take(&mut self.items)
                     .iter()
                     .try_for_each(|item| self.write(item));

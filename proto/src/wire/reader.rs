@@ -10,6 +10,10 @@ const VARINT_BYTES_MAX: usize = 5;
 /// The longest string. The original encoding has a 16-bit length, and Kafka applies the same limit
 /// to compact strings.
 const STRING_BYTES_MAX: usize = 0x7fff;
+/// The bytes of ASCII that take as long to check as one more short string.
+const ASCII_BYTES_OF_A_STRING: usize = 256;
+/// The same for other text.
+const OTHER_BYTES_OF_A_STRING: usize = 16;
 
 /// Why a message is invalid. Close the connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -40,6 +44,9 @@ pub enum DecodeError {
         /// The number of entries that were still allowed.
         left: usize,
     },
+    /// The arrays of the message have more strings than allowed.
+    #[error("its arrays have more strings than are allowed")]
+    TooManyStrings,
     /// A string is not UTF-8.
     #[error("a string is not UTF-8")]
     NotUtf8,
@@ -58,6 +65,7 @@ pub struct Reader<'a> {
     rest: &'a [u8],
     flexible: bool,
     entries_left: usize,
+    strings_left: usize,
 }
 
 impl<'a> Reader<'a> {
@@ -67,6 +75,7 @@ impl<'a> Reader<'a> {
             rest: bytes,
             flexible: false,
             entries_left: usize::MAX,
+            strings_left: usize::MAX,
         }
     }
 
@@ -76,6 +85,7 @@ impl<'a> Reader<'a> {
             rest,
             flexible,
             entries_left: usize::MAX,
+            strings_left: usize::MAX,
         }
     }
 
@@ -84,6 +94,13 @@ impl<'a> Reader<'a> {
     /// the memory built from it. The limit is checked once per array, before its first element.
     pub fn set_entries_left(&mut self, entries: usize) {
         self.entries_left = entries;
+    }
+
+    /// Limits the number of strings in the arrays that follow. An entry with a string takes three
+    /// times as long to check as one without. A long string counts once more for each 256 bytes,
+    /// and for each 16 bytes if it is not ASCII.
+    pub fn set_strings_left(&mut self, strings: usize) {
+        self.strings_left = strings;
     }
 
     /// The number of entries that may still follow.
@@ -317,12 +334,23 @@ impl<'a> Reader<'a> {
     /// [`DecodeError`].
     #[inline]
     pub fn skip_nullable_string(&mut self) -> Result<bool, DecodeError> {
-        let text = self.text()?;
+        let Some(text) = self.text()? else {
+            return Ok(false);
+        };
+        self.count_strings(1 + text.len() / ASCII_BYTES_OF_A_STRING)?;
         // Most strings are ASCII, which is much faster to check than UTF-8.
-        if let Some(text) = text.filter(|text| !text.is_ascii()) {
+        if !text.is_ascii() {
+            self.count_strings(text.len() / OTHER_BYTES_OF_A_STRING)?;
             utf8(text)?;
         }
-        Ok(text.is_some())
+        Ok(true)
+    }
+
+    #[inline]
+    fn count_strings(&mut self, count: usize) -> Result<(), DecodeError> {
+        let left = self.strings_left.checked_sub(count);
+        self.strings_left = left.ok_or(DecodeError::TooManyStrings)?;
+        Ok(())
     }
 
     /// Skips a string.
@@ -557,6 +585,7 @@ fn tagged_fields<'a>(
             inside.finish()?;
         }
         reader.entries_left = inside.entries_left;
+        reader.strings_left = inside.strings_left;
     }
     Ok(reader)
 }

@@ -190,6 +190,50 @@ fn entries_of_all_levels_are_counted_before_they_are_walked() {
 }
 
 #[test]
+fn strings_of_arrays_have_a_bound_of_their_own() {
+    // Proves that exactly the allowed number passes, and that entries without a string do not count.
+    let bytes = fetch_of(3, 5);
+    for (allowed, expected) in [(3, Ok(3)), (2, Err(DecodeError::TooManyStrings))] {
+        let mut reader = Reader::new(&bytes);
+        reader.set_strings_left(allowed);
+        let read = FetchRequest::read(&mut reader, 12);
+        assert_eq!(read.map(|read| read.topics.iter().count()), expected);
+    }
+}
+
+#[test]
+fn long_strings_count_as_several() {
+    // Proves what a string counts by its length and its characters, and that null counts nothing.
+    let (name, ascii, other) = ("a".repeat(249), "a".repeat(1_024), "é".repeat(512));
+    for (text, counts) in [
+        (None, 0),
+        (Some(&name), 1),
+        (Some(&ascii), 5),
+        (Some(&other), 69),
+    ] {
+        let mut writer = Writer::new();
+        writer.string(text.map(String::as_str)).unwrap();
+        let passes = |allowed: &usize| {
+            let mut reader = Reader::new(writer.as_slice());
+            reader.set_strings_left(*allowed);
+            reader.skip_nullable_string().is_ok()
+        };
+        assert_eq!((0..100).find(passes), Some(counts));
+    }
+}
+
+#[test]
+fn elements_with_long_arrays_are_encoded_as_they_come() {
+    // Proves that a builder keeps few nested elements for the last step.
+    let mut builder = ArrayBuilder::new(0, 0);
+    let written = [1_000, 1_000, 1_000, 0].map(|nested| {
+        builder.push_with(nested, 7_i32).unwrap();
+        builder.written_bytes()
+    });
+    assert_eq!(written, [0, 0, 12, 16]);
+}
+
+#[test]
 fn tagged_fields_are_entries() {
     // Proves that a struct can't end with more unknown fields than entries are allowed, in the struct itself
     // or within a field.

@@ -127,7 +127,9 @@ pub(super) async fn repeats<T: Ord + Clone>(
 
 /// The items that occur more than once.
 pub(super) async fn duplicates<T: Ord + Clone>(items: impl Iterator<Item = T>) -> BTreeSet<T> {
-    repeats(items).await.1
+    let (seen, twice) = repeats(items).await;
+    Steps::default().free(seen).await;
+    twice
 }
 
 /// The most settings that a request may name for one resource: many times the number that exist.
@@ -151,8 +153,7 @@ pub(super) fn check_settings(count: usize) -> Result<(), Refusal> {
 /// Text from a client, shortened and made safe to print in a message.
 pub(super) fn shown(text: &str) -> String {
     const SHOWN_MAX: usize = 249;
-    let short: String = text.chars().take(SHOWN_MAX).collect();
-    short.escape_default().to_string()
+    text.escape_default().take(SHOWN_MAX).collect()
 }
 
 /// The place of one partition, from the broker ids that a client assigned it to.

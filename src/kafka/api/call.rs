@@ -70,8 +70,11 @@ impl Body {
         let mut reader = Reader::new(self.frame.get(self.start..).unwrap_or_default());
         let entries_max = call.memory.entries_max;
         reader.set_entries_left(entries_max);
+        reader.set_strings_left(call.memory.strings_max());
         let message = M::read(&mut reader, call.version).map_err(|error| match error {
-            DecodeError::TooManyEntries { .. } => call.memory.too_much().into(),
+            DecodeError::TooManyEntries { .. } | DecodeError::TooManyStrings => {
+                call.memory.too_much().into()
+            }
             error => CloseReason::from(error),
         })?;
         Ok((message, entries_max - reader.entries_left()))

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
+use std::rc::Rc;
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::BrokerId;
@@ -87,6 +88,7 @@ pub(crate) async fn describe_configs(
             Ok(configs) => (configs, Ok(())),
             Err(refusal) => (Vec::new(), Err(refusal)),
         };
+        Steps::default().free(keys).await;
         steps.take(configs.len()).await;
         let (error_code, error_message) = told(outcome);
         results.push(DescribeConfigsResult {
@@ -98,6 +100,7 @@ pub(crate) async fn describe_configs(
             configs: configs.into(),
         })?;
     }
+    Steps::default().free(seen).await;
     Ok(DescribeConfigsResponse {
         results: results.finish(),
         ..DescribeConfigsResponse::default()
@@ -536,32 +539,36 @@ pub(crate) async fn list_config_resources(
             ..ListConfigResourcesResponse::default()
         });
     }
-    let mut resources = Vec::new();
+    let mut resources = ArrayBuilder::new(call.version, ListConfigResourcesResponse::FLEXIBLE_FROM);
+    let mut steps = Steps::default();
     // The response lists each type once, in this order, whatever the order of the request.
     for resource_type in ALL.into_iter().filter(|known| asked.contains(known)) {
-        let names: Vec<String> = match resource_type {
+        let names: Vec<Rc<str>> = match resource_type {
             TOPIC => call.broker.image(|image| {
                 let topics = image.topics();
-                topics.map(|topic| topic.name.to_string()).collect()
+                topics.map(|topic| Rc::clone(&topic.name)).collect()
             }),
             BROKER | BROKER_LOGGER => call
                 .routing(|routing| routing.brokers())
                 .iter()
-                .map(|broker| broker.id.0.to_string())
+                .map(|broker| broker.id.0.to_string().into())
                 .collect(),
             GROUP => call.broker.image(|image| {
                 let groups = image.groups_with_configs();
-                groups.map(|(group, _)| group.clone()).collect()
+                groups.map(|(group, _)| group.as_str().into()).collect()
             }),
             _ => Vec::new(),
         };
-        resources.extend(names.into_iter().map(|name| ConfigResource {
-            resource_name: name.into(),
-            resource_type,
-        }));
+        for name in names {
+            steps.next().await;
+            resources.push(ConfigResource {
+                resource_name: name.to_string().into(),
+                resource_type,
+            })?;
+        }
     }
     Ok(ListConfigResourcesResponse {
-        config_resources: resources.into(),
+        config_resources: resources.finish(),
         ..ListConfigResourcesResponse::default()
     })
 }

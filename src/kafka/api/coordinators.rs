@@ -3,9 +3,11 @@
 use std::rc::Rc;
 
 use streambus_proto::error_code::ErrorCode;
+use streambus_proto::messages::Message;
 use streambus_proto::messages::find_coordinator_request::FindCoordinatorRequest;
 use streambus_proto::messages::find_coordinator_response::{Coordinator, FindCoordinatorResponse};
 use streambus_proto::messages::init_producer_id_response::InitProducerIdResponse;
+use streambus_proto::wire::ArrayBuilder;
 
 use super::admin::{Host, draw_topic_id};
 use super::call::Call;
@@ -52,7 +54,8 @@ pub(crate) async fn find_coordinator(
     };
     if call.version >= BATCHED_VERSION {
         let mut steps = Steps::default();
-        let mut coordinators = Vec::with_capacity(request.coordinator_keys.len());
+        let flexible_from = FindCoordinatorResponse::FLEXIBLE_FROM;
+        let mut coordinators = ArrayBuilder::new(call.version, flexible_from);
         for key in &request.coordinator_keys {
             steps.take(STEPS_OF_A_KEY).await;
             let Lookup {
@@ -70,10 +73,10 @@ pub(crate) async fn find_coordinator(
                 error_code,
                 // Kafka sends an empty message if there is no error. Clients do not expect null.
                 error_message: Some(error_message.unwrap_or_default().into()),
-            });
+            })?;
         }
         return Ok(FindCoordinatorResponse {
-            coordinators: coordinators.into(),
+            coordinators: coordinators.finish(),
             ..FindCoordinatorResponse::default()
         });
     }

@@ -26,7 +26,7 @@ use super::dispatch::CloseReason;
 use super::leaders::Leaders;
 use super::request_memory::Steps;
 use super::resolve::{Operation, partition};
-use super::response::{ReplyTo, ResponseError, Slices, pinned_bytes_max};
+use super::response::{ReplyTo, Slices, pinned_bytes_max};
 use crate::kafka::broker::Broker;
 use crate::shard::asks::{AwaitItem, ReadFrom, ReadItem, ReadOutcome};
 use crate::shard::nanos;
@@ -473,7 +473,7 @@ async fn answer(
         steps.next().await;
         for partition in partitions {
             steps.next().await;
-            written.push(partition).map_err(ResponseError::from)?;
+            written.push(partition)?;
         }
         let mut response = FetchableTopicResponse {
             partitions: written.finish(),
@@ -483,7 +483,7 @@ async fn answer(
             TopicRef::Name(name) => response.topic = name.to_string().into(),
             TopicRef::Id(id) => response.topic_id = *id,
         }
-        responses.push(response).map_err(ResponseError::from)?;
+        responses.push_with(response.partitions.len(), response)?;
     }
     let response = FetchResponse {
         node_endpoints: endpoints(&leaders),

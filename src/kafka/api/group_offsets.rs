@@ -7,6 +7,7 @@ use std::iter::from_fn;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
 use streambus_proto::messages::offset_commit_response::OffsetCommitResponseTopic;
+use streambus_proto::messages::offset_delete_response::OffsetDeleteResponseTopic;
 use streambus_proto::messages::offset_fetch_request::{
     OffsetFetchRequestGroup, OffsetFetchRequestTopics,
 };
@@ -22,7 +23,7 @@ use streambus_proto::wire::{Array, ArrayBuilder, Element, EncodeError};
 
 use super::call::Call;
 use super::dispatch::CloseReason;
-use super::groups::{GROUPS_AT_ONCE, ask, part};
+use super::groups::{GROUPS_AT_ONCE, part};
 use super::request_memory::Steps;
 use super::response_room::ResponseRoom;
 use super::together::together;
@@ -75,13 +76,31 @@ pub(crate) async fn offset_delete<'a>(
     call: &Call,
     request: &OffsetDeleteRequest<'a>,
 ) -> Result<OffsetDeleteResponse<'a>, CloseReason> {
-    ask(
-        call,
-        &request.group_id,
-        request,
-        GroupRequest::OffsetDelete(request),
-    )
-    .await
+    let mut answered = WholeTopics::new(
+        call.version,
+        OffsetDeleteResponse::FLEXIBLE_FROM,
+        |topic: &mut OffsetDeleteResponseTopic<'a>| &mut topic.partitions,
+    );
+    let mut steps = Steps::default();
+    for topics in turns(&request.topics, |topic| &mut topic.partitions) {
+        steps.take(A_TURN).await;
+        let group_id = request.group_id.clone();
+        let turn = OffsetDeleteRequest { group_id, topics };
+        let delete = GroupRequest::OffsetDelete(&turn);
+        match part::<OffsetDeleteResponse<'_>>(call, &request.group_id, delete).await {
+            Ok(refused) if refused.error_code != 0 => return Ok(refused),
+            Ok(response) => {
+                for topic in &response.topics {
+                    answered.push(topic)?;
+                }
+            }
+            Err(code) => return call.refuse(request, code, None).await,
+        }
+    }
+    Ok(OffsetDeleteResponse {
+        topics: answered.finish()?,
+        ..OffsetDeleteResponse::default()
+    })
 }
 
 /// `OffsetFetch`.
@@ -110,6 +129,7 @@ pub(crate) async fn offset_fetch<'a>(
         ..OffsetFetchRequestGroup::default()
     };
     let group = asked.once(group).await.expect("the first is no repeat");
+    asked.free().await;
     let flexible_from = OffsetFetchResponse::FLEXIBLE_FROM;
     let mut topics = WholeTopics::new(
         call.version,
@@ -176,6 +196,7 @@ async fn several_groups<'a>(
     } else {
         1
     };
+    asked.free().await;
     for group in together(at_once, groups, &fetch).await {
         asked.steps.next().await;
         answered.push(group?)?;
@@ -199,6 +220,13 @@ struct RepeatFilter<'a> {
 }
 
 impl<'a> RepeatFilter<'a> {
+    /// Forgets everything, in steps.
+    async fn free(&mut self) {
+        let mut steps = Steps::default();
+        steps.free(std::mem::take(&mut self.whole)).await;
+        steps.free(std::mem::take(&mut self.partitions)).await;
+    }
+
     /// Leaves out what was asked for before. `None` if that is the whole group.
     async fn once(
         &mut self,

@@ -19,6 +19,7 @@ use streambus_rules::groups::Answer;
 
 use super::call::Call;
 use super::dispatch::CloseReason;
+use super::request_memory::Steps;
 use super::together::{describe_each, together};
 use crate::coordinators::groups::Client;
 use crate::coordinators::requests::GroupRequest;
@@ -154,9 +155,10 @@ pub(crate) async fn list_groups(
     let listed = with_client(call, async |client| {
         call.broker.groups.list(cores, client, request).await
     });
+    let encoding = (call.version, ListGroupsResponse::FLEXIBLE_FROM);
     Ok(match listed.await {
         Ok(groups) => ListGroupsResponse {
-            groups: groups.into(),
+            groups: Steps::default().array(encoding, groups).await?,
             ..ListGroupsResponse::default()
         },
         Err(code) => ListGroupsResponse {

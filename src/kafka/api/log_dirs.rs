@@ -5,10 +5,12 @@ use std::path::Path;
 use std::rc::Rc;
 
 use streambus_proto::ids::TopicId;
+use streambus_proto::messages::Message;
 use streambus_proto::messages::describe_log_dirs_request::DescribeLogDirsRequest;
 use streambus_proto::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResponse, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
+use streambus_proto::wire::ArrayBuilder;
 use streambus_shards::{CoreId, disk};
 
 use super::call::Call;
@@ -61,7 +63,7 @@ pub(crate) async fn describe_log_dirs(
     let dirs = [data_dir(call).await];
     let shard = &call.broker.shard;
     let find = |id| shard.image(|image| image.topic_by_id(id).cloned());
-    Ok(describe(find, &asked, &dirs).await)
+    describe(call.version, find, &asked, &dirs).await
 }
 
 /// The data directory, with the logs of this broker as the listener shows it.
@@ -93,10 +95,11 @@ async fn data_dir(call: &Call) -> LogDir {
 }
 
 async fn describe(
+    version: i16,
     find: impl Fn(TopicId) -> Option<Rc<Topic>>,
     asked: &PartitionFilter,
     dirs: &[LogDir],
-) -> DescribeLogDirsResponse<'static> {
+) -> Result<DescribeLogDirsResponse<'static>, CloseReason> {
     let is_asked = |topic: &str, partition: i32| {
         asked.as_ref().is_none_or(|asked| {
             asked
@@ -123,25 +126,26 @@ async fn describe(
                 });
             }
         }
-        let topics = topics.into_iter().map(|(name, mut partitions)| {
-            partitions.sort_by_key(|partition| partition.partition_index);
-            DescribeLogDirsTopic {
-                name: name.to_string().into(),
-                partitions: partitions.into(),
-            }
-        });
+        let encoding = (version, DescribeLogDirsResponse::FLEXIBLE_FROM);
+        let mut listed = ArrayBuilder::new(encoding.0, encoding.1);
+        for (name, mut partitions) in topics {
+            partitions.sort_unstable_by_key(|partition| partition.partition_index);
+            let partitions = steps.array(encoding, partitions).await?;
+            let name = name.to_string().into();
+            listed.push_with(partitions.len(), DescribeLogDirsTopic { name, partitions })?;
+        }
         results.push(DescribeLogDirsResult {
             log_dir: dir.path.clone().into(),
-            topics: topics.collect(),
+            topics: listed.finish(),
             total_bytes: signed(dir.total_bytes),
             usable_bytes: signed(dir.usable_bytes),
             ..DescribeLogDirsResult::default()
         });
     }
-    DescribeLogDirsResponse {
+    Ok(DescribeLogDirsResponse {
         results: results.into(),
         ..DescribeLogDirsResponse::default()
-    }
+    })
 }
 
 fn signed(bytes: u64) -> i64 {
@@ -172,7 +176,7 @@ mod tests {
         };
         let answer = answered(async {
             let find = |id| image.topic_by_id(id).cloned();
-            Ok(describe(find, &asked(request).await, &[dir]).await)
+            describe(4, find, &asked(request).await, &[dir]).await
         });
         let result = answer.results.iter().next().expect("one directory");
         assert_eq!(

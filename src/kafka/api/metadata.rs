@@ -27,7 +27,7 @@ use crate::control::Submit;
 use crate::kafka::broker::Broker;
 use crate::kafka::routing::{NO_BROKER, Routing};
 use crate::shard::Shard;
-use streambus_metadata::{Command, Layout, Topic, topic_name};
+use streambus_metadata::{Command, Layout, PartitionPlace, Topic, topic_name};
 
 /// From this version on, an empty list means no topics. Before, it means all.
 const EMPTY_MEANS_NONE_FROM: i16 = 1;
@@ -66,7 +66,7 @@ pub(super) async fn metadata(
                 .shard
                 .image(|image| image.topics().cloned().collect());
             for topic in all {
-                answer.push(told(call, &topic)).await?;
+                answer.push(told(call, &topic).await?).await?;
             }
         }
         Some(asked) => {
@@ -79,11 +79,12 @@ pub(super) async fn metadata(
                     _ => RequestedTopic::Id(topic.topic_id),
                 };
                 if !seen.contains(&asked) {
-                    let topic = one(call, &asked, may_create).await;
+                    let topic = one(call, &asked, may_create).await?;
                     answer.push(topic).await?;
                     seen.insert(asked);
                 }
             }
+            Steps::default().free(seen).await;
         }
     }
     let cluster_authorized_operations = if request.include_cluster_authorized_operations {
@@ -118,8 +119,9 @@ impl Topics {
         if self.with_operations && topic.name.is_some() {
             topic.topic_authorized_operations = TOPIC_OPERATIONS;
         }
-        self.steps.take(1 + topic.partitions.len()).await;
-        Ok(self.written.push(topic)?)
+        let partitions = topic.partitions.len();
+        self.steps.take(1 + partitions).await;
+        Ok(self.written.push_with(partitions, topic)?)
     }
 }
 
@@ -147,10 +149,10 @@ async fn one(
     call: &Call,
     asked: &RequestedTopic<'_>,
     may_create: bool,
-) -> MetadataResponseTopic<'static> {
-    match asked {
+) -> Result<MetadataResponseTopic<'static>, ResponseError> {
+    Ok(match asked {
         RequestedTopic::Id(id) => match call.resolve(Operation::Describe, *id) {
-            Ok(topic) => told(call, &topic),
+            Ok(topic) => told(call, &topic).await?,
             Err(code) => MetadataResponseTopic {
                 error_code: code.into(),
                 topic_id: *id,
@@ -159,7 +161,7 @@ async fn one(
             },
         },
         RequestedTopic::Name(name) => match named(call, name, may_create).await {
-            Ok(topic) => told(call, &topic),
+            Ok(topic) => told(call, &topic).await?,
             Err(code) => MetadataResponseTopic {
                 error_code: code.into(),
                 is_internal: topic_name::is_internal(name),
@@ -167,7 +169,7 @@ async fn one(
                 ..MetadataResponseTopic::default()
             },
         },
-    }
+    })
 }
 
 /// Finds a topic by name, and creates it if it does not exist.
@@ -212,34 +214,39 @@ async fn create(broker: &Broker, name: &str) -> Result<(), ErrorCode> {
 }
 
 /// A topic as clients of this listener see it.
-fn told(call: &Call, topic: &Rc<Topic>) -> MetadataResponseTopic<'static> {
-    let ids = |brokers: Vec<BrokerId>| brokers.iter().map(|broker| broker.0).collect();
-    let partitions = call.routing(|routing| {
-        let places = (0_i32..).zip(&topic.partitions);
-        let partitions = places.map(|(partition_index, place)| {
-            let leader = routing.leader_of(place);
-            let code = if leader == NO_BROKER {
-                ErrorCode::LeaderNotAvailable
-            } else {
-                ErrorCode::None
-            };
-            MetadataResponsePartition {
-                error_code: code.into(),
-                partition_index,
-                leader_id: leader.0,
-                leader_epoch: place.leader_epoch.0,
-                replica_nodes: ids(routing.replicas_of(place)),
-                isr_nodes: ids(routing.in_sync_of(place)),
-                offline_replicas: ids(routing.offline_of(place)),
-            }
-        });
-        partitions.collect()
-    });
-    MetadataResponseTopic {
+async fn told(call: &Call, topic: &Topic) -> Result<MetadataResponseTopic<'static>, ResponseError> {
+    let places = (0_i32..).zip(&topic.partitions);
+    let partitions =
+        places.map(|(index, place)| call.routing(|routing| told_partition(routing, index, place)));
+    let encoding = (call.version, MetadataResponse::FLEXIBLE_FROM);
+    Ok(MetadataResponseTopic {
+        partitions: Steps::default().array(encoding, partitions).await?,
         name: Some(topic.name.to_string().into()),
         topic_id: topic.id,
         is_internal: topic.is_internal(),
-        partitions,
         ..MetadataResponseTopic::default()
+    })
+}
+
+fn told_partition(
+    routing: &impl Routing,
+    partition_index: i32,
+    place: &PartitionPlace,
+) -> MetadataResponsePartition<'static> {
+    let ids = |brokers: Vec<BrokerId>| brokers.iter().map(|broker| broker.0).collect();
+    let leader = routing.leader_of(place);
+    let code = if leader == NO_BROKER {
+        ErrorCode::LeaderNotAvailable
+    } else {
+        ErrorCode::None
+    };
+    MetadataResponsePartition {
+        error_code: code.into(),
+        partition_index,
+        leader_id: leader.0,
+        leader_epoch: place.leader_epoch.0,
+        replica_nodes: ids(routing.replicas_of(place)),
+        isr_nodes: ids(routing.in_sync_of(place)),
+        offline_replicas: ids(routing.offline_of(place)),
     }
 }

@@ -191,7 +191,9 @@ where
 
     fn close_topic(&mut self) -> Result<(), ResponseError> {
         if let Some((name, partitions)) = self.open.take() {
-            self.topics.push((self.topic)(name, partitions.finish()))?;
+            let partitions = partitions.finish();
+            self.topics
+                .push_with(partitions.len(), (self.topic)(name, partitions))?;
         }
         Ok(())
     }

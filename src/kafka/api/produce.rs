@@ -313,11 +313,14 @@ async fn response(
                 },
             })?;
         }
-        responses.push(TopicProduceResponse {
-            name: topic.name.into(),
-            topic_id: topic.id,
-            partition_responses: partitions.finish(),
-        })?;
+        responses.push_with(
+            topic.partitions.len(),
+            TopicProduceResponse {
+                name: topic.name.into(),
+                topic_id: topic.id,
+                partition_responses: partitions.finish(),
+            },
+        )?;
     }
     let addresses = leaders.addresses().into_iter();
     let endpoints = addresses.map(|broker| NodeEndpoint {

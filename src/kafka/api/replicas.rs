@@ -21,9 +21,9 @@ use streambus_proto::messages::list_partition_reassignments_response::{
 };
 use streambus_proto::messages::{
     AlterPartitionReassignmentsRequest, AlterReplicaLogDirsRequest, ElectLeadersRequest,
-    ListPartitionReassignmentsRequest,
+    ListPartitionReassignmentsRequest, Message,
 };
-use streambus_proto::wire::Array;
+use streambus_proto::wire::{Array, ArrayBuilder};
 
 use super::admin::{self, Host, shown};
 use super::call::Call;
@@ -60,7 +60,18 @@ pub(crate) async fn elect_leaders<'a>(
         _ => None,
     };
     let mut steps = Steps::default();
-    let mut results = Vec::new();
+    let encoding = (call.version, ElectLeadersResponse::FLEXIBLE_FROM);
+    let mut results = ArrayBuilder::new(encoding.0, encoding.1);
+    let mut add = |topic: String, partition_result: Array<'a, PartitionResult<'a>>| {
+        let (topic, nested) = (topic.into(), partition_result.len());
+        results.push_with(
+            nested,
+            ReplicaElectionResult {
+                topic,
+                partition_result,
+            },
+        )
+    };
     match (&request.topic_partitions, election) {
         (Some(topics), _) => {
             for topic in topics {
@@ -75,39 +86,35 @@ pub(crate) async fn elect_leaders<'a>(
                     };
                     election_result(index, outcome)
                 });
-                results.push(ReplicaElectionResult {
-                    partition_result: elected.await.into(),
-                    topic: name.into(),
-                });
+                let elected = steps.array(encoding, elected.await).await?;
+                add(name, elected)?;
             }
         }
         // No list means all partitions. Kafka then returns only those that need an election.
         (None, Some(election)) => {
-            for (topic, indexes) in call.broker.image(|image| in_need(image, election)) {
-                steps.take(1 + indexes.len()).await;
+            let all: Vec<_> = call.broker.image(|image| image.topics().cloned().collect());
+            for found in all {
+                let indexes = call.broker.image(|image| in_need(image, &found, election));
+                steps.take(1 + found.partitions.len()).await;
+                let topic = found.name.to_string();
                 let elected = together(AT_ONCE, indexes, async |index| {
                     election_result(index, elect(call, &topic, index, election).await)
                 });
-                results.push(ReplicaElectionResult {
-                    partition_result: elected.await.into(),
-                    topic: topic.into(),
-                });
+                let elected = steps.array(encoding, elected.await).await?;
+                add(topic, elected)?;
             }
         }
         (None, None) => {}
     }
-    let asks_for_none = request
-        .topic_partitions
-        .as_ref()
-        .is_some_and(Array::is_empty);
-    let code = if election.is_some() || asks_for_none {
+    let asked = request.topic_partitions.as_ref();
+    let code = if election.is_some() || asked.is_some_and(Array::is_empty) {
         ErrorCode::None
     } else {
         ErrorCode::InvalidRequest
     };
     Ok(ElectLeadersResponse {
         error_code: code.into(),
-        replica_election_results: results.into(),
+        replica_election_results: results.finish(),
         ..ElectLeadersResponse::default()
     })
 }
@@ -121,21 +128,15 @@ fn election_result(partition_id: i32, outcome: Result<(), Refusal>) -> Partition
     }
 }
 
-/// All topics, each with the partitions that such an election could help.
-fn in_need(image: &NodeView, election: Election) -> Vec<(String, Vec<i32>)> {
+/// The partitions of a topic that such an election could help.
+fn in_need(image: &NodeView, topic: &Topic, election: Election) -> Vec<i32> {
     let needs = |place: &PartitionPlace| match election {
         Election::Preferred => place.replicas.first().map(|copy| copy.node) != Some(place.leader),
         Election::Unclean => !image.is_led(place),
     };
-    let topics = image.topics().map(|topic| {
-        let places = (0_i32..).zip(&topic.partitions);
-        let found = places.filter(|(_, place)| needs(place));
-        (
-            topic.name.to_string(),
-            found.map(|(index, _)| index).collect(),
-        )
-    });
-    topics.collect()
+    let places = (0_i32..).zip(&topic.partitions);
+    let found = places.filter(|(_, place)| needs(place));
+    found.map(|(index, _)| index).collect()
 }
 
 async fn elect(
@@ -215,14 +216,22 @@ pub(crate) async fn list_partition_reassignments(
                 removing_replicas: on(&moving.removing().collect::<Vec<_>>()),
             });
     }
-    let topics = topics.into_iter();
-    let topics = topics.map(|(name, partitions)| OngoingTopicReassignment {
-        name: name.into(),
-        partitions: partitions.into(),
-    });
+    let encoding = (
+        call.version,
+        ListPartitionReassignmentsResponse::FLEXIBLE_FROM,
+    );
+    let mut listed = ArrayBuilder::new(encoding.0, encoding.1);
+    for (name, partitions) in topics {
+        let partitions = steps.array(encoding, partitions).await?;
+        let name = name.into();
+        listed.push_with(
+            partitions.len(),
+            OngoingTopicReassignment { name, partitions },
+        )?;
+    }
     Ok(ListPartitionReassignmentsResponse {
         error_message: None,
-        topics: topics.collect(),
+        topics: listed.finish(),
         ..ListPartitionReassignmentsResponse::default()
     })
 }
@@ -238,7 +247,11 @@ pub(crate) async fn alter_partition_reassignments<'a>(
     }
     let may_resize = request.allow_replication_factor_change;
     let mut steps = Steps::default();
-    let mut responses = Vec::with_capacity(request.topics.len());
+    let encoding = (
+        call.version,
+        AlterPartitionReassignmentsResponse::FLEXIBLE_FROM,
+    );
+    let mut responses = ArrayBuilder::new(encoding.0, encoding.1);
     for topic in &request.topics {
         steps.next().await;
         let name = topic.name.into_owned();
@@ -254,15 +267,17 @@ pub(crate) async fn alter_partition_reassignments<'a>(
                     .map(Into::into),
             }
         });
-        responses.push(ReassignableTopicResponse {
-            partitions: partitions.await.into(),
-            name: name.into(),
-        });
+        let partitions = steps.array(encoding, partitions.await).await?;
+        let name = name.into();
+        responses.push_with(
+            partitions.len(),
+            ReassignableTopicResponse { name, partitions },
+        )?;
     }
     Ok(AlterPartitionReassignmentsResponse {
         allow_replication_factor_change: may_resize,
         error_message: None,
-        responses: responses.into(),
+        responses: responses.finish(),
         ..AlterPartitionReassignmentsResponse::default()
     })
 }
@@ -321,7 +336,7 @@ pub(crate) async fn alter_replica_log_dirs(
     request: &AlterReplicaLogDirsRequest<'_>,
 ) -> Result<AlterReplicaLogDirsResponse<'static>, CloseReason> {
     let mut steps = Steps::default();
-    let mut results = Vec::new();
+    let mut results = ArrayBuilder::new(call.version, AlterReplicaLogDirsResponse::FLEXIBLE_FROM);
     for dir in &request.dirs {
         steps.next().await;
         let known_dir = dir.path == call.broker.config().data.dir;
@@ -344,14 +359,17 @@ pub(crate) async fn alter_replica_log_dirs(
                     error_code: code.into(),
                 });
             }
-            results.push(AlterReplicaLogDirTopicResult {
-                partitions: partitions.into(),
-                topic_name: name.into(),
-            });
+            results.push_with(
+                partitions.len(),
+                AlterReplicaLogDirTopicResult {
+                    partitions: partitions.into(),
+                    topic_name: name.into(),
+                },
+            )?;
         }
     }
     Ok(AlterReplicaLogDirsResponse {
-        results: results.into(),
+        results: results.finish(),
         ..AlterReplicaLogDirsResponse::default()
     })
 }

@@ -7,6 +7,7 @@
 //! of APIs says what an entry of each API costs.
 
 use streambus_proto::api::ApiKey;
+use streambus_proto::wire::{Array, ArrayBuilder, Element, EncodeError};
 
 use super::table::Row;
 use crate::shard::LongWork;
@@ -16,8 +17,10 @@ const ENTRIES_PER_STEP: usize = 256;
 /// Entries that take about 0.2 ms to decode.
 const ENTRIES_OF_LONG_STEP: usize = 16_384;
 /// A request is decoded in one step. So it may have one entry for each so many bytes of the limit,
-/// however little memory its entries take: by default 262,144, which take about 2.5 ms.
+/// however little memory its entries take: by default 262,144, which take about 2 ms.
 const LIMIT_BYTES_PER_ENTRY: usize = 192;
+/// The same for the strings of its entries, which take longer: by default 65,536.
+const LIMIT_BYTES_PER_STRING: usize = 768;
 
 /// How many copies of a request's text exist at most: in the request's structs, in the response's
 /// structs, and in the encoded response.
@@ -28,7 +31,8 @@ const COPIES: usize = 3;
 #[error(
     "a {name} request of {body_bytes} bytes would take more memory than \
      limits.request_memory_bytes_max={bytes_max}, at {COPIES} times its bytes and {entry_bytes} bytes for each \
-     entry of its arrays: split it, or raise the setting"
+     entry of its arrays, or it has more strings than one for each {LIMIT_BYTES_PER_STRING} bytes of this limit: \
+     split it, or raise the setting"
 )]
 pub(crate) struct TooMuch {
     name: &'static str,
@@ -75,6 +79,11 @@ impl RequestMemory {
         let fitting = left.ok_or_else(|| memory.too_much())? / row.entry_bytes;
         memory.entries_max = fitting.min(bytes_max / LIMIT_BYTES_PER_ENTRY);
         Ok(memory)
+    }
+
+    /// The most strings that the request's entries may have.
+    pub(crate) fn strings_max(&self) -> usize {
+        self.bytes_max / LIMIT_BYTES_PER_STRING
     }
 
     /// Adds text of a produce request that is copied while its partitions are sorted.
@@ -129,6 +138,27 @@ impl Steps {
     #[inline]
     pub(crate) async fn next(&mut self) {
         self.take(1).await;
+    }
+
+    /// Builds an array of a response, given its version and its first flexible version.
+    pub(crate) async fn array<'a, T: Element<'a>>(
+        &mut self,
+        (version, flexible_from): (i16, i16),
+        elements: impl IntoIterator<Item = T>,
+    ) -> Result<Array<'a, T>, EncodeError> {
+        let mut array = ArrayBuilder::new(version, flexible_from);
+        for element in elements {
+            self.next().await;
+            array.push(element)?;
+        }
+        Ok(array.finish())
+    }
+
+    /// Drops a collection. Freeing 60,000 entries of a tree at once takes milliseconds.
+    pub(crate) async fn free(&mut self, entries: impl IntoIterator) {
+        for _ in entries {
+            self.next().await;
+        }
     }
 
     /// Call before work that takes as long as `entries` entries.
@@ -190,5 +220,7 @@ mod tests {
         assert!(entries(ApiKey::ListOffsets, partitions * 24) > partitions + limits.topics_max);
         assert!(entries(ApiKey::Fetch, 3 << 20) > limits.fetch_session_partitions_max);
         assert!(entries(ApiKey::Metadata, limits.topics_max * 24) > limits.topics_max);
+        let memory = RequestMemory::new(row(ApiKey::Fetch), 0, limits.request_memory_bytes_max);
+        assert!(memory.unwrap().strings_max() > limits.topics_max);
     }
 }

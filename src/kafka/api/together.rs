@@ -83,6 +83,7 @@ async fn without_repeats<'a>(names: impl IntoIterator<Item = Cow<'a, str>>) -> V
             kept.push(name);
         }
     }
+    Steps::default().free(seen).await;
     kept
 }
 

@@ -79,9 +79,9 @@ pub(crate) async fn create_topics(
     }
     let decisions = if request.validate_only {
         let mut decisions = Vec::with_capacity(commands.len());
-        for command in &commands {
+        for command in commands {
             steps.take(STEPS_OF_A_COMMAND).await;
-            let decision = host.image(|image| image.judge(command));
+            let decision = host.image(|image| image.judge(&command));
             decisions.push(decision.map(std::sync::Arc::new));
         }
         decisions

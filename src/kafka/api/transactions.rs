@@ -225,10 +225,13 @@ async fn add_partitions(
                 partition_error_code,
             })?;
         }
-        topics.push(AddPartitionsToTxnTopicResult {
-            results_by_partition: results.finish(),
-            name: topic.name.into_owned().into(),
-        })?;
+        topics.push_with(
+            topic.partitions.len(),
+            AddPartitionsToTxnTopicResult {
+                results_by_partition: results.finish(),
+                name: topic.name.into_owned().into(),
+            },
+        )?;
     }
     Ok(topics.finish())
 }
@@ -428,10 +431,13 @@ async fn write_marker(
                 error_code: code_of(outcome),
             })?;
         }
-        topics.push(WritableTxnMarkerTopicResult {
-            partitions: partitions.finish(),
-            name: topic.name.into_owned().into(),
-        })?;
+        topics.push_with(
+            topic.partition_indexes.len(),
+            WritableTxnMarkerTopicResult {
+                partitions: partitions.finish(),
+                name: topic.name.into_owned().into(),
+            },
+        )?;
     }
     Ok(WritableTxnMarkerResult {
         producer_id: marker.producer_id,
@@ -500,13 +506,17 @@ pub(crate) async fn list_transactions(
     call: &Call,
     request: &ListTransactionsRequest<'_>,
 ) -> Result<ListTransactionsResponse<'static>, CloseReason> {
-    let (mut states, mut unknown) = (Vec::new(), Vec::new());
+    let flexible_from = ListTransactionsResponse::FLEXIBLE_FROM;
+    let (mut states, mut unknown) = (Vec::new(), ArrayBuilder::new(call.version, flexible_from));
+    let mut steps = Steps::default();
     for name in &request.state_filters {
+        steps.next().await;
         match TransactionState::from_name(&name) {
             Some(state) => states.push(state),
-            None => unknown.push(name.into_owned().into()),
+            None => unknown.push(Cow::Owned(name.into_owned()))?,
         }
     }
+    let unknown = unknown.finish();
     let refused = |code: ErrorCode| ListTransactionsResponse {
         error_code: code.into(),
         ..ListTransactionsResponse::default()
@@ -535,14 +545,18 @@ pub(crate) async fn list_transactions(
         Ok(listed) => listed,
         Err(code) => return Ok(refused(code)),
     };
-    let states = listed.into_iter().map(|one| ListedTransaction {
-        transactional_id: String::from(one.transactional_id).into(),
-        producer_id: one.producer_id.0,
-        transaction_state: one.state.name().into(),
-    });
+    let mut states = ArrayBuilder::new(call.version, flexible_from);
+    for one in listed {
+        steps.next().await;
+        states.push(ListedTransaction {
+            transactional_id: String::from(one.transactional_id).into(),
+            producer_id: one.producer_id.0,
+            transaction_state: one.state.name().into(),
+        })?;
+    }
     Ok(ListTransactionsResponse {
-        unknown_state_filters: unknown.into(),
-        transaction_states: states.collect(),
+        unknown_state_filters: unknown,
+        transaction_states: states.finish(),
         ..ListTransactionsResponse::default()
     })
 }

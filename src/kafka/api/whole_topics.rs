@@ -50,7 +50,9 @@ impl<'a, T: Element<'a> + PartialEq, P: Element<'a>> WholeTopics<'a, T, P> {
         let Some((mut topic, partitions)) = self.last.take() else {
             return Ok(());
         };
-        *(self.partitions)(&mut topic) = partitions.finish();
-        self.topics.push(topic)
+        let partitions = partitions.finish();
+        let nested = partitions.len();
+        *(self.partitions)(&mut topic) = partitions;
+        self.topics.push_with(nested, topic)
     }
 }

@@ -2,11 +2,10 @@
 
 use std::rc::Rc;
 
-use streambus_shards::yield_if_needed;
 use streambus_storage::PartitionKey;
 
 use super::Ask;
-use crate::shard::Shard;
+use crate::shard::{LongWork, Shard};
 
 /// Asks for the sizes of all partitions.
 #[derive(Debug, Clone, Copy)]
@@ -27,6 +26,7 @@ impl Ask for PartitionSizes {
     async fn run(self, shard: Rc<Shard>) -> Vec<PartitionSize> {
         let keys = shard.partitions.keys();
         let mut sizes = Vec::with_capacity(keys.len());
+        let mut work = LongWork::default();
         for key in keys {
             let size_bytes = shard
                 .partitions
@@ -36,7 +36,7 @@ impl Ask for PartitionSizes {
                 key,
                 size_bytes: bytes.unwrap_or(0),
             }));
-            yield_if_needed().await;
+            work.yield_if_needed().await;
         }
         sizes
     }
