@@ -81,12 +81,25 @@ pub fn raise_open_files() -> u64 {
 /// The CPU time that the calling thread has used.
 #[cfg(any(test, feature = "sim"))]
 pub fn thread_cpu_time() -> std::time::Duration {
+    time_of(libc::CLOCK_THREAD_CPUTIME_ID)
+}
+
+/// The same, as counted by the kernel's timer ticks, which are up to 10 ms apart. It includes the
+/// kernel's work for the thread.
+#[cfg(any(test, feature = "sim"))]
+pub(crate) fn thread_tick_time() -> std::time::Duration {
+    // `MAKE_THREAD_CPUCLOCK(0, CPUCLOCK_PROF)` of Linux.
+    time_of((!0 << 3) | 4)
+}
+
+#[cfg(any(test, feature = "sim"))]
+fn time_of(clock: libc::clockid_t) -> std::time::Duration {
     let mut time = libc::timespec {
         tv_sec: 0,
         tv_nsec: 0,
     };
     // SAFETY: `time` is valid to write to. It stays zero if the call fails.
-    unsafe { libc::clock_gettime(libc::CLOCK_THREAD_CPUTIME_ID, &raw mut time) };
+    unsafe { libc::clock_gettime(clock, &raw mut time) };
     let seconds = u64::try_from(time.tv_sec).unwrap_or(0);
     std::time::Duration::new(seconds, u32::try_from(time.tv_nsec).unwrap_or(0))
 }
