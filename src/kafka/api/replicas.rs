@@ -178,9 +178,12 @@ pub(crate) async fn list_partition_reassignments(
     if let Some(topics) = &request.topics {
         let asked = asked.insert(BTreeMap::new());
         for topic in topics {
-            steps.take(1 + topic.partition_indexes.len()).await;
+            steps.next().await;
             let indexes: &mut BTreeSet<i32> = asked.entry(topic.name.into_owned()).or_default();
-            indexes.extend(topic.partition_indexes.iter());
+            for index in &topic.partition_indexes {
+                steps.next().await;
+                indexes.insert(index);
+            }
         }
     }
     let is_asked = |topic: &str, index| {
