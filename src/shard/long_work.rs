@@ -12,6 +12,8 @@ use streambus_shards::{Instant, look_for_work, now, sleep, yield_if_needed, yiel
 const PAUSE_EVERY: Duration = Duration::from_micros(750);
 /// Long enough that the timer is not due before the core looks for events.
 const PAUSE: Duration = Duration::from_micros(20);
+/// Work that is shorter than this is not interrupted within a step.
+const SHORT: Duration = Duration::from_micros(250);
 /// The turns of tasks that a short request takes from its socket to its response.
 const TURNS_OF_A_REQUEST: usize = 3;
 
@@ -30,6 +32,8 @@ async fn serve_others() {
 pub(crate) struct LongWork {
     /// The end of the first step, or of the last pause.
     since: Option<Instant>,
+    /// The first call of [`LongWork::serve_arrivals`].
+    began: Option<Instant>,
 }
 
 impl LongWork {
@@ -44,6 +48,13 @@ impl LongWork {
     pub(crate) async fn yield_if_needed(&mut self) {
         yield_if_needed().await;
         self.pause_if_due().await;
+    }
+
+    /// For the middle of a step that may take long. Yields only if something has arrived.
+    pub(crate) async fn serve_arrivals(&mut self) {
+        if self.began.get_or_insert_with(now).elapsed() >= SHORT {
+            serve_others().await;
+        }
     }
 
     async fn pause_if_due(&mut self) {

@@ -14,6 +14,8 @@ use crate::shard::LongWork;
 
 /// Entries that a handler processes before other tasks of its core run: about 100 µs.
 const ENTRIES_PER_STEP: usize = 256;
+/// Entries between two looks at the clock. Some entries take twenty times as long as others.
+const ENTRIES_PER_LOOK: usize = 32;
 /// Entries that take about 0.2 ms to decode.
 const ENTRIES_OF_LONG_STEP: usize = 16_384;
 /// A request is decoded in one step. So it may have one entry for each so many bytes of the limit,
@@ -170,6 +172,8 @@ impl Steps {
         } else if self.taken > ENTRIES_PER_STEP {
             self.taken = 0;
             self.work.yield_now().await;
+        } else if self.taken % ENTRIES_PER_LOOK < entries {
+            self.work.serve_arrivals().await;
         }
     }
 }
