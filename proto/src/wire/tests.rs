@@ -191,7 +191,8 @@ fn entries_of_all_levels_are_counted_before_they_are_walked() {
 
 #[test]
 fn strings_of_arrays_have_a_bound_of_their_own() {
-    // Proves that exactly the allowed number passes, and that entries without a string do not count.
+    // Proves that exactly the allowed number passes, and that entries without a string do not
+    // count.
     let bytes = fetch_of(3, 5);
     for (allowed, expected) in [(3, Ok(3)), (2, Err(DecodeError::TooManyStrings))] {
         let mut reader = Reader::new(&bytes);

@@ -304,7 +304,8 @@ mod tests {
 
     #[test]
     fn large_memory_goes_back() {
-        // Proves that a mapping is gone after a while, once on a core with a ring and once on one without.
+        // Proves that a mapping is gone after a while, once on a core with a ring and once on one
+        // without.
         use std::os::unix::fs::FileExt;
         const MARK: [u8; 12] = *b"large memory";
         let outcome = run_alone(async {

@@ -1,4 +1,5 @@
-//! Requests that are long work although they have few entries: their strings or their answers are long.
+//! Requests that are long work although they have few entries: their strings or their answers are
+//! long.
 
 use streambus_client::request::{Request, encode};
 use streambus_proto::messages::alter_partition_reassignments_request::{
@@ -14,7 +15,8 @@ use streambus_proto::messages::{
 use super::{TRIES_MAX, stall_max, stall_of, start};
 use crate::process::{Broker, other_binary};
 
-/// Sends a request, and checks how long it keeps a core from other work. Returns the size of its answer.
+/// Sends a request, and checks how long it keeps a core from other work. Returns the size of its
+/// answer.
 fn in_short_steps<R: Request>(broker: &Broker, request: &R, version: i16) -> Option<usize> {
     let frame = encode(request, version, 1, "test").unwrap().bytes;
     let (answer_bytes, mut stall) = stall_of(broker, &frame);
@@ -50,7 +52,8 @@ fn answers_about_many_partitions_are_built_in_steps() {
 
 #[test]
 fn long_names_do_not_make_long_steps() {
-    // Proves that a name is not repeated at length for each partition, and that long names are refused unread.
+    // Proves that a name is not repeated at length for each partition, and that long names are
+    // refused unread.
     let home = tempfile::tempdir().unwrap();
     let (broker, _) = start(home.path());
     let name = "\u{1f600}".repeat(249);
