@@ -125,6 +125,7 @@ impl Groups {
             })
         };
         let outcome = self.turn(id, context, |entry, turn| {
+            entry.end_overdue(turn);
             if entry.group.has_members() {
                 turn.answer(caller.ticket, answer(ErrorCode::NonEmptyGroup));
                 return;

@@ -109,6 +109,14 @@ struct Entry {
 }
 
 impl Entry {
+    /// Removes the members whose sessions have ended. Called before a request that members would
+    /// block, because a busy core may handle that request before the group's alarm.
+    fn end_overdue(&mut self, turn: &mut Turn<'_>) {
+        if self.wake.is_some_and(|wake| wake <= turn.context.now) {
+            self.group.elapsed(turn);
+        }
+    }
+
     /// Updates the total memory of all groups after this one has changed.
     fn count_bytes(&mut self, total: &mut MemoryShare) {
         // The id is also in the map of groups and in an alarm, but those share it.
@@ -322,6 +330,7 @@ impl Groups {
             own_settings: self.own_settings.get(id).copied().unwrap_or_default(),
             context,
             is_full,
+            is_transactional: false,
             outcome: &mut outcome,
             wake: None,
             is_deleted: false,
@@ -330,7 +339,9 @@ impl Groups {
             entry.group.loaded(&mut turn);
         }
         act(entry, &mut turn);
-        entry.group.settle(&mut turn);
+        if !turn.is_transactional {
+            entry.group.settle(&mut turn);
+        }
         self.consumer_members += entry.group.consumer_members();
         let Turn {
             wake, is_deleted, ..

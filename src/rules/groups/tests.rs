@@ -8,6 +8,7 @@ mod cost;
 mod expiry;
 mod full;
 mod limits;
+mod log;
 mod members;
 mod migration;
 mod model;

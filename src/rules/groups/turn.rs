@@ -47,6 +47,9 @@ pub(crate) struct Turn<'a> {
     pub(crate) context: &'a Context<'a>,
     /// Whether the group may take no more memory than it does.
     pub(crate) is_full: bool,
+    /// Whether the event's records are part of a producer's transaction. Then it writes only
+    /// offsets, because compaction removes the records of an aborted transaction.
+    pub(crate) is_transactional: bool,
     pub(crate) outcome: &'a mut Outcome,
     /// The earliest time at which the group asked to be woken.
     pub(crate) wake: Option<Duration>,

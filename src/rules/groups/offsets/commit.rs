@@ -307,11 +307,21 @@ impl Groups {
             let stored = commit.store(context, |_, _| committer.no_room());
             return self.answer(caller.ticket, answer(stored));
         }
+        if committer.is_transactional && self.by_id.get(id).is_some_and(|entry| entry.is_replayed) {
+            // The group's first event may write records of the group, which an abort must not
+            // remove. Its alarm is due, so the client's next try succeeds.
+            let stored = commit.store(context, |_, _| ErrorCode::CoordinatorLoadInProgress);
+            return self.answer(caller.ticket, answer(stored));
+        }
         if is_new {
             self.insert(id, Group::Classic(ClassicGroup::new(context.now_ms)));
         }
         let outcome = self.turn(id, context, |entry, turn| {
             turn.is_full |= entry.offsets.len() * id.len() >= REPEATED_ID_BYTES_MAX;
+            turn.is_transactional = committer.is_transactional;
+            if committer.generation < 0 && !committer.is_transactional {
+                entry.end_overdue(turn);
+            }
             let allowed = entry.group.check_commit(committer, &known, turn);
             let stored = commit.store(context, |topic, asked| match allowed {
                 Ok(()) => commit.store_one(topic, asked, &mut entry.offsets, turn),

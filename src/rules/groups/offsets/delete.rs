@@ -30,6 +30,7 @@ impl Groups {
             return self.answer(caller.ticket, refused(ErrorCode::InvalidGroupId));
         }
         let outcome = self.turn(id, context, |entry, turn| {
+            entry.end_overdue(turn);
             if let Err(error) = entry.group.check_delete_offsets() {
                 turn.answer(caller.ticket, refused(error));
                 return;

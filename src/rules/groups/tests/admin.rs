@@ -1,5 +1,7 @@
 //! What administrators ask of groups, and what they set.
 
+use std::time::Duration;
+
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::messages::describe_groups_response::DescribedGroup;
 use streambus_proto::messages::offset_fetch_request::OffsetFetchRequestGroup;
@@ -217,6 +219,63 @@ fn delete_offsets(stage: &mut Stage, group: &'static str, topic: &str) -> Vec<Er
         errors.extend(partitions.map(|partition| ErrorCode::from_i16(partition.error_code)));
     }
     errors
+}
+
+#[test]
+fn a_member_whose_session_has_ended_blocks_no_administrator() {
+    // Proves that the answer does not depend on whether the alarm or the request comes first.
+    let classic = |stage: &mut Stage| {
+        let connect = Joining {
+            protocol_type: "connect",
+            ..Joining::default()
+        };
+        let (member, ticket) = enter(stage, connect);
+        stage.pass(3_000);
+        stage.joined(ticket);
+        stage.sync(&member, 1, &[]);
+    };
+    let consumer = |stage: &mut Stage| {
+        stage.accepted(Beat::joining("m", &["topic"]));
+    };
+    let members: [(fn(&mut Stage), u64); 2] = [(classic, 10_000), (consumer, 45_000)];
+    let requests: [fn(&mut Stage) -> bool; 3] = [
+        |stage| delete(stage, "group") == ErrorCode::None,
+        |stage| delete_offsets(stage, "group", "topic").get(1) == Some(&ErrorCode::None),
+        |stage| stage.commit(Commit::default()) == [ErrorCode::None],
+    ];
+    for (join, session_ms) in members {
+        for (index, is_accepted) in requests.iter().enumerate() {
+            let mut stage = stage();
+            join(&mut stage);
+            stage.pass(session_ms - 1);
+            assert!(!is_accepted(&mut stage), "request {index}, {session_ms} ms");
+            stage.now += Duration::from_millis(1);
+            assert!(is_accepted(&mut stage), "request {index}, {session_ms} ms");
+            // The alarm follows, and the log has no member either.
+            stage.pass(0);
+            stage.restart(GroupSettings::default());
+            stage.pass(0);
+            let live = list(&stage, &[], &[]);
+            assert!(live.iter().all(|line| line.contains("Empty")), "{live:?}");
+        }
+    }
+}
+
+#[test]
+fn a_transaction_contains_no_record_of_the_group_itself() {
+    // The stage panics at such a record: after an abort, compaction would remove it.
+    let commit = |stage: &mut Stage| stage.commit_in_transaction(1, ("", -1), ("topic", 1, 20));
+    let mut stage = stage();
+    stage.accepted(Beat::joining("m", &["topic", "late"]));
+    // A new coordinator finds that the group needs a new assignment.
+    stage.create_topic("late", 2, 1);
+    stage.restart(GroupSettings::default());
+    assert_eq!(commit(&mut stage), ErrorCode::CoordinatorLoadInProgress);
+    stage.pass(0);
+    assert_eq!(commit(&mut stage), ErrorCode::None);
+    // The session has ended, and the alarm is late.
+    stage.now += Duration::from_mins(1);
+    assert_eq!(commit(&mut stage), ErrorCode::None);
 }
 
 #[test]

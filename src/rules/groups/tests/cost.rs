@@ -8,7 +8,8 @@ use streambus_proto::messages::{ConsumerGroupHeartbeatRequest, HeartbeatRequest}
 
 use super::beat::Beat;
 use super::classic::settled;
-use super::stage::{Commit, Logged, Stage};
+use super::log::Logged;
+use super::stage::{Commit, Stage};
 use crate::groups::{Caller, Context, GroupSettings, Groups, Ticket};
 
 /// What a group of five members with a hundred offsets may take.

@@ -117,6 +117,24 @@ fn a_static_member_may_be_away_during_a_rebalance() {
 }
 
 #[test]
+fn a_dynamic_member_that_only_sends_heartbeats_is_removed_at_the_rebalance_timeout() {
+    let mut stage = stage();
+    let (ids, generation) = settled(&mut stage, 1);
+    let (newcomer, ticket) = enter(&mut stage, Joining::default());
+    for _ in 0..7 {
+        assert!(stage.answer(ticket).is_none(), "the first has not joined");
+        let error = stage.heartbeat(&ids[0], generation, None);
+        assert_eq!(error, ErrorCode::RebalanceInProgress);
+        stage.pass(9_000);
+    }
+    let response = stage.joined(ticket);
+    assert_eq!(*response.leader, *newcomer);
+    assert_eq!(names(&response).len(), 1);
+    let error = stage.heartbeat(&ids[0], generation, None);
+    assert_eq!(error, ErrorCode::UnknownMemberId);
+}
+
+#[test]
 fn members_that_never_ask_for_their_assignment_are_removed() {
     // Proves that the leader is one of them: a group whose leader hangs goes on with another one.
     let mut stage = stage();

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::time::Duration;
 
+use streambus_proto::coordinators::GroupRecord;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{ProducerId, TopicId};
 use streambus_proto::messages::join_group_request::JoinGroupRequestProtocol;
@@ -24,6 +25,7 @@ use streambus_proto::messages::{
     OffsetCommitRequest, SyncGroupRequest, SyncGroupResponse, TxnOffsetCommitRequest,
 };
 
+use super::log::{self, Logged};
 use crate::groups::{
     Answer, Caller, Context, GroupSettings, Groups, Outcome, Ticket, Topic, Topics,
 };
@@ -98,20 +100,6 @@ pub(crate) struct Stage {
     pub(crate) log: Vec<Logged>,
 }
 
-/// What a driver appends.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Logged {
-    Record {
-        producer: Option<ProducerId>,
-        key: Vec<u8>,
-        value: Option<Vec<u8>>,
-    },
-    Marker {
-        producer: ProducerId,
-        is_committed: bool,
-    },
-}
-
 /// The wall clock when monotonic time is 0.
 const START_MS: i64 = 1_000_000;
 
@@ -157,6 +145,11 @@ impl Stage {
 
     fn take_in(&mut self, outcome: Outcome) {
         let producer = outcome.transaction.map(|(producer, _)| producer);
+        for (key, value) in outcome.records.iter().filter(|_| producer.is_some()) {
+            let record = GroupRecord::decode(key, value).unwrap();
+            let is_offset = matches!(record, Some(GroupRecord::OffsetCommit(..)));
+            assert!(is_offset, "an abort would remove {record:?}");
+        }
         let records = outcome.records.iter();
         self.log.extend(records.map(|(key, value)| Logged::Record {
             producer,
@@ -327,27 +320,11 @@ impl Stage {
         tickets.collect()
     }
 
-    /// The coordinator starts again, from the log alone.
+    /// The coordinator starts again, from the log alone. Checks that a compacted log would give
+    /// the same groups.
     pub(crate) fn restart(&mut self, settings: GroupSettings) {
-        self.groups = Groups::new(settings);
-        for logged in &self.log {
-            match logged {
-                Logged::Record {
-                    producer,
-                    key,
-                    value,
-                } => {
-                    let replayed = self.groups.replay(*producer, key, value.as_deref());
-                    replayed.unwrap();
-                }
-                Logged::Marker {
-                    producer,
-                    is_committed,
-                } => {
-                    drop(self.groups.replay_marker(*producer, *is_committed));
-                }
-            }
-        }
+        log::check_compaction(&self.log, &self.topics);
+        self.groups = log::replay(&self.log, settings);
     }
 
     /// Makes a topic whose id is its place among them.
