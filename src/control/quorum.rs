@@ -246,7 +246,7 @@ impl Quorum {
             let state = QuorumState {
                 controller: self.office.own().node,
                 term: raft.term,
-                log_ends: leading.image.voters().iter().filter_map(log_end).collect(),
+                log_ends: leading.image.members().filter_map(log_end).collect(),
             };
             for (node, grant) in leading.confirmed(u64::from_le_bytes(*round)) {
                 self.office.grant(node, grant, &state);

@@ -26,7 +26,7 @@ pub struct QuorumState {
     pub controller: NodeId,
     /// Its term.
     pub term: u64,
-    /// The last entry that each voter has.
+    /// The last entry that each voter and observer has.
     pub log_ends: Vec<(NodeId, MetadataIndex)>,
 }
 

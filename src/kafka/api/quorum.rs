@@ -129,19 +129,26 @@ fn describe(call: &Call<impl Host>, image: &NodeView) -> PartitionData<'static> 
     }
     let id = |node| call.conn.view.of(image).broker_of(node, 0).0;
     let offset = |index: MetadataIndex| i64::try_from(index.0).unwrap_or(i64::MAX);
-    let replica = |node: NodeId| {
+    let end_of = |node: NodeId| {
         let mut ends = state.iter().flat_map(|state| &state.log_ends);
-        let end = ends.find(|(voter, _)| *voter == node);
+        ends.find(|(member, _)| *member == node)
+            .map(|(_, end)| *end)
+    };
+    let controllers_end = state.as_ref().and_then(|state| end_of(state.controller));
+    let replica = |node: NodeId| {
+        let end = end_of(node);
+        // The controller keeps no times. It has heard from a node that serves within one session.
         let heard_ms = if image.serves(node) {
             call.broker.now_ms()
         } else {
             -1
         };
+        let is_caught_up = end.is_some() && end >= controllers_end;
         ReplicaState {
             replica_id: id(node),
-            log_end_offset: end.map_or(-1, |(_, end)| offset(*end)),
+            log_end_offset: end.map_or(-1, offset),
             last_fetch_timestamp: heard_ms,
-            last_caught_up_timestamp: heard_ms,
+            last_caught_up_timestamp: if is_caught_up { heard_ms } else { -1 },
             ..ReplicaState::default()
         }
     };
