@@ -95,7 +95,7 @@ fn run_planted(name: &str, sim: &Sim) -> ExitCode {
     }
     let mut all = true;
     for bug in bugs {
-        let caught = until_caught(&bug, sim.first, sim.seeds);
+        let caught = until_caught(&bug, bug.candidates(sim.first, sim.seeds));
         match &caught {
             Some(outcome) => {
                 println!(

@@ -120,13 +120,19 @@ pub const BUGS: [Bug; 37] = [
     bug_of_clusters("snapshot-misses-a-delta", Rule::Metadata, 300),
 ];
 
-/// Runs seeds from `first` on with a bug until one tells that its rule is broken, at most `seeds` of those that may
-/// show it; that one, or `None`.
-pub fn until_caught(bug: &Bug, first: u64, seeds: u64) -> Option<Outcome> {
+impl Bug {
+    /// The first `count` seeds from `first` on that may show this bug.
+    pub fn candidates(&self, first: u64, count: u64) -> impl Iterator<Item = u64> {
+        (first..=u64::MAX)
+            .filter(|seed| (self.seeds)(*seed))
+            .take(usize::try_from(count).unwrap_or(usize::MAX))
+    }
+}
+
+/// Runs these seeds with a bug. Returns the first one that breaks the bug's rule.
+pub fn until_caught(bug: &Bug, seeds: impl Iterator<Item = u64>) -> Option<Outcome> {
     planted::plant(Some(bug.name));
-    let caught = (first..=u64::MAX)
-        .filter(|seed| (bug.seeds)(*seed))
-        .take(usize::try_from(seeds).unwrap_or(usize::MAX))
+    let caught = seeds
         .map(run_seed)
         .inspect(|outcome| {
             if let (None, Some(other)) = (outcome.breach_of(bug.breaks), outcome.failures.first()) {

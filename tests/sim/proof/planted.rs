@@ -7,6 +7,14 @@ use std::thread;
 use streambus_tests::planted::{BUGS, until_caught};
 use streambus_tests::run::hide_all_panics;
 
+/// The seed of a bug in the table of the guide. It is the last cell of the bug's row.
+fn last_caught_by(bug: &str) -> Option<u64> {
+    let begin = format!("| `{bug}` |");
+    let mut rows = include_str!("../../README.md").lines();
+    let row = rows.find(|row| row.starts_with(&begin))?;
+    row.rsplit('|').nth(1)?.trim().parse().ok()
+}
+
 #[test]
 fn every_planted_bug_is_caught() {
     // Proves that the swarm meets each bug within some seeds, and that the checker of its rule tells of it.
@@ -14,7 +22,11 @@ fn every_planted_bug_is_caught() {
     let (next, missed) = (AtomicUsize::new(0), Mutex::new(Vec::new()));
     let work = || {
         while let Some(bug) = BUGS.get(next.fetch_add(1, Ordering::Relaxed)) {
-            let Some(caught) = until_caught(bug, 1, bug.within) else {
+            let mut seeds: Vec<u64> = bug.candidates(1, bug.within).collect();
+            // Only the order changes: the seed that caught the bug last time usually does so again.
+            let last = last_caught_by(bug.name);
+            seeds.sort_by_key(|seed| Some(*seed) != last);
+            let Some(caught) = until_caught(bug, seeds.into_iter()) else {
                 missed.lock().expect("nobody panics with it").push(bug.name);
                 continue;
             };
