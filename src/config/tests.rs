@@ -229,6 +229,16 @@ fn settings_that_exclude_one_another_are_refused() {
 }
 
 #[test]
+fn a_message_must_fit_a_log_file() {
+    let error = error_of(&file("[topics]\nmessage_max_bytes = 100_000_000\n"));
+    assert!(
+        error.starts_with("topics.message_max_bytes = 100000000 (streambus.toml:2) is more than")
+            && error.contains("raise storage.wal_file_bytes"),
+        "{error}"
+    );
+}
+
+#[test]
 fn a_host_that_no_client_can_use_is_not_advertised() {
     // Proves: names and addresses are taken, and anything else is refused with what is wrong with
     // it.

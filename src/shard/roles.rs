@@ -1,8 +1,9 @@
 //! The roles that this core has for partitions, and who is informed of changes.
 //!
 //! A core hosts a partition whose log is on one of its lanes, as the leader or as a follower.
-//! Absorbing a delta of the metadata returns [`RoleEvent`]s. Everything that depends on leadership
-//! reacts to these events and to nothing else.
+//! Absorbing a delta of the metadata returns [`RoleEvent`]s. They start and stop the coordinators.
+//! Producers and copies are part of the hosted partition and change with its role. Retention reads
+//! the role at each pass.
 
 use std::cell::RefCell;
 use std::future::Future;

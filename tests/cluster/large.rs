@@ -18,17 +18,30 @@ const DEADLINE: Duration = Duration::from_mins(3);
 
 #[test]
 fn messages_of_50_mib_need_one_setting_of_their_topic() {
-    // Proves that max.message.bytes of the topic is enough, with the default sizes of log and memory: such
-    // messages come back as they were, before and after a restart.
+    survive(None, &[("max.message.bytes", "60000000")]);
+}
+
+#[test]
+fn messages_of_50_mib_need_one_setting_of_the_broker() {
+    survive(
+        Some(("STREAMBUS_TOPICS__MESSAGE_MAX_BYTES", "60000000")),
+        &[],
+    );
+}
+
+/// Checks that these settings are enough, with the default sizes of log and memory: large messages
+/// come back as they were, before and after a restart.
+fn survive(of_broker: Option<(&str, &str)>, of_topic: &[(&'static str, &'static str)]) {
     let home = tempfile::tempdir().unwrap();
-    let defaults = [
+    let mut defaults = vec![
         ("STREAMBUS_NODE__CORES", "1"),
         ("STREAMBUS_STORAGE__WAL_FILE_BYTES", "67108864"),
         ("STREAMBUS_STORAGE__MEMTABLE_BYTES", "67108864"),
     ];
+    defaults.extend(of_broker);
     let broker = Broker::start(home.path(), &defaults);
     let mut wire = Wire::connect(broker.core);
-    create(&mut wire, "large", &[("max.message.bytes", "60000000")]);
+    create(&mut wire, "large", of_topic);
     let message: Vec<u8> = (0..MESSAGE_BYTES)
         .map(|at| u8::try_from(at / 7 % 251).unwrap())
         .collect();

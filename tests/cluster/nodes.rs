@@ -49,7 +49,9 @@ fn start(home: &Path, node: usize, ports: [u16; 3]) -> Broker {
         ("STREAMBUS_STORAGE__WAL_FILE_BYTES", "4194304".to_owned()),
     ];
     let settings = settings.each_ref().map(|(name, value)| (*name, &**value));
-    Broker::start(&directory, &settings)
+    let mut logs = (0..).map(|life| home.join(format!("{node}-{life}.log")));
+    let log = logs.find(|log| !log.exists()).unwrap();
+    Broker::start_logged(&directory, &settings, &log)
 }
 
 /// Starts all three for the first time.
@@ -137,6 +139,9 @@ fn a_cluster_grows_and_shrinks() {
     alone.stop();
     let first = start(0, false);
     let (second, third) = (start(1, false), start(2, false));
+    // It has no `node.id`, and keeps the number that it was given.
+    third.stop();
+    let third = start(2, false);
     let run = |arguments: &[&str]| good(second.core, arguments, b"").out;
     // A node may learn later than others that a third one is there.
     eventually("three nodes are in service", || {
@@ -313,6 +318,7 @@ fn an_operator_chooses_the_voters() {
     );
     says("cluster remove-voter 0", "is the controller");
     says("cluster remove-voter 1", "only 1 of 2 voters would run");
+    assert_eq!(run("cluster remove-voter 1").code, Some(1));
     says("cluster remove-voter 2", "is an observer");
     says("cluster add-voter 2", "start it first");
     let status = run("cluster upgrade status").out;
@@ -463,6 +469,50 @@ fn nothing_is_committed_while_too_few_copies_are_in_sync() {
     assert_eq!(consumed(&last), ["a", "b"].map(str::to_owned).into());
 }
 
+/// The files below a directory, sorted.
+fn files(directory: &Path) -> Vec<String> {
+    let mut found = Vec::new();
+    for entry in std::fs::read_dir(directory).unwrap().map(Result::unwrap) {
+        let name = entry.file_name().into_string().unwrap();
+        if entry.path().is_dir() {
+            let below = files(&entry.path());
+            found.extend(below.iter().map(|file| format!("{name}/{file}")));
+        } else {
+            found.push(name);
+        }
+    }
+    found.sort();
+    found
+}
+
+#[test]
+fn an_unclean_election_is_logged_as_an_error() {
+    let home = tempfile::tempdir().unwrap();
+    let (data, ports) = (home.path(), free_ports());
+    let [leader, behind, other] = start_all(data, ports);
+    operate(
+        &other,
+        "topic create lines -p 1 -r 2 --config unclean.leader.election.enable=true",
+    );
+    operate(&other, "partition move lines 0 --to=0,1000");
+    operate(&other, "cluster health --watch --exit-when-healthy");
+    behind.stop();
+    good(other.core, &["topic", "produce", "lines"], b"a");
+    leader.kill();
+    let _behind = start(data, 1, ports);
+    let is_logged = |name: &String| {
+        let text = std::fs::read_to_string(data.join(name)).unwrap();
+        let mut lines = text.lines();
+        lines.any(|line| line.contains("ERROR") && line.contains("unclean election: the new"))
+    };
+    eventually("the controller says what may be lost", || {
+        let logs = std::fs::read_dir(data).unwrap().map(Result::unwrap);
+        let logs = logs.filter(|entry| entry.path().is_file());
+        let mut names = logs.map(|entry| entry.file_name().into_string().unwrap());
+        names.any(|name| is_logged(&name))
+    });
+}
+
 #[test]
 fn a_node_that_does_not_fit_the_cluster_ends_with_the_reason() {
     let home = tempfile::tempdir().unwrap();
@@ -492,7 +542,7 @@ fn a_node_that_does_not_fit_the_cluster_ends_with_the_reason() {
         let (ended, said) = refused(&directory, &settings);
         assert_eq!(ended.status.code(), Some(1), "{said}");
         assert!(said.contains(reason), "{said}");
-        assert!(!directory.join("lane-0").exists(), "{reason}");
+        assert_eq!(files(&directory), ["lock", "metadata/raft-id"], "{reason}");
         assert_eq!(listed(&first, 0), ["0"]);
     }
 }

@@ -496,3 +496,34 @@ fn no_client_id_may_write_to_an_internal_topic() {
     let code = wire.answer::<ProduceRequest<'_>, _>(PRODUCE, |answer| told(&answer).code);
     assert_eq!(code, INVALID_TOPIC_EXCEPTION);
 }
+
+#[test]
+fn a_batch_that_came_before_its_topic_is_not_overtaken() {
+    // Proves that the broker remembers the refused sequence on any core, and that a producer which
+    // nobody refused starts anywhere.
+    const UNKNOWN_TOPIC_OR_PARTITION: i16 = 3;
+    const NOT_LEADER_OR_FOLLOWER: i16 = 6;
+    let home = tempfile::tempdir().unwrap();
+    let broker = Broker::start(home.path(), &[]);
+    let mut wire = Wire::connect(broker.node);
+    let init = streambus_proto::messages::InitProducerIdRequest {
+        transactional_id: None,
+        ..Default::default()
+    };
+    // The topics are placed on different cores.
+    for topic in ["first", "second"] {
+        let [refused, other] = [(); 2].map(|()| wire.ask(&init, 4, |answer| answer.producer_id));
+        let code = |wire: &mut Wire, producer, sequence| {
+            let mut builder = BatchBuilder::new(Codec::None);
+            builder.set_producer(ProducerId(producer), ProducerEpoch(0), sequence);
+            builder.push(&NewRecord::default());
+            send(wire, topic, &builder.build(), PRODUCE).code
+        };
+        assert_eq!(code(&mut wire, refused, 5), UNKNOWN_TOPIC_OR_PARTITION);
+        create(&mut wire, topic, &[]);
+        assert_eq!(code(&mut wire, refused, 6), NOT_LEADER_OR_FOLLOWER);
+        for (producer, sequence) in [(refused, 5), (refused, 6), (other, 6)] {
+            assert_eq!(code(&mut wire, producer, sequence), 0);
+        }
+    }
+}

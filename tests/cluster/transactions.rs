@@ -12,7 +12,7 @@ use streambus_client::producer::ProducerConfig;
 use streambus_client::transactional::TransactionError;
 use streambus_proto::ids::{Offset, ProducerEpoch, ProducerId};
 use streambus_proto::messages::add_partitions_to_txn_request::{
-    AddPartitionsToTxnRequest, AddPartitionsToTxnTopic,
+    AddPartitionsToTxnRequest, AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
 };
 use streambus_proto::messages::{EndTxnRequest, InitProducerIdRequest, ProduceRequest};
 use streambus_proto::records::{BatchBuilder, Codec, NewRecord};
@@ -355,4 +355,49 @@ fn the_client_commits_records_and_offsets_together() {
     copy(&mut next, 5).unwrap();
     next.commit().unwrap();
     assert_copied(&["0", "2", "5"]);
+}
+
+#[test]
+fn one_request_adds_partitions_to_several_transactions() {
+    const INVALID_PRODUCER_ID_MAPPING: i16 = 49;
+    let home = tempfile::tempdir().unwrap();
+    let broker = Broker::start(home.path(), &[]);
+    client(broker.core).create_topic("orders", 1, 1).unwrap();
+    // Makes the topic of transactions.
+    run(broker.core, &["transaction", "describe", "one"], b"");
+    let mut wire = Wire::connect(broker.core);
+    let producers = [
+        ("one", init(&mut wire, "one")),
+        ("unknown", (FORGOTTEN, ProducerEpoch(0))),
+        ("two", init(&mut wire, "two")),
+    ];
+    let transactions = producers.map(|(id, (producer, epoch))| AddPartitionsToTxnTransaction {
+        transactional_id: id.into(),
+        producer_id: producer.0,
+        producer_epoch: epoch.0,
+        verify_only: false,
+        topics: vec![AddPartitionsToTxnTopic {
+            name: "orders".into(),
+            partitions: vec![0].into(),
+        }]
+        .into(),
+    });
+    let request = AddPartitionsToTxnRequest {
+        transactions: transactions.into_iter().collect(),
+        ..Default::default()
+    };
+    let codes: BTreeMap<String, i16> = wire.ask(&request, 4, |answer| {
+        let results = answer.results_by_transaction.iter().map(|result| {
+            let topic = result.topic_results.iter().next().unwrap();
+            let partition = topic.results_by_partition.iter().next().unwrap();
+            let id = result.transactional_id.into_owned();
+            (id, partition.partition_error_code)
+        });
+        results.collect()
+    });
+    let codes = ["one", "two", "unknown"].map(|id| codes[id]);
+    assert_eq!(codes, [0, 0, INVALID_PRODUCER_ID_MAPPING]);
+    for (id, (producer, epoch)) in [producers[0], producers[2]] {
+        write(&mut wire, id, producer, epoch);
+    }
 }

@@ -185,3 +185,23 @@ fn code(refusal: MarkerRefusal) -> ErrorCode {
         MarkerRefusal::Undecided => ErrorCode::InvalidRequest,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refused_marker_gets_kafkas_code() {
+        let refusals = [
+            MarkerRefusal::OtherLeaderEpoch {
+                current: streambus_proto::ids::LeaderEpoch(1),
+            },
+            MarkerRefusal::FencedCoordinator { current: 1 },
+            MarkerRefusal::FencedProducer {
+                current: streambus_proto::ids::ProducerEpoch(1),
+            },
+            MarkerRefusal::Undecided,
+        ];
+        assert_eq!(refusals.map(|one| i16::from(code(one))), [6, 52, 47, 42]);
+    }
+}

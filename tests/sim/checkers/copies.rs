@@ -16,6 +16,8 @@ pub struct StoredBatch {
     pub leader_epoch: LeaderEpoch,
     /// The checksum of all its other bytes.
     pub crc: u32,
+    /// Whether compaction has certainly not changed it.
+    pub is_whole: bool,
 }
 
 /// One copy of a partition.
@@ -29,19 +31,30 @@ pub struct Replica {
     pub batches: Vec<StoredBatch>,
 }
 
-/// Compares the copies of a log. Each copy of a compacted log removes records at its own pace, so
-/// only the ends of these are compared.
+/// Compares the copies of a log. Each copy of a compacted log removes records at its own pace. So
+/// only the batches that two such copies both have are compared, and their bytes only while both
+/// are whole.
 pub fn check(log: Log, copies: &[Replica], is_compacted: bool) -> Option<Breach> {
     let start = copies.iter().map(|copy| copy.offsets.start).max()?;
-    let compared = |copy: &Replica| -> Vec<StoredBatch> {
-        let batches = copy.batches.iter().copied();
-        batches
-            .filter(|batch| batch.end > start && !is_compacted)
-            .collect()
+    let compared = |copy: &Replica, other: &Replica| -> Vec<StoredBatch> {
+        let batches = copy.batches.iter().filter(|batch| batch.end > start);
+        let comparable = |batch: &StoredBatch| {
+            if !is_compacted {
+                return Some(*batch);
+            }
+            let twin = other.batches.binary_search_by_key(&batch.end, |it| it.end);
+            let is_whole = other.batches[twin.ok()?].is_whole && batch.is_whole;
+            Some(StoredBatch {
+                crc: if is_whole { batch.crc } else { 0 },
+                is_whole,
+                ..*batch
+            })
+        };
+        batches.filter_map(comparable).collect()
     };
     let (first, others) = copies.split_first()?;
     others.iter().find_map(|other| {
-        let (one, two) = (compared(first), compared(other));
+        let (one, two) = (compared(first, other), compared(other, first));
         let same = one.iter().zip(&two).take_while(|(a, b)| a == b).count();
         (one != two || first.offsets.end != other.offsets.end).then(|| {
             let show = |copy: &Replica, batch: Option<&StoredBatch>| {

@@ -75,6 +75,8 @@ impl Client {
                     end: next,
                     leader_epoch: batch.partition_leader_epoch(),
                     crc: batch.crc(),
+                    is_whole: batch.record_count() == batch.last_offset_delta() + 1
+                        && !batch.attributes().has_delete_horizon(),
                 });
             }
             if next == from {

@@ -128,3 +128,38 @@ fn run_on(sound: fn() -> History, check: impl Fn(&History) -> Vec<Breach>, cases
         assert_eq!(rules, *expected, "{name}: {breaches:?}");
     }
 }
+
+#[test]
+fn copies_of_a_compacted_log_may_differ_only_by_what_compaction_removed() {
+    use streambus_proto::ids::{BrokerId, LeaderEpoch, Offset, TopicId};
+    use streambus_tests::checkers::copies::{self, Replica, StoredBatch};
+
+    let copy =
+        |batches: &[(i64, i32, u32, bool)]| Replica {
+            broker: BrokerId(0),
+            offsets: Offset(0)..Offset(4),
+            batches: Vec::from_iter(batches.iter().map(|&(end, epoch, crc, is_whole)| {
+                StoredBatch {
+                    end: Offset(end),
+                    leader_epoch: LeaderEpoch(epoch),
+                    crc,
+                    is_whole,
+                }
+            })),
+        };
+    let log = streambus_tests::history::Log {
+        topic: TopicId([1; 16]),
+        partition: 0,
+    };
+    let whole = [(2, 1, 20, true), (4, 1, 40, true)];
+    for (other, is_sound) in [
+        (&whole[..], true),
+        (&[(4, 1, 40, true)], true),
+        (&[(2, 1, 21, false), (4, 1, 40, true)], true),
+        (&[(2, 2, 21, false), (4, 1, 40, true)], false),
+        (&[(4, 1, 41, true)], false),
+    ] {
+        let breach = copies::check(log, &[copy(&whole), copy(other)], true);
+        assert_eq!(breach.is_none(), is_sound, "{other:?}");
+    }
+}

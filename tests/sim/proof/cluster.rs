@@ -23,7 +23,7 @@ impl Rig {
     }
 
     /// Fails if two cores of any nodes had different metadata at the same index.
-    fn same_metadata(&self) {
+    pub(crate) fn same_metadata(&self) {
         let images: BTreeSet<(u64, u32)> = self.nodes().flat_map(Node::images).collect();
         let indexes: BTreeSet<u64> = images.iter().map(|(index, _)| *index).collect();
         assert_eq!(images.len(), indexes.len(), "{images:?}");
@@ -78,7 +78,7 @@ fn records_survive_each_node_in_turn() {
 }
 
 /// A number below `count`, drawn from the seed.
-fn draw(count: u64) -> u64 {
+pub(crate) fn draw(count: u64) -> u64 {
     rng_u64() % count
 }
 
@@ -123,7 +123,7 @@ impl Rig {
     }
 
     /// Waits until all nodes serve.
-    async fn all_serve(&self) {
+    pub(crate) async fn all_serve(&self) {
         for node in self.nodes() {
             if !node.is_alive() {
                 node.start();

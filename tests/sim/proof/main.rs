@@ -2,9 +2,11 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panic")]
 
+mod answers;
 mod checkers;
 mod cluster;
 mod damage;
+mod failover;
 mod faults;
 mod node;
 mod rig;

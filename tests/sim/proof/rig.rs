@@ -30,7 +30,8 @@ pub(crate) struct Rig {
     /// The other nodes of its cluster.
     pub(crate) others: Vec<Node>,
     pub(crate) recorder: Recorder,
-    host: HostId,
+    /// The host of the client.
+    pub(crate) host: HostId,
     pub(crate) client: Rc<Client>,
     producers: std::cell::Cell<u32>,
 }
@@ -104,6 +105,23 @@ where
 {
     let nodes = |world: &World| Node::growing(world, one_lane, 3);
     run_rig(seed, nodes, 1, Vec::new(), body)
+}
+
+/// As [`clustered`] with three copies, and two more nodes that do not run yet. They join as
+/// observers.
+pub(crate) fn with_observers<T, F>(seed: u64, body: impl FnOnce(Rc<Rig>) -> F + 'static) -> T
+where
+    T: 'static,
+    F: Future<Output = T> + 'static,
+{
+    let nodes = |world: &World| {
+        let nodes = Node::cluster(world, one_lane, 5);
+        for node in &nodes {
+            node.configure(|config| config.cluster.seeds.0.truncate(3));
+        }
+        nodes
+    };
+    run_rig(seed, nodes, 3, Vec::new(), body)
 }
 
 fn run_rig<T, F>(
