@@ -75,7 +75,7 @@ impl Finding {
     }
 }
 
-/// Looks at everything, for data in `data_dir` and so many executors.
+/// Runs all checks for the data directory `data_dir` and the given number of executors.
 pub fn run(data_dir: &Path, executors: usize) -> Vec<Finding> {
     let uring = io_uring();
     let allowed = uring.verdict != Verdict::Fail;
@@ -97,7 +97,7 @@ pub fn run(data_dir: &Path, executors: usize) -> Vec<Finding> {
     findings
 }
 
-/// Whether clients reach each core at the address that they are told.
+/// Whether clients can reach each core at its advertised address.
 ///
 /// Behind a port forward or NAT they do only if the port of every core is forwarded, too.
 pub fn listeners(config: &Config) -> Vec<Finding> {
@@ -402,8 +402,8 @@ mod tests {
 
     #[test]
     fn cores_behind_a_forward_are_noticed() {
-        // Proves: a warning where cores are shown at a port or host that is not the listener's own, and none
-        // for a node, which has one port.
+        // Proves that the check warns if cores are advertised at a port or host other than the
+        // listener's own. It does not warn if the node is advertised, because a node has one port.
         let listener = |advertise, host: Option<&str>, port| ListenerConfig {
             advertise,
             advertised_host: host.map(str::to_owned),

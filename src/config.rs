@@ -1,5 +1,5 @@
-//! Reads the settings: `streambus.toml`, then `STREAMBUS_SECTION__KEY` variables, then flags, the later
-//! ones above the earlier ones. Each value remembers where it came from.
+//! Reads the settings: `streambus.toml`, then `STREAMBUS_SECTION__KEY` variables, then flags. Later
+//! sources override earlier ones. Each value remembers where it came from.
 //!
 //! Which settings there are stands in `src/settings`.
 

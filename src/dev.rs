@@ -23,7 +23,8 @@ const ADMIN_DISTANCE: u16 = 552;
 const CLUSTER_DISTANCE: u16 = 1;
 /// The highest `--port` that leaves room for all other ports.
 const PORT_MAX: u16 = 63_000;
-/// Each node may keep so many bytes of recent records in memory, because they share the machine.
+/// Each node may keep this many bytes of recent records in memory, because the nodes share the
+/// machine.
 const KEPT_BYTES: usize = 64 << 20;
 const NODES_MAX: u16 = 9;
 

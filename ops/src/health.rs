@@ -300,7 +300,7 @@ mod tests {
 
     #[test]
     fn a_core_that_has_ended_is_silent_by_right() {
-        // Proves that of two silent cores of a node that stops only the one is stalled that has not ended.
+        // Proves that while a node stops, a silent core counts as stalled only if it has not ended.
         let health = Health::new(2);
         health.set(State::Draining);
         let mut watch = Watch::new(&health, at(0));
@@ -314,7 +314,8 @@ mod tests {
 
     #[test]
     fn recovery_may_take_long() {
-        // Proves: a node that replays for minutes is alive and not ready, and starts with a clean slate.
+        // Proves: a node that replays for minutes is alive and not ready, and starts with a clean
+        // slate.
         let health = Health::new(1);
         health.set(State::Recovering);
         let mut watch = Watch::new(&health, at(0));
@@ -327,8 +328,9 @@ mod tests {
 
     #[test]
     fn troubles_are_told_until_they_are_gone() {
-        // Proves that the troubles of all cores are one report, that they change neither life nor readiness,
-        // that another place is told even where there are as many as before, and that all goes when no core has any.
+        // Proves that the troubles of all cores form one report and change neither liveness nor
+        // readiness. A new damaged place is reported even if the count stays the same. The report
+        // clears when no core has a trouble.
         let health = Health::new(2);
         health.set(State::Ready);
         let damage = |places, file: &str| {

@@ -270,7 +270,8 @@ fn write_lines(lines: &Receiver<Message>, dropped: &AtomicU64, out: &mut impl Wr
 mod tests {
     use super::*;
 
-    /// The lines that events logged by `body` put into a queue of `lines_max`, and how many were dropped.
+    /// Runs `body` with a log queue of `lines_max` lines. Returns the queued lines, and how many
+    /// were dropped.
     fn logged(text: bool, lines_max: usize, body: impl FnOnce()) -> (String, u64) {
         let (queue, lines) = Queue::new(lines_max);
         let dropped = queue.dropped.clone();
@@ -309,7 +310,7 @@ mod tests {
 
     #[test]
     fn a_full_queue_drops_and_says_so() {
-        // Proves: the writer of a line never waits, and the loss is told once.
+        // Proves: the writer of a line never waits, and the loss is logged once.
         for text in [true, false] {
             let (out, dropped) = logged(text, 2, || {
                 for number in 0..5 {
@@ -335,8 +336,9 @@ mod tests {
 
     #[test]
     fn a_filter_names_levels_and_parts() {
-        // Proves: what is neither a level nor a part of the program is refused by name, wherever it stands in
-        // the list; levels in any case, parts, their modules and a level of a part are taken.
+        // Proves: a word that is neither a level nor a part of the program is refused by name,
+        // anywhere in the list. Levels in any letter case, parts, their modules and a level for a
+        // part are accepted.
         let neither = |word: &str| Some(format!("{word:?} is no level and no part of the program"));
         let no_part = |word: &str| Some(format!("{word:?} is no part of the program"));
         let table = [

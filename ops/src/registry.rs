@@ -56,8 +56,8 @@ impl Registry {
             match family.kind {
                 Kind::Counter => recorder.describe_counter(name, None, help),
                 Kind::Gauge => recorder.describe_gauge(name, None, help),
-                // Histograms and the metrics of topics and groups are rendered by this crate, not by
-                // the exporter.
+                // Histograms and the metrics of topics and groups are rendered by this crate, not
+                // by the exporter.
                 Kind::Histogram(_) => {}
             }
         }

@@ -272,8 +272,8 @@ mod tests {
 
     #[test]
     fn topics_beyond_the_limit_share_one_series() {
-        // Proves: the number of series is bounded, nothing is left uncounted, and the shared counters do not go
-        // back when a topic that shares them is deleted.
+        // Proves: the number of series is bounded, nothing is left uncounted, and the shared
+        // counters do not go back when a topic that shares them is deleted.
         let registry = Registry::new();
         let core = CoreTopics::new(&registry, 2);
         for number in 0..5 {

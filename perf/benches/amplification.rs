@@ -1,9 +1,9 @@
 //! Write amplification of a lane: bytes written to disk by bytes of batches taken.
 //!
-//! Counted, not timed, so that a busy machine does not change it: by the lane's own counters, and beside
-//! them by what the kernel says this process wrote. The lane has its default settings. What is still in
-//! memory at the end is not counted as taken, though its WAL is counted as written; merging comes to an
-//! end first. Exits with 1 when a figure is above its bound.
+//! Bytes are counted, not timed, so a busy machine does not change the result. The lane's own
+//! counters are shown beside the kernel's count of what this process wrote. The lane has its
+//! default settings. Data still in memory at the end does not count as taken, though its WAL counts
+//! as written; merges finish first. Exits with 1 when a figure is above its bound.
 //!
 //! `cargo bench -p streambus-perf --bench amplification`
 
@@ -59,7 +59,7 @@ const WORKLOADS: [Workload; 3] = [
     },
 ];
 
-/// Retention is applied after so many batches of a partition.
+/// Retention is applied each time a partition has received this many batches.
 const RETAIN_EVERY: u64 = 256;
 
 /// Nobody who waits.

@@ -1,6 +1,6 @@
 //! Sharing out 50,000 partitions of 1,000 topics among 1,000 members of a consumer group.
 //!
-//! The first lines say how long a single step takes at most: other groups of the core wait that long.
+//! The first lines show the longest single step: the core's other groups wait that long.
 
 use std::hint::black_box;
 use std::time::{Duration, Instant};
@@ -12,8 +12,8 @@ const MEMBERS: u32 = 1_000;
 const TOPICS: u32 = 1_000;
 const PARTITIONS: u32 = 50;
 
-/// A group of so many members, of which each `other`-th does not subscribe to the last topic. The members of
-/// `owners` keep what they have there.
+/// A group of `members` members. Every `other`-th one does not subscribe to the last topic. The
+/// members named in `owners` keep the partitions that it gives them.
 fn group(members: u32, other: u32, owners: &[u32]) -> GroupSpec {
     let mut spec = GroupSpec::new((0..TOPICS).map(|_| PARTITIONS));
     let all = spec.add_subscription((0..TOPICS).collect());
@@ -92,7 +92,7 @@ fn bench(criterion: &mut Criterion) {
     let mut bench = criterion.benchmark_group("assign");
     for (name, assignor, members, other, owners) in cases {
         let spec = group(members, other, owners);
-        // A step that the machine interrupted says nothing of the work: the best of some runs counts.
+        // An interrupted step does not measure the work, so the best of several runs counts.
         let longest = (0..20)
             .map(|_| assign(assignor, spec.clone()).1)
             .min()

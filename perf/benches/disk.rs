@@ -45,7 +45,8 @@ const LOG_FILE_BYTES: u64 = 64 << 20;
 const TABLE_BYTES: u64 = 1 << 30;
 const READ_BYTES: usize = 1 << 20;
 
-/// Appends while it may, with so many batches under way at most; returns bytes of commits a second.
+/// Appends until `enough` returns true, with at most `under_way` batches in flight. Returns the
+/// commit throughput in MB/s.
 async fn write(
     lane: &Lane,
     owner: &Owner,

@@ -1,5 +1,5 @@
-//! What a lane's other work costs those who append: the time from append to durable, without and with merging, key
-//! compaction, and readers of a long backlog, in turn.
+//! What a lane's other work costs producers: the time from append to durable. It is measured with
+//! and without each of merging, key compaction and readers of a long backlog.
 //!
 //! A batch of 4 KiB is appended every millisecond or so and waited for. Merging is compared under
 //! the same load of a thousand small partitions, whose tables are merged by the default rule, or
@@ -28,7 +28,7 @@ const ROUNDS: usize = 5;
 const LASTING: Duration = Duration::from_secs(15);
 const PROBE_BYTES: usize = 4_000;
 const PROBE_PAUSE: Duration = Duration::from_millis(1);
-/// The load beside it: so much every ten milliseconds, to so many partitions. 40 MB a second.
+/// The background load: 100 batches every ten milliseconds, over 1,000 partitions; 40 MB/s.
 const LOAD_BATCH_BYTES: usize = 4_000;
 const LOAD_BATCHES: usize = 100;
 const LOAD_PAUSE: Duration = Duration::from_millis(10);
@@ -98,7 +98,7 @@ async fn load(lane: Rc<Lane>, over: Rc<Cell<bool>>) {
     }
 }
 
-/// Batches of about so many bytes before they are compressed, of records whose keys repeat.
+/// Batches of about `bytes` bytes before compression, with records whose keys repeat.
 fn keyed_batches(bytes: usize) -> Vec<Vec<u8>> {
     let noise = noise(KEYED_BATCHES * bytes);
     let one = |noise: &[u8]| {
@@ -230,7 +230,7 @@ async fn merging() {
     report("merging", &pairs, &beside);
 }
 
-/// One measurement beside a load of keys, with or without their compaction; also what the lane did meanwhile.
+/// One measurement under a keyed load, with or without compaction. Also returns the lane's stats.
 async fn with_keys(
     batches: &Rc<Vec<Vec<u8>>>,
     pause: Duration,

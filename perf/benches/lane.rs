@@ -1,8 +1,8 @@
 //! A lane's memory: appending a batch of 1 KiB, and reading it back.
 //!
-//! The lane is opened on a disk but never started, so nothing is written: what is measured is the
-//! work of the core from a validated batch to the memtable, and from there to a fetch. Commits close at
-//! 64 KiB, about what a core gathers while a sync runs, and their sealing is in the figure.
+//! The lane is opened on a disk but never started, so nothing is written. This measures the core's
+//! work from a validated batch to the memtable, and from there to a fetch. Commits close at 64 KiB,
+//! about what a core gathers during a sync. The figure includes sealing them.
 
 use std::hint::black_box;
 use std::path::Path;
@@ -111,7 +111,8 @@ fn read(criterion: &mut Criterion) {
         let mut place = 0_i64;
         criterion.bench_function("lane/read_anywhere", |bencher| {
             bencher.iter(|| {
-                // A step without a common divisor, so that neither partition nor offset is the last one.
+                // The step is coprime to the range, so partition and offset differ from the last
+                // read's.
                 place = (place + 7_919) % (readable * i64::from(PARTITIONS));
                 let index = i32::try_from(place % i64::from(PARTITIONS)).expect("a partition");
                 let from = Offset(place / i64::from(PARTITIONS));

@@ -1,7 +1,7 @@
-//! What a flush costs beside many producers that have nothing in it: the bytes of its manifest, and its time.
+//! What a flush costs when many producers have no data in it: its manifest's size, and its time.
 //!
-//! A lane of 1,000 partitions, each with the state of 2,000 producers. Only one of them is written to, a MiB for
-//! each flush.
+//! The lane has 1,000 partitions, each with the state of 2,000 producers. Only one partition is
+//! written to, one MiB per flush.
 //!
 //! `cargo bench -p streambus-perf --bench manifest`
 

@@ -1,5 +1,5 @@
-//! What a large consumer group costs its core: 1,000 members that read 1,000 topics of 50 partitions, and send
-//! heartbeats five times a second.
+//! What a large consumer group costs its core: 1,000 members that read 1,000 topics of 50
+//! partitions, and send heartbeats five times a second.
 //!
 //! The longest event is what others on the core may have to wait for.
 
@@ -16,7 +16,7 @@ const MEMBERS: u32 = 1_000;
 const TOPICS: u32 = 1_000;
 const PARTITIONS: u32 = 50;
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(200);
-/// So many rounds of heartbeats follow a change. It is over before.
+/// This many rounds of heartbeats follow a change. The rebalance ends before the last one.
 const ROUNDS: u32 = 15;
 /// The machine interrupts some runs. The best of several counts.
 const RUNS: usize = 5;
@@ -59,7 +59,7 @@ impl Topics for Names {
 struct Member {
     id: String,
     epoch: i32,
-    /// What it was told to have, until it says that it has.
+    /// The assignment that the member received and has not yet acknowledged.
     told: Vec<(TopicId, Vec<i32>)>,
 }
 
@@ -146,7 +146,7 @@ impl Group {
         self.now = end;
     }
 
-    /// A member joins, or says that it lives and what it has if it was told.
+    /// Sends a member's heartbeat: it joins, or stays alive and acknowledges any new assignment.
     fn beat(&mut self, number: usize) {
         let member = &mut self.members[number];
         let (id, epoch) = (member.id.clone(), member.epoch);

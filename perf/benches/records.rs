@@ -1,5 +1,5 @@
-//! The gate that a produced batch passes: its header and CRC, and beside them the walk over its records for the largest
-//! timestamp. Of the walk's cost a produce request sees the difference between the two.
+//! The validation of a produced batch: its header and CRC, with and without the scan of its records
+//! for the largest timestamp. The difference is what the scan costs a produce request.
 
 use std::hint::black_box;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! What the rules of a partition cost for each produced batch: judging it, and recording that it was appended.
+//! What a partition's rules cost per produced batch: checking it, and recording its append.
 
 use std::hint::black_box;
 use std::time::Duration;

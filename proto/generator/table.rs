@@ -2,7 +2,7 @@
 //! line per field.
 //!
 //! ```text
-//! api KEY NAME                                 or `record TYPE NAME`, with `key` and `value` below it
+//! api KEY NAME                                 or `record TYPE NAME`, with `key` and `value` below
 //! request FIRST-LAST flexible FROM+            (or `flexible none`)
 //!   field type versions [null VERSIONS] [tag N VERSIONS] [default VALUE] [ignorable]
 //!     a struct's fields are indented below it

@@ -102,7 +102,8 @@ mod tests {
 
     #[test]
     fn topic_ids_print_as_kafka_prints_them() {
-        // Proves the text form against one of Kafka's (Uuid.METADATA_TOPIC_ID is ...AAAAAQ), both ways.
+        // Proves the text form against one of Kafka's (Uuid.METADATA_TOPIC_ID is ...AAAAAQ), both
+        // ways.
         let mut one = [0; 16];
         one[15] = 1;
         assert_eq!(TopicId(one).to_string(), "AAAAAAAAAAAAAAAAAAAAAQ");

@@ -323,8 +323,8 @@ mod tests {
 
     #[test]
     fn memory_of_other_sizes_is_used_again() {
-        // Proves that blocks which no pool keeps, one held while the next is taken, as a window over a log that
-        // moves on, find room where earlier ones were.
+        // Proves that blocks too large for any pool reuse the addresses of earlier ones. Each block
+        // is held while the next is allocated, like a window that moves over a log.
         crate::keep_large_allocations();
         let size = 5 << 20;
         let mut places = std::collections::BTreeSet::new();

@@ -162,12 +162,13 @@ mod tests {
         DirLock::acquire(directory.path()).unwrap();
     }
 
-    /// Calls `act` as a user who may read what everybody may, and write nothing that the lock file's mode forbids.
+    /// Calls `act` as an unprivileged user, who can read world-readable files and cannot override
+    /// the lock file's mode.
     fn as_reader<T: Send>(act: impl FnOnce() -> T + Send) -> T {
         std::thread::scope(|scope| {
             let other = scope.spawn(|| {
-                // SAFETY: plain call; it changes the access of this thread alone. Refused to those who are not root,
-                // who have no need of it.
+                // SAFETY: a plain call that changes the file access of this thread only. It fails
+                // for users other than root, who do not need it.
                 unsafe { libc::setfsuid(65_534) };
                 act()
             });
@@ -177,8 +178,9 @@ mod tests {
 
     #[test]
     fn a_lock_that_can_only_be_read_is_held_all_the_same() {
-        // Proves: whoever may not write the lock file is refused while somebody holds it, and holds it against
-        // others after; and goes without a lock only where nobody can have it.
+        // Proves: a user who may not write the lock file is refused while the lock is held, and
+        // afterwards locks out a broker. That user proceeds without a lock only if nobody can take
+        // one.
         use std::fs::{Permissions, set_permissions};
         use std::os::unix::fs::PermissionsExt;
         let directory = tempfile::tempdir().unwrap();

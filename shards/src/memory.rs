@@ -64,8 +64,8 @@ mod tests {
 
     #[test]
     fn the_tightest_limit_counts() {
-        // Proves which files say how much there is: the machine's, or the least that a control group of either
-        // version, this one's or one above it, leaves.
+        // Proves which files determine the available memory: the machine's figure, or the lowest
+        // one of this process's control group and its ancestors, in cgroup v1 or v2.
         let v2 = ("/proc/self/cgroup", "0::/a/b\n");
         let v1 = ("/proc/self/cgroup", "9:pids:/p\n4:cpu,memory:/a\n0::/\n");
         let cases: [(&[_], u64); 8] = [

@@ -105,7 +105,7 @@ struct Inner<Q, R> {
 }
 
 impl<Q, R> Inner<Q, R> {
-    /// Stops this core's end. It sends nothing more, and the others are told.
+    /// Stops this core's end. It sends nothing more, and the other cores are notified.
     fn stop(&self) {
         // Release: other cores see earlier answers before they see this flag.
         self.own_stopped.store(true, Ordering::Release);

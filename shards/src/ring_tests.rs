@@ -1,4 +1,5 @@
-//! The ring over real threads. Apart from it, because the model checker compiles the ring by itself.
+//! Tests of the ring over real threads. They have their own file because the model checker compiles
+//! the ring by itself.
 
 use std::sync::Arc;
 

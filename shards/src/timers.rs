@@ -202,7 +202,8 @@ mod tests {
 
     #[test]
     fn timers_fire_in_the_order_of_their_times_and_not_early() {
-        // Proves that one that is due before those already waited for is not late, and none is early.
+        // Proves that a timer which is due before those already waiting is not late, and that no
+        // timer is early.
         run_alone(async {
             let mut far = CoreTimer::new(Duration::from_mins(1));
             assert!(is_pending(&mut far).await);

@@ -15,8 +15,8 @@ fn rings() -> usize {
 
 #[test]
 fn an_executor_that_has_ended_holds_no_rings() {
-    // Proves that neither an executor alone nor those of a node keep rings, or the memory that those lock, once
-    // they have ended: a node looks at its metadata in one, and then serves in others.
+    // Proves that executors release their rings and locked memory when they end, both standalone
+    // and in a node. A node reads its metadata in one executor and then serves in others.
     let home = tempfile::tempdir().unwrap();
     let some = home.path().join("some");
     let at_work = run_alone(async {

@@ -123,8 +123,8 @@ fn cores_flood_each_other_without_deadlock() {
 
 #[test]
 fn a_request_ends_though_its_task_answers_within_the_spawn() {
-    // Proves that a request is over when its task has answered in its first turn, which the real executor takes within
-    // `spawn`: the next request has the same ticket, and waits.
+    // Proves that a request is finished if its task answers in its first turn, which the real
+    // executor runs inside `spawn`. The next request reuses the ticket, and waits.
     let plan = NodePlan {
         cores: 2,
         pin: false,

@@ -1,12 +1,12 @@
-//! The ring between two cores, and the bell beside it, under every interleaving and every value that a
-//! weak memory may return (loom), up to a bound on preemptions.
+//! Checks the ring between two cores, and its waker, with loom: under every interleaving and every
+//! value that weak memory may return, up to a bound on preemptions.
 //!
 //! The ring is the source that ships, compiled over loom's atomics. The waker is the algorithm of
 //! `atomic-waker` 1.1.2, which can't be compiled so, written out again. `Mesh::serve` waits as
 //! [`next`] does here: register, then drain.
 //!
-//! Weakening any of the ring's four orderings, or the waker's, turns these red. With two preemptions more
-//! they pass as well, in 21 seconds instead of one.
+//! Weakening any of the ring's four orderings, or the waker's, makes these tests fail. They also
+//! pass with two more preemptions, in 21 seconds instead of one.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -78,7 +78,8 @@ impl AtomicWaker {
             }
             Err(WAKING) => {
                 waker.wake_by_ref();
-                // The task comes back until the other thread has woken it: loom must let that go on.
+                // The task is polled again until the other thread has finished waking it, so loom
+                // must let that thread run.
                 thread::yield_now();
             }
             Err(state) => panic!("two tasks register: {state}"),
@@ -97,7 +98,8 @@ impl AtomicWaker {
     }
 }
 
-/// Checks a model with at most so many preemptions: more take minutes, and most faults need two.
+/// Checks a model with at most `preemptions` preemptions: more take minutes, and most faults need
+/// two.
 fn check(preemptions: usize, model: impl Fn() + Send + Sync + 'static) {
     let mut builder = Builder::new();
     builder.preemption_bound = Some(preemptions);
@@ -121,8 +123,8 @@ fn next<T: Send>(consumer: &mut Consumer<T>, bell: &AtomicWaker) -> T {
 
 #[test]
 fn every_value_arrives_once_and_in_order() {
-    // Proves that no slot is read before it is written or written before it is read, over more than a
-    // lap of the ring, full and empty.
+    // Proves that no slot is read before it is written or written before it is read, over more than
+    // a lap of the ring, full and empty.
     check(3, || {
         let (mut producer, mut consumer) = ring(2);
         let sending = thread::spawn(move || {

@@ -13,7 +13,8 @@ use streambus_shards::{CoreContext, NodePlan, run_node, sleep};
 
 /// How long a signal holds a core: longer than its preemption timer (5 ms).
 const HOLD: Duration = Duration::from_millis(7);
-/// How often a core has to be found asleep over a ready task: about one signal in some hundred hits the moment.
+/// How often a core must be found asleep with a task ready. About one signal in a few hundred
+/// causes that.
 const HELD_AT_LEAST: usize = 1;
 const PATIENCE: Duration = Duration::from_secs(150);
 
@@ -120,9 +121,10 @@ const LAST: u64 = u64::MAX;
 
 #[test]
 fn a_core_that_is_held_between_its_wake_up_and_its_first_task_goes_on() {
-    // Proves the heartbeat: a signal holds the core for longer than its preemption timer, at another time after each
-    // wake-up. Where it falls between the wake-up and the first task, the core sleeps over that task, with
-    // nothing else to wake it, and is seen to; each time it goes on.
+    // Proves the heartbeat. A signal holds the core for longer than its preemption timer, at a
+    // different delay after each wake-up. If the signal lands between the wake-up and the first
+    // task, the core sleeps with that task ready. Only the heartbeat can wake the core then. The
+    // test observes that sleep, and checks that the core always resumes.
     // SAFETY: the handler only reads a clock.
     let before = unsafe { libc::signal(libc::SIGUSR1, hold as *const () as libc::sighandler_t) };
     assert_ne!(before, libc::SIG_ERR);

@@ -186,8 +186,9 @@ impl Loaded {
         Ok(())
     }
 
-    /// No two listeners may want the same port. Ports the system chooses can't clash. Where the
-    /// core count is automatic only the first core is checked here; a clash beyond it is a bind error.
+    /// No two listeners may use the same port. Ports that the system chooses can't clash. If the
+    /// core count is automatic, only the first core is checked here; a clash on another core is a
+    /// bind error.
     fn check_ports(&self) -> Result<(), ConfigError> {
         let mut taken: Vec<(u16, String)> = Vec::new();
         for (name, listener) in &self.config.listeners {
@@ -221,8 +222,8 @@ impl Loaded {
 /// The longest label of a name in DNS.
 const HOST_LABEL_BYTES_MAX: usize = 63;
 
-/// Whether clients can use a host: an address other than the unspecified ones, or a name. An underscore is not
-/// DNS's, but names of containers have it.
+/// Whether clients can use a host: it must be a name, or an address other than the unspecified
+/// ones. DNS host names have no underscores, but container names do, so they are allowed.
 fn check_advertised(host: &str) -> Result<(), String> {
     if let Ok(address) = host.parse::<IpAddr>() {
         return if address.is_unspecified() {

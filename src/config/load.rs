@@ -155,7 +155,8 @@ fn section_names() -> impl Iterator<Item = &'static str> {
     table::all().filter_map(|setting| Some(setting.file?.section))
 }
 
-/// The known path most like `path`; the last part alone counts too, for a key in no or in the wrong section.
+/// The known path most similar to `path`. The last part is also compared alone, to match a key that
+/// is outside any section or in the wrong one.
 fn closest(path: &str, known: &[String]) -> Option<String> {
     let last = |path: &str| path.rsplit('.').next().unwrap_or_default().to_owned();
     let likeness = |candidate: &String| {

@@ -7,8 +7,8 @@ use streambus_settings::{Config, Effect, Section, Setting};
 
 use super::{Loaded, Origin};
 
-/// A complete settings file: each setting with what it means, its bound and its value. Reading it back
-/// gives these settings.
+/// A complete settings file: each setting with its description, its bound and its value. Reading
+/// the file back gives the same settings.
 pub fn to_toml(config: &Config) -> String {
     let mut out = String::from(
         "# StreamBus settings. A variable STREAMBUS_SECTION__KEY comes before this file,\n\

@@ -188,7 +188,7 @@ fn read_table(file: &SettingsFile, prefix: &str, table: &DeTable<'_>, all: &mut 
             prefix => format!("{prefix}.{}", key.get_ref()),
         };
         match value.get_ref() {
-            // An empty one is told, too: its name may be wrong.
+            // An empty table becomes an assignment too, because its name may be wrong.
             DeValue::Table(inner) if !inner.is_empty() => read_table(file, &path, inner, all),
             _ => all.push(Assignment {
                 path,

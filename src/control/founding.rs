@@ -27,7 +27,7 @@ use crate::peers::{Frame, FrameReader, Network, PeerStream, send_frame};
 const FIND: u8 = 255;
 /// How often the seeds are asked.
 const ASK_EVERY: Duration = Duration::from_millis(100);
-/// After so many rounds, the log tells which seeds are missing.
+/// The node logs which seeds are missing once in this many rounds.
 const ROUNDS_UNTOLD: u32 = 30;
 const RAFT_ID: &str = "raft-id";
 

@@ -45,8 +45,8 @@ const STANDS_WITHIN_MS: u64 = 100;
 const MESSAGE_BYTES_MAX: u64 = 1 << 20;
 /// The most bytes of entries that are not committed. Further commands wait.
 const UNCOMMITTED_BYTES_MAX: u64 = 64 << 20;
-/// A large delta is split into pieces, of which so many fill a log file. By default a piece then
-/// changes about 600 partitions, which a core absorbs without a long pause.
+/// A large delta is split into pieces, and this many pieces fill a log file. By default a piece
+/// then changes about 600 partitions, which a core absorbs without a long pause.
 const PIECES_PER_FILE: usize = 512;
 /// How long a node may take to install a snapshot. Then Raft looks whether it has it.
 const SNAPSHOT_WITHIN: Duration = Duration::from_secs(1);
@@ -73,8 +73,8 @@ pub struct Quorum {
     next_tick: Instant,
     /// When to stand for election, because the controller's process has ended.
     stands_at: Option<Instant>,
-    /// The nodes that a snapshot was sent to, with the time. Raft sends them nothing else until it
-    /// is told that the snapshot has arrived, and it may be lost.
+    /// The nodes that a snapshot was sent to, with the time. Raft sends them nothing else until the
+    /// snapshot is reported as delivered, and the snapshot may be lost.
     snapshots: Vec<(u64, Instant)>,
 }
 
@@ -98,7 +98,7 @@ impl Quorum {
             max_committed_size_per_ready: MESSAGE_BYTES_MAX,
             ..raft::Config::default()
         };
-        // Its events are told by `note_role`.
+        // Raft's own log output is discarded: `note_role` logs its events.
         let log = slog::Logger::root(slog::Discard, slog::o!());
         let raft = RawNode::new(&config, store, &log);
         let mut quorum = Quorum {

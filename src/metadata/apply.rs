@@ -499,8 +499,8 @@ fn alter_topic_config(
     })
 }
 
-/// The state of groups and transactions is the last record of each key. So retention must not delete
-/// it.
+/// The state of groups and transactions is the last record of each key. So retention must not
+/// delete it.
 fn check_internal(topic: &Topic, configs: &ConfigMap) -> Result<(), Refusal> {
     let policy = configs.get("cleanup.policy");
     if !topic.is_internal() || policy.is_some_and(|policy| policy.trim() == "compact") {

@@ -7,8 +7,9 @@
 //! A restart alone takes no copy out of an in-sync set: what the copy reported was durable. After a
 //! power failure of all nodes, any of them can lead.
 //!
-//! Elections prefer the front of the in-sync set, and of the eligible copies. A copy whose log had a
-//! torn tail goes to the back: an acknowledged commit that was damaged looks the same.
+//! Elections prefer the front of the in-sync set, and of the eligible copies. A copy whose log had
+//! a torn tail goes to the back, because a damaged acknowledged commit looks the same as a torn
+//! tail.
 
 use std::collections::BTreeSet;
 

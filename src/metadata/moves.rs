@@ -47,7 +47,8 @@ pub struct Destination {
     pub lanes: Vec<u16>,
 }
 
-/// With so many copies of a topic of the broker, records must be on two nodes.
+/// An internal topic with at least this many copies gets `min.insync.replicas=2`, unless it has its
+/// own value.
 const COPIES_FOR_TWO_IN_SYNC: usize = 3;
 /// The most partitions that one command spreads. Further ones follow with the next command.
 const SPREAD_MAX: usize = 100;
@@ -239,7 +240,8 @@ impl PartitionPlace {
             may_lead.min_by_key(|copy| !serves(*copy))?
         };
         // A removed copy may be added again before its node knows of either. The node would then
-        // drop a log that counts as in sync. With a new epoch, the leader refuses it until it knows.
+        // drop a log that counts as in sync. With a new epoch, the leader refuses it until it
+        // knows.
         let loses_copy = self.replicas.iter().any(|copy| !stays(&copy.node));
         let is_new = loses_copy || leader != self.leader;
         let leader_epoch = LeaderEpoch(self.leader_epoch.0 + i32::from(is_new));

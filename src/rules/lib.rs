@@ -1,5 +1,5 @@
-//! Decides what the broker does. Each rule is a plain state machine: it is told what happened and
-//! returns what to do.
+//! Decides what the broker does. Each rule is a plain state machine: it takes an event and returns
+//! what to do.
 //!
 //! Code in this crate cannot wait, read a clock, draw a random number, or use a disk or a socket.
 //! The caller passes the time: `now: Duration` is monotonic time since an arbitrary start; `now_ms`

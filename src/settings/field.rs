@@ -171,7 +171,8 @@ mod tests {
 
     #[test]
     fn a_share_is_read_and_written_alike() {
-        // Proves that text, millionths and text again are the same, and that a share stays within 0 to 1.
+        // Proves that text converts to millionths and back unchanged, and that a share stays within
+        // 0 to 1.
         for text in ["0", "0.5", "0.000001", "1"] {
             let share = Millionths::from_text(text).expect(text);
             assert_eq!(share.to_text().as_deref(), Some(text));

@@ -195,7 +195,8 @@ mod tests {
 
     #[test]
     fn a_groups_settings_stay_within_the_limits_of_all_groups() {
-        // Proves the refusals on both sides of a limit, and that an older value is brought within new limits.
+        // Proves the refusals on both sides of a limit, and that an older value is clamped to new
+        // limits.
         let none = ConfigMap::new();
         let layers = Layers::of_file(&none);
         let cases = [

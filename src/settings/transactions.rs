@@ -15,7 +15,7 @@ section! {
         max_timeout_ms: i32 = 900_000, AtLeast(1), Cluster(&["transaction.max.timeout.ms"]),
             Tested("transactions_have_the_brokers_settings");
         /// How long the next transaction of a producer waits in the broker while the previous one
-        /// is completed. After this, the client is told to try again.
+        /// is completed. After this, the client gets a retriable error.
         completion_wait_max_ms: i32 = 1_000, Between(0, 60_000), Cluster(&["transaction.completion.wait.max.ms"]),
             Tested("transactions_have_the_brokers_settings");
         /// Whether a partition asks the coordinator before it accepts the first batch of a

@@ -1,4 +1,4 @@
-//! Remembers when nodes went out of service, so that clients are still told of them for a while.
+//! Remembers when nodes went out of service, so that responses still list them for a while.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -9,10 +9,11 @@ use streambus_shards::{Instant, now};
 
 use super::Shard;
 
-/// How long clients are told of a node after it went out of service. Kafka's controller takes about
-/// as long to notice a failure. librdkafka gives up all work for a broker as soon as a response
-/// does not list it, and `send_offsets_to_transaction` may then never return (its issue 5511). As
-/// long as the broker is listed, librdkafka tries to connect, and finds out who has taken over.
+/// How long responses still list a node after it went out of service. Kafka's controller takes
+/// about as long to notice a failure. librdkafka gives up all work for a broker as soon as a
+/// response does not list it, and `send_offsets_to_transaction` may then never return (its issue
+/// 5511). As long as the broker is listed, librdkafka tries to connect, and finds out who has taken
+/// over.
 const TOLD_FOR: Duration = Duration::from_secs(10);
 
 /// The nodes that went out of service while this core ran.
@@ -77,7 +78,7 @@ mod tests {
 
     #[test]
     fn a_node_has_left_lately_for_some_seconds() {
-        // Proves when clients are told of a node that is out of service.
+        // Proves how long a node that is out of service is still listed for clients.
         on_a_core(departure);
     }
 }

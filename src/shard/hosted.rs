@@ -390,7 +390,8 @@ pub(super) fn in_epoch(
     Ok(hosted)
 }
 
-/// The producers of a recovered partition at its last flush. `None` if this build cannot decode them.
+/// The producers of a recovered partition at its last flush. `None` if this build cannot decode
+/// them.
 pub(crate) fn saved_producers(found: &RecoveredPartition) -> Option<Producers> {
     let saved = found.producers.as_ref();
     Producers::decode(saved.map(|(_, bytes)| bytes.as_slice()).unwrap_or_default())

@@ -112,7 +112,7 @@ impl<'a> Decoder<'a> {
     }
 
     /// Reads a count of items that have at least `item_bytes_min` each. Fails if the remaining
-    /// bytes can't contain so many, before anything is allocated.
+    /// bytes can't contain that many items, before anything is allocated.
     pub(crate) fn count(&mut self, item_bytes_min: usize) -> Result<usize, Malformed> {
         assert!(
             item_bytes_min > 0,

@@ -5,7 +5,8 @@
 //! before it. The journal does not interpret entries or snapshots.
 //!
 //! ```text
-//! SNAPSHOT                  the state up to an entry, and where the log continues; replaced by rename
+//! SNAPSHOT                  the state up to an entry, and where the log continues;
+//!                           replaced by rename
 //! wal-<epoch, 16 hex>.log   the entries after the snapshot, in commits like those of a lane's WAL
 //! RESERVE                   space for the next snapshot and log file, used when the disk is full
 //! *.new                     incomplete files

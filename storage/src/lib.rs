@@ -64,8 +64,10 @@
 //! | footer                                                                         | zeros to 4096 |
 //! | trailer (64)                                                                   | zeros to 4096 |
 //!
-//! notes     the state of the partition's producers, from the lane's owner; then for each aborted transaction:
-//!            producer id i64, first offset i64, offset of its marker i64, last stable offset after it i64
+//! notes     the state of the partition's producers, from the lane's owner;
+//!           then for each aborted transaction:
+//!            producer id i64, first offset i64, offset of its marker i64,
+//!            last stable offset after it i64
 //!
 //! footer   id u64, block bytes u32, data bytes u64,
 //!          blocks u32, then a crc u32 for each block of the batches and filters,
@@ -78,7 +80,8 @@
 //!            leader epochs u32, then for each: epoch i32, start offset i64
 //!            state of producers: offset as of which it is i64 (-1: not there), bytes u32
 //!            aborted transactions u32
-//! filter    as few pages as 4096 bytes each allow, all of a multiple of 64 bytes; bit n is bit n % 8 of byte n / 8
+//! filter    the fewest pages of at most 4096 bytes, each a multiple of 64 bytes;
+//!           bit n is bit n % 8 of byte n / 8
 //! trailer   0 magic "SBTB" u32   4 version u16   6 0 u16   8 id u64
 //!          16 footer position u64  24 footer bytes u32  28 footer crc u32  32 0…  60 crc u32
 //! ```
@@ -106,10 +109,12 @@
 //!          tables u32, then for each: id u64, file bytes u64, sequence end u64,
 //!            merges u32, replaced parts u32, then the number of each u32,
 //!            time after which nothing in it was appended i64 (ms since 1970; -1: unknown)
-//!            truncated parts u32, then for each: number u32, offset before which it still counts i64
+//!            truncated parts u32, then for each: number u32,
+//!              offset before which it still counts i64
 //!          obsolete tables u32, then for each: id u64
 //!          partitions u32, then for each:
-//!            topic id 16 bytes, partition i32, log start i64, log end at the floor i64 (-1: unknown),
+//!            topic id 16 bytes, partition i32, log start i64,
+//!            log end at the floor i64 (-1: unknown),
 //!            created at sequence u64, cleaned up to i64,
 //!            leader epochs that no table tells of u32, then for each: epoch i32, start offset i64
 //!            state of producers from version 3: offset i64 (-1: none), bytes u32, the state

@@ -19,8 +19,9 @@ const CLUSTER_OPERATIONS: i32 = 0b1_1111_1010_0000;
 
 #[test]
 fn operations_are_told_when_asked_for_and_else_not() {
-    // Proves Metadata's authorized operations, version by version: without ACLs everybody may do
-    // everything that the resource knows; unasked, Kafka's smallest number stands for "not told".
+    // Proves Metadata's authorized operations, version by version. Without ACLs everybody may do
+    // every operation of the resource. If the client does not ask, the field is `i32::MIN`, Kafka's
+    // value for "omitted".
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(home.path(), &[]);
     let mut wire = Wire::connect(broker.core);
@@ -62,8 +63,8 @@ fn operations_are_told_when_asked_for_and_else_not() {
 #[test]
 fn one_node_answers_what_tools_ask_of_a_cluster() {
     // Proves over TCP that each of these APIs is answered in every version, and its code: quorum,
-    // reassignments, elections, log directories and features of one node, and that there are neither
-    // ACLs nor SASL.
+    // reassignments, elections, log directories and features of one node, and that there are
+    // neither ACLs nor SASL.
     fn each<R: Request + Default>(
         wire: &mut Wire,
         last: i16,

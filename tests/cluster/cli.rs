@@ -110,7 +110,7 @@ pub(crate) fn client(broker: SocketAddr) -> Client {
     Client::connect(&broker.to_string(), ClientConfig::default()).unwrap()
 }
 
-/// Waits until partition 0 of a topic has so many records.
+/// Waits until partition 0 of a topic has `count` records.
 fn await_records(client: &mut Client, topic: &str, count: i64) {
     let deadline = Instant::now() + PATIENCE;
     let wanted = [(TopicPartition::new(topic, 0), OffsetSpec::Latest)];
@@ -128,8 +128,8 @@ fn await_records(client: &mut Client, topic: &str, count: i64) {
 
 #[test]
 fn lines_are_written_as_they_come_and_ctrl_c_loses_none() {
-    // Proves: a line is stored while the input stays open; after Ctrl-C all lines that were read are stored and
-    // counted, and what is no whole line is named.
+    // Proves: a line is stored while the input stays open. After Ctrl-C all lines that were read
+    // are stored and counted, and an incomplete line is reported.
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(home.path(), &[]);
     let mut client = client(broker.node);
@@ -190,7 +190,8 @@ fn no_progress_is_drawn_over_what_a_person_types() {
 
 #[test]
 fn one_record_is_singular_and_an_empty_value_may_be_a_tombstone() {
-    // Proves: with -Z (of rpk and kcat) an empty value is null, without it it is empty; "1 record", "1 partition".
+    // Proves: an empty value is null with -Z (as in rpk and kcat) and stays empty without it.
+    // Messages use the singular: "1 record", "1 partition".
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(home.path(), &[]);
     let made = good(broker.node, &["topic", "create", "keys"], b"");
@@ -222,8 +223,8 @@ fn one_record_is_singular_and_an_empty_value_may_be_a_tombstone() {
 
 #[test]
 fn a_line_may_be_as_long_as_the_topic_takes() {
-    // Proves: max.message.bytes of the topic is the limit, whether above or below what batches have by default, and
-    // a refusal says the line, the limit, the remedy, and how much of the input was read.
+    // Proves: the topic's max.message.bytes is the limit, whether above or below the default batch
+    // size. A refusal names the line, the limit, the remedy, and how much input was read.
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(home.path(), &[]);
     let create = |name, setting| good(broker.node, &["topic", "create", name, "-c", setting], b"");
@@ -268,8 +269,9 @@ fn a_line_may_be_as_long_as_the_topic_takes() {
 
 #[test]
 fn a_broker_that_goes_is_reported_and_given_up_with_an_account() {
-    // Proves: long before any protocol timeout a person hears that the broker is gone, and in the end what was
-    // written, what was not, and how far the input was read; the input may stay open.
+    // Proves: the user learns that the broker is gone long before any protocol timeout. At the end
+    // the command reports what was written, what was not, and how far it read the input. The input
+    // may stay open.
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(home.path(), &[]);
     good(broker.node, &["topic", "create", "lost"], b"");
@@ -302,8 +304,8 @@ fn a_broker_that_goes_is_reported_and_given_up_with_an_account() {
 
 #[test]
 fn a_topic_is_described_with_sizes_and_the_origin_of_settings() {
-    // Proves: several topics at once, --set and --config are one, sizes are shown, and so are settings that are not
-    // the built-in default, wherever they come from.
+    // Proves: a command takes several topics at once, and --set is the same as --config. Sizes are
+    // shown, and so are settings that differ from the built-in default, whatever their source.
     let home = tempfile::tempdir().unwrap();
     let settings = [("STREAMBUS_TOPICS__MESSAGE_MAX_BYTES", "2000000")];
     let broker = Broker::start(home.path(), &settings);
@@ -364,7 +366,7 @@ fn a_topic_is_described_with_sizes_and_the_origin_of_settings() {
 
 #[test]
 fn an_offset_past_the_end_is_said() {
-    // Proves: nothing is printed as if all were well, and --follow does not begin at the first record.
+    // Proves: the command reports an error, and --follow does not fall back to the first record.
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(home.path(), &[]);
     good(broker.node, &["topic", "create", "short"], b"");

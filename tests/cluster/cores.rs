@@ -1,4 +1,4 @@
-//! The number of cores changes from start to start, and lanes are added: the data stays where it is.
+//! The number of cores changes between starts, and lanes are added: the data stays where it is.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -78,8 +78,8 @@ fn placed(data: &Path, lanes: u16) -> BTreeMap<PartitionKey, u16> {
 
 #[test]
 fn cores_change_and_lanes_are_added_without_a_copy() {
-    // Proves 1, 2, 4 and 1 cores on one directory: every record is read at each step, partitions stay in
-    // their lanes, and a topic made after lanes were added uses all of them.
+    // Proves 1, 2, 4 and 1 cores on one directory: every record is read at each step, partitions
+    // stay in their lanes, and a topic made after lanes were added uses all of them.
     let home = tempfile::tempdir().unwrap();
     let steps = [("1", "0", 1), ("2", "2", 2), ("4", "4", 4), ("1", "0", 4)];
     let mut before = BTreeMap::new();
@@ -111,8 +111,8 @@ fn cores_change_and_lanes_are_added_without_a_copy() {
 
 #[test]
 fn lanes_that_changed_places_are_told() {
-    // Proves that directories under each other's names are refused, whichever core has them, and serve again
-    // under their own.
+    // Proves that swapped lane directories are refused, whichever core has them, and that they
+    // serve again under their own names.
     let home = tempfile::tempdir().unwrap();
     let (broker, mut client) = started(home.path(), "2", "2");
     fill(&mut client, "topic");
@@ -133,8 +133,8 @@ fn lanes_that_changed_places_are_told() {
 
 #[test]
 fn three_and_eight_cores_serve_on_any_machine() {
-    // Proves that a node runs with numbers of cores that divide nothing or exceed the CPUs there are: each core's
-    // lane takes records, and all of them are read before and after a kill.
+    // Proves that a node runs with a core count that is odd or exceeds the CPUs. Each core's lane
+    // takes records, and all records are read before and after a kill.
     for cores in [3, 8] {
         let home = tempfile::tempdir().unwrap();
         let topics = ["a", "b", "c", "d"];
@@ -156,8 +156,8 @@ fn three_and_eight_cores_serve_on_any_machine() {
 
 #[test]
 fn fewer_lanes_are_refused_with_the_remedy() {
-    // Proves that lanes are not taken away, that the line says what to set, and that the directory still
-    // starts with what is there.
+    // Proves that the lane count cannot shrink, that the error says what to set, and that the node
+    // still starts with the existing lanes.
     let home = tempfile::tempdir().unwrap();
     started(home.path(), "2", "3").0.kill();
     let (output, errors) = refused(home.path(), &[("STREAMBUS_DATA__LANES", "2")]);

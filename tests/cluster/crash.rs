@@ -103,7 +103,7 @@ fn start(home: &Path) -> Broker {
     broker
 }
 
-/// Counts the log files of each lane; whatever was put aside is told.
+/// Checks that each lane has a bounded number of WAL files and no quarantined files.
 fn check_files(home: &Path) {
     for lane in fs::read_dir(home).unwrap().flatten() {
         if !lane.file_name().to_string_lossy().starts_with("lane-") {
@@ -128,8 +128,9 @@ fn check_files(home: &Path) {
 
 #[test]
 fn acknowledged_records_survive_kills_under_load() {
-    // Proves the first promise and fault rows 1 and 41: across kills at random moments nothing acknowledged is lost,
-    // an idempotent producer stores nothing twice, starts take no longer, and no files are left over.
+    // Proves the first promise and fault rows 1 and 41. Across kills at random moments nothing
+    // acknowledged is lost, an idempotent producer stores nothing twice, starts do not get slower,
+    // and no files are left over.
     let home = tempfile::tempdir().unwrap();
     let kills = std::env::var("STREAMBUS_KILLS")
         .ok()

@@ -19,7 +19,8 @@ use streambus_storage::{
 use crate::process::Broker;
 
 const TOPIC: &str = "wide";
-/// More than the 256 files that a node may have open at the least, and each smaller than what is merged at once.
+/// More tables than the lowest open-file limit that a node accepts (256). Each table is smaller
+/// than the input of one merge.
 const TABLES: u64 = 320;
 const VALUE_BYTES: usize = 16 << 10;
 const PATIENCE: Duration = Duration::from_mins(1);
@@ -63,8 +64,8 @@ fn lanes(data: &Path) -> Vec<PathBuf> {
     paths.filter(is_lane).collect()
 }
 
-/// Writes to the one partition of the lane until it has many tables; returns the log end, or `None` if the lane has no
-/// partition.
+/// Writes to the one partition of the lane until it has many tables; returns the log end, or `None`
+/// if the lane has no partition.
 async fn widen(dir: &Path) -> Option<i64> {
     let config = LaneConfig {
         wal_file_bytes: 256 << 10,
@@ -97,8 +98,8 @@ async fn widen(dir: &Path) -> Option<i64> {
 
 #[test]
 fn a_node_with_more_tables_than_descriptors_starts_and_serves() {
-    // Proves that tables do not keep their files open: a start under the lowest limit that a node takes finds more
-    // tables than that, and all that they hold is read.
+    // Proves that tables do not keep their files open. A node starts under the lowest open-file
+    // limit it accepts, finds more tables than that, and serves all their records.
     let home = tempfile::tempdir().unwrap();
     let to = TopicPartition::new(TOPIC, 0);
     let broker = Broker::start(home.path(), &[]);

@@ -1,5 +1,5 @@
-//! The largest requests of the smallest entries, for every API that is served: what they make the broker hold, what
-//! stays of it, and how long a core works on them without a yield.
+//! The largest requests made of the smallest entries, for every served API. The tests measure the
+//! memory they take, how much of it stays, and how long a core works on them without a yield.
 
 use std::cell::Cell;
 use std::io::{Read, Write};
@@ -188,8 +188,8 @@ fn accepted<R: Request>(
     }
 }
 
-/// Gives the group and the transactional id that requests name as much to tell as a client may: an offset with long
-/// metadata, and a transaction over many partitions.
+/// Gives the group and the transactional id that the requests name as much state as a client can:
+/// an offset with long metadata, and a transaction over many partitions.
 fn give_much_to_tell(broker: &Broker, client: &mut Client) {
     const WIDE: (&str, i32) = ("wide", 2_000);
     client.create_topic(WIDE.0, WIDE.1, 1).unwrap();
@@ -250,9 +250,10 @@ fn give_much_to_tell(broker: &Broker, client: &mut Client) {
 
 #[test]
 fn entries_cost_no_more_than_is_charged_for_them() {
-    // Proves for each API that is served, and each array of its request: of a request as large as may be, and of the
-    // largest that is answered, all of the smallest entries there are, memory grows by its own bytes and 64 MiB
-    // at most, none of it stays, and no task runs for long without a yield.
+    // Proves bounds for each served API and each array of its request. It sends the largest request
+    // allowed and the largest that is answered, both made of the smallest entries. Memory grows by
+    // at most the request's size plus 64 MiB, none of it stays, and no task runs for long without a
+    // yield.
     let home = tempfile::tempdir().unwrap();
     let (broker, mut client) = start(home.path());
     client.create_topic(requests::TOPIC, 1, 1).unwrap();

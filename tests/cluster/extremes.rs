@@ -1,4 +1,4 @@
-//! Numbers at the ends of their types, over the wire: each is answered at once, and the broker serves on.
+//! Extreme numbers over the wire: each is answered at once, and the broker keeps serving.
 
 use streambus_proto::messages::{
     DeleteRecordsRequest, FetchRequest, ListOffsetsRequest, delete_records_request as delete,
@@ -99,8 +99,8 @@ fn deleted(wire: &mut Wire, offset: i64) -> (i16, i64) {
 
 #[test]
 fn numbers_at_the_ends_of_their_types_are_answered() {
-    // Proves it for timestamps of records and of look-ups, for offsets to fetch and to delete up to, and for times to
-    // wait: no request among them holds a core.
+    // Proves that no extreme value blocks a core: record and lookup timestamps, offsets to fetch
+    // and to delete up to, and wait times.
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(home.path(), &[]);
     let mut wire = Wire::connect(broker.node);

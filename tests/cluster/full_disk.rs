@@ -1,5 +1,5 @@
-//! A disk that fills up (fault rows 13 and 14): refused before it is full, alive when it is, back without a
-//! restart when there is space.
+//! A disk that fills up (fault rows 13 and 14). The broker refuses writes before it is full, stays
+//! alive when it is, and recovers without a restart when there is space.
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -98,8 +98,8 @@ fn await_free(volume: &Volume, bytes: u64) {
 
 #[test]
 fn produce_is_refused_before_the_disk_is_full_and_taken_again_after() {
-    // Proves storage.min_free_bytes on ext4: the refusal comes while space is left, fetch and deletion go on,
-    // and produce is taken again by the same process when space has come back.
+    // Proves storage.min_free_bytes on ext4: produce is refused while space is left, and fetch and
+    // deletion continue. The same process accepts produce again once space is back.
     let name = "produce_is_refused_before_the_disk_is_full_and_taken_again_after";
     let Some(volume) = or_skip(name, Volume::ext4(VOLUME_BYTES)) else {
         return;
@@ -137,9 +137,9 @@ fn produce_is_refused_before_the_disk_is_full_and_taken_again_after() {
 
 #[test]
 fn a_full_disk_costs_no_acknowledged_record_and_no_restart() {
-    // Proves rows 13 and 14 on tmpfs: another program takes the last byte; what was acknowledged is read,
-    // produce is refused with 56, topics are deleted and their space comes back, with the last byte still
-    // taken; and all of it goes on in one process, and in the next one.
+    // Proves rows 13 and 14 on tmpfs, where another program takes the last byte. Acknowledged
+    // records are read and produce is refused with 56. Topics are deleted and their space comes
+    // back, although the disk is full. All of this works in the same process and in the next one.
     let name = "a_full_disk_costs_no_acknowledged_record_and_no_restart";
     let Some(volume) = or_skip(name, Volume::tmpfs(VOLUME_BYTES)) else {
         return;

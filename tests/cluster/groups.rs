@@ -82,8 +82,8 @@ fn members_that_wait_leave_room_for_others() {
 
 #[test]
 fn groups_are_shown_with_their_lag_and_deleted_when_nobody_is_in_them() {
-    // Proves: a group is found whichever core looks after it, its lag is what it has not read, and it is deleted
-    // only once its last member has left.
+    // Proves: a group is found whichever core coordinates it, its lag is what it has not read, and
+    // it is deleted only once its last member has left.
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(home.path(), &[]);
     let group = |verb: &str, more: &[&str]| {
@@ -121,8 +121,8 @@ fn groups_are_shown_with_their_lag_and_deleted_when_nobody_is_in_them() {
 
 #[test]
 fn a_group_without_members_goes_on_where_it_is_sent() {
-    // Proves: a dry run shows what would be and changes nothing, each change starts from the one before, a new group
-    // can be made, and a group with members stays where it is.
+    // Proves: a dry run shows the result and changes nothing, each change starts from the one
+    // before, a new group can be created, and a group with members keeps its offsets.
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(home.path(), &[]);
     let seek = |group: &str, more: &[&str]| {
@@ -170,8 +170,8 @@ fn operations(bits: i32) -> Option<Vec<i32>> {
 
 #[test]
 fn descriptions_have_the_allowed_operations_on_request() {
-    // Proves that both describe requests return the operations of groups that exist, and only if the
-    // client asks for them.
+    // Proves that both describe requests return the operations of groups that exist, and only if
+    // the client asks for them.
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(home.path(), &[]);
     good(broker.core, &["topic", "create", "orders"], b"");
@@ -211,8 +211,8 @@ fn descriptions_have_the_allowed_operations_on_request() {
 
 #[test]
 fn the_lag_of_groups_is_shown() {
-    // Proves: each core shows as many groups as it may, with what they have not read in sum, at most and by partition,
-    // wherever the partitions are; a group that is deleted is shown no more.
+    // Proves: each core shows groups up to its limit, with their total, maximum and per-partition
+    // lag, wherever the partitions are. A deleted group is no longer shown.
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(home.path(), &[("STREAMBUS_METRICS__GROUPS_MAX", "1")]);
     good(broker.core, &["topic", "create", "orders", "-p=2"], b"");
@@ -262,8 +262,8 @@ fn the_lag_of_groups_is_shown() {
 
 #[test]
 fn members_share_a_topic_and_each_record_is_printed_once() {
-    // Proves: what was printed is committed, and no more, so that the next member goes on behind it; two members have
-    // a partition each, and Ctrl-C leaves nothing uncommitted.
+    // Proves: exactly what was printed is committed, so the next member continues after it. Two
+    // members get one partition each, and Ctrl-C leaves nothing uncommitted.
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(home.path(), &[]);
     let lines = |numbers: std::ops::Range<u32>| -> Vec<String> {

@@ -1,4 +1,4 @@
-//! Clients that mean harm, or are broken (fault rows 27 to 35): refused, and everybody else is served.
+//! Hostile or broken clients (fault rows 27 to 35) are refused, and everybody else is served.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};

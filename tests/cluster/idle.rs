@@ -16,7 +16,7 @@ const WAKE_UPS_MAX: f64 = 20.0;
 /// Of one core.
 const CPU_PERCENT_MAX: f64 = 1.0;
 const CONNECTIONS: usize = 500;
-/// An idle broker's. Code without optimisation takes more than what ships, and is within the bound, too.
+/// The bound for an idle broker. A debug build takes more than a release build, and fits too.
 const RESIDENT_BYTES_MAX: u64 = 60 << 20;
 /// What the pages of the `streambus` program take. Those of this one have the tests, too, and how
 /// many are there depends on what other tests run.
@@ -64,7 +64,8 @@ impl Taken {
     }
 }
 
-/// Waits until the broker has been within the bounds for a window; before that it may still finish what it was asked.
+/// Waits until the broker stays within the bounds for one window. Until then it may still be
+/// finishing earlier requests.
 fn settles(process: u32) {
     let began = Instant::now();
     loop {
@@ -83,8 +84,8 @@ fn settles(process: u32) {
 
 #[test]
 fn an_idle_broker_hardly_wakes() {
-    // Proves the bounds on wake-ups, CPU time and memory of a broker with 100 partitions and default settings, without
-    // clients and with clients that are silent.
+    // Proves the bounds on wake-ups, CPU time and memory of a broker with 100 partitions and
+    // default settings, without clients and with clients that are silent.
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::start(dir.path(), &[]);
     let address = broker.node.to_string();

@@ -1,4 +1,5 @@
-//! What the broker finds when it looks into batches, over TCP: timestamps that headers hide, other codecs, bombs.
+//! What the broker finds inside batches, over TCP: timestamps that headers hide, other codecs, and
+//! decompression bombs.
 
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant, SystemTime};
@@ -119,8 +120,8 @@ fn a_largest_timestamp_that_lies_is_stamped_with_the_records() {
 
 #[test]
 fn records_out_of_the_times_allowed_are_named() {
-    // Proves before.max.ms and after.max.ms by record, as in Kafka, for every codec whose header shows it; records
-    // without a timestamp are always taken.
+    // Proves before.max.ms and after.max.ms by record, as in Kafka, for every codec whose header
+    // shows it; records without a timestamp are always taken.
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(home.path(), &[]);
     let mut wire = Wire::connect(broker.core);
@@ -256,7 +257,8 @@ fn topics_store_batches_with_their_own_codec() {
 /// Records of a batch that takes long to look into.
 const BOMB_RECORDS: i64 = 200_000;
 
-/// A batch of so many records in less than a megabyte. The last one is a second younger than the others.
+/// A batch of `BOMB_RECORDS` records in less than a megabyte. The last record is a second newer
+/// than the others.
 fn bomb(now: i64) -> Vec<u8> {
     let mut builder = BatchBuilder::new(Codec::Zstd);
     for nth in 1..=BOMB_RECORDS {
@@ -316,8 +318,8 @@ fn bombs_are_looked_into_in_steps() {
 
 #[test]
 fn other_partitions_do_not_wait_for_a_batch_that_is_looked_into() {
-    // Proves that a batch for another topic of the same core is answered while the records of earlier batches are still
-    // gone over.
+    // Proves that a batch for another topic of the same core is answered while the records of
+    // earlier batches are still being scanned.
     const BOMBS: usize = 10;
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(home.path(), &[("STREAMBUS_NODE__CORES", "1")]);
@@ -345,9 +347,9 @@ fn other_partitions_do_not_wait_for_a_batch_that_is_looked_into() {
 
 #[test]
 fn batches_that_are_looked_into_keep_their_order() {
-    // Proves that nothing of a partition overtakes a batch whose records are gone over, though others of its lane do:
-    // large and small batches of one idempotent producer, sent without waiting to the core that does not own the
-    // partition, are appended in the order of their sequences.
+    // Proves that no batch overtakes one of its own partition that is being scanned, though other
+    // batches of the lane do. One idempotent producer pipelines large and small batches to the core
+    // that does not own the partition. They are appended in sequence order.
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(home.path(), &[]);
     let mut wire = Wire::connect(broker.node);

@@ -1,5 +1,5 @@
-//! librdkafka, the client below most languages' clients, through its Rust binding: what it writes is what
-//! it reads, for each codec and over a listener of each mode.
+//! Tests with librdkafka, on which most languages' clients are built, through its Rust binding. It
+//! reads what it wrote, for each codec and over a listener of each mode.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -41,7 +41,8 @@ struct Expected {
     headers: Vec<(String, Option<Vec<u8>>)>,
 }
 
-/// Record `number`: some keys and values are null or empty, values repeat themselves so that codecs work.
+/// Record `number`. Some keys and values are null or empty. Values are repetitive, so they
+/// compress.
 fn expected(number: i64, base_ms: i64) -> Expected {
     let key = (number % 1_000 != 0).then(|| format!("key-{number}").into_bytes());
     let value = match number % 1_000 {
@@ -273,7 +274,7 @@ fn round_trip(broker: &Broker, bootstrap: SocketAddr, codec: &str, counts_hops: 
     // The producer's id and the topic's making go over the mesh; the records after that do not.
     let sender = Sender::new(bootstrap, &topic, codec, base_ms);
     sender.produce(0..300);
-    // A consumer that has a group looks for its coordinator, for whom the first one has a topic made.
+    // A consumer with a group looks up its coordinator. The first lookup creates the offsets topic.
     let reader = consumer(bootstrap);
     let place = places(&topic, Offset::Beginning);
     reader.committed_offsets(place, PATIENCE).unwrap();
@@ -315,9 +316,9 @@ fn round_trip(broker: &Broker, bootstrap: SocketAddr, codec: &str, counts_hops: 
 
 #[test]
 fn records_come_back_as_they_were_for_each_codec_and_each_mode() {
-    // Proves the stock client: create, produce with keys, headers and idempotence, consume by assignment
-    // from the beginning and from a timestamp, every field compared, delete; and by counters that in core
-    // mode its steady state makes no hop between cores.
+    // Proves the stock client: create, produce with keys, headers and idempotence, consume by
+    // assignment from the beginning and from a timestamp, compare every field, delete. Counters
+    // show that in core mode its steady state makes no hop between cores.
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(home.path(), &[]);
     for codec in ["none", "gzip", "snappy", "lz4", "zstd"] {
@@ -329,8 +330,9 @@ fn records_come_back_as_they_were_for_each_codec_and_each_mode() {
 
 #[test]
 fn a_consumer_that_wants_as_much_as_a_partition_may_give_is_served_at_once() {
-    // Proves that fetch.min.bytes of 1 MiB, which is also the limit of a partition by default, does not wait: what a
-    // whole batch more would exceed counts as reached. Each fetch would else take all of fetch.wait.max.ms.
+    // Proves that a fetch does not wait with fetch.min.bytes of 1 MiB, which is also the default
+    // limit per partition. The minimum counts as reached if one more batch would exceed the limit.
+    // Otherwise each fetch would take all of fetch.wait.max.ms.
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(home.path(), &[]);
     fill(broker.core, "bulk", 1, 24);
@@ -364,8 +366,8 @@ fn a_consumer_that_wants_as_much_as_a_partition_may_give_is_served_at_once() {
 
 #[test]
 fn an_idempotent_producer_outlives_its_topic() {
-    // Proves that a producer whose topic is deleted and created again goes on where it was, with batches
-    // under way at that moment or without, and that none of its batches overtakes an earlier one.
+    // Proves that a producer continues after its topic is deleted and created again, with or
+    // without batches in flight, and that none of its batches overtakes an earlier one.
     const ROUNDS: usize = 4;
     const EACH: usize = 300;
     let home = tempfile::tempdir().unwrap();

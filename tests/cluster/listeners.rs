@@ -1,4 +1,4 @@
-//! Two listeners side by side: one shows each core as a broker, one the node; both give the same answers.
+//! Two listeners: one shows each core as a broker, the other the node. Both give the same answers.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -68,8 +68,8 @@ fn consume(bootstrap: SocketAddr) -> Vec<(i32, i64, Vec<u8>)> {
 
 #[test]
 fn core_mode_makes_no_hop_and_both_modes_agree() {
-    // Proves routing with counters: a client of the core listener reaches the owning cores itself; one
-    // of the node listener gets the same records through hops.
+    // Proves routing with counters: a client of the core listener reaches the owning cores itself;
+    // one of the node listener gets the same records through hops.
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(home.path(), &[]);
     let mut client = Client::connect(&broker.core.to_string(), ClientConfig::default()).unwrap();
@@ -129,8 +129,8 @@ fn consume_some(bootstrap: SocketAddr) -> usize {
 
 #[test]
 fn an_answer_that_several_cores_read_for_keeps_its_limit() {
-    // Proves that only one batch of an answer may be larger than the client's max_bytes, though each core has one to
-    // give: with large messages the answer would be larger than clients take.
+    // Proves that only one batch of a response may exceed the client's max_bytes, though each core
+    // has such a batch. Otherwise large messages would make a response too large for clients.
     const BATCH_BYTES: usize = 10_000;
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(home.path(), &[]);

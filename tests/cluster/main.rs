@@ -1,4 +1,4 @@
-//! The broker as a process of its own, over TCP: crashes, hostile clients, listeners, refusals to start.
+//! The broker as its own process, over TCP: crashes, hostile clients, listeners, refused starts.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panic")]
 

@@ -70,8 +70,8 @@ fn read_until(
     read
 }
 
-/// The second member: reads until it has half of the partitions and a record from each, says so,
-/// and leaves when it is told to.
+/// The second member: reads until it has half of the partitions and a record from each, signals
+/// `ready`, and leaves on a message from `leave`.
 fn share(address: SocketAddr, protocol: GroupProtocol, ready: &Sender<()>, leave: &Receiver<()>) {
     let mut client = client(address);
     let member = client.group_member(config(protocol), Start::Earliest, ConsumerConfig::default());

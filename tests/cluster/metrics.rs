@@ -454,8 +454,8 @@ fn produce_counts_what_was_appended_and_errors_what_was_answered() {
 
 #[test]
 fn a_node_that_takes_no_produce_for_want_of_space_says_so() {
-    // Proves that health, and a gauge, name what a producer is told: where, how much is free, and
-    // the setting.
+    // Proves that health and a gauge report the same as the producer's error: where, how much is
+    // free, and the setting.
     let home = tempfile::tempdir().unwrap();
     let settings = [("STREAMBUS_STORAGE__MIN_FREE_BYTES", "1099511627776")];
     let broker = Broker::start(home.path(), &settings);

@@ -97,8 +97,8 @@ fn a_response_names_a_topic_once_however_many_partitions_it_has() {
 
 #[test]
 fn large_metadata_makes_no_large_response() {
-    // Proves that a group's metadata is bounded, that one response can carry it, and that the
-    // client is told to ask again for further groups.
+    // Proves that a group's metadata is bounded, that one response can carry it, and that further
+    // groups get an error that makes the client ask again.
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(home.path(), &[("STREAMBUS_NODE__CORES", "1")]);
     let groups = ["a", "b"];

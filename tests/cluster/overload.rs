@@ -1,5 +1,5 @@
-//! Clients that take more than their share (fault rows 30, 31 and 34): memory and descriptors stay within
-//! bounds, and everybody else is served.
+//! Clients that take more than their share (fault rows 30, 31 and 34): memory and descriptors stay
+//! within bounds, and everybody else is served.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -75,7 +75,7 @@ fn descriptors(process: u32) -> usize {
         .count()
 }
 
-/// The 99th percentile of so many round trips.
+/// The 99th percentile of 300 round trips.
 fn p99(wire: &mut Wire) -> Duration {
     let mut taken: Vec<Duration> = (0..300)
         .map(|_| {
@@ -92,9 +92,9 @@ fn p99(wire: &mut Wire) -> Duration {
 
 #[test]
 fn unfinished_requests_cost_little_and_end_by_their_deadline() {
-    // Proves fault row 30: a thousand clients that announce 90 MiB and send a byte now and then hold no more
-    // memory than they sent, do not slow others down, and are closed by the deadline that began with
-    // their first byte.
+    // Proves fault row 30: a thousand clients announce 90 MiB and send a byte now and then. They
+    // hold no more memory than they sent, do not slow others down, and are closed at the deadline
+    // that began with their first byte.
     probe::raise_open_files();
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(
@@ -134,8 +134,8 @@ fn unfinished_requests_cost_little_and_end_by_their_deadline() {
 
 #[test]
 fn flood_of_connections_leaves_memory_and_descriptors_flat() {
-    // Proves fault row 31: beyond limits.connections_max connections are closed at once, whatever their
-    // number; the admin address is another's, and answers.
+    // Proves fault row 31: connections beyond limits.connections_max are closed at once, whatever
+    // their number. The admin address is separate and still answers.
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(
         home.path(),
@@ -176,9 +176,9 @@ fn flood_of_connections_leaves_memory_and_descriptors_flat() {
 
 #[test]
 fn clients_that_never_read_are_bounded_and_closed() {
-    // Proves the bound on answers (fault row 30): 40 clients that pipeline fetches of everything and read
-    // nothing hold what limits.fetch_bytes_per_core_max allows, others go on, and the deadline for
-    // writing ends them.
+    // Proves the bound on responses (fault row 30): 40 clients pipeline fetches of everything and
+    // read nothing. They hold only what limits.fetch_bytes_per_core_max allows, others are served,
+    // and the write deadline closes them.
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(
         home.path(),
@@ -219,8 +219,8 @@ fn clients_that_never_read_are_bounded_and_closed() {
 
 #[test]
 fn parked_fetches_cost_little_and_nothing_once_their_clients_are_gone() {
-    // Proves fault row 34: ten thousand fetches that wait for minutes, each on a connection of its own,
-    // and memory that comes back when they go, twice.
+    // Proves fault row 34 with ten thousand fetches that wait for minutes, each on its own
+    // connection. Their memory is freed when they close. This is done twice.
     let home = tempfile::tempdir().unwrap();
     // This process needs as many descriptors as the broker.
     let count = usize::try_from(probe::raise_open_files() / 4 * 3 - 100)
@@ -258,8 +258,9 @@ fn parked_fetches_cost_little_and_nothing_once_their_clients_are_gone() {
 
 #[test]
 fn fetches_that_wait_at_another_core_hold_up_nobody() {
-    // Proves that waiting fetches take no places of the mesh: of 3,000 through the node's own address about half
-    // come to a core that does not own the partition, more than it may ask the other core at a time.
+    // Proves that waiting fetches take no slots in the mesh. Of 3,000 sent to the node's address,
+    // about half reach a core that does not own the partition. That is more requests than it may
+    // have in flight to the other core.
     probe::raise_open_files();
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(
@@ -292,8 +293,8 @@ fn fetches_that_wait_at_another_core_hold_up_nobody() {
 
 #[test]
 fn greedy_fetches_get_what_the_limits_allow() {
-    // Proves fault row 34: 2 GiB of each of 10,000 partitions and a wait of 24 days come to one bounded
-    // answer after limits.fetch_wait_max_ms.
+    // Proves fault row 34: a fetch asks for 2 GiB from each of 10,000 partitions and a wait of 24
+    // days. It gets one bounded response after limits.fetch_wait_max_ms.
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(
         home.path(),
@@ -328,7 +329,7 @@ fn answers_from_many_cold_partitions_hold_little_and_leave_nothing() {
     const PARTITIONS: i32 = 10_000;
     const CLIENTS: u64 = 10;
     const REQUESTS_EACH: u64 = 3;
-    /// What a fetch is charged for a partition: `limits.request_memory_bytes_max` has the arithmetic.
+    /// What a fetch is charged per partition; see `limits.request_memory_bytes_max`.
     const PARTITION_BYTES: u64 = 640;
     const RECORDS_BYTES_MAX: u64 = 32 * MIB;
     let home = tempfile::tempdir().unwrap();

@@ -1,8 +1,8 @@
 //! A broker in a process of its own, so that a test can kill it.
 //!
-//! `cargo test` builds no `streambus` binary for another crate's tests. So the test binary runs itself
-//! again and names one of its tests, [`PROCESS_TEST`]; in that process the test is the broker. The
-//! variable [`BINARY`] names another broker to test.
+//! `cargo test` builds no `streambus` binary for another crate's tests. So the test binary runs
+//! itself again and names one of its tests, [`PROCESS_TEST`]; in that process the test is the
+//! broker. The variable [`BINARY`] names another broker to test.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -176,7 +176,8 @@ impl Broker {
         Self::started(command(data_dir, settings)).expect("the broker serves")
     }
 
-    /// Starts a broker under a limit of the shell, as [`refused_under`] does; `None` if it ends before it serves.
+    /// Starts a broker under a shell limit, as [`refused_under`] does. Returns `None` if it exits
+    /// before it serves.
     pub(crate) fn start_under(limit: &str, data_dir: &Path) -> Option<Self> {
         Self::started(under(limit, data_dir))
     }
@@ -223,7 +224,7 @@ impl Broker {
         assert!(status.success(), "{status}");
     }
 
-    /// The longest time that a task ran without a yield since the last call, or since the first one.
+    /// The longest time that a task ran without a yield since the previous call.
     pub(crate) fn longest_poll(&self) -> Duration {
         let mut longest = [0; 8];
         let polls = self.polls.expect("the broker in this binary");
@@ -276,8 +277,8 @@ pub(crate) fn resident_data(process: u32) -> u64 {
     status_bytes(process, "RssAnon:")
 }
 
-/// Resident memory of a process in bytes once it does not change any more: a node that serves already still makes
-/// the memory for its first commits ready.
+/// Resident memory of a process in bytes, once it stops changing. A node that already serves may
+/// still be preparing the memory for its first commits.
 pub(crate) fn resident_at_rest(process: u32) -> u64 {
     let mut known = resident(process);
     let mut looks_alike = 0;

@@ -1,4 +1,4 @@
-//! Record batches that no broker may take (fault rows 32 and 33), and what the producer is told.
+//! Record batches that no broker may accept (fault rows 32 and 33), and the errors returned.
 
 use std::time::{Duration, Instant};
 
@@ -198,7 +198,8 @@ fn lie(mut batch: Vec<u8>, place: usize, bytes: &[u8]) -> Vec<u8> {
 )]
 #[test]
 fn batches_that_lie_are_refused_whole_and_nothing_is_appended() {
-    // Proves fault row 32 over TCP: each lie gets its code, the connection and the log stay as they were.
+    // Proves fault row 32 over TCP: each malformed batch gets its error code, and the connection
+    // and the log are unaffected.
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(home.path(), &[]);
     let mut wire = Wire::connect(broker.core);
@@ -316,8 +317,8 @@ fn batches_that_lie_are_refused_whole_and_nothing_is_appended() {
 
 #[test]
 fn records_without_keys_are_named_and_kept_out_of_compacted_topics() {
-    // Proves Kafka's INVALID_RECORD with the records to blame, for every codec, all or nothing; that
-    // older versions get the code alone; and that other topics take such records.
+    // Proves Kafka's INVALID_RECORD with the records to blame, for every codec, all or nothing;
+    // that older versions get the code alone; and that other topics take such records.
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(home.path(), &[]);
     let mut wire = Wire::connect(broker.core);
@@ -361,15 +362,15 @@ fn records_without_keys_are_named_and_kept_out_of_compacted_topics() {
 
 #[test]
 fn bombs_are_refused_where_they_are_opened_and_stored_where_they_are_not() {
-    // Proves fault row 33 over TCP: a compacted topic refuses what decompresses to gigabytes and memory stays
-    // flat; another topic stores it without a look inside.
+    // Proves fault row 33 over TCP: a compacted topic refuses a batch that decompresses to
+    // gigabytes, and memory stays flat. Another topic stores it without looking inside.
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(home.path(), &[]);
     let mut wire = Wire::connect(broker.core);
     create(&mut wire, "compacted", &[("cleanup.policy", "compact")]);
     create(&mut wire, "plain", &[]);
-    // 64 MiB of one byte come to some kilobytes; its body is then repeated frame by frame: zstd frames
-    // one after the other decompress one after the other.
+    // 64 MiB of one byte compress to a few kilobytes. The batch's body is then repeated, because
+    // concatenated zstd frames decompress one after the other.
     let zeros = vec![0; 64 << 20];
     let mut builder = BatchBuilder::new(Codec::Zstd);
     builder.push(&NewRecord {
@@ -409,8 +410,9 @@ fn bombs_are_refused_where_they_are_opened_and_stored_where_they_are_not() {
 
 #[test]
 fn records_go_by_age_as_often_as_is_set_and_by_size_soon() {
-    // Proves that records of 2023 are gone soon where retention.ms is looked after often, and still there with the
-    // default, which is Kafka's, when retention.bytes has been looked after: tests and backfills write old records.
+    // Proves that records from 2023 are deleted soon if retention.ms is checked often. With the
+    // default interval, which is Kafka's, they are still there after retention.bytes has been
+    // enforced. This matters because tests and backfills write old records.
     let homes = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
     let often = ("STREAMBUS_TOPICS__RETENTION_CHECK_INTERVAL_MS", "100");
     let brokers = [

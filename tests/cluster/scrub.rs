@@ -1,4 +1,5 @@
-//! A disk that rots under a running broker: found, told everywhere an operator looks, and the rest is served.
+//! A disk that rots under a running broker. The damage is found and reported everywhere an operator
+//! looks, and the rest is served.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -153,9 +154,9 @@ fn ask_cli(broker: &Broker) -> (Option<i32>, String) {
 
 #[test]
 fn damage_under_a_running_broker_is_told_and_costs_only_its_own_bytes() {
-    // Proves that a flipped bit in a table of a running broker is found without a read of it; that health, the
-    // metrics, the log and the command line name it; that the node stays live and ready; and that a fetch of
-    // those bytes is an error for that partition while all before it and the other partition are served.
+    // Proves that a running broker finds a flipped bit in a table that no client reads. Health, the
+    // metrics, the log and the command line name it, and the node stays live and ready. A fetch of
+    // those bytes fails for that partition; earlier records and the other partition are served.
     let home = tempfile::tempdir().unwrap();
     let (data, log) = (home.path().join("data"), home.path().join("log"));
     let settings = [

@@ -228,8 +228,8 @@ fn cpus_of_threads(process: u32) -> Vec<String> {
 
 #[test]
 fn a_node_shows_what_its_file_says_of_it() {
-    // Proves the cluster's name, the rack and the host that clients are told, and that a core's
-    // thread stays on one CPU if it is to.
+    // Proves the cluster's name, the rack and the host that Metadata returns, and that a core's
+    // thread is pinned to one CPU if so configured.
     let told = |settings: &[(&str, &str)]| {
         let home = tempfile::tempdir().unwrap();
         let broker = Broker::start(home.path(), settings);

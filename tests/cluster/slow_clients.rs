@@ -29,9 +29,9 @@ fn log_of(path: &Path) -> String {
 
 #[test]
 fn a_steady_slow_reader_gets_all_and_one_that_takes_nothing_is_cut() {
-    // Proves that the deadline for an answer is on progress: a client that takes 4 MB/s needs three times
-    // limits.write_timeout_ms for its answer and gets all of it; one that takes nothing is cut, and the log says who it
-    // was and how much it had.
+    // Proves that the write deadline measures progress. A client that reads 4 MB/s needs three
+    // times limits.write_timeout_ms for its response and gets all of it. A client that reads
+    // nothing is disconnected, and the log says who it was and how much it had received.
     let home = tempfile::tempdir().unwrap();
     let log = home.path().join("log");
     let data = home.path().join("data");
@@ -129,7 +129,7 @@ fn a_refused_batch_without_an_answer_ends_the_connection() {
     *torn.last_mut().unwrap() ^= 1;
     let mut taken = 0;
     for _ in 0..4 {
-        // Connections to the node's address come to either core, and own two of the partitions or the other two.
+        // A connection to the node's address reaches either core; each owns two of the partitions.
         let mut wire = Wire::connect(broker.node);
         wire.send(&produced("rows", &[0, 1, 2, 3], 0, &good), PRODUCE)
             .unwrap();
@@ -207,8 +207,9 @@ fn reads(broker: &Broker) -> u64 {
 
 #[test]
 fn a_fetch_that_waits_for_many_bytes_reads_when_they_are_there() {
-    // Proves that small commits neither wake a fetch that waits for many bytes nor have it read: at the core of both
-    // partitions or another, it reads a few times while 200 batches come, and is answered with what it waited for.
+    // Proves that small commits neither wake a fetch that waits for many bytes nor make it read.
+    // Whichever core it waits at, it reads only a few times while 200 batches arrive, and returns
+    // the bytes it waited for.
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(home.path(), &[]);
     let mut client = Client::connect(&broker.node.to_string(), ClientConfig::default()).unwrap();
@@ -243,7 +244,7 @@ fn a_fetch_that_waits_for_many_bytes_reads_when_they_are_there() {
         let answer = wire.receive().expect("an answer");
         assert!(answer.len() >= bytes_min, "{} of {bytes_min}", answer.len());
     }
-    // Two cores know nothing of each other: each wakes for its half, so there are some more than two each.
+    // The two cores are independent and each wakes for its half, so a fetch reads more than twice.
     let reads = reads(&broker);
     assert!(reads <= 4 * 8, "{reads} reads for four answers");
 }
@@ -256,8 +257,8 @@ fn terminate(broker: &Broker) {
 
 #[test]
 fn a_stop_answers_fetches_that_wait_and_ends_at_once() {
-    // Proves that a stop does not wait for the time of parked fetches, at the core that owns the partition or another:
-    // all are answered, and the process ends well within shutdown.drain_timeout_ms.
+    // Proves that a stop does not wait for parked fetches to time out, at the partition's core or
+    // another. All are answered, and the process exits well within shutdown.drain_timeout_ms.
     let home = tempfile::tempdir().unwrap();
     let settings = [("STREAMBUS_SHUTDOWN__DRAIN_TIMEOUT_MS", "60000")];
     let mut broker = Broker::start(home.path(), &settings);
@@ -285,8 +286,8 @@ fn a_stop_answers_fetches_that_wait_and_ends_at_once() {
 
 #[test]
 fn a_stop_under_load_ends_soon_after_the_last_answer() {
-    // Proves that clients which send one batch after another do not hold up a stop: their connections are closed, and
-    // the process ends within a second of its last answer.
+    // Proves that clients which send one batch after another do not hold up a stop: their
+    // connections are closed, and the process ends within a second of its last answer.
     const SOON: Duration = Duration::from_secs(if cfg!(debug_assertions) { 5 } else { 1 });
     let home = tempfile::tempdir().unwrap();
     let mut broker = Broker::start(home.path(), &[]);
@@ -328,8 +329,8 @@ fn a_stop_under_load_ends_soon_after_the_last_answer() {
 
 #[test]
 fn a_stop_while_the_node_starts_ends_it() {
-    // Proves that a signal that is there before any core serves is not lost on one of them: the node starts, stops and
-    // ends with 0.
+    // Proves that no core misses a signal that arrives before any core serves: the node starts,
+    // stops and exits with 0.
     for cores in ["1", "2"] {
         let home = tempfile::tempdir().unwrap();
         let mut command = command(home.path(), &[("STREAMBUS_NODE__CORES", cores)]);

@@ -41,7 +41,8 @@ fn second_broker_on_one_directory_is_refused_with_the_first_ones_process() {
         ("STREAMBUS_LISTENERS__CORE__PORT", &port),
         ("STREAMBUS_ADMIN__ADDRESS", &admin),
     ];
-    // With ports of its own, and with those of the first, as after a second `start`: the directory is to blame.
+    // With its own ports, and with the first node's, as after a second `start`: either way the
+    // error names the directory.
     for settings in [&[][..], &same[..]] {
         // It waits neither for the lock nor for a port. A busy machine delays some tries.
         let at_once = |_| {
@@ -114,9 +115,10 @@ fn memlock(kib: u32) -> String {
 
 #[test]
 fn locked_memory_that_does_not_suffice_is_named_with_the_remedy_and_nothing_is_written() {
-    // Proves fault row 42 for locked memory: below what any core needs, below what these two do, enough but taken by
-    // another process of the same user, and about enough, where what was found to fit must fit when the cores start.
-    // One limit after the other, for the kernel counts what all processes of a user have locked together.
+    // Proves fault row 42 for locked memory, with limits that are: below what any core needs; below
+    // what these two need; enough, but used up by another process of the same user; and barely
+    // enough, where whatever passed the check must also fit when the cores start. The cases run in
+    // turn, because the kernel sums the locked memory of all of a user's processes.
     let alone = [(64, false), (512, false)];
     let beside = [624, 640, 656].map(|kib| (kib, true));
     let mut refusals = [&alone[..], &beside].concat();
@@ -153,8 +155,8 @@ fn locked_memory_that_does_not_suffice_is_named_with_the_remedy_and_nothing_is_w
 
 #[test]
 fn directory_that_cannot_be_written_is_named() {
-    // Proves fault row 42 for the data directory: below a file, and on a file system of the kernel's
-    // that takes no files, even from root.
+    // Proves fault row 42 for the data directory: below a file, and on a kernel file system where
+    // even root cannot create files.
     let home = tempfile::tempdir().unwrap();
     let file = home.path().join("file");
     fs::write(&file, b"not a directory").unwrap();

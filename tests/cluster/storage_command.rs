@@ -207,8 +207,8 @@ fn what_is_lost_is_said_even_if_the_repair_fails() {
 
 #[test]
 fn what_cannot_be_looked_at_is_two_and_the_rest_is_told() {
-    // Proves: a lane that can't be listed is told as such, is no damage, and does not keep the
-    // other from being looked at; metadata of a later version are not called damaged either.
+    // Proves: a lane that can't be listed is reported as such, is not damage, and does not stop the
+    // check of the other lane. Metadata of a later version is not called damaged either.
     let home = tempfile::tempdir().unwrap();
     let (data, lane) = stopped(home.path());
     let aside = data.join("aside");

@@ -68,9 +68,9 @@ fn names(wire: &mut Wire) -> Vec<String> {
 
 #[test]
 fn hostile_names_and_numbers_make_no_topic_and_no_file() {
-    // Proves fault row 35: each name and number gets its code, bytes that are no text close the connection,
-    // the data directory has the files that it had, and they cost no memory: what the broker takes for its first
-    // requests and the commits to come it takes once.
+    // Proves fault row 35: each name and number gets its error code, invalid text closes the
+    // connection, and the data directory keeps the same files. The requests cost no memory: the
+    // broker allocates only once for its first requests and for later commits.
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(home.path(), &[]);
     let mut wire = Wire::connect(broker.core);
@@ -154,8 +154,8 @@ fn ask_for_hostile_topics(wire: &mut Wire, address: SocketAddr) {
 
 #[test]
 fn topics_one_by_one_end_at_the_limit() {
-    // Proves the bound on topics and on partitions of all: what is beyond is refused, whichever way it is
-    // asked for, and topics that were made go on.
+    // Proves the limits on topics and on total partitions: anything beyond them is refused, however
+    // it is requested, and existing topics keep working.
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(
         home.path(),
@@ -200,8 +200,8 @@ fn looked_up(wire: &mut Wire, name: &'static str) -> (i16, bool, usize) {
 
 #[test]
 fn clients_never_create_a_topic_of_the_broker() {
-    // Proves that neither Metadata nor CreateTopics creates one, and that any other name that Metadata
-    // is asked for is created and answered at once, as ops/README.md says.
+    // Proves that neither Metadata nor CreateTopics creates one, and that any other name that
+    // Metadata is asked for is created and answered at once, as ops/README.md says.
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(home.path(), &[]);
     let mut wire = Wire::connect(broker.core);

@@ -24,7 +24,7 @@ use crate::process::{Broker, eventually};
 use crate::records::request;
 use crate::wire::Wire;
 
-/// The last versions of clients whose brokers are told the partitions of a transaction before they write.
+/// The last versions in which a client adds a transaction's partitions before it writes to them.
 const ADD_PARTITIONS: i16 = 3;
 const PRODUCE: i16 = 11;
 /// A producer that no coordinator knows.
@@ -160,7 +160,7 @@ fn a_transaction_gets_very_many_partitions_at_once() {
 
 #[test]
 fn a_transaction_whose_topic_was_deleted_is_committed() {
-    // Proves that the coordinator goes on if there is no partition to write a marker to, after a start too.
+    // Proves that the coordinator continues if a marker's partition is gone, also after a restart.
     let home = tempfile::tempdir().unwrap();
     let mut broker = Broker::start(home.path(), &[]);
     good(broker.core, &["topic", "create", "orders"], b"");
@@ -177,8 +177,8 @@ fn a_transaction_whose_topic_was_deleted_is_committed() {
 
 #[test]
 fn a_transaction_that_hangs_is_found_and_aborted_and_no_other() {
-    // Proves: transactions are shown by state and age, the one that no coordinator knows is the one that hangs, and
-    // only that one can be aborted in its partition.
+    // Proves: transactions are listed by state and age. The one that no coordinator knows is shown
+    // as hanging, and only that one can be aborted in its partition.
     let home = tempfile::tempdir().unwrap();
     // Without this no producer could write past its coordinator.
     let unverified = (

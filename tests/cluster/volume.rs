@@ -35,7 +35,7 @@ impl Volume {
         File::create(&image)
             .and_then(|file| file.set_len(bytes))
             .map_err(|error| error.to_string())?;
-        // No blocks kept for root: the test runs as root and must see the disk as full as others do.
+        // Reserve no blocks for root: the test runs as root and must see a full disk as others do.
         run(Command::new("mkfs.ext4")
             .args(["-q", "-F", "-m", "0"])
             .arg(&image))?;

@@ -45,7 +45,7 @@ impl Wire {
         Some(frame)
     }
 
-    /// Reads an answer frame as [`Wire::receive`] does, so many bytes a second.
+    /// Reads a response frame as [`Wire::receive`] does, at `bytes_per_second`.
     pub(crate) fn receive_slowly(&mut self, bytes_per_second: usize) -> Option<Vec<u8>> {
         const PIECE_BYTES: usize = 64 << 10;
         let mut length = [0; 4];

@@ -1,5 +1,5 @@
-//! What must hold of any history. Each checker is a pure function of it, in O(n log n), and knows nothing of the
-//! workload or the faults that made the history.
+//! What must hold for any history. Each checker is a pure function of the history, runs in O(n log
+//! n), and knows nothing of the workload or the faults.
 
 pub mod commits;
 mod compacted;

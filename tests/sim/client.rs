@@ -1,8 +1,9 @@
-//! A client as any other: it finds the leaders, keeps a connection to each broker it needs, sends again what
-//! failed, and gives up after a time. It drives the protocol crate's cores over the facade, so it runs in both
-//! worlds.
+//! An ordinary client: it finds the leaders, keeps a connection to each broker it needs, retries
+//! what failed, and gives up after a time. It drives the protocol crate's cores over the facade, so
+//! it runs in both worlds.
 //!
-//! Whatever its [`Producer`](producer::ProducerTask) and [`Reader`](reader::Reader) do is written into a history.
+//! A history records all that its [`Producer`](producer::ProducerTask) and
+//! [`Reader`](reader::Reader) do.
 
 mod admin;
 mod copies;
@@ -156,8 +157,8 @@ impl Client {
         self.router.borrow().leader(partition)
     }
 
-    /// Sends a request to a broker (`None`: to any) and waits for its answer. A connection that fails is
-    /// forgotten, and so is what was believed of the cluster.
+    /// Sends a request to a broker (`None`: to any) and waits for the response. If the connection
+    /// fails, the client drops it and treats its cluster metadata as stale.
     ///
     /// # Errors
     /// [`CallError`]; nothing is tried twice.
@@ -334,8 +335,8 @@ impl Client {
         Ok(view)
     }
 
-    /// Makes sure that the leaders of these partitions are known, asking if they are not or if something
-    /// seems to have moved; not more often than the router allows.
+    /// Refreshes the metadata if a leader of these partitions is unknown or seems to have moved,
+    /// but not more often than the router allows.
     pub async fn find_leaders(&self, partitions: &[TopicPartition]) {
         let due = {
             let mut router = self.router.borrow_mut();

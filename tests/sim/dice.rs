@@ -44,7 +44,7 @@ impl Dice {
         Duration::from_millis(self.between(low_ms, high_ms))
     }
 
-    /// True so many times of a hundred.
+    /// True with a probability of `of_hundred` percent.
     pub(crate) fn percent(&self, of_hundred: u64) -> bool {
         self.between(1, 100) <= of_hundred
     }

@@ -1,8 +1,8 @@
 //! What clients did and saw, with the time of each beginning and end.
 //!
-//! The history is written by clients and read by [checkers](crate::checkers); neither knows the other. All
-//! times are of one clock, so that "before" means the same for all: virtual time where there is a simulated
-//! world, else the machine's.
+//! Clients write the history and [checkers](crate::checkers) read it; neither knows the other. All
+//! times come from one clock, so "before" means the same for all: virtual time in a simulated
+//! world, otherwise the machine's.
 
 mod groups;
 
@@ -24,7 +24,7 @@ const READS_MAX: usize = 2_000_000;
 /// Sightings, cuts and passes of one history, at most.
 const OTHERS_MAX: usize = 500_000;
 
-/// A partition of a topic, told apart from the partitions of any other topic of that name.
+/// A partition of a topic, distinct from the partitions of any other topic of that name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Log {
     /// Its topic.
@@ -93,7 +93,7 @@ pub struct Send {
     pub end: Option<(Duration, End)>,
     /// How often it was put on the wire.
     pub sendings: u32,
-    /// Its producer was told that it is out of order, when everything before it had ended.
+    /// Whether the broker refused it as out of order after all earlier sends had ended.
     pub out_of_order: bool,
 }
 
@@ -134,13 +134,13 @@ pub struct Sighting {
     pub invoked: Duration,
     /// When the answer came.
     pub completed: Duration,
-    /// The first offset there is, if it was told.
+    /// The log start offset, if the response has it.
     pub log_start: Option<Offset>,
-    /// The offset behind the last that may be read, if it was told.
+    /// The offset after the last readable record, if the response has it.
     pub high_watermark: Option<Offset>,
     /// The last stable offset, if the response has it: all transactions before it have ended.
     pub last_stable: Option<Offset>,
-    /// The leader's epoch, if it was told.
+    /// The leader epoch, if the response has it.
     pub leader_epoch: Option<LeaderEpoch>,
 }
 
@@ -387,7 +387,7 @@ impl History {
         self.cuts[id.0].done = Some((at, log_start));
     }
 
-    /// Whether old records may have gone from a log, and with them what the broker knows of producers.
+    /// Whether a log may have deleted old records, and with them the broker's producer state.
     pub fn forgets_producers(&self, log: Log) -> bool {
         let topic = self.topics.get(&log.topic);
         topic.is_some_and(|topic| topic.retention) || self.cuts.iter().any(|cut| cut.log == log)
@@ -455,8 +455,8 @@ impl Recorder {
 /// Bytes of a payload before its filling.
 const PAYLOAD_BYTES_MIN: usize = 8;
 
-/// The bytes of a record that says `value`: as long as asked for, and each byte follows from the value, so
-/// that no other bytes can pass for it.
+/// The payload of the record for `value`, of the requested length. Each byte is derived from the
+/// value, so no other bytes can pass for it.
 pub fn payload(value: Value, bytes: usize) -> Vec<u8> {
     let mut payload = Vec::with_capacity(bytes + PAYLOAD_BYTES_MIN);
     payload.extend_from_slice(&value.producer.to_be_bytes());
@@ -475,7 +475,7 @@ pub fn payload(value: Value, bytes: usize) -> Vec<u8> {
 
 /// Keys of a compacted topic's records.
 const KEYS: u64 = 32;
-/// One keyed record of so many is a tombstone.
+/// One in this many keyed records is a tombstone.
 const TOMBSTONE_ONE_OF: u64 = 8;
 
 /// What a value's key and kind follow from.

@@ -1,5 +1,5 @@
-//! The simulator: whole nodes in one thread from a seed, the work that clients give them, the faults they
-//! meet, and the checkers of what they did.
+//! The simulator: whole nodes run in one thread from a seed, with client workloads, faults, and
+//! checkers of the results.
 //!
 //! | Part | What it is |
 //! |---|---|

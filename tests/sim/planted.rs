@@ -1,4 +1,4 @@
-//! Bugs planted on purpose, each of which a checker must see. What does not turn red proves nothing.
+//! Bugs planted on purpose. A checker must catch each: a check that never fails proves nothing.
 
 use streambus_planted as planted;
 
@@ -13,9 +13,9 @@ use crate::swarm::{
 pub struct Bug {
     /// Its name there.
     pub name: &'static str,
-    /// The rule that it breaks, by which it must be told.
+    /// The rule that the bug breaks. That rule's checker must report it.
     pub breaks: Rule,
-    /// How many seeds may pass before it is caught: several times what it took when this was written.
+    /// How many seeds may pass before it is caught: several times the number first measured.
     pub within: u64,
     /// Which seeds may show it: no others are run.
     pub seeds: fn(u64) -> bool,

@@ -1,4 +1,4 @@
-//! One seed, many seeds: run, judged, told.
+//! Runs one seed or many, checks the histories and reports the outcomes.
 
 use std::fmt;
 use std::sync::Mutex;
@@ -11,7 +11,8 @@ use streambus_shards::sim::{Simulation, run};
 use crate::checkers::{Breach, Rule};
 use crate::workload;
 
-/// What a seed's virtual time may come to: work, healing, reading and deleting take a few minutes at most.
+/// The limit on a seed's virtual time. Work, healing, reading and deleting take a few minutes at
+/// most.
 const VIRTUAL_TIME_MAX: Duration = Duration::from_mins(30);
 
 /// How a seed went.
@@ -101,7 +102,7 @@ pub fn seeds_that_failed() -> Vec<u64> {
         .collect()
 }
 
-/// Keeps the panics that the workload asks for off the screen. Others are told as before.
+/// Hides the panics that the workload causes on purpose. Other panics are printed as before.
 pub fn hide_planned_panics() {
     let before = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |info| {
@@ -130,7 +131,7 @@ pub struct Soak {
 }
 
 impl Soak {
-    /// Runs seeds on some threads; `told` hears of each as it ends.
+    /// Runs seeds on `threads` threads and calls `told` with each outcome as its seed ends.
     ///
     /// # Panics
     /// If `told` does.

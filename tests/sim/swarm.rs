@@ -1,5 +1,6 @@
-//! What a seed draws before it begins: which operations, at which rates and sizes, and which faults. No two
-//! seeds mix alike, and each leaves much out: a fault that is always there hides what happens without it.
+//! What a seed draws before it begins: the operations, their rates and sizes, and the faults. Each
+//! seed has its own mix and leaves much out, because a fault that is always present hides what
+//! happens without it.
 
 use std::time::Duration;
 
@@ -112,7 +113,7 @@ pub(crate) const MIN_FREE_BYTES: u64 = 1 << 20;
 pub(crate) struct ProducerMix {
     /// What it asks for.
     pub(crate) acks: Acks,
-    /// Whether a retry of it can be told from another record.
+    /// Whether the broker can distinguish a retry from a new record.
     pub(crate) idempotent: bool,
     /// The largest record.
     pub(crate) record_bytes_max: usize,
@@ -217,10 +218,11 @@ pub(crate) const ALL_KINDS: [FaultKind; 16] = [
     FaultKind::Clock,
 ];
 
-/// What takes bytes away for good. There is one good copy, kept aside by the simulator: it comes back after
-/// a while, as from a replica or a backup, and until then no wrong byte may be served or built upon.
+/// Faults that destroy bytes. The simulator keeps one good copy and restores it after a while, as a
+/// replica or a backup would. Until then no wrong byte may be served or built upon.
 const DECAY: [FaultKind; 2] = [FaultKind::Rot, FaultKind::Misplace];
-/// The disk decays in one seed of so many: by its number, so that the others draw what they always drew.
+/// The disk decays in one of this many seeds. The seed's number decides, not a random draw, so the
+/// other seeds keep their draws.
 const DECAY_ONE_OF: u64 = 5;
 
 /// Whether the disk of a seed decays.
@@ -228,8 +230,8 @@ pub(crate) fn decays(seed: u64) -> bool {
     seed % DECAY_ONE_OF == 3
 }
 
-/// What a disk without a good answer does: it gives bytes to nobody, for good or for a while, or has no space for
-/// what it took.
+/// Faults in which the disk returns errors: it refuses access, permanently or for a while, or has
+/// no space for writes that it accepted.
 const REFUSAL: [FaultKind; 3] = [
     FaultKind::Unreadable,
     FaultKind::FailNames,
@@ -241,7 +243,8 @@ fn refuses(seed: u64) -> bool {
     seed % DECAY_ONE_OF == 1
 }
 
-/// Topics are compacted in one seed of so many: by its number, so that the others draw what they always drew.
+/// Topics are compacted in one of this many seeds. The seed's number decides, not a random draw, so
+/// the other seeds keep their draws.
 const COMPACTS_ONE_OF: u64 = 7;
 
 /// Whether topics of a seed keep only the newest record of each key.
@@ -264,7 +267,7 @@ fn compaction(seed: u64, topic: usize) -> Vec<(&'static str, String)> {
     ]
 }
 
-/// Topics store batches with a codec of their own in one seed of so many, by its number too.
+/// Topics use their own codec in one of this many seeds, also chosen by number.
 const OWN_CODEC_ONE_OF: u64 = 5;
 
 /// The codec that a topic compresses its batches with; most leave them to their producers.
@@ -274,8 +277,8 @@ fn own_codec(seed: u64, topic: usize) -> Option<(&'static str, String)> {
     (seed % OWN_CODEC_ONE_OF == 2).then(|| ("compression.type", codec.to_owned()))
 }
 
-/// In one seed of so many a crowd of fetches waits at both cores of a node: by its number, so that the others draw what
-/// they always drew.
+/// In one of this many seeds a crowd of fetches waits at both cores of a node. The seed's number
+/// decides, not a random draw, so the other seeds keep their draws.
 const CROWD_ONE_OF: u64 = 11;
 
 /// Whether a crowd of fetches waits in a seed.
@@ -283,7 +286,7 @@ pub(crate) fn has_crowd(seed: u64) -> bool {
     seed % CROWD_ONE_OF == 6 && seed < FIRST_CLUSTER_SEED
 }
 
-/// Groups commit offsets in one seed of so many, by its number too.
+/// Groups commit offsets in one of this many seeds, also chosen by number.
 const COMMITS_ONE_OF: u64 = 4;
 
 /// Whether groups commit offsets in a seed.
@@ -338,7 +341,7 @@ pub(crate) struct Mix {
     pub(crate) topics_pause_max: Option<Duration>,
     /// Whether a crowd of fetches waits for records that never come.
     pub(crate) has_crowd: bool,
-    /// Whether groups commit offsets. The broker's own topic of them stays when all others are deleted.
+    /// Whether groups commit offsets. The offsets topic stays when all other topics are deleted.
     pub(crate) has_commits: bool,
     /// Whether groups have members, which read the topics that stay.
     pub(crate) has_members: bool,

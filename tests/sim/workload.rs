@@ -1,5 +1,5 @@
-//! One seed's work from beginning to end: nodes and clients, a time of work and faults, settled, a last
-//! reading of everything, and deletion of everything.
+//! One seed's work from start to end: it starts nodes and clients, runs work and faults, lets them
+//! settle, reads everything once more, and deletes everything.
 
 mod bounds;
 mod commits;

@@ -3,10 +3,10 @@
 use crate::{FOLDERS, Source, assert_none, sources};
 
 /// rustfmt wraps the code at 100 columns and leaves comments as they are.
-const COMMENT_WIDTH_MAX: usize = 120;
+const COMMENT_WIDTH_MAX: usize = 100;
 
 /// Idioms that are hard to read, and what to write.
-const IDIOMS: [(&str, &str); 10] = [
+const IDIOMS: [(&str, &str); 11] = [
     ("all the same", "anyway"),
     ("but for", "except"),
     ("comes to be", "is created"),
@@ -14,6 +14,7 @@ const IDIOMS: [(&str, &str); 10] = [
     ("for ever", "forever"),
     ("in vain", "unused, without result"),
     ("of itself", "about itself"),
+    ("so many", "this many, or the count"),
     ("takes note", "records"),
     ("unfold", "decompress"),
     ("whence", "from where"),

@@ -111,8 +111,8 @@ mod tests {
 
     #[test]
     fn a_report_is_told_in_words() {
-        // Proves the words and the verdict for a sound node, a damaged one, one without space, and one that does
-        // not serve.
+        // Proves the text and the verdict for a healthy node, a damaged one, one without space, and
+        // one that does not serve.
         let sound = json!({"state": "ready", "ready": true, "reason": null, "degraded": false, "damage": null});
         assert_eq!(
             (to_text(&sound).as_str(), is_good(&sound)),

@@ -127,7 +127,8 @@ mod tests {
 
     #[test]
     fn chunks_come_as_they_are_read() {
-        // Proves: what is read is not held back until a buffer is full, the end is an event, and so is an error.
+        // Proves: input is passed on without waiting for a full buffer. The end of the input is an
+        // event, and so is an error.
         let (sender, events) = sync_channel(CHUNKS_MAX);
         let mut input = io::Cursor::new(b"a\n").chain(io::Cursor::new(b"b"));
         read_chunks(&mut input, &sender);

@@ -105,8 +105,8 @@ mod tests {
 
     #[test]
     fn lines_are_cut_and_bounded_wherever_chunks_end() {
-        // Proves: empty lines and a last line without an end are lines, whatever the size of chunks; one that is
-        // too long is noticed before it is kept; lines and bytes are counted.
+        // Proves: empty lines and a last line without a newline count as lines, at any chunk size.
+        // A line that is too long is detected before it is stored. Lines and bytes are counted.
         let text = b"a\n\nbcd\nlast";
         for size in 1..=text.len() {
             let mut lines = Lines::new(4);

@@ -101,7 +101,8 @@ mod tests {
 
     #[test]
     fn numbers_are_written_for_people() {
-        // Proves: singular and plural, and the unit and rounding of bytes at the ends of each unit (golden).
+        // Proves: singular and plural, and the unit and rounding of bytes at the ends of each unit
+        // (golden).
         assert_eq!(
             [0, 1, 2].map(|number| count(number, "record")),
             ["0 records", "1 record", "2 records"]

@@ -282,7 +282,7 @@ mod tests {
 
     #[test]
     fn help_is_not_an_error() {
-        // Proves: help of any command can be told from a mistake.
+        // Proves: a request for help on any command is distinguished from a usage error.
         for line in [
             "--help",
             "-h",

@@ -38,7 +38,8 @@ mod tests {
 
     #[test]
     fn commands_are_shown_as_they_can_be_typed() {
-        // Proves: what is called by a path is shown by it, and the name alone only where it is known to work.
+        // Proves: a program started by a path is shown with that path. The bare name is shown if it
+        // was started by name, or if the first argument is missing or empty.
         for (first, expected) in [
             (Some("streambus"), "streambus"),
             (

@@ -179,7 +179,8 @@ mod tests {
 
     #[test]
     fn points_in_time_are_read() {
-        // Proves: leap days, fractions and zones count, and what is no time is refused. `date -d TEXT +%s` agrees.
+        // Proves: leap days, fractions and zones are handled, and invalid times are refused.
+        // `date -d TEXT +%s` agrees.
         let table = [
             ("1970-01-01T00:00", 0),
             ("2000-02-29T12:00:00Z", 951_825_600_000),
@@ -214,7 +215,8 @@ mod tests {
 
     #[test]
     fn durations_are_written_as_they_are_read() {
-        // Proves: the two largest units are there, without those that are zero, and the text is read again (golden).
+        // Proves: the text has the two largest units, omits units that are zero, and can be parsed
+        // back (golden).
         for (ms, expected) in [
             (0, "0s"),
             (999, "0s"),
@@ -231,7 +233,8 @@ mod tests {
 
     #[test]
     fn durations_are_read() {
-        // Proves: both forms are understood, a month is not taken for a minute, and nonsense is refused.
+        // Proves: both forms are understood, a month is not taken for a minute, and nonsense is
+        // refused.
         let table = [
             ("7d", 7 * DAY_MS),
             ("1h30m", 90 * MINUTE_MS),

@@ -71,8 +71,8 @@ fn readiness_follows_the_state() {
 
 #[test]
 fn a_node_that_takes_no_produce_says_why() {
-    // Proves: little space is degraded and no reason to restart or to send clients elsewhere, and the report
-    // names the directory, both numbers, the setting and when it ends.
+    // Proves: a node that is low on space is degraded, but still live and ready. The report names
+    // the directory, both numbers, the setting and when the condition ends.
     let health = Arc::new(Health::new(2));
     let ops = started(&health);
     health.set(State::Ready);
@@ -101,8 +101,9 @@ fn a_node_that_takes_no_produce_says_why() {
 
 #[test]
 fn every_family_has_a_series_from_the_start() {
-    // Proves: none is in the table only, and an alert on a rare one has a zero to compare with. The series of
-    // APIs and codes but "other" come when they are first counted, those of a topic or a group with it.
+    // Proves: every family in the table is exported, so an alert on a rare one has a zero to
+    // compare with. Series of APIs and of codes other than "other" appear when first counted.
+    // Series of a topic or a group appear with that topic or group.
     let registry = Registry::new();
     let core = CoreMetrics::new(&registry, 0, 1);
     core.topics.begin(TopicId([1; 16]), "orders");
@@ -147,7 +148,7 @@ fn metrics_are_served_as_text() {
 
 #[test]
 fn wrong_requests_get_json_errors() {
-    // Proves: an unknown address and a wrong method are told apart, in words, as JSON.
+    // Proves: an unknown path and a wrong method get different errors, in words, as JSON.
     let ops = started(&Arc::new(Health::new(1)));
     let (status, body) = ask(&ops, "GET", "/helth");
     let body: Value = serde_json::from_str(&body).unwrap();
@@ -166,7 +167,8 @@ fn wrong_requests_get_json_errors() {
 
 #[test]
 fn a_busy_port_is_one_line_with_a_remedy() {
-    // Proves: the second node on an admin port is told what to do, and nothing is left running.
+    // Proves: a second node on the same admin port gets an error that says what to do, and nothing
+    // is left running.
     let ops = started(&Arc::new(Health::new(1)));
     let config = OpsConfig {
         admin_address: ops.admin_address(),

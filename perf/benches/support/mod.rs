@@ -42,7 +42,7 @@ impl LaneObserver for Owner {
     }
 }
 
-/// One record that takes so many bytes with its batch's header.
+/// A batch of one record that takes `bytes` bytes, including the batch header.
 pub(crate) fn batch(bytes: usize) -> Vec<u8> {
     let of = |value: &[u8]| {
         let mut builder = BatchBuilder::new(Codec::None);

@@ -141,7 +141,7 @@ impl Connection {
         self.inbound.space()
     }
 
-    /// Notes that so many bytes arrived in the space.
+    /// Records that `count` bytes arrived in the space.
     pub fn arrived(&mut self, count: usize) {
         self.inbound.filled(count);
     }

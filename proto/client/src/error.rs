@@ -47,7 +47,7 @@ pub enum ClientError {
         /// How.
         refusal: Refusal,
     },
-    /// It did not come about in time; the last reason is told.
+    /// The operation did not succeed in time. Holds the reason for the last failure.
     #[error("gave up: {0}")]
     GaveUp(String),
     /// The producer did not take the record.

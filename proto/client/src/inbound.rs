@@ -67,7 +67,7 @@ impl Inbound {
         self.buffer.get_mut(self.end..).unwrap_or_default()
     }
 
-    /// Notes that so many bytes were put into the space.
+    /// Records that `count` bytes were put into the space.
     ///
     /// # Panics
     /// If that is more than the space had.

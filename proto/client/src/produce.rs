@@ -98,7 +98,8 @@ pub struct BatchAnswer {
     pub leader_epoch: LeaderEpoch,
 }
 
-/// What an answer says of the batches of its request. A batch that it leaves out was not answered for.
+/// Returns the result of each batch in a produce answer. A batch that the answer omits gets no
+/// result.
 ///
 /// # Errors
 /// [`DecodeError`]: close the connection.

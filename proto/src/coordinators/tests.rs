@@ -14,8 +14,8 @@ fn bytes(hex: &str) -> Vec<u8> {
         .collect()
 }
 
-/// Checks that a record is written as Kafka writes it, in each version, and that the newest is read as
-/// it was. The values are those of the last versions, in order.
+/// Checks that a record is encoded as Kafka encodes it, in each version, and that the newest
+/// version decodes to the original. The hex values are those of the last versions, in order.
 macro_rules! as_kafka {
     ($topic:ident::$record:ident, $key:expr, $key_hex:literal, $value:expr, $($value_hex:literal),+) => {
         let (key, value) = ($key, $value);
@@ -148,7 +148,7 @@ fn consumer_groups_are_written_as_kafka_does() {
 
 #[test]
 fn members_of_consumer_groups_are_written_as_kafka_does() {
-    // Proves the record of a member that upgraded from the classic protocol, with all that it may say.
+    // Proves the record of a member that upgraded from the classic protocol, with every field set.
     as_kafka!(
         GroupRecord::ConsumerGroupMemberMetadata,
         ConsumerGroupMemberMetadataKey {
@@ -313,8 +313,8 @@ fn transactions_are_written_as_kafka_does() {
 
 #[test]
 fn records_of_newer_software_are_told_from_damage() {
-    // Proves that an unknown type is no error, so that it can be kept, and that a newer value and bytes
-    // behind the last field are.
+    // Proves that an unknown type is not an error, so that the record can be kept. A newer value
+    // version and bytes after the last field are errors.
     assert_eq!(GroupRecord::decode(&[0, 17, 0, 1, b'g'], None), Ok(None));
     let key = bytes("0002000167");
     let newer = GroupRecord::decode(&key, Some(&[0, 5]));

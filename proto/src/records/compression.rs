@@ -137,7 +137,8 @@ mod tests {
 
     #[test]
     fn every_codec_gives_back_what_it_took() {
-        // Round trips at sizes around the codecs' block sizes, of bytes that compress and that do not.
+        // Round trips at sizes around the codecs' block sizes, of bytes that compress and that do
+        // not.
         for codec in Codec::ALL {
             for size in [0, 1, 1_000, 32_768, 65_537, 300_000] {
                 round_trip(codec, &vec![7; size]);

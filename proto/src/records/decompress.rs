@@ -278,8 +278,8 @@ mod tests {
 
     #[test]
     fn steps_are_bounded_whatever_the_input() {
-        // Proves that no step gives more than its share, of bytes that compress well and of those that don't, and
-        // that together they give everything.
+        // Proves that no step yields more than `STEP_BYTES`, for compressible and incompressible
+        // input, and that the steps together yield the whole input.
         let noise: Vec<u8> = (0..700_000_u64)
             .map(|i| (i.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 33).to_le_bytes()[0])
             .collect();
@@ -320,7 +320,8 @@ mod tests {
 
     #[test]
     fn several_frames_are_one_stream() {
-        // Proves that members of gzip and frames of zstd follow each other, and that one that is cut is an error.
+        // Proves that concatenated gzip members and zstd frames are all decompressed, and that a
+        // truncated one is an error.
         for codec in [Codec::Gzip, Codec::Zstd] {
             let mut one = vec![];
             compress(codec, &vec![5; 50_000], &mut one);

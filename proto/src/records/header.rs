@@ -94,7 +94,8 @@ mod tests {
 
     #[test]
     fn a_header_says_what_its_batch_says() {
-        // Proves that a header read from the front of a batch equals that of the whole batch, and its place too.
+        // Proves that a header read from the front of a batch equals the header of the whole batch,
+        // including the base offset and the leader epoch.
         let mut bytes = batch();
         set_base_offset(&mut bytes, Offset(40));
         set_partition_leader_epoch(&mut bytes, LeaderEpoch(3));

@@ -41,7 +41,7 @@ enum Change {
     Put(usize, &'static [u8]),
     /// Overwrite bytes and leave the checksum.
     Damage(usize, &'static [u8]),
-    /// Keep so many bytes.
+    /// Keep this many bytes.
     Cut(usize),
     /// Put bytes behind.
     Append(&'static [u8]),

@@ -92,7 +92,7 @@ mod tests {
 
     #[test]
     fn patches_change_their_field_and_keep_the_batch_valid() {
-        // A patched batch verifies, says what it was told, and all else stays.
+        // A patched batch verifies and has the new values. All other fields stay the same.
         let mut builder = BatchBuilder::new(Codec::None);
         builder.push(&NewRecord {
             timestamp: 70,

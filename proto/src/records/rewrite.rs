@@ -89,8 +89,8 @@ mod tests {
 
     #[test]
     fn any_codec_becomes_any_other_with_the_same_records() {
-        // Proves that a rewritten batch is one that a producer may send, with the same records, sequence and times, and
-        // that levels do not change that.
+        // Proves that a rewritten batch is valid for a producer to send, and keeps its records,
+        // sequence and timestamps, at each compression level tried.
         let levels = [None, Some(1), Some(9), Some(22), Some(-5), Some(1_000)];
         for from in Codec::ALL {
             let source = batch(from);

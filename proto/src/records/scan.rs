@@ -386,7 +386,7 @@ mod tests {
 
     #[test]
     fn a_scan_sees_what_reading_at_once_does() {
-        // Proves, for each codec and for records that lie across the ends of steps, that all of them are seen and
+        // Proves for each codec that a scan sees every record, including those that span steps, and
         // that steps are small.
         for codec in Codec::ALL {
             for (records, value_bytes) in [(1, 0), (3, 70_000), (20_000, 3), (700, 131)] {
@@ -400,8 +400,8 @@ mod tests {
 
     #[test]
     fn a_scan_refuses_what_reading_at_once_refuses() {
-        // Proves with seeded noise over the records of an honest batch that both accept the same bytes and see the same
-        // in them, cut anywhere.
+        // Proves that a scan and a read of the whole batch accept the same bytes and see the same
+        // records. The input is a valid batch with seeded damage, sometimes truncated.
         let honest = batch(Codec::None, 9, 5);
         let start = crate::records::BATCH_BYTES_MIN;
         let mut seed = 0x5ca_u64;

@@ -329,8 +329,8 @@ mod tests {
 
     #[test]
     fn large_blocks_in_steps_give_what_snap_gives() {
-        // Proves, against the crate's own decoder, that a large bare block comes out the same, also when it is damaged:
-        // both refuse it, or both give the same bytes.
+        // Proves that a large raw block decodes as it does with the `snap` crate, also when it is
+        // damaged: both decoders refuse it, or both return the same bytes.
         let input = mixed(300_000, 0x5eed);
         let honest = snap::raw::Encoder::new().compress_vec(&input).unwrap();
         assert!(decompress(&honest, 1 << 20).unwrap() == input);
@@ -358,7 +358,8 @@ mod tests {
 
     #[test]
     fn distances_beyond_64_kib_are_followed() {
-        // Some encoders repeat what lies further back than snappy's own do: a copy with a distance of four bytes.
+        // Some encoders refer further back than snappy's own encoder does, using a copy with a
+        // four-byte distance.
         let first = mixed(100_000, 7);
         let mut block = vec![0xe0, 0xa7, 0x12]; // 300,000
         let literal = |bytes: &[u8], block: &mut Vec<u8>| {

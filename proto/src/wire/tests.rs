@@ -31,7 +31,8 @@ fn counts_above_what_is_left_are_refused_before_anything_is_made() {
 
 #[test]
 fn arrays_are_walked_as_they_were_written() {
-    // Proves a nested round trip: what was items comes back from the wire, equal and as often as asked.
+    // Proves a nested round trip: an array of items decodes to equal items, and can be iterated
+    // repeatedly.
     let items: Array<'_, i64> = vec![1, -1, i64::MAX].into();
     let mut writer = Writer::new();
     writer.set_flexible(true);
@@ -104,7 +105,8 @@ fn varints_of_every_length_return() {
 
 #[test]
 fn a_run_keeps_only_what_was_written() {
-    // Proves that a field left out of a run leaves no gap, and that what follows stands right behind it.
+    // Proves that a field left out of a run leaves no gap, and that the next bytes follow the run
+    // directly.
     for with_second in [false, true] {
         let mut writer = Writer::new();
         writer.i8(9);
@@ -123,8 +125,8 @@ fn a_run_keeps_only_what_was_written() {
 
 #[test]
 fn a_writer_knows_the_errors_that_it_wrote() {
-    // Proves: each error code of an answer is counted, success is not, and neither is what the version
-    // has no place for.
+    // Proves: each error code of an answer is counted. Success is not counted, and neither is a
+    // code in a field that the version lacks.
     let partition = |error_code| PartitionData {
         error_code,
         ..PartitionData::default()
@@ -147,7 +149,7 @@ fn a_writer_knows_the_errors_that_it_wrote() {
     }
 }
 
-/// The request of a fetch with so many topics of so many partitions, each without a byte too many.
+/// Encodes a minimal fetch request with `topics` topics of `partitions` partitions each.
 fn fetch_of(topics: usize, partitions: usize) -> Vec<u8> {
     let topic = FetchTopic {
         partitions: (0..partitions).map(|_| FetchPartition::default()).collect(),
@@ -164,8 +166,8 @@ fn fetch_of(topics: usize, partitions: usize) -> Vec<u8> {
 
 #[test]
 fn entries_of_all_levels_are_counted_before_they_are_walked() {
-    // Proves the bound on entries: those of nested arrays count, exactly the allowed number passes, one
-    // more is refused, what was passed over is walked later without being counted again.
+    // Proves the bound on entries. Entries of nested arrays count, exactly the allowed number
+    // passes, and one more is refused. Skipped entries are not counted again when iterated later.
     let bytes = fetch_of(3, 5);
     for (allowed, left) in [
         (18, Ok(0)),
@@ -236,8 +238,8 @@ fn elements_with_long_arrays_are_encoded_as_they_come() {
 
 #[test]
 fn tagged_fields_are_entries() {
-    // Proves that a struct can't end with more unknown fields than entries are allowed, in the struct itself
-    // or within a field.
+    // Proves that unknown tagged fields count against the bound on entries, both in the struct
+    // itself and within a field.
     let fields = |count: u8| {
         let mut bytes = vec![count];
         for tag in 0..count {
@@ -288,8 +290,9 @@ fn strings_are_as_long_as_kafkas_at_most() {
 
 #[test]
 fn many_elements_are_sent_as_few_are() {
-    // Proves that an array that was built element by element leaves the same bytes, splices and errors as one of
-    // items, nested, in both encodings, with few elements and with so many that they were written as they came.
+    // Proves that an array built element by element gives the same bytes, splices and errors as an
+    // array of items. Covers nesting, both encodings, short arrays, and arrays long enough to be
+    // encoded as the elements arrive.
     let partition = |index: usize| PartitionData {
         error_code: i16::from(index.is_multiple_of(2)) * 3,
         records: Records::Splice(index),

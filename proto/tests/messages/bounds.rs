@@ -16,7 +16,8 @@ fn with_length(bytes: &[u8], place: Place, said: &[u8]) -> Vec<u8> {
 
 #[test]
 fn reading_allocates_nothing() {
-    // Proves the codec's promise for every message and version: reading costs no memory, however full.
+    // Proves the codec's promise for every message and version: decoding allocates nothing, however
+    // full the message is.
     each_version(|message, subject, version| {
         let full = sample(message, version, Make::Full, 1);
         let used = measure(|| assert!((subject.decode)(&full.bytes, version).is_ok()));
@@ -30,8 +31,8 @@ fn reading_allocates_nothing() {
 
 #[test]
 fn counts_that_lie_are_refused_without_memory() {
-    // Proves fault row 28 at every count and length of every message, nested ones too: 2^31 - 1, a compact
-    // 2^32 - 2, negative lengths other than null, and varints of six and ten bytes.
+    // Proves fault row 28 at every count and length of every message, nested ones too: 2^31 - 1, a
+    // compact 2^32 - 2, negative lengths other than null, and varints of six and ten bytes.
     each_version(|message, subject, version| {
         let full = sample(message, version, Make::Full, 1);
         for place in &full.lengths {
@@ -96,8 +97,9 @@ fn a_message_cut_anywhere_is_refused() {
 
 #[test]
 fn damaged_messages_are_read_or_refused() {
-    // Proves that random damage and random bytes never panic nor allocate, that passing over a message checks
-    // what reading it does, and that what is still read can be walked and written.
+    // Proves that random damage and random bytes never cause a panic or an allocation, that
+    // skipping a message checks the same as reading it, and that a message which still decodes can
+    // be iterated and encoded.
     const SEEDS: u64 = 60;
     each_version(|message, subject, version| {
         for seed in 0..SEEDS {

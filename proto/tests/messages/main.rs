@@ -1,5 +1,5 @@
-//! Every message in every version: what it costs to read, what it refuses, and whether an independent
-//! codec understands it.
+//! Every message in every version: what it costs to read, what it refuses, and whether an
+//! independent codec understands it.
 //!
 //! Nothing here names a field. Messages are made from the tables at random (`sample`), so a new
 //! version is tested as soon as its table says so. Failures name message, version and seed.

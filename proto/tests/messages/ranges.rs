@@ -4,8 +4,8 @@ use streambus_proto::api::ApiKey;
 
 use crate::subject::OF_APIS;
 
-/// Key, name, first version, last, first flexible one. The broker-to-broker APIs are not here: they have
-/// no table and are never offered.
+/// Key, name, first version, last version, first flexible version. The broker-to-broker APIs are
+/// not listed: they have no table and are never offered.
 const KAFKA: &[(i16, &str, i16, i16, i16)] = &[
     (0, "Produce", 3, 13, 9),
     (1, "Fetch", 4, 18, 12),
@@ -84,8 +84,8 @@ const NEVER: i16 = i16::MAX;
 
 #[test]
 fn all_versions_of_kafka_have_tables() {
-    // Proves that no client-facing API or version of Kafka 4.3 is missing, and that none is there that must
-    // not be.
+    // Proves that no client-facing API or version of Kafka 4.3 is missing, and that no forbidden
+    // one is offered.
     for (key, name, first, last, flexible_from) in KAFKA {
         let api = ApiKey::from_i16(*key).unwrap_or_else(|| panic!("no table for {name}"));
         let info = api.info();

@@ -9,14 +9,14 @@ use streambus_proto::wire::{Reader, Writer};
 use crate::sample::{Make, sample};
 use crate::tables;
 
-/// Versions whose answer has no place for an error: Kafka answers them as if nothing had been found.
+/// Versions whose answer has no error field: Kafka answers them as if nothing had been found.
 const SILENT: [(&str, i16); 2] = [("DescribeLogDirsRequest", 1), ("DescribeLogDirsRequest", 2)];
 
 const CODE: ErrorCode = ErrorCode::NotCoordinator;
 const THROTTLE_TIME_MS: i32 = 1_234;
 
-/// Refuses a request of these bytes. Returns the bytes of the answer, its error codes with their number, and how many
-/// entries were gone through.
+/// Refuses the request encoded in `bytes`. Returns the bytes of the answer, its error codes with
+/// their counts, and the number of entries visited.
 fn refused<'a, R: Request<'a>>(bytes: &'a [u8], version: i16) -> (Vec<u8>, Vec<(i16, u64)>, u64) {
     let request = R::read(&mut Reader::new(bytes), version).expect(R::NAME);
     let mut entries = 0;
@@ -65,7 +65,7 @@ macro_rules! each_is_refused {
 
 #[test]
 fn every_request_can_be_refused() {
-    // Proves for every API and version that a refusal can be written, carries the code and no other, lets others run
-    // between its entries, and says how long to wait where there is room.
+    // Proves for every API and version that a refusal can be encoded, carries only the given code,
+    // yields between its entries, and has the throttle time if the version has that field.
     streambus_proto::every_message!(each_is_refused);
 }

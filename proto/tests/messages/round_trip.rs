@@ -68,14 +68,15 @@ macro_rules! defaults_return {
 
 #[test]
 fn defaults_return() {
-    // Proves that `..Default::default()` is a message that can be sent and that comes back the same.
+    // Proves that `..Default::default()` is a message that can be sent and that comes back the
+    // same.
     streambus_proto::every_message!(defaults_return);
 }
 
 #[test]
 fn a_request_does_not_lose_what_it_asks() {
-    // Proves that a field the version lacks is an error in a request, unless it may be ignored, and is left
-    // out of a response.
+    // Proves that a field the version lacks is an error in a request, unless the field is
+    // ignorable. A response omits such a field.
     let mut writer = Writer::new();
     let request = messages::MetadataRequest {
         include_cluster_authorized_operations: true,

@@ -1,5 +1,5 @@
-//! Messages made from their tables at random, byte by byte: a second encoder that knows nothing of the
-//! generated one, and remembers where each count and length stands.
+//! Random messages, built byte by byte from their tables. This second encoder is independent of the
+//! generated one, and records the position of each count and length.
 
 use crate::table::{Field, Message, Struct, Versions};
 

@@ -244,7 +244,8 @@ async fn populate(block: Block) -> io::Result<()> {
     let uring = Uring::current().await?;
     let len = libc::off_t::try_from(block.capacity).expect("a piece");
     let entry = opcode::Madvise::new(block.start().cast(), len, libc::MADV_POPULATE_WRITE).build();
-    // SAFETY: the entry points into the block's memory, which the ring keeps with it and nobody else has.
+    // SAFETY: the entry points into the block's memory. The ring keeps the block with the entry,
+    // and nothing else refers to the block.
     let (touched, _) = unsafe { uring.run(entry, block).await };
     touched.map(drop)
 }
@@ -266,7 +267,7 @@ mod tests {
         unsafe { usage.assume_init() }.ru_minflt
     }
 
-    /// Page faults of filling so many pieces of log memory.
+    /// Counts the page faults caused by filling `pieces` pieces of log memory.
     fn faults_of_filling(pieces: usize) -> i64 {
         let mut filled: Vec<BufMut> = (0..pieces)
             .map(|_| BufMut::with_capacity(LOG_PIECE_BYTES))
@@ -283,7 +284,8 @@ mod tests {
 
     #[test]
     fn memory_in_stock_costs_its_first_user_no_page_fault() {
-        // Proves that the kernel has found the pages of what is in stock, and that it is the count that was asked for.
+        // Proves that the kernel has already faulted in the stocked pieces, and that the stock has
+        // the requested number of pieces.
         const PIECES: usize = 4;
         crate::keep_large_allocations();
         let outcome = run_alone(async {

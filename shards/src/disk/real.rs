@@ -103,7 +103,8 @@ pub(super) async fn write_and_sync(
         Ok(ring) => ring,
         Err(error) => return (Err(error), Ok(())),
     };
-    // SAFETY: the write points into the shared memory, which the ring keeps with the Buf; the sync to nothing.
+    // SAFETY: the write points into the shared memory, which the ring keeps alive with the `Buf`.
+    // The sync points to no memory.
     let (written, synced, _) = unsafe { ring.run_linked(write, sync, bytes).await };
     (written, synced.map(drop))
 }

@@ -8,8 +8,8 @@ use super::*;
 use crate::sim::{Simulation, World, run};
 use crate::{DirLock, LockError, now, run_alone, spawn, yield_now};
 
-/// Runs a body on the kernel's files, and in the simulated world from twenty seeds, where transfers are
-/// cut short and interrupted. It gets an empty directory.
+/// Runs `body` on real files, and in the simulated world with twenty seeds, where transfers are cut
+/// short and interrupted. Each run gets an empty directory.
 fn in_both_worlds<F: Future<Output = ()> + 'static>(body: impl Fn(PathBuf) -> F) {
     let directory = tempfile::tempdir().unwrap();
     run_alone(body(directory.path().to_path_buf())).unwrap();
@@ -47,7 +47,8 @@ const CREATE: OpenOptions = OpenOptions {
 
 #[test]
 fn a_write_with_its_sync_takes_all_bytes() {
-    // Proves that a write which is cut short or interrupted is finished, and that the next one follows it.
+    // Proves that a write which is cut short or interrupted is finished, and that the next one
+    // follows it.
     in_both_worlds(|directory| async move {
         let path = directory.join("file");
         let file = File::open(&path, CREATE).await.unwrap();
@@ -66,7 +67,8 @@ fn a_write_with_its_sync_takes_all_bytes() {
 
 #[test]
 fn more_operations_than_a_core_may_have_wait_their_turn() {
-    // Proves that those that want one place and those that want two of the core's ring all get them in the end.
+    // Proves that operations which need one slot of the core's ring, and those which need two, all
+    // complete.
     in_both_worlds(|directory| async move {
         let path = directory.join("file");
         let file = Rc::new(File::open(&path, CREATE).await.unwrap());
@@ -125,7 +127,8 @@ fn files_write_sync_read_and_report_their_end() {
 
 #[test]
 fn a_read_asks_the_disk_for_a_piece_at_a_time() {
-    // Proves that the caller's bound on a piece is kept, by the time that the disk takes: 40 us for each at least.
+    // Proves that a read respects the caller's bound on the piece size. The test infers the number
+    // of pieces from the disk's time: each takes at least 40 us.
     const BYTES: usize = 1 << 20;
     let report = run(Simulation::new(1), |world: World| {
         let host = world.add_host([10, 0, 0, 1].into());

@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use crate::time::{Instant, now};
 
-/// How long a first poll may take before its thread gets a signal, and the time between two signals.
+/// How long a first poll may take before its thread gets a signal, and the time between two
+/// signals.
 const SIGNAL_AFTER: Duration = Duration::from_millis(50);
 
 /// The threads whose executors have not polled their first task yet.

@@ -15,7 +15,8 @@ fn the_kernels_line_is_read() {
 
 #[test]
 fn a_core_is_excused_while_it_has_not_left_its_sleep() {
-    // Proves each row: (milliseconds passed, runs counted, runs when the last beat was served, beat, works).
+    // Proves each row. A row is (milliseconds passed, runs counted, runs when the last beat was
+    // served, beat, works).
     let start = now();
     let mut at = start;
     let mut pulse = Pulse {

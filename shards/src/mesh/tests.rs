@@ -75,7 +75,8 @@ async fn waiting(mesh: &TestMesh, other: CoreId) -> usize {
     answered.expect("the other core is asked at once").unwrap()
 }
 
-/// Waits until the other core has as many waits: it drops a cancelled one when its task is next run.
+/// Waits until the other core has `count` waiting requests. That core drops a cancelled request
+/// only when its task next runs.
 async fn until_waiting(mesh: &TestMesh, other: CoreId, count: usize) {
     let began = now();
     while waiting(mesh, other).await != count {

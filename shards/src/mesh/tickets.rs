@@ -23,7 +23,7 @@ enum TicketState<R> {
     /// the answer.
     Awaited(Option<Waker>),
     Answered(Result<R, Stopped>),
-    /// Nobody waits for the answer, but the other core has not been told yet.
+    /// Nobody waits for the answer, but the other core has not been informed yet.
     Dropped,
 }
 
@@ -123,7 +123,7 @@ impl<R> Tickets<R> {
     }
 
     /// Called when nobody waits for the answer any more. Returns whether the other core must be
-    /// told. Free the ticket only after that message was sent. Otherwise there could be more
+    /// informed. Free the ticket only after that message was sent. Otherwise there could be more
     /// messages than tickets.
     pub(super) fn drop_request(&mut self, ticket: Ticket) -> bool {
         let entry = self.entry(ticket);

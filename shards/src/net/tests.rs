@@ -104,8 +104,8 @@ fn sockets_carry_many_slices_and_the_end() {
 
 #[test]
 fn an_address_is_taken_shared_and_free_again() {
-    // Proves who may bind beside whom, that nobody is reached where nobody listens, and that an address is
-    // free with its last socket.
+    // Proves which sockets may share an address, that a connect fails if nobody listens, and that
+    // an address becomes free when its last socket closes.
     in_both_worlds(SEEDS, |_| async {
         let first = BoundAddress::take(anywhere(), true).unwrap();
         let address = first.local_addr().unwrap();
@@ -143,7 +143,7 @@ fn who_writes_to_a_closed_end_is_told() {
 
 #[test]
 fn closing_with_bytes_unread_resets() {
-    // Proves that the other end is told that its bytes were not read, once.
+    // Proves that closing with unread bytes gives the other end one connection reset error.
     in_both_worlds(SEEDS, |_| async {
         let (open, closed) = connected().await;
         write(&open, vec![1; 9]).await.unwrap();
@@ -159,8 +159,8 @@ fn closing_with_bytes_unread_resets() {
 
 #[test]
 fn a_shutdown_ends_what_is_pending() {
-    // Proves that a task which reads and one which writes are both released by a third, and that what was
-    // written before still arrives, then the end.
+    // Proves that a third task releases both a reading task and a writing task. Bytes written
+    // earlier still arrive, followed by the end of the stream.
     in_both_worlds(SEEDS, |_| async {
         let (own, other) = connected().await;
         let reads = own.clone();

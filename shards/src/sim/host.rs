@@ -29,7 +29,8 @@ impl HostId {
 pub enum Kill {
     /// The process ends, as with `kill -9`. The kernel closes its connections and keeps its writes.
     Process,
-    /// The power fails. Other hosts are not told, and a random part of the unsynced writes is lost.
+    /// The power fails. Other hosts are not notified, and a random part of the unsynced writes is
+    /// lost.
     Power,
 }
 

@@ -114,8 +114,8 @@ mod tests {
 
     #[test]
     fn mutations_repeat_and_reach_what_is_deep() {
-        // Proves that two runs see the same bytes, that the samples come first, and that a decoder which fails
-        // only behind a right magic and a large count is caught.
+        // Proves that two runs see the same bytes and that the samples come first. A decoder that
+        // fails only on a valid magic followed by a large count is caught.
         let samples = [b"magic\x01\x00\x00\x00rest".to_vec(), Vec::new()];
         let seen = || {
             let mut seen = Vec::new();

@@ -97,7 +97,8 @@ fn time_is_virtual_and_timers_keep_their_order() {
 
 #[test]
 fn a_dropped_task_is_gone_and_a_detached_one_goes_on() {
-    // Proves the ends of a handle: dropped, cancelled, detached, and dropped though the task is to last.
+    // Proves what happens to a task when its handle is dropped, cancelled, detached, or dropped
+    // after `lasting`.
     let report = run(Simulation::new(5), |_| async {
         let ran = Rc::new(RefCell::new(Vec::new()));
         let mark = |name: &'static str| {
@@ -138,8 +139,8 @@ impl Drop for Witness {
 
 #[test]
 fn a_killed_host_drops_its_tasks_and_lives_again() {
-    // Proves that a kill ends all tasks of the host, those that destructors start too, that who
-    // waits for its end is told, and that its next life starts fresh.
+    // Proves that a kill ends all tasks of the host, including those that destructors start. A task
+    // that waits for the host's end is woken, and the host restarts fresh.
     for how in [Kill::Process, Kill::Power] {
         let report = run(Simulation::new(9), move |world| async move {
             let host = world.add_host(address(1));
@@ -292,8 +293,8 @@ fn a_stalled_core_waits_and_a_skewed_clock_jumps() {
 
 #[test]
 fn calls_to_a_core_that_has_ended_fail_and_none_hangs() {
-    // Proves that a core which serves no more fails what it was asked before and did not answer, those that wait for a
-    // place, and what it is asked afterwards, and that what it answered before it ended arrives.
+    // Proves that a core which stops serving fails unanswered requests, requests that wait for a
+    // slot, and later requests. Answers that it sent before stopping still arrive.
     const ASKED: u64 = 1_200;
     for seed in 0..20 {
         let report = run(Simulation::new(seed), |world| async move {

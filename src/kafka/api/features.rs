@@ -172,8 +172,8 @@ mod tests {
 
     #[test]
     fn what_is_served_is_promised() {
-        // Proves that each supported feature is finalized, and that a version that is not served still
-        // gets the list of those that are.
+        // Proves that each supported feature is finalized, and that a request of an unsupported
+        // version still gets the list of supported versions.
         for code in [ErrorCode::None, ErrorCode::UnsupportedVersion] {
             let answer = versions(code, &crate::shard::tests::view());
             assert_eq!(answer.error_code, i16::from(code));
@@ -195,7 +195,8 @@ mod tests {
 
     #[test]
     fn a_client_library_has_a_name() {
-        // Proves Kafka's rule on names, that it holds from version 3 on, and that a good name is kept.
+        // Proves that Kafka's rule for software names applies from version 3 on, and that a valid
+        // name is kept.
         let host = TestHost::new(&[]);
         for (name, version, code) in [
             ("apache-kafka-java", 3, 0),

@@ -207,9 +207,9 @@ async fn several_groups<'a>(
     })
 }
 
-/// What an `OffsetFetch` request has asked for so far. Each partition is answered once: it may have
-/// metadata of some thousand bytes, so a request that repeats it would get a response many times its
-/// size.
+/// What an `OffsetFetch` request has asked for so far. Each partition is answered once. Its
+/// metadata may take thousands of bytes, so a request that repeats the partition would otherwise
+/// get a response many times its own size.
 #[derive(Default)]
 struct RepeatFilter<'a> {
     /// Groups of which all offsets are asked for.

@@ -257,7 +257,7 @@ mod tests {
 
     #[test]
     fn other_lists_are_refused_whole() {
-        // Proves the error for each partition that is asked for, in place of an answer for one of them.
+        // Proves that each requested partition gets an error, and that none of them is answered.
         for (topics, expected) in [
             (&[("a", &[0][..])][..], vec![3]),
             (&[("__cluster_metadata", &[1][..])][..], vec![3]),

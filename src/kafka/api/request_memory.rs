@@ -18,8 +18,9 @@ const ENTRIES_PER_STEP: usize = 256;
 const ENTRIES_PER_LOOK: usize = 32;
 /// Entries that take about 0.2 ms to decode.
 const ENTRIES_OF_LONG_STEP: usize = 16_384;
-/// A request is decoded in one step. So it may have one entry for each so many bytes of the limit,
-/// however little memory its entries take: by default 262,144, which take about 2 ms.
+/// A request is decoded in one step. So it may have only one entry per this many bytes of the
+/// limit, however little memory its entries take. The default allows 262,144 entries, which take
+/// about 2 ms.
 const LIMIT_BYTES_PER_ENTRY: usize = 192;
 /// The same for the strings of its entries, which take longer: by default 65,536.
 const LIMIT_BYTES_PER_STRING: usize = 768;
@@ -188,8 +189,9 @@ mod tests {
 
     #[test]
     fn bytes_and_entries_share_one_bound() {
-        // Proves: what the bytes take is left out of what the entries may take, a request of which the bytes
-        // alone are too many is refused, and records of a produce request count only by their names.
+        // Proves that the request's bytes reduce the memory left for its entries, and that a
+        // request is refused if its bytes alone exceed the limit. In a produce request, only the
+        // names count, not the records.
         let bound = |api, body| RequestMemory::new(row(api), body, 48 << 20);
         let entries = |api, body| bound(api, body).map(|memory| memory.entries_max).ok();
         assert_eq!(entries(ApiKey::Metadata, 0), Some(65_536));
@@ -206,15 +208,17 @@ mod tests {
 
     #[test]
     fn no_request_costs_more_than_its_bytes_could_name() {
-        // Proves that a small request is charged little before it is read: an entry takes a byte at least.
+        // Proves that a small request is charged little before it is read, because each entry takes
+        // at least one byte.
         let memory = RequestMemory::new(row(ApiKey::Metadata), 40, 48 << 20).unwrap();
         assert_eq!(memory.cost_bytes(usize::MAX), 3 * 40 + 40 * 768);
     }
 
     #[test]
     fn a_node_of_the_largest_size_can_be_asked_about() {
-        // Proves that the default lets through what stock clients ask of a full node: all partitions of
-        // `limits.partitions_max` in one ListOffsets, a fetch of the largest session.
+        // Proves that the default limit admits what stock clients ask of a full node: one
+        // ListOffsets for all `limits.partitions_max` partitions, and a fetch of the largest
+        // session.
         let limits = streambus_settings::limits::LimitsConfig::default();
         let entries = |api, body| {
             let memory = RequestMemory::new(row(api), body, limits.request_memory_bytes_max);

@@ -129,8 +129,8 @@ mod tests {
 
     #[test]
     fn one_rule_says_what_may_be_done_with_a_topic() {
-        // Proves the code for each operation on an ordinary topic, the broker's own, compacted ones, and those that are
-        // not there, by name and by id.
+        // Proves the error code of each operation on ordinary, internal, compacted and unknown
+        // topics, by name and by id.
         let host = TestHost::new(&[("plain", 2), ("__consumer_offsets", 1)]);
         for policy in ["compact", "compact,delete"] {
             let command = Command::CreateTopic {

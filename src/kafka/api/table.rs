@@ -161,8 +161,8 @@ mod tests {
 
     #[test]
     fn what_is_served_can_be_read_and_written() {
-        // Proves that each served version has a message table, that rows are sorted by key, and that
-        // only Produce is listed below its first table.
+        // Proves that each served version has a message table, that rows are sorted by key, and
+        // that only Produce is listed below its first table.
         for row in TABLE {
             let (info, first, last) = (row.api.info(), row.first, row.last);
             assert!(first <= last && last <= info.last, "{} {last}", info.name);

@@ -130,8 +130,8 @@ mod tests {
 
     #[test]
     fn entries_are_handled_together_within_a_bound() {
-        // Proves that the results keep the order of the entries whichever is done first, and that no
-        // more than the bound are under way.
+        // Proves that the results keep the order of the entries, whichever finishes first, and that
+        // the number of entries in progress stays within the bound.
         run_alone(async {
             let (now, most) = (Cell::new(0), Cell::new(0));
             let handle = |entry: u64| {

@@ -94,7 +94,8 @@ mod tests {
 
     #[test]
     fn a_client_is_known_by_what_it_said_last() {
-        // Proves what is kept of each name, that a log line has no raw text of a client, and that names are bounded.
+        // Proves what is kept of each name, that a log line contains no raw text from a client, and
+        // that names are bounded.
         let conn = conn();
         assert_eq!(conn.to_string(), "127.0.0.1:40000");
         conn.set_client_id(Some("a\nb"));

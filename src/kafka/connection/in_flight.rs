@@ -246,8 +246,8 @@ mod tests {
 
     #[test]
     fn the_bound_holds_but_for_one_turn() {
-        // Proves that growth stops at the bound, that exactly one goes on beyond it, and that the turn
-        // and the bytes come back.
+        // Proves that charges stop growing at the bound, that exactly one may grow beyond it, and
+        // that its turn and its bytes are released.
         let all = InFlight::new(100);
         let (mut first, mut second) = (all.charge(60), all.charge(40));
         assert!(all.is_full());
@@ -275,7 +275,8 @@ mod tests {
 
     #[test]
     fn memory_of_entries_ebbs_once_they_are_answered() {
-        // Proves that many requests count together, that the ebb is seen once, and not while they are held.
+        // Proves that the entries of many requests count together, and that `has_ebbed` reports
+        // their release once, and not while they are held.
         let all = InFlight::new(1_000);
         let mut held: Vec<Charge> = Vec::new();
         for _ in 0..5 {

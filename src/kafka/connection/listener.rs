@@ -294,7 +294,8 @@ mod tests {
 
     #[test]
     fn core_listener_shows_cores_and_node_listener_the_node() {
-        // Proves ids, ports and leaders of both modes on both nodes, and the host a client is told.
+        // Proves ids, ports and leaders of both modes on both nodes, and the host that is
+        // advertised to a client.
         let on = |node, lane| Replica {
             node: NodeId(node),
             lane,

@@ -2,8 +2,8 @@
 //!
 //! Each connection has two tasks. The reader takes frames from the socket, starts their requests
 //! and puts the pending responses into a queue. The writer awaits the responses in order and sends
-//! those that are ready with one call. So many produce requests of one client share a sync. If a
-//! client does not read its responses, the queue fills up and the client is not read either.
+//! those that are ready with one call. This lets many produce requests of one client share a sync.
+//! If a client does not read its responses, the queue fills up and the client is not read either.
 
 pub(super) mod accept;
 pub(super) mod conn;

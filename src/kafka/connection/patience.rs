@@ -64,7 +64,8 @@ mod tests {
 
     #[test]
     fn a_step_moves_the_deadline_and_less_does_not() {
-        // Proves what is left at moments of a transfer: bytes moved, seconds since the start, seconds left.
+        // Proves how much time a transfer has left. Each case has the bytes moved, the seconds
+        // since the start and the seconds left.
         let step = 1_000;
         let steady = [(step, 20, 30), (2 * step, 40, 30), (2 * step + 1, 69, 1)];
         let in_one_go = [(40 * step, 29, 30), (40 * step, 58, 1)];

@@ -33,7 +33,7 @@ const TOPIC: &str = "rows";
 /// Its answers have a header of four bytes, the correlation id.
 const PRODUCE_VERSION: i16 = 8;
 const VALUE_BYTES: usize = 20_000;
-/// Clients that come to a full lane: more than what is written of it makes room for, which is 70 of their
+/// How many clients produce to a full lane. A flush of the lane makes room for only 70 of their
 /// records.
 const ASKERS: usize = 150;
 /// Many times what any step here takes.
@@ -257,8 +257,9 @@ fn simulated<F: Future<Output = ()> + 'static>(body: fn(DiskFaults, SocketAddr) 
 
 #[test]
 fn requests_in_line_for_a_full_lane_are_counted_and_are_answered_when_there_is_no_space() {
-    // Proves that a request counts as in flight while its batch waits for a full lane, that on a full disk the
-    // wait ends with KAFKA_STORAGE_ERROR, and that batches are taken again once there is space.
+    // Proves that a request counts as in flight while its batch waits for a full lane. On a full
+    // disk the wait ends with KAFKA_STORAGE_ERROR, and batches are accepted again once there is
+    // space.
     simulated(full_and_without_space);
 }
 
@@ -305,8 +306,9 @@ async fn without_a_file(disk: DiskFaults, address: SocketAddr) {
 
 #[test]
 fn a_batch_in_the_log_is_told_that_there_is_no_space_for_its_file() {
-    // Proves that a batch which was taken into the log, and whose commit needs a log file that there is no space
-    // for, is answered with KAFKA_STORAGE_ERROR and not left waiting, and is committed once there is space.
+    // Proves what happens to an appended batch whose commit needs a new log file on a full disk.
+    // The request gets KAFKA_STORAGE_ERROR instead of waiting, and the batch is committed once
+    // there is space.
     simulated(without_a_file);
 }
 
@@ -353,8 +355,8 @@ async fn until_taken(lane: &Lane, owner: &Shard, broker: &Broker, records: usize
 
 #[test]
 fn batches_for_another_core_that_nobody_waits_for_find_their_place_there() {
-    // Proves that with acks=0 a batch for a core whose mesh is full counts as under way until it is there, and is
-    // there in the end though its connection is gone.
+    // Proves that an acks=0 batch for a core whose mesh is full counts as in flight until it
+    // arrives, and that it arrives even though its connection is closed.
     simulated(for_another_core);
 }
 
@@ -381,8 +383,8 @@ async fn of_a_client_that_left(_: DiskFaults, address: SocketAddr) {
 
 #[test]
 fn batches_for_another_core_count_until_it_has_them_in_its_log() {
-    // Proves that a client which leaves before its batches are in the log of another core leaves no memory behind that
-    // is not counted.
+    // Proves that no uncounted memory remains if a client leaves before its batches reach the log
+    // of another core.
     simulated(of_a_client_that_left);
 }
 
@@ -416,8 +418,8 @@ async fn while_the_core_is_full(_: DiskFaults, address: SocketAddr) {
 
 #[test]
 fn a_full_core_does_not_count_against_who_sends() {
-    // Proves that the deadline for a request stands still while the core has no room for it, and goes on
-    // afterwards.
+    // Proves that the deadline of a request pauses while the core has no room for the request, and
+    // resumes afterwards.
     simulated(while_the_core_is_full);
 }
 
@@ -450,7 +452,7 @@ fn fetch_from(fetch_offset: i64) -> Vec<u8> {
     encode(&request, 4, 1, "test").unwrap().bytes
 }
 
-/// Two cores of a node, of which the second has no lane and takes connections. Neither looks at its mesh yet.
+/// Two cores of a node. The second has no lane and accepts connections. Neither polls its mesh yet.
 async fn two_cores_at_rest(
     config: Config,
     address: SocketAddr,
@@ -517,8 +519,8 @@ async fn parked_elsewhere(_: DiskFaults, address: SocketAddr) {
 
 #[test]
 fn a_fetch_that_is_over_is_forgotten_where_it_was_parked() {
-    // Proves that the core which keeps a park for another forgets it at once when the client goes, when the fetch is
-    // answered and when the node stops, and keeps it for as long as the fetch waits.
+    // Proves that a core keeps a fetch parked for another core as long as the fetch waits. It drops
+    // the park at once when the client leaves, the fetch is answered or the node stops.
     simulated(parked_elsewhere);
 }
 
@@ -534,6 +536,7 @@ async fn owner_that_ends(_: DiskFaults, address: SocketAddr) {
 
 #[test]
 fn a_batch_for_a_core_that_has_ended_is_refused() {
-    // Proves that a request to a core that has ended is answered, with a code that has clients look for the leader.
+    // Proves that a request to a core that has ended gets an error code that makes clients look for
+    // the leader.
     simulated(owner_that_ends);
 }

@@ -124,8 +124,8 @@ fn a_topic_is_created_spread_and_counted() {
 
 #[test]
 fn topics_of_the_broker_keep_their_partitions_and_are_compacted() {
-    // Proves that no request moves groups to other partitions or has retention delete them, and that other settings
-    // may change.
+    // Proves that no request can move groups to other partitions or let retention delete them, and
+    // that other settings may change.
     let mut image = empty(2);
     let name = "__consumer_offsets";
     let compact = [("cleanup.policy", Some("compact"))];
@@ -477,8 +477,8 @@ fn a_deleted_topic_leaves_nothing() {
 
 #[test]
 fn deleted_topics_are_remembered_until_they_are_forgotten() {
-    // Proves that an id of which a lane may still hold something is known as deleted, is not given again,
-    // and that forgetting some leaves the others, and those that were never deleted, as they are.
+    // Proves that a topic id stays known as deleted, and is not reused, while a lane may still hold
+    // its data. Forgetting some ids affects neither the other deleted ids nor those of live topics.
     let mut image = empty(2);
     for byte in 1..=4 {
         done(
@@ -645,7 +645,8 @@ fn broker_settings_reach_every_topic_without_its_own() {
 
 #[test]
 fn a_batch_may_be_as_large_as_a_log_file_takes() {
-    // Proves the bound of max.message.bytes at a creation and a change, and of the broker's default.
+    // Proves the bound on `max.message.bytes` when a topic is created or altered, and on the
+    // broker's default.
     let limits = Limits {
         message_bytes_max: 1_000,
         ..LIMITS

@@ -41,7 +41,8 @@ pub struct Position<'a> {
 }
 
 impl Groups {
-    /// The first group after `after` in the order of their ids, with the offsets that it has committed.
+    /// The first group after `after` in the order of their ids, with the offsets that it has
+    /// committed.
     pub fn next_progress(
         &self,
         after: Option<&str>,

@@ -86,7 +86,7 @@ pub struct Outcome {
     /// Answers to this request, and to others that waited for this event.
     pub answers: Answers,
     /// Send the answers once this batch and all earlier ones are committed, so that a crash cannot
-    /// undo what clients were told. Batch 0 is always committed.
+    /// undo what clients have seen. Batch 0 is always committed.
     pub after: BatchNumber,
 }
 

@@ -15,7 +15,8 @@ impl Groups {
     /// a transactional batch; [`Groups::replay_marker`] ends the transaction.
     ///
     /// # Errors
-    /// [`DecodeError`]: the record is damaged or from a newer version. The partition must not be served.
+    /// [`DecodeError`]: the record is damaged or from a newer version. The partition must not be
+    /// served.
     pub fn replay(
         &mut self,
         producer: Option<ProducerId>,

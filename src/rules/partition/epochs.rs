@@ -97,8 +97,8 @@ mod tests {
 
     #[test]
     fn epochs_end_where_the_next_begins() {
-        // Proves the rule of Kafka's epoch cache for epochs before, in, between and after those that are known:
-        // (asked, answer) over a log that ends at 90.
+        // Proves the rule of Kafka's epoch cache for epochs before, among, between and after the
+        // known ones. Each case is (requested epoch, answer) for a log that ends at 90.
         let history = [(2, 10), (3, 40), (7, 70)].map(|(e, o)| (LeaderEpoch(e), Offset(o)));
         let table = [
             (-1, None),

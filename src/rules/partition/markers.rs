@@ -113,8 +113,8 @@ impl Partition {
         let is_late = if epoch_is_new {
             end.producer_epoch <= current
         } else if marker.decision.is_none() {
-            // An operator aborts a transaction as it is described. A higher epoch would lock out the
-            // producer.
+            // An operator aborts a transaction as it is described. A higher epoch would lock out
+            // the producer.
             end.producer_epoch != current
         } else {
             end.producer_epoch < current

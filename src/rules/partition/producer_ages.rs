@@ -121,8 +121,9 @@ mod tests {
 
     #[test]
     fn the_oldest_of_all_partitions_makes_room() {
-        // Proves the byte bound over partitions: who wrote last longest ago goes first, wherever it is, though the ages
-        // only heard of each producer's first batch.
+        // Proves the byte bound across partitions: the producer that has been idle longest is
+        // evicted first, in any partition, although `ProducerAges` saw only each producer's first
+        // batch.
         let each = PRODUCER_BYTES + size_of::<Reverse<(i64, u8, i64)>>();
         let (mut ages, mut seen) = (ProducerAges::new(3 * each), Seen::new());
         for (partition, id, at) in [(0, 1, 10), (1, 2, 20), (0, 3, 30)] {

@@ -254,7 +254,7 @@ mod tests {
 
     #[test]
     fn what_is_not_sent_again_is_not_awaited_for_long() {
-        // Proves the bound in time, that a repeated refusal begins it anew, and that later batches don't.
+        // Proves the time limit, and that a repeated refusal restarts it but later batches don't.
         let start = Duration::from_secs(7);
         let mut refusals = Refusals::default();
         refusals.record(named("t"), 0, &batch(1, 0, 5), start);

@@ -105,8 +105,8 @@ fn end(partition: &mut Partition, end: &TransactionEnd) -> MarkerAdmission {
 
 #[test]
 fn offsets_are_dense_and_invisible_until_committed() {
-    // Proves the append rule: offsets follow each other, only what every replica has is shown, and a node's own disk is
-    // a position apart from that.
+    // Proves the append rule: offsets are consecutive, only records that every replica has are
+    // visible, and the node's own durable offset is tracked separately.
     let mut partition = empty();
     assert_eq!(append(&mut partition, &plain(3)), at(0));
     assert_eq!(append(&mut partition, &plain(2)), at(3));
@@ -146,7 +146,8 @@ fn an_empty_log_begins_with_any_batch_of_a_producer() {
 
 #[test]
 fn reads_stay_between_log_start_and_log_end() {
-    // Proves the bounds of a read at both ends, and that it is empty where nothing is committed yet.
+    // Proves the bounds of a read at both ends, and that a read is empty where nothing is committed
+    // yet.
     let mut partition = empty();
     append(&mut partition, &plain(10));
     partition.durable(Offset(9));
@@ -170,7 +171,8 @@ fn reads_stay_between_log_start_and_log_end() {
 
 #[test]
 fn refused_batches_leave_no_trace() {
-    // Proves that size, sequence and epoch refusals change nothing, and that a retry is recognized after them.
+    // Proves that size, sequence and epoch refusals change nothing, and that a retry is recognized
+    // after them.
     let mut partition = empty();
     append(&mut partition, &idempotent(1, 1, 0));
     let big = BatchFacts {
@@ -200,8 +202,8 @@ fn refused_batches_leave_no_trace() {
 
 #[test]
 fn a_transaction_begins_with_a_verified_batch() {
-    // Proves KIP-890: only the first batch of a transaction is verified, a retry of it is not, and no batch outside the
-    // transaction comes between.
+    // Proves KIP-890: only the first batch of a transaction is verified, its retry is not, and no
+    // non-transactional batch of the producer is accepted in between.
     let mut partition = empty();
     let first = transactional(1, 0, 0);
     assert!(matches!(
@@ -272,8 +274,9 @@ fn what_was_verified_counts_for_one_transaction() {
 
 #[test]
 fn a_later_batch_does_not_begin_a_transaction() {
-    // Proves that the first batch keeps its place when the coordinator did not answer for it: with a new epoch for each
-    // transaction by its sequence, else because the partition remembers what it refused.
+    // Proves that a later batch can't overtake a first batch that the coordinator did not verify.
+    // If each transaction has a new epoch, the sequence ensures this. Otherwise the partition
+    // remembers the refused batch.
     let verify = |partition: &Partition, batch: &BatchFacts, epoch_is_new| {
         let admission = partition.admit(batch, BYTES_MAX);
         let Admission::VerifyFirst(asked) = admission else {
@@ -297,7 +300,8 @@ fn a_later_batch_does_not_begin_a_transaction() {
 
 #[test]
 fn offsets_of_a_group_have_no_sequence() {
-    // Proves that what a group coordinator writes within a transaction is judged by its epoch alone.
+    // Proves that a group coordinator's transactional batches are checked by their producer epoch
+    // alone.
     let offsets = |epoch| {
         let mut batch = transactional(1, epoch, 0);
         batch.producer.as_mut().unwrap().base_sequence = None;
@@ -338,7 +342,8 @@ fn open_transactions_hold_readers_of_committed_records_back() {
 
 #[test]
 fn a_transaction_before_the_log_start_holds_nobody_back() {
-    // Proves that deleting records past an open transaction moves the last stable offset with the log start.
+    // Proves that deleting records past an open transaction moves the last stable offset with the
+    // log start.
     let mut partition = empty();
     append_verified(&mut partition, &transactional(1, 0, 0));
     append(&mut partition, &plain(9));
@@ -416,7 +421,7 @@ fn markers_are_judged_by_the_table() {
 
 #[test]
 fn a_refused_batch_fences_nobody() {
-    // Proves that a batch which anyone may have sent, and which was not written, stops neither the producer that the
+    // Proves that a refused batch, which anyone may have sent, blocks neither the producer that the
     // coordinator knows nor the marker that ends its transaction.
     let mut partition = empty();
     partition.refused(&transactional(1, 9, 3), 0);
@@ -489,7 +494,8 @@ fn an_epoch_begins_with_its_marker() {
 
 #[test]
 fn a_hanging_transaction_is_not_committed_with_the_next() {
-    // Proves that a transaction whose marker was lost with a leader takes in nothing of a later one.
+    // Proves that a transaction whose marker was lost with a leader absorbs no batch of a later
+    // transaction.
     let mut partition = empty();
     append_verified(&mut partition, &transactional(1, 0, 0));
     let hanging = Admission::HangingTransaction { start: Offset(0) };

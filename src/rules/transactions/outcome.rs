@@ -58,6 +58,6 @@ pub struct TransactionOutcome {
     /// [`Transactions::markers_written`](super::Transactions::markers_written).
     pub markers: Option<MarkerTask>,
     /// Send the answers and markers once this batch and all earlier ones are committed, so that a
-    /// crash cannot undo what others were told. Batch 0 is always committed.
+    /// crash cannot undo what clients and partitions have seen. Batch 0 is always committed.
     pub after: BatchNumber,
 }

@@ -1,9 +1,11 @@
-//! Why a request of a transactional producer is refused, and the error code that its client acts on well.
+//! Why a request of a transactional producer is refused, and the error code that its client handles
+//! correctly.
 //!
-//! Clients differ in what they do after a code, and a code that one retries ends the application of another. The table
-//! was read from the sources of the clients: Java's `TransactionManager` and `Sender` (2.5 to 4.3), librdkafka's
-//! `rdkafka_txnmgr.c` (2.12) and franz-go's `txn.go` (1.20). "Abort" means that the application is told to abort its
-//! transaction and goes on; "fatal" that it has to make a new producer. `v1` and `v2` are versions of transactions.
+//! Clients react differently to an error code: one retries, while another ends the application. The
+//! table comes from the sources of the clients: Java's `TransactionManager` and `Sender` (2.5 to
+//! 4.3), librdkafka's `rdkafka_txnmgr.c` (2.12) and franz-go's `txn.go` (1.20). "Abort" means that
+//! the application must abort its transaction and can then continue; "fatal" means that it must
+//! create a new producer. `v1` and `v2` are transaction versions.
 //!
 //! | Code | Asked | Java | librdkafka | franz-go |
 //! |---|---|---|---|---|
@@ -21,11 +23,11 @@
 //! | `ILLEGAL_GENERATION` | `TxnOffsetCommit` | abort | abort | abort |
 //! | `INVALID_TRANSACTION_TIMEOUT`, `POLICY_VIOLATION` | `InitProducerId` | fatal | fatal, retry | fatal |
 //!
-//! Two consequences differ from Kafka. A transaction that took too long costs its producer that
-//! transaction and nothing more, where Kafka ends the producer with `PRODUCER_FENCED`: with v1 the
-//! producer is told `UNKNOWN_PRODUCER_ID` and asks for a new epoch, with v2
-//! `TRANSACTION_ABORTABLE`, and its abort gives it one. And `AddPartitionsToTxn` never answers
-//! `TRANSACTION_ABORTABLE` with v1, because Java would abort and go on in the old epoch, forever.
+//! Two consequences differ from Kafka. A timeout costs the producer only that transaction, whereas
+//! Kafka ends the producer with `PRODUCER_FENCED`. With v1 the producer gets `UNKNOWN_PRODUCER_ID`
+//! and asks for a new epoch. With v2 it gets `TRANSACTION_ABORTABLE`, and its abort gives it a new
+//! epoch. Also, `AddPartitionsToTxn` never answers `TRANSACTION_ABORTABLE` with v1, because Java
+//! would abort and continue in the old epoch, forever.
 
 use streambus_proto::error_code::ErrorCode;
 

@@ -37,7 +37,8 @@ impl Transactions {
     /// epoch of its batch.
     ///
     /// # Errors
-    /// [`DecodeError`]: the record is damaged or from a newer version. The partition must not be served.
+    /// [`DecodeError`]: the record is damaged or from a newer version. The partition must not be
+    /// served.
     pub fn replay(
         &mut self,
         offset: Offset,

@@ -30,7 +30,8 @@ impl ProducerIds for Numbers {
 /// A record: the epoch of its batch, its key and its value.
 type Record = (LeaderEpoch, Vec<u8>, Option<Vec<u8>>);
 
-/// A coordinator whose records are committed at once. After each event its log gives the same state.
+/// A coordinator whose records are committed at once. After each event, replaying its log gives the
+/// same state.
 struct Rig {
     coordinator: Transactions,
     log: Vec<Record>,
@@ -240,8 +241,9 @@ fn a_transaction_ends_with_its_markers() {
 
 #[test]
 fn an_end_is_answered_by_the_table() {
-    // Proves what `EndTxn` gets in each state, from a producer in its epoch, in the one before, and from one long gone:
-    // (version, what was done, epoch, commits, answer). "Waits" is `None`.
+    // Proves the answer to `EndTxn` in each state, for a producer in the current epoch, the
+    // previous one, and a much older one. Each case is (version, what was done, epoch, commits,
+    // answer). The answer is `None` if the request waits.
     use TransactionState::{CompleteAbort, CompleteCommit, Empty, PrepareAbort, PrepareCommit};
     let wrong = || Some(refused(Refusal::WrongState));
     let fenced = || Some(refused(Refusal::Fenced));
@@ -413,7 +415,8 @@ fn a_transaction_that_takes_too_long_is_aborted() {
 
 #[test]
 fn the_next_transaction_waits_for_a_second() {
-    // Proves the bound on waiting, for each request that waits, and that one whose client is gone is not answered.
+    // Proves the time limit for each kind of request that waits, and that a request whose client is
+    // gone is not answered.
     let next = producer(1, 1);
     let verify = TransactionRequest::Verify {
         producer: next,
@@ -556,7 +559,8 @@ fn what_is_out_of_bounds_is_refused() {
 
 #[test]
 fn ids_that_nobody_uses_are_forgotten() {
-    // Proves `transactional.id.expiration.ms`: not before, not while a transaction is open, and from the log as well.
+    // Proves `transactional.id.expiration.ms`: an id does not expire early or while a transaction
+    // is open, and an expired id is removed from the log too.
     let mut rig = Rig::new();
     rig.init(None);
     rig.event(|all, moment| all.ask(Ticket(98), "open", init(None), moment));

@@ -36,8 +36,8 @@ fn kafka_settings(owner: &str) -> Vec<KafkaSetting> {
 
 #[test]
 fn every_row_is_sound() {
-    // Proves that no name stands twice, that each default and both ends of each range fit the setting and
-    // its field, and that each name of Kafka's that stands in for another is a setting.
+    // Proves that no name appears twice, that each default and both ends of each range fit the
+    // setting and its field, and that each Kafka name that stands in for another is a setting.
     let mut names = BTreeSet::new();
     let mut config = Config::default();
     for setting in all() {
@@ -170,7 +170,8 @@ fn other_value(setting: &Setting) -> &'static str {
 
 #[test]
 fn broker_settings_are_the_defaults_of_topics() {
-    // Proves that a broker setting changes what topics have, and that the topic's own value comes first.
+    // Proves that a broker setting changes the value for topics, and that a topic's own value takes
+    // precedence.
     let none = ConfigMap::new();
     for setting in topics() {
         let Some(name) = setting.broker_name() else {
@@ -283,8 +284,8 @@ fn unknown_fixed_and_wrong_settings_are_refused_with_a_remedy() {
 
 #[test]
 fn defaults_of_the_file_are_not_shown_as_given() {
-    // Proves that a setting which nobody touched shows as a default, and that what differs from node to
-    // node shows as the node's own.
+    // Proves that an unchanged setting is shown as a default, and that a setting which differs
+    // between nodes is shown as the node's own.
     let own: Vec<String> = Config::default().by_kafkas_names().into_keys().collect();
     assert_eq!(own, ["log.dir", "log.dirs", "process.roles"]);
     let mut config = Config::default();

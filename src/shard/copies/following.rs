@@ -90,7 +90,7 @@ pub struct Source {
     pub node: NodeId,
     /// The number of the core there.
     pub core: u16,
-    /// The partitions about which the source must be told something.
+    /// The partitions for which a message to the source is pending.
     pub outbox: Rc<Outbox>,
 }
 

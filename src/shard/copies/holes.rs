@@ -4,8 +4,8 @@
 //! so such a copy could get into the in-sync set, and lead without acknowledged records. Therefore
 //! the repair notes its holes, and the follower cuts its log at the first once a leader answers.
 //!
-//! A compacted log is copied again from its start, also if it lost only its end. The leader may have
-//! cleaned away the tombstones and markers that belong to the records before the hole.
+//! A compacted log is copied again from its start, also if it lost only its end. The leader may
+//! have cleaned away the tombstones and markers that belong to the records before the hole.
 //!
 //! A copy that counts as complete keeps its holes: it is the only one, or won an unclean election.
 //!

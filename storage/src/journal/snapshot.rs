@@ -4,8 +4,8 @@
 //! front    magic "SBJS" u32, version u16, 0 u16, nonce u64
 //! chunk    kind u8, 0 0 0, bytes u32, number u32, crc u32, bytes
 //!          the crc starts from the nonce and covers the fields before it and the bytes
-//!          1 head: floor (file epoch u64, position u64, commit id u64, sequence u64), term u64, index u64,
-//!                  hard state (term u64, vote u64, commit u64), label
+//!          1 head: floor (file epoch u64, position u64, commit id u64, sequence u64),
+//!                  term u64, index u64, hard state (term u64, vote u64, commit u64), label
 //!          2 state: a piece of the owner's state
 //!          3 entry: term u64, index u64, data
 //!          4 end: empty; a file without it is incomplete

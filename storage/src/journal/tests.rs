@@ -45,7 +45,8 @@ async fn created(dir: &Path) -> Journal {
 
 #[test]
 fn entries_hard_state_and_snapshot_are_there_after_a_restart() {
-    // Proves on a real disk what each call leaves for the next start, and that a full file asks for a snapshot.
+    // Proves on a real disk what each call leaves for the next start, and that a full file triggers
+    // a request for a snapshot.
     let home = tempfile::tempdir().unwrap();
     let dir = home.path().join("journal");
     run_alone(async move {
@@ -286,8 +287,8 @@ fn over(seeds: std::ops::Range<u64>, with_faults: bool) {
 
 #[test]
 fn a_journal_survives_power_failures_and_kills() {
-    // Proves that after a crash at any moment the journal holds what the last call that returned left, or what
-    // the call under way would have left, and nothing between.
+    // Proves that after a crash at any moment the journal holds the result of either the last
+    // completed call or the call in progress, and nothing in between.
     over(0..100, false);
 }
 

@@ -397,7 +397,8 @@ impl Cleaning {
         self.pass_source();
         self.sources.retain(|source| source.range.start < end);
         if settled <= begun {
-            self.sources.clear(); // The survey began with an open transaction, so nothing can be cleaned.
+            // The survey began with an open transaction, so nothing can be cleaned.
+            self.sources.clear();
         }
         (self.surveyed, self.at, self.position) = (true, 0, None);
     }

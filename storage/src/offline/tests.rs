@@ -220,8 +220,8 @@ fn middle_commit(dir: &Path) -> (PathBuf, u64) {
 
 #[test]
 fn a_sound_lane_is_listed_whole() {
-    // Proves that a lane without damage has no finding, and that every batch is told once, from a
-    // table or from the WAL; and that looking changes no file.
+    // Proves that an undamaged lane has no findings, that every batch is reported once, from a
+    // table or from the WAL, and that examining changes no file.
     let dir = tempfile::tempdir().unwrap();
     let content = fill(dir.path());
     let before: Vec<_> = tables(dir.path());
@@ -265,7 +265,7 @@ fn a_table_that_a_crash_left_unnamed_is_sound() {
 
 #[test]
 fn a_file_of_a_strange_name_is_no_damage() {
-    // Proves that it is told, and that the lane is sound.
+    // Proves that the unknown file is reported, and that the lane is sound.
     let dir = tempfile::tempdir().unwrap();
     let content = fill(dir.path());
     let strange = dir.path().join("notes.txt");
@@ -314,8 +314,8 @@ fn a_cut_that_fails_halfway_leaves_the_damage_to_be_found() {
 
 #[test]
 fn a_batch_that_is_damaged_twice_is_lost_once() {
-    // Proves that each bad range is told, and what they take with them once: with the first of
-    // them.
+    // Proves that each bad range is reported, and that the lost batch is reported only once, with
+    // the first range.
     let dir = tempfile::tempdir().unwrap();
     let content = run_alone(filled(dir.path(), config(), 18_000)).unwrap();
     // A batch of 18 KB lies in more than four blocks. Both of these are in the first batch.
@@ -689,8 +689,8 @@ fn a_log_file_that_is_gone_is_found_and_the_rest_kept() {
 
 #[test]
 fn a_cut_tells_the_commits_behind_the_damage() {
-    // Proves that the batches of sound commits after a damaged one are told before a repair drops
-    // them, and that the lane takes batches again where the WAL was cut.
+    // Proves that the batches of sound commits after a damaged one are reported before a repair
+    // drops them, and that the lane accepts batches again where the WAL was cut.
     let dir = tempfile::tempdir().unwrap();
     let content = fill(dir.path());
     let (path, position) = middle_commit(dir.path());
@@ -712,7 +712,7 @@ fn a_cut_tells_the_commits_behind_the_damage() {
             .iter()
             .any(|one| one.key == *key && (one.start..one.end).contains(base))
     });
-    // The damaged commit's own batch: its bytes can't be believed, not even to be told.
+    // The damaged commit's own batch is not reported, because its bytes can't be trusted.
     assert_eq!(untold.count(), 1);
     let appended = run_alone(async {
         let (lane, _) = Lane::open(dir.path(), config()).await.unwrap();

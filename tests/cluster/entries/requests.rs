@@ -1,5 +1,6 @@
-//! Requests with as many entries as one likes, made from the message tables: for each array that a request has, in
-//! the version where its entries are smallest. So an API is tried as soon as it is served.
+//! Requests with any number of entries, generated from the message tables. Each array of a request
+//! gets one, in the version where its entries are smallest. So an API is tested as soon as it is
+//! served.
 
 use std::path::Path;
 
@@ -18,7 +19,8 @@ const VALUES: &[(&str, i64)] = &[
     ("replication_factor", 1),
     ("count", 2),
 ];
-/// The same, in the struct that has this array as entries: who assigns replicas must not count them.
+/// Field values for the struct that holds the named array: a request that assigns replicas must not
+/// also give their counts.
 const VALUES_BESIDE: &[(&str, &str, i64)] = &[
     ("assignments", "num_partitions", -1),
     ("assignments", "replication_factor", -1),
@@ -50,7 +52,7 @@ pub(super) struct Request {
     /// Whether counts are one more than they say.
     flexible: bool,
     before: Vec<u8>,
-    /// Entries of one length; they come again when there are more than so many.
+    /// Encoded entries of equal length. A frame that needs more entries repeats the block.
     block: Vec<u8>,
     entry_bytes: usize,
     after: Vec<u8>,
@@ -153,7 +155,7 @@ fn holds(versions: Versions, version: i16) -> bool {
 }
 
 impl Request {
-    /// The frame with so many entries.
+    /// The frame with `entries` entries.
     pub(super) fn frame(&self, entries: usize) -> Vec<u8> {
         let mut frame = vec![0; 4];
         frame.extend_from_slice(&self.before);
@@ -178,7 +180,7 @@ impl Request {
         frame
     }
 
-    /// How many entries a frame of so many bytes has room for.
+    /// How many entries fit in a frame of `bytes` bytes.
     pub(super) fn entries_in(&self, bytes: usize) -> usize {
         (bytes - self.before.len() - self.after.len() - 64) / self.entry_bytes
     }
@@ -198,7 +200,7 @@ struct Maker<'t> {
     version: i16,
     flexible: bool,
     resource_type: i64,
-    /// What the names and numbers of an entry are made of; none outside, and where all are the same.
+    /// The source of an entry's names and numbers. `None` outside entries, and if all are the same.
     number: Option<usize>,
     /// Whether arrays that are not in the path have an entry.
     is_nested: bool,

@@ -65,7 +65,8 @@ impl Compacted {
             || self.perhaps_deleted.contains(&key)
     }
 
-    /// A record that was deleted and is the newest of its key again, for its tombstone went first; and that tombstone.
+    /// Finds a deleted record that is again the newest of its key, because its tombstone was
+    /// removed first. Returns the offsets of the record and the tombstone.
     pub(super) fn come_back(&self, log_start: Offset) -> Option<(Offset, Offset)> {
         let mut gone = self.deleted.iter().filter(|(_, at)| **at >= log_start);
         gone.find_map(|(key, tombstone)| {

@@ -6,12 +6,12 @@ use std::time::Duration;
 use super::{Breach, Rule};
 use crate::history::{Acks, End, History, Log};
 
-/// How long a send may take once everything is well. Clients pause up to some seconds after failures, and
-/// give up a broken connection after their request timeout; three times what they add up to.
+/// How long a send may take once all faults are healed. Clients back off for up to a few seconds
+/// and drop a broken connection after their request timeout. The limit is three times the sum.
 pub const LIMIT: Duration = Duration::from_mins(1);
 
-/// Checks a history that has healed: what was sent since then was acknowledged within `limit`, and each log
-/// that nobody deleted could be read to its end.
+/// Checks a history that has healed: what was sent since then was acknowledged within `limit`, and
+/// each log that nobody deleted could be read to its end.
 pub fn check(history: &History, limit: Duration) -> Vec<Breach> {
     let Some(healed) = history.healed else {
         return Vec::new();

@@ -1,8 +1,9 @@
 //! Each log is a list of records: what was acknowledged is in it, once, and what is in it was sent.
 //!
-//! Weaker promises, weaker rules: a send with `acks=0` is acknowledged by nobody, so it can't be lost; one
-//! without idempotence may stand as often as it was put on the wire, and without a retry that is once. The
-//! same holds of an idempotent one where old records go: with the last of a producer's its sequences are forgotten.
+//! Weaker promises get weaker rules. A send with `acks=0` is never acknowledged, so it can't be
+//! lost. A send without idempotence may appear as often as it was put on the wire: once, if it was
+//! not retried. The same holds for an idempotent send where old records are deleted, because the
+//! broker forgets a producer's sequences with its last record.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -159,7 +160,8 @@ impl<'h> Model<'h> {
         let missing =
             |offset: &Offset| *offset >= log_start && !found.contains(offset) && !may_lack(*offset);
         let back = compacted.as_ref().and_then(|it| it.come_back(log_start));
-        // Nothing can be told of what stood before the log's beginning, nor of what was compacted away unseen.
+        // Records before the log start, or compacted away before anyone read them, can't be
+        // checked.
         let tells_all = log_start == Offset(0) && compacted.is_none();
         if let Some((offset, tombstone)) = back {
             let what = format!("{offset} of {log} was deleted by {tombstone}, which is gone");

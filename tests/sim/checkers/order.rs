@@ -1,6 +1,6 @@
 //! Offsets are the order of a log. What clients know of "before" must agree with it.
 //!
-//! No search is needed, as it would be for a register: the order is told, so each rule is one sweep.
+//! Unlike a register, a log needs no search: offsets give the order, so each rule is one sweep.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -56,9 +56,10 @@ fn real_time(log: Log, appends: &[(Offset, Duration, &Send)]) -> Option<Breach> 
     None
 }
 
-/// A producer's records stand in the order of its sends. One without idempotence may overtake itself when it
-/// retries, so that only what it sent once is looked at; and so may one whose records all went with old
-/// ones, for the broker knows its sequences by its records.
+/// A producer's records appear in the order of its sends. A producer without idempotence may
+/// reorder them when it retries, so only records that it sent once are checked. A producer whose
+/// records were all deleted may reorder too, because the broker knows its sequences from its
+/// records.
 fn by_producer(log: Log, appends: &[(Offset, Duration, &Send)]) -> Option<Breach> {
     let mut last: BTreeMap<u32, (u32, Offset)> = BTreeMap::new();
     for (offset, _, send) in appends
@@ -82,8 +83,8 @@ fn by_producer(log: Log, appends: &[(Offset, Duration, &Send)]) -> Option<Breach
     None
 }
 
-/// An idempotent producer that goes on where it was, or repeats one of the batches that it may have in flight, is
-/// never out of order: the broker knows what it stored.
+/// An idempotent producer that sends its next sequence, or repeats a batch that may be in flight,
+/// is never out of order: the broker knows what it stored.
 fn sequences(history: &History) -> Option<Breach> {
     let mut sends = history.sends.iter();
     let send = sends.find(|send| send.out_of_order && !history.forgets_producers(send.log))?;

@@ -1,8 +1,10 @@
-//! High watermark, last stable offset, first offset and leader epoch of a log only grow, also across restarts.
+//! A log's high watermark, last stable offset, log start offset and leader epoch only grow, also
+//! across restarts.
 //!
-//! What one answer says holds from its arrival on; so an answer to a later question says no less. A first offset
-//! that retention moved is on the disk with the next commit only, and may go back with the power; one that somebody
-//! asked for is there to stay. In a cluster, that holds once the request was answered.
+//! A response's values hold from its arrival on, so a later request never returns lower ones. A log
+//! start offset that retention moved is durable only with the next commit, and may go back after a
+//! power loss. One that a client requested never goes back. In a cluster, that holds once the
+//! request was answered.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -26,8 +26,8 @@ use crate::history::{Recorder, Topic};
 const ADMIN_TIMEOUT_MS: i32 = 5_000;
 
 impl Client {
-    /// Creates a topic and waits, up to `tries` tries, until its partitions have leaders. Returns its id; `None` if
-    /// it could not be had in that many.
+    /// Creates a topic and waits until its partitions have leaders. Returns its id, or `None` if
+    /// `tries` tries were not enough.
     pub async fn create_topic(
         &self,
         name: &str,

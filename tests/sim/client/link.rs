@@ -1,4 +1,4 @@
-//! One connection to one broker: a task that reads, a task that writes, and who waits for which answer.
+//! One connection to one broker: a reader task, a writer task, and the requests awaiting responses.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
@@ -34,8 +34,8 @@ pub(super) struct Link {
 struct Shared {
     stream: Stream,
     connection: RefCell<Connection>,
-    /// Frames that wait for the writer, in order. Bounded by the requests that may be under way, and by
-    /// producers that wait for their answers.
+    /// Frames that wait for the writer, in order. Bounded by the requests that may be under way,
+    /// and by producers that wait for their answers.
     outgoing: RefCell<VecDeque<Buf>>,
     queued: Notify,
     waiting: RefCell<BTreeMap<i32, Rc<Slot<Outcome>>>>,
@@ -109,8 +109,8 @@ pub struct Awaited {
 }
 
 impl Awaited {
-    /// Waits for the answer. One that is late ends the connection: what comes after it could not be told
-    /// from it.
+    /// Waits for the response. A timeout closes the connection, because the late response could not
+    /// be distinguished from the next one.
     ///
     /// # Errors
     /// [`CallError::Lost`].
@@ -175,8 +175,8 @@ impl Link {
         self.shared.die("given up");
     }
 
-    /// Queues a request at once, so that requests go out in the order of the calls. `spliced` are the bytes
-    /// of its `Records::Splice`, in order.
+    /// Queues a request at once, so that requests go out in the order of the calls. `spliced` are
+    /// the bytes of its `Records::Splice`, in order.
     pub(super) fn send<R: Request>(
         &self,
         request: &R,

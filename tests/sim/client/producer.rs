@@ -86,8 +86,8 @@ impl ProducerTask {
         }
     }
 
-    /// Takes a record of about so many bytes for a partition that the client knows. Returns whether
-    /// there was room, and the topic is known.
+    /// Queues a record of about `bytes` bytes for a partition. Returns whether there was room and
+    /// the client knows the topic.
     pub fn send(&self, to: &TopicPartition, bytes: usize) -> bool {
         let shared = &self.shared;
         let Some(log) = shared.client.log_of(to) else {

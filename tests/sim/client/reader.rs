@@ -1,4 +1,4 @@
-//! A reader of some partitions: each record it finds and each bound it is told is written down.
+//! A reader of some partitions. It records each record and each log bound that brokers return.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -102,7 +102,7 @@ impl Reader {
         self.core.position(partition)
     }
 
-    /// Whether each partition was read to the end that its last answer told of.
+    /// Whether each partition was read to the end that its last response reported.
     pub fn at_end(&self) -> bool {
         self.core.at_end()
     }
@@ -164,7 +164,8 @@ impl Reader {
         }
     }
 
-    /// Asks for an offset by time (-1 the end, -2 the beginning) and writes down what it says of the log.
+    /// Looks up an offset by timestamp (-1 is the end, -2 the beginning) and records what the
+    /// response says about the log.
     ///
     /// # Errors
     /// [`CallError`].
@@ -207,7 +208,7 @@ impl Reader {
         let offset = (found.offset >= 0).then_some(Offset(found.offset));
         let end = offset.filter(|_| timestamp == -1);
         let is_stable = self.isolation == Isolation::ReadCommitted;
-        // The answer names no topic id: another topic of that name may have taken its place meanwhile.
+        // The response has no topic id, and the topic may have been recreated meanwhile.
         if let Some(log) = log.filter(|log| self.client.log_of(partition) == Some(*log)) {
             self.recorder.with(|history| {
                 history.sighting(Sighting {

@@ -1,4 +1,4 @@
-//! Tables of histories: a sound one passes, and each change that breaks a promise is told by its rule.
+//! Tables of histories: a sound one passes, and each broken promise is reported under its rule.
 
 mod commits;
 mod compacted;

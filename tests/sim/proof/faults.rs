@@ -1,4 +1,4 @@
-//! The fault table for one node, row by row: what each fault must come to, on the broker that ships.
+//! The fault table for one node, row by row: each fault's required outcome on the real broker.
 
 use std::path::PathBuf;
 use std::rc::Rc;
@@ -62,7 +62,7 @@ fn killed_under_load(how: Kill) {
 
 #[test]
 fn rows_1_and_2_a_killed_process_loses_nothing_it_acknowledged() {
-    // Proves that kills at any poll of a stream of appends, rolls and flushes lose and double nothing.
+    // Proves that a kill at any poll during appends, rolls and flushes loses or duplicates nothing.
     killed_under_load(Kill::Process);
 }
 
@@ -74,7 +74,8 @@ fn rows_3_to_5_a_power_loss_loses_nothing_it_acknowledged() {
 
 #[test]
 fn row_7_a_flipped_bit_in_the_middle_of_the_log_is_told_and_nothing_is_cut() {
-    // Proves that damage before later commits keeps the node from starting, names the file, and changes none.
+    // Proves that the node refuses to start if damage is followed by later commits. It names the
+    // file and changes no file.
     for seed in 0..SEEDS {
         rigged(seed, |rig| async move {
             assert_eq!(rig.produce(60, DELIVERY_MS).await, 60);
@@ -99,7 +100,7 @@ fn row_7_a_flipped_bit_in_the_middle_of_the_log_is_told_and_nothing_is_cut() {
 
 #[test]
 fn rows_8_and_36_damaged_metadata_or_manifest_keeps_the_node_down_and_deletes_nothing() {
-    // Proves that a node which can't know what it holds does not start, and leaves every file where it is.
+    // Proves that a node which can't know what it holds does not start, and moves no file.
     for seed in 0..SEEDS {
         for (below, file) in [(DATA_DIR, "metadata/"), (LANE, "manifest")] {
             rigged(seed, move |rig| async move {
@@ -153,8 +154,8 @@ fn rows_8_and_36_damaged_metadata_or_manifest_keeps_the_node_down_and_deletes_no
 
 #[test]
 fn a_lane_or_the_metadata_that_is_not_there_keeps_the_node_down() {
-    // Proves that what the one knows of the other is looked for: a lane whose disk is not mounted is not begun
-    // anew at offset 0, lanes without metadata are not taken for nobody's, and lanes that changed places are told.
+    // Proves that lanes and metadata are checked against each other. A lane whose disk is not
+    // mounted does not restart at offset 0, and lanes without metadata are not treated as orphans.
     for (gone, told) in [(LANE, LANE), ("/data/metadata", "no metadata")] {
         rigged(1, move |rig| async move {
             assert_eq!(rig.produce(60, DELIVERY_MS).await, 60);
@@ -177,8 +178,8 @@ fn a_lane_or_the_metadata_that_is_not_there_keeps_the_node_down() {
 
 #[test]
 fn row_9_a_misdirected_write_is_never_served_as_if_it_were_right() {
-    // Proves that a block which landed elsewhere is told from the one that belongs there: on one node the
-    // record may be lost, but what is read is what was sent, at its offset.
+    // Proves that a misdirected block is distinguished from the one that belongs there. On one node
+    // the record may be lost, but what is read is what was sent, at its offset.
     for seed in 0..SEEDS {
         rigged(seed, |rig| async move {
             rig.produce(100, DELIVERY_MS).await;
@@ -202,8 +203,8 @@ fn row_9_a_misdirected_write_is_never_served_as_if_it_were_right() {
 
 #[test]
 fn row_12_a_failed_sync_ends_the_node_before_anything_it_covers_is_acknowledged() {
-    // Proves that a sync which fails once and then succeeds is never trusted: the process ends, and what it
-    // acknowledged before is there after a power loss.
+    // Proves that a sync which fails once and then succeeds is never trusted: the process ends, and
+    // what it acknowledged before is there after a power loss.
     for seed in 0..SEEDS {
         rigged(seed, |rig| async move {
             assert_eq!(rig.produce(60, DELIVERY_MS).await, 60);
@@ -222,8 +223,8 @@ fn row_12_a_failed_sync_ends_the_node_before_anything_it_covers_is_acknowledged(
 
 #[test]
 fn rows_13_and_14_a_full_disk_refuses_records_serves_readers_and_recovers_by_itself() {
-    // Proves that without space nothing is acknowledged or lost, reads and deletion of topics go on, and
-    // records are taken again without a restart once there is space.
+    // Proves that without space nothing is acknowledged or lost, reads and deletion of topics go
+    // on, and records are taken again without a restart once there is space.
     for seed in 0..SEEDS {
         rigged(seed, |rig| async move {
             assert_eq!(rig.produce(300, DELIVERY_MS).await, 300);
@@ -263,8 +264,8 @@ fn row_15_short_and_interrupted_operations_change_nothing() {
 
 #[test]
 fn row_20_a_clock_that_jumps_deletes_nothing_early() {
-    // Proves that records live as long as retention.ms in the time that passes, whatever the wall clock says
-    // meanwhile, and go in the end when the clock is right.
+    // Proves that records live for retention.ms of elapsed time, whatever the wall clock says
+    // meanwhile, and are deleted once the clock is right.
     const MINUTE_MS: i64 = 60_000;
     for seed in 0..SEEDS {
         let configs = vec![("retention.ms", (5 * MINUTE_MS).to_string())];

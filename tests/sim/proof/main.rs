@@ -1,4 +1,4 @@
-//! The simulator's own proof: its checkers turn red when they must, and a few hundred seeds are green.
+//! The simulator's own proof: its checkers fail when they must, and a few hundred seeds pass.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panic")]
 

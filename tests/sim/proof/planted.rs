@@ -17,7 +17,8 @@ fn last_caught_by(bug: &str) -> Option<u64> {
 
 #[test]
 fn every_planted_bug_is_caught() {
-    // Proves that the swarm meets each bug within some seeds, and that the checker of its rule tells of it.
+    // Proves that the swarm hits each bug within some seeds, and that its rule's checker reports
+    // it.
     hide_all_panics();
     let (next, missed) = (AtomicUsize::new(0), Mutex::new(Vec::new()));
     let work = || {

@@ -194,7 +194,8 @@ impl Rig {
         self.world.spawn_on(self.host, future).await
     }
 
-    /// Produces so many records, idempotent, and waits for their ends; returns how many are acknowledged.
+    /// Produces `count` records idempotently and waits for their outcomes. Returns how many were
+    /// acknowledged.
     pub(crate) async fn produce(&self, count: u32, timeout_ms: u64) -> usize {
         let number = self.producers.get() + 1;
         self.producers.set(number);

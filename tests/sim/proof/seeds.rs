@@ -7,7 +7,7 @@ use streambus_tests::run::{Soak, hide_planned_panics, run_seed, seeds_that_faile
 const SEEDS: u64 = 250;
 /// Seeds with a cluster: about half a second each.
 const CLUSTER_SEEDS: u64 = 60;
-/// Of so many seeds one runs twice.
+/// One in this many seeds runs twice.
 const TWICE_ONE_OF: u64 = 10;
 /// Names the first and last of other seeds to run, such as `5000-5999`.
 const OTHER_SEEDS: &str = "STREAMBUS_SEEDS";
@@ -27,8 +27,8 @@ fn seeds() -> Vec<u64> {
 
 #[test]
 fn seeds_keep_every_promise_and_repeat() {
-    // Proves the promises of the checkers under every mix of work and faults that these seeds draw, and
-    // that a seed is a run: the same once more comes to the same trace.
+    // Proves the checkers' promises under every mix of work and faults that these seeds draw, and
+    // that runs are deterministic: the same seed gives the same trace.
     hide_planned_panics();
     let seeds = seeds();
     let soak = Soak::run(&seeds, 2, |outcome| {

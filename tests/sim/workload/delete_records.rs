@@ -33,8 +33,8 @@ pub(super) async fn run(scene: Rc<Scene>, client: Rc<Client>, pause: Duration) {
         let done = client
             .delete_records(&partition, before, &scene.recorder)
             .await;
-        // Commits come many a second, so that what was answered too early is on the disk a moment later:
-        // only what ends the node at this very moment shows it.
+        // There are many commits a second, so a premature response becomes durable a moment later.
+        // Only a power loss at this very moment exposes it.
         if done.is_ok() && scene.may_lose_power() && scene.trouble.percent(POWER_LOSS_PERCENT) {
             scene.any_node().kill(Kill::Power);
         }

@@ -1,5 +1,5 @@
-//! The end of a seed: all faults are over, everything must work, everything is read once more, then deleted,
-//! and the disk must be as empty as the node.
+//! The end of a seed. All faults are over and everything must work. Everything is read once more
+//! and then deleted, and the disk must be as empty as the node.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -26,7 +26,7 @@ const CLIENTS_END: Duration = Duration::from_mins(4);
 const PASS_LIMIT: Duration = Duration::from_mins(2);
 /// The number of the first reader that reads everything.
 const PASS_READERS: u32 = 10_000;
-/// How long deleted data may stay on the disk: retention and deletion are looked after every ten seconds.
+/// How long deleted data may stay on the disk. Retention and deletion run every ten seconds.
 const DISK_LIMIT: Duration = Duration::from_mins(2);
 /// How often a topic's deletion is asked for.
 const DELETE_TRIES: u32 = 50;

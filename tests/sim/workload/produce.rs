@@ -1,5 +1,5 @@
-//! Producing: bursts of records to partitions of all topics, with every kind of acknowledgement, and with
-//! retries that the broker can or can't tell from new records.
+//! Producing: bursts of records to partitions of all topics, with every kind of acknowledgement,
+//! and with retries that the broker can or can't distinguish from new records.
 
 use std::rc::Rc;
 use std::time::Duration;

@@ -1,8 +1,8 @@
 //! Transactions that copy numbered items to the partitions of one topic, and commit their position.
 //!
 //! This is consume-transform-produce with an endless input: item N of a transactional id is the
-//! number N. Each new instance of an id continues at the committed offset of the id's group. So each
-//! item must be copied exactly once, whatever happens.
+//! number N. Each new instance of an id continues at the committed offset of the id's group. So
+//! each item must be copied exactly once, whatever happens.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;

@@ -231,8 +231,8 @@ mod tests {
 
     #[test]
     fn a_group_is_described_for_people() {
-        // Proves: what is committed or read is there, what is unknown is a dash and not in the sum, and a lag is never
-        // negative (golden).
+        // Proves: every partition that is committed or being read is listed. An unknown value is a
+        // dash and is left out of the sum. A lag is never negative (golden).
         let (group, progress) = group();
         assert_eq!(
             to_text(&group, &progress),

@@ -259,7 +259,8 @@ mod tests {
 
     #[test]
     fn moves_are_shown() {
-        // Proves: both forms hold the offsets before and after, and a dash or null where there was none (golden).
+        // Proves: both forms hold the offsets before and after, and a dash or null where there was
+        // none (golden).
         let to = |index, before: Option<i64>, after| OffsetChange {
             partition: TopicPartition::new("orders", index),
             before: before.map(Offset),

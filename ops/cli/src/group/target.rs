@@ -22,7 +22,7 @@ pub(super) enum Target {
     ShiftBy(i64),
     /// The first record with this time (milliseconds since 1970) or a later one.
     Time(i64),
-    /// The first record of the last so many milliseconds.
+    /// The first record that is at most this many milliseconds old.
     Ago(u64),
     /// The offsets in this file, in lines of `TOPIC,PARTITION,OFFSET`.
     File(String),
@@ -155,8 +155,8 @@ mod tests {
 
     #[test]
     fn each_target_comes_to_an_offset() {
-        // Proves: where each mode leads with and without a committed offset, and that nothing leads out of the
-        // partition, which has the records 10 to 19.
+        // Proves: the offset that each mode picks, with and without a committed offset. No mode
+        // picks one outside the partition, which has the records 10 to 19.
         let known = |committed: Option<i64>, found: Option<i64>| Known {
             earliest: Offset(10),
             latest: Offset(20),

@@ -427,8 +427,8 @@ mod tests {
 
     #[test]
     fn an_offset_outside_a_partition_is_told() {
-        // Proves: the end itself is a place to wait at; what lies past it everywhere is refused, and past it in one
-        // partition, or before the first record, is said (golden).
+        // Proves: reading may start at the end offset. An offset past the end of every partition is
+        // refused. One past the end of only some, or before the first record, is reported (golden).
         let at = |offsets: [i64; 2]| -> PartitionOffsets {
             (0..)
                 .zip(offsets)

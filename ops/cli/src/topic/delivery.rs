@@ -223,7 +223,8 @@ mod tests {
 
     #[test]
     fn a_broker_that_is_silent_is_reported_once_and_given_up() {
-        // Proves the rule at each kind of step: (seconds, something waits, something was stored, verdict).
+        // Proves the rule at each kind of step. A row is (seconds, something waits, something was
+        // stored, verdict).
         let begin = Instant::now();
         let mut stall = Stall {
             since: None,
@@ -255,7 +256,8 @@ mod tests {
 
     #[test]
     fn what_is_lost_is_told_apart_from_what_may_be() {
-        // Proves: records that are certain not to be stored and those of unknown fate have a sentence each (golden).
+        // Proves: records that are certainly not stored get one sentence, and records with an
+        // unknown outcome get another (golden).
         let lost = |not_stored, unknown| {
             let tally = Tally {
                 not_stored,

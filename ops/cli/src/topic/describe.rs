@@ -366,8 +366,8 @@ mod tests {
 
     #[test]
     fn a_topic_is_described_for_people() {
-        // Proves: an unknown offset is a dash, sizes are there, and so is what is not the built-in default, with
-        // where it comes from (golden).
+        // Proves: an unknown offset is a dash, sizes are shown, and each setting that is not the
+        // built-in default is shown with its source (golden).
         let configs = [
             config("max.message.bytes", 4),
             config("retention.ms", 1),

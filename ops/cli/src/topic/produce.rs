@@ -76,7 +76,8 @@ pub(super) struct Produce {
     /// text between key and value in a line (default: lines are values without keys)
     #[argh(option, short = 'K')]
     key_separator: Option<String>,
-    /// write a line with an empty value as a tombstone, which deletes its key from a compacted topic
+    /// write a line with an empty value as a tombstone, which deletes its key from a compacted
+    /// topic
     #[argh(switch, short = 'Z')]
     tombstone: bool,
     /// a header of every record as NAME=VALUE; may be repeated
@@ -417,7 +418,8 @@ mod tests {
 
     #[test]
     fn a_line_without_its_separator_is_refused_by_number() {
-        // Proves: key and value are what is around the separator, and a line that has none is named.
+        // Proves: the separator splits a line into key and value, and the error for a line without
+        // a separator names that line.
         let keyed = recipe(Some("::"));
         let (key, value) = keyed.key_and_value(b"k::v", 7).unwrap();
         assert_eq!((key, value), (Some(&b"k"[..]), &b"v"[..]));

@@ -307,7 +307,8 @@ impl Client {
         })
     }
 
-    /// Sends to any broker first (all of them forward), and to the controller if told so.
+    /// Sends to any broker first (all of them forward), and to the controller after a
+    /// `NOT_CONTROLLER` answer.
     fn ask_controller<R: Request>(
         &mut self,
         request: &R,

@@ -46,7 +46,7 @@ impl ConfigResource {
 pub struct ConfigEntry {
     /// Its name.
     pub name: String,
-    /// Its value; `None` if it has none or must not be told.
+    /// Its value; `None` if it has none or is sensitive.
     pub value: Option<String>,
     /// Where the value comes from, as the protocol numbers it: 1 this topic, 2 this broker, 3 all
     /// brokers, 4 the broker's file, 5 the default.

@@ -172,7 +172,7 @@ impl BlockingConsumer<'_> {
             return Ok(None);
         }
         let mut awaited = Vec::new();
-        // A failure is told only after every answer was taken: none may stay behind on its link.
+        // A failure is returned only after every answer was read: none may stay behind on its link.
         let mut failure = None;
         for (broker, partitions) in fetches {
             let request = self.request(&partitions);

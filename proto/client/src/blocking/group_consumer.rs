@@ -147,9 +147,10 @@ impl<'c> GroupConsumer<'c> {
         self.consumer.resume(partition);
     }
 
-    /// As [`BlockingConsumer::poll`], in the partitions that the group gives it. Partitions change hands at the
-    /// beginning of a poll only: whoever [commits](GroupConsumer::commit) before it leaves nothing to be read twice.
-    /// Polls have to come within the group's session timeout.
+    /// Like [`BlockingConsumer::poll`], for the partitions that the group assigns. Partitions are
+    /// reassigned only at the start of a poll, so a caller that [commits](GroupConsumer::commit)
+    /// before each poll leaves nothing to be read twice. Poll again within the group's session
+    /// timeout.
     ///
     /// # Errors
     /// [`ClientError::Group`] if the group does not take it, and those of
@@ -348,10 +349,11 @@ impl<'c> GroupConsumer<'c> {
         self.linked.member.metadata()
     }
 
-    /// Leaves the group, so that others take over at once. If that does not work, they do after the session timeout.
+    /// Leaves the group, so that other members take over at once. If leaving fails, they take over
+    /// after the session timeout.
     ///
     /// # Errors
-    /// [`ClientError`] if the coordinator could not be told.
+    /// [`ClientError`] if the coordinator could not be informed.
     pub fn leave(mut self) -> Result<(), ClientError> {
         self.take_commits(true);
         self.linked.leave(self.consumer.client)

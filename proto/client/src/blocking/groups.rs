@@ -17,7 +17,8 @@ use crate::member::{COMMIT_BY_NAME_LAST, GroupMetadata, commit_request};
 use crate::partition::TopicPartition;
 use crate::router::CoordinatorOf;
 
-/// The last version of `FindCoordinator` that asks for one coordinator, and so says it the same way as the first.
+/// The last version of `FindCoordinator` that asks for a single coordinator, in the same fields as
+/// the first version.
 const FIND_ONE_LAST: i16 = 3;
 /// The last version of `OffsetFetch` that asks for one group.
 const FETCH_ONE_LAST: i16 = 7;
@@ -105,7 +106,8 @@ impl Client {
     pub fn describe_group(&mut self, group: &str) -> Result<GroupDescription, ClientError> {
         self.ask_coordinator(group, |client, coordinator| {
             match client.describe_consumer_group(group, coordinator) {
-                // It is a classic group, or there is none; or the broker knows of none but classic ones.
+                // The group is classic or does not exist, or the broker supports only classic
+                // groups.
                 Err(ClientError::Unsupported(_)) => {}
                 Err(ClientError::Refused { refusal, .. })
                     if refusal.code == ErrorCode::GroupIdNotFound => {}
@@ -210,7 +212,8 @@ impl Client {
     /// The offsets that a group has committed: of each partition the next one it will read.
     ///
     /// # Errors
-    /// [`ClientError::Refused`]. A group that does not exist has committed nothing, which is no error.
+    /// [`ClientError::Refused`]. A group that does not exist is not an error: it has no committed
+    /// offsets.
     pub fn committed_offsets(
         &mut self,
         group: &str,
@@ -218,7 +221,8 @@ impl Client {
         self.fetch_offsets(group, false)
     }
 
-    /// As [`Client::committed_offsets`]. With `require_stable` it waits for transactions that commit offsets.
+    /// Like [`Client::committed_offsets`]. With `require_stable` it waits for transactions that
+    /// commit offsets.
     pub(super) fn fetch_offsets(
         &mut self,
         group: &str,
@@ -251,8 +255,8 @@ impl Client {
     /// Sets where a group without members will go on reading. The group is made if there is none.
     ///
     /// # Errors
-    /// [`ClientError::Refused`] for the first partition whose offset was not taken, with `UNKNOWN_MEMBER_ID` if the
-    /// group has members: only they may commit.
+    /// [`ClientError::Refused`] for the first partition whose offset was refused. The code is
+    /// `UNKNOWN_MEMBER_ID` if the group has members, because only they may commit.
     pub fn set_committed_offsets(
         &mut self,
         group: &str,

@@ -134,8 +134,8 @@ impl BlockingProducer<'_> {
         }
     }
 
-    /// Takes a record if the buffer has room: `false` if it has none, until [`BlockingProducer::turn_within`]
-    /// has made some. Waits for nothing.
+    /// Buffers a record without waiting. Returns `false` if the buffer is full;
+    /// [`BlockingProducer::turn_within`] makes room.
     ///
     /// # Errors
     /// As [`BlockingProducer::turn_within`].
@@ -157,9 +157,10 @@ impl BlockingProducer<'_> {
         }
     }
 
-    /// Sends what is due (with `flush` everything) and takes answers, waiting for one at most about `wait`, and for
-    /// a new connection as long as the client's `connect_timeout`. A broker that can't be reached or does not
-    /// answer is no error: batches wait, and [`BlockingProducer::trouble`] says why.
+    /// Sends the batches that are due (all of them with `flush`) and reads answers. Waits up to
+    /// about `wait` for an answer, and up to the client's `connect_timeout` for a new connection.
+    /// An unreachable or silent broker is not an error: batches wait, and
+    /// [`BlockingProducer::trouble`] says why.
     ///
     /// # Errors
     /// What a later try does not mend: a request that the broker does not know or does not allow.
@@ -194,7 +195,7 @@ impl BlockingProducer<'_> {
         self.core.is_idle()
     }
 
-    /// Why nothing could be stored when that was last tried, in words; `None` when something was stored since.
+    /// Why the last attempt to store records failed; `None` if something was stored since.
     pub fn trouble(&self) -> Option<&str> {
         self.trouble.as_deref()
     }

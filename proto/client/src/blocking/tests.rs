@@ -367,8 +367,8 @@ fn bootstrap_addresses_are_read_or_refused() {
 
 #[test]
 fn a_silent_broker_is_waited_for_as_long_as_asked() {
-    // Nothing blocks while no answer comes: a full buffer is said, not waited for; a late answer is
-    // told as the trouble; what is given up then may be stored.
+    // Nothing blocks while no answer comes. A full buffer is reported, not waited for. A late
+    // answer is reported as the trouble. Records that are given up then may still be stored.
     let (listener, address) = listen();
     let script = move |header: &RequestHeader<'_>, _: &[u8]| match api(header) {
         ApiKey::ApiVersions => versions(header),

@@ -1,4 +1,5 @@
-//! Transactions as administrators see them: which there are, what is open in a partition, and ending what hangs.
+//! Transactions for administrators: listing them, finding those open in a partition, and aborting
+//! those that hang.
 
 use std::collections::BTreeMap;
 
@@ -61,7 +62,8 @@ pub struct TransactionDescription {
     pub coordinator: BrokerId,
     /// How long a transaction may be open before the coordinator aborts it.
     pub timeout_ms: i32,
-    /// When the present or last transaction began, in milliseconds since 1970; `None` if there was none.
+    /// When the current or last transaction began, in milliseconds since 1970; `None` if there was
+    /// none.
     pub started_ms: Option<i64>,
     /// The partitions where it has still to end.
     pub partitions: Vec<TopicPartition>,
@@ -76,7 +78,8 @@ pub struct OpenTransaction {
     pub producer: ProducerId,
     /// The producer's incarnation.
     pub epoch: ProducerEpoch,
-    /// That of the coordinator that ended the producer's last transaction here; `None` if there was none.
+    /// The epoch of the coordinator that ended the producer's last transaction in this partition;
+    /// `None` if there was none.
     pub coordinator_epoch: Option<i32>,
     /// Its first record. Readers of committed records wait there.
     pub start: Offset,
@@ -88,8 +91,8 @@ impl Client {
     /// The transactions of all brokers, by id.
     ///
     /// # Errors
-    /// [`ClientError`] if any broker does not answer: its transactions would be missing. `INVALID_REQUEST` names a
-    /// state that brokers do not know.
+    /// [`ClientError`] if any broker does not answer, because its transactions would be missing.
+    /// The code is `INVALID_REQUEST` if the filter names a state that brokers do not know.
     pub fn list_transactions(
         &mut self,
         filter: &TransactionFilter,
@@ -228,11 +231,12 @@ impl Client {
         Ok(open)
     }
 
-    /// Ends a transaction in one partition, without its coordinator: its records there are never committed. Only for
-    /// a transaction that no coordinator will end.
+    /// Ends a transaction in one partition, without its coordinator: its records there are never
+    /// committed. Only for a transaction that no coordinator will end.
     ///
     /// # Errors
-    /// [`ClientError::Refused`], for instance with `INVALID_PRODUCER_EPOCH` if the producer has a newer incarnation.
+    /// [`ClientError::Refused`], for instance with `INVALID_PRODUCER_EPOCH` if the producer has a
+    /// newer epoch.
     pub fn abort_in_partition(&mut self, open: &OpenTransaction) -> Result<(), ClientError> {
         let topic = WritableTxnMarkerTopic {
             name: (&*open.partition.topic).into(),

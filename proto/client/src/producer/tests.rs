@@ -253,7 +253,8 @@ fn a_broker_that_stopped_waiting_may_have_stored_it() {
 
 #[test]
 fn batches_are_given_up_in_time() {
-    // What was never sent expires; what was sent and lost is of unknown fate; both are told.
+    // An unsent batch expires, and a sent batch without an answer has an unknown outcome. Both are
+    // reported.
     let config = ProducerConfig {
         delivery_timeout_ms: 500,
         ..config()
@@ -293,8 +294,8 @@ fn without_a_leader_nothing_is_sent_and_nothing_is_lost() {
 
 #[test]
 fn a_new_leader_gets_nothing_before_the_one_before_has_answered() {
-    // Proves that batches do not overtake those that are under way to an earlier leader, and that they go to
-    // the new one once all of those have ended.
+    // Proves that batches do not overtake those in flight to an earlier leader, and that they go to
+    // the new leader once all of those have finished.
     let (mut producer, sends) = three_in_flight(config());
     append(&mut producer, &[b'x'; 120], 20);
     let elsewhere = BrokerId(LEADER.0 + 1);
@@ -329,8 +330,8 @@ fn stale_answers_are_ignored() {
 
 #[test]
 fn what_is_given_up_is_told_apart_by_whether_it_may_be_stored() {
-    // Giving up takes what is not in flight, however young: what was sent and not answered may be stored, what was
-    // not sent is not.
+    // Giving up removes every batch that is not in flight, however young. A batch that was sent and
+    // not answered may be stored; an unsent batch is not.
     let (mut producer, sends) = three_in_flight(config());
     assert_eq!(
         producer.finished(sends[0].batch, BatchResult::Lost, 11),

@@ -30,9 +30,9 @@ pub(crate) enum Fault {
 /// How often a fault occurs.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Often {
-    /// The next so many times.
+    /// This many times in a row, starting with the next operation.
     Next(u64),
-    /// So many times in a million.
+    /// This many times in a million.
     PerMillion(u32),
 }
 

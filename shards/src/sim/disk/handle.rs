@@ -47,8 +47,8 @@ impl DiskFaults {
         self.set(under, Fault::SyncNoSpace, Often::Next(count));
     }
 
-    /// Makes opening, removing, renaming and extending files fail with `EIO`, so many times in a
-    /// million.
+    /// Makes opening, removing, renaming and extending files fail with `EIO`, `per_million` times
+    /// in a million.
     pub fn fail_names(&self, under: impl AsRef<Path>, per_million: u32) {
         self.set(under, Fault::FailName, Often::PerMillion(per_million));
     }
@@ -69,30 +69,31 @@ impl DiskFaults {
         lost
     }
 
-    /// Makes writes fail with `EIO`, so many times in a million. The first bytes may be written.
+    /// Makes writes fail with `EIO`, `per_million` times in a million. The first bytes may be
+    /// written.
     pub fn fail_writes(&self, under: impl AsRef<Path>, per_million: u32) {
         self.set(under, Fault::FailWrite, Often::PerMillion(per_million));
     }
 
-    /// Makes reads fail with `EIO`, so many times in a million.
+    /// Makes reads fail with `EIO`, `per_million` times in a million.
     pub fn fail_reads(&self, under: impl AsRef<Path>, per_million: u32) {
         self.set(under, Fault::FailRead, Often::PerMillion(per_million));
     }
 
-    /// Makes writes end early, so many times in a million. Direct writes end after a whole block.
-    /// This is no error, and the world does not record it.
+    /// Makes writes end early, `per_million` times in a million. Direct writes end after a whole
+    /// block. This is no error, and the world does not record it.
     pub fn shorten_writes(&self, under: impl AsRef<Path>, per_million: u32) {
         self.set(under, Fault::ShortWrite, Often::PerMillion(per_million));
     }
 
-    /// Makes reads end early, so many times in a million. Direct reads end after a whole block.
-    /// This is no error, and the world does not record it.
+    /// Makes reads end early, `per_million` times in a million. Direct reads end after a whole
+    /// block. This is no error, and the world does not record it.
     pub fn shorten_reads(&self, under: impl AsRef<Path>, per_million: u32) {
         self.set(under, Fault::ShortRead, Often::PerMillion(per_million));
     }
 
-    /// Makes reads and writes fail with `EINTR` or `EAGAIN`, so many times in a million. The world
-    /// does not record it.
+    /// Makes reads and writes fail with `EINTR` or `EAGAIN`, `per_million` times in a million. The
+    /// world does not record it.
     pub fn interrupt(&self, under: impl AsRef<Path>, per_million: u32) {
         self.set(under, Fault::Interrupt, Often::PerMillion(per_million));
     }

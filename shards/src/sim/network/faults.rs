@@ -109,8 +109,8 @@ impl NetworkFaults {
         });
     }
 
-    /// Makes both ways between two hosts lose so many packets in a million. TCP sends them again,
-    /// so this causes delays.
+    /// Drops `per_million` packets in a million between two hosts, in both directions. TCP sends
+    /// them again, so this causes delays.
     pub fn lose(&self, one: HostId, other: HostId, per_million: u32) {
         self.note(|| format!("{} and {} lose {per_million} ppm", one.0, other.0));
         self.change(|state| {
@@ -119,7 +119,7 @@ impl NetworkFaults {
         });
     }
 
-    /// Makes a host read slowly: each socket reads so many bytes per second. 0 ends that.
+    /// Makes a host read slowly: each socket reads at the rate `bytes_per_second`. 0 ends that.
     pub fn slow_reader(&self, host: HostId, bytes_per_second: u64) {
         self.note(|| format!("{} reads {bytes_per_second} bytes a second", host.0));
         self.change(
@@ -142,8 +142,8 @@ impl NetworkFaults {
         });
     }
 
-    /// Resets a connection between two hosts, as a firewall between them would: both ends are told
-    /// at once. Returns whether there was one.
+    /// Resets a connection between two hosts, as a firewall between them would: both ends see the
+    /// reset at once. Returns whether there was a connection.
     pub fn reset_one(&self, one: HostId, other: HostId) -> bool {
         self.break_one(one, other, "is reset", |connection, effects| {
             connection.reset(0, effects);
@@ -151,8 +151,8 @@ impl NetworkFaults {
         })
     }
 
-    /// Makes one host forget a connection. The other host is told only when it sends something.
-    /// Returns whether there was one.
+    /// Makes one host forget a connection. The other host finds out only when it sends something.
+    /// Returns whether there was a connection.
     pub fn half_open(&self, forgets: HostId, other: HostId) -> bool {
         let what = format!("is forgotten by {}", forgets.0);
         self.break_one(forgets, other, &what, move |connection, effects| {

@@ -9,7 +9,7 @@
 //! | `faults` | how a test breaks and heals the network |
 //! | `socket` | the sockets that `shards` provides |
 //!
-//! These files are told what happens and return what follows. This file connects them to the world:
+//! These files take events as input and return their effects. This file connects them to the world:
 //! it draws random numbers, schedules events and wakes tasks. All random numbers come from
 //! [`Stream::Network`].
 

@@ -241,7 +241,8 @@ mod tests {
 
     #[test]
     fn bytes_arrive_in_order_and_the_room_is_bounded() {
-        // Proves order even where a later segment has the shorter way, the bound, and when room returns.
+        // Proves that bytes stay in order even if a later segment is faster, that the capacity is
+        // bounded, and that reading frees room.
         let mut pipe = Pipe::new(8);
         assert_eq!(pipe.push(bytes("abcde"), 50), Some(50));
         assert_eq!(pipe.push(bytes("fgh"), 10), None);
@@ -271,7 +272,8 @@ mod tests {
 
     #[test]
     fn a_blocked_path_holds_and_a_healed_one_delivers() {
-        // Proves the doubling time-outs, that nothing is lost meanwhile, and that a healed path starts over.
+        // Proves that the timeout doubles, that nothing is lost meanwhile, and that a healed path
+        // resets the timeout.
         let mut pipe = Pipe::new(8);
         pipe.push(bytes("abc"), 0);
         let (mut now_ns, mut waits) = (0, Vec::new());
@@ -294,7 +296,8 @@ mod tests {
 
     #[test]
     fn a_path_without_a_way_back_delivers_once_and_is_given_up() {
-        // Proves that what is not acknowledged holds its room, arrives once, and fails after 15 minutes.
+        // Proves that unacknowledged bytes keep their room and arrive only once, and that the pipe
+        // fails after 15 minutes.
         let mut pipe = Pipe::new(8);
         pipe.push(bytes("abc"), 0);
         let mut now_ns = 0;

@@ -154,8 +154,9 @@ fn storm(seed: u64) -> Report<Vec<Carried>> {
 
 #[test]
 fn whatever_the_faults_bytes_are_a_prefix_in_order_and_whole_after_healing() {
-    // Proves what TCP promises under every fault: no byte lost in the middle, doubled or swapped; all of
-    // them once the network has healed, where nothing ended the connection; and that a seed repeats.
+    // Proves what TCP promises under every fault: no byte is lost mid-stream, duplicated or
+    // reordered. Once the network heals, all bytes arrive unless the connection was ended. A seed
+    // repeats its run.
     let (mut whole, mut cut) = (0, 0);
     for seed in 0..200 {
         let report = storm(seed);

@@ -1,4 +1,5 @@
-//! Sockets of the simulated world, through the facade: what TCP promises, and what each fault does to it.
+//! Sockets of the simulated world, through the facade: what TCP promises, and what each fault does
+//! to it.
 
 use std::cell::{Cell, RefCell};
 use std::net::{IpAddr, SocketAddr};
@@ -89,8 +90,8 @@ fn passes<F: Future<Output = ()> + 'static>(seed: u64, body: impl FnOnce(World) 
 
 #[test]
 fn sockets_carry_many_slices_and_the_end() {
-    // Proves that what is written arrives whole and in order, then the end, that a host reaches itself,
-    // that nothing stays open, and that a seed repeats.
+    // Proves that written bytes arrive whole and in order, followed by the end of the stream. Also
+    // proves that a host reaches itself, that nothing stays open, and that a seed repeats its run.
     let carried = |seed: u64| -> Report<usize> {
         run(Simulation::new(seed), |world| async move {
             let listener = Listener::bind("127.0.0.1:0".parse().unwrap(), false).unwrap();
@@ -127,8 +128,8 @@ fn sockets_carry_many_slices_and_the_end() {
 
 #[test]
 fn connecting_is_refused_waits_or_times_out() {
-    // Proves each answer to a connect: nobody listens, no power, no such host, a path cut one way, and
-    // that it succeeds once the path has healed.
+    // Proves the result of a connect in each case: no listener, no power, no such host, and a path
+    // cut one way. The connect succeeds once the path has healed.
     passes(1, |world| async move {
         let (server, client) = two_hosts(&world);
         let connect = |world: &World, to: SocketAddr| {
@@ -171,8 +172,8 @@ fn connecting_is_refused_waits_or_times_out() {
 
 #[test]
 fn listeners_share_an_address_or_find_it_taken() {
-    // Proves that shared listeners each get connections, that others are refused, that only own addresses
-    // are bound, and that a killed process leaves its address free.
+    // Proves that listeners which share an address each get connections, and that other binds are
+    // refused. A host binds only its own addresses, and a killed process frees its address.
     passes(2, |world| async move {
         let (server, client) = two_hosts(&world);
         let counts = Rc::new(RefCell::new([0_u32; 3]));
@@ -232,8 +233,8 @@ fn listeners_share_an_address_or_find_it_taken() {
 
 #[test]
 fn both_ends_learn_how_the_other_closed() {
-    // Proves the end after the last byte, the reset for who writes to a closed socket, the reset for
-    // bytes that nobody read, and that a shutdown ends what is pending.
+    // Proves that the end of the stream follows the last byte. Writing to a closed socket causes a
+    // reset, and so does closing with unread bytes. A shutdown ends pending reads and writes.
     for seed in 0..20 {
         passes(seed, |world| async move {
             let hosts = two_hosts(&world);
@@ -243,7 +244,8 @@ fn both_ends_learn_how_the_other_closed() {
             let (got, end) = read_all(&server).await;
             end.unwrap();
             assert_eq!(got, pattern(0, 9));
-            // The first write is answered with a reset; who had read the end is told of a broken pipe.
+            // The first write is answered with a reset. The server has already read the end of the
+            // stream, so its next write fails with a broken pipe.
             write(&server, vec![1]).await.unwrap();
             sleep(Duration::from_secs(1)).await;
             assert_eq!(
@@ -280,8 +282,8 @@ fn both_ends_learn_how_the_other_closed() {
 
 #[test]
 fn a_killed_process_leaves_an_end_or_a_reset() {
-    // Proves that the peer of a killed process reads a prefix of what was written, and then either its
-    // end or a reset, over seeds both.
+    // Proves that the peer of a killed process reads a prefix of the written bytes, and then either
+    // the end of the stream or a reset. Both outcomes occur across the seeds.
     let (ends, resets) = (Rc::new(Cell::new(0)), Rc::new(Cell::new(0)));
     for seed in 0..40 {
         let (ends, resets) = (Rc::clone(&ends), Rc::clone(&resets));
@@ -315,8 +317,8 @@ fn a_killed_process_leaves_an_end_or_a_reset() {
 
 #[test]
 fn a_host_without_power_is_silent() {
-    // Proves that the peer of a host that lost its power waits, is reset by the next life once it sends
-    // something, and gives up after 15 minutes if there is none.
+    // Proves that the peer of a host that lost power keeps waiting. Once the peer sends something,
+    // the rebooted host resets it. Without a reboot, the peer gives up after 15 minutes.
     for again in [true, false] {
         passes(3, move |world| async move {
             let hosts = two_hosts(&world);
@@ -419,8 +421,8 @@ fn a_writer_waits_for_a_reader_that_does_not_read() {
 
 #[test]
 fn connections_are_reset_or_forgotten_by_one_end() {
-    // Proves that a reset reaches both ends, that a half-open connection shows only to who sends, and
-    // that neither touches the connections of other hosts.
+    // Proves that a reset reaches both ends, that only a sender notices a half-open connection, and
+    // that neither fault affects the connections of other hosts.
     passes(5, |world| async move {
         let hosts = two_hosts(&world);
         let network = world.network();
@@ -476,8 +478,8 @@ fn a_dropped_connect_leaves_nothing_open() {
 
 #[test]
 fn flapping_links_delay_until_they_are_healed() {
-    // Proves that a flapping link delivers late and whole, that it is open when its time is over, and that
-    // healing ends it at once.
+    // Proves that a flapping link delivers everything, but late. The link stays open after the
+    // flapping period, and healing ends the flapping at once.
     passes(6, |world| async move {
         let hosts = two_hosts(&world);
         let network = world.network();

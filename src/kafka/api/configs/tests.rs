@@ -351,8 +351,8 @@ fn bad_edits_are_refused_and_change_nothing() {
 
 #[test]
 fn a_group_has_settings_of_its_own() {
-    // Proves that a group need not exist to be given settings, that they are described with their source and
-    // listed, and that the last one that is deleted takes the group off the list.
+    // Proves that a group can get settings before it exists, that they are listed and described
+    // with their source, and that deleting the last setting takes the group off the list.
     run_alone(async {
         let host = TestHost::new(&[]);
         let name = "consumer.session.timeout.ms";
@@ -459,8 +459,8 @@ fn resources_are_listed_by_type() {
 
 #[test]
 fn a_resource_is_answered_once_and_a_long_answer_ends() {
-    // Proves that a repeated resource does not multiply the answer, and that resources past the bound on an
-    // answer's bytes are refused with the remedy.
+    // Proves that a repeated resource does not multiply the response, and that resources beyond the
+    // response size limit are refused with a message that names the remedy.
     let host = TestHost::new(&[("t", 1)]);
     let resource = |name: String| DescribeConfigsResource {
         resource_type: TOPIC,

@@ -366,7 +366,7 @@ mod tests {
         static START: Instant = now();
     }
 
-    /// A moment so many milliseconds after the start of the test.
+    /// The instant `ms` milliseconds after the start of the test.
     fn at(ms: u64) -> Instant {
         START.with(|start| *start + Duration::from_millis(ms))
     }
@@ -552,8 +552,8 @@ mod tests {
 
     #[test]
     fn offsets_move_in_a_full_core_and_forgotten_partitions_make_room() {
-        // Proves that a session of a full core goes on while its requests only say where to read next, or add no
-        // more than they forget, and ends with one partition too many.
+        // Proves that a session on a full core continues while its requests only move fetch offsets
+        // or add no more partitions than they forget. One partition too many ends the session.
         let mut sessions = FetchSessions::new(1, 3, 1);
         let three = || (0..3).map(|index| wanted(index, 0)).collect();
         let begun = sessions.plan(request(0, INITIAL_EPOCH, three()), at(0));

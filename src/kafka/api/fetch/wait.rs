@@ -79,8 +79,8 @@ mod tests {
     #[test]
     #[expect(clippy::too_many_lines, reason = "a table of cases")]
     fn a_fetch_waits_only_for_what_can_come() {
-        // Proves the rule: min_bytes, the answer's limit, and for each partition bytes, its limit and why there is no
-        // more.
+        // Proves when a fetch is ready. Each case has `min_bytes`, the response limit, and for each
+        // partition its bytes, its limit and the reason why the read ended.
         type Case = (usize, usize, &'static [(usize, usize, ReadEnd)], Readiness);
         let cases: &[Case] = &[
             (1, 100, &[(0, 50, NoMore)], Wait { missing: 1 }),

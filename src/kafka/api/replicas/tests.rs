@@ -9,8 +9,8 @@ use crate::kafka::api::test_host::{TestHost, answered};
 
 #[test]
 fn no_election_is_needed() {
-    // Proves the outcome of each kind of partition and election, the code of the whole answer, and that
-    // a request for all partitions names no partition.
+    // Proves the outcome for each kind of partition and election, and the top-level error code. The
+    // response to a request for all partitions names no partition.
     let host = TestHost::new(&[("a", 2)]);
     let elect = |election_type, topics: Option<Vec<(&'static str, Vec<i32>)>>, version| {
         let topics = topics.map(|topics| {

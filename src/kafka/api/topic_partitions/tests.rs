@@ -86,7 +86,8 @@ fn pages_follow_each_other_without_gap_or_overlap() {
 
 #[test]
 fn topics_that_are_not_there_are_told_so() {
-    // Proves the codes for unknown and impossible names, and what a partition is told with.
+    // Proves the error codes for unknown and invalid names, and the fields returned for a
+    // partition.
     let host = TestHost::new(&[("a", 2)]);
     let request = ask(&["a", "x", "bad name"], 100, None);
     let answer = described(&host, &request).expect("good");

@@ -69,7 +69,8 @@ fn loads(spec: &GroupSpec, owners: &[u32]) -> Vec<usize> {
 
 #[test]
 fn every_partition_goes_to_one_of_its_subscribers() {
-    // Proves that an assignment is complete and lawful, and that it does not depend on where steps end.
+    // Proves that an assignment is complete and valid, and that it does not depend on where steps
+    // end.
     for seed in 0..GROUPS {
         let spec = any_group(&mut Dice::new(seed), 4);
         for assignor in Assignor::ALL {
@@ -209,8 +210,9 @@ fn members_read_from_their_own_rack_where_balance_allows() {
 
 #[test]
 fn assignments_are_kafkas_or_better() {
-    // Proves `range` equal to Kafka's. `uniform` is never less balanced, and moves no more: in each group
-    // where all subscribe to the same, and in sum over the others.
+    // Proves that `range` gives the same result as Kafka's. `uniform` is never less balanced than
+    // Kafka's and moves no more partitions: per group where all members have the same subscription,
+    // and in total over the other groups.
     let lines = include_str!("kafka/cases.txt").lines();
     let mut seen = 0;
     let mut moved_in_all = (0, 0);

@@ -12,7 +12,7 @@ use crate::groups::{Answer, Caller, ID_BYTES_MAX, MemberId, Turn};
 
 /// From this version on, a new member first gets an id and then joins with it (KIP-394).
 pub(crate) const ID_REQUIRED_FROM: i16 = 4;
-/// From this version on, the leader can be told to keep the existing assignment (KIP-814).
+/// From this version on, the response can ask the leader to keep the existing assignment (KIP-814).
 const SKIP_ASSIGNMENT_FROM: i16 = 9;
 /// How long a new member may wait for others to join. It may not know its id yet. If its client
 /// gives up, the client joins again as another member, and the first one must expire. Kafka's
@@ -263,8 +263,9 @@ impl ClassicGroup {
             if version >= SKIP_ASSIGNMENT_FROM {
                 response.skip_assignment = leads;
             } else if leads {
-                // If the member were told that it leads, it would compute an assignment that a
-                // stable group ignores. With the old id as leader, it acts as a follower.
+                // If the response named the member as leader, the member would compute an
+                // assignment that a stable group ignores. With the old id as leader, it acts as a
+                // follower.
                 response.leader = old.to_owned().into();
                 response.members = Vec::new().into();
             }

@@ -33,8 +33,8 @@ const STABLE_INTERVAL: Duration = Duration::from_millis(300);
 /// interval grows.
 const INTERVAL_FOR_A_MEMBER: Duration = Duration::from_micros(500);
 /// librdkafka waits for a response only as long as its heartbeat interval, and closes the
-/// connection after that. Its bindings give names of their own, so only clients that are known to
-/// wait longer are told less than this.
+/// connection after that. Its bindings report names of their own, so only clients that are known to
+/// wait longer get a shorter interval than this.
 const CAUTIOUS_INTERVAL: Duration = Duration::from_secs(1);
 /// The names of clients whose requests have a timeout of their own: Java, franz-go, and ours.
 const PATIENT_CLIENTS: [&str; 3] = ["apache-kafka-java", "kgo", "streambus-client"];

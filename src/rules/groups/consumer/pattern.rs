@@ -275,8 +275,8 @@ mod tests {
         "~",
     ];
 
-    /// Expressions and the topics above that each matches in RE2/J 1.8, which Kafka 4.3 uses; `None` where
-    /// it finds an error.
+    /// Each expression, with the topics above that it matches in RE2/J 1.8, which Kafka 4.3 uses.
+    /// `None` if RE2/J rejects the expression.
     const EXPRESSIONS: [(&str, Option<&str>); 41] = [
         (r"orders", Some("orders")),
         (r"orders.*", Some("orders orders.eu orders-eu")),
@@ -369,7 +369,7 @@ mod tests {
 
     #[test]
     fn no_expression_is_too_strange() {
-        // Proves that expressions cut and mixed at random are read or refused, never more than that.
+        // Proves that randomly mutated expressions are either parsed or refused, without a panic.
         let samples: Vec<Vec<u8>> = EXPRESSIONS
             .iter()
             .map(|(e, _)| e.as_bytes().to_vec())

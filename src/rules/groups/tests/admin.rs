@@ -56,8 +56,8 @@ fn list(stage: &Stage, states: &[&str], types: &[&str]) -> Vec<String> {
 
 #[test]
 fn groups_are_described_as_far_as_they_are_settled() {
-    // Proves what is shown of a group in a rebalance and out of it, and the two ways to say that there is none: a
-    // consumer group is none either.
+    // Proves how a group is described during and outside a rebalance, and the two ways to report a
+    // missing group. A consumer group is also reported as missing.
     let mut stage = stage();
     let (members, _) = settled(&mut stage, 2);
     let group = describe(&mut stage, "group", 6);
@@ -102,7 +102,7 @@ fn groups_are_described_as_far_as_they_are_settled() {
 
 #[test]
 fn groups_are_listed_by_state_and_type() {
-    // Proves both filters, which do not mind the case of letters, and that together they narrow the list.
+    // Proves that both filters ignore case, and that together they narrow the list.
     let mut stage = stage();
     settled(&mut stage, 1);
     stage.commit(Commit {
@@ -168,8 +168,8 @@ fn long_lists_come_in_parts() {
 
 #[test]
 fn a_group_is_deleted_with_all_that_it_has() {
-    // Proves that members protect a group, that offsets go with it, those of an open transaction too, and that the log
-    // does not bring it back.
+    // Proves that a group with members can't be deleted. Deleting a group deletes its offsets,
+    // including those of an open transaction, and replaying the log does not bring it back.
     let mut stage = stage();
     assert_eq!(delete(&mut stage, "group"), ErrorCode::GroupIdNotFound);
     let (members, generation) = settled(&mut stage, 1);
@@ -280,7 +280,8 @@ fn a_transaction_contains_no_record_of_the_group_itself() {
 
 #[test]
 fn offsets_are_deleted_where_no_member_reads() {
-    // Proves that the topics of members are protected as far as they say what they read, and that others are not.
+    // Proves that the offsets of topics that members subscribe to can't be deleted, as far as the
+    // subscriptions are known, and that other offsets can.
     let mut stage = stage();
     stage.create_topic("other", 2, 1);
     let delete = |stage: &mut Stage, topic: &str| delete_offsets(stage, "group", topic);

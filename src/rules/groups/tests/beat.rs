@@ -74,7 +74,7 @@ impl<'a> Beat<'a> {
     }
 }
 
-/// What a member is told.
+/// The heartbeat response that a member gets.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Told {
     pub(super) error: ErrorCode,

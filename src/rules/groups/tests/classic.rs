@@ -1,4 +1,5 @@
-//! Groups of the classic protocol: each test is a history of requests with the answers of Kafka 4.3.
+//! Groups of the classic protocol. Each test is a history of requests with the answers of Kafka
+//! 4.3.
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::messages::{JoinGroupResponse, SyncGroupRequest};
@@ -60,8 +61,9 @@ pub(crate) fn names(response: &JoinGroupResponse<'_>) -> Vec<String> {
 
 #[test]
 fn members_join_and_share_what_the_leader_assigns() {
-    // Proves the way of a new group: an id first (KIP-394), the delay for others to come, one leader that hears
-    // of all, and the assignment for everybody who asked before or after it came.
+    // Proves how a new group forms: a member first gets an id (KIP-394), the group waits for
+    // others, and one leader learns of all members. Each member gets its assignment, whether it
+    // asked before or after the leader sent it.
     let mut stage = stage();
     let (first, first_join) = enter(&mut stage, Joining::default());
     stage.pass(2_000);
@@ -95,7 +97,8 @@ fn members_join_and_share_what_the_leader_assigns() {
 
 #[test]
 fn a_sync_names_its_protocol_from_version_5_on() {
-    // Proves that this is asked before anything else, and that older clients are believed without it.
+    // Proves that the protocol is checked before anything else, and that older clients need not
+    // name it.
     let mut stage = stage();
     let request = SyncGroupRequest {
         group_id: "none".into(),
@@ -167,7 +170,8 @@ fn members_that_do_not_fit_are_turned_away() {
 
 #[test]
 fn strangers_and_members_of_the_past_are_refused() {
-    // Proves the errors of those who are no members, or not of this generation, and that they change nothing.
+    // Proves the errors for unknown members and wrong generations, and that such requests change
+    // nothing.
     let mut stage = stage();
     let (members, generation) = settled(&mut stage, 2);
     let one = members[0].as_str();
@@ -203,8 +207,8 @@ fn strangers_and_members_of_the_past_are_refused() {
 
 #[test]
 fn a_lost_member_makes_the_others_share_its_part() {
-    // Proves that a session ends when nothing was heard for its length, and not before, and that the others are
-    // told to join anew and wait for nobody else.
+    // Proves that a session expires after a whole timeout of silence, and not before. The other
+    // members are asked to rejoin and wait for nobody else.
     let mut stage = stage();
     let (members, generation) = settled(&mut stage, 2);
     stage.pass(9_000);
@@ -240,8 +244,8 @@ fn a_lost_member_makes_the_others_share_its_part() {
 
 #[test]
 fn a_coordinator_that_starts_again_knows_its_settled_groups() {
-    // Proves that the records which a group leaves behind bring it back with its members' parts, and that its
-    // members have their whole sessions to be heard of.
+    // Proves that replaying a group's records restores the group with its assignments, and that
+    // each member then has a whole session timeout to send a heartbeat.
     let mut stage = stage();
     let (members, generation) = settled(&mut stage, 2);
     stage.restart(GroupSettings::default());

@@ -56,7 +56,8 @@ fn a_new_member_gets_what_others_give_back() {
 
 #[test]
 fn epochs_fence_whoever_is_not_in_them() {
-    // Proves which epochs a member may name: its own, and the one before if it only missed the answer.
+    // Proves which epochs a member may send: its current one, and the previous one if it only
+    // missed the response.
     let mut stage = stage();
     stage.accepted(Beat::joining("one", &["a"]));
     stage.accepted(Beat::joining("two", &["a"]));
@@ -214,7 +215,8 @@ fn senseless() -> [(Beat<'static>, ErrorCode, &'static str); 11] {
 
 #[test]
 fn requests_that_make_no_sense_are_refused() {
-    // Proves the checks of a heartbeat that need no group, and those of an assignor and an expression.
+    // Proves the heartbeat checks that need no group, and the checks of the assignor and the
+    // regular expression.
     let mut stage = stage();
     for (beat, error, says) in senseless() {
         let told = stage.beat(beat);
@@ -279,8 +281,8 @@ fn whoever_is_silent_or_holds_on_is_taken_out() {
 
 #[test]
 fn new_topics_are_shared_out_before_anybody_asks() {
-    // Proves that targets follow the topics: partitions added, topics created that match an expression, and
-    // topics deleted; and that the broker's own topics match only expressions that name them.
+    // Proves that the target assignment follows added partitions, new topics that match an
+    // expression, and deleted topics. Internal topics match only expressions that name them.
     let mut stage = stage();
     stage.create_topic("__consumer_offsets", 9, 3);
     let one = stage.accepted(Beat {
@@ -323,7 +325,8 @@ fn new_topics_are_shared_out_before_anybody_asks() {
 
 #[test]
 fn administrators_see_who_has_what() {
-    // Proves `ConsumerGroupDescribe`, and that the classic request for the same names no such group.
+    // Proves `ConsumerGroupDescribe`, and that the classic `DescribeGroups` does not find the same
+    // group.
     let mut stage = stage();
     stage.accepted(Beat {
         pattern: Some("b"),
@@ -410,8 +413,9 @@ fn a_late_commit_is_refused_while_its_partition_has_no_owner() {
 
 #[test]
 fn offsets_are_committed_for_what_a_member_has() {
-    // Proves who may commit: members in their epoch, or in an earlier one for partitions that were theirs since
-    // (KIP-1251), but not what others have, and nobody else while there are members.
+    // Proves who may commit. A member may commit in its epoch, or in an earlier one for partitions
+    // that it has owned since then (KIP-1251), but not for those of others. Non-members may not
+    // commit while the group has members.
     let mut stage = stage();
     stage.accepted(Beat::joining("one", &["a"]));
     stage.accepted(Beat::joining("two", &["a"]));

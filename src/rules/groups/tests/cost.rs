@@ -75,7 +75,7 @@ fn idle_consumer_group() -> (Stage, Vec<String>, i32) {
     let mut epoch = 0;
     for _ in 0..5 {
         for member in &members {
-            // It says all, and so is told all.
+            // A full heartbeat gets the full assignment in its response.
             let again = Beat::joining(member, &names);
             let told = stage.accepted(again).assigned.unwrap();
             epoch = stage.accepted(Beat::of(member, 5).owning(&told)).epoch;
@@ -87,8 +87,8 @@ fn idle_consumer_group() -> (Stage, Vec<String>, i32) {
 
 #[test]
 fn a_heartbeat_allocates_nothing() {
-    // Proves that members which only say that they live cost no memory, so that thousands of them are cheap. The
-    // consumer protocol has the answer repeat the member's id.
+    // Proves that plain heartbeats allocate no memory, so that thousands of members are cheap. In
+    // the consumer protocol, the response has to repeat the member's id.
     let (mut stage, members, generation) = idle_group();
     let request = HeartbeatRequest {
         group_id: "group".into(),

@@ -33,8 +33,8 @@ fn two_static(stage: &mut Stage) -> [String; 2] {
 
 #[test]
 fn a_static_member_that_starts_again_gets_its_part_back() {
-    // Proves KIP-345: nobody else notices, the old id is fenced, the leader is told to leave the assignment as it is
-    // (KIP-814), and the new id survives the coordinator.
+    // Proves KIP-345: no other member notices, the old id is fenced, the leader is asked to keep
+    // the assignment (KIP-814), and the new id survives a restart of the coordinator.
     for (instance, place) in [("a", 0), ("b", 1)] {
         let mut stage = stage();
         let ids = two_static(&mut stage);
@@ -58,7 +58,7 @@ fn a_static_member_that_starts_again_gets_its_part_back() {
 
 #[test]
 fn an_older_leader_is_kept_from_assigning_in_a_stable_group() {
-    // Proves what versions before 9 hear instead of "skip the assignment": that somebody else leads.
+    // Proves that versions before 9 get another member as leader instead of `skip_assignment`.
     let mut stage = stage();
     let ids = two_static(&mut stage);
     let ticket = stage.join(Joining {
@@ -94,7 +94,8 @@ fn a_static_member_with_another_strategy_makes_all_join() {
 
 #[test]
 fn a_static_member_may_be_away_during_a_rebalance() {
-    // Proves that it keeps its place when others join, until it fails to ask for its assignment in time.
+    // Proves that an absent static member keeps its place when others join, until it fails to ask
+    // for its assignment in time.
     let mut stage = stage();
     let ids = two_static(&mut stage);
     let (_, newcomer) = enter(&mut stage, Joining::default());
@@ -160,7 +161,8 @@ fn members_that_never_ask_for_their_assignment_are_removed() {
 
 #[test]
 fn who_repeats_a_request_gets_one_answer() {
-    // Proves that a client which gave up waiting and asks again is answered once, and its first request at once.
+    // Proves that a client which gives up waiting and asks again is answered once, and that its
+    // first request is answered immediately.
     let mut stage = stage();
     let (member, first) = enter(&mut stage, Joining::default());
     let joining = Joining {
@@ -186,7 +188,8 @@ fn who_repeats_a_request_gets_one_answer() {
 
 #[test]
 fn a_client_that_is_gone_is_not_answered() {
-    // Proves that its member still counts, as it may come back, and that the others are not held up.
+    // Proves that the client's member still counts, because it may come back, and that the other
+    // members are not delayed.
     let mut stage = stage();
     let (gone, lost) = enter(&mut stage, Joining::default());
     let (_, stays) = enter(&mut stage, Joining::default());
@@ -199,7 +202,8 @@ fn a_client_that_is_gone_is_not_answered() {
 
 #[test]
 fn who_waits_hears_when_the_coordinator_moves() {
-    // Proves that no client is left to its own timeout: both kinds of waiting requests are answered.
+    // Proves that both kinds of waiting requests are answered, so no client has to wait for its own
+    // timeout.
     let mut stage = stage();
     let joined = [(); 2].map(|()| enter(&mut stage, Joining::default()));
     stage.pass(6_000);
@@ -212,7 +216,8 @@ fn who_waits_hears_when_the_coordinator_moves() {
 
 #[test]
 fn ids_that_are_never_used_hold_nobody_up_for_long() {
-    // Proves that a rebalance waits for a member that was given an id, and no longer than its session.
+    // Proves that a rebalance waits for a member that was given an id, but no longer than its
+    // session timeout.
     let mut stage = stage();
     let (members, generation) = settled(&mut stage, 1);
     stage.new_id(Joining::default());
@@ -228,8 +233,8 @@ fn ids_that_are_never_used_hold_nobody_up_for_long() {
 
 #[test]
 fn members_leave_together_or_by_name() {
-    // Proves batches with an error for each, that an administrator names static members alone, and that an empty group
-    // keeps its generation.
+    // Proves that each member in a batch gets its own error code, that an administrator can name a
+    // static member by its instance id alone, and that an empty group keeps its generation.
     let mut stage = stage();
     let ids = two_static(&mut stage);
     assert_eq!(
@@ -257,7 +262,7 @@ fn members_leave_together_or_by_name() {
 
 #[test]
 fn a_full_group_takes_nobody_in() {
-    // Proves `group.max.size`, and that a limit which was lowered turns away the last to join again.
+    // Proves `group.max.size`, and that a lowered limit rejects the last member to rejoin.
     let of = |max_size| GroupSettings {
         max_size,
         ..GroupSettings::default()

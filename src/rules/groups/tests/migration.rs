@@ -86,8 +86,9 @@ impl Stage {
 
 #[test]
 fn classic_members_live_in_a_consumer_group() {
-    // Proves what a classic member is told beside one of the other protocol: its part at once, to join again when it
-    // may have more, and what is wrong with its requests.
+    // Proves the responses that a classic member gets in a group with a consumer-protocol member:
+    // its assignment at once, a request to rejoin when it may have more, and errors for its invalid
+    // requests.
     let mut stage = stage(MigrationPolicy::Bidirectional);
     stage.accepted(Beat::joining("one", &["a"]));
     let (id, joined) = enter(&mut stage, CLASSIC);
@@ -144,8 +145,8 @@ fn classic_members_live_in_a_consumer_group() {
 
 #[test]
 fn a_group_changes_over_and_back_with_its_members() {
-    // Proves the way up and down: nobody loses what it has before another member needs it, and the log knows the
-    // kind of the group at each point.
+    // Proves upgrade and downgrade: no member loses a partition before another member needs it, and
+    // the log records the group's type at each point.
     let policy = MigrationPolicy::Bidirectional;
     let mut stage = stage(policy);
     let ids = classic_group(&mut stage);
@@ -168,7 +169,8 @@ fn a_group_changes_over_and_back_with_its_members() {
 
     stage.accepted(Beat::of("new", -1));
     assert_eq!(stage.group_type(), "classic");
-    // The partitions of the member that left have no owner yet. The others keep theirs while they join.
+    // The partitions of the member that left have no owner yet. The other members keep theirs while
+    // they rejoin.
     for id in &ids {
         assert_eq!(stage.heartbeat(id, 2, None), ErrorCode::RebalanceInProgress);
     }

@@ -1,4 +1,5 @@
-//! Clients that join, work, hang, die and come back in any order, and what must hold whatever they do.
+//! Clients join, work, hang, die and come back in any order. The invariants must hold whatever they
+//! do.
 
 use std::collections::BTreeMap;
 
@@ -37,7 +38,7 @@ struct Model {
     clients: Vec<Client>,
     /// Who was given which partition in which generation.
     owners: BTreeMap<(i32, String), String>,
-    /// The newest generation that anybody was told of since the coordinator started.
+    /// The newest generation that any client has received since the coordinator started.
     generation: Option<i32>,
     /// Requests whose clients gave up, and which may still be answered.
     given_up: Vec<Ticket>,
@@ -174,7 +175,8 @@ impl Model {
             ..Joining::default()
         });
         client.phase = Phase::Joining(ticket);
-        // Its id comes with the answer: of a new member at once, of a static one with the generation.
+        // The member id comes with the response: at once for a new dynamic member, and with the
+        // generation for a static one.
         if client.member.is_empty()
             && let Some(Answer::Join(response)) = self.stage.peek(ticket)
         {
@@ -182,7 +184,8 @@ impl Model {
         }
     }
 
-    /// One owner for each partition in a generation: a member, or a static member under any of its ids.
+    /// Checks that each partition has one owner in a generation: a member, or a static member under
+    /// any of its ids.
     fn own(&mut self, client: &Client, part: &str) {
         let name = client.instance.as_ref().unwrap_or(&client.member);
         for partition in part.chars() {
@@ -272,8 +275,9 @@ fn refused(client: &mut Client, error: ErrorCode) {
 
 #[test]
 fn groups_hold_together_whatever_their_members_do() {
-    // Proves over many histories: one owner for each partition and generation, no commit of an old generation, a log
-    // that brings the group back, and an answer to every request once time has passed.
+    // Proves over many histories that each partition has one owner per generation, no commit of an
+    // old generation succeeds, the log restores the group, and every request is eventually
+    // answered.
     for seed in 0..SEEDS {
         let history = std::panic::AssertUnwindSafe(|| {
             let mut model = Model::new(seed);

@@ -29,8 +29,8 @@ fn offsets(stage: &mut Stage, partitions: &[i32], require_stable: bool) -> Vec<(
 
 #[test]
 fn clients_without_members_store_offsets() {
-    // Proves what a group without members takes: any client's offsets, of partitions that exist, with metadata up to
-    // its limit; and that the log brings them back.
+    // Proves that a group without members accepts offsets from any client, for partitions that
+    // exist, with metadata up to the limit. Replaying the log restores the offsets.
     let mut stage = stage();
     let long = "x".repeat(4_096);
     let longer = "x".repeat(4_097);
@@ -114,8 +114,9 @@ fn topics_are_named_by_id_where_the_version_says_so() {
 
 #[test]
 fn a_transaction_shows_its_offsets_when_it_is_committed() {
-    // Proves that pending offsets are invisible, that those who ask for stable ones are told to wait, that an abort
-    // leaves nothing, and that a commit made after the transaction's own is not undone by its end.
+    // Proves that pending offsets are invisible, that a request for stable offsets gets
+    // `UnstableOffsetCommit`, and that an abort leaves nothing. The end of a transaction does not
+    // undo a commit that came after the transaction's own.
     let mut stage = stage();
     let nobody = ("", -1);
     assert_eq!(stage.commit(Commit::default()), [ErrorCode::None]);
@@ -145,7 +146,8 @@ fn a_transaction_shows_its_offsets_when_it_is_committed() {
         [(-1, wait), (-1, wait), (32, ok)]
     );
     stage.end_transaction(1, true);
-    // Partition 0: the second producer committed its offset later. Partition 1: so did a client without one.
+    // The later commit wins: that of the second producer for partition 0, and that of a client
+    // without a transaction for partition 1.
     for _ in 0..2 {
         assert_eq!(
             offsets(&mut stage, &all, true),
@@ -164,8 +166,9 @@ fn a_transaction_shows_its_offsets_when_it_is_committed() {
 
 #[test]
 fn offsets_of_clients_without_members_expire_by_their_commits() {
-    // Proves the retention since the commit, that a pending transaction holds an offset, that an old client's own
-    // time limit holds, and that the group goes with its last offset.
+    // Proves that retention counts from the commit, that a pending transaction keeps an offset,
+    // that an old client's own retention time applies, and that the group is removed with its last
+    // offset.
     let mut stage = stage();
     let ok = ErrorCode::None;
     stage.commit(Commit {
@@ -203,8 +206,8 @@ fn offsets_of_clients_without_members_expire_by_their_commits() {
 
 #[test]
 fn offsets_go_with_their_topic() {
-    // Proves that a deleted topic takes its offsets along in all groups, pending ones too, and leaves those of a new
-    // topic of the same name.
+    // Proves that deleting a topic deletes its offsets in all groups, including pending ones, and
+    // keeps those of a new topic with the same name.
     let mut stage = stage();
     let ok = ErrorCode::None;
     stage.commit(Commit {
@@ -244,8 +247,8 @@ fn offsets_go_with_their_topic() {
 
 #[test]
 fn a_new_topic_does_not_get_the_offsets_of_a_deleted_one() {
-    // Proves that the id of a topic counts where clients name it, and that offsets of a topic that was deleted while
-    // the coordinator did not run are removed.
+    // Proves that the topic id is checked if a client sends it, and that offsets are removed if
+    // their topic was deleted while the coordinator was down.
     let mut stage = stage();
     stage.commit(Commit {
         offsets: &[(0, 10)],
@@ -270,8 +273,8 @@ fn a_new_topic_does_not_get_the_offsets_of_a_deleted_one() {
 
 #[test]
 fn an_offset_of_a_deleted_topic_takes_no_other_along() {
-    // Proves that an offset which is pending for a new topic is committed, also after a restart, though the offset of
-    // the deleted topic of that name was removed meanwhile.
+    // Proves that a pending offset of a new topic is committed, also after a restart, even though
+    // the offset of the deleted topic with the same name was removed meanwhile.
     let mut stage = stage();
     stage.commit(Commit {
         offsets: &[(0, 10)],
@@ -289,7 +292,8 @@ fn an_offset_of_a_deleted_topic_takes_no_other_along() {
 
 #[test]
 fn many_groups_are_looked_at_in_steps() {
-    // Proves that the walk for expired offsets reaches every group, and that a step writes for one at most.
+    // Proves that the scan for expired offsets reaches every group, and that each step writes
+    // records for at most one group.
     let mut stage = stage();
     let names: Vec<String> = (0..100).map(|number| format!("group {number}")).collect();
     for group in &names {

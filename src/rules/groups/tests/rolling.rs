@@ -1,6 +1,6 @@
-//! Clients of both protocols in one group: they join, work slowly, lose answers, leave, die and come back, while
-//! topics grow and vanish and the coordinator starts again. Whatever happens, no two members use the same partition,
-//! and once it is quiet each partition is read.
+//! Clients of both protocols share one group. They join, work slowly, lose answers, leave, die and
+//! come back, while topics grow and vanish and the coordinator restarts. No two members may ever
+//! use the same partition, and each partition must have a reader once the group is quiet.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -58,14 +58,14 @@ struct Client {
     phase: Phase,
     /// What it works on.
     owned: Partitions,
-    /// What it was told to have, until it has given back the rest.
+    /// The assignment that the client received, kept until it has given up its other partitions.
     told: Option<Partitions>,
     /// The last answer was lost, or it has just changed what it reads: it says everything again.
     says_all: bool,
     /// It has to say what it owns.
     says_owned: bool,
-    /// A classic group went into another generation without it. Static members stay members then, but the leader
-    /// does not know what they have, so that others may use it too.
+    /// A classic group began a new generation without this client. A static member stays a member
+    /// then, but the leader does not know its partitions, so others may use them too.
     was_absent: bool,
 }
 
@@ -75,8 +75,8 @@ struct Model {
     clients: Vec<Client>,
     /// Ids that were given out.
     ids: u32,
-    /// Topics that were deleted. They don't come back: a classic client knows only the name, and would go on with
-    /// another topic.
+    /// Topics that were deleted. They are not created again: a classic client knows only the name,
+    /// and would continue with a different topic.
     deleted: Vec<&'static str>,
 }
 
@@ -285,7 +285,7 @@ impl Model {
 }
 
 impl Model {
-    /// The heartbeat of a consumer. Before it, the consumer may have given back what it was told to.
+    /// Sends the heartbeat of a consumer. The consumer may first give up its revoked partitions.
     fn beat(&mut self, client: &mut Client, has_faults: bool) {
         if client.id.is_empty() {
             self.ids += 1;
@@ -425,8 +425,8 @@ impl Model {
         client.phase = Phase::Syncing(ticket);
     }
 
-    /// The leader of a classic group shares out: each partition stays with whoever has it, and others go to the
-    /// member with the fewest.
+    /// Assigns as the leader of a classic group: each owned partition stays with its owner, and the
+    /// others go to the member with the fewest.
     fn lead(&self, response: &JoinGroupResponse<'_>) -> BTreeMap<String, Partitions> {
         let members: Vec<(String, Vec<String>, Partitions)> = { response.members.iter() }
             .map(|member| {
@@ -572,7 +572,8 @@ impl Model {
         partitions
     }
 
-    /// No partition is used by two members. Who was taken out and has not heard of it is none any more.
+    /// Checks that no two members use the same partition. A removed client is not a member, even if
+    /// it does not know that yet.
     fn check(&mut self) {
         let Some(entry) = self.stage.groups.by_id.get("group") else {
             return;
@@ -610,7 +611,8 @@ impl Model {
         }
     }
 
-    /// Nothing happens any more but heartbeats: each partition gets a reader. Then all die, and the group ends.
+    /// Sends only heartbeats until each partition has a reader. Then all clients die, and the group
+    /// ends.
     fn finish(mut self) {
         for _ in 0..QUIET_ROUNDS {
             for number in 0..self.clients.len() {

@@ -1,5 +1,5 @@
-//! A coordinator's partition without a driver: time passes when a test says so, and each record is committed
-//! at once.
+//! A coordinator's partition without a driver: time passes when a test says so, and each record is
+//! committed at once.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;

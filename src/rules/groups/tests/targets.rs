@@ -21,8 +21,8 @@ fn stage(assignment_interval_ms: u64) -> Stage {
 
 #[test]
 fn members_ask_often_only_while_something_is_pending() {
-    // Proves what members are told to wait: by the number of members on the core, by whether they wait for
-    // something, by their client, and by what was set for the group.
+    // Proves that the heartbeat interval depends on the number of members on the core, on whether
+    // the member waits for something, on its client, and on the group's settings.
     let own = Some(Duration::from_secs(5));
     for (others, software, own, stable_ms, pending_ms) in [
         (0, "streambus-client", None, 300, 200),
@@ -59,7 +59,8 @@ fn members_ask_often_only_while_something_is_pending() {
 
 #[test]
 fn targets_come_no_faster_than_the_group_allows() {
-    // Proves that members who join together are shared out together, and that a group's own interval wins.
+    // Proves that members who join together are assigned together, and that a group's own interval
+    // takes precedence.
     for (own, wait_ms) in [(None, 1_000), (Some(Duration::from_secs(3)), 3_000)] {
         let mut stage = stage(1_000);
         let settings = OwnSettings {
@@ -83,8 +84,8 @@ fn targets_come_no_faster_than_the_group_allows() {
 
 #[test]
 fn a_first_member_does_not_wait_for_a_large_target() {
-    // Proves that a target which takes many steps holds up nobody: the member is in at once, and has its
-    // partitions when it asks again.
+    // Proves that a target assignment which takes many steps delays nobody: the member joins at
+    // once, and gets its partitions with a later heartbeat.
     let mut stage = stage(1_000);
     stage.create_topic("large", 2, 100_000);
     let told = stage.accepted(Beat::joining("one", &["a", "large"]));
@@ -97,8 +98,8 @@ fn a_first_member_does_not_wait_for_a_large_target() {
 
 #[test]
 fn most_members_choose_the_assignor() {
-    // Proves the choice, and that it counts for the next target: by range, two members get the same number of each
-    // topic's partitions. And that a full group takes nobody in.
+    // Proves that the majority chooses the assignor for the next target: with `range`, two members
+    // get the same number of each topic's partitions. Also proves that a full group admits nobody.
     let mut stage = stage(0);
     stage.create_topic("b", 2, 4);
     let topics = ["a", "b"];

@@ -96,8 +96,8 @@ fn verdicts_follow_the_table() {
 
 #[test]
 fn what_was_refused_for_want_of_space_comes_first_when_it_is_tried_again() {
-    // Proves that a producer of which nothing is in the log keeps its order over a refusal, and that one
-    // which is known, or comes in a new epoch, is judged as ever.
+    // Proves that a producer with nothing in the log keeps its order across a refusal, and that a
+    // known producer, or one with a new epoch, is checked as usual.
     let (mut producers, mut end) = (Producers::default(), 0);
     producers.refused(&batch(1, 0, 3, 2), 1_000);
     producers.refused(&batch(1, 0, 1, 2), 1_000);
@@ -175,8 +175,8 @@ fn sequences_wrap_to_zero() {
     assert_eq!(add_sequence(i32::MAX, 1), 0);
 }
 
-/// Producers of each kind: idempotent, within a transaction, after one, after one in a new epoch, and after an
-/// operator's abort.
+/// Producers of each kind: idempotent, within a transaction, after one, after one in a new epoch,
+/// and after an operator's abort.
 fn all_kinds() -> (Producers, i64) {
     let (mut producers, mut log_end) = (Producers::default(), 0);
     for id in 0..5 {
@@ -200,7 +200,8 @@ fn all_kinds() -> (Producers, i64) {
 
 #[test]
 fn state_survives_encoding() {
-    // Proves that a restart knows the same duplicates, transactions and markers, and that damage is refused.
+    // Proves that a restart knows the same duplicates, transactions and markers, and that damage is
+    // refused.
     let (producers, _) = all_kinds();
     let bytes = producers.encode();
     assert_eq!(Producers::decode(&bytes), Some(producers));
@@ -215,8 +216,9 @@ fn state_survives_encoding() {
 
 #[test]
 fn the_format_before_transactions_is_read() {
-    // Proves that an upgrade keeps the duplicates known: the bytes are what the last version before wrote for a
-    // producer 5 in epoch 3 with two batches, of sequences 7 to 9 at offset 100 and 10 at offset 200.
+    // Proves that duplicates are still detected after an upgrade. The bytes are what the previous
+    // version wrote for producer 5 in epoch 3 with two batches: sequences 7 to 9 at offset 100, and
+    // sequence 10 at offset 200.
     let mut bytes = vec![1, 1, 0, 0, 0];
     bytes.extend(5_i64.to_le_bytes());
     bytes.extend(3_i16.to_le_bytes());
@@ -240,7 +242,8 @@ fn the_format_before_transactions_is_read() {
 
 #[test]
 fn a_log_says_what_its_batches_said_when_they_came() {
-    // Proves that replaying the log, markers included, gives the state that appending gave, from any snapshot on.
+    // Proves that replaying the log from any snapshot, markers included, gives the same state as
+    // appending did.
     let (mut producers, mut log_end) = (Producers::default(), 0);
     let mut log: Vec<Vec<u8>> = Vec::new();
     let mut snapshots = vec![producers.encode()];
@@ -291,7 +294,8 @@ fn a_log_says_what_its_batches_said_when_they_came() {
 
 #[test]
 fn the_last_batch_of_each_producer_is_known() {
-    // Proves which batches compaction has to leave a header of: those that end where a producer's newest one ends.
+    // Proves which batch headers compaction must keep: those of batches that end where a producer's
+    // newest batch ends.
     let (mut producers, mut log_end) = (Producers::default(), 0);
     for written in [batch(1, 0, 0, 1), batch(1, 0, 1, 1), batch(2, 0, 0, 1)] {
         offer(&mut producers, &mut log_end, written);
@@ -313,8 +317,8 @@ fn placed(mut batch: Vec<u8>, base_offset: i64) -> Vec<u8> {
 
 #[test]
 fn no_bytes_are_too_much_for_the_decoder() {
-    // Proves that mutations of saved producers are refused or come back as they were written, and that what is
-    // not refused can be judged by and written to without a panic.
+    // Proves that a mutated producer snapshot is either refused or round-trips, and that an
+    // accepted one can check and record batches without a panic.
     let (mut producers, end) = all_kinds();
     let mut samples = vec![producers.encode()];
     producers.record(&batch(1, 4, i32::MAX, 9), Offset(end), 2_000);

@@ -609,8 +609,8 @@ const PLANTED: [(&str, u64); 4] = [
 #[test]
 fn planted_bugs_are_caught() {
     // Proves that these histories find planted bugs: a log file without a durable name, truncated
-    // records that come back after a power failure, a table that returns one truncated record, and a
-    // state of producers that is newer than its log.
+    // records that come back after a power failure, a table that returns one truncated record, and
+    // a state of producers that is newer than its log.
     for (bug, within) in PLANTED {
         streambus_planted::plant(Some(bug));
         let fails = |seed: &u64| {

@@ -42,8 +42,8 @@ fn files(dir: &Path, ending: &str) -> Vec<PathBuf> {
 
 #[test]
 fn a_file_that_cannot_be_read_is_a_finding() {
-    // Proves for each kind of file: it is told with what the disk said, whatever else is damaged is
-    // told too, and a repair drops what it said and nothing else.
+    // Proves for each kind of file that an unreadable one is reported with the disk's error, that
+    // other damage is reported too, and that a repair drops only what was reported.
     with_lane(|dir, content, faults| async move {
         let tables = files(&dir, ".tbl");
         let first = &tables[0];
@@ -67,9 +67,9 @@ fn a_file_that_cannot_be_read_is_a_finding() {
 
 #[test]
 fn the_rest_of_the_wal_is_read_around_what_cannot_be() {
-    // Proves: commits that can't be read are lost like damaged ones, with those behind them, and
-    // told; blocks behind the last commit cost nothing that is known; and after the repair the lane
-    // opens, with all else in it.
+    // Proves that unreadable commits, like damaged ones, are lost together with the later commits,
+    // and are reported. Unreadable blocks after the last commit cause no known loss. After the
+    // repair the lane opens with all other data.
     for in_the_middle in [true, false] {
         with_lane(move |dir, content, faults| async move {
             let mut last_commit = 0;
@@ -131,9 +131,9 @@ fn a_failure_that_passes_is_no_finding() {
 
 #[test]
 fn data_of_a_table_that_cannot_be_read_is_lost_like_what_is_damaged() {
-    // Proves that a table whose footer is read and whose data is not is told block by block with
-    // what the disk said, and that a repair leaves out what was told: a read that fails only then
-    // is an error of the repair.
+    // Proves that a table with a readable footer and unreadable data is reported block by block
+    // with the disk's error, and that a repair drops what was reported. A read that fails only
+    // during the repair is an error of the repair.
     with_lane(|dir, content, faults| async move {
         let path = files(&dir, ".tbl").remove(0);
         faults.fail_reads(&path, 600_000);

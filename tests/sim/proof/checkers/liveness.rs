@@ -8,8 +8,8 @@ use super::{Case, LOG, ms, run};
 
 #[test]
 fn what_is_begun_after_healing_works_within_its_time() {
-    // Proves that sends after healing must be stored in time, that those before need not, and that every
-    // log is read.
+    // Proves that sends after healing must be stored in time, that those before need not, and that
+    // every log is read.
     let cases: &[Case] = &[
         ("all well", |history| history.healed = Some(ms(50)), &[]),
         (

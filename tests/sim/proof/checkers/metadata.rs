@@ -21,6 +21,7 @@ const CASES: &[Case] = &[
 
 #[test]
 fn images_of_one_index_are_equal() {
-    // Proves that a difference is told, and a change is not.
+    // Proves that two different images at one index are reported, and a change between indexes is
+    // not.
     run(check, CASES);
 }

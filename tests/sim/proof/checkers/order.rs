@@ -16,7 +16,7 @@ fn swap_offsets(history: &mut History, a: usize, b: usize) {
 
 #[test]
 fn offsets_agree_with_what_clients_know_of_before() {
-    // Proves the sweeps over time and over readers, and that sends which overlap may stand either way.
+    // Proves the sweeps over time and over readers, and that overlapping sends may have any order.
     let cases: &[Case] = &[
         (
             "the later of two stands first",
@@ -72,8 +72,8 @@ fn offsets_agree_with_what_clients_know_of_before() {
 
 #[test]
 fn a_producer_keeps_its_order_and_is_known() {
-    // Proves the order of one producer, what it may do without idempotence, and that the broker knows what it
-    // has of an idempotent one.
+    // Proves the order of one producer's records, what may be reordered without idempotence, and
+    // that the broker knows what it stored of an idempotent producer.
     let cases: &[Case] = &[
         (
             "a producer overtakes itself",

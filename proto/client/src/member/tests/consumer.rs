@@ -44,8 +44,8 @@ fn heartbeat(member: &mut Member, now_ms: u64) -> (i32, Vec<i32>) {
 
 #[test]
 fn a_member_reads_what_it_is_assigned() {
-    // Proves: it looks up names once, gives partitions up before it takes others, reports each
-    // change at once, and then waits for as long as it was told.
+    // Proves: the member looks up names once, gives partitions up before it takes others, reports
+    // each change at once, and then waits for the interval that the coordinator set.
     let mut member = member();
     assert_eq!(heartbeat(&mut member, 0), (0, vec![]));
     member
@@ -69,7 +69,8 @@ fn a_member_reads_what_it_is_assigned() {
 
 #[test]
 fn a_fenced_member_loses_its_partitions_and_joins_again() {
-    // Proves that it keeps its id, and that other errors change nothing and are told apart.
+    // Proves that the member keeps its id, and that other errors change nothing and are
+    // distinguished.
     use ErrorCode as E;
     let retriable = |code| Err(GroupError::Retriable(code));
     let refused = |code| {

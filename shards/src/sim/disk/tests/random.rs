@@ -1,5 +1,5 @@
-//! Random operations against a simple reference: what was synced survives a power failure byte for byte;
-//! what was not is old or new in each sector.
+//! Random operations against a simple reference model. Synced data survives a power failure byte
+//! for byte. Each sector of unsynced data is either old or new.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -217,7 +217,7 @@ impl Reference {
         }
     }
 
-    /// Compares with what the disk shows; `after_power` allows what was not synced to be either way.
+    /// Compares the model with the disk. With `after_power`, unsynced data may be old or new.
     fn check(&mut self, disk: &FileSystem, after_power: bool, what: &str) {
         let mut seen = BTreeSet::new();
         for (name, history) in &mut self.names {
@@ -285,8 +285,9 @@ impl File {
 
 #[test]
 fn random_operations_lose_nothing_that_was_synced() {
-    // Proves the crash model over 200 seeds of overlapping syncs, durable writes, cuts and renames: what
-    // was synced is there, the rest is old or new by sector, a file never has two names.
+    // Proves the crash model over 200 seeds of overlapping syncs, durable writes, truncations and
+    // renames. Synced data survives, each other sector is old or new, and a file never has two
+    // names.
     for seed in 0..200 {
         let mut draw = draws(seed);
         let mut disk = FileSystem::default();

@@ -161,8 +161,9 @@ fn faults_strike_below_their_path_and_are_noted() {
 
 #[test]
 fn a_disk_refuses_names_syncs_and_sectors() {
-    // Proves that a name operation which fails does nothing and only below its path, that a sync without space says so,
-    // and that a sector is unreadable until it is written over as a whole, or mended.
+    // Proves that a failed name operation changes nothing, and that the fault applies only below
+    // its path. A sync without space returns `NoSpace`. A lost sector is unreadable until it is
+    // fully overwritten or mended.
     let report = with_host(4, |world, host| async move {
         let faults = world.disk(host);
         faults.create_dir_all("/data/bad");
@@ -252,8 +253,8 @@ fn a_misdirected_write_damages_exactly_one_other_place() {
 
 #[test]
 fn damage_is_mended_unless_it_was_written_over() {
-    // Proves that rot and misplaced sectors damage both what is read and what a power failure leaves, and that
-    // mending brings back the good bytes, but never over newer ones.
+    // Proves that rot and misplaced sectors damage both the readable data and the data that
+    // survives a power failure. Mending restores the good bytes, but never overwrites newer ones.
     let report = with_host(1, |world, host| async move {
         let faults = world.disk(host);
         let path = Path::new("/data/a");

@@ -1,5 +1,6 @@
-//! Producers, a coordinator and partitions over a network that loses, repeats and delays, where each may crash at any
-//! moment. Whatever happens, each transaction ends everywhere alike.
+//! Producers, a coordinator and partitions communicate over a network that loses, repeats and
+//! delays messages. Each may crash at any moment. Each transaction must still have the same outcome
+//! everywhere.
 //!
 //! The coordinator and the partitions have logs whose last records are not committed yet; a crash
 //! loses those, or not. A client's requests to the coordinator come in order where the protocol
@@ -90,7 +91,7 @@ struct Written {
 /// What the test knows of a transaction.
 #[derive(Debug, Clone, Default)]
 struct Truth {
-    /// How it ended, as its client was told.
+    /// The outcome that was returned to the transaction's client.
     told: Option<bool>,
     /// Partition and first sequence of each batch that was acknowledged.
     acknowledged: Vec<(usize, i32)>,
@@ -220,7 +221,8 @@ impl World {
                 answer,
             } => {
                 if self.clients[client].answered(call, answer, &mut self.truths) {
-                    // What the client sent to have this answer is on a connection that it has left, or was answered.
+                    // Drop other copies of this request: they were answered, or are on a connection
+                    // that the client has left.
                     network.retain(|message| {
                         !matches!(message, Message::Ask { asker: Asker::Client { client: other, call: same }, .. }
                             if *other == client && *same == call)
@@ -301,7 +303,7 @@ impl World {
         );
     }
 
-    /// Compares what lies in the logs with what clients were told.
+    /// Compares the logs with the answers that clients received.
     fn judge(&mut self) {
         let mut outcomes: BTreeMap<usize, bool> = BTreeMap::new();
         for leader in &mut self.leaders {
@@ -351,9 +353,9 @@ fn draw_version(dice: &mut Dice) -> TransactionVersion {
 
 #[test]
 fn each_transaction_ends_everywhere_alike() {
-    // Proves, over random histories: one outcome for each transaction in all partitions, the one
-    // that its client was told; no record of an aborted one is ever shown as committed; nothing
-    // late ends the next transaction; everything becomes stable in the end; and the log always
+    // Proves over random histories that each transaction has one outcome in all partitions, the one
+    // that was returned to its client. No aborted record is ever shown as committed, and no late
+    // message ends the next transaction. Everything becomes stable in the end, and the log always
     // gives the coordinator's state.
     let seeds =
         std::env::var("STREAMBUS_TRANSACTION_SEEDS").map_or(300, |text| text.parse().unwrap());

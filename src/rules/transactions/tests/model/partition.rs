@@ -321,7 +321,7 @@ impl Leader {
         self.held.clear();
     }
 
-    /// Reads as a consumer of committed records does, and notes the transactions that it sees something of.
+    /// Reads like a `read_committed` consumer, and records the transactions whose records it sees.
     pub(super) fn read_committed(&self, seen: &mut Vec<usize>) {
         let from = Offset(0);
         let until = self
@@ -358,7 +358,8 @@ impl Leader {
         );
     }
 
-    /// Each transaction that has a batch here, and whether it was committed. A marker ends one transaction.
+    /// Each transaction that has a batch here, and whether it was committed. A marker ends one
+    /// transaction.
     pub(super) fn ends(&self) -> Vec<(usize, bool)> {
         let mut open: BTreeMap<ProducerId, usize> = BTreeMap::new();
         let mut ends = Vec::new();
