@@ -16,8 +16,8 @@ mod source;
 #[cfg(test)]
 mod tests;
 
-pub use load::{Loaded, load};
-pub use show::{Shown, to_toml};
+pub use load::{LoadedConfig, load};
+pub use show::{SettingView, to_toml};
 pub use source::{FlagSetting, Origin, SettingsFile, Sources};
 
 /// How many cores serve data.

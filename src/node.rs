@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use streambus_ops::logs::Dropped;
+use streambus_ops::logs::DropCount;
 use streambus_ops::{Handles, Health, OpsConfig, OpsThread, Registry};
 use streambus_shards::{
     NodePlan, abort_on_panic, catch_stop_signals, keep_large_allocations, now, probe, run_alone,
@@ -25,7 +25,7 @@ mod repair;
 pub use self::core::run_core;
 pub use self::listeners::{TakenAddresses, take_listeners};
 use self::prepare::refuse_in_use;
-pub use self::prepare::{LANE_PREFIX, METADATA_DIR, Prepared, Start, Surroundings, prepare};
+pub use self::prepare::{LANE_PREFIX, METADATA_DIR, PreparedNode, Start, Surroundings, prepare};
 pub use self::repair::{mark_repaired, repair_lane};
 use crate::config::{core_count, executor_count};
 use streambus_metadata::{Image, Versions};
@@ -107,7 +107,7 @@ pub struct ReadyListener {
 /// [`NodeError`]. If the machine or an address is the reason, nothing was written.
 pub fn run(
     mut config: Config,
-    dropped: Option<Dropped>,
+    dropped: Option<DropCount>,
     ready: impl Fn(Ready) + Send + Sync + 'static,
 ) -> Result<(), NodeError> {
     let began = now();

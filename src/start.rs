@@ -4,7 +4,7 @@ use std::{fmt::Write, net::SocketAddr};
 
 use argh::FromArgs;
 use streambus::{
-    config::{self, FlagSetting, Loaded, SettingsFile, Sources},
+    config::{self, FlagSetting, LoadedConfig, SettingsFile, Sources},
     node::{self, Ready},
 };
 use streambus_cli::{
@@ -90,7 +90,7 @@ impl SettingFlags {
     }
 
     /// Reads the settings file and the environment below these flags.
-    pub(crate) fn load(self, file: Option<&str>) -> Result<Loaded, String> {
+    pub(crate) fn load(self, file: Option<&str>) -> Result<LoadedConfig, String> {
         let named = file
             .map(str::to_owned)
             .or_else(|| std::env::var(SETTINGS_FILE_VARIABLE).ok());

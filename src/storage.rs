@@ -14,7 +14,7 @@ use streambus_metadata::{Identity, Image};
 use streambus_proto::ids::TopicId;
 use streambus_shards::{DirLock, DiskError, LockError, disk, run_alone};
 use streambus_storage::PartitionKey;
-use streambus_storage::offline::{self, Depth, Examined, Finding, Remedy, Seen};
+use streambus_storage::offline::{self, Depth, Examination, Finding, LanePart, Remedy};
 
 use crate::start::SettingFlags;
 
@@ -298,7 +298,7 @@ impl Directory {
                 .map_err(|error| machine(&error))?;
             let progress = Progress::bytes(format!("{what} {}", lane.display()), total);
             let examined = look(lane, Depth::Everything, &mut |seen| {
-                if let Seen::Read { bytes } = seen {
+                if let LanePart::Read { bytes } = seen {
                     progress.advance(bytes);
                 }
             });
@@ -343,7 +343,11 @@ fn lanes(path: &Path) -> Result<Vec<PathBuf>, String> {
     Ok(numbers.iter().map(lane).collect())
 }
 
-fn look(lane: &Path, depth: Depth, see: &mut dyn FnMut(Seen)) -> Result<Examined, CommandFailure> {
+fn look(
+    lane: &Path,
+    depth: Depth,
+    see: &mut dyn FnMut(LanePart),
+) -> Result<Examination, CommandFailure> {
     run_alone(offline::examine(lane, depth, see)).map_err(|error| machine(&error))
 }
 
@@ -376,7 +380,7 @@ struct DirectoryReport {
     /// Lanes without files that have partitions according to the metadata, with the number of those
     /// partitions.
     missing: Vec<(PathBuf, usize)>,
-    lanes: Vec<Examined>,
+    lanes: Vec<Examination>,
     topics: BTreeMap<TopicId, String>,
 }
 
@@ -390,7 +394,7 @@ impl DirectoryReport {
     fn is_damaged(&self) -> bool {
         self.metadata.as_ref().is_err_and(|fault| fault.is_damage)
             || !self.missing.is_empty()
-            || self.lanes.iter().any(Examined::is_damaged)
+            || self.lanes.iter().any(Examination::is_damaged)
     }
 
     fn exit_code(&self) -> u8 {
@@ -530,7 +534,7 @@ impl DirectoryReport {
     }
 }
 
-fn lane_text(lane: &Examined) -> String {
+fn lane_text(lane: &Examination) -> String {
     let state = match (lane.is_damaged(), lane.is_unread()) {
         (true, _) => "DAMAGED",
         (false, true) => "UNREADABLE",
@@ -586,9 +590,9 @@ impl Lines {
         });
     }
 
-    fn seen(&mut self, seen: Seen) {
-        let is_record = matches!(seen, Seen::Record { .. });
-        if matches!(seen, Seen::Read { .. }) || (is_record && !self.records) {
+    fn seen(&mut self, seen: LanePart) {
+        let is_record = matches!(seen, LanePart::Record { .. });
+        if matches!(seen, LanePart::Read { .. }) || (is_record && !self.records) {
             return;
         }
         let line = match self.format {
@@ -619,9 +623,9 @@ impl Lines {
         }
     }
 
-    fn line(&self, seen: Seen) -> String {
+    fn line(&self, seen: LanePart) -> String {
         match seen {
-            Seen::Manifest {
+            LanePart::Manifest {
                 generation,
                 wal_from: (epoch, byte),
                 tables,
@@ -629,10 +633,10 @@ impl Lines {
             } => format!(
                 "  manifest {generation}: {tables} tables, {partitions} partitions, WAL from wal-{epoch:016x}.log byte {byte}"
             ),
-            Seen::Table { id, bytes, parts } => {
+            LanePart::Table { id, bytes, parts } => {
                 format!("  table-{id:016x}.tbl: {bytes} bytes, {parts} partitions")
             }
-            Seen::Part {
+            LanePart::Part {
                 key,
                 offsets: (start, end),
                 bytes,
@@ -642,7 +646,7 @@ impl Lines {
                 start.0,
                 end.0 - 1
             ),
-            Seen::Commit {
+            LanePart::Commit {
                 id,
                 epoch,
                 position,
@@ -651,7 +655,7 @@ impl Lines {
             } => format!(
                 "  commit {id} at wal-{epoch:016x}.log byte {position}: {bytes} bytes, {records} records"
             ),
-            Seen::Record {
+            LanePart::Record {
                 sequence,
                 kind,
                 key,
@@ -664,13 +668,13 @@ impl Lines {
                 });
                 format!("    record {sequence}: {kind} {key}{offsets}, {bytes} bytes")
             }
-            Seen::Read { .. } => String::new(),
+            LanePart::Read { .. } => String::new(),
         }
     }
 
-    fn value(&self, seen: Seen) -> Value {
+    fn value(&self, seen: LanePart) -> Value {
         match seen {
-            Seen::Manifest {
+            LanePart::Manifest {
                 generation,
                 wal_from: (epoch, byte),
                 tables,
@@ -679,10 +683,10 @@ impl Lines {
                 "kind": "manifest", "generation": generation, "wal_epoch": epoch, "wal_position": byte,
                 "tables": tables, "partitions": partitions,
             }),
-            Seen::Table { id, bytes, parts } => {
+            LanePart::Table { id, bytes, parts } => {
                 json!({"kind": "table", "id": id, "bytes": bytes, "partitions": parts})
             }
-            Seen::Part {
+            LanePart::Part {
                 key,
                 offsets: (start, end),
                 bytes,
@@ -690,7 +694,7 @@ impl Lines {
                 "kind": "part", "topic": self.topics.get(&key.topic), "topic_id": key.topic.to_string(),
                 "partition": key.index, "start_offset": start.0, "end_offset": end.0, "bytes": bytes,
             }),
-            Seen::Commit {
+            LanePart::Commit {
                 id,
                 epoch,
                 position,
@@ -700,7 +704,7 @@ impl Lines {
                 "kind": "commit", "id": id, "wal_epoch": epoch, "position": position, "bytes": bytes,
                 "records": records,
             }),
-            Seen::Record {
+            LanePart::Record {
                 sequence,
                 kind,
                 key,
@@ -712,7 +716,7 @@ impl Lines {
                 "partition": key.index, "start_offset": offsets.map(|(start, _)| start.0),
                 "end_offset": offsets.map(|(_, end)| end.0), "bytes": bytes,
             }),
-            Seen::Read { .. } => Value::Null,
+            LanePart::Read { .. } => Value::Null,
         }
     }
 }

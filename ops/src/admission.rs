@@ -43,17 +43,17 @@ impl Admission {
 }
 
 impl Listener for Admission {
-    type Io = Admitted;
+    type Io = AdmittedStream;
     type Addr = SocketAddr;
 
-    async fn accept(&mut self) -> (Admitted, SocketAddr) {
+    async fn accept(&mut self) -> (AdmittedStream, SocketAddr) {
         loop {
             // The semaphore is never closed, so this always succeeds.
             let Ok(place) = self.places.clone().acquire_owned().await else {
                 continue;
             };
             match self.listener.accept().await {
-                Ok((stream, address)) => return (Admitted::new(stream, place), address),
+                Ok((stream, address)) => return (AdmittedStream::new(stream, place), address),
                 Err(error) => {
                     tracing::warn!(%error, "admin connection not accepted");
                     sleep(ACCEPT_PAUSE).await;
@@ -68,14 +68,14 @@ impl Listener for Admission {
 }
 
 /// A connection that counts towards the limit and is closed after its time.
-pub(crate) struct Admitted {
+pub(crate) struct AdmittedStream {
     stream: TcpStream,
     deadline: Pin<Box<Sleep>>,
     born: Instant,
     _place: OwnedSemaphorePermit,
 }
 
-impl Admitted {
+impl AdmittedStream {
     fn new(stream: TcpStream, place: OwnedSemaphorePermit) -> Self {
         let born = Instant::now();
         Self {
@@ -99,7 +99,7 @@ impl Admitted {
     }
 }
 
-impl AsyncRead for Admitted {
+impl AsyncRead for AdmittedStream {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -112,7 +112,7 @@ impl AsyncRead for Admitted {
     }
 }
 
-impl AsyncWrite for Admitted {
+impl AsyncWrite for AdmittedStream {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,

@@ -218,11 +218,11 @@ pub(crate) enum Change {
 /// Watches the signs of life. Lives on the ops thread.
 #[derive(Debug)]
 pub(crate) struct Watch {
-    seen: Vec<Seen>,
+    seen: Vec<LastBeat>,
 }
 
 #[derive(Copy, Clone, Debug)]
-struct Seen {
+struct LastBeat {
     beats: u64,
     changed_at: Duration,
 }
@@ -231,7 +231,7 @@ impl Watch {
     pub(crate) fn new(health: &Health, now: Duration) -> Self {
         Self {
             seen: vec![
-                Seen {
+                LastBeat {
                     beats: 0,
                     changed_at: now
                 };
@@ -251,7 +251,7 @@ impl Watch {
         for (index, (seen, core)) in self.seen.iter_mut().zip(&health.cores).enumerate() {
             let beats = core.beats.load(Relaxed);
             if beats != seen.beats || beats == 0 || !judged || core.ended.load(Relaxed) {
-                *seen = Seen {
+                *seen = LastBeat {
                     beats,
                     changed_at: now,
                 };

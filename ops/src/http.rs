@@ -11,7 +11,7 @@ use axum::{
 };
 use serde_json::{Value, json};
 
-use crate::{Health, LowSpace, Registry, State, Troubles, families, logs::Dropped};
+use crate::{Health, LowSpace, Registry, State, Troubles, families, logs::DropCount};
 
 /// The content type of Prometheus's text format, which [`Registry::render`] returns.
 const METRICS_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
@@ -20,7 +20,7 @@ const METRICS_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 pub(crate) struct Admin {
     pub(crate) registry: Registry,
     pub(crate) health: Arc<Health>,
-    pub(crate) log_lines_dropped: Option<Dropped>,
+    pub(crate) log_lines_dropped: Option<DropCount>,
 }
 
 pub(crate) fn router(admin: Arc<Admin>) -> Router {

@@ -51,8 +51,8 @@ pub struct Logs {
 
 impl Logs {
     /// Lines dropped so far.
-    pub fn dropped(&self) -> Dropped {
-        Dropped(self.queue.dropped.clone())
+    pub fn dropped(&self) -> DropCount {
+        DropCount(self.queue.dropped.clone())
     }
 
     /// Waits until every line queued so far is written, at most a second.
@@ -74,9 +74,9 @@ impl Drop for Logs {
 
 /// The count of dropped lines.
 #[derive(Clone, Debug, Default)]
-pub struct Dropped(Arc<AtomicU64>);
+pub struct DropCount(Arc<AtomicU64>);
 
-impl Dropped {
+impl DropCount {
     /// Lines dropped so far.
     pub fn get(&self) -> u64 {
         self.0.load(Relaxed)

@@ -17,7 +17,7 @@ use crate::{
     families,
     health::{Change, Watch},
     http::{self, Admin},
-    logs::Dropped,
+    logs::DropCount,
 };
 
 /// How often the cores' signs of life are checked.
@@ -41,7 +41,7 @@ pub struct Handles {
     /// The node's health.
     pub health: Arc<Health>,
     /// The number of dropped log lines, if there is a log.
-    pub log_lines_dropped: Option<Dropped>,
+    pub log_lines_dropped: Option<DropCount>,
 }
 
 /// The running thread.

@@ -16,8 +16,8 @@ use streambus_proto::partition::LogEnds;
 use streambus_proto::records::{BatchBuilder, BatchView, Codec, NewRecord};
 use streambus_shards::{run_alone, sleep};
 use streambus_storage::{
-    AppendError, CommitMeasured, Lane, LaneConfig, LaneObserver, LaneStats, PartitionKey, Snapshot,
-    StorageError,
+    AppendError, CommitMeasurement, Lane, LaneConfig, LaneObserver, LaneStats, PartitionKey,
+    Snapshot, StorageError,
 };
 
 /// What is done to a lane.
@@ -72,7 +72,7 @@ impl LaneObserver for Owner {
         Snapshot::default()
     }
 
-    fn measured(&self, _: CommitMeasured) {}
+    fn measured(&self, _: CommitMeasurement) {}
 
     fn failed(&self, error: &StorageError) {
         panic!("the lane failed: {error}");

@@ -6,7 +6,7 @@ use std::time::Duration;
 use criterion::{Criterion, criterion_group, criterion_main};
 use streambus_proto::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 use streambus_rules::partition::producers::{ProducerBatch, Producers};
-use streambus_rules::partition::{Admission, BatchFacts, Partition, Verified};
+use streambus_rules::partition::{Admission, BatchFacts, Partition, Verification};
 
 const RECORDS: i32 = 10;
 const BYTES_MAX: usize = 1 << 20;
@@ -20,7 +20,7 @@ const PLAIN: BatchFacts = BatchFacts {
 fn append(partition: &mut Partition, batch: &BatchFacts) {
     let mut admission = partition.admit(black_box(batch), BYTES_MAX);
     if let Admission::VerifyFirst(asked) = admission {
-        let verified = Verified {
+        let verified = Verification {
             asked,
             epoch_is_new: true,
         };

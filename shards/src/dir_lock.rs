@@ -10,12 +10,12 @@ use crate::sim::{disk as simulated, world};
 /// A locked directory. The lock ends when this is dropped or the process ends, for whatever reason.
 #[derive(Debug)]
 pub struct DirLock {
-    _held: Held,
+    _held: LockHandle,
 }
 
 /// The lock, real or simulated.
 #[derive(Debug)]
-enum Held {
+enum LockHandle {
     Real { _file: File },
     Sim { _lock: simulated::SimLock },
 }
@@ -58,7 +58,7 @@ impl DirLock {
             let locked = simulated::lock(&world, directory, DirLock::FILE_NAME).map_err(failed)?;
             return match locked {
                 Ok(lock) => Ok(DirLock {
-                    _held: Held::Sim { _lock: lock },
+                    _held: LockHandle::Sim { _lock: lock },
                 }),
                 Err(life) => Err(LockError::Held {
                     path: directory.to_path_buf(),
@@ -78,7 +78,7 @@ impl DirLock {
         file.rewind().map_err(failed)?;
         write!(file, "{}", std::process::id()).map_err(failed)?;
         Ok(DirLock {
-            _held: Held::Real { _file: file },
+            _held: LockHandle::Real { _file: file },
         })
     }
 
@@ -117,7 +117,7 @@ fn lock_as_reader(directory: &Path, refused: io::Error) -> Result<Option<DirLock
     };
     flock(&mut file, libc::LOCK_SH, directory)?;
     Ok(Some(DirLock {
-        _held: Held::Real { _file: file },
+        _held: LockHandle::Real { _file: file },
     }))
 }
 

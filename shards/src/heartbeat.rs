@@ -48,7 +48,7 @@ const WAIT_WINDOW: Duration = Duration::from_millis(50);
 const SHARED_PART: u32 = 16;
 
 /// The cores to check. An executor that serves requests never holds the lock.
-static CORES: Mutex<Vec<Watched>> = Mutex::new(Vec::new());
+static CORES: Mutex<Vec<WatchedCore>> = Mutex::new(Vec::new());
 static STARTED: Once = Once::new();
 
 thread_local! {
@@ -98,7 +98,7 @@ impl Counts {
 }
 
 /// A core, as the thread sees it.
-struct Watched {
+struct WatchedCore {
     core: Arc<Core>,
     waker: Waker,
     pulse: Pulse,
@@ -199,7 +199,7 @@ fn beat() {
     }
 }
 
-impl Watched {
+impl WatchedCore {
     /// Wakes the core if it may need it. Returns whether the core is busy.
     fn look(&mut self, now: Instant) -> bool {
         let counts = self.core.counts();
@@ -251,7 +251,7 @@ async fn register(core: &Arc<Core>) {
             .find(|other| Arc::ptr_eq(&other.core, core))
         {
             Some(watched) => watched.waker = waker,
-            None => cores.push(Watched {
+            None => cores.push(WatchedCore {
                 core: Arc::clone(core),
                 waker,
                 pulse: Pulse {

@@ -65,8 +65,8 @@ pub use buffer::{
 pub use dir_lock::{DirLock, LockError};
 pub use disk::{DiskError, File, OpenOptions};
 pub use memory::memory_bytes;
-pub use mesh::{CoreId, Mesh, MeshSeed, Reply, Stopped, Traffic, mesh_seeds};
-pub use net::{BoundAddress, Listener, Stream, Written, check_free};
+pub use mesh::{CoreId, CoreStopped, Mesh, MeshSeed, Reply, Traffic, mesh_seeds};
+pub use net::{BoundAddress, Listener, Stream, WriteCursor, check_free};
 pub use node::{
     CoreContext, NodePlan, StartFailed, abort_on_panic, give_memory_back, halt,
     keep_large_allocations, online_cpus, run_alone, run_node, spawn_thread,

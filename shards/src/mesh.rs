@@ -91,7 +91,7 @@ fn size() -> &'static Size {
 /// The other core has stopped. It may or may not have carried out the request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("core {0} has stopped")]
-pub struct Stopped(pub CoreId);
+pub struct CoreStopped(pub CoreId);
 
 struct Inner<Q, R> {
     core: CoreId,
@@ -276,11 +276,11 @@ impl<Q: Send + 'static, R: Send + 'static> Mesh<Q, R> {
     /// Sends a request to another core and waits for the answer.
     ///
     /// # Errors
-    /// [`Stopped`] if the other core has stopped, or stops before it answers.
+    /// [`CoreStopped`] if the other core has stopped, or stops before it answers.
     ///
     /// # Panics
     /// As [`Mesh::request`].
-    pub async fn call(&self, to: CoreId, traffic: Traffic, request: Q) -> Result<R, Stopped> {
+    pub async fn call(&self, to: CoreId, traffic: Traffic, request: Q) -> Result<R, CoreStopped> {
         self.request(to, traffic, request).await.await
     }
 
@@ -394,11 +394,11 @@ pub struct Reply<Q: Send + 'static, R: Send + 'static> {
 }
 
 impl<Q: Send + 'static, R: Send + 'static> Future for Reply<Q, R> {
-    type Output = Result<R, Stopped>;
+    type Output = Result<R, CoreStopped>;
 
-    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<R, Stopped>> {
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<R, CoreStopped>> {
         let Some(ticket) = self.ticket else {
-            return Poll::Ready(Err(Stopped(self.from)));
+            return Poll::Ready(Err(CoreStopped(self.from)));
         };
         let answer = self.mesh.inner.peer(self.from).poll_answer(ticket, cx);
         if answer.is_ready() {

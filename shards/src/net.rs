@@ -146,7 +146,7 @@ impl Stream {
     /// # Errors
     /// The kernel's error. Any part may have been sent.
     pub async fn write_all(&self, slices: &[Buf]) -> io::Result<()> {
-        let mut written = Written::default();
+        let mut written = WriteCursor::default();
         while !written.all(slices) {
             self.write(slices, &mut written).await?;
         }
@@ -158,7 +158,7 @@ impl Stream {
     ///
     /// # Errors
     /// The kernel's error. `written` does not change.
-    pub async fn write(&self, slices: &[Buf], written: &mut Written) -> io::Result<usize> {
+    pub async fn write(&self, slices: &[Buf], written: &mut WriteCursor) -> io::Result<usize> {
         assert!(!written.all(slices), "a write of nothing would never end");
         let count = match &self.0 {
             Ends::Real(stream) => stream.write(&slices[written.slices..], written.skip).await,
@@ -199,14 +199,14 @@ impl Stream {
 
 /// How much of a list of slices has been written.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-pub struct Written {
+pub struct WriteCursor {
     /// The number of completely written slices.
     slices: usize,
     /// The written bytes of the next slice.
     skip: usize,
 }
 
-impl Written {
+impl WriteCursor {
     /// Whether everything was written. Empty slices at the end count as written.
     pub fn all(&self, slices: &[Buf]) -> bool {
         let left = &slices[self.slices..];

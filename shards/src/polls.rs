@@ -48,15 +48,15 @@ impl Clocks {
 }
 
 /// A poll that is being measured.
-pub(crate) struct Measured(Option<Clocks>);
+pub(crate) struct PollMeasurement(Option<Clocks>);
 
-impl Measured {
-    pub(crate) fn begin() -> Measured {
-        Measured(MEASURED.load(Ordering::Relaxed).then(Clocks::read))
+impl PollMeasurement {
+    pub(crate) fn begin() -> PollMeasurement {
+        PollMeasurement(MEASURED.load(Ordering::Relaxed).then(Clocks::read))
     }
 }
 
-impl Drop for Measured {
+impl Drop for PollMeasurement {
     fn drop(&mut self) {
         if let Some(began) = self.0 {
             let took = Clocks::read().since(began);

@@ -133,7 +133,7 @@ impl<F: Future> Future for Run<F> {
         // SAFETY: as above.
         let future = unsafe { Pin::new_unchecked(future) };
         #[cfg(any(test, feature = "sim"))]
-        let _measured = crate::polls::Measured::begin();
+        let _measured = crate::polls::PollMeasurement::begin();
         if let Poll::Ready(value) = future.poll(cx) {
             link.waker.take();
             return Poll::Ready(Some(value));

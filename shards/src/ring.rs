@@ -12,17 +12,17 @@ use crate::atomics::{Arc, AtomicUsize, Ordering, UnsafeCell, fence};
 
 /// Puts each position on its own cache line.
 #[repr(align(128))]
-struct Padded(AtomicUsize);
+struct PaddedPosition(AtomicUsize);
 
 struct Shared<T> {
     slots: Box<[UnsafeCell<MaybeUninit<T>>]>,
     mask: usize,
     /// The next slot to pop. Only the consumer writes it.
-    head: Padded,
+    head: PaddedPosition,
     /// The next slot to push. Only the producer writes it.
-    tail: Padded,
+    tail: PaddedPosition,
     /// Set to 1 when the producer has found the ring full. The consumer resets it.
-    room_wanted: Padded,
+    room_wanted: PaddedPosition,
 }
 
 // SAFETY: a slot is touched by the producer before `tail` passes it and by the consumer after; the
@@ -69,9 +69,9 @@ pub(crate) fn ring<T: Send>(capacity: usize) -> (Producer<T>, Consumer<T>) {
             .map(|_| UnsafeCell::new(MaybeUninit::uninit()))
             .collect(),
         mask: places - 1,
-        head: Padded(AtomicUsize::new(0)),
-        tail: Padded(AtomicUsize::new(0)),
-        room_wanted: Padded(AtomicUsize::new(0)),
+        head: PaddedPosition(AtomicUsize::new(0)),
+        tail: PaddedPosition(AtomicUsize::new(0)),
+        room_wanted: PaddedPosition(AtomicUsize::new(0)),
     });
     let producer = Producer {
         shared: Arc::clone(&shared),

@@ -220,9 +220,9 @@ fn who_waits_for_room_is_always_woken() {
 
 /// A waker that remembers that it was called. Not loom's kind of flag: it must add no ordering.
 #[derive(Default)]
-struct Called(std::sync::atomic::AtomicBool);
+struct WakeFlag(std::sync::atomic::AtomicBool);
 
-impl Wake for Called {
+impl Wake for WakeFlag {
     fn wake(self: std::sync::Arc<Self>) {
         self.0.store(true, Ordering::SeqCst);
     }
@@ -238,7 +238,7 @@ fn look_once(register_first: bool) {
             push(&mut producer, 7);
             rung.wake();
         });
-        let called = std::sync::Arc::new(Called::default());
+        let called = std::sync::Arc::new(WakeFlag::default());
         let waker = Waker::from(std::sync::Arc::clone(&called));
         let seen = if register_first {
             bell.register(&waker);

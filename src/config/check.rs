@@ -4,12 +4,12 @@ use std::net::{IpAddr, SocketAddr};
 
 use streambus_settings::node::{Advertise, ListenerConfig};
 
-use super::{ConfigError, Loaded, lane_config};
+use super::{ConfigError, LoadedConfig, lane_config};
 
 /// How many heartbeats a session must have time for. One may be late.
 const HEARTBEATS_PER_SESSION: u64 = 3;
 
-impl Loaded {
+impl LoadedConfig {
     /// Checks relations between settings.
     pub(super) fn check(&self) -> Result<(), ConfigError> {
         self.check_sizes()?;

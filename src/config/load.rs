@@ -17,13 +17,13 @@ const LIKENESS_MIN: f64 = 0.75;
 
 /// Settings and where each of them came from.
 #[derive(Clone, Debug)]
-pub struct Loaded {
+pub struct LoadedConfig {
     /// The settings, every one within its bound.
     pub config: Config,
     origins: BTreeMap<String, Origin>,
 }
 
-impl Loaded {
+impl LoadedConfig {
     /// Where the value at a dotted path came from.
     pub fn origin(&self, path: &str) -> Origin {
         self.origins.get(path).cloned().unwrap_or_default()
@@ -34,7 +34,7 @@ impl Loaded {
 ///
 /// # Errors
 /// The first thing that is wrong, in one line that a user can act on.
-pub fn load(sources: &Sources) -> Result<Loaded, ConfigError> {
+pub fn load(sources: &Sources) -> Result<LoadedConfig, ConfigError> {
     let assignments = source::assignments(sources)?;
     let mut config = Config {
         listeners: BTreeMap::new(),
@@ -50,7 +50,7 @@ pub fn load(sources: &Sources) -> Result<Loaded, ConfigError> {
             .listeners
             .insert(DEFAULT_LISTENER.to_owned(), ListenerConfig::default());
     }
-    let loaded = Loaded { config, origins };
+    let loaded = LoadedConfig { config, origins };
     loaded.check()?;
     Ok(loaded)
 }

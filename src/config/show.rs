@@ -5,7 +5,7 @@ use std::fmt::Write;
 use streambus_settings::value::{Bound, Kind};
 use streambus_settings::{Config, Effect, Section, Setting};
 
-use super::{Loaded, Origin};
+use super::{LoadedConfig, Origin};
 
 /// A complete settings file: each setting with its description, its bound and its value. Reading
 /// the file back gives the same settings.
@@ -77,7 +77,7 @@ fn quoted(text: &str) -> String {
 
 /// One setting as it stands.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Shown {
+pub struct SettingView {
     /// Its dotted path.
     pub path: String,
     /// Its value as TOML; `None` where it is optional and absent.
@@ -86,14 +86,14 @@ pub struct Shown {
     pub origin: Origin,
 }
 
-impl Loaded {
+impl LoadedConfig {
     /// Every setting as it stands, in the order of the file.
-    pub fn shown(&self) -> Vec<Shown> {
+    pub fn shown(&self) -> Vec<SettingView> {
         let mut shown = Vec::new();
         for (name, section) in self.config.sections() {
             for setting in section.settings() {
                 let path = format!("{name}.{}", key_of(setting));
-                shown.push(Shown {
+                shown.push(SettingView {
                     origin: self.origin(&path),
                     value: value_of(section, setting),
                     path,

@@ -33,7 +33,7 @@ const RAFT_ID: &str = "raft-id";
 
 /// A cluster, as a node that belongs to it knows it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Known {
+pub struct KnownCluster {
     /// The cluster's id.
     pub cluster_id: String,
     /// Its metadata as of this index say who belongs to it.
@@ -46,7 +46,7 @@ pub struct Known {
     pub observers: Vec<Member>,
 }
 
-impl Known {
+impl KnownCluster {
     /// Whether the cluster has removed a node since `index`, when it belonged to it.
     fn has_removed(&self, raft_id: u64, index: MetadataIndex) -> bool {
         let mut members = self.voters.iter().chain(&self.observers);
@@ -60,7 +60,7 @@ enum SeedAnswer {
     /// The node has no metadata yet.
     Empty(Joining),
     /// The node belongs to a cluster.
-    Member(Known),
+    Member(KnownCluster),
 }
 
 /// What follows from the answers.
@@ -71,7 +71,7 @@ enum Conclusion {
     /// This node founds the cluster with these voters.
     Found(Vec<Member>),
     /// There is a cluster.
-    Join(Known),
+    Join(KnownCluster),
     /// Two seeds have the same number.
     SameNumber(NodeId),
     /// Two seeds give clients the same host and port.
@@ -147,7 +147,7 @@ pub async fn find(
     (seeds, patience): (&[String], Duration),
     listener: Listener,
     new_cluster_id: impl Fn() -> String,
-) -> Result<Known, String> {
+) -> Result<KnownCluster, String> {
     let raft_id = own.raft_id;
     let telling = SeedAnswer::Empty(own);
     let _answering = spawn(Rc::clone(network).accept(listener, move |stream| {
@@ -166,7 +166,7 @@ pub async fn find(
         match judge(raft_id, &answers) {
             Conclusion::Wait => {}
             Conclusion::Found(voters) => {
-                return Ok(Known {
+                return Ok(KnownCluster {
                     cluster_id: new_cluster_id(),
                     version: FIRST_VERSION,
                     index: MetadataIndex::default(),
@@ -288,7 +288,7 @@ async fn answer(stream: &PeerStream, own: &SeedAnswer) {
 pub(super) async fn answer_if_asked(
     stream: &PeerStream,
     first: &Frame,
-    known: impl Fn() -> Known,
+    known: impl Fn() -> KnownCluster,
 ) -> bool {
     if first.kind != FIND {
         return false;
@@ -322,7 +322,7 @@ impl SeedAnswer {
         if !bytes.bool()? {
             return Joining::take(&mut bytes).map(SeedAnswer::Empty);
         }
-        Some(SeedAnswer::Member(Known {
+        Some(SeedAnswer::Member(KnownCluster {
             cluster_id: bytes.text()?,
             index: MetadataIndex(bytes.u64()?),
             version: bytes.u8()?,
@@ -383,7 +383,7 @@ mod tests {
     fn a_cluster_begins_once() {
         // Proves who founds a cluster: the lowest of all seeds, once every one of them answers that
         // it is empty. A seed that knows a cluster decides, whatever the others say.
-        let known = Known {
+        let known = KnownCluster {
             version: 1,
             cluster_id: "c".to_owned(),
             index: MetadataIndex(1),
@@ -451,7 +451,7 @@ mod tests {
             node: NodeId(0),
             address: String::new(),
         };
-        let known = Known {
+        let known = KnownCluster {
             version: 1,
             cluster_id: String::new(),
             index: MetadataIndex(5),
@@ -489,7 +489,7 @@ mod tests {
             node: NodeId(1),
             address: "10.0.0.1:9".to_owned(),
         };
-        let member = SeedAnswer::Member(Known {
+        let member = SeedAnswer::Member(KnownCluster {
             version: 2,
             cluster_id: "c".to_owned(),
             index: MetadataIndex(8),

@@ -14,7 +14,7 @@ use streambus_settings::cluster::ClusterConfig;
 use streambus_shards::{Buf, now, sleep, timeout};
 use streambus_storage::journal::EntryId;
 
-use super::founding::Known;
+use super::founding::KnownCluster;
 use crate::peers::{FrameReader, Network, send_frame};
 
 /// The kind of the request, and of the answer.
@@ -24,7 +24,7 @@ const ASK_EVERY: Duration = Duration::from_millis(200);
 
 /// A node's place in its cluster, and the metadata as of an entry of Raft's log.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Joined {
+pub struct JoinSnapshot {
     /// The number of the node.
     pub node: NodeId,
     /// The last entry that the metadata include.
@@ -40,10 +40,10 @@ pub struct Joined {
 /// Why the cluster does not accept the node, also if no controller answers for `seeds_timeout_ms`.
 pub async fn join(
     network: &Rc<Network>,
-    known: &Known,
+    known: &KnownCluster,
     joining: &Joining,
     config: &ClusterConfig,
-) -> Result<Joined, String> {
+) -> Result<JoinSnapshot, String> {
     let began = now();
     let mut is_told = false;
     let sessions = Duration::from_millis(config.session_timeout_ms) * 3;
@@ -85,7 +85,7 @@ async fn ask(
     network: &Rc<Network>,
     voter: &str,
     joining: &Joining,
-) -> Option<Result<Joined, Refusal>> {
+) -> Option<Result<JoinSnapshot, Refusal>> {
     let stream = network.connect(voter).await.ok()?;
     let mut body = Vec::new();
     joining.encode(&mut body);
@@ -107,10 +107,10 @@ pub(super) fn number_in(delta: &Delta, raft_id: u64) -> Option<NodeId> {
 }
 
 /// The bytes of an answer.
-pub(super) fn encode_answer(answer: &Result<Joined, Refusal>) -> Vec<u8> {
+pub(super) fn encode_answer(answer: &Result<JoinSnapshot, Refusal>) -> Vec<u8> {
     let mut out = Vec::new();
     match answer {
-        Ok(Joined { node, at, state }) => {
+        Ok(JoinSnapshot { node, at, state }) => {
             out.push(0);
             out.extend_from_slice(&node.0.to_le_bytes());
             out.extend_from_slice(&at.term.to_le_bytes());
@@ -125,12 +125,12 @@ pub(super) fn encode_answer(answer: &Result<Joined, Refusal>) -> Vec<u8> {
     out
 }
 
-fn take_answer(bytes: &[u8]) -> Option<Result<Joined, Refusal>> {
+fn take_answer(bytes: &[u8]) -> Option<Result<JoinSnapshot, Refusal>> {
     let mut bytes = Bytes(bytes);
     if bytes.bool()? {
         return Some(Err(Refusal::take(&mut bytes)?));
     }
-    Some(Ok(Joined {
+    Some(Ok(JoinSnapshot {
         node: bytes.node()?,
         at: EntryId {
             term: bytes.u64()?,
@@ -155,7 +155,7 @@ mod tests {
                 node: NodeId(0),
                 address: "10.0.0.1:7000".to_owned(),
             };
-            let known = Known {
+            let known = KnownCluster {
                 cluster_id: "c".to_owned(),
                 index: MetadataIndex(1),
                 version: 1,
@@ -184,7 +184,7 @@ mod tests {
     #[test]
     fn answers_arrive_as_they_were_sent() {
         // Proves the round trip of both answers, and that damage is no panic.
-        let joined = Joined {
+        let joined = JoinSnapshot {
             node: NodeId(3),
             at: EntryId { term: 4, index: 5 },
             state: vec![6, 7],

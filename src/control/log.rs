@@ -4,7 +4,9 @@
 use std::path::{Path, PathBuf};
 
 use streambus_shards::{DiskError, disk};
-use streambus_storage::journal::{Entry, EntryId, HardState, Journal, JournalConfig, Recovered};
+use streambus_storage::journal::{
+    Entry, EntryId, HardState, Journal, JournalConfig, RecoveredJournal,
+};
 use streambus_storage::{StorageError, SyncMode};
 
 use streambus_metadata::{
@@ -12,7 +14,7 @@ use streambus_metadata::{
     snapshot,
 };
 
-use super::joining::Joined;
+use super::joining::JoinSnapshot;
 use super::old_log::OldLog;
 
 pub use streambus_storage::journal::Room;
@@ -99,7 +101,7 @@ impl LogError {
 
 /// The content of a log when it was opened.
 #[derive(Debug)]
-pub struct Opened {
+pub struct OpenedLog {
     /// The cluster and the node that the directory belongs to.
     pub identity: Identity,
     /// The metadata.
@@ -128,7 +130,7 @@ impl MetadataLog {
     }
 
     /// Opens the log in `dir`, or creates it for `identity`. An existing log keeps its identity:
-    /// compare [`Opened::identity`] with the settings. New log files have `file_bytes`, which is
+    /// compare [`OpenedLog::identity`] with the settings. New log files have `file_bytes`, which is
     /// also the limit of a delta. A log of an earlier build is converted. Nobody else may have the
     /// log open, but others may call [`MetadataLog::verify`].
     ///
@@ -138,7 +140,7 @@ impl MetadataLog {
         dir: &Path,
         identity: &Identity,
         file_bytes: usize,
-    ) -> Result<Opened, LogError> {
+    ) -> Result<OpenedLog, LogError> {
         let config = journal_config(file_bytes);
         let old = OldLog::find(dir)?;
         if !Journal::is_in(dir) {
@@ -154,7 +156,7 @@ impl MetadataLog {
         }
         let (journal, found) = Journal::open(dir, config).await?;
         let (identity, image) = restored(dir, &found)?;
-        Ok(Opened {
+        Ok(OpenedLog {
             identity,
             image,
             log: MetadataLog { journal },
@@ -188,10 +190,10 @@ impl MetadataLog {
     pub async fn join(
         dir: &Path,
         cluster_id: String,
-        joined: &Joined,
+        joined: &JoinSnapshot,
         file_bytes: usize,
     ) -> Result<(), LogError> {
-        let Joined { node, at, state } = joined;
+        let JoinSnapshot { node, at, state } = joined;
         let mut image = Image::default();
         let restored = image.restore(MetadataIndex(at.index), state);
         restored.map_err(|error| LogError::misread(dir, "the cluster's metadata", &error))?;
@@ -362,7 +364,7 @@ async fn convert(dir: &Path, old: &OldLog, config: JournalConfig) -> Result<(), 
 }
 
 /// The identity and the image that a journal contains.
-fn restored(dir: &Path, found: &Recovered) -> Result<(Identity, Image), LogError> {
+fn restored(dir: &Path, found: &RecoveredJournal) -> Result<(Identity, Image), LogError> {
     let identity = found.label.split_first_chunk().and_then(|(node, id)| {
         Some(Identity {
             cluster_id: std::str::from_utf8(id).ok()?.to_owned(),

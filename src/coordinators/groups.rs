@@ -27,7 +27,7 @@ use super::seat::{Effects, Place, Rules, Seat};
 use super::settings::{group_settings, own_settings};
 use super::topics::{ImageTopics, OFFSETS_TOPIC, partition_of};
 use crate::shard::asks::{Coordinate, CoordinatorRequest};
-use crate::shard::{Handled, LeaderLog, LeadershipObserver, Shard};
+use crate::shard::{AnswerFuture, LeaderLog, LeadershipObserver, Shard};
 
 /// The sender of a request, according to its connection.
 #[derive(Debug, Clone, Copy)]
@@ -307,7 +307,7 @@ async fn handle(
 }
 
 impl LeadershipObserver for GroupCoordinator {
-    fn handle(self: Rc<Self>, request: Box<CoordinatorRequest>) -> Handled {
+    fn handle(self: Rc<Self>, request: Box<CoordinatorRequest>) -> AnswerFuture {
         Box::pin(async move {
             if request.api != ApiKey::ListGroups {
                 return requests::answer(&self, &request).await;

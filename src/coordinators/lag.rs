@@ -16,7 +16,7 @@ use crate::shard::Shard;
 const EVERY: Duration = Duration::from_secs(10);
 
 /// A committed offset of a partition that exists.
-struct Committed {
+struct GroupOffset {
     topic: Arc<str>,
     key: PartitionKey,
     offset: i64,
@@ -61,7 +61,7 @@ impl GroupCoordinator {
 }
 
 /// The offsets of topics that exist.
-fn existing<'a>(positions: impl Iterator<Item = Position<'a>>, shard: &Shard) -> Vec<Committed> {
+fn existing<'a>(positions: impl Iterator<Item = Position<'a>>, shard: &Shard) -> Vec<GroupOffset> {
     shard.image(|image| {
         // Offsets of the same topic follow each other, so its name is looked up once.
         let mut topic: Option<(Arc<str>, _)> = None;
@@ -74,7 +74,7 @@ fn existing<'a>(positions: impl Iterator<Item = Position<'a>>, shard: &Shard) ->
                 topic = Some((position.topic.into(), id));
             }
             let (name, id) = topic.as_ref()?;
-            Some(Committed {
+            Some(GroupOffset {
                 topic: Arc::clone(name),
                 key: PartitionKey {
                     topic: *id,
@@ -88,7 +88,7 @@ fn existing<'a>(positions: impl Iterator<Item = Position<'a>>, shard: &Shard) ->
 }
 
 /// Asks for the ends of the partitions and adds the lag of each.
-async fn add(lags: &mut GroupLags, committed: &[Committed], shard: &Rc<Shard>) {
+async fn add(lags: &mut GroupLags, committed: &[GroupOffset], shard: &Rc<Shard>) {
     let keys: Vec<PartitionKey> = committed.iter().map(|one| one.key).collect();
     let ends = shard.high_watermarks(&keys).await;
     for (one, end) in committed.iter().zip(ends) {

@@ -95,7 +95,7 @@ pub(super) trait Rules: 'static {
     fn resign(self) -> Self::Answers;
 }
 
-type Answered<A> = Rc<Slot<Result<A, ErrorCode>>>;
+type AnswerSlot<A> = Rc<Slot<Result<A, ErrorCode>>>;
 /// An append that has begun. Returns the offset after the batch, or why it failed.
 type OpenAppend = Pin<Box<dyn Future<Output = Result<Offset, String>>>>;
 
@@ -103,7 +103,7 @@ type OpenAppend = Pin<Box<dyn Future<Output = Result<Offset, String>>>>;
 struct Serving<R: Rules> {
     rules: R,
     /// Requests that wait for their answer.
-    asked: FxHashMap<Ticket, Answered<R::Answer>>,
+    asked: FxHashMap<Ticket, AnswerSlot<R::Answer>>,
     /// Answers that wait for the commit of a batch.
     held: BTreeMap<(BatchNumber, Ticket), R::Answer>,
     /// Functions to call after the commit of a batch.
@@ -210,7 +210,7 @@ impl<R: Rules> Seat<R> {
             if let Some(answer) = self.carry_out(serving, effects, Some(ticket)) {
                 return Ok(answer);
             }
-            let answered = Answered::default();
+            let answered = AnswerSlot::default();
             serving.asked.insert(ticket, Rc::clone(&answered));
             (ticket, answered)
         };

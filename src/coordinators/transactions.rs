@@ -30,11 +30,11 @@ use super::settings::transaction_settings;
 use super::topics::{TRANSACTIONS_TOPIC, partition_of};
 use crate::control::Submit;
 use crate::shard::asks::{
-    CoordinatorRequest, MarkerOutcome, MarkerPlace, TransactOutcome, TransactionService,
-    TransactionsListed,
+    CoordinatorRequest, MarkerOutcome, MarkerPlace, PendingListings, TransactOutcome,
+    TransactionService,
 };
 use crate::shard::elsewhere::Markers;
-use crate::shard::{Handled, LeaderLog, LeadershipObserver, Shard};
+use crate::shard::{AnswerFuture, LeaderLog, LeadershipObserver, Shard};
 
 /// The transaction coordinator of one core.
 pub struct TransactionCoordinator {
@@ -222,7 +222,7 @@ impl TransactionService for TransactionCoordinator {
         seat.look(|rules| rules.transactions.describe(transactional_id))
     }
 
-    fn list(self: Rc<Self>, filter: Box<TransactionFilter>) -> TransactionsListed {
+    fn list(self: Rc<Self>, filter: Box<TransactionFilter>) -> PendingListings {
         Box::pin(async move { self.list_here(&filter).await })
     }
 }
@@ -263,7 +263,7 @@ impl TransactionCoordinator {
 }
 
 impl LeadershipObserver for TransactionCoordinator {
-    fn handle(self: Rc<Self>, _: Box<CoordinatorRequest>) -> Handled {
+    fn handle(self: Rc<Self>, _: Box<CoordinatorRequest>) -> AnswerFuture {
         // Other cores send `Transact` instead.
         Box::pin(ready(Err(ErrorCode::InvalidRequest)))
     }

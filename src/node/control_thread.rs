@@ -18,7 +18,7 @@ use streambus_shards::{
 use super::control_link::{ControlLink, CoresLink, ForControl, LinkSeed, link_seeds};
 use super::prepare::{Membership, Start, marks, open_metadata};
 use crate::control::founding::foreign_seed;
-use crate::control::log::Opened;
+use crate::control::log::OpenedLog;
 use crate::control::quorum::{ClusterRules, Office, Quorum};
 use crate::control::{Controller, Leaseholder};
 use crate::shard::Shard;
@@ -76,7 +76,7 @@ fn member(start: &Start) -> &Membership {
 async fn run(start: Arc<Start>, file: NodeFile, link: LinkSeed) -> Result<(), String> {
     let (member, config) = (member(&start), &start.config);
     let opened = open_metadata(Path::new(&config.data.dir), &start.identity, config).await;
-    let Opened { image, log, .. } = opened.map_err(|error| error.to_string())?;
+    let OpenedLog { image, log, .. } = opened.map_err(|error| error.to_string())?;
     let rules = ClusterRules {
         heartbeat_every: Duration::from_millis(config.cluster.heartbeat_ms),
         session_timeout: Duration::from_millis(config.cluster.session_timeout_ms),

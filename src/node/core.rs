@@ -21,7 +21,7 @@ use super::listeners::listen;
 use super::prepare::{LANE_PREFIX, METADATA_DIR, Membership, Start, open_metadata};
 use super::repair::repair_at_start;
 use crate::config::lane_config;
-use crate::control::log::{MetadataLog, Opened};
+use crate::control::log::{MetadataLog, OpenedLog};
 use crate::control::spare::can_spare;
 use crate::control::{Controller, limits};
 use crate::kafka::Broker;
@@ -227,7 +227,7 @@ async fn metadata(
 ) -> Result<(Image, Option<MetadataLog>), String> {
     if writes {
         let opened = open_metadata(directory, &start.identity, &start.config).await;
-        let Opened { image, log, .. } = opened.map_err(|error| error.to_string())?;
+        let OpenedLog { image, log, .. } = opened.map_err(|error| error.to_string())?;
         return Ok((image, Some(log)));
     }
     // Only one core may open the log: opening creates and removes files.

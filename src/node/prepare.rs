@@ -17,7 +17,7 @@ use super::listeners::{TakenAddresses, TakenCluster, TakenListener};
 use super::{NodeError, Ready, ReadyListener};
 use crate::control::founding;
 use crate::control::joining;
-use crate::control::log::{LogError, MetadataLog, Opened};
+use crate::control::log::{LogError, MetadataLog, OpenedLog};
 use crate::control::quorum::Own;
 use crate::kafka::ConnectionLimits;
 use crate::peers::Network;
@@ -105,12 +105,12 @@ pub(super) fn marks(directory: &Path) -> Vec<PathBuf> {
 }
 
 /// A node that is ready to start. Its data directory is locked until this is dropped.
-pub struct Prepared {
+pub struct PreparedNode {
     start: Arc<Start>,
     _lock: DirLock,
 }
 
-impl Prepared {
+impl PreparedNode {
     /// What each core needs to start.
     pub fn start(&self) -> Arc<Start> {
         Arc::clone(&self.start)
@@ -127,7 +127,7 @@ pub async fn prepare(
     cores: usize,
     taken: TakenAddresses,
     around: Surroundings,
-) -> Result<Prepared, NodeError> {
+) -> Result<PreparedNode, NodeError> {
     let directory = PathBuf::from(&config.data.dir);
     let lock = lock(&directory)?;
     let TakenAddresses {
@@ -176,7 +176,7 @@ pub async fn prepare(
         cores,
         around,
     };
-    Ok(Prepared {
+    Ok(PreparedNode {
         start: Arc::new(start),
         _lock: lock,
     })
@@ -226,7 +226,7 @@ fn lock(directory: &Path) -> Result<DirLock, NodeError> {
 
 /// Opens the metadata before the cores do, and checks that it belongs to this node. Creates the
 /// metadata in a new directory.
-async fn identify(directory: &Path, config: &Config) -> Result<Opened, NodeError> {
+async fn identify(directory: &Path, config: &Config) -> Result<OpenedLog, NodeError> {
     let failed = |reason: String| NodeError::Directory {
         path: directory.display().to_string(),
         reason,
@@ -336,7 +336,7 @@ async fn join(
 /// Turns a node that was alone until now into the first one of a cluster, which others can join.
 async fn begin_cluster(
     directory: &Path,
-    opened: &mut Opened,
+    opened: &mut OpenedLog,
     taken: &TakenCluster,
 ) -> Result<(), String> {
     if !opened.image.voters().is_empty() {
@@ -365,7 +365,7 @@ async fn begin_cluster(
 
 /// Checks that the cluster has this node.
 fn membership(
-    opened: &Opened,
+    opened: &OpenedLog,
     taken: TakenCluster,
     registration: Registration,
 ) -> Result<Membership, String> {
@@ -408,7 +408,7 @@ fn node_id(config: &Config) -> Option<NodeId> {
 
 /// What the node announces at this start.
 fn registration(
-    opened: &Opened,
+    opened: &OpenedLog,
     config: &Config,
     cores: usize,
     listeners: Vec<Endpoint>,
@@ -444,7 +444,7 @@ fn registration(
 }
 
 /// Registers a node that is alone in its own metadata.
-async fn register(mut opened: Opened, registration: Registration) -> Result<(), String> {
+async fn register(mut opened: OpenedLog, registration: Registration) -> Result<(), String> {
     let node = opened.identity.node;
     if !opened.image.voters().is_empty() {
         return Err("it belongs to a node of a cluster; set cluster.address as it was".to_owned());
@@ -495,7 +495,7 @@ pub(super) async fn open_metadata(
     directory: &Path,
     identity: &Identity,
     config: &Config,
-) -> Result<Opened, LogError> {
+) -> Result<OpenedLog, LogError> {
     let directory = directory.join(METADATA_DIR);
     MetadataLog::open(&directory, identity, config.data.metadata_log_bytes).await
 }

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use streambus_shards::{File, OpenOptions, disk};
-use streambus_storage::offline::{self, Examined, Finding, Remedy};
+use streambus_storage::offline::{self, Examination, Finding, Remedy};
 
 use super::prepare::{REPAIRED, REPAIRED_AT_START};
 use crate::shard::copies::Holes;
@@ -41,7 +41,7 @@ async fn mark(directory: &Path, name: &str) -> Result<(), String> {
 ///
 /// # Errors
 /// If the disk fails. A part of the repair may be done then.
-pub async fn repair_lane(examined: Examined) -> Result<Vec<Finding>, String> {
+pub async fn repair_lane(examined: Examination) -> Result<Vec<Finding>, String> {
     if !examined.holes.is_empty() {
         Holes::of(&examined.dir).await?.add(&examined.holes).await?;
     }
@@ -52,7 +52,7 @@ pub async fn repair_lane(examined: Examined) -> Result<Vec<Finding>, String> {
 
 /// Repairs a damaged lane without an operator. Leaves it alone if a repair would drop all of it, or
 /// would not be enough.
-pub(super) async fn repair_at_start(directory: &Path, examined: Examined) -> Result<(), String> {
+pub(super) async fn repair_at_start(directory: &Path, examined: Examination) -> Result<(), String> {
     let needs_operator = |finding: &Finding| {
         matches!(
             finding.remedy,

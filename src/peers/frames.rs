@@ -9,7 +9,7 @@
 use std::io;
 use std::time::Duration;
 
-use streambus_shards::{Buf, BufMut, Written, sleep, timeout, yield_if_needed};
+use streambus_shards::{Buf, BufMut, WriteCursor, sleep, timeout, yield_if_needed};
 
 use super::PeerStream;
 
@@ -101,7 +101,7 @@ impl Frames {
         if !self.open.is_empty() {
             self.slices.push(self.open.into());
         }
-        let mut written = Written::default();
+        let mut written = WriteCursor::default();
         while !written.all(&self.slices) {
             let some = timeout(
                 stream.timeouts().silence,

@@ -42,7 +42,7 @@ pub(super) async fn serve(shard: Rc<Shard>, stream: PeerStream) {
         );
         return;
     };
-    let follower = Rc::new(Connected {
+    let follower = Rc::new(FollowerLink {
         shard,
         node: hello.follower(),
         outbox: Rc::default(),
@@ -78,7 +78,7 @@ pub(super) async fn serve(shard: Rc<Shard>, stream: PeerStream) {
 }
 
 /// A core of another node that is connected.
-struct Connected {
+struct FollowerLink {
     shard: Rc<Shard>,
     node: FollowingNode,
     outbox: Rc<Outbox>,
@@ -93,7 +93,7 @@ struct Connected {
     were_taken: Notify,
 }
 
-impl Connected {
+impl FollowerLink {
     /// Handles a frame. Returns `false` if the connection must be closed.
     fn take(self: &Rc<Self>, frame: &Frame) -> bool {
         let node = self.node.node.0;
@@ -157,7 +157,7 @@ impl Connected {
 
     /// Sends what is new for the other node, for as long as it takes it.
     async fn send(&self, stream: &PeerStream) -> io::Result<()> {
-        let Connected { shard, outbox, .. } = self;
+        let FollowerLink { shard, outbox, .. } = self;
         loop {
             let came = outbox.came();
             for question in self.asked.take() {

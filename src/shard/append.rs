@@ -17,15 +17,15 @@ use streambus_shards::sync::{Line, Place};
 use streambus_shards::{Instant, LastingTask, now, spawn, timeout, wall_ms};
 use streambus_storage::{AppendError, Lane, PartitionKey};
 
-use super::asks::{Acks, AppendItem, AppendOrigin, AppendOutcome, AppendRefusal, Appended};
+use super::asks::{Acks, AppendItem, AppendOrigin, AppendOutcome, AppendReceipt, AppendRefusal};
 use super::hosted::Hosted;
-use super::inspect::{Inspected, Inspection, SoundBatch, coordinated, inspect, too_large};
+use super::inspect::{Inspection, InspectionOutcome, SoundBatch, coordinated, inspect, too_large};
 use super::waiters::End;
 use super::{LongWork, Shard};
 use crate::error;
 use streambus_rules::lease::Certainty;
 use streambus_rules::partition::refusals::TopicRef;
-use streambus_rules::partition::{Admission, BatchFacts, Partition, Verified};
+use streambus_rules::partition::{Admission, BatchFacts, Partition, Verification};
 use streambus_settings::topics::TimestampSource;
 
 /// The most small batches of one request that are decompressed at once, about half a millisecond
@@ -48,7 +48,7 @@ pub enum Pending {
         /// When the answer is valid.
         goal: Goal,
         /// The answer for the client.
-        appended: Appended,
+        appended: AppendReceipt,
     },
 }
 
@@ -66,7 +66,7 @@ pub struct Goal {
 
 /// A batch that was handed in.
 #[derive(Debug)]
-pub(super) enum Begun {
+pub(super) enum AppendProgress {
     /// It is in the log, or refused.
     Done(Pending),
     /// It waits in a line: its lane is full, or its records or those of an earlier batch are being
@@ -76,8 +76,8 @@ pub(super) enum Begun {
 }
 
 /// A batch that passed the first checks, its lane, and the line of its partition.
-pub(super) struct Judged {
-    pub(super) inspected: Inspected,
+pub(super) struct CheckedBatch {
+    pub(super) inspected: InspectionOutcome,
     lane: Rc<Lane>,
     line: Rc<Line>,
 }
@@ -88,12 +88,12 @@ impl Pending {
     }
 }
 
-impl Begun {
+impl AppendProgress {
     /// Resolves once it is in the log or refused.
     pub(super) async fn done(self) -> Pending {
         match self {
-            Begun::Done(pending) => pending,
-            Begun::InLine(task) => task.await,
+            AppendProgress::Done(pending) => pending,
+            AppendProgress::InLine(task) => task.await,
         }
     }
 }
@@ -106,10 +106,10 @@ impl Shard {
         self: &Rc<Self>,
         item: &AppendItem,
         scans_left: &mut usize,
-    ) -> Begun {
+    ) -> AppendProgress {
         let judged = match self.judge(item, scans_left) {
             Ok(judged) => judged,
-            Err(refusal) => return Begun::Done(Pending::Refused(refusal)),
+            Err(refusal) => return AppendProgress::Done(Pending::Refused(refusal)),
         };
         match self.verify_first(item, judged) {
             Ok(begun) => begun,
@@ -118,8 +118,12 @@ impl Shard {
     }
 
     /// Appends a batch that passed the first checks, or puts it into a line.
-    pub(super) fn begin_judged(self: &Rc<Self>, item: &AppendItem, judged: Judged) -> Begun {
-        let Judged {
+    pub(super) fn begin_judged(
+        self: &Rc<Self>,
+        item: &AppendItem,
+        judged: CheckedBatch,
+    ) -> AppendProgress {
+        let CheckedBatch {
             inspected,
             lane,
             line,
@@ -130,13 +134,13 @@ impl Shard {
             (is_next, lane_is_free) = (true, true);
         }
         match inspected {
-            Inspected::Sound(batch) if is_next => {
+            InspectionOutcome::Sound(batch) if is_next => {
                 if lane_is_free && let Ok(pending) = self.try_append(item, &batch) {
-                    return Begun::Done(pending);
+                    return AppendProgress::Done(pending);
                 }
                 let (place, item) = (lane.line().join(), item.clone());
                 let turn = spawn(async move { shard.append_from_line(&item, &batch, place).await });
-                Begun::InLine(turn.lasting())
+                AppendProgress::InLine(turn.lasting())
             }
             inspected => {
                 let (place, item) = (line.join(), item.clone());
@@ -144,7 +148,7 @@ impl Shard {
                     place.first().await;
                     shard.append_after_look(&item, inspected, &lane).await
                 });
-                Begun::InLine(turn.lasting())
+                AppendProgress::InLine(turn.lasting())
             }
         }
     }
@@ -181,7 +185,11 @@ impl Shard {
 
     /// Checks the batch by itself and against the topic's settings. Called once a batch, since it
     /// reads all of its bytes.
-    fn judge(&self, item: &AppendItem, scans_left: &mut usize) -> Result<Judged, AppendRefusal> {
+    fn judge(
+        &self,
+        item: &AppendItem,
+        scans_left: &mut usize,
+    ) -> Result<CheckedBatch, AppendRefusal> {
         let Some(led) = self.partitions.led(item.key) else {
             return Err(self.not_led(item));
         };
@@ -192,9 +200,9 @@ impl Shard {
             AppendOrigin::Client | AppendOrigin::VerifiedClient(_) => {
                 inspect(&item.records, &led.settings, wall_ms(), scans_left)?
             }
-            AppendOrigin::Coordinator(_) => Inspected::Sound(coordinated(&item.records)?),
+            AppendOrigin::Coordinator(_) => InspectionOutcome::Sound(coordinated(&item.records)?),
         };
-        Ok(Judged {
+        Ok(CheckedBatch {
             inspected,
             lane: Rc::clone(&led.lane),
             line: Rc::clone(&led.line),
@@ -206,12 +214,12 @@ impl Shard {
     async fn append_after_look(
         &self,
         item: &AppendItem,
-        inspected: Inspected,
+        inspected: InspectionOutcome,
         lane: &Rc<Lane>,
     ) -> Pending {
         let (batch, _turn) = match inspected {
-            Inspected::Sound(batch) => (batch, None),
-            Inspected::Unseen(inspection) => match self.scan(&inspection, lane).await {
+            InspectionOutcome::Sound(batch) => (batch, None),
+            InspectionOutcome::Unseen(inspection) => match self.scan(&inspection, lane).await {
                 Ok(scanned) => scanned,
                 Err(refusal) => return Pending::Refused(refusal),
             },
@@ -306,7 +314,7 @@ impl Shard {
                 }
                 Pending::Committing {
                     goal: led.goal(item, end_offset),
-                    appended: Appended {
+                    appended: AppendReceipt {
                         base_offset,
                         log_append_time_ms: -1,
                         log_start: led.partition.log_start(),
@@ -418,7 +426,7 @@ impl Shard {
         }
         Ok(Pending::Committing {
             goal: led.goal(item, led.partition.log_end()),
-            appended: Appended {
+            appended: AppendReceipt {
                 base_offset,
                 log_append_time_ms: if stamps_time { now_ms } else { -1 },
                 log_start: led.partition.log_start(),
@@ -590,7 +598,7 @@ fn admission(
         // Offsets committed in a transaction. The coordinator of the group had the transaction
         // verified before.
         Admission::VerifyFirst(asked) if matches!(origin, AppendOrigin::Coordinator(_)) => {
-            let verified = Verified {
+            let verified = Verification {
                 asked,
                 epoch_is_new: false,
             };

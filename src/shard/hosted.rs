@@ -143,7 +143,7 @@ impl Partitions {
 }
 
 /// Partitions that were found in the lanes and do not belong to a known topic yet.
-pub(super) type Recovered = FxHashMap<PartitionKey, RecoveredPartition>;
+pub(super) type RecoveredPartitions = FxHashMap<PartitionKey, RecoveredPartition>;
 
 /// The partitions that get new settings in one step, about 100 µs.
 const REFRESHED_AT_ONCE: i32 = 256;
@@ -216,7 +216,7 @@ impl Shard {
     fn refresh(self: &Rc<Self>, id: TopicId, partitions: Range<i32>) {
         let topic = self.image(|image| image.topic_by_id(id).cloned());
         if let Some(topic) = topic {
-            let events = self.host(&topic, partitions, &mut Recovered::default());
+            let events = self.host(&topic, partitions, &mut RecoveredPartitions::default());
             self.tell_observers(&topic.name, &events);
         }
     }
@@ -227,7 +227,7 @@ impl Shard {
         self: &Rc<Self>,
         topic: &Topic,
         partitions: Range<i32>,
-        recovered: &mut Recovered,
+        recovered: &mut RecoveredPartitions,
     ) -> Vec<RoleEvent> {
         // Every core needs the metrics: a core that hosts no partition of the topic may still send
         // its records.

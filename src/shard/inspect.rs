@@ -48,7 +48,7 @@ pub(super) struct SoundBatch {
 
 /// The result of [`inspect`].
 #[derive(Debug)]
-pub(super) enum Inspected {
+pub(super) enum InspectionOutcome {
     Sound(SoundBatch),
     /// The records must first be scanned in steps.
     Unseen(Inspection),
@@ -76,7 +76,7 @@ pub(super) fn inspect(
     settings: &Rc<TopicSettings>,
     now_ms: i64,
     scans_left: &mut usize,
-) -> Result<Inspected, AppendRefusal> {
+) -> Result<InspectionOutcome, AppendRefusal> {
     let batch = BatchView::produced(records).map_err(|error| broken(&error))?;
     // Check the size before anything is decompressed.
     if records.len() > settings.message_max_bytes {
@@ -98,7 +98,7 @@ pub(super) fn inspect(
         }
     }
     if seen {
-        return Ok(Inspected::Sound(sound(
+        return Ok(InspectionOutcome::Sound(sound(
             records.clone(),
             &batch,
             max_timestamp,
@@ -119,10 +119,10 @@ pub(super) fn inspect(
     if records.len() <= bytes_max && *scans_left > 0 {
         *scans_left -= 1;
         if let Some(batch) = inspection.at_once()? {
-            return Ok(Inspected::Sound(batch));
+            return Ok(InspectionOutcome::Sound(batch));
         }
     }
-    Ok(Inspected::Unseen(inspection))
+    Ok(InspectionOutcome::Unseen(inspection))
 }
 
 /// Checks that a coordinator's batch is intact. Its records are not scanned.
@@ -143,12 +143,12 @@ pub(super) fn coordinated(records: &Buf) -> Result<SoundBatch, AppendRefusal> {
     Ok(sound(records.clone(), &batch, batch.max_timestamp()))
 }
 
-impl Inspected {
+impl InspectionOutcome {
     /// The facts that the transaction rules need, if the batch is part of a transaction.
     pub(super) fn transactional(&self) -> Option<BatchFacts> {
         let records = match self {
-            Inspected::Sound(batch) => &batch.records,
-            Inspected::Unseen(inspection) => &inspection.records,
+            InspectionOutcome::Sound(batch) => &batch.records,
+            InspectionOutcome::Unseen(inspection) => &inspection.records,
         };
         let (batch, _) = BatchView::split_first(records).ok()?;
         let is_transactional = batch.attributes().is_transactional();
@@ -362,8 +362,8 @@ mod tests {
     ) -> (bool, Result<SoundBatch, ErrorCode>) {
         let records = Buf::from(bytes.to_vec());
         match inspect(&records, settings, NOW, &mut 1) {
-            Ok(Inspected::Sound(batch)) => (true, Ok(batch)),
-            Ok(Inspected::Unseen(inspection)) => {
+            Ok(InspectionOutcome::Sound(batch)) => (true, Ok(batch)),
+            Ok(InspectionOutcome::Unseen(inspection)) => {
                 (false, in_steps(&inspection).map_err(|refusal| refusal.code))
             }
             Err(refusal) => (true, Err(refusal.code)),
@@ -509,7 +509,7 @@ mod tests {
         let mut left = 2;
         let mut seen = || {
             let inspected = inspect(&records, &compacted, NOW, &mut left);
-            matches!(inspected, Ok(Inspected::Sound(_)))
+            matches!(inspected, Ok(InspectionOutcome::Sound(_)))
         };
         assert_eq!([seen(), seen(), seen(), seen()], [true, true, false, false]);
     }

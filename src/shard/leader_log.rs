@@ -8,7 +8,7 @@ use std::rc::Rc;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_rules::lease::Certainty;
-use streambus_rules::partition::{Admission, BatchFacts, Verified};
+use streambus_rules::partition::{Admission, BatchFacts, Verification};
 use streambus_shards::Buf;
 use streambus_storage::{Batches, PartitionKey, ReadPlan};
 
@@ -107,7 +107,7 @@ impl LeaderLog {
     pub fn admit(
         &self,
         batch: &BatchFacts,
-        verified: Option<Verified>,
+        verified: Option<Verification>,
     ) -> Result<Admission, ErrorCode> {
         let led = self.led()?;
         Ok(match verified {

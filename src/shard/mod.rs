@@ -47,7 +47,7 @@ use streambus_proto::records::BatchHeader;
 use streambus_rules::lease::Lease;
 use streambus_rules::throttle::Throttle;
 use streambus_shards::{CoreId, Mesh};
-use streambus_storage::{CommitMeasured, Lane, LaneObserver, Snapshot, StorageError};
+use streambus_storage::{CommitMeasurement, Lane, LaneObserver, Snapshot, StorageError};
 
 use crate::control::{Controller, QuorumState};
 use asks::{AnyAnswer, AnyAsk, TransactionService};
@@ -55,7 +55,7 @@ use copies::{CopySources, Outbox};
 use departures::Departures;
 use elsewhere::OtherNodes;
 pub(crate) use hosted::saved_producers;
-use hosted::{Partitions, Recovered};
+use hosted::{Partitions, RecoveredPartitions};
 use lanes::Lanes;
 pub use lanes::OpenedLane;
 pub use leader_log::LeaderLog;
@@ -63,7 +63,7 @@ use lifecycle::Lifecycle;
 pub(crate) use long_work::LongWork;
 use producers::KnownProducers;
 use roles::Observers;
-pub use roles::{Handled, LeadershipObserver};
+pub use roles::{AnswerFuture, LeadershipObserver};
 use streambus_metadata::{NodeView, Topic};
 use upkeep::Figures;
 pub use upkeep::Space;
@@ -132,7 +132,7 @@ impl Shard {
         for topic in image.topics() {
             metrics.topics.begin(topic.id, &topic.name);
         }
-        let mut recovered = Recovered::default();
+        let mut recovered = RecoveredPartitions::default();
         let mut lanes = Lanes::default();
         let mut dead = Vec::new();
         for OpenedLane {
@@ -283,7 +283,7 @@ impl LaneObserver for Shard {
         self.wake_writers();
     }
 
-    fn measured(&self, commit: CommitMeasured) {
+    fn measured(&self, commit: CommitMeasurement) {
         self.figures.committed(commit);
     }
 }

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 
 use streambus_proto::ids::ProducerId;
 use streambus_rules::partition::producer_ages::ProducerAges;
-use streambus_rules::partition::producers::Forgotten;
+use streambus_rules::partition::producers::ForgetOutcome;
 use streambus_rules::partition::refusals::Refusals;
 use streambus_rules::partition::{BatchFacts, Partition};
 use streambus_shards::{wall_ms, yield_if_needed};
@@ -84,7 +84,7 @@ impl Shard {
         let evicted = ages.evicted();
         let more = ages.forget_some(expired_ms, |key, id, idle_since_ms| {
             let hosted = self.partitions.get_mut(key);
-            hosted.map_or(Forgotten::Before, |mut hosted| {
+            hosted.map_or(ForgetOutcome::Before, |mut hosted| {
                 let partition = &mut hosted.partition;
                 partition.forget_producer(id, idle_since_ms, wall_ms())
             })

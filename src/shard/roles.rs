@@ -80,7 +80,7 @@ impl RoleEvent {
 }
 
 /// The pending answer to a request for a coordinator.
-pub type Handled = Pin<Box<dyn Future<Output = Result<Answer, ErrorCode>>>>;
+pub type AnswerFuture = Pin<Box<dyn Future<Output = Result<Answer, ErrorCode>>>>;
 
 /// Keeps state for the partitions of a topic on the core that leads them. Coordinators implement
 /// this.
@@ -95,7 +95,7 @@ pub trait LeadershipObserver {
     fn resigned(&self, key: PartitionKey);
 
     /// Handles a request that arrived on another core of this node.
-    fn handle(self: Rc<Self>, request: Box<CoordinatorRequest>) -> Handled;
+    fn handle(self: Rc<Self>, request: Box<CoordinatorRequest>) -> AnswerFuture;
 
     /// The core's image has absorbed this delta. `deleted` are the topics that it deleted.
     fn absorbed(&self, delta: &Delta, deleted: &[Rc<Topic>]);

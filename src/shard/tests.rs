@@ -33,7 +33,7 @@ use super::asks::{
 };
 use super::copies::{Comparison, FollowingNode};
 use super::elsewhere::Markers;
-use super::{Handled, LeaderLog, LeadershipObserver, OpenedLane, Shard, Space};
+use super::{AnswerFuture, LeaderLog, LeadershipObserver, OpenedLane, Shard, Space};
 use streambus_metadata::{
     Change, ConfigScope, Delta, Identity, Image, Limits, MetadataIndex, NodeFile, NodeId, NodeView,
     PartitionPlace, Registration, Replica, Topic,
@@ -202,12 +202,12 @@ pub(super) fn batch(values: &[&str]) -> Buf {
 
 /// Remembers the calls to an observer.
 #[derive(Default)]
-struct Heard {
+struct ObserverCalls {
     led: RefCell<Vec<LeaderLog>>,
     resigned: RefCell<Vec<PartitionKey>>,
 }
 
-impl LeadershipObserver for Heard {
+impl LeadershipObserver for ObserverCalls {
     fn became_leader(&self, log: LeaderLog) {
         self.led.borrow_mut().push(log);
     }
@@ -216,7 +216,7 @@ impl LeadershipObserver for Heard {
         self.resigned.borrow_mut().push(key);
     }
 
-    fn handle(self: Rc<Self>, _: Box<CoordinatorRequest>) -> Handled {
+    fn handle(self: Rc<Self>, _: Box<CoordinatorRequest>) -> AnswerFuture {
         unreachable!("no client asks")
     }
 
@@ -225,7 +225,7 @@ impl LeadershipObserver for Heard {
     fn transaction_ended(&self, _: PartitionKey, _: &TransactionEnd, _: Offset) {}
 }
 
-impl Heard {
+impl ObserverCalls {
     fn led(&self) -> Vec<(i32, i32)> {
         let led = self.led.borrow();
         led.iter()
@@ -235,7 +235,7 @@ impl Heard {
 }
 
 async fn leadership(shard: Rc<Shard>) {
-    let heard = Rc::new(Heard::default());
+    let heard = Rc::new(ObserverCalls::default());
     let observer: Rc<dyn LeadershipObserver> = Rc::clone(&heard) as Rc<dyn LeadershipObserver>;
     let id = create(&shard, INTERNAL, &[0, 1]);
     shard.observe_leadership(INTERNAL, &observer);
@@ -328,7 +328,7 @@ fn a_change_of_a_partition_does_not_cost_its_topic() {
 
 /// The log of the one partition of an internal topic.
 pub(super) fn log(shard: &Rc<Shard>) -> LeaderLog {
-    let heard = Rc::new(Heard::default());
+    let heard = Rc::new(ObserverCalls::default());
     let observer: Rc<dyn LeadershipObserver> = Rc::clone(&heard) as Rc<dyn LeadershipObserver>;
     create(shard, INTERNAL, &[0]);
     shard.observe_leadership(INTERNAL, &observer);

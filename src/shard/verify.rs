@@ -12,7 +12,7 @@ use std::time::Duration;
 use rustc_hash::FxHashMap;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::ProducerId;
-use streambus_rules::partition::{Admission, BatchFacts, Unverified, Verified};
+use streambus_rules::partition::{Admission, BatchFacts, Verification, VerificationGuard};
 use streambus_rules::transactions::{
     Asker, ProducerIdAndEpoch, Refusal, TopicPartition, TransactionAnswer, TransactionRequest,
     TransactionVersion,
@@ -22,7 +22,7 @@ use streambus_shards::{spawn, timeout};
 use streambus_storage::PartitionKey;
 
 use super::Shard;
-use super::append::{Begun, Judged, Pending};
+use super::append::{AppendProgress, CheckedBatch, Pending};
 use super::asks::{AppendItem, AppendOrigin, AppendRefusal};
 use super::elsewhere::{Request, TakesPart};
 
@@ -58,8 +58,8 @@ impl Shard {
     pub(super) fn verify_first(
         self: &Rc<Self>,
         item: &AppendItem,
-        judged: Judged,
-    ) -> Result<Begun, Judged> {
+        judged: CheckedBatch,
+    ) -> Result<AppendProgress, CheckedBatch> {
         let facts = match judged.inspected.transactional() {
             Some(facts) if item.origin == AppendOrigin::Client => facts,
             _ => return Err(judged),
@@ -98,12 +98,12 @@ impl Shard {
             shard.coordinators.verifications.left(key, producer);
             pending
         });
-        Ok(Begun::InLine(turn.lasting()))
+        Ok(AppendProgress::InLine(turn.lasting()))
     }
 
     /// Whether a batch starts a transaction in its partition, so that the coordinator must be
     /// asked.
-    fn unverified(&self, key: PartitionKey, facts: &BatchFacts) -> Option<Unverified> {
+    fn unverified(&self, key: PartitionKey, facts: &BatchFacts) -> Option<VerificationGuard> {
         let led = self.partitions.led(key)?;
         match led.partition.admit(facts, usize::MAX) {
             Admission::VerifyFirst(unverified) => Some(unverified),
@@ -115,7 +115,7 @@ impl Shard {
         self: &Rc<Self>,
         item: &AppendItem,
         facts: &BatchFacts,
-    ) -> Result<Option<Verified>, AppendRefusal> {
+    ) -> Result<Option<Verification>, AppendRefusal> {
         let Some(writer) = &item.writer else {
             let message =
                 "the batch is part of a transaction, and the request has no transactional id";
@@ -142,7 +142,7 @@ impl Shard {
         facts: &BatchFacts,
         transactional_id: &str,
         asker: Asker,
-    ) -> Result<Option<Verified>, ErrorCode> {
+    ) -> Result<Option<Verification>, ErrorCode> {
         let mut verified = None;
         for _ in 0..ASKED_MAX {
             verified = self
@@ -166,12 +166,12 @@ impl Shard {
         facts: &BatchFacts,
         transactional_id: &str,
         asker: Asker,
-    ) -> Result<Option<Verified>, ErrorCode> {
+    ) -> Result<Option<Verification>, ErrorCode> {
         let Some((unverified, written)) = self.unverified(key, facts).zip(facts.producer) else {
             return Ok(None);
         };
         let epoch_is_new = asker.version() == TransactionVersion::V2;
-        let verified = Verified {
+        let verified = Verification {
             asked: unverified,
             epoch_is_new,
         };

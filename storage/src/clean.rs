@@ -25,7 +25,7 @@ use streambus_proto::records::{
 };
 use streambus_shards::{Instant, yield_if_needed};
 
-pub(crate) use self::markers::Passed;
+pub(crate) use self::markers::PassState;
 use crate::key::KeyHasher;
 use crate::key_hash::KeyHash;
 
@@ -187,13 +187,13 @@ const UNDECIDED_REST: Duration = Duration::from_hours(1);
 
 /// A survey without a result, because it began with a transaction whose end was not found.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Undecided {
+pub(crate) struct UndecidedSurvey {
     pub(crate) start: Offset,
     pub(crate) bytes: u64,
     pub(crate) when: Instant,
 }
 
-impl Undecided {
+impl UndecidedSurvey {
     /// Whether a survey of `bytes` from `start` on must wait.
     ///
     /// A survey of the same bytes would again find the transaction undecided. Usually the
@@ -391,7 +391,7 @@ impl Survey {
         now_ms: i64,
         must_stay: bool,
         scratch: &mut Vec<u8>,
-        passed: &mut Passed,
+        passed: &mut PassState,
     ) -> Remains {
         let Ok((batch, _)) = BatchView::split_first(bytes) else {
             passed.left_unread = true;

@@ -3,7 +3,7 @@
 
 /// The bytes end within a field, or a field has an impossible value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Malformed;
+pub(crate) struct MalformedBytes;
 
 /// Appends fields to a byte vector.
 #[derive(Debug, Default)]
@@ -67,39 +67,39 @@ impl<'a> Decoder<'a> {
         Decoder { rest: bytes }
     }
 
-    fn array<const N: usize>(&mut self) -> Result<[u8; N], Malformed> {
-        let (field, rest) = self.rest.split_first_chunk::<N>().ok_or(Malformed)?;
+    fn array<const N: usize>(&mut self) -> Result<[u8; N], MalformedBytes> {
+        let (field, rest) = self.rest.split_first_chunk::<N>().ok_or(MalformedBytes)?;
         self.rest = rest;
         Ok(*field)
     }
 
-    pub(crate) fn u16(&mut self) -> Result<u16, Malformed> {
+    pub(crate) fn u16(&mut self) -> Result<u16, MalformedBytes> {
         Ok(u16::from_le_bytes(self.array()?))
     }
 
-    pub(crate) fn u32(&mut self) -> Result<u32, Malformed> {
+    pub(crate) fn u32(&mut self) -> Result<u32, MalformedBytes> {
         Ok(u32::from_le_bytes(self.array()?))
     }
 
-    pub(crate) fn u64(&mut self) -> Result<u64, Malformed> {
+    pub(crate) fn u64(&mut self) -> Result<u64, MalformedBytes> {
         Ok(u64::from_le_bytes(self.array()?))
     }
 
-    pub(crate) fn i32(&mut self) -> Result<i32, Malformed> {
+    pub(crate) fn i32(&mut self) -> Result<i32, MalformedBytes> {
         Ok(i32::from_le_bytes(self.array()?))
     }
 
-    pub(crate) fn i64(&mut self) -> Result<i64, Malformed> {
+    pub(crate) fn i64(&mut self) -> Result<i64, MalformedBytes> {
         Ok(i64::from_le_bytes(self.array()?))
     }
 
-    pub(crate) fn uuid(&mut self) -> Result<[u8; 16], Malformed> {
+    pub(crate) fn uuid(&mut self) -> Result<[u8; 16], MalformedBytes> {
         self.array()
     }
 
-    pub(crate) fn raw(&mut self, bytes: usize) -> Result<&'a [u8], Malformed> {
+    pub(crate) fn raw(&mut self, bytes: usize) -> Result<&'a [u8], MalformedBytes> {
         if bytes > self.rest.len() {
-            return Err(Malformed);
+            return Err(MalformedBytes);
         }
         let (field, rest) = self.rest.split_at(bytes);
         self.rest = rest;
@@ -113,24 +113,24 @@ impl<'a> Decoder<'a> {
 
     /// Reads a count of items that have at least `item_bytes_min` each. Fails if the remaining
     /// bytes can't contain that many items, before anything is allocated.
-    pub(crate) fn count(&mut self, item_bytes_min: usize) -> Result<usize, Malformed> {
+    pub(crate) fn count(&mut self, item_bytes_min: usize) -> Result<usize, MalformedBytes> {
         assert!(
             item_bytes_min > 0,
             "items of no bytes do not limit the count"
         );
-        let count = usize::try_from(self.u32()?).map_err(|_| Malformed)?;
+        let count = usize::try_from(self.u32()?).map_err(|_| MalformedBytes)?;
         if count > self.rest.len() / item_bytes_min {
-            Err(Malformed)
+            Err(MalformedBytes)
         } else {
             Ok(count)
         }
     }
 
-    pub(crate) fn finish(self) -> Result<(), Malformed> {
+    pub(crate) fn finish(self) -> Result<(), MalformedBytes> {
         if self.rest.is_empty() {
             Ok(())
         } else {
-            Err(Malformed)
+            Err(MalformedBytes)
         }
     }
 }
@@ -169,8 +169,8 @@ mod tests {
         encoder.u32(u32::MAX);
         encoder.raw(&[0; 32]);
         let bytes = encoder.finish();
-        assert_eq!(Decoder::new(&bytes).count(16), Err(Malformed));
-        assert_eq!(Decoder::new(&bytes[..2]).u32(), Err(Malformed));
-        assert_eq!(Decoder::new(&bytes).finish(), Err(Malformed));
+        assert_eq!(Decoder::new(&bytes).count(16), Err(MalformedBytes));
+        assert_eq!(Decoder::new(&bytes[..2]).u32(), Err(MalformedBytes));
+        assert_eq!(Decoder::new(&bytes).finish(), Err(MalformedBytes));
     }
 }

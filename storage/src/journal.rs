@@ -35,7 +35,7 @@ use std::path::{Path, PathBuf};
 use streambus_shards::{DiskError, File, OpenOptions, wall_ms};
 
 use self::entries::Entries;
-use self::record::{Staged, commit_bytes, record_bytes};
+use self::record::{StagedRecords, commit_bytes, record_bytes};
 use self::snapshot::Head;
 use crate::config::SyncMode;
 use crate::error::StorageError;
@@ -44,7 +44,7 @@ use crate::wal::files::WalFiles;
 use crate::wal::record::{CommitHeader, FIRST_COMMIT_POSITION, Nonce};
 
 pub use self::entries::{Entry, EntryId, HardState};
-pub use self::open::Recovered;
+pub use self::open::RecoveredJournal;
 
 /// Space that files need beyond their lengths: the rest of each last block, and the directory.
 const BLOCKS_REST_BYTES: u64 = 16 << 10;
@@ -85,7 +85,7 @@ pub struct Journal {
     file_bytes: u64,
     /// Where the next commit is written.
     place: WalPlace,
-    staged: Staged,
+    staged: StagedRecords,
     entries: Entries,
     snapshot_bytes: u64,
 }

@@ -172,6 +172,6 @@ pub use lane::{
     Batches, ColdRead, DamagedBlock, KeyHit, Lane, ProducedBatch, ProducerReplay, ReadPlan,
     RecoveredPartition, Recovery, TimestampHit,
 };
-pub use observer::{CommitMeasured, LaneObserver, Snapshot};
+pub use observer::{CommitMeasurement, LaneObserver, Snapshot};
 pub use stats::LaneStats;
 pub use streambus_proto::partition::PartitionKey;

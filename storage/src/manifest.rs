@@ -9,7 +9,7 @@ use crc32fast::Hasher;
 use streambus_proto::ids::{LeaderEpoch, Offset, TopicId};
 use streambus_proto::partition::PartitionKey;
 
-use crate::codec::{Decoder, Encoder, Malformed};
+use crate::codec::{Decoder, Encoder, MalformedBytes};
 use crate::wal::WalPlace;
 
 /// The version of the format that this build writes. It also reads version 1, which has no merges
@@ -113,8 +113,8 @@ pub(crate) enum ManifestError {
     Damaged,
 }
 
-impl From<Malformed> for ManifestError {
-    fn from(_: Malformed) -> ManifestError {
+impl From<MalformedBytes> for ManifestError {
+    fn from(_: MalformedBytes) -> ManifestError {
         ManifestError::Damaged
     }
 }
@@ -211,7 +211,7 @@ impl Manifest {
         Ok(Manifest::decode_body(body, version)?)
     }
 
-    fn decode_body(body: &[u8], version: u16) -> Result<Manifest, Malformed> {
+    fn decode_body(body: &[u8], version: u16) -> Result<Manifest, MalformedBytes> {
         let mut decoder = Decoder::new(body);
         let nonce = decoder.u64()?;
         let generation = decoder.u64()?;
@@ -223,7 +223,7 @@ impl Manifest {
         };
         let next_table_id = decoder.u64()?;
         let tables = decoder.count(TABLE_BYTES)?;
-        let mut read_table = || -> Result<TableEntry, Malformed> {
+        let mut read_table = || -> Result<TableEntry, MalformedBytes> {
             let mut entry = TableEntry {
                 id: decoder.u64()?,
                 file_bytes: decoder.u64()?,
@@ -274,7 +274,11 @@ impl Manifest {
         };
         read.tables.sort_unstable_by_key(|table| table.id);
         let ids_known = read.tables.iter().all(|table| table.id < next_table_id);
-        if ids_known { Ok(read) } else { Err(Malformed) }
+        if ids_known {
+            Ok(read)
+        } else {
+            Err(MalformedBytes)
+        }
     }
 }
 
@@ -301,7 +305,10 @@ fn encode_partition(encoder: &mut Encoder, partition: &PartitionEntry) {
     }
 }
 
-fn decode_partition(decoder: &mut Decoder<'_>, version: u16) -> Result<PartitionEntry, Malformed> {
+fn decode_partition(
+    decoder: &mut Decoder<'_>,
+    version: u16,
+) -> Result<PartitionEntry, MalformedBytes> {
     let key = PartitionKey {
         topic: TopicId(decoder.uuid()?),
         index: decoder.i32()?,
@@ -338,7 +345,7 @@ fn decode_partition(decoder: &mut Decoder<'_>, version: u16) -> Result<Partition
         }
     }
     if log_start.0 < 0 || cleaned_end.0 < 0 {
-        return Err(Malformed);
+        return Err(MalformedBytes);
     }
     Ok(PartitionEntry {
         key,

@@ -10,7 +10,7 @@ use crate::error::StorageError;
 
 /// The size and duration of a commit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct CommitMeasured {
+pub struct CommitMeasurement {
     /// The bytes on disk, including padding.
     pub bytes: usize,
     /// The number of records.
@@ -63,7 +63,7 @@ pub trait LaneObserver {
     fn starved(&self) {}
 
     /// A commit was synced.
-    fn measured(&self, commit: CommitMeasured) {
+    fn measured(&self, commit: CommitMeasurement) {
         let _ = commit;
     }
 }

@@ -49,7 +49,7 @@ pub enum Depth {
 
 /// A part of a lane. Reported in the order of the disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Seen {
+pub enum LanePart {
     /// The manifest.
     Manifest {
         /// The number of the manifest.
@@ -154,7 +154,7 @@ pub enum Remedy {
 
 /// Records of a partition that a repair drops.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Lost {
+pub struct LostRange {
     /// The partition.
     pub key: PartitionKey,
     /// The first lost offset.
@@ -175,7 +175,7 @@ pub struct Finding {
     /// How a repair handles it.
     pub remedy: Remedy,
     /// The records that a repair drops, as far as they are known.
-    pub lost: Vec<Lost>,
+    pub lost: Vec<LostRange>,
 }
 
 /// The size of the valid parts of a lane.
@@ -198,7 +198,7 @@ type LeaderEpochs = BTreeMap<(PartitionKey, Offset), LeaderEpoch>;
 
 /// The result of an examination.
 #[derive(Debug)]
-pub struct Examined {
+pub struct Examination {
     /// Its directory.
     pub dir: PathBuf,
     /// How much of it was read.
@@ -223,7 +223,7 @@ pub struct Examined {
     cut: Option<(WalPlace, Behind)>,
 }
 
-impl Examined {
+impl Examination {
     /// See [`Lane::id`](crate::Lane::id). `None` without a valid manifest.
     pub fn id(&self) -> Option<u64> {
         Some(self.manifest.as_ref()?.nonce)
@@ -263,8 +263,8 @@ pub async fn bytes_to_read(dir: &Path, depth: Depth) -> u64 {
 
 /// Examines the lane in `dir` and changes nothing. Calls `see` for each finding. Unreadable bytes
 /// are a finding, like damaged ones, and do not end the examination.
-pub async fn examine(dir: &Path, depth: Depth, see: &mut dyn FnMut(Seen)) -> Examined {
-    let mut examined = Examined {
+pub async fn examine(dir: &Path, depth: Depth, see: &mut dyn FnMut(LanePart)) -> Examination {
+    let mut examined = Examination {
         dir: dir.to_owned(),
         depth,
         totals: Totals::default(),
@@ -288,7 +288,7 @@ pub async fn examine(dir: &Path, depth: Depth, see: &mut dyn FnMut(Seen)) -> Exa
     let Some(manifest) = read_manifest(dir, &found, &mut examined.findings).await else {
         return examined;
     };
-    see(Seen::Manifest {
+    see(LanePart::Manifest {
         generation: manifest.generation,
         wal_from: (manifest.floor.epoch, manifest.floor.position),
         tables: manifest.tables.len(),
@@ -325,7 +325,8 @@ pub async fn examine(dir: &Path, depth: Depth, see: &mut dyn FnMut(Seen)) -> Exa
     examined
 }
 
-/// Adds a hole to a list such as [`Examined::holes`], which keeps the first one of each partition.
+/// Adds a hole to a list such as [`Examination::holes`], which keeps the first one of each
+/// partition.
 pub fn note_hole(holes: &mut BTreeMap<PartitionKey, Offset>, key: PartitionKey, start: Offset) {
     let first = holes.entry(key).or_insert(start);
     *first = start.min(*first);

@@ -10,11 +10,11 @@ use streambus_proto::partition::{LogEnds, PartitionKey};
 use streambus_proto::records::{AbortedTransaction, BatchView};
 use streambus_shards::Buf;
 
-use crate::clean::Undecided;
+use crate::clean::UndecidedSurvey;
 use crate::error::AppendError;
 use crate::manifest::{Annotation, Cut, PartitionEntry};
 use crate::memtable::{MemBatch, MemLog};
-use crate::retention::Held;
+use crate::retention::RetentionUnit;
 use crate::table::footer::TablePart;
 use crate::table::notes::Epochs;
 use crate::table::reader::Table;
@@ -98,7 +98,7 @@ impl TableRange {
 
 /// Data that is no longer needed.
 #[derive(Debug, Default)]
-pub(crate) struct Released {
+pub(crate) struct ReleasedData {
     pub(crate) parts: Vec<PartBytes>,
     /// One of these parts, with the bytes that are still needed.
     pub(crate) still_needed: Option<PartBytes>,
@@ -176,7 +176,7 @@ pub(crate) struct Partition {
     /// See [`PartitionEntry::cleaned_end`].
     pub(crate) cleaned_end: Offset,
     /// The last survey without a result. Not durable, so it is repeated after a restart.
-    pub(crate) undecided: Option<Undecided>,
+    pub(crate) undecided: Option<UndecidedSurvey>,
     /// Whether new tables get filters for the keys. Not durable: it is set if the tables have
     /// filters, or when the owner has the partition cleaned.
     pub(crate) keyed: bool,
@@ -349,9 +349,9 @@ impl Partition {
 
     /// Moves the log start up and removes everything before it. A start after the log end leaves an
     /// empty log that begins there.
-    pub(crate) fn move_log_start(&mut self, offset: Offset) -> Released {
+    pub(crate) fn move_log_start(&mut self, offset: Offset) -> ReleasedData {
         if offset <= self.log_start {
-            return Released::default();
+            return ReleasedData::default();
         }
         self.log_start = offset;
         self.log_end = self.log_end.max(offset);
@@ -373,7 +373,7 @@ impl Partition {
             self.epochs.remove(0);
         }
         assert!(self.log_start <= self.log_end, "log start past the end");
-        Released {
+        ReleasedData {
             parts,
             still_needed,
             clips: Vec::new(),
@@ -383,20 +383,20 @@ impl Partition {
 
     /// Removes everything from the cut's offset on. No batch may contain that offset after its
     /// first record.
-    pub(crate) fn truncate(&mut self, cut: Cut) -> Released {
+    pub(crate) fn truncate(&mut self, cut: Cut) -> ReleasedData {
         // After a restart, the manifest may already include later truncations.
         let includes = |later: &Cut| later.sequence > cut.sequence && later.offset <= cut.offset;
         if self.cuts.iter().any(includes) {
-            return Released::default();
+            return ReleasedData::default();
         }
         let offset = cut.offset;
         // The log start may be within a batch. Then the whole batch is removed.
         let is_empty = offset <= self.log_start;
-        let mut released = Released {
+        let mut released = ReleasedData {
             batches: self
                 .mem
                 .take_from(if is_empty { Offset(0) } else { offset }),
-            ..Released::default()
+            ..ReleasedData::default()
         };
         while let Some(range) = self
             .ranges
@@ -565,13 +565,13 @@ impl Partition {
     /// The parts of the log for retention, oldest first. As in Kafka, batches without a timestamp
     /// have the age of their file: that of the last batch in the memtable that was flushed to it.
     /// In memory they have the age of the partition's last batch.
-    pub(crate) fn held(&self) -> impl Iterator<Item = Held> + Clone {
-        let tables = self.ranges.iter().map(|range| Held {
+    pub(crate) fn held(&self) -> impl Iterator<Item = RetentionUnit> + Clone {
+        let tables = self.ranges.iter().map(|range| RetentionUnit {
             end: range.end,
             bytes: range.batch_bytes(),
             max_timestamp: or_else(range.part().max_timestamp, range.table.written_ms()),
         });
-        let memory = self.mem.iter().map(|batch| Held {
+        let memory = self.mem.iter().map(|batch| RetentionUnit {
             end: Offset(batch.last_offset.0 + 1),
             bytes: batch.bytes.len() as u64,
             max_timestamp: or_else(batch.max_timestamp, self.appended_ms),

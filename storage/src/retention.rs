@@ -5,7 +5,7 @@ use streambus_proto::ids::Offset;
 /// A part of a log that retention deletes as a whole: the partition's range in a table, or a batch
 /// in memory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Held {
+pub(crate) struct RetentionUnit {
     pub(crate) end: Offset,
     pub(crate) bytes: u64,
     /// Its largest timestamp in ms. If it has none, the time when it was written. Negative if both
@@ -27,7 +27,7 @@ pub(crate) struct Limits {
 /// unknown age stays.
 pub(crate) fn log_start_after(
     log_start: Offset,
-    parts: impl Iterator<Item = Held> + Clone,
+    parts: impl Iterator<Item = RetentionUnit> + Clone,
     limits: Limits,
     now_ms: i64,
 ) -> Offset {
@@ -60,8 +60,8 @@ pub(crate) fn log_start_after(
 mod tests {
     use super::*;
 
-    fn parts() -> Vec<Held> {
-        let part = |end, bytes, max_timestamp| Held {
+    fn parts() -> Vec<RetentionUnit> {
+        let part = |end, bytes, max_timestamp| RetentionUnit {
             end: Offset(end),
             bytes,
             max_timestamp,

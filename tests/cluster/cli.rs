@@ -17,16 +17,16 @@ const PROGRAM: &str = env!("CARGO_BIN_EXE_streambus");
 
 /// A finished command.
 #[derive(Debug)]
-pub(crate) struct Ran {
+pub(crate) struct CommandOutput {
     pub(crate) code: Option<i32>,
     pub(crate) out: String,
     pub(crate) errors: String,
 }
 
-impl From<Output> for Ran {
+impl From<Output> for CommandOutput {
     fn from(output: Output) -> Self {
         let text = |bytes| String::from_utf8(bytes).unwrap();
-        Ran {
+        CommandOutput {
             code: output.status.code(),
             out: text(output.stdout),
             errors: text(output.stderr),
@@ -41,7 +41,7 @@ pub(crate) fn command(broker: SocketAddr, arguments: &[&str]) -> Command {
 }
 
 /// Runs a command to its end, with this input.
-pub(crate) fn run(broker: SocketAddr, arguments: &[&str], input: &[u8]) -> Ran {
+pub(crate) fn run(broker: SocketAddr, arguments: &[&str], input: &[u8]) -> CommandOutput {
     let mut running = Running::start(broker, arguments);
     // A command that refuses its input ends before it has read it.
     let _ = running.input.as_mut().unwrap().write_all(input);
@@ -49,7 +49,7 @@ pub(crate) fn run(broker: SocketAddr, arguments: &[&str], input: &[u8]) -> Ran {
 }
 
 /// Runs a command that must succeed.
-pub(crate) fn good(broker: SocketAddr, arguments: &[&str], input: &[u8]) -> Ran {
+pub(crate) fn good(broker: SocketAddr, arguments: &[&str], input: &[u8]) -> CommandOutput {
     let ran = run(broker, arguments, input);
     assert_eq!(ran.code, Some(0), "{arguments:?}: {ran:?}");
     ran
@@ -92,15 +92,15 @@ impl Running {
     }
 
     /// Waits for its end, the input still open.
-    pub(crate) fn end_by_itself(mut self) -> Ran {
+    pub(crate) fn end_by_itself(mut self) -> CommandOutput {
         let input = self.input.take();
-        let ran = Ran::from(self.process.wait_with_output().unwrap());
+        let ran = CommandOutput::from(self.process.wait_with_output().unwrap());
         drop(input);
         ran
     }
 
     /// Closes the input and waits for the end.
-    fn end(mut self) -> Ran {
+    fn end(mut self) -> CommandOutput {
         drop(self.input.take());
         self.process.wait_with_output().unwrap().into()
     }
@@ -422,7 +422,7 @@ fn commands_are_shown_as_the_program_was_called() {
         .args(["-c", &suggestion])
         .output()
         .unwrap();
-    let ran = Ran::from(typed);
+    let ran = CommandOutput::from(typed);
     assert_eq!(ran.errors, "topic hello created with 6 partitions\n");
     let address: SocketAddr = suggestion.rsplit('=').next().unwrap().parse().unwrap();
     let missing = run(address, &["topic", "describe", "nowhere"], b"");
@@ -432,7 +432,7 @@ fn commands_are_shown_as_the_program_was_called() {
     );
     start.kill().unwrap();
     start.wait().unwrap();
-    let wrong = Ran::from(
+    let wrong = CommandOutput::from(
         Command::new(PROGRAM)
             .args(["topic", "crate"])
             .output()
@@ -441,7 +441,7 @@ fn commands_are_shown_as_the_program_was_called() {
     assert_eq!(wrong.code, Some(2));
     assert!(wrong.errors.starts_with(PROGRAM) && wrong.errors.contains("did you mean create?"));
     let level = ["start", "--log-level=inof"];
-    let refused = Ran::from(Command::new(PROGRAM).args(level).output().unwrap());
+    let refused = CommandOutput::from(Command::new(PROGRAM).args(level).output().unwrap());
     assert_eq!(refused.code, Some(1));
     assert!(
         refused.errors.contains("\"inof\" is no level"),

@@ -9,7 +9,7 @@ use streambus_client::partition::TopicPartition;
 use streambus_client::producer::ProducerConfig;
 use streambus_shards::run_alone;
 use streambus_storage::PartitionKey;
-use streambus_storage::offline::{self, Depth, Seen};
+use streambus_storage::offline::{self, Depth, LanePart};
 
 use crate::process::{Broker, refused};
 
@@ -63,7 +63,7 @@ fn placed(data: &Path, lanes: u16) -> BTreeMap<PartitionKey, u16> {
         let dir = data.join(format!("lane-{lane}"));
         let mut keys = Vec::new();
         let see = &mut |seen| match seen {
-            Seen::Part { key, .. } | Seen::Record { key, .. } => keys.push(key),
+            LanePart::Part { key, .. } | LanePart::Record { key, .. } => keys.push(key),
             _ => {}
         };
         let examined = run_alone(offline::examine(&dir, Depth::Everything, see)).unwrap();

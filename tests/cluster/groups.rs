@@ -10,7 +10,7 @@ use streambus_proto::messages::{
     ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest, DescribeGroupsRequest,
 };
 
-use crate::cli::{Ran, Running, client, good, run};
+use crate::cli::{CommandOutput, Running, client, good, run};
 use crate::listeners::scrape;
 use crate::process::{Broker, eventually};
 use crate::wire::Wire;
@@ -41,7 +41,7 @@ pub(crate) fn assert_row(text: &str, words: &[&str]) {
     assert!(found, "{words:?} is not in {text}");
 }
 
-pub(crate) fn assert_refused(ran: &Ran, reason: &str) {
+pub(crate) fn assert_refused(ran: &CommandOutput, reason: &str) {
     assert_eq!(ran.code, Some(1), "{ran:?}");
     assert!(ran.errors.contains(reason), "{reason} is not in {ran:?}");
 }

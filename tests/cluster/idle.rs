@@ -23,14 +23,14 @@ const RESIDENT_BYTES_MAX: u64 = 60 << 20;
 const PROGRAM_BYTES: u64 = 16 << 20;
 
 /// What a process has taken so far.
-struct Taken {
+struct ProcessUsage {
     at: Instant,
     cpu: Duration,
     wake_ups: u64,
 }
 
-impl Taken {
-    fn of(process: u32) -> Taken {
+impl ProcessUsage {
+    fn of(process: u32) -> ProcessUsage {
         let tasks = std::fs::read_dir(format!("/proc/{process}/task")).unwrap();
         // Workers of the kernel's come and go.
         let wake_ups = tasks
@@ -42,7 +42,7 @@ impl Taken {
                 count.unwrap().trim().parse::<u64>().unwrap()
             })
             .sum();
-        Taken {
+        ProcessUsage {
             at: Instant::now(),
             cpu: cpu_time(process),
             wake_ups,
@@ -51,7 +51,7 @@ impl Taken {
 
     /// Wake-ups a second and core, and CPU time in percent of one core, since then.
     fn rates(&self, process: u32) -> (f64, f64) {
-        let now = Taken::of(process);
+        let now = ProcessUsage::of(process);
         let seconds = (now.at - self.at).as_secs_f64();
         let wake_ups = now.wake_ups.saturating_sub(self.wake_ups);
         let cpu = now.cpu.saturating_sub(self.cpu);
@@ -69,7 +69,7 @@ impl Taken {
 fn settles(process: u32) {
     let began = Instant::now();
     loop {
-        let before = Taken::of(process);
+        let before = ProcessUsage::of(process);
         std::thread::sleep(WINDOW);
         let (wake_ups, cpu_percent) = before.rates(process);
         if wake_ups < WAKE_UPS_MAX && cpu_percent < CPU_PERCENT_MAX {

@@ -32,7 +32,7 @@ const DEADLINE: Duration = Duration::from_mins(1);
 
 /// One record as it was meant and as it must come back.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Expected {
+struct ExpectedRecord {
     partition: i32,
     offset: i64,
     timestamp_ms: i64,
@@ -43,7 +43,7 @@ struct Expected {
 
 /// Record `number`. Some keys and values are null or empty. Values are repetitive, so they
 /// compress.
-fn expected(number: i64, base_ms: i64) -> Expected {
+fn expected(number: i64, base_ms: i64) -> ExpectedRecord {
     let key = (number % 1_000 != 0).then(|| format!("key-{number}").into_bytes());
     let value = match number % 1_000 {
         1 => None,
@@ -57,7 +57,7 @@ fn expected(number: i64, base_ms: i64) -> Expected {
         ),
     };
     let header = |name: &str, value: Option<&str>| (name.to_owned(), value.map(Into::into));
-    Expected {
+    ExpectedRecord {
         partition: i32::try_from(number % i64::from(PARTITIONS)).unwrap(),
         offset: number / i64::from(PARTITIONS),
         timestamp_ms: base_ms + number * STEP_MS,
@@ -199,7 +199,11 @@ fn consumer(bootstrap: SocketAddr) -> BaseConsumer {
 }
 
 /// Consumes `count` records from these places, by partition and in the order of each.
-fn consume(consumer: &BaseConsumer, from: &TopicPartitionList, count: usize) -> Vec<Expected> {
+fn consume(
+    consumer: &BaseConsumer,
+    from: &TopicPartitionList,
+    count: usize,
+) -> Vec<ExpectedRecord> {
     consumer.assign(from).unwrap();
     let (mut found, deadline) = (Vec::new(), Instant::now() + DEADLINE);
     while found.len() < count {
@@ -209,7 +213,7 @@ fn consume(consumer: &BaseConsumer, from: &TopicPartitionList, count: usize) -> 
         };
         let message = message.unwrap();
         let headers = message.headers().into_iter().flat_map(Headers::iter);
-        found.push(Expected {
+        found.push(ExpectedRecord {
             partition: message.partition(),
             offset: message.offset(),
             timestamp_ms: message.timestamp().to_millis().unwrap(),
@@ -234,7 +238,7 @@ fn places(topic: &str, offset: Offset) -> TopicPartitionList {
     places
 }
 
-fn same(found: &[Expected], wanted: &[Expected], what: &str) {
+fn same(found: &[ExpectedRecord], wanted: &[ExpectedRecord], what: &str) {
     for (found, wanted) in found.iter().zip(wanted) {
         assert_eq!(found, wanted, "{what}");
     }
@@ -267,7 +271,7 @@ fn round_trip(broker: &Broker, bootstrap: SocketAddr, codec: &str, counts_hops: 
         .unwrap()
         .as_millis();
     let base_ms = i64::try_from(now_ms).unwrap() - 2 * RECORDS * STEP_MS;
-    let mut wanted: Vec<Expected> = (0..RECORDS)
+    let mut wanted: Vec<ExpectedRecord> = (0..RECORDS)
         .map(|number| expected(number, base_ms))
         .collect();
     wanted.sort_by_key(|record| (record.partition, record.offset));
@@ -291,7 +295,7 @@ fn round_trip(broker: &Broker, bootstrap: SocketAddr, codec: &str, counts_hops: 
     let between = base_ms + RECORDS / 2 * STEP_MS + 1;
     let asked = places(&topic, Offset::Offset(between));
     let starts = reader.offsets_for_times(asked, PATIENCE).unwrap();
-    let later: Vec<Expected> = wanted
+    let later: Vec<ExpectedRecord> = wanted
         .into_iter()
         .filter(|record| record.timestamp_ms > between)
         .collect();

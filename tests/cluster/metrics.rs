@@ -65,9 +65,9 @@ const STILL: [(&str, &str); 6] = [
 
 /// The largest value of each series that was seen, all cores and brokers together.
 #[derive(Default)]
-struct Seen(BTreeMap<String, f64>);
+struct SeriesPeaks(BTreeMap<String, f64>);
 
-impl Seen {
+impl SeriesPeaks {
     fn look(&mut self, broker: &Broker) {
         let text = scrape(broker.admin);
         let (_, body) = text.split_once("\r\n\r\n").unwrap();
@@ -288,7 +288,7 @@ fn tear(data: &Path) {
 }
 
 /// Everything that one broker can be brought to do; it is killed in the end.
-fn work(seen: &mut Seen, data: &Path) {
+fn work(seen: &mut SeriesPeaks, data: &Path) {
     let settings = [
         ("STREAMBUS_STORAGE__MEMTABLE_BYTES", "1048576"),
         ("STREAMBUS_STORAGE__WAL_FILE_BYTES", "4194304"),
@@ -373,7 +373,7 @@ fn every_figure_is_one_that_something_moves() {
     // family leaves zero, except those in a short table.
     let home = tempfile::tempdir().unwrap();
     let (data, other) = (home.path().join("data"), home.path().join("other"));
-    let mut seen = Seen::default();
+    let mut seen = SeriesPeaks::default();
     work(&mut seen, &data);
 
     tear(&data);
@@ -441,7 +441,7 @@ fn produce_counts_what_was_appended_and_errors_what_was_answered() {
     ] {
         assert_eq!(counter(&text, name), count, "{name}\n{text}");
     }
-    let mut seen = Seen::default();
+    let mut seen = SeriesPeaks::default();
     seen.look(&broker);
     let errors = |code: &str| {
         seen.0

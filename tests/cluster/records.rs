@@ -33,7 +33,7 @@ const PATIENCE: Duration = Duration::from_mins(1);
 
 /// What a partition of a produce answer says.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Told {
+pub(crate) struct ProduceAnswer {
     pub(crate) code: i16,
     pub(crate) base_offset: i64,
     pub(crate) log_append_time_ms: i64,
@@ -60,14 +60,14 @@ pub(crate) fn request<'a>(topic: &'a str, batch: &'a [u8]) -> ProduceRequest<'a>
 }
 
 /// What the answer to a request for one partition says.
-fn told(answer: &ProduceResponse<'_>) -> Told {
+fn told(answer: &ProduceResponse<'_>) -> ProduceAnswer {
     let topic = answer.responses.iter().next().unwrap();
     let told = topic.partition_responses.iter().next().unwrap();
     let name = |error: produce_response::BatchIndexAndErrorMessage<'_>| {
         let why = error.batch_index_error_message.unwrap_or_default();
         (error.batch_index, why.into_owned())
     };
-    Told {
+    ProduceAnswer {
         code: told.error_code,
         base_offset: told.base_offset,
         log_append_time_ms: told.log_append_time_ms,
@@ -76,7 +76,7 @@ fn told(answer: &ProduceResponse<'_>) -> Told {
     }
 }
 
-pub(crate) fn send(wire: &mut Wire, topic: &str, batch: &[u8], version: i16) -> Told {
+pub(crate) fn send(wire: &mut Wire, topic: &str, batch: &[u8], version: i16) -> ProduceAnswer {
     wire.ask(&request(topic, batch), version, |answer| told(&answer))
 }
 

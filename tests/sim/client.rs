@@ -26,7 +26,7 @@ use streambus_client::member::GroupError;
 use streambus_client::partition::TopicPartition;
 use streambus_client::request::{Reply, Request};
 use streambus_client::router::{ClusterView, CoordinatorOf, Router, cluster_view};
-use streambus_client::versions::Unsupported;
+use streambus_client::versions::UnsupportedApi;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{BrokerId, ProducerEpoch, ProducerId};
 use streambus_proto::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
@@ -36,7 +36,7 @@ use streambus_shards::{now, timeout};
 
 pub use group_member::{Change, GroupMember};
 pub use group_reader::GroupReader;
-pub use link::Awaited;
+pub use link::PendingCall;
 pub use offsets::group_name;
 pub use producer::{ProducerPlan, ProducerTask};
 pub use reader::Reader;
@@ -89,7 +89,7 @@ pub enum CallError {
     Encode(#[from] EncodeError),
     /// The broker does not serve it.
     #[error(transparent)]
-    Unsupported(#[from] Unsupported),
+    Unsupported(#[from] UnsupportedApi),
     /// The broker said no.
     #[error("refused: {0:?}")]
     Refused(ErrorCode),

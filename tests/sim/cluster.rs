@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use streambus::node::{Prepared, Start, Surroundings, prepare, run_core, take_listeners};
+use streambus::node::{PreparedNode, Start, Surroundings, prepare, run_core, take_listeners};
 use streambus::shard::asks::{AnyAnswer, AnyAsk};
 use streambus_metadata::{Image, Versions};
 use streambus_ops::{Health, Registry, State};
@@ -90,7 +90,7 @@ pub fn small_config(address: IpAddr, id: u32) -> Config {
 struct Beginning {
     start: RefCell<Option<Arc<Start>>>,
     /// Holds the directory's lock for as long as the process lives.
-    prepared: RefCell<Option<Prepared>>,
+    prepared: RefCell<Option<PreparedNode>>,
     there: Notify,
 }
 

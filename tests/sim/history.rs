@@ -99,7 +99,7 @@ pub struct Send {
 
 /// What a reader found at an offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Seen {
+pub enum ReadValue {
     /// A record that some producer may have sent.
     Value(Value),
     /// Bytes that no producer of this history writes.
@@ -116,7 +116,7 @@ pub struct Read {
     /// At which offset.
     pub offset: Offset,
     /// What stood there.
-    pub seen: Seen,
+    pub seen: ReadValue,
     /// The leader epoch that its batch was appended under.
     pub leader_epoch: LeaderEpoch,
     /// When its answer came.
@@ -496,26 +496,26 @@ pub fn is_tombstone(value: Value) -> bool {
 }
 
 /// What a record says.
-pub fn said(record: &Record<'_>) -> Seen {
+pub fn said(record: &Record<'_>) -> ReadValue {
     let Some(key) = record.key else {
-        return record.value.map_or(Seen::Garbage, seen);
+        return record.value.map_or(ReadValue::Garbage, seen);
     };
     let header = record.headers.iter().next();
     let body = record.value.or_else(|| header?.value);
-    match body.map_or(Seen::Garbage, seen) {
-        Seen::Value(value)
+    match body.map_or(ReadValue::Garbage, seen) {
+        ReadValue::Value(value)
             if key == key_of(value) && record.value.is_none() == is_tombstone(value) =>
         {
-            Seen::Value(value)
+            ReadValue::Value(value)
         }
-        _ => Seen::Garbage,
+        _ => ReadValue::Garbage,
     }
 }
 
 /// What a payload says; garbage if it is not one that [`payload`] makes.
-pub fn seen(bytes: &[u8]) -> Seen {
+pub fn seen(bytes: &[u8]) -> ReadValue {
     let Some((head, _)) = bytes.split_first_chunk::<PAYLOAD_BYTES_MIN>() else {
-        return Seen::Garbage;
+        return ReadValue::Garbage;
     };
     let both = u64::from_be_bytes(*head);
     let value = Value {
@@ -523,8 +523,8 @@ pub fn seen(bytes: &[u8]) -> Seen {
         sequence: u32::try_from(both & u64::from(u32::MAX)).expect("the lower half"),
     };
     if payload(value, bytes.len()) == bytes {
-        Seen::Value(value)
+        ReadValue::Value(value)
     } else {
-        Seen::Garbage
+        ReadValue::Garbage
     }
 }

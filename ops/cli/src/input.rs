@@ -117,9 +117,9 @@ fn read_chunks(mut input: impl Read, sender: &SyncSender<Event>) {
 mod tests {
     use super::*;
 
-    struct Broken;
+    struct BrokenReader;
 
-    impl Read for Broken {
+    impl Read for BrokenReader {
         fn read(&mut self, _: &mut [u8]) -> io::Result<usize> {
             Err(io::Error::other("broken"))
         }
@@ -136,7 +136,7 @@ mod tests {
         let shown: Vec<String> = events.iter().map(|event| format!("{event:?}")).collect();
         assert_eq!(shown, ["Chunk([97, 10])", "Chunk([98])", "End(None)"]);
         let (sender, events) = sync_channel(CHUNKS_MAX);
-        read_chunks(Broken, &sender);
+        read_chunks(BrokenReader, &sender);
         assert!(matches!(events.recv(), Ok(Event::End(Some(_)))));
     }
 }

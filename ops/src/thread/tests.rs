@@ -16,7 +16,7 @@ fn started(health: &Arc<Health>) -> OpsThread {
     let handles = Handles {
         registry: Registry::new(),
         health: health.clone(),
-        log_lines_dropped: Some(Dropped::default()),
+        log_lines_dropped: Some(DropCount::default()),
     };
     start(&config, handles).unwrap()
 }
@@ -118,7 +118,7 @@ fn every_family_has_a_series_from_the_start() {
     let handles = Handles {
         registry,
         health: Arc::new(Health::new(1)),
-        log_lines_dropped: Some(Dropped::default()),
+        log_lines_dropped: Some(DropCount::default()),
     };
     let ops = start(&config, handles).unwrap();
     let (_, body) = ask(&ops, "GET", "/metrics");

@@ -6,7 +6,7 @@ use streambus_proto::ids::{Offset, TopicId};
 use streambus_proto::partition::LogEnds;
 use streambus_proto::records::{BatchBuilder, Codec, NewRecord};
 use streambus_shards::sync::Notify;
-use streambus_storage::{CommitMeasured, LaneObserver, PartitionKey, Snapshot, StorageError};
+use streambus_storage::{CommitMeasurement, LaneObserver, PartitionKey, Snapshot, StorageError};
 
 /// The partition that is measured.
 pub(crate) const KEY: PartitionKey = PartitionKey {
@@ -35,7 +35,7 @@ impl LaneObserver for Owner {
         Snapshot::default()
     }
 
-    fn measured(&self, _: CommitMeasured) {}
+    fn measured(&self, _: CommitMeasurement) {}
 
     fn failed(&self, error: &StorageError) {
         panic!("the lane failed: {error}");

@@ -51,7 +51,7 @@ pub enum ConnectionError {
 
 /// A request under way.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Awaited {
+pub struct PendingRequest {
     /// The id that its answer will carry.
     pub correlation_id: i32,
     /// The API's number.
@@ -66,7 +66,7 @@ pub struct Awaited {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Answer {
     /// What it answers.
-    pub request: Awaited,
+    pub request: PendingRequest,
     /// Its bytes, correlation id first.
     pub frame: Vec<u8>,
 }
@@ -76,7 +76,7 @@ pub struct Answer {
 pub struct Connection {
     config: ConnectionConfig,
     next_correlation_id: i32,
-    in_flight: VecDeque<Awaited>,
+    in_flight: VecDeque<PendingRequest>,
     inbound: Inbound,
 }
 
@@ -120,7 +120,7 @@ impl Connection {
         }
         let correlation_id = self.begin_unanswered();
         let deadline_ms = now_ms.saturating_add(timeout_ms);
-        self.in_flight.push_back(Awaited {
+        self.in_flight.push_back(PendingRequest {
             correlation_id,
             api_key,
             version,

@@ -117,7 +117,7 @@ pub struct AbortedTransaction {
 
 /// A partition's part of a fetch's answer.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Fetched<'a> {
+pub struct FetchedPartition<'a> {
     /// The offset behind the last record that may be read.
     pub high_watermark: Option<Offset>,
     /// Transactions to leave out when reading committed ones.
@@ -134,7 +134,7 @@ enum Position {
 }
 
 #[derive(Debug)]
-struct Assigned {
+struct AssignedPartition {
     position: Position,
     high_watermark: Option<Offset>,
     /// A request for it is under way.
@@ -148,7 +148,7 @@ struct Assigned {
 #[derive(Debug)]
 pub struct Consumer {
     config: ConsumerConfig,
-    partitions: BTreeMap<TopicPartition, Assigned>,
+    partitions: BTreeMap<TopicPartition, AssignedPartition>,
     /// Turns the order of partitions in fetches, so that none is always last to be filled.
     turn: usize,
     scratch: Vec<u8>,
@@ -177,7 +177,7 @@ impl Consumer {
             Start::Offset(offset) => Position::At(offset),
         };
         let known = self.partitions.get(&partition);
-        let assigned = Assigned {
+        let assigned = AssignedPartition {
             position,
             high_watermark: None,
             asked: false,
@@ -349,7 +349,7 @@ impl Consumer {
     pub fn fetched(
         &mut self,
         partition: &TopicPartition,
-        fetched: Fetched<'_>,
+        fetched: FetchedPartition<'_>,
         mut hand_on: impl FnMut(&BatchView<'_>, &Record<'_>),
     ) -> Result<u64, ConsumeError> {
         let Some(assigned) = self.partitions.get_mut(partition) else {
@@ -361,7 +361,7 @@ impl Consumer {
         let Position::At(mut position) = assigned.position else {
             return Ok(0);
         };
-        let mut aborted = Aborted::new(self.config.isolation, fetched.aborted);
+        let mut aborted = AbortFilter::new(self.config.isolation, fetched.aborted);
         let mut count = 0;
         let mut whole = 0_usize;
         for batch in Batches::new(fetched.records) {
@@ -402,7 +402,7 @@ impl Consumer {
 }
 
 /// Walks along a fetch's batches and knows which belong to aborted transactions.
-struct Aborted<'a> {
+struct AbortFilter<'a> {
     isolation: Isolation,
     /// Not reached yet, by first offset.
     ahead: Vec<&'a AbortedTransaction>,
@@ -410,12 +410,12 @@ struct Aborted<'a> {
     open: BTreeSet<ProducerId>,
 }
 
-impl<'a> Aborted<'a> {
+impl<'a> AbortFilter<'a> {
     fn new(isolation: Isolation, aborted: &'a [AbortedTransaction]) -> Self {
         let mut ahead: Vec<_> = aborted.iter().collect();
         // The first at the end, to be popped.
         ahead.sort_unstable_by(|a, b| b.cmp(a));
-        Aborted {
+        AbortFilter {
             isolation,
             ahead,
             open: BTreeSet::new(),

@@ -9,7 +9,7 @@ use crate::consumer::ConsumeError;
 use crate::member::GroupError;
 use crate::producer::{AppendError, DeliveryError};
 use crate::transactional::TransactionError;
-use crate::versions::Unsupported;
+use crate::versions::UnsupportedApi;
 
 /// A broker's refusal of one thing out of a request.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -38,7 +38,7 @@ pub enum ClientError {
     Encode(#[from] EncodeError),
     /// The broker does not serve the request.
     #[error(transparent)]
-    Unsupported(#[from] Unsupported),
+    Unsupported(#[from] UnsupportedApi),
     /// The broker said no.
     #[error("{what}: {refusal}")]
     Refused {

@@ -7,7 +7,7 @@ use streambus_proto::messages::ApiVersionsResponse;
 /// The broker does not serve a request in any version that we know.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("no common version of API {api_key}: we know {ours:?}, the broker serves {theirs:?}")]
-pub struct Unsupported {
+pub struct UnsupportedApi {
     /// The API's number.
     pub api_key: i16,
     /// Our versions.
@@ -69,13 +69,13 @@ impl Versions {
     /// The highest version that is in `ours` (least and greatest) and served by the broker.
     ///
     /// # Errors
-    /// [`Unsupported`]: the request cannot be sent to this broker.
-    pub fn choose(&self, api_key: i16, ours: (i16, i16)) -> Result<i16, Unsupported> {
+    /// [`UnsupportedApi`]: the request cannot be sent to this broker.
+    pub fn choose(&self, api_key: i16, ours: (i16, i16)) -> Result<i16, UnsupportedApi> {
         let theirs = self.served.get(&api_key).copied();
         let common = theirs.map(|(min, max)| (min.max(ours.0), max.min(ours.1)));
         match common {
             Some((min, max)) if min <= max => Ok(max),
-            _ => Err(Unsupported {
+            _ => Err(UnsupportedApi {
                 api_key,
                 ours,
                 theirs,

@@ -32,19 +32,19 @@ impl Random {
 
 /// A record with its own bytes. Header names are distinct: the oracle keeps only one of a name.
 #[derive(Debug, PartialEq)]
-struct Owned {
+struct OwnedRecord {
     timestamp: i64,
     key: Option<Vec<u8>>,
     value: Option<Vec<u8>>,
     headers: Vec<(String, Option<Vec<u8>>)>,
 }
 
-impl Owned {
+impl OwnedRecord {
     fn random(random: &mut Random) -> Self {
         let headers = (0..random.below(4))
             .map(|index| (format!("name{index}"), random.bytes(20)))
             .collect();
-        Owned {
+        OwnedRecord {
             timestamp: 1_700_000_000_000 + i64::try_from(random.below(1 << 34)).unwrap(),
             key: random.bytes(100),
             value: random.bytes(3_000),
@@ -54,7 +54,7 @@ impl Owned {
 
     fn of(record: &Record<'_>) -> Self {
         let owned = |bytes: Option<&[u8]>| bytes.map(<[u8]>::to_vec);
-        Owned {
+        OwnedRecord {
             timestamp: record.timestamp,
             key: owned(record.key),
             value: owned(record.value),
@@ -67,7 +67,7 @@ impl Owned {
     }
 
     fn of_oracle(record: &oracle::Record) -> Self {
-        Owned {
+        OwnedRecord {
             timestamp: record.timestamp,
             key: record.key.as_ref().map(|bytes| bytes.to_vec()),
             value: record.value.as_ref().map(|bytes| bytes.to_vec()),
@@ -119,10 +119,10 @@ fn codecs() -> impl Iterator<Item = (Codec, oracle::Compression)> {
     ])
 }
 
-fn random_records(seed: u64) -> Vec<Owned> {
+fn random_records(seed: u64) -> Vec<OwnedRecord> {
     let mut random = Random(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
     (0..=random.below(40))
-        .map(|_| Owned::random(&mut random))
+        .map(|_| OwnedRecord::random(&mut random))
         .collect()
 }
 
@@ -161,7 +161,11 @@ fn the_oracle_reads_what_we_write() {
             let read = oracle::RecordBatchDecoder::decode(&mut buffer).unwrap();
             assert_eq!(read.records.len(), records.len());
             for (index, (ours, theirs)) in records.iter().zip(&read.records).enumerate() {
-                assert_eq!(ours, &Owned::of_oracle(theirs), "seed {seed} {codec:?}");
+                assert_eq!(
+                    ours,
+                    &OwnedRecord::of_oracle(theirs),
+                    "seed {seed} {codec:?}"
+                );
                 let expected = ours.to_oracle(index);
                 assert_eq!(theirs, &expected, "seed {seed} {codec:?}");
             }
@@ -210,7 +214,7 @@ fn we_read_what_the_oracle_writes() {
                 .unwrap();
             for (index, (read, wrote)) in read.zip(&records).enumerate() {
                 let read = read.unwrap();
-                assert_eq!(&Owned::of(&read), wrote, "seed {seed} {codec:?}");
+                assert_eq!(&OwnedRecord::of(&read), wrote, "seed {seed} {codec:?}");
                 assert_eq!(read.offset.0, 1_000 + i64::try_from(index).unwrap());
             }
         }

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::fmt;
 
-use super::writer::Encoded;
+use super::writer::EncodedChunk;
 use super::{DecodeError, EncodeError, Reader, Writer};
 use crate::ids::TopicId;
 
@@ -38,13 +38,13 @@ enum Inner<'a, T> {
     },
     Items(Vec<T>),
     // Boxed, so that the common variants stay small.
-    Written(Box<Written>),
+    Written(Box<EncodedElements>),
 }
 
 /// Elements that an [`ArrayBuilder`] has encoded.
 #[derive(Debug, Clone)]
-struct Written {
-    chunks: Vec<Encoded>,
+struct EncodedElements {
+    chunks: Vec<EncodedChunk>,
     count: usize,
     version: i16,
 }
@@ -204,7 +204,7 @@ pub struct ArrayBuilder<T> {
     /// The number of elements that are nested in them.
     nested: usize,
     /// All elements, once there are too many: the full chunks, and then the last one.
-    chunks: Vec<Encoded>,
+    chunks: Vec<EncodedChunk>,
     elements: Writer,
     /// The size of the full chunks.
     chunk_bytes: usize,
@@ -290,7 +290,7 @@ impl<'a, T: Element<'a>> ArrayBuilder<T> {
             return Array(Inner::Items(self.items));
         }
         self.end_chunk();
-        Array(Inner::Written(Box::new(Written {
+        Array(Inner::Written(Box::new(EncodedElements {
             chunks: self.chunks,
             count: self.written,
             version: self.version,

@@ -46,7 +46,7 @@ pub struct Splice {
 
 /// The content of a writer that is done.
 #[derive(Debug, Clone)]
-pub(super) struct Encoded {
+pub(super) struct EncodedChunk {
     bytes: Arc<Vec<u8>>,
     splices: Vec<Splice>,
     errors: Vec<(i16, u64)>,
@@ -383,7 +383,7 @@ impl Writer {
 
     /// Appends the content of another writer. Many bytes stay where they are, and are inserted when
     /// the message is sent.
-    pub(super) fn append(&mut self, other: &Encoded) {
+    pub(super) fn append(&mut self, other: &EncodedChunk) {
         assert_eq!(self.flexible, other.flexible, "both in one encoding");
         let mut begin = 0;
         for Splice {
@@ -411,9 +411,9 @@ impl Writer {
     }
 }
 
-impl From<Writer> for Encoded {
-    fn from(writer: Writer) -> Encoded {
-        Encoded {
+impl From<Writer> for EncodedChunk {
+    fn from(writer: Writer) -> EncodedChunk {
+        EncodedChunk {
             bytes: Arc::new(writer.out),
             splices: writer.splices,
             errors: writer.errors,

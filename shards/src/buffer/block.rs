@@ -166,7 +166,7 @@ impl Drop for Block {
         if class_of(self.capacity).is_some_and(|class| keep(class).unwrap_or(false)) {
             return;
         }
-        let freed = Freed {
+        let freed = SpareMemory {
             raw: self.raw,
             capacity: self.capacity,
         };
@@ -179,12 +179,12 @@ impl Drop for Block {
 }
 
 /// Unused memory, freed when this is dropped.
-struct Freed {
+struct SpareMemory {
     raw: Raw,
     capacity: usize,
 }
 
-impl Drop for Freed {
+impl Drop for SpareMemory {
     fn drop(&mut self) {
         // SAFETY: made for this capacity, and handed on to nobody.
         unsafe { self.raw.free(self.capacity) };
@@ -193,7 +193,7 @@ impl Drop for Freed {
 
 /// Lets a kernel thread release the pages of a mapping. This takes about a microsecond per page,
 /// which is too long for a core if a request had 100 MiB.
-async fn empty(uring: Rc<Uring>, freed: Freed) {
+async fn empty(uring: Rc<Uring>, freed: SpareMemory) {
     let start = freed.raw.start.as_ptr();
     let len = libc::off_t::try_from(freed.capacity).expect("less than any address");
     let entry = opcode::Madvise::new(start.cast(), len, libc::MADV_DONTNEED).build();

@@ -11,7 +11,7 @@ use std::task::{Context, Poll};
 use atomic_waker::AtomicWaker;
 
 use super::tickets::{Ticket, Tickets, TicketsMax};
-use super::{CoreId, Stopped, Traffic};
+use super::{CoreId, CoreStopped, Traffic};
 use crate::ring::{Consumer, Producer};
 use crate::sync::{Line, Notify};
 use crate::task::Task;
@@ -163,7 +163,7 @@ impl<Q: Send, R: Send> Peer<Q, R> {
         &self,
         ticket: Ticket,
         cx: &mut Context<'_>,
-    ) -> Poll<Result<R, Stopped>> {
+    ) -> Poll<Result<R, CoreStopped>> {
         let answer = self.tickets.borrow_mut().poll(ticket, cx);
         if answer.is_ready() {
             self.give_back(ticket);
@@ -290,7 +290,7 @@ impl<Q: Send, R: Send> Peer<Q, R> {
             return;
         }
         self.outbox.borrow_mut().unsent.clear();
-        let wakers = self.tickets.borrow_mut().stop(Stopped(self.core));
+        let wakers = self.tickets.borrow_mut().stop(CoreStopped(self.core));
         for waker in wakers {
             waker.wake();
         }

@@ -20,16 +20,16 @@ enum Question {
 }
 
 /// Counts one as long as it lives.
-struct Counted(Rc<Cell<usize>>);
+struct CountGuard(Rc<Cell<usize>>);
 
-impl Counted {
-    fn new(count: &Rc<Cell<usize>>) -> Counted {
+impl CountGuard {
+    fn new(count: &Rc<Cell<usize>>) -> CountGuard {
         count.set(count.get() + 1);
-        Counted(Rc::clone(count))
+        CountGuard(Rc::clone(count))
     }
 }
 
-impl Drop for Counted {
+impl Drop for CountGuard {
     fn drop(&mut self) {
         self.0.set(self.0.get() - 1);
     }
@@ -50,7 +50,7 @@ fn on_two_cores<F: Future<Output = ()> + 'static>(body: fn(TestMesh, CoreId) -> 
                         let waiting = Rc::clone(&waiting);
                         Box::pin(async move {
                             if question == Question::Wait {
-                                let _counted = Counted::new(&waiting);
+                                let _counted = CountGuard::new(&waiting);
                                 return pending().await;
                             }
                             waiting.get()

@@ -2,7 +2,7 @@
 
 use std::task::{Context, Poll, Waker};
 
-use super::{Stopped, Traffic};
+use super::{CoreStopped, Traffic};
 
 /// Identifies a request until it is answered or cancelled.
 ///
@@ -22,7 +22,7 @@ enum TicketState<R> {
     /// The other core has the request or will get it. The waker belongs to the task that waits for
     /// the answer.
     Awaited(Option<Waker>),
-    Answered(Result<R, Stopped>),
+    Answered(Result<R, CoreStopped>),
     /// Nobody waits for the answer, but the other core has not been informed yet.
     Dropped,
 }
@@ -100,7 +100,7 @@ impl<R> Tickets<R> {
         &mut self,
         ticket: Ticket,
         cx: &mut Context<'_>,
-    ) -> Poll<Result<R, Stopped>> {
+    ) -> Poll<Result<R, CoreStopped>> {
         let entry = self.entry(ticket);
         match &mut entry.state {
             TicketState::Awaited(waker) => {
@@ -145,7 +145,7 @@ impl<R> Tickets<R> {
 
     /// Called when the other core has stopped and will not answer any more. Returns the wakers of
     /// all waiting tasks.
-    pub(super) fn stop(&mut self, stopped: Stopped) -> Vec<Waker> {
+    pub(super) fn stop(&mut self, stopped: CoreStopped) -> Vec<Waker> {
         let mut wakers = Vec::new();
         for entry in &mut self.entries {
             if let TicketState::Awaited(waker) = &mut entry.state {
@@ -170,7 +170,7 @@ mod tests {
 
     const MAX: TicketsMax = [2, 1, 1];
 
-    fn poll(tickets: &mut Tickets<u8>, ticket: Ticket) -> Poll<Result<u8, Stopped>> {
+    fn poll(tickets: &mut Tickets<u8>, ticket: Ticket) -> Poll<Result<u8, CoreStopped>> {
         tickets.poll(ticket, &mut Context::from_waker(Waker::noop()))
     }
 
@@ -210,7 +210,7 @@ mod tests {
         assert!(tickets.take(Traffic::Work).is_some());
         assert_eq!(tickets.take(Traffic::Control), None);
         assert!(poll(&mut tickets, control).is_pending());
-        let stopped = Stopped(CoreId(1));
+        let stopped = CoreStopped(CoreId(1));
         assert_eq!(tickets.stop(stopped).len(), 1);
         for ticket in [control, work[1]] {
             assert_eq!(poll(&mut tickets, ticket), Poll::Ready(Err(stopped)));

@@ -49,7 +49,7 @@ pub(crate) struct Executor {
 }
 
 /// What is needed to poll a task, taken out of its slot.
-pub(crate) struct Taken {
+pub(crate) struct TakenTask {
     pub(crate) id: TaskId,
     pub(crate) place: Location,
     queue: Queue,
@@ -122,7 +122,7 @@ impl Executor {
         &self,
         streams: &Streams,
         may_run: impl Fn(Location) -> bool,
-    ) -> Option<Taken> {
+    ) -> Option<TakenTask> {
         let mut ready = self.ready.borrow_mut();
         let mut slots = self.slots.borrow_mut();
         let mut drawn = None;
@@ -156,7 +156,7 @@ impl Executor {
         let id = ready.swap_remove(index);
         let slot = slots.get_mut(&id)?;
         slot.ready = false;
-        let taken = Taken {
+        let taken = TakenTask {
             id,
             place: slot.place,
             queue: slot.queue,
@@ -169,8 +169,8 @@ impl Executor {
 
     /// Polls a task once, or drops it if it was cancelled. The executor's state is not borrowed
     /// meanwhile.
-    pub(crate) fn poll(&self, taken: Taken) {
-        let Taken {
+    pub(crate) fn poll(&self, taken: TakenTask) {
+        let TakenTask {
             id,
             queue,
             mut body,
@@ -241,9 +241,9 @@ struct Ending<T> {
 }
 
 /// Wakes the waiting task when the future has ended or was dropped.
-struct Gone<T>(Rc<Ending<T>>);
+struct EndGuard<T>(Rc<Ending<T>>);
 
-impl<T> Drop for Gone<T> {
+impl<T> Drop for EndGuard<T> {
     fn drop(&mut self) {
         self.0.gone.set(true);
         let waiter = self.0.waiter.borrow_mut().take();
@@ -275,7 +275,7 @@ impl<T: 'static> SimTask<T> {
             gone: Cell::new(false),
             waiter: RefCell::new(None),
         });
-        let gone = Gone(Rc::clone(&ending));
+        let gone = EndGuard(Rc::clone(&ending));
         if !world.lives(place) {
             drop(gone);
             return SimTask {

@@ -35,7 +35,7 @@ pub use world::{Failure, OTHER_THREADS};
 use crate::node::CoreContext;
 use crate::task::{Queue, Task};
 use executor::SimTask;
-use world::{Budget, CONTROL, Entered, Location};
+use world::{Budget, CONTROL, Location, WorldGuard};
 
 /// The parameters of a simulation.
 #[derive(Debug, Clone, Copy)]
@@ -83,7 +83,7 @@ where
     F: Future<Output = T> + 'static,
 {
     let inner = world::World::new(simulation.seed);
-    let entered = Entered::new(&inner);
+    let entered = WorldGuard::new(&inner);
     let result = Rc::new(RefCell::new(None));
     let fill = Rc::clone(&result);
     let future = body(World(Rc::clone(&inner)));

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use super::*;
 use crate::sync::Notify;
 use crate::{
-    CoreId, Stopped, Traffic, now, rng_u64, sleep, spawn, spawn_in, timeout, wall_ms, yield_now,
+    CoreId, CoreStopped, Traffic, now, rng_u64, sleep, spawn, spawn_in, timeout, wall_ms, yield_now,
 };
 
 fn address(last: u8) -> IpAddr {
@@ -327,14 +327,14 @@ fn calls_to_a_core_that_has_ended_fail_and_none_hangs() {
                 let calls: Vec<_> = calls.collect();
                 let mut failed = 0;
                 for call in calls {
-                    failed += u64::from(call.await == Err(Stopped(CoreId(1))));
+                    failed += u64::from(call.await == Err(CoreStopped(CoreId(1))));
                 }
                 let late = timeout(
                     Duration::from_secs(1),
                     mesh.call(CoreId(1), Traffic::Work, 0),
                 )
                 .await;
-                assert_eq!(late.ok(), Some(Err(Stopped(CoreId(1)))));
+                assert_eq!(late.ok(), Some(Err(CoreStopped(CoreId(1)))));
                 failed
             };
             world.start(host, 2, body).ended().await

@@ -127,19 +127,19 @@ pub(crate) fn current() -> Option<Rc<World>> {
 }
 
 /// Sets the world of this thread until dropped.
-pub(crate) struct Entered;
+pub(crate) struct WorldGuard;
 
-impl Entered {
-    pub(crate) fn new(world: &Rc<World>) -> Entered {
+impl WorldGuard {
+    pub(crate) fn new(world: &Rc<World>) -> WorldGuard {
         WORLD.with_borrow_mut(|current| {
             assert!(current.is_none(), "a simulation inside a simulation");
             *current = Some(Rc::clone(world));
         });
-        Entered
+        WorldGuard
     }
 }
 
-impl Drop for Entered {
+impl Drop for WorldGuard {
     fn drop(&mut self) {
         let world = WORLD.with_borrow_mut(Option::take);
         drop(world);
@@ -377,7 +377,7 @@ impl World {
         any
     }
 
-    fn step(&self, taken: super::executor::Taken) {
+    fn step(&self, taken: super::executor::TakenTask) {
         let (id, place) = (taken.id, taken.place);
         self.trace(id);
         self.trace(self.clock.get());

@@ -46,15 +46,15 @@ fn file() -> NodeFile {
     }
 }
 
-async fn opened(dir: &Path) -> Opened {
+async fn opened(dir: &Path) -> OpenedLog {
     opened_with(dir, FILE_BYTES).await
 }
 
-async fn opened_with(dir: &Path, file_bytes: usize) -> Opened {
+async fn opened_with(dir: &Path, file_bytes: usize) -> OpenedLog {
     let opened = MetadataLog::open(dir, &identity(), file_bytes).await;
     let mut opened = opened.expect("the log is good");
     if opened.image.registration(NodeId(0)).is_none() {
-        let Opened { image, log, .. } = &mut opened;
+        let OpenedLog { image, log, .. } = &mut opened;
         let registered = log.register(image, NodeId(0), with_lanes(2)).await;
         registered.expect("space");
     }
@@ -76,7 +76,7 @@ fn create(number: u16, partitions: i32) -> Command {
 }
 
 /// Makes one command durable, in a new file if the current one is full.
-async fn commit(opened: &mut Opened, command: &Command) {
+async fn commit(opened: &mut OpenedLog, command: &Command) {
     let delta = apply(&opened.image, command, &file()).expect("a good command");
     if opened.log.stage(&delta) != Room::Fits {
         opened.log.roll(&opened.image).await.expect("space");
@@ -133,7 +133,7 @@ fn the_controller_decides_in_order_and_answers_when_every_core_knows() {
     // order and before the answer, that this works across log files, and that a change too large
     // for any file is refused.
     run(async |dir| {
-        let Opened { image, log, .. } = opened(&dir).await;
+        let OpenedLog { image, log, .. } = opened(&dir).await;
         let controller = Rc::new(Controller::default());
         let cores = Rc::new(Cores::default());
         let loops = {
@@ -186,9 +186,9 @@ fn lanes_are_added_and_stay() {
     run_alone(async {
         let mut first = opened(dir.path()).await;
         commit(&mut first, &create(1, 2)).await;
-        let loads = |opened: &Opened| opened.image.lane_partitions(NodeId(0)).to_vec();
+        let loads = |opened: &OpenedLog| opened.image.lane_partitions(NodeId(0)).to_vec();
         assert_eq!(loads(&first), [1, 1]);
-        let Opened { image, log, .. } = &mut first;
+        let OpenedLog { image, log, .. } = &mut first;
         log.register(image, NodeId(0), with_lanes(4)).await.unwrap();
         commit(&mut first, &create(2, 2)).await;
         assert_eq!(loads(&first), [1, 1, 1, 1]);
@@ -219,7 +219,7 @@ fn a_change_without_space_is_refused_and_a_later_one_is_made() {
             drop(opened(dir).await);
             disk.set_capacity("/", Some(disk.used_bytes()));
             // With the larger setting, there is no reserve for a new file.
-            let Opened { image, log, .. } = opened_with(dir, 8 * FILE_BYTES).await;
+            let OpenedLog { image, log, .. } = opened_with(dir, 8 * FILE_BYTES).await;
             let controller = Rc::new(Controller::default());
             let runs = Rc::clone(&controller);
             let cores = Rc::new(Cores::default());
@@ -250,7 +250,7 @@ fn a_raised_size_is_that_of_the_next_file() {
     // Proves that a raised size takes effect at once, also for a node that has no topics yet.
     run(async |dir| {
         drop(opened(&dir).await);
-        let Opened { image, log, .. } = opened_with(&dir, 256 << 10).await;
+        let OpenedLog { image, log, .. } = opened_with(&dir, 256 << 10).await;
         let controller = Rc::new(Controller::default());
         let loops = {
             let controller = Rc::clone(&controller);

@@ -21,8 +21,8 @@ use streambus_storage::journal::EntryId;
 use super::heartbeats::{Grant, Heartbeat, Leaseholder, QuorumState};
 use super::not_controller;
 use crate::control::controller::{Controller, Publish, Submission};
-use crate::control::founding::{self, Known, answer_if_asked};
-use crate::control::joining::{JOIN, Joined, encode_answer, number_in};
+use crate::control::founding::{self, KnownCluster, answer_if_asked};
+use crate::control::joining::{JOIN, JoinSnapshot, encode_answer, number_in};
 use crate::control::spare::{self, SPARE};
 use crate::peers::{FrameReader, Network, PeerStream, Peers, send_frame, show_life};
 
@@ -94,13 +94,13 @@ struct NodeSession {
 }
 
 /// A delta that was decided, with the answers that wait until the cores have absorbed it.
-struct Published {
+struct Publication {
     delta: Option<Arc<Delta>>,
     answers: Vec<(Rc<Slot<Decision>>, Decision)>,
 }
 
 /// An answer of the controller: it is true from this index on.
-type Decided = (MetadataIndex, Decision);
+type IndexedDecision = (MetadataIndex, Decision);
 
 /// See the module.
 pub struct Office {
@@ -123,12 +123,12 @@ pub struct Office {
     leader: RefCell<(Option<Rc<str>>, bool)>,
     /// Whether this node should no longer be the controller, because it stops.
     resigns: Cell<bool>,
-    published: RefCell<Vec<Published>>,
+    published: RefCell<Vec<Publication>>,
     was_published: Notify,
     /// The last delta that all cores have absorbed.
     absorbed: Cell<MetadataIndex>,
     was_absorbed: Notify,
-    asked: RefCell<FxHashMap<u64, Rc<Slot<Decided>>>>,
+    asked: RefCell<FxHashMap<u64, Rc<Slot<IndexedDecision>>>>,
     last_ticket: Cell<u64>,
 }
 
@@ -293,13 +293,13 @@ impl Office {
         let delta = Some(delta);
         self.published
             .borrow_mut()
-            .push(Published { delta, answers });
+            .push(Publication { delta, answers });
         self.was_published.notify_one();
     }
 
     /// Sends an answer once the cores have absorbed everything before it.
     pub(super) fn publish_answer(&self, answer: Rc<Slot<Decision>>, decision: Decision) {
-        self.published.borrow_mut().push(Published {
+        self.published.borrow_mut().push(Publication {
             delta: None,
             answers: vec![(answer, decision)],
         });
@@ -522,7 +522,7 @@ impl Office {
         let Ok(hello) = reader.first().await else {
             return;
         };
-        let known = || Known {
+        let known = || KnownCluster {
             cluster_id: self.own.cluster_id.clone(),
             index: self.image.borrow().index(),
             version: self.image.borrow().version(),
@@ -603,7 +603,7 @@ impl Office {
         let decision = self.submit(command).await;
         let answer = decision.map(|delta| {
             let image = self.image.borrow();
-            Joined {
+            JoinSnapshot {
                 node: number_in(&delta, raft_id).expect("the delta names the node"),
                 at: EntryId {
                     term: self.applied_term.get(),
@@ -711,7 +711,7 @@ fn put_decided(out: &mut Vec<u8>, absorbed: MetadataIndex, decision: &Decision) 
     }
 }
 
-fn take_decided(bytes: &mut Bytes<'_>) -> Option<Decided> {
+fn take_decided(bytes: &mut Bytes<'_>) -> Option<IndexedDecision> {
     let is_refused = bytes.bool()?;
     let index = MetadataIndex(bytes.u64()?);
     if is_refused {

@@ -41,7 +41,7 @@ const ASKED_MAX: usize = 256;
 
 /// What to do with a partition that a request names twice.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Repeated {
+enum RepeatPolicy {
     /// Answer it once.
     AnsweredOnce,
     /// Refuse each mention, as Kafka does.
@@ -61,7 +61,7 @@ struct ResponseBuilder<'c, T, F, P, R> {
     call: &'c Call,
     operation: Operation,
     flexible_from: i16,
-    repeated: Repeated,
+    repeated: RepeatPolicy,
     /// The partitions seen so far. If repeated partitions are refused, only the repeated ones.
     seen: FxHashSet<PartitionKey>,
     entries: Vec<Entry>,
@@ -97,7 +97,7 @@ where
             call,
             operation,
             flexible_from: M::FLEXIBLE_FROM,
-            repeated: Repeated::AnsweredOnce,
+            repeated: RepeatPolicy::AnsweredOnce,
             seen: FxHashSet::default(),
             entries: Vec::new(),
             items: Vec::new(),
@@ -132,8 +132,10 @@ where
             };
             let place = match key {
                 Ok(key) => match self.repeated {
-                    Repeated::AnsweredOnce if !self.seen.insert(key) => continue,
-                    Repeated::Refused if self.seen.contains(&key) => Err(ErrorCode::InvalidRequest),
+                    RepeatPolicy::AnsweredOnce if !self.seen.insert(key) => continue,
+                    RepeatPolicy::Refused if self.seen.contains(&key) => {
+                        Err(ErrorCode::InvalidRequest)
+                    }
                     _ if self.found_bytes >= self.found_bytes_max => Err(ErrorCode::InvalidRequest),
                     _ => {
                         self.items.push(item(key, asked));
@@ -292,7 +294,7 @@ pub(super) async fn list_offsets(
             partitions,
         },
     );
-    answer.repeated = Repeated::Refused;
+    answer.repeated = RepeatPolicy::Refused;
     answer.seen = repeated(call, request).await;
     for topic in &request.topics {
         let partitions = topic.partitions.iter().map(|partition| {

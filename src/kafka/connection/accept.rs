@@ -7,9 +7,9 @@ use streambus_ops::RefusalReason;
 use streambus_shards::{Listener, Stream, sleep, spawn};
 
 use super::conn::Conn;
-use super::limits::Refused;
+use super::limits::ConnectionRefusal;
 use super::listener::{ListenerPlan, View};
-use super::{Ended, serve};
+use super::{ConnectionEnd, serve};
 use crate::kafka::api::dispatch::CloseReason::Unanswered;
 use crate::kafka::broker::Broker;
 
@@ -39,8 +39,8 @@ fn admit(broker: &Rc<Broker>, stream: Stream, plan: &Rc<ListenerPlan>) {
         Ok(admitted) => admitted,
         Err(refused) => {
             broker.shard.metrics().connections.refused(match refused {
-                Refused::Node => RefusalReason::Total,
-                Refused::Address => RefusalReason::PerIp,
+                ConnectionRefusal::Node => RefusalReason::Total,
+                ConnectionRefusal::Address => RefusalReason::PerIp,
             });
             tracing::debug!(%peer, ?refused, "a connection was refused");
             return;
@@ -59,19 +59,21 @@ fn admit(broker: &Rc<Broker>, stream: Stream, plan: &Rc<ListenerPlan>) {
         drop(admitted);
         broker.closed();
         match &ended {
-            Ended::Idle(_) => figures.refused(RefusalReason::Idle),
-            Ended::SlowRequest(_) => figures.refused(RefusalReason::SlowRequest),
-            Ended::Closed
-            | Ended::Draining
-            | Ended::Socket(_)
-            | Ended::Refused(Unanswered { .. }) => {}
-            Ended::Frame(_) | Ended::Refused(_) => figures.refused(RefusalReason::BadFrame),
+            ConnectionEnd::Idle(_) => figures.refused(RefusalReason::Idle),
+            ConnectionEnd::SlowRequest(_) => figures.refused(RefusalReason::SlowRequest),
+            ConnectionEnd::Closed
+            | ConnectionEnd::Draining
+            | ConnectionEnd::Socket(_)
+            | ConnectionEnd::Refused(Unanswered { .. }) => {}
+            ConnectionEnd::Frame(_) | ConnectionEnd::Refused(_) => {
+                figures.refused(RefusalReason::BadFrame);
+            }
         }
         match ended {
-            Ended::Refused(Unanswered { .. }) => {
+            ConnectionEnd::Refused(Unanswered { .. }) => {
                 tracing::info!(client = %conn, reason = %ended, "a connection was closed");
             }
-            Ended::Frame(_) | Ended::Refused(_) => {
+            ConnectionEnd::Frame(_) | ConnectionEnd::Refused(_) => {
                 tracing::warn!(client = %conn, reason = %ended, "a connection was closed");
             }
             _ => tracing::debug!(client = %conn, reason = %ended, "a connection ended"),

@@ -14,7 +14,7 @@ const SLOTS: usize = 1 << 16;
 
 /// Why a connection is refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Refused {
+pub enum ConnectionRefusal {
     /// The node has `limits.connections_max` connections.
     Node,
     /// The address has `limits.connections_per_ip_max` connections.
@@ -44,22 +44,22 @@ impl ConnectionLimits {
     /// Counts a new connection.
     ///
     /// # Errors
-    /// [`Refused`]: close the connection at once.
-    pub fn admit(self: &Arc<Self>, address: IpAddr) -> Result<Admitted, Refused> {
+    /// [`ConnectionRefusal`]: close the connection at once.
+    pub fn admit(self: &Arc<Self>, address: IpAddr) -> Result<ConnectionPermit, ConnectionRefusal> {
         // Relaxed ordering is enough, because the counts order no other memory. Each count is
         // incremented first and decremented on refusal, so two cores never both take the last
         // place.
         if self.open.fetch_add(1, Ordering::Relaxed) >= self.connections_max {
             self.open.fetch_sub(1, Ordering::Relaxed);
-            return Err(Refused::Node);
+            return Err(ConnectionRefusal::Node);
         }
         let slot = slot_of(address);
         if self.by_address[slot].fetch_add(1, Ordering::Relaxed) >= self.per_address_max {
             self.by_address[slot].fetch_sub(1, Ordering::Relaxed);
             self.open.fetch_sub(1, Ordering::Relaxed);
-            return Err(Refused::Address);
+            return Err(ConnectionRefusal::Address);
         }
-        Ok(Admitted {
+        Ok(ConnectionPermit {
             limits: Arc::clone(self),
             slot,
         })
@@ -73,12 +73,12 @@ impl ConnectionLimits {
 
 /// A counted connection. Dropping it decrements the counts.
 #[derive(Debug)]
-pub struct Admitted {
+pub struct ConnectionPermit {
     limits: Arc<ConnectionLimits>,
     slot: usize,
 }
 
-impl Drop for Admitted {
+impl Drop for ConnectionPermit {
     fn drop(&mut self) {
         let before = self.limits.by_address[self.slot].fetch_sub(1, Ordering::Relaxed);
         assert!(
@@ -118,12 +118,12 @@ mod tests {
         let _second = limits.admit(one).expect("room");
         assert_eq!(
             limits.admit(one).expect_err("third of one address"),
-            Refused::Address
+            ConnectionRefusal::Address
         );
         let _third = limits.admit(two).expect("room");
         assert_eq!(
             limits.admit(two).expect_err("fourth of the node"),
-            Refused::Node
+            ConnectionRefusal::Node
         );
         assert_eq!(limits.open(), 3);
         drop(first);

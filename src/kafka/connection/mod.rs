@@ -56,20 +56,20 @@ const COALESCED_MAX: usize = 64;
 /// No further response is added to a call that has this many bytes.
 const COALESCED_BYTES_MAX: usize = 1 << 20;
 
-enum Queued {
+enum ResponseBody {
     Now(Slices),
     Later(Later),
 }
 
 /// A response in the queue, and the memory that it holds until it is sent.
-struct Owed {
-    answer: Queued,
+struct QueuedResponse {
+    answer: ResponseBody,
     charge: Charge,
 }
 
 /// The state shared by reader and writer.
 struct Shared {
-    queue: RefCell<VecDeque<Owed>>,
+    queue: RefCell<VecDeque<QueuedResponse>>,
     /// Bytes of unanswered requests and of responses that are being sent.
     in_flight: Cell<usize>,
     /// Notified when a response is queued, or when the reader has ended.
@@ -103,7 +103,7 @@ impl Shared {
 
 /// Why a connection ended, for the log.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Ended {
+pub(super) enum ConnectionEnd {
     #[error("the client closed it")]
     Closed,
     #[error("the node stops")]
@@ -123,7 +123,7 @@ pub(super) enum Ended {
 }
 
 /// Serves a connection until it ends.
-pub(super) async fn serve(broker: Rc<Broker>, stream: Stream, conn: Rc<Conn>) -> Ended {
+pub(super) async fn serve(broker: Rc<Broker>, stream: Stream, conn: Rc<Conn>) -> ConnectionEnd {
     let shared = Rc::new(Shared {
         queue: RefCell::new(VecDeque::new()),
         in_flight: Cell::new(0),
@@ -151,13 +151,18 @@ pub(super) async fn serve(broker: Rc<Broker>, stream: Stream, conn: Rc<Conn>) ->
     shared.queued.notify_one();
     match ended {
         // The client broke the protocol or the node stops: send the pending responses, then close.
-        Ended::Draining | Ended::Frame(_) | Ended::Refused(_) => writer.await,
+        ConnectionEnd::Draining | ConnectionEnd::Frame(_) | ConnectionEnd::Refused(_) => {
+            writer.await;
+        }
         // The client has gone: drop the pending responses. A fetch might wait for minutes.
-        Ended::Closed | Ended::Idle(_) | Ended::SlowRequest(_) | Ended::Socket(_) => drop(writer),
+        ConnectionEnd::Closed
+        | ConnectionEnd::Idle(_)
+        | ConnectionEnd::SlowRequest(_)
+        | ConnectionEnd::Socket(_) => drop(writer),
     }
     stream.shutdown();
     let refused = shared.refused.take();
-    refused.map_or(ended, Ended::from)
+    refused.map_or(ended, ConnectionEnd::from)
 }
 
 async fn read(
@@ -165,7 +170,7 @@ async fn read(
     reader: &mut RequestReader,
     conn: &Rc<Conn>,
     shared: &Rc<Shared>,
-) -> Ended {
+) -> ConnectionEnd {
     loop {
         if let Err(ended) = has_room(broker, shared).await {
             return ended;
@@ -203,11 +208,11 @@ async fn read(
             }
             Ok(Answer::Now(slices)) => {
                 let bytes = bytes_of(&slices);
-                (Queued::Now(slices), bytes)
+                (ResponseBody::Now(slices), bytes)
             }
             Ok(Answer::Later(later)) => {
                 let bytes = size_of_val(&*later);
-                (Queued::Later(later), bytes)
+                (ResponseBody::Later(later), bytes)
             }
             Err(refused) => {
                 shared.give_back(charge);
@@ -215,20 +220,23 @@ async fn read(
             }
         };
         charge.merge(shared.charge(broker, answer_bytes));
-        shared.queue.borrow_mut().push_back(Owed { answer, charge });
+        shared
+            .queue
+            .borrow_mut()
+            .push_back(QueuedResponse { answer, charge });
         shared.queued.notify_one();
     }
 }
 
 /// Waits until the next request may be read. The connection must have few enough requests in
 /// progress, and so must the core, unless this connection has none.
-async fn has_room(broker: &Broker, shared: &Shared) -> Result<(), Ended> {
+async fn has_room(broker: &Broker, shared: &Shared) -> Result<(), ConnectionEnd> {
     let limits = broker.limits_config();
     loop {
         let sent = shared.sent.notified();
         let freed = broker.in_flight.freed();
         if shared.writer_ended.get() {
-            return Err(Ended::Closed);
+            return Err(ConnectionEnd::Closed);
         }
         let own_room = shared.queue.borrow().len() < limits.in_flight_requests_per_connection_max
             && shared.in_flight.get() < limits.in_flight_bytes_per_connection_max;
@@ -263,7 +271,7 @@ struct RequestReader {
 
 impl RequestReader {
     /// Reads the next frame. Returns it without its length.
-    async fn next(&mut self, broker: &Rc<Broker>, shared: &Shared) -> Result<Buf, Ended> {
+    async fn next(&mut self, broker: &Rc<Broker>, shared: &Shared) -> Result<Buf, ConnectionEnd> {
         let limits = broker.limits_config();
         let idle = Duration::from_millis(limits.idle_timeout_ms);
         let slow = Duration::from_millis(limits.request_read_timeout_ms);
@@ -276,7 +284,7 @@ impl RequestReader {
                 // A client that waits for a response is not idle. If it does not read its
                 // responses, the deadline for writing closes the connection.
                 if came.is_none() && shared.in_flight.get() == 0 {
-                    return Err(Ended::Idle(idle));
+                    return Err(ConnectionEnd::Idle(idle));
                 }
                 continue;
             }
@@ -299,11 +307,11 @@ impl RequestReader {
             patience.excuse(roomy.since(began));
             let left = patience.left(came, roomy);
             if left.is_zero() {
-                return Err(Ended::SlowRequest(slow));
+                return Err(ConnectionEnd::SlowRequest(slow));
             }
             timeout(left, self.fill(broker))
                 .await
-                .map_err(|_| Ended::SlowRequest(slow))??;
+                .map_err(|_| ConnectionEnd::SlowRequest(slow))??;
             // If the client is fast, the next bytes are already there and reading never waits.
             if wanted > COPIED_PER_STEP {
                 work.yield_now().await;
@@ -356,7 +364,11 @@ impl RequestReader {
     }
 
     /// Waits for the first byte of a request. Returns `None` after `limit`.
-    async fn first(&mut self, broker: &Broker, limit: Duration) -> Result<Option<()>, Ended> {
+    async fn first(
+        &mut self,
+        broker: &Broker,
+        limit: Duration,
+    ) -> Result<Option<()>, ConnectionEnd> {
         if self.sends_much {
             self.buf = Some(BufMut::with_capacity(READ_BYTES));
             if let Ok(done) = timeout(KEEP_MEMORY, self.fill(broker)).await {
@@ -376,10 +388,10 @@ impl RequestReader {
     }
 
     /// Reads available bytes into `buf`. If this is cancelled, `buf` is lost.
-    async fn fill(&mut self, broker: &Broker) -> Result<(), Ended> {
+    async fn fill(&mut self, broker: &Broker) -> Result<(), ConnectionEnd> {
         let buf = self.buf.take().expect("room was made");
         if broker.draining.get() && buf.is_empty() {
-            return Err(Ended::Draining);
+            return Err(ConnectionEnd::Draining);
         }
         let mut read = pin!(self.stream.read(buf));
         let mut drained = pin!(broker.drained.notified());
@@ -387,12 +399,15 @@ impl RequestReader {
             if let Poll::Ready(done) = read.as_mut().poll(cx) {
                 return Poll::Ready(Ok(done));
             }
-            drained.as_mut().poll(cx).map(|()| Err(Ended::Draining))
+            drained
+                .as_mut()
+                .poll(cx)
+                .map(|()| Err(ConnectionEnd::Draining))
         })
         .await?;
         self.buf = Some(buf);
         match count? {
-            0 => Err(Ended::Closed),
+            0 => Err(ConnectionEnd::Closed),
             _ => Ok(()),
         }
     }
@@ -403,7 +418,7 @@ async fn write(broker: Rc<Broker>, conn: Rc<Conn>, stream: Stream, shared: Rc<Sh
     let limit = Duration::from_millis(broker.limits_config().write_timeout_ms);
     loop {
         let next = shared.queue.borrow_mut().pop_front();
-        let Some(Owed { answer, mut charge }) = next else {
+        let Some(QueuedResponse { answer, mut charge }) = next else {
             if shared.reader_ended.get() {
                 break;
             }
@@ -453,10 +468,10 @@ fn bytes_of(slices: &Slices) -> usize {
     slices.iter().map(|slice| slice.len()).sum()
 }
 
-async fn settle(queued: Queued) -> Result<Slices, CloseReason> {
+async fn settle(queued: ResponseBody) -> Result<Slices, CloseReason> {
     match queued {
-        Queued::Now(slices) => Ok(slices),
-        Queued::Later(later) => later.await,
+        ResponseBody::Now(slices) => Ok(slices),
+        ResponseBody::Later(later) => later.await,
     }
 }
 
@@ -468,7 +483,7 @@ async fn gather(shared: &Shared, slices: &mut Slices, charge: &mut Charge) -> bo
             return true;
         }
         let next = shared.queue.borrow_mut().pop_front();
-        let Some(Owed {
+        let Some(QueuedResponse {
             answer,
             charge: more_charge,
         }) = next
@@ -476,14 +491,14 @@ async fn gather(shared: &Shared, slices: &mut Slices, charge: &mut Charge) -> bo
             return true;
         };
         let more = match answer {
-            Queued::Now(more) => more,
-            Queued::Later(mut later) => {
+            ResponseBody::Now(more) => more,
+            ResponseBody::Later(mut later) => {
                 match poll_fn(|cx| Poll::Ready(later.as_mut().poll(cx))).await {
                     Poll::Ready(Ok(more)) => more,
                     Poll::Ready(Err(_)) => return false,
                     Poll::Pending => {
-                        shared.queue.borrow_mut().push_front(Owed {
-                            answer: Queued::Later(later),
+                        shared.queue.borrow_mut().push_front(QueuedResponse {
+                            answer: ResponseBody::Later(later),
                             charge: more_charge,
                         });
                         return true;

@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use streambus_shards::{Buf, Stream, Written, now, timeout, yield_if_needed};
+use streambus_shards::{Buf, Stream, WriteCursor, now, timeout, yield_if_needed};
 
 use super::patience::{Patience, WRITE_STEP_BYTES};
 use super::{Shared, Slices};
@@ -88,7 +88,7 @@ pub(super) async fn send(
     limit: Duration,
     answers: &mut Answers<'_>,
 ) -> Result<(), SendError> {
-    let mut written = Written::default();
+    let mut written = WriteCursor::default();
     let mut sent = 0;
     let mut patience: Option<Patience> = None;
     // Check once before the deadline passes.
@@ -130,7 +130,7 @@ pub(super) async fn send(
 
 /// Frees the slices that are written completely, once they make up half of all slices. Returns
 /// their bytes.
-fn free_written(slices: &mut Slices, written: &mut Written) -> usize {
+fn free_written(slices: &mut Slices, written: &mut WriteCursor) -> usize {
     let whole = written.slices();
     if whole == 0 || whole < slices.len() / 2 {
         return 0;

@@ -7,9 +7,9 @@ use streambus_proto::records::AbortedTransaction;
 
 /// Ordered by the offsets of their markers.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
-pub(super) struct Aborted(VecDeque<AbortedTransaction>);
+pub(super) struct AbortedTransactions(VecDeque<AbortedTransaction>);
 
-impl Aborted {
+impl AbortedTransactions {
     pub(super) fn push(&mut self, transaction: AbortedTransaction) {
         let last = self.0.back();
         assert!(

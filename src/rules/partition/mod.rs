@@ -32,7 +32,7 @@ use streambus_proto::records::{AbortedTransaction, BatchHeader, EndTransactionMa
 
 pub use epochs::{LogTail, Overlap, compare, epoch_end, first_foreign};
 pub use markers::{MarkerAdmission, MarkerRefusal};
-use producers::{Forgotten, Producer, ProducerBatch, Producers, Verdict};
+use producers::{ForgetOutcome, Producer, ProducerBatch, Producers, Verdict};
 
 /// The facts about a produced batch that the rules need.
 #[derive(Debug, Clone, Copy)]
@@ -63,7 +63,7 @@ pub enum Admission {
     },
     /// The batch begins a transaction here. Ask the coordinator, then call
     /// [`Partition::admit_verified`].
-    VerifyFirst(Unverified),
+    VerifyFirst(VerificationGuard),
     /// `MESSAGE_TOO_LARGE`: the batch is above the topic's `max.message.bytes`.
     TooLarge,
     /// `OUT_OF_ORDER_SEQUENCE_NUMBER`: an earlier batch is missing.
@@ -88,16 +88,16 @@ pub enum Admission {
 /// Identifies the moment at which a partition asked to have a batch verified. If the producer's
 /// transaction ends here meanwhile, the coordinator's answer is outdated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Unverified {
+pub struct VerificationGuard {
     leader_epoch: LeaderEpoch,
     log_end: Offset,
 }
 
 /// The coordinator's confirmation that the partition takes part in the producer's open transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Verified {
+pub struct Verification {
     /// The question that it answers.
-    pub asked: Unverified,
+    pub asked: VerificationGuard,
     /// Whether the producer gets a new epoch for each transaction (KIP-890 part 2, from `Produce`
     /// 12 on). If so, its first batch here must have sequence 0, and no later batch can take its
     /// place.
@@ -231,7 +231,7 @@ impl Partition {
         &self,
         batch: &BatchFacts,
         message_bytes_max: usize,
-        verified: Verified,
+        verified: Verification,
     ) -> Admission {
         self.judge(batch, message_bytes_max, Some(verified))
     }
@@ -240,7 +240,7 @@ impl Partition {
         &self,
         batch: &BatchFacts,
         message_bytes_max: usize,
-        verified: Option<Verified>,
+        verified: Option<Verification>,
     ) -> Admission {
         assert!(
             batch.record_count > 0,
@@ -294,14 +294,14 @@ impl Partition {
         &self,
         batch: &ProducerBatch,
         producer: Option<&Producer>,
-        verified: Option<Verified>,
+        verified: Option<Verification>,
     ) -> Option<Admission> {
         let open =
             producer.and_then(|producer| Some((producer.epoch, producer.transaction_start?)));
         if open.is_some_and(|(epoch, _)| epoch == batch.producer_epoch) {
             return None;
         }
-        let holds = |verified: &Verified| {
+        let holds = |verified: &Verification| {
             let asked = verified.asked;
             asked.leader_epoch == self.leader_epoch
                 && self
@@ -309,7 +309,7 @@ impl Partition {
                     .none_ended_since(batch.producer_id, asked.log_end)
         };
         let Some(verified) = verified.filter(holds) else {
-            return Some(Admission::VerifyFirst(Unverified {
+            return Some(Admission::VerifyFirst(VerificationGuard {
                 leader_epoch: self.leader_epoch,
                 log_end: self.log_end,
             }));
@@ -372,7 +372,7 @@ impl Partition {
         id: ProducerId,
         idle_since_ms: i64,
         now_ms: i64,
-    ) -> Forgotten {
+    ) -> ForgetOutcome {
         self.producers.forget(id, idle_since_ms, now_ms)
     }
 

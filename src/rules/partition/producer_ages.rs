@@ -5,7 +5,7 @@ use std::collections::BinaryHeap;
 
 use streambus_proto::ids::ProducerId;
 
-use super::producers::{Forgotten, PRODUCER_BYTES};
+use super::producers::{ForgetOutcome, PRODUCER_BYTES};
 
 /// The most producers that one call checks, about 100 ns each.
 const STEP_PRODUCERS_MAX: usize = 500;
@@ -68,7 +68,7 @@ impl<K: Copy + Ord> ProducerAges<K> {
     pub fn forget_some(
         &mut self,
         expired_ms: i64,
-        mut forget: impl FnMut(K, ProducerId, i64) -> Forgotten,
+        mut forget: impl FnMut(K, ProducerId, i64) -> ForgetOutcome,
     ) -> bool {
         for _ in 0..STEP_PRODUCERS_MAX {
             let Some(Reverse((seen_ms, partition, id))) = self.by_age.peek().copied() else {
@@ -80,9 +80,9 @@ impl<K: Copy + Ord> ProducerAges<K> {
             }
             self.by_age.pop();
             match forget(partition, ProducerId(id), seen_ms) {
-                Forgotten::Now => self.evicted += u64::from(!has_expired),
-                Forgotten::Before => {}
-                Forgotten::Not { seen_ms: later_ms } => {
+                ForgetOutcome::Now => self.evicted += u64::from(!has_expired),
+                ForgetOutcome::Before => {}
+                ForgetOutcome::Not { seen_ms: later_ms } => {
                     // The clock may have been set back. The producer still moves behind the others.
                     let later_ms = later_ms.max(seen_ms + 1);
                     self.by_age.push(Reverse((later_ms, partition, id)));
@@ -100,20 +100,20 @@ mod tests {
     use super::*;
 
     /// Partitions as a map from partition and producer to its last append.
-    type Seen = BTreeMap<(u8, i64), i64>;
+    type LastAppends = BTreeMap<(u8, i64), i64>;
 
-    fn forget(seen: &mut Seen, partition: u8, id: i64, idle_since_ms: i64) -> Forgotten {
+    fn forget(seen: &mut LastAppends, partition: u8, id: i64, idle_since_ms: i64) -> ForgetOutcome {
         match seen.get(&(partition, id)) {
-            None => Forgotten::Before,
-            Some(seen_ms) if *seen_ms > idle_since_ms => Forgotten::Not { seen_ms: *seen_ms },
+            None => ForgetOutcome::Before,
+            Some(seen_ms) if *seen_ms > idle_since_ms => ForgetOutcome::Not { seen_ms: *seen_ms },
             Some(_) => {
                 seen.remove(&(partition, id));
-                Forgotten::Now
+                ForgetOutcome::Now
             }
         }
     }
 
-    fn settle(ages: &mut ProducerAges<u8>, seen: &mut Seen, expired_ms: i64) {
+    fn settle(ages: &mut ProducerAges<u8>, seen: &mut LastAppends, expired_ms: i64) {
         while ages.forget_some(expired_ms, |partition, id, since| {
             forget(seen, partition, id.0, since)
         }) {}
@@ -125,7 +125,7 @@ mod tests {
         // evicted first, in any partition, although `ProducerAges` saw only each producer's first
         // batch.
         let each = PRODUCER_BYTES + size_of::<Reverse<(i64, u8, i64)>>();
-        let (mut ages, mut seen) = (ProducerAges::new(3 * each), Seen::new());
+        let (mut ages, mut seen) = (ProducerAges::new(3 * each), LastAppends::new());
         for (partition, id, at) in [(0, 1, 10), (1, 2, 20), (0, 3, 30)] {
             ages.entered(partition, ProducerId(id), at);
             seen.insert((partition, id), at);
@@ -143,7 +143,7 @@ mod tests {
     #[test]
     fn idle_producers_expire() {
         // Proves the lifetime: by the last append, not the first, and without counting as evicted.
-        let (mut ages, mut seen) = (ProducerAges::new(usize::MAX), Seen::new());
+        let (mut ages, mut seen) = (ProducerAges::new(usize::MAX), LastAppends::new());
         for id in 0..1_000 {
             ages.entered(7, ProducerId(id), 100);
             seen.insert((7, id), if id % 2 == 0 { 100 } else { 200 });

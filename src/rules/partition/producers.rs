@@ -19,10 +19,10 @@ use streambus_proto::records::{
     RecordsError,
 };
 
-use super::aborted::Aborted;
+use super::aborted::AbortedTransactions;
 use super::refusals::Sequence;
 use super::unstable::Unstable;
-use window::{Remembered, Window};
+use window::{Window, WindowBatch};
 
 pub use window::WINDOW_BATCHES;
 
@@ -196,7 +196,7 @@ pub struct ProducerView {
 
 /// The result of asking a partition to forget a producer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Forgotten {
+pub enum ForgetOutcome {
     /// The partition has forgotten it.
     Now,
     /// The partition did not know it.
@@ -214,7 +214,7 @@ pub struct Producers {
     /// Boxed, so that a growing map moves only pointers.
     by_id: FxHashMap<i64, Box<Producer>>,
     unstable: Unstable,
-    aborted: Aborted,
+    aborted: AbortedTransactions,
     /// The end of the newest marker of all forgotten producers.
     forgotten_end: Offset,
 }
@@ -281,7 +281,7 @@ impl Producers {
             producer.window.clear();
         }
         if let Some(base_sequence) = batch.base_sequence {
-            producer.window.push(Remembered {
+            producer.window.push(WindowBatch {
                 base_sequence,
                 record_count: batch.record_count,
                 base_offset,
@@ -410,15 +410,15 @@ impl Producers {
     /// Forgets a producer that has not written since `idle_since_ms`, because of
     /// `producer.id.expiration.ms` or to make room. A producer with an open transaction stays,
     /// because the last stable offset depends on it.
-    pub fn forget(&mut self, id: ProducerId, idle_since_ms: i64, now_ms: i64) -> Forgotten {
+    pub fn forget(&mut self, id: ProducerId, idle_since_ms: i64, now_ms: i64) -> ForgetOutcome {
         let Some(producer) = self.by_id.get(&id.0) else {
-            return Forgotten::Before;
+            return ForgetOutcome::Before;
         };
         if producer.transaction_start.is_some() {
-            return Forgotten::Not { seen_ms: now_ms };
+            return ForgetOutcome::Not { seen_ms: now_ms };
         }
         if producer.last_append_ms > idle_since_ms {
-            return Forgotten::Not {
+            return ForgetOutcome::Not {
                 seen_ms: producer.last_append_ms,
             };
         }
@@ -426,7 +426,7 @@ impl Producers {
             self.forgotten_end = self.forgotten_end.max(marker.end);
         }
         self.by_id.remove(&id.0);
-        Forgotten::Now
+        ForgetOutcome::Now
     }
 
     /// Whether no transaction of the producer has ended in this partition at or after `offset`.
@@ -448,11 +448,11 @@ impl Producers {
         self.unstable.committed(high_watermark);
     }
 
-    pub(super) fn aborted(&self) -> &Aborted {
+    pub(super) fn aborted(&self) -> &AbortedTransactions {
         &self.aborted
     }
 
-    pub(super) fn aborted_mut(&mut self) -> &mut Aborted {
+    pub(super) fn aborted_mut(&mut self) -> &mut AbortedTransactions {
         &mut self.aborted
     }
 
@@ -482,7 +482,7 @@ impl Producers {
                 last_sequence: producer
                     .window
                     .newest()
-                    .map_or(-1, Remembered::last_sequence),
+                    .map_or(-1, WindowBatch::last_sequence),
                 last_timestamp_ms: producer.last_timestamp_ms,
                 coordinator_epoch: producer
                     .last_marker

@@ -53,7 +53,7 @@ struct Key {
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Refused {
+struct RefusedSequence {
     epoch: ProducerEpoch,
     /// The lowest refused sequence.
     sequence: i32,
@@ -63,7 +63,7 @@ struct Refused {
     order: u64,
 }
 
-impl Refused {
+impl RefusedSequence {
     fn is_awaited(&self, now: Duration) -> bool {
         now.saturating_sub(self.at) < AWAITED_FOR
     }
@@ -72,7 +72,7 @@ impl Refused {
 /// The refusals of one core.
 #[derive(Debug, Default)]
 pub struct Refusals {
-    by_key: FxHashMap<Key, Refused>,
+    by_key: FxHashMap<Key, RefusedSequence>,
     /// The keys ordered by time, the oldest first.
     by_order: BTreeMap<u64, Key>,
     next_order: u64,
@@ -114,7 +114,7 @@ impl Refusals {
         self.by_order.insert(order, key.clone());
         self.by_key.insert(
             key,
-            Refused {
+            RefusedSequence {
                 epoch: batch.producer_epoch,
                 sequence: batch.base_sequence,
                 at: now,

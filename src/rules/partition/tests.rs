@@ -60,7 +60,7 @@ fn append_verified(partition: &mut Partition, batch: &BatchFacts) -> Admission {
     let Admission::VerifyFirst(asked) = partition.admit(batch, BYTES_MAX) else {
         panic!("nothing to verify");
     };
-    let verified = Verified {
+    let verified = Verification {
         asked,
         epoch_is_new: false,
     };
@@ -243,7 +243,7 @@ fn what_was_verified_counts_for_one_transaction() {
     let forgotten: Meanwhile = |partition| {
         end(partition, &marker(1, 0, ControlKind::Abort, 70));
         let forgotten = partition.forget_producer(ProducerId(1), i64::MAX, 0);
-        assert_eq!(forgotten, Forgotten::Now);
+        assert_eq!(forgotten, ForgetOutcome::Now);
     };
     let led_again: Meanwhile = |partition| partition.begin_epoch(LeaderEpoch(2));
     let nothing: Meanwhile = |partition| {
@@ -262,7 +262,7 @@ fn what_was_verified_counts_for_one_transaction() {
             panic!("nothing to verify");
         };
         meanwhile(&mut partition);
-        let verified = Verified {
+        let verified = Verification {
             asked,
             epoch_is_new: false,
         };
@@ -282,7 +282,7 @@ fn a_later_batch_does_not_begin_a_transaction() {
         let Admission::VerifyFirst(asked) = admission else {
             return admission;
         };
-        let verified = Verified {
+        let verified = Verification {
             asked,
             epoch_is_new,
         };

@@ -11,11 +11,11 @@ pub(super) struct Unstable {
     /// The offsets where these transactions began.
     starts: BTreeSet<Offset>,
     /// Transactions that have ended, ordered by their markers.
-    ended: VecDeque<Ended>,
+    ended: VecDeque<EndedTransaction>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Ended {
+struct EndedTransaction {
     start: Offset,
     /// The offset after the marker.
     end: Offset,
@@ -34,7 +34,7 @@ impl Unstable {
     pub(super) fn end(&mut self, start: Offset, end: Offset) -> Offset {
         assert!(self.starts.contains(&start), "none began at {start}");
         assert!(start < end, "it began at {start} and ended at {end}");
-        self.ended.push_back(Ended { start, end });
+        self.ended.push_back(EndedTransaction { start, end });
         let other = self.starts.iter().find(|other| **other != start);
         other.copied().unwrap_or(end)
     }

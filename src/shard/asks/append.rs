@@ -7,7 +7,7 @@ use std::sync::Arc;
 use rustc_hash::FxHashMap;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{LeaderEpoch, Offset};
-use streambus_rules::partition::Verified;
+use streambus_rules::partition::Verification;
 use streambus_shards::sync::Place;
 use streambus_shards::{Buf, Instant};
 use streambus_storage::PartitionKey;
@@ -79,18 +79,18 @@ pub enum AppendOrigin {
     /// A client: records only, and not to the broker's own topics.
     Client,
     /// A client, whose transaction the coordinator has verified.
-    VerifiedClient(Verified),
+    VerifiedClient(Verification),
     /// A coordinator of this cluster, which may write to any topic. Its records are not checked.
     /// They are appended only in this leader epoch.
     Coordinator(LeaderEpoch),
 }
 
 /// The result of an [`AppendItem`].
-pub type AppendOutcome = Result<Appended, AppendRefusal>;
+pub type AppendOutcome = Result<AppendReceipt, AppendRefusal>;
 
 /// A committed batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Appended {
+pub struct AppendReceipt {
     /// The offset of its first record.
     pub base_offset: Offset,
     /// The broker's time if the topic stamps it on records, else -1.

@@ -30,12 +30,12 @@ use std::rc::Rc;
 use std::task::{Context, Poll};
 
 use streambus_planted as planted;
-use streambus_shards::{CoreId, Reply, Stopped, Traffic, spawn};
+use streambus_shards::{CoreId, CoreStopped, Reply, Traffic, spawn};
 
 use super::Shard;
 pub use absorb::Absorb;
 pub use append::{
-    Acks, Append, AppendItem, AppendOrigin, AppendOutcome, AppendRefusal, Appended, Appending,
+    Acks, Append, AppendItem, AppendOrigin, AppendOutcome, AppendReceipt, AppendRefusal, Appending,
     TransactionalWriter,
 };
 pub use await_records::{AwaitItem, AwaitRecords};
@@ -52,7 +52,7 @@ pub use read::{Read, ReadEnd, ReadFrom, ReadItem, ReadOutcome};
 pub use renew_lease::RenewLease;
 pub use stop::{BeginStop, ConnectionsClosed, HasStarted};
 pub use submit::{CONTROLLER_CORE, SubmitCommand};
-pub use transact::{Transact, TransactOutcome, TransactionService, TransactionsListed};
+pub use transact::{PendingListings, Transact, TransactOutcome, TransactionService};
 pub use write_markers::{MarkerOutcome, MarkerPlace, WriteMarkers};
 
 /// Work that a core does for another core, or for itself.
@@ -150,7 +150,7 @@ pub struct RemoteAnswer<A> {
 }
 
 impl<A: Listed> Future for RemoteAnswer<A> {
-    type Output = Result<A::Answer, Stopped>;
+    type Output = Result<A::Answer, CoreStopped>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let reply = Pin::new(&mut self.reply).poll(cx);
@@ -162,12 +162,12 @@ impl Shard {
     /// Asks a core, which may be this one.
     ///
     /// # Errors
-    /// [`Stopped`] if the core has stopped. It may have done the work before.
+    /// [`CoreStopped`] if the core has stopped. It may have done the work before.
     pub async fn ask<A: Listed>(
         self: &Rc<Self>,
         core: CoreId,
         ask: A,
-    ) -> Result<A::Answer, Stopped> {
+    ) -> Result<A::Answer, CoreStopped> {
         if core == self.core() {
             return Ok(ask.run(Rc::clone(self)).await);
         }
@@ -178,7 +178,7 @@ impl Shard {
     pub async fn ask_all<A: Listed + Clone>(
         self: &Rc<Self>,
         ask: &A,
-    ) -> Vec<Result<A::Answer, Stopped>> {
+    ) -> Vec<Result<A::Answer, CoreStopped>> {
         let own = self.core();
         let mut others = Vec::new();
         for core in self.all_cores().filter(|core| *core != own) {

@@ -46,11 +46,11 @@ pub trait TransactionService {
 
     /// The transactional ids of this core that match a filter. `COORDINATOR_LOAD_IN_PROGRESS` while
     /// one of their logs is read.
-    fn list(self: Rc<Self>, filter: Box<TransactionFilter>) -> TransactionsListed;
+    fn list(self: Rc<Self>, filter: Box<TransactionFilter>) -> PendingListings;
 }
 
 /// A list of transactional ids, pending.
-pub type TransactionsListed =
+pub type PendingListings =
     Pin<Box<dyn Future<Output = Result<Vec<TransactionListing>, ErrorCode>>>>;
 
 impl Ask for Transact {

@@ -43,7 +43,7 @@ enum Step {
 }
 
 /// A partition that this core copies from another node.
-pub(in crate::shard) struct Followed {
+pub(in crate::shard) struct FollowerCopy {
     source: Rc<Outbox>,
     step: Step,
     /// Whether the partition is in the outbox.
@@ -54,9 +54,9 @@ pub(in crate::shard) struct Followed {
     is_moving_start: bool,
 }
 
-impl Followed {
-    pub(super) fn new(source: Rc<Outbox>) -> Followed {
-        Followed {
+impl FollowerCopy {
+    pub(super) fn new(source: Rc<Outbox>) -> FollowerCopy {
+        FollowerCopy {
             source,
             step: Step::Compare,
             is_listed: false,
@@ -124,7 +124,7 @@ fn followed<'a>(
     hosted: &'a mut Hosted,
     source: &Rc<Outbox>,
     leader_epoch: LeaderEpoch,
-) -> Option<&'a mut Followed> {
+) -> Option<&'a mut FollowerCopy> {
     let is_current = hosted.partition.leader_epoch() == leader_epoch && !hosted.is_being_cut;
     match &mut hosted.copies {
         Copies::Followed(followed) if is_current && Rc::ptr_eq(&followed.source, source) => {
@@ -135,7 +135,7 @@ fn followed<'a>(
 }
 
 /// The result of an attempt to append a batch of the leader.
-enum Copied {
+enum CopyOutcome {
     Appended,
     /// The partition is no longer copied from there.
     NoMore,
@@ -360,9 +360,9 @@ impl Shard {
         let marker = marker.transpose()?.flatten();
         loop {
             match self.try_copy(source, key, leader_epoch, (batch, marker)) {
-                Copied::Appended => return Ok(true),
-                Copied::NoMore => return Ok(false),
-                Copied::Full(lane) => lane.writable().await,
+                CopyOutcome::Appended => return Ok(true),
+                CopyOutcome::NoMore => return Ok(false),
+                CopyOutcome::Full(lane) => lane.writable().await,
             }
         }
     }
@@ -382,12 +382,12 @@ impl Shard {
         key: PartitionKey,
         leader_epoch: LeaderEpoch,
         (batch, marker): (&BatchView<'_>, Option<EndTransactionMarker>),
-    ) -> Copied {
+    ) -> CopyOutcome {
         let Some(mut hosted) = self.partitions.get_mut(key) else {
-            return Copied::NoMore;
+            return CopyOutcome::NoMore;
         };
         if followed(&mut hosted, &source.outbox, leader_epoch).is_none() {
-            return Copied::NoMore;
+            return CopyOutcome::NoMore;
         }
         // Nobody waits for a copy that is not in sync, so it leaves the last free space alone.
         let appended = if self.space_refusal().is_some() && !self.is_in_sync(key) {
@@ -402,9 +402,9 @@ impl Shard {
             // remembers that of its last record.
             Err(AppendError::EpochGoesBack { .. }) if start == end => {
                 self.begin_cut(&mut hosted, key, Cut::All(start));
-                return Copied::NoMore;
+                return CopyOutcome::NoMore;
             }
-            Err(AppendError::Full) => return Copied::Full(Rc::clone(&hosted.lane)),
+            Err(AppendError::Full) => return CopyOutcome::Full(Rc::clone(&hosted.lane)),
             Err(refused) => {
                 // A full disk is logged where it is found.
                 if !matches!(refused, AppendError::NoSpace) {
@@ -412,7 +412,7 @@ impl Shard {
                 }
                 drop(hosted);
                 self.ask_later(source, key, leader_epoch);
-                return Copied::NoMore;
+                return CopyOutcome::NoMore;
             }
         }
         let now_ms = wall_ms();
@@ -424,7 +424,7 @@ impl Shard {
         if let Some(producer) = batch.producer_id().filter(|_| is_new) {
             self.producers.entered(key, producer, now_ms);
         }
-        Copied::Appended
+        CopyOutcome::Appended
     }
 
     /// Begins to move the log start to the leader's, if the records before it are committed here.

@@ -16,7 +16,7 @@ use crate::shard::hosted::Hosted;
 use streambus_metadata::{NodeId, PartitionPlace};
 
 /// The copies of a partition that this core leads.
-pub(in crate::shard) struct Led {
+pub(in crate::shard) struct LeaderCopies {
     pub(in crate::shard) replicas: Replicas<NodeId>,
     /// The number of copies, without those that a move adds.
     pub(super) count: usize,
@@ -92,13 +92,18 @@ pub struct FollowingNode {
     pub broker_epoch: u64,
 }
 
-impl Led {
+impl LeaderCopies {
     /// `count` is the number of copies without those that a move adds.
-    pub(super) fn new(place: &PartitionPlace, count: usize, log: &Partition, now: Duration) -> Led {
+    pub(super) fn new(
+        place: &PartitionPlace,
+        count: usize,
+        log: &Partition,
+        now: Duration,
+    ) -> LeaderCopies {
         let in_sync = (place.in_sync.clone(), place.partition_epoch);
         let mut replicas = Replicas::new(place.leader, in_sync, log.log_end(), now);
         replicas.delete_before(log.log_start());
-        Led {
+        LeaderCopies {
             replicas,
             count,
             all_are_in_sync: place.in_sync.len() == place.replicas.len(),
@@ -150,7 +155,7 @@ impl Led {
 }
 
 /// The copies of a partition, if this core leads it under this epoch.
-fn led(hosted: &mut Hosted, leader_epoch: LeaderEpoch) -> Option<&mut Led> {
+fn led(hosted: &mut Hosted, leader_epoch: LeaderEpoch) -> Option<&mut LeaderCopies> {
     let is_current = hosted.partition.leader_epoch() == leader_epoch;
     match &mut hosted.copies {
         Copies::Led(led) if is_current => Some(led),

@@ -25,9 +25,9 @@ use super::hosted::Hosted;
 use super::roles::Role;
 use super::waiters::End;
 pub use following::Source;
-pub(super) use following::{CopySources, Followed};
+pub(super) use following::{CopySources, FollowerCopy};
 pub use holes::Holes;
-pub(super) use leading::Led;
+pub(super) use leading::LeaderCopies;
 pub use leading::{FollowingNode, NextNews};
 use streambus_metadata::PartitionPlace;
 
@@ -36,9 +36,9 @@ pub(super) enum Copies {
     /// There are none.
     None,
     /// This core leads the partition.
-    Led(Led),
+    Led(LeaderCopies),
     /// Another node leads it.
-    Followed(Followed),
+    Followed(FollowerCopy),
 }
 
 /// Partitions about which there is something to tell the other end of a connection.
@@ -158,12 +158,17 @@ impl Shard {
         match role {
             Role::Leader(_) => {
                 let count = self.settled_copies(key);
-                Copies::Led(Led::new(place, count, partition, now().since_start()))
+                Copies::Led(LeaderCopies::new(
+                    place,
+                    count,
+                    partition,
+                    now().since_start(),
+                ))
             }
             Role::Follower(_, leader) => {
                 let cores = self.image(|image| image.registration(leader).map(|one| one.cores));
                 let core = place.leader_lane() % cores.unwrap_or(1).max(1);
-                Copies::Followed(Followed::new(self.cluster.sources.of(leader, core)))
+                Copies::Followed(FollowerCopy::new(self.cluster.sources.of(leader, core)))
             }
         }
     }
@@ -195,7 +200,7 @@ impl Hosted {
         }
     }
 
-    fn in_sync_min(&self, led: &Led) -> usize {
+    fn in_sync_min(&self, led: &LeaderCopies) -> usize {
         self.settings.min_insync_replicas.min(led.count)
     }
 

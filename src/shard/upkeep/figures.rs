@@ -5,14 +5,14 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use streambus_ops::{CoreMetrics, DamageReport, Troubles};
-use streambus_storage::{CommitMeasured, LaneStats};
+use streambus_storage::{CommitMeasurement, LaneStats};
 
 use crate::shard::Shard;
 
 /// The metrics of one core, and what was already counted.
 pub(in crate::shard) struct Figures {
     metrics: Rc<CoreMetrics>,
-    last_commit: Cell<Option<CommitMeasured>>,
+    last_commit: Cell<Option<CommitMeasurement>>,
     /// The number of requests to other cores that the metrics already include.
     hops_counted: Cell<u64>,
     /// The number of delayed messages that the metrics already include.
@@ -30,7 +30,7 @@ impl Figures {
     }
 
     /// Counts a commit.
-    pub(in crate::shard) fn committed(&self, commit: CommitMeasured) {
+    pub(in crate::shard) fn committed(&self, commit: CommitMeasurement) {
         let wal = &self.metrics.wal;
         wal.sync_ns.record(nanos(commit.sync));
         wal.commit_bytes.record(commit.bytes as u64);
@@ -45,7 +45,7 @@ impl Shard {
     }
 
     /// Measurements of the last commit.
-    pub fn last_commit(&self) -> Option<CommitMeasured> {
+    pub fn last_commit(&self) -> Option<CommitMeasurement> {
         self.figures.last_commit.get()
     }
 

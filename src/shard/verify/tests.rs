@@ -15,7 +15,7 @@ use streambus_shards::Buf;
 
 use super::*;
 use crate::shard::asks::{
-    Acks, MarkerPlace, TransactOutcome, TransactionService, TransactionalWriter, TransactionsListed,
+    Acks, MarkerPlace, PendingListings, TransactOutcome, TransactionService, TransactionalWriter,
 };
 use crate::shard::elsewhere::Markers;
 use crate::shard::tests::{create, on_a_core};
@@ -72,7 +72,7 @@ impl TransactionService for Coordinator {
         Ok(None)
     }
 
-    fn list(self: Rc<Self>, _: Box<TransactionFilter>) -> TransactionsListed {
+    fn list(self: Rc<Self>, _: Box<TransactionFilter>) -> PendingListings {
         Box::pin(async { Ok(Vec::new()) })
     }
 }

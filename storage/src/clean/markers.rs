@@ -21,7 +21,7 @@ const PRODUCERS_MAX: usize = 1 << 16;
 
 /// The state of a pass over a log.
 #[derive(Debug, Default)]
-pub(crate) struct Passed {
+pub(crate) struct PassState {
     /// The producers with transactional batches since their last marker.
     producers: BTreeSet<i64>,
     /// Whether there were more than [`PRODUCERS_MAX`].
@@ -30,7 +30,7 @@ pub(crate) struct Passed {
     pub(super) left_unread: bool,
 }
 
-impl Passed {
+impl PassState {
     /// Remembers the producer of a batch with records.
     pub(super) fn see(&mut self, batch: &BatchView<'_>) {
         let producer = batch.producer_id();

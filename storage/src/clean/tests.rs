@@ -15,11 +15,16 @@ const POLICY: CleanPolicy = CleanPolicy {
     keeps_tombstones: false,
 };
 
-type Keyed<'a> = (Option<&'a str>, Option<&'a str>);
+type KeyAndValue<'a> = (Option<&'a str>, Option<&'a str>);
 
 /// A batch at the offset `base` with these keys and values, and in a transaction of this producer,
 /// if given.
-fn batch(base: i64, codec: Codec, records: &[Keyed<'_>], transaction: Option<i64>) -> Vec<u8> {
+fn batch(
+    base: i64,
+    codec: Codec,
+    records: &[KeyAndValue<'_>],
+    transaction: Option<i64>,
+) -> Vec<u8> {
     let mut builder = BatchBuilder::new(codec);
     builder.set_place(Offset(base), LeaderEpoch(3));
     if let Some(producer) = transaction {
@@ -66,7 +71,7 @@ fn survey(batches: &[Vec<u8>]) -> Survey {
 }
 
 fn remains(survey: &Survey, bytes: &[u8], now_ms: i64) -> Remains {
-    let mut passed = Passed::default();
+    let mut passed = PassState::default();
     at_once(survey.remains(bytes, &POLICY, now_ms, false, &mut Vec::new(), &mut passed))
 }
 
@@ -130,9 +135,14 @@ fn a_batch_of_nothing_new_goes_unless_it_holds_the_end() {
     let survey = survey(&[old.clone(), marker(3, 4, ControlKind::Commit), new]);
     assert_eq!(remains(&survey, &old, 0), Remains::Nothing);
     let mut scratch = Vec::new();
-    let Remains::Part(empty) =
-        at_once(survey.remains(&old, &POLICY, 0, true, &mut scratch, &mut Passed::default()))
-    else {
+    let Remains::Part(empty) = at_once(survey.remains(
+        &old,
+        &POLICY,
+        0,
+        true,
+        &mut scratch,
+        &mut PassState::default(),
+    )) else {
         panic!("an empty batch");
     };
     assert_eq!(records(&empty), []);
@@ -145,7 +155,7 @@ fn a_batch_of_nothing_new_goes_unless_it_holds_the_end() {
     assert_eq!(view.base_sequence(), 7);
     assert_eq!(view.max_timestamp(), 102);
     assert_eq!(remains(&survey, &empty, 0), Remains::Nothing);
-    let mut passed = Passed::default();
+    let mut passed = PassState::default();
     let again = survey.remains(&empty, &POLICY, 0, true, &mut scratch, &mut passed);
     assert_eq!(at_once(again), Remains::Whole);
 }
@@ -230,7 +240,7 @@ fn what_cannot_be_read_stays() {
 }
 
 /// A batch whose records have these offset deltas, from 0 to 63.
-fn misplaced(base: i64, records: &[Keyed<'_>], places: &[u8]) -> Vec<u8> {
+fn misplaced(base: i64, records: &[KeyAndValue<'_>], places: &[u8]) -> Vec<u8> {
     let mut bytes = batch(base, Codec::None, records, None);
     let mut at = BATCH_BYTES_MIN;
     for place in places {
@@ -290,7 +300,7 @@ fn a_tombstone_outlives_what_could_not_be_cleaned() {
 /// Runs a pass at this time. Returns the remaining log, and what happened to each batch.
 fn pass(log: &[Vec<u8>], now_ms: i64) -> (Vec<Vec<u8>>, String) {
     let survey = survey(log);
-    let (mut passed, mut scratch) = (Passed::default(), Vec::new());
+    let (mut passed, mut scratch) = (PassState::default(), Vec::new());
     let mut left = Vec::new();
     let mut told = String::new();
     for bytes in log {
@@ -359,19 +369,19 @@ fn a_marker_that_must_stay_stays() {
     let old = marker(0, 1, ControlKind::Commit);
     let survey = survey(std::slice::from_ref(&old));
     let mut scratch = Vec::new();
-    let mut see = |bytes: &[u8], now_ms, must_stay, passed: &mut Passed| {
+    let mut see = |bytes: &[u8], now_ms, must_stay, passed: &mut PassState| {
         at_once(survey.remains(bytes, &POLICY, now_ms, must_stay, &mut scratch, passed))
     };
-    let Remains::Part(marked) = see(&old, 0, true, &mut Passed::default()) else {
+    let Remains::Part(marked) = see(&old, 0, true, &mut PassState::default()) else {
         panic!("the marker gets its delete horizon");
     };
-    let must_stay = see(&marked, 5_000, true, &mut Passed::default());
+    let must_stay = see(&marked, 5_000, true, &mut PassState::default());
     assert_eq!(must_stay, Remains::Whole);
     assert_eq!(
-        see(&marked, 5_000, false, &mut Passed::default()),
+        see(&marked, 5_000, false, &mut PassState::default()),
         Remains::Nothing
     );
-    let mut many = Passed::default();
+    let mut many = PassState::default();
     for producer in 2..70_000 {
         let one = batch(0, Codec::None, &[(Some("a"), None)], Some(producer));
         many.see(&BatchView::split_first(&one).unwrap().0);
@@ -456,7 +466,7 @@ fn a_survey_in_vain_is_repeated_over_more_or_later() {
     // bytes, after an hour if there are more bytes, never for the same bytes, and always from
     // another start.
     let when = now();
-    let undecided = Undecided {
+    let undecided = UndecidedSurvey {
         start: Offset(7),
         bytes: 100,
         when,

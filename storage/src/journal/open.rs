@@ -6,13 +6,13 @@ use std::path::Path;
 use streambus_shards::{Buf, DiskError, File, OpenOptions, disk, rng_u64};
 
 use super::entries::{Entries, EntryId, HardState};
-use super::record::{Record, Records, Staged};
+use super::record::{Record, Records, StagedRecords};
 use super::snapshot::{self, Head, JournalSnapshot, SNAPSHOT};
 use super::{Journal, JournalConfig, files_of};
 use crate::error::StorageError;
 use crate::names::{self, FileKind};
 use crate::wal::record::{BLOCK_BYTES, FileHeader, FileHeaderRead, Nonce, WAL_VERSION};
-use crate::wal::replay::{Fed, Need, Replay, WalEnd};
+use crate::wal::replay::{Need, Replay, ReplayStep, WalEnd};
 use crate::wal::{WalPlace, missing_file};
 
 /// How much is read at a time during replay.
@@ -20,7 +20,7 @@ const WINDOW_BYTES: usize = 1 << 20;
 
 /// The content of a journal when it was opened.
 #[derive(Debug)]
-pub struct Recovered {
+pub struct RecoveredJournal {
     /// The label given to [`Journal::create`].
     pub label: Vec<u8>,
     /// The last entry that the snapshot includes.
@@ -47,14 +47,14 @@ struct JournalFiles {
 }
 
 impl JournalFiles {
-    fn recovered(&self) -> Recovered {
+    fn recovered(&self) -> RecoveredJournal {
         let JournalSnapshot {
             head,
             state,
             entries,
             ..
         } = &self.snapshot;
-        Recovered {
+        RecoveredJournal {
             label: head.label.clone(),
             at: head.at,
             state: state.clone(),
@@ -112,7 +112,7 @@ impl Journal {
     pub async fn open(
         dir: &Path,
         config: JournalConfig,
-    ) -> Result<(Journal, Recovered), StorageError> {
+    ) -> Result<(Journal, RecoveredJournal), StorageError> {
         let found = find(dir).await?;
         let recovered = found.recovered();
         let JournalFiles {
@@ -148,7 +148,7 @@ impl Journal {
             file,
             file_bytes: lengths.get(&epoch).copied().unwrap_or(0),
             place: end.place,
-            staged: Staged::default(),
+            staged: StagedRecords::default(),
             entries: snapshot.entries,
             snapshot_bytes: snapshot.file_bytes as u64,
         };
@@ -160,7 +160,7 @@ impl Journal {
     ///
     /// # Errors
     /// If the journal is damaged or cannot be read.
-    pub async fn read(dir: &Path) -> Result<Recovered, StorageError> {
+    pub async fn read(dir: &Path) -> Result<RecoveredJournal, StorageError> {
         Ok(find(dir).await?.recovered())
     }
 }
@@ -182,8 +182,8 @@ async fn find(dir: &Path) -> Result<JournalFiles, StorageError> {
         let path = dir.join(names::wal(need.epoch));
         let bytes = window.read(&path, need, snapshot.nonce).await?;
         match replay.feed(&bytes) {
-            Fed::Nothing => {}
-            Fed::Commit {
+            ReplayStep::Nothing => {}
+            ReplayStep::Commit {
                 records: Records(records),
                 ..
             } => {
@@ -193,7 +193,7 @@ async fn find(dir: &Path) -> Result<JournalFiles, StorageError> {
                 }
                 last_commit = Some((need, bytes));
             }
-            Fed::Corrupt { epoch, position } => {
+            ReplayStep::Corrupt { epoch, position } => {
                 let path = dir.join(names::wal(epoch));
                 let what = "a synced commit does not match its checksum, but a later one does";
                 return Err(StorageError::corrupt(&path, position, what));

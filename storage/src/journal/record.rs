@@ -4,7 +4,7 @@
 use streambus_shards::{Buf, BufMut};
 
 use super::entries::{Entry, EntryId, HardState};
-use crate::codec::{Decoder, Encoder, Malformed};
+use crate::codec::{Decoder, Encoder, MalformedBytes};
 use crate::wal::record::{BLOCK_BYTES, COMMIT_HEADER_BYTES, CommitHeader, Nonce};
 use crate::wal::replay::Contents;
 
@@ -41,12 +41,12 @@ pub(super) fn record_bytes(payload_bytes: usize) -> usize {
 
 /// The records of the next commit.
 #[derive(Debug, Default)]
-pub(super) struct Staged {
+pub(super) struct StagedRecords {
     bytes: Encoder,
     count: u32,
 }
 
-impl Staged {
+impl StagedRecords {
     pub(super) fn is_empty(&self) -> bool {
         self.count == 0
     }
@@ -131,9 +131,9 @@ impl Contents for Records {
     }
 }
 
-fn read_record(body: &mut Decoder<'_>) -> Result<Record, Malformed> {
+fn read_record(body: &mut Decoder<'_>) -> Result<Record, MalformedBytes> {
     let kind = body.raw(4)?.first().copied();
-    let payload_bytes = usize::try_from(body.u32()?).map_err(|_| Malformed)?;
+    let payload_bytes = usize::try_from(body.u32()?).map_err(|_| MalformedBytes)?;
     let at = EntryId {
         term: body.u64()?,
         index: body.u64()?,
@@ -150,6 +150,6 @@ fn read_record(body: &mut Decoder<'_>) -> Result<Record, Malformed> {
             vote: Decoder::new(payload).u64()?,
             commit: at.index,
         })),
-        _ => Err(Malformed),
+        _ => Err(MalformedBytes),
     }
 }

@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 use streambus_shards::{Buf, DiskError, File, OpenOptions, disk, yield_if_needed};
 
 use super::entries::{Entries, Entry, EntryId, HardState};
-use crate::codec::{Decoder, Encoder, Malformed};
+use crate::codec::{Decoder, Encoder, MalformedBytes};
 use crate::error::StorageError;
 use crate::wal::WalPlace;
 use crate::wal::record::Nonce;
@@ -214,7 +214,7 @@ fn encode_head(head: &Head) -> Vec<u8> {
     out.finish()
 }
 
-fn decode_head(data: &[u8]) -> Result<Head, Malformed> {
+fn decode_head(data: &[u8]) -> Result<Head, MalformedBytes> {
     let mut data = Decoder::new(data);
     Ok(Head {
         floor: WalPlace {
@@ -244,7 +244,7 @@ fn encode_entry(entry: &Entry) -> Vec<u8> {
     out.finish()
 }
 
-fn decode_entry(data: &[u8]) -> Result<Entry, Malformed> {
+fn decode_entry(data: &[u8]) -> Result<Entry, MalformedBytes> {
     let mut data = Decoder::new(data);
     Ok(Entry {
         id: EntryId {

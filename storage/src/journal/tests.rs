@@ -258,7 +258,7 @@ fn one_fault(world: &World, host: HostId) {
     }
 }
 
-fn check(journal: &Journal, found: &Recovered, promises: &Shared) {
+fn check(journal: &Journal, found: &RecoveredJournal, promises: &Shared) {
     let now = Model::of(journal);
     let mut promises = promises.borrow_mut();
     let allowed = now == promises.durable || promises.under_way.as_ref() == Some(&now);
@@ -326,7 +326,7 @@ fn the_reserve_is_enough_for_a_snapshot_on_a_full_disk() {
 
 /// A commit of two records, and a snapshot, of a journal with a fixed nonce.
 fn golden() -> (Vec<u8>, CommitHeader) {
-    let mut staged = Staged::default();
+    let mut staged = StagedRecords::default();
     staged.entry(&entry(2, 9, 5));
     staged.hard_state(HardState {
         term: 2,

@@ -13,7 +13,7 @@ use streambus_shards::{Buf, Instant, now};
 
 use super::Lane;
 use super::replace::Replacement;
-use crate::clean::{CleanPolicy, Dirt, Passed, Remains, Survey, Undecided};
+use crate::clean::{CleanPolicy, Dirt, PassState, Remains, Survey, UndecidedSurvey};
 use crate::error::StorageError;
 use crate::key_hash::KeyHash;
 use crate::memtable::MemBatch;
@@ -55,7 +55,7 @@ pub(super) struct Cleaning {
     /// The bytes that the survey reads.
     dirty_bytes: u64,
     survey: Survey,
-    passed: Passed,
+    passed: PassState,
     surveyed: bool,
     sources: Vec<DirtyRange>,
     /// The current source, and the position in it. `None` at its start.
@@ -166,7 +166,7 @@ impl Lane {
                 created_sequence: partition.created_sequence,
                 truncations: partition.truncations,
                 survey: Survey::new(hash, state.config.clean_keys_max, start),
-                passed: Passed::default(),
+                passed: PassState::default(),
                 surveyed: false,
                 sources: sources.collect(),
                 at: 0,
@@ -213,7 +213,7 @@ impl Lane {
         let mut state = self.state.borrow_mut();
         let partition = state.partition_mut(cleaning.request.key);
         if let Some(partition) = partition.filter(|known| cleaning.is_of(known)) {
-            partition.undecided = Some(Undecided {
+            partition.undecided = Some(UndecidedSurvey {
                 start: cleaning.survey.start(),
                 bytes: cleaning.dirty_bytes,
                 when: now(),

@@ -12,7 +12,7 @@ use super::Lane;
 use super::wal::QueuedCommit;
 use crate::config::SyncMode;
 use crate::error::StorageError;
-use crate::observer::{CommitMeasured, LaneObserver};
+use crate::observer::{CommitMeasurement, LaneObserver};
 
 /// How long background work may use a core while a commit is being written.
 const STRETCH: Duration = Duration::from_micros(200);
@@ -91,7 +91,7 @@ impl Lane {
             // Another task has failed meanwhile. The owner knows, and expects nothing more.
             return Ok(());
         }
-        let measured = CommitMeasured {
+        let measured = CommitMeasurement {
             bytes: commit.bytes.len(),
             records: commit.records,
             sync: begun.elapsed(),
@@ -102,7 +102,7 @@ impl Lane {
     }
 
     /// Called after the sync. Updates the state, and informs the owner and all waiting calls.
-    fn acknowledge(&self, commit: QueuedCommit, measured: CommitMeasured) {
+    fn acknowledge(&self, commit: QueuedCommit, measured: CommitMeasurement) {
         let durable = {
             let mut state = self.state.borrow_mut();
             let counters = &mut state.stats;

@@ -201,9 +201,9 @@ impl Opening {
     }
 }
 
-type Collected = (Option<(Offset, Vec<u8>)>, Vec<ProducedBatch>, Offset);
+type ProducerHistory = (Option<(Offset, Vec<u8>)>, Vec<ProducedBatch>, Offset);
 
-async fn collect(source: ProducerSource) -> Result<Collected, StorageError> {
+async fn collect(source: ProducerSource) -> Result<ProducerHistory, StorageError> {
     let (mut state, mut tail) = (None, Vec::new());
     let mut see = |one: ProducerReplay<'_>| match one {
         ProducerReplay::State { offset, bytes } => state = Some((offset, bytes.to_vec())),

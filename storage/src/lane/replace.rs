@@ -15,7 +15,7 @@ use super::state::State;
 use super::tables::LiveTable;
 use crate::error::StorageError;
 use crate::manifest::{Manifest, TableEntry};
-use crate::partition::{Released, TableRange};
+use crate::partition::{ReleasedData, TableRange};
 use crate::table::writer::WrittenTable;
 
 /// The ranges that a new table replaces.
@@ -132,7 +132,7 @@ impl State {
         let partition = self.partition_mut(replacement.key);
         let same = partition.filter(|known| known.created_sequence == replacement.created_sequence);
         let picked = |range: &TableRange| replacement.picks(range);
-        let mut released = Released::default();
+        let mut released = ReleasedData::default();
         if let Some(partition) = same {
             let part = table.part(0);
             let new = TableRange {

@@ -20,7 +20,7 @@ use crate::damage::KnownDamage;
 use crate::error::AppendError;
 use crate::manifest::{MANIFEST_VERSION, Manifest, TableEntry};
 use crate::observer::Snapshot;
-use crate::partition::{FrozenNotes, Partition, Released};
+use crate::partition::{FrozenNotes, Partition, ReleasedData};
 use crate::stats::LaneStats;
 use crate::wal::WalPlace;
 use crate::wal::buffer::{BufferRoom, FramedBatch, WalBuffer};
@@ -101,7 +101,7 @@ impl State {
         self.release(released);
     }
 
-    pub(super) fn release(&mut self, released: Released) {
+    pub(super) fn release(&mut self, released: ReleasedData) {
         self.memtables.drop_later(released.batches);
         for bytes in released.parts {
             self.tables.count_out(bytes);

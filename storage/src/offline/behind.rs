@@ -10,7 +10,7 @@ use streambus_proto::ids::Offset;
 use streambus_proto::partition::PartitionKey;
 use streambus_shards::rng_u64;
 
-use super::Lost;
+use super::LostRange;
 use super::logs::Logs;
 use crate::wal::WalPlace;
 use crate::wal::buffer::{BufferRoom, WalBounds, WalBuffer};
@@ -107,11 +107,11 @@ impl Behind {
     }
 
     /// The batches that are lost with these commits.
-    pub(super) fn lost(&self) -> Vec<Lost> {
+    pub(super) fn lost(&self) -> Vec<LostRange> {
         let of = |(key, changes): (&PartitionKey, &Changes)| {
             let (start, end) = changes.added?;
             let key = *key;
-            Some(Lost { key, start, end })
+            Some(LostRange { key, start, end })
         };
         self.partitions.iter().filter_map(of).collect()
     }

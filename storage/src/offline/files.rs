@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use streambus_shards::{DiskError, File, OpenOptions, disk};
 
 use super::reading;
-use super::{Examined, Finding, Remedy};
+use super::{Examination, Finding, Remedy};
 use crate::error::StorageError;
 use crate::manifest::{MANIFEST_VERSION, Manifest, ManifestError};
 use crate::names::{self, FileKind};
@@ -100,7 +100,7 @@ pub(super) async fn read_manifest(
 }
 
 /// Finds files that the manifest does not name.
-pub(super) fn find_strangers(found: &[FoundFile], manifest: &Manifest, examined: &mut Examined) {
+pub(super) fn find_strangers(found: &[FoundFile], manifest: &Manifest, examined: &mut Examination) {
     let known = |id| manifest.tables.iter().any(|table| table.id == id);
     for file in found {
         match file.kind {

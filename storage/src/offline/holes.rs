@@ -12,7 +12,7 @@ use streambus_proto::records::{BatchBuilder, Codec};
 use streambus_shards::Buf;
 
 use super::tables::Span;
-use super::{Examined, LeaderEpochs, Lost, Remedy};
+use super::{Examination, LeaderEpochs, LostRange, Remedy};
 use crate::manifest::{Manifest, PartitionEntry};
 use crate::memtable::MemBatch;
 
@@ -58,7 +58,7 @@ pub(super) fn note(
 /// Adds the lost offsets to the finding of the first table that must be dropped: those that are in
 /// no other place.
 pub(super) fn tell_dropped(
-    examined: &mut Examined,
+    examined: &mut Examination,
     manifest: &Manifest,
     spans: &[Span],
     firsts: &WalFirsts,
@@ -83,7 +83,7 @@ pub(super) fn tell_dropped(
         let gaps = gaps(entry, held, firsts.get(&entry.key));
         finding
             .lost
-            .extend(gaps.into_iter().map(|(start, end)| Lost {
+            .extend(gaps.into_iter().map(|(start, end)| LostRange {
                 key: entry.key,
                 start,
                 end,
@@ -130,7 +130,7 @@ fn gaps(
 }
 
 /// Creates batches without records for lost offsets.
-pub(super) fn fill(lost: Lost, epochs: &LeaderEpochs) -> Vec<MemBatch> {
+pub(super) fn fill(lost: LostRange, epochs: &LeaderEpochs) -> Vec<MemBatch> {
     let leader_epoch = epoch_at(epochs, lost);
     let mut batches = Vec::new();
     let mut start = lost.start;
@@ -152,7 +152,7 @@ pub(super) fn fill(lost: Lost, epochs: &LeaderEpochs) -> Vec<MemBatch> {
 }
 
 /// The leader epoch at the first lost offset.
-pub(super) fn epoch_at(epochs: &LeaderEpochs, lost: Lost) -> LeaderEpoch {
+pub(super) fn epoch_at(epochs: &LeaderEpochs, lost: LostRange) -> LeaderEpoch {
     let before = epochs.range((lost.key, Offset(0))..=(lost.key, lost.start));
     let behind = epochs.range((lost.key, lost.start)..=(lost.key, Offset(i64::MAX)));
     let begun = before.last().or(behind.into_iter().next());
@@ -238,7 +238,7 @@ mod tests {
         // Proves that the batches have no gaps between them and reach the end, also if the hole is
         // larger than 31 bits.
         for width in [1, 2, 1 << 31, (1 << 32) + 5] {
-            let lost = Lost {
+            let lost = LostRange {
                 key: entry(0, None).key,
                 start: Offset(7),
                 end: Offset(7 + width),

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use streambus_proto::ids::Offset;
 use streambus_proto::partition::PartitionKey;
 
-use super::Lost;
+use super::LostRange;
 use crate::manifest::{Cut, Manifest, PartitionEntry, TableEntry};
 use crate::table::footer::TablePart;
 use crate::table::reader::Table;
@@ -140,9 +140,9 @@ impl Logs {
     }
 
     /// The needed part of the records that are lost with a table.
-    pub(super) fn needed_of(&self, lost: Lost) -> Option<Lost> {
+    pub(super) fn needed_of(&self, lost: LostRange) -> Option<LostRange> {
         let (start, end) = self.0.get(&lost.key)?.needed;
-        let needed = Lost {
+        let needed = LostRange {
             key: lost.key,
             start: lost.start.max(start),
             end: lost.end.min(end),

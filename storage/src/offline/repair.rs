@@ -11,7 +11,7 @@ use streambus_shards::{Buf, DiskError, File, OpenOptions, disk, rng_u64};
 use super::holes::{epoch_at, fill};
 use super::logs::Logs;
 use super::tables::{self, Bad, Step, Walk, hits};
-use super::{Examined, Finding, LeaderEpochs, Lost, Remedy, files};
+use super::{Examination, Finding, LeaderEpochs, LostRange, Remedy, files};
 use crate::config::LaneConfig;
 use crate::error::StorageError;
 use crate::lane::{free_name, write_manifest};
@@ -34,11 +34,11 @@ const COPY_BYTES: u64 = 1 << 20;
 ///
 /// # Errors
 /// If the disk fails. A part of the repair may be done then, so examine the lane again.
-pub async fn repair(examined: Examined) -> Result<Vec<Finding>, StorageError> {
+pub async fn repair(examined: Examination) -> Result<Vec<Finding>, StorageError> {
     if examined.is_unread() {
         return Ok(examined.findings);
     }
-    let Examined {
+    let Examination {
         dir,
         findings,
         manifest,
@@ -88,7 +88,7 @@ struct Holes {
 impl Holes {
     /// Creates batches for those lost offsets that the log still needs. None may reach past an
     /// offset where the WAL truncates the log.
-    fn fill(&self, lost: Lost) -> Vec<MemBatch> {
+    fn fill(&self, lost: LostRange) -> Vec<MemBatch> {
         let lost = self.logs.needed_of(lost);
         lost.map_or_else(Vec::new, |lost| fill(lost, &self.epochs))
     }
@@ -158,8 +158,8 @@ async fn mend_tables(
 
 /// Groups the offsets that were lost with dropped tables, sorted by partition. Each group becomes a
 /// table, so it has at most one range for each partition.
-fn disjoint(findings: &[Finding]) -> Vec<Vec<Lost>> {
-    let mut groups: Vec<BTreeMap<PartitionKey, Lost>> = Vec::new();
+fn disjoint(findings: &[Finding]) -> Vec<Vec<LostRange>> {
+    let mut groups: Vec<BTreeMap<PartitionKey, LostRange>> = Vec::new();
     let dropped = findings
         .iter()
         .filter(|finding| matches!(finding.remedy, Remedy::DropTable { .. }));
@@ -188,7 +188,7 @@ fn written_ms(manifest: &Manifest) -> Option<i64> {
 async fn fill_table(
     dir: &Path,
     manifest: &mut Manifest,
-    lost: &[Lost],
+    lost: &[LostRange],
     epochs: &LeaderEpochs,
 ) -> Result<TableEntry, StorageError> {
     let id = manifest.next_table_id;
@@ -251,7 +251,7 @@ async fn rewrite(
                 }],
                 Step::Lost { from, to, .. } => {
                     let (key, start, end) = (part.key, from, to);
-                    holes.fill(Lost { key, start, end })
+                    holes.fill(LostRange { key, start, end })
                 }
             };
             let writer = writer.as_mut().expect("created for the first batch");

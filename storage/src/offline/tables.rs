@@ -10,7 +10,7 @@ use streambus_shards::{Buf, disk, yield_if_needed};
 
 use super::logs::Logs;
 use super::reading;
-use super::{Depth, Examined, Finding, Lost, Remedy, Seen, note_epochs, note_hole};
+use super::{Depth, Examination, Finding, LanePart, LostRange, Remedy, note_epochs, note_hole};
 use crate::error::StorageError;
 use crate::manifest::{Manifest, TableEntry};
 use crate::names;
@@ -51,10 +51,10 @@ impl Bad {
 }
 
 pub(super) async fn examine(
-    examined: &mut Examined,
+    examined: &mut Examination,
     manifest: &Manifest,
     depth: Depth,
-    see: &mut dyn FnMut(Seen),
+    see: &mut dyn FnMut(LanePart),
 ) -> Vec<Span> {
     let dir = examined.dir.clone();
     let mut spans = Vec::new();
@@ -77,7 +77,11 @@ pub(super) async fn examine(
             let epochs = part.epochs.get(..epochs).unwrap_or_default();
             note_epochs(&mut examined.epochs, part.key, epochs);
             let (key, start) = (part.key, part.start);
-            if examined.logs.needed_of(Lost { key, start, end }).is_some() {
+            if examined
+                .logs
+                .needed_of(LostRange { key, start, end })
+                .is_some()
+            {
                 spans.push(Span {
                     key,
                     start,
@@ -102,10 +106,10 @@ pub(super) async fn examine(
 
 /// Reads the table's data. Adds a finding for each damaged range, with the records that are lost.
 async fn examine_data(
-    examined: &mut Examined,
+    examined: &mut Examination,
     table: &Table,
     entry: &TableEntry,
-    see: &mut dyn FnMut(Seen),
+    see: &mut dyn FnMut(LanePart),
 ) -> Result<(), StorageError> {
     let bad = bad_blocks(table, see).await?;
     let bad_bytes: u64 = bad.iter().map(|bad| bad.at.end - bad.at.start).sum();
@@ -117,7 +121,12 @@ async fn examine_data(
         // Without its notes, a part would show the records of aborted transactions.
         let notes = part.position + part.bytes..part.position + part.stored_bytes();
         let (key, start) = (part.key, part.start);
-        if hits(&bad, &notes) && examined.logs.needed_of(Lost { key, start, end }).is_some() {
+        if hits(&bad, &notes)
+            && examined
+                .logs
+                .needed_of(LostRange { key, start, end })
+                .is_some()
+        {
             note_hole(&mut examined.holes, key, start);
         }
     }
@@ -151,14 +160,14 @@ pub(super) async fn open(
     Table::open_file(path, id, Nonce(manifest.nonce), file_bytes).await
 }
 
-fn tell(table: &Table, see: &mut dyn FnMut(Seen)) {
-    see(Seen::Table {
+fn tell(table: &Table, see: &mut dyn FnMut(LanePart)) {
+    see(LanePart::Table {
         id: table.id(),
         bytes: table.file_bytes,
         parts: table.footer.parts.len(),
     });
     for part in &table.footer.parts {
-        see(Seen::Part {
+        see(LanePart::Part {
             key: part.key,
             offsets: (part.start, part.end),
             bytes: part.bytes,
@@ -170,14 +179,17 @@ fn tell(table: &Table, see: &mut dyn FnMut(Seen)) {
 ///
 /// # Errors
 /// If this process can't read the table. Then it is unknown whether the data is damaged.
-async fn bad_blocks(table: &Table, see: &mut dyn FnMut(Seen)) -> Result<Vec<Bad>, StorageError> {
+async fn bad_blocks(
+    table: &Table,
+    see: &mut dyn FnMut(LanePart),
+) -> Result<Vec<Bad>, StorageError> {
     let mut bad: Vec<Bad> = Vec::new();
     let mut position = 0;
     while position < table.footer.data_bytes {
         let end = (position + READ_BYTES).min(table.footer.data_bytes);
         let blocks = table.blocks_of(&(position..end));
         position = blocks.end;
-        see(Seen::Read {
+        see(LanePart::Read {
             bytes: blocks.end - blocks.start,
         });
         if table.read_blocks(blocks.clone()).await.is_err() {
@@ -224,7 +236,7 @@ async fn lost_with(
     entry: &TableEntry,
     logs: &Logs,
     bad: &[Bad],
-) -> Result<Vec<Vec<Lost>>, StorageError> {
+) -> Result<Vec<Vec<LostRange>>, StorageError> {
     let mut lost = vec![Vec::new(); bad.len()];
     for (part, end) in logs.parts(table, entry) {
         if !hits(bad, &(part.position..part.position + part.bytes)) {
@@ -237,7 +249,7 @@ async fn lost_with(
             };
             let first = first_behind(bad, at.start).min(bad.len() - 1);
             if let Some(lost) = lost.get_mut(first) {
-                lost.push(Lost {
+                lost.push(LostRange {
                     key: part.key,
                     start: from,
                     end: to,
@@ -389,7 +401,7 @@ impl<'a> Walk<'a> {
 }
 
 /// Finds tables with the same offsets of a partition. Such a lane can't be opened.
-fn find_overlaps(examined: &mut Examined, spans: &[Span]) {
+fn find_overlaps(examined: &mut Examination, spans: &[Span]) {
     for pair in spans.windows(2) {
         let [first, second] = pair else { continue };
         if first.key == second.key && first.end > second.start {

@@ -120,7 +120,7 @@ async fn filled(dir: &Path, config: LaneConfig, payload_bytes: usize) -> Content
 }
 
 /// What is left of it when these offsets are lost.
-fn without(mut content: Content, lost: &[Lost]) -> Content {
+fn without(mut content: Content, lost: &[LostRange]) -> Content {
     let is_lost = |(key, base): &(PartitionKey, Offset)| {
         lost.iter()
             .any(|lost| lost.key == *key && (lost.start..lost.end).contains(base))
@@ -176,7 +176,7 @@ async fn batches_of(lane: &Rc<Lane>, key: PartitionKey) -> Vec<Vec<u8>> {
     }
 }
 
-fn look(dir: &Path, depth: Depth) -> (Examined, Vec<Seen>) {
+fn look(dir: &Path, depth: Depth) -> (Examination, Vec<LanePart>) {
     run_alone(async {
         let mut seen = Vec::new();
         let examined = examine(dir, depth, &mut |one| seen.push(one)).await;
@@ -208,7 +208,7 @@ fn middle_commit(dir: &Path) -> (PathBuf, u64) {
     let commits: Vec<_> = seen
         .iter()
         .filter_map(|one| match one {
-            Seen::Commit {
+            LanePart::Commit {
                 epoch, position, ..
             } => Some((*epoch, *position)),
             _ => None,
@@ -232,8 +232,8 @@ fn a_sound_lane_is_listed_whole() {
     let mut told = 0;
     for one in &seen {
         let offsets = match one {
-            Seen::Part { offsets, .. } => Some(*offsets),
-            Seen::Record {
+            LanePart::Part { offsets, .. } => Some(*offsets),
+            LanePart::Record {
                 offsets,
                 kind: "batch",
                 ..
@@ -284,7 +284,7 @@ fn a_cut_that_fails_halfway_leaves_the_damage_to_be_found() {
     let content = run_alone(filled(dir.path(), small_wal_files(), 900)).unwrap();
     let (_, seen) = look(dir.path(), Depth::Listing);
     let places = seen.iter().filter_map(|one| match one {
-        Seen::Commit {
+        LanePart::Commit {
             epoch, position, ..
         } => Some((*epoch, *position)),
         _ => None,
@@ -396,7 +396,7 @@ fn fill_compacted(dir: &Path) {
 
 /// The file and the middle of a part that was compacted away, or else of one that its partition
 /// still has there, of a table that holds both; and the partition's offsets there.
-fn shared_part(dir: &Path, replaced: bool) -> (PathBuf, u64, Lost) {
+fn shared_part(dir: &Path, replaced: bool) -> (PathBuf, u64, LostRange) {
     let (examined, _) = look(dir, Depth::Listing);
     let manifest = examined.manifest.unwrap();
     run_alone(async {
@@ -413,7 +413,11 @@ fn shared_part(dir: &Path, replaced: bool) -> (PathBuf, u64, Lost) {
                 if picked && part.bytes > 3 * (4 << 10) {
                     let (key, start, end) = (part.key, part.start, part.end);
                     let middle = part.position + part.bytes / 2;
-                    return (table.path().to_owned(), middle, Lost { key, start, end });
+                    return (
+                        table.path().to_owned(),
+                        middle,
+                        LostRange { key, start, end },
+                    );
                 }
             }
         }

@@ -14,7 +14,7 @@ use super::behind::Behind;
 use super::files::{FileRole, FoundFile};
 use super::holes::{self, WalFirsts};
 use super::reading;
-use super::{Examined, Finding, Remedy, Seen};
+use super::{Examination, Finding, LanePart, Remedy};
 use crate::error::StorageError;
 use crate::manifest::Manifest;
 use crate::names;
@@ -23,7 +23,7 @@ use crate::wal::record::{
     BLOCK_BYTES, CommitHeader, FIRST_COMMIT_POSITION, FileHeader, FileHeaderRead, Nonce, RecordAt,
     RecordHeader, RecordKind, WAL_VERSION, read_commit,
 };
-use crate::wal::replay::{Fed, Need, Replay};
+use crate::wal::replay::{Need, Replay, ReplayStep};
 use crate::wal::{WalPlace, missing_file};
 
 /// The bytes of one read during the search for commits after damage.
@@ -45,10 +45,10 @@ struct WalFile {
 }
 
 pub(super) async fn examine(
-    examined: &mut Examined,
+    examined: &mut Examination,
     manifest: &Manifest,
     found: &[FoundFile],
-    see: &mut dyn FnMut(Seen),
+    see: &mut dyn FnMut(LanePart),
 ) -> WalFirsts {
     let mut firsts = WalFirsts::new();
     let read = async {
@@ -62,11 +62,11 @@ pub(super) async fn examine(
     firsts
 }
 
-fn tell(need: Need, bytes: &Buf, records: &[RecordAt], see: &mut dyn FnMut(Seen)) {
-    see(Seen::Read {
+fn tell(need: Need, bytes: &Buf, records: &[RecordAt], see: &mut dyn FnMut(LanePart)) {
+    see(LanePart::Read {
         bytes: bytes.len() as u64,
     });
-    see(Seen::Commit {
+    see(LanePart::Commit {
         id: records.first().map_or(0, |record| record.header.commit_id),
         epoch: need.epoch,
         position: need.position,
@@ -81,7 +81,7 @@ fn tell(need: Need, bytes: &Buf, records: &[RecordAt], see: &mut dyn FnMut(Seen)
             RecordKind::Truncate => "truncate",
             RecordKind::Reset => "reset",
         };
-        see(Seen::Record {
+        see(LanePart::Record {
             sequence: record.header.sequence,
             kind,
             key: record.header.key,
@@ -152,10 +152,10 @@ impl WalLog {
     /// Reads the WAL from the manifest's floor to its end.
     async fn examine(
         &self,
-        examined: &mut Examined,
+        examined: &mut Examination,
         manifest: &Manifest,
         firsts: &mut WalFirsts,
-        see: &mut dyn FnMut(Seen),
+        see: &mut dyn FnMut(LanePart),
     ) -> Result<(), StorageError> {
         let floor = manifest.floor;
         let missing = missing_file(&self.files, floor.epoch, manifest.generation > 1);
@@ -169,8 +169,8 @@ impl WalLog {
         while let Some(need) = replay.need() {
             let bytes = self.read(need).await?;
             match replay.feed(&bytes) {
-                Fed::Nothing => {}
-                Fed::Commit { records, .. } => {
+                ReplayStep::Nothing => {}
+                ReplayStep::Commit { records, .. } => {
                     ends.last_epoch = need.epoch;
                     let end = need.position + bytes.len() as u64;
                     ends.by_epoch.insert(need.epoch, end);
@@ -189,7 +189,7 @@ impl WalLog {
                         examined.logs.note(sequence, key, kind, offsets);
                     }
                 }
-                Fed::Corrupt { epoch, position } => {
+                ReplayStep::Corrupt { epoch, position } => {
                     let what = "a synced commit does not match its checksum, but a later one does";
                     let place = WalPlace {
                         epoch,
@@ -228,7 +228,7 @@ impl WalLog {
     /// Adds the finding that the WAL must be cut at `place`.
     async fn tell_cut(
         &self,
-        examined: &mut Examined,
+        examined: &mut Examination,
         place: WalPlace,
         what: &str,
     ) -> Result<(), StorageError> {
@@ -260,7 +260,7 @@ impl WalLog {
 
     /// Adds findings for files with unreadable blocks, up to the file of `end_epoch`, where the WAL
     /// is cut. These blocks are after the last valid commit of their file.
-    fn tell_unreadable(&self, examined: &mut Examined, ends: &Ends, end_epoch: u64) {
+    fn tell_unreadable(&self, examined: &mut Examination, ends: &Ends, end_epoch: u64) {
         for (epoch, unreadable) in self.unreadable.borrow().range(..end_epoch) {
             let end = ends.by_epoch.get(epoch).copied();
             let position = end.unwrap_or(FIRST_COMMIT_POSITION);

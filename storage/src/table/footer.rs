@@ -8,7 +8,7 @@ use streambus_proto::partition::PartitionKey;
 
 use super::filter::{PAGE_UNIT_BYTES, PROBES_MAX, SEGMENT_ENTRIES, pages_of};
 use super::notes::{Epochs, Notes};
-use crate::codec::{Decoder, Encoder, Malformed};
+use crate::codec::{Decoder, Encoder, MalformedBytes};
 use crate::wal::record::{BLOCK_BYTES, Nonce};
 
 /// The version of the format that this build writes. It also reads version 1, which has no filters,
@@ -169,10 +169,10 @@ impl Footer {
     }
 
     /// Decodes a footer and checks that it is consistent. The caller has checked its CRC.
-    pub(crate) fn decode(bytes: &[u8], version: u16) -> Result<Footer, Malformed> {
+    pub(crate) fn decode(bytes: &[u8], version: u16) -> Result<Footer, MalformedBytes> {
         let mut decoder = Decoder::new(bytes);
         let id = decoder.u64()?;
-        let block_bytes = usize::try_from(decoder.u32()?).map_err(|_| Malformed)?;
+        let block_bytes = usize::try_from(decoder.u32()?).map_err(|_| MalformedBytes)?;
         let data_bytes = decoder.u64()?;
         let blocks = decoder.count(4)?;
         let block_crcs = (0..blocks)
@@ -193,7 +193,7 @@ impl Footer {
         if footer.agrees() {
             Ok(footer)
         } else {
-            Err(Malformed)
+            Err(MalformedBytes)
         }
     }
 
@@ -300,7 +300,7 @@ fn encode_part(encoder: &mut Encoder, part: &TablePart) {
     encoder.u32(aborted_count);
 }
 
-fn decode_part(decoder: &mut Decoder<'_>, version: u16) -> Result<TablePart, Malformed> {
+fn decode_part(decoder: &mut Decoder<'_>, version: u16) -> Result<TablePart, MalformedBytes> {
     let key = PartitionKey {
         topic: TopicId(decoder.uuid()?),
         index: decoder.i32()?,
@@ -326,7 +326,7 @@ fn decode_part(decoder: &mut Decoder<'_>, version: u16) -> Result<TablePart, Mal
         VERSION_BEFORE_FILTERS => 0,
         _ => decoder.count(FILTER_BYTES)?,
     };
-    let mut decode_filter = || -> Result<KeyFilter, Malformed> {
+    let mut decode_filter = || -> Result<KeyFilter, MalformedBytes> {
         Ok(KeyFilter {
             first_segment: decoder.u32()?,
             segments: decoder.u32()?,
@@ -426,10 +426,10 @@ impl Trailer {
         }
     }
 
-    fn fields(bytes: &[u8]) -> Result<Trailer, Malformed> {
+    fn fields(bytes: &[u8]) -> Result<Trailer, MalformedBytes> {
         let mut decoder = Decoder::new(bytes);
         if decoder.u32()? != TABLE_MAGIC {
-            return Err(Malformed);
+            return Err(MalformedBytes);
         }
         let version = decoder.u16()?;
         decoder.u16()?;

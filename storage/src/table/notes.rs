@@ -12,7 +12,7 @@ use streambus_shards::Buf;
 
 use super::footer::TablePart;
 use super::reader::Table;
-use crate::codec::{Decoder, Encoder, Malformed};
+use crate::codec::{Decoder, Encoder, MalformedBytes};
 use crate::error::StorageError;
 
 /// The size of an aborted transaction: four numbers.
@@ -61,7 +61,7 @@ pub(crate) fn encode_aborted(transactions: &[AbortedTransaction]) -> Vec<u8> {
 
 /// Decodes the bytes of whole transactions from [`encode_aborted`].
 pub(crate) fn decode_aborted(bytes: &[u8]) -> impl Iterator<Item = AbortedTransaction> {
-    let decode = |entry: &[u8]| -> Result<AbortedTransaction, Malformed> {
+    let decode = |entry: &[u8]| -> Result<AbortedTransaction, MalformedBytes> {
         let mut decoder = Decoder::new(entry);
         Ok(AbortedTransaction {
             producer_id: ProducerId(decoder.i64()?),

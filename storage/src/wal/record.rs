@@ -11,7 +11,7 @@ use streambus_planted as planted;
 use streambus_proto::ids::TopicId;
 use streambus_proto::partition::PartitionKey;
 
-use crate::codec::{Decoder, Encoder, Malformed};
+use crate::codec::{Decoder, Encoder, MalformedBytes};
 
 // Direct I/O needs positions, lengths and memory in multiples of this, so commits are padded to it.
 pub(crate) use streambus_shards::BLOCK_BYTES;
@@ -151,11 +151,11 @@ impl CommitHeader {
         sound.then_some(header)
     }
 
-    fn fields(bytes: &[u8]) -> Result<CommitHeader, Malformed> {
+    fn fields(bytes: &[u8]) -> Result<CommitHeader, MalformedBytes> {
         let mut decoder = Decoder::new(bytes);
         decoder.u32()?;
         if !is_read(decoder.u16()?) {
-            return Err(Malformed);
+            return Err(MalformedBytes);
         }
         decoder.u16()?;
         Ok(CommitHeader {
@@ -221,14 +221,14 @@ impl RecordHeader {
         bytes
     }
 
-    fn fields(bytes: &[u8]) -> Result<RecordHeader, Malformed> {
+    fn fields(bytes: &[u8]) -> Result<RecordHeader, MalformedBytes> {
         let mut decoder = Decoder::new(bytes);
         let kind = decoder
             .raw(2)?
             .first()
             .and_then(|byte| RecordKind::of(*byte));
         if decoder.u16()? != RECORD_MAGIC {
-            return Err(Malformed);
+            return Err(MalformedBytes);
         }
         let payload_bytes = decoder.u32()?;
         let file_epoch = decoder.u64()?;
@@ -240,7 +240,7 @@ impl RecordHeader {
         };
         let position_in_commit = decoder.u32()?;
         let run = decoder.u32()?;
-        let kind = kind.ok_or(Malformed)?;
+        let kind = kind.ok_or(MalformedBytes)?;
         Ok(RecordHeader {
             kind,
             payload_bytes,

@@ -50,7 +50,7 @@ pub(crate) struct Need {
 
 /// The content of the bytes.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Fed<C> {
+pub(crate) enum ReplayStep<C> {
     /// A valid commit. The positions of its records refer to the given bytes.
     Commit {
         records: C,
@@ -164,7 +164,7 @@ impl<C: Contents> Replay<C> {
     ///
     /// # Panics
     /// If the bytes have another length.
-    pub(crate) fn feed(&mut self, bytes: &[u8]) -> Fed<C> {
+    pub(crate) fn feed(&mut self, bytes: &[u8]) -> ReplayStep<C> {
         let need = self.need().expect("feeding a replay that asks for nothing");
         assert!(
             bytes.len() == need.length,
@@ -176,7 +176,7 @@ impl<C: Contents> Replay<C> {
             ReplayState::Header { epoch, position } => self.feed_header(epoch, position, bytes),
             ReplayState::Body { position, header } => self.feed_body(position, &header, bytes),
             ReplayState::Search { epoch, position } => self.feed_search(epoch, position, bytes),
-            ReplayState::Ended => Fed::Nothing,
+            ReplayState::Ended => ReplayStep::Nothing,
         }
     }
 
@@ -195,13 +195,13 @@ impl<C: Contents> Replay<C> {
         }
     }
 
-    fn feed_header(&mut self, epoch: u64, position: u64, block: &[u8]) -> Fed<C> {
+    fn feed_header(&mut self, epoch: u64, position: u64, block: &[u8]) -> ReplayStep<C> {
         let header = CommitHeader::decode(block, self.nonce, epoch, position);
         match header {
             Some(header) if header.commit_id > self.next.commit_id => self.corrupt(epoch, position),
             Some(header) if self.continues(&header) => {
                 self.state = ReplayState::Body { position, header };
-                Fed::Nothing
+                ReplayStep::Nothing
             }
             _ => self.search_from(epoch, position, 0),
         }
@@ -215,7 +215,7 @@ impl<C: Contents> Replay<C> {
             && header.position + u64::from(header.length) <= file_bytes
     }
 
-    fn feed_body(&mut self, position: u64, header: &CommitHeader, bytes: &[u8]) -> Fed<C> {
+    fn feed_body(&mut self, position: u64, header: &CommitHeader, bytes: &[u8]) -> ReplayStep<C> {
         let epoch = header.file_epoch;
         match C::read(bytes, header, self.nonce) {
             Some(records) => {
@@ -231,7 +231,7 @@ impl<C: Contents> Replay<C> {
                     epoch,
                     position: self.next.position,
                 };
-                Fed::Commit {
+                ReplayStep::Commit {
                     records,
                     sealed_ms: header.sealed_ms,
                 }
@@ -241,17 +241,17 @@ impl<C: Contents> Replay<C> {
     }
 
     /// Begins the search for later commits, because there is no valid commit at `position`.
-    fn search_from(&mut self, epoch: u64, position: u64, torn_bytes: u64) -> Fed<C> {
+    fn search_from(&mut self, epoch: u64, position: u64, torn_bytes: u64) -> ReplayStep<C> {
         self.bad.get_or_insert((epoch, position));
         self.cut_bytes += torn_bytes;
         self.state = ReplayState::Search {
             epoch,
             position: position + BLOCK_BYTES as u64,
         };
-        Fed::Nothing
+        ReplayStep::Nothing
     }
 
-    fn feed_search(&mut self, epoch: u64, position: u64, bytes: &[u8]) -> Fed<C> {
+    fn feed_search(&mut self, epoch: u64, position: u64, bytes: &[u8]) -> ReplayStep<C> {
         let mut at = position;
         for block in bytes.chunks(BLOCK_BYTES) {
             let header = CommitHeader::decode(block, self.nonce, epoch, at);
@@ -264,16 +264,16 @@ impl<C: Contents> Replay<C> {
             epoch,
             position: at,
         };
-        Fed::Nothing
+        ReplayStep::Nothing
     }
 
-    fn corrupt(&mut self, epoch: u64, position: u64) -> Fed<C> {
+    fn corrupt(&mut self, epoch: u64, position: u64) -> ReplayStep<C> {
         let (epoch, position) = self.bad.unwrap_or((epoch, position));
         self.state = ReplayState::Ended;
         if planted::on("cut-corrupt-middle") {
-            return Fed::Nothing;
+            return ReplayStep::Nothing;
         }
-        Fed::Corrupt { epoch, position }
+        ReplayStep::Corrupt { epoch, position }
     }
 
     /// Continues with the next file. It may begin with the expected commit, because that did not

@@ -13,7 +13,7 @@ use super::record::{
     COMMIT_HEADER_BYTES, CommitHeader, FIRST_COMMIT_POSITION, FileHeader, FileHeaderRead, Nonce,
     RECORD_HEADER_BYTES, RecordAt, RecordKind, read_commit,
 };
-use super::replay::{Fed, Replay, WalEnd};
+use super::replay::{Replay, ReplayStep, WalEnd};
 use crate::samples::batch;
 
 const NONCE: Nonce = Nonce(0x5eed_0000_cafe_f00d);
@@ -76,11 +76,11 @@ impl Disk {
             let start = need.position as usize;
             let bytes = &self.files[&need.epoch][start..start + need.length];
             match replay.feed(bytes) {
-                Fed::Commit { records, .. } => {
+                ReplayStep::Commit { records, .. } => {
                     sequences.extend(records.iter().map(|record| record.header.sequence));
                 }
-                Fed::Nothing => {}
-                Fed::Corrupt { epoch, position } => return Err((epoch, position)),
+                ReplayStep::Nothing => {}
+                ReplayStep::Corrupt { epoch, position } => return Err((epoch, position)),
             }
         }
         Ok((sequences, replay.end()))

@@ -10,7 +10,7 @@ use crate::history::{End, History, Log, Value, is_tombstone, key_of};
 type Key = [u8; 1];
 
 /// A compacted log as the last pass found it.
-pub(super) struct Compacted {
+pub(super) struct CompactedLog {
     /// What is known to have been stored, found or not.
     known: BTreeMap<Offset, Value>,
     /// The newest record of each key that was found.
@@ -21,14 +21,14 @@ pub(super) struct Compacted {
     perhaps_deleted: BTreeSet<Key>,
 }
 
-impl Compacted {
+impl CompactedLog {
     /// Of everything `known` of the log, what the pass `found`.
     pub(super) fn new(
         history: &History,
         log: Log,
         known: BTreeMap<Offset, Value>,
         found: &BTreeSet<Offset>,
-    ) -> Compacted {
+    ) -> CompactedLog {
         let (mut newest_found, mut deleted) = (BTreeMap::new(), BTreeMap::new());
         for (offset, value) in &known {
             if found.contains(offset) {
@@ -43,7 +43,7 @@ impl Compacted {
             let refused = matches!(send.end, Some((_, End::Refused(_))));
             send.log == log && is_tombstone(send.value) && !refused && !placed.contains(&send.value)
         });
-        Compacted {
+        CompactedLog {
             perhaps_deleted: unplaced.map(|send| key_of(send.value)).collect(),
             known,
             newest_found,

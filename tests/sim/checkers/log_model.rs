@@ -9,9 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use streambus_proto::ids::Offset;
 
-use super::compacted::Compacted;
+use super::compacted::CompactedLog;
 use super::{Breach, Rule};
-use crate::history::{End, History, Log, Pass, Seen, Send, Value};
+use crate::history::{End, History, Log, Pass, ReadValue, Send, Value};
 
 /// Checks a history.
 pub fn check(history: &History) -> Vec<Breach> {
@@ -70,7 +70,7 @@ impl<'h> Model<'h> {
                 let found = self.passed.entry((read.reader, log)).or_default();
                 found.insert(offset);
             }
-            let Seen::Value(value) = read.seen else {
+            let ReadValue::Value(value) = read.seen else {
                 self.breach(
                     Rule::Garbage,
                     format!("reader {} found garbage at {offset} of {log}", read.reader),
@@ -127,11 +127,11 @@ impl<'h> Model<'h> {
         history: &History,
         log: Log,
         found: &BTreeSet<Offset>,
-    ) -> Option<Compacted> {
+    ) -> Option<CompactedLog> {
         history.is_compacted(log).then(|| {
             let places = self.at.range((log, Offset(0))..=(log, Offset(i64::MAX)));
             let known = places.map(|((_, offset), value)| (*offset, *value));
-            Compacted::new(history, log, known.collect(), found)
+            CompactedLog::new(history, log, known.collect(), found)
         })
     }
 

@@ -18,7 +18,9 @@ use std::collections::BTreeMap;
 use streambus_proto::ids::Offset;
 
 use super::{Breach, Rule};
-use crate::history::{History, Log, ProgressRead, Read, Seen, Transaction, TransactionEnd, Value};
+use crate::history::{
+    History, Log, ProgressRead, Read, ReadValue, Transaction, TransactionEnd, Value,
+};
 
 /// Checks a history of logs to which only such transactions write, and from which clients read only
 /// committed records.
@@ -56,7 +58,7 @@ fn transaction_of(history: &History, log: Log, value: Value) -> Option<&Transact
 /// the commit.
 fn early_or_foreign(history: &History, read: &Read) -> Option<Breach> {
     let Read { log, offset, .. } = *read;
-    let Seen::Value(value) = read.seen else {
+    let ReadValue::Value(value) = read.seen else {
         let what = format!("reader {} found garbage at {offset} of {log}", read.reader);
         return Some(Breach::new(Rule::Garbage, what));
     };
@@ -90,17 +92,17 @@ fn marker_twice(history: &History) -> Option<Breach> {
     })
 }
 
-type Found = BTreeMap<Log, BTreeMap<Offset, Value>>;
+type ValuesByLog = BTreeMap<Log, BTreeMap<Offset, Value>>;
 
 /// The records that the last pass read.
-fn found(history: &History) -> Found {
-    let mut found = Found::new();
+fn found(history: &History) -> ValuesByLog {
+    let mut found = ValuesByLog::new();
     for pass in &history.passes {
         let own = history.reads.iter();
         let own = own.filter(|read| read.reader == pass.reader && read.log == pass.log);
         let records = own.filter_map(|read| match read.seen {
-            Seen::Value(value) => Some((read.offset, value)),
-            Seen::Garbage => None,
+            ReadValue::Value(value) => Some((read.offset, value)),
+            ReadValue::Garbage => None,
         });
         found.insert(pass.log, records.collect());
     }
@@ -108,13 +110,13 @@ fn found(history: &History) -> Found {
 }
 
 /// A reader that saw other records than the last pass, or skipped some that were committed later.
-fn seen_before(history: &History, found: &Found) -> Option<Breach> {
+fn seen_before(history: &History, found: &ValuesByLog) -> Option<Breach> {
     let mut last: BTreeMap<(u32, Log), Offset> = BTreeMap::new();
     for read in &history.reads {
         let Read { log, offset, .. } = *read;
         let there = found.get(&log)?;
         let before = last.insert((read.reader, log), offset);
-        if there.get(&offset).map(|value| Seen::Value(*value)) != Some(read.seen) {
+        if there.get(&offset).map(|value| ReadValue::Value(*value)) != Some(read.seen) {
             let what = format!(
                 "reader {} saw {:?} at {offset} of {log} at {:?}; the last pass found {:?}",
                 read.reader,
@@ -140,7 +142,7 @@ fn seen_before(history: &History, found: &Found) -> Option<Breach> {
 }
 
 /// The places of each record.
-fn copies(found: &Found) -> BTreeMap<Value, Vec<(Log, Offset)>> {
+fn copies(found: &ValuesByLog) -> BTreeMap<Value, Vec<(Log, Offset)>> {
     let mut copies: BTreeMap<Value, Vec<(Log, Offset)>> = BTreeMap::new();
     for (log, records) in found {
         for (offset, value) in records {
@@ -185,7 +187,7 @@ fn outcome(
 }
 
 /// In each log, the items of a transactional id are in order.
-fn orders(history: &History, found: &Found) -> Option<Breach> {
+fn orders(history: &History, found: &ValuesByLog) -> Option<Breach> {
     for (log, records) in found {
         let mut last: BTreeMap<u32, (u32, Offset)> = BTreeMap::new();
         for (offset, value) in records {

@@ -25,7 +25,7 @@ enum Says {
 
 /// Something that was known of a log.
 #[derive(Clone, Copy)]
-struct Known {
+struct Observation {
     invoked: Duration,
     completed: Duration,
     value: i64,
@@ -42,7 +42,7 @@ pub fn check(history: &History) -> Vec<Breach> {
         if let Some((completed, End::Stored(Some(offset)))) = send.end
             && send.acks == Acks::All
         {
-            high.entry(send.log).or_default().push(Known {
+            high.entry(send.log).or_default().push(Observation {
                 invoked: send.invoked,
                 completed,
                 value: offset.next().0,
@@ -61,7 +61,7 @@ pub fn check(history: &History) -> Vec<Breach> {
     });
     for cut in &history.cuts {
         if let Some((completed, log_start)) = cut.done {
-            start.entry(cut.log).or_default().push(Known {
+            start.entry(cut.log).or_default().push(Observation {
                 invoked: cut.invoked,
                 completed,
                 value: cut.before.min(log_start).0,
@@ -121,11 +121,11 @@ fn bounds(history: &History) -> Vec<Breach> {
 fn gather(
     history: &History,
     value: impl Fn(&Sighting) -> Option<(i64, Says)>,
-) -> BTreeMap<Log, Vec<Known>> {
-    let mut found: BTreeMap<Log, Vec<Known>> = BTreeMap::new();
+) -> BTreeMap<Log, Vec<Observation>> {
+    let mut found: BTreeMap<Log, Vec<Observation>> = BTreeMap::new();
     for sighting in &history.sightings {
         if let Some((value, says)) = value(sighting) {
-            found.entry(sighting.log).or_default().push(Known {
+            found.entry(sighting.log).or_default().push(Observation {
                 invoked: sighting.invoked,
                 completed: sighting.completed,
                 value,
@@ -137,13 +137,13 @@ fn gather(
 }
 
 /// The first pair where what was known when a question was asked is more than its answer.
-fn only_grows(mut known: Vec<Known>) -> Option<(Known, Known)> {
+fn only_grows(mut known: Vec<Observation>) -> Option<(Observation, Observation)> {
     let mut by_completion = known.clone();
     by_completion.retain(|known| known.says != Says::SoForNow);
     by_completion.sort_by_key(|known| known.completed);
     known.sort_by_key(|known| known.invoked);
     let mut completed = by_completion.into_iter().peekable();
-    let mut most: Option<Known> = None;
+    let mut most: Option<Observation> = None;
     known.retain(|known| known.says != Says::AtLeast);
     for asked in known {
         while let Some(before) = completed.next_if(|before| before.completed < asked.invoked) {

@@ -102,13 +102,13 @@ impl Shared {
 }
 
 /// A request under way.
-pub struct Awaited {
+pub struct PendingCall {
     shared: Rc<Shared>,
     slot: Rc<Slot<Outcome>>,
     limit: Duration,
 }
 
-impl Awaited {
+impl PendingCall {
     /// Waits for the response. A timeout closes the connection, because the late response could not
     /// be distinguished from the next one.
     ///
@@ -181,7 +181,7 @@ impl Link {
         &self,
         request: &R,
         spliced: &[&[u8]],
-    ) -> Result<Awaited, CallError> {
+    ) -> Result<PendingCall, CallError> {
         self.send_up_to(request, i16::MAX, spliced)
     }
 
@@ -191,7 +191,7 @@ impl Link {
         request: &R,
         version_max: i16,
         spliced: &[&[u8]],
-    ) -> Result<Awaited, CallError> {
+    ) -> Result<PendingCall, CallError> {
         let version = self.version::<R>(version_max)?;
         self.send_in(request, version, spliced)
     }
@@ -219,7 +219,7 @@ impl Link {
         request: &R,
         version: i16,
         spliced: &[&[u8]],
-    ) -> Result<Awaited, CallError> {
+    ) -> Result<PendingCall, CallError> {
         let id = {
             let mut connection = self.shared.connection.borrow_mut();
             connection.begin(R::KEY as i16, version, clock_ms())?
@@ -230,7 +230,7 @@ impl Link {
             .borrow_mut()
             .insert(id, Rc::clone(&slot));
         self.queue(request, version, id, spliced)?;
-        Ok(Awaited {
+        Ok(PendingCall {
             shared: Rc::clone(&self.shared),
             slot,
             limit: self.request_timeout,

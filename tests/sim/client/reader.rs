@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use streambus_client::consumer::{
-    AbortedTransaction, Consumer, ConsumerConfig, Fetched, Isolation, Start,
+    AbortedTransaction, Consumer, ConsumerConfig, FetchedPartition, Isolation, Start,
 };
 use streambus_client::partition::TopicPartition;
 use streambus_client::reaction::Reaction;
@@ -23,7 +23,7 @@ use streambus_proto::records::{Batches, EndTransactionMarker};
 use streambus_shards::sleep;
 
 use super::{CallError, Client, clock_ms};
-use crate::history::{Log, Marker, Read, Recorder, Seen, Sighting, said};
+use crate::history::{Log, Marker, Read, ReadValue, Recorder, Sighting, said};
 
 /// What a fetch may bring.
 const FETCH_BYTES_MAX: i32 = 1 << 20;
@@ -361,7 +361,7 @@ impl Reader {
             let records = data.records.bytes().unwrap_or_default();
             recorder.with(|history| markers(log, records).for_each(|it| history.marker(it)));
         }
-        let fetched = Fetched {
+        let fetched = FetchedPartition {
             high_watermark: Some(Offset(data.high_watermark)),
             aborted: &aborted,
             records: data.records.bytes().unwrap_or_default(),
@@ -388,7 +388,7 @@ impl Reader {
         if taken.is_err() || firsts.len() < aborted.len() {
             // Bytes that are no batch, or whose CRC is wrong: they must not have been served.
             let position = self.core.position(name).unwrap_or_default();
-            note(position, Seen::Garbage, LeaderEpoch(0));
+            note(position, ReadValue::Garbage, LeaderEpoch(0));
         }
         if !repositioned {
             self.repositioned.remove(name);

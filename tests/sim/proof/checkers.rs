@@ -16,7 +16,7 @@ use std::time::Duration;
 use streambus_proto::ids::{LeaderEpoch, Offset, TopicId};
 use streambus_tests::checkers::{Breach, Rule};
 use streambus_tests::history::{
-    Acks, End, History, Log, Pass, Read, Seen, Send, Sighting, Topic, Value,
+    Acks, End, History, Log, Pass, Read, ReadValue, Send, Sighting, Topic, Value,
 };
 
 const LOG: Log = Log {
@@ -57,7 +57,7 @@ fn read(reader: u32, offset: i64, sequence: u32) -> Read {
         reader,
         log: LOG,
         offset: Offset(offset),
-        seen: Seen::Value(value(sequence)),
+        seen: ReadValue::Value(value(sequence)),
         leader_epoch: LeaderEpoch(0),
         at: ms(1_000 + offset.unsigned_abs()),
         repositioned: false,

@@ -11,7 +11,7 @@ use streambus_shards::sim::Kill;
 use streambus_shards::{now, rng_u64, sleep, spawn, timeout};
 use streambus_tests::client::{Client, ClientConfig};
 use streambus_tests::cluster::{CORE_PORT, Node};
-use streambus_tests::history::{Recorder, Seen};
+use streambus_tests::history::{ReadValue, Recorder};
 
 use crate::rig::{PARTITIONS, Rig, TOPIC, clustered, clustered_with, growing};
 
@@ -383,7 +383,7 @@ async fn unclean_election(rig: Rc<Rig>) {
     let mut read: BTreeMap<u32, usize> = BTreeMap::new();
     rig.recorder.with(|history| {
         for one in &history.reads {
-            let Seen::Value(value) = one.seen else {
+            let ReadValue::Value(value) = one.seen else {
                 panic!("{one:?}");
             };
             *read.entry(value.producer).or_default() += 1;

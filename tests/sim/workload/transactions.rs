@@ -144,11 +144,11 @@ pub(super) struct Copier {
 }
 
 /// The transaction failed. The producer may abort it, or the next one takes over.
-pub(super) struct Failed;
+pub(super) struct TransactionFailed;
 
-impl From<TransactionError> for Failed {
-    fn from(_: TransactionError) -> Failed {
-        Failed
+impl From<TransactionError> for TransactionFailed {
+    fn from(_: TransactionError) -> TransactionFailed {
+        TransactionFailed
     }
 }
 
@@ -159,7 +159,7 @@ impl Copier {
         name: &str,
         version: TransactionVersion,
         timeout_ms: i32,
-    ) -> Result<Copier, Failed> {
+    ) -> Result<Copier, TransactionFailed> {
         client.find_leaders(&all_partitions()).await;
         let producer = Transactional::start(Rc::clone(client), name, version, timeout_ms).await?;
         let source = Source::of(0);
@@ -177,7 +177,7 @@ impl Copier {
         &mut self,
         source: Source,
         member: Option<GroupMetadata>,
-    ) -> Result<(), Failed> {
+    ) -> Result<(), TransactionFailed> {
         let nobody = || GroupMetadata::without_member(group_name(source.group));
         self.member = member.unwrap_or_else(nobody);
         self.source = source;
@@ -188,17 +188,17 @@ impl Copier {
                 return Ok(());
             }
             if now() >= end {
-                return Err(Failed);
+                return Err(TransactionFailed);
             }
             sleep(self.client.config().retry_pause).await;
         }
     }
 
     /// Aborts what failed, and continues at the committed offset.
-    pub(super) async fn recover(&mut self) -> Result<(), Failed> {
+    pub(super) async fn recover(&mut self) -> Result<(), TransactionFailed> {
         if self.producer.is_in_doubt() {
             // Only the next instance finds out whether it is committed.
-            return Err(Failed);
+            return Err(TransactionFailed);
         }
         self.producer.abort().await?;
         self.turn_to(self.source.clone(), Some(self.member.clone()))
@@ -206,7 +206,7 @@ impl Copier {
     }
 
     /// Runs one transaction of random size, which may abort or stay open.
-    pub(super) async fn copy_some(&mut self, scene: &Scene) -> Result<(), Failed> {
+    pub(super) async fn copy_some(&mut self, scene: &Scene) -> Result<(), TransactionFailed> {
         self.producer.begin().await?;
         let items = scene.work.count(1, ITEMS_MAX);
         let (number, records) = self.plan(scene, items);
@@ -222,7 +222,7 @@ impl Copier {
         if scene.work.percent(5) {
             // The next instance finds an open transaction, or one that has timed out.
             scene.pause(ABSENCE).await;
-            return Err(Failed);
+            return Err(TransactionFailed);
         }
         if !offset_first {
             self.commit_offset(offset).await?;
@@ -234,13 +234,13 @@ impl Copier {
         }
     }
 
-    async fn commit_offset(&mut self, offset: Offset) -> Result<(), Failed> {
+    async fn commit_offset(&mut self, offset: Offset) -> Result<(), TransactionFailed> {
         let offsets = BTreeMap::from([(self.source.partition.clone(), offset)]);
         let member = self.member.clone();
         Ok(self.producer.commit_offsets(member, offsets).await?)
     }
 
-    async fn commit(&mut self, scene: &Scene, number: usize) -> Result<(), Failed> {
+    async fn commit(&mut self, scene: &Scene, number: usize) -> Result<(), TransactionFailed> {
         let copies = &scene.copies;
         let asked = copies.now();
         copies.with(|history| history.transactions[number].commit_invoked = Some(asked));
@@ -374,7 +374,11 @@ pub(super) async fn take_over_once_more(
     Ok(())
 }
 
-async fn copy_one(scene: &Scene, client: &Rc<Client>, source: &Source) -> Result<(), Failed> {
+async fn copy_one(
+    scene: &Scene,
+    client: &Rc<Client>,
+    source: &Source,
+) -> Result<(), TransactionFailed> {
     let name = group_name(source.group);
     let mut copier = Copier::start(client, &name, TransactionVersion::V2, 20_000).await?;
     copier.turn_to(source.clone(), None).await?;

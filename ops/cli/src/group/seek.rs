@@ -13,7 +13,7 @@ use streambus_proto::{error_code::ErrorCode, ids::Offset};
 
 use super::{
     Offsets, explain, in_use, list_offsets,
-    target::{Known, Target, parse_file},
+    target::{PartitionFacts, Target, parse_file},
 };
 use crate::{
     CliError, Format,
@@ -170,7 +170,7 @@ impl Seek {
             else {
                 continue;
             };
-            let known = Known {
+            let known = PartitionFacts {
                 earliest: *earliest,
                 latest: *latest,
                 committed: committed.get(partition).copied(),
@@ -197,7 +197,7 @@ fn in_file(client: &mut Client, offsets: &Offsets) -> Result<Vec<TopicPartition>
 fn plan(
     target: &Target,
     partition: &TopicPartition,
-    known: &Known,
+    known: &PartitionFacts,
 ) -> Result<OffsetChange, CliError> {
     let wanted = target.offset(known).ok_or_else(|| {
         CliError::Refused(format!(
@@ -280,7 +280,7 @@ mod tests {
     #[test]
     fn a_shift_needs_a_place_to_start_from() {
         // Proves: a partition without a committed offset is named, and not moved.
-        let known = Known {
+        let known = PartitionFacts {
             earliest: Offset(0),
             latest: Offset(9),
             committed: None,

@@ -54,7 +54,7 @@ impl FromArgValue for Target {
 
 /// What is known of a partition.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Known {
+pub(super) struct PartitionFacts {
     /// The offset of its first record.
     pub(super) earliest: Offset,
     /// The offset after its last record.
@@ -69,7 +69,7 @@ pub(super) struct Known {
 impl Target {
     /// The requested offset, which may be outside the partition. `None` if it depends on a
     /// committed offset and there is none.
-    pub(super) fn offset(&self, known: &Known) -> Option<Offset> {
+    pub(super) fn offset(&self, known: &PartitionFacts) -> Option<Offset> {
         Some(match self {
             Self::Earliest => known.earliest,
             Self::Latest => known.latest,
@@ -81,7 +81,7 @@ impl Target {
     }
 }
 
-impl Known {
+impl PartitionFacts {
     /// The nearest offset that exists in the partition.
     pub(super) fn closest(&self, offset: Offset) -> Offset {
         offset.min(self.latest).max(self.earliest)
@@ -157,7 +157,7 @@ mod tests {
     fn each_target_comes_to_an_offset() {
         // Proves: the offset that each mode picks, with and without a committed offset. No mode
         // picks one outside the partition, which has the records 10 to 19.
-        let known = |committed: Option<i64>, found: Option<i64>| Known {
+        let known = |committed: Option<i64>, found: Option<i64>| PartitionFacts {
             earliest: Offset(10),
             latest: Offset(20),
             committed: committed.map(Offset),

@@ -101,14 +101,14 @@ impl Stall {
 
 /// Why no more records are accepted.
 #[derive(Debug)]
-pub(super) enum Gone {
+pub(super) enum DeliveryStop {
     /// No record was stored for this time. Includes the reason, if known.
     Silent(Duration, Option<String>),
     /// The producer has failed.
     Failed(ClientError),
 }
 
-impl From<ClientError> for Gone {
+impl From<ClientError> for DeliveryStop {
     fn from(error: ClientError) -> Self {
         Self::Failed(error)
     }
@@ -142,7 +142,7 @@ impl<'c> Delivery<'c> {
         &mut self,
         partition: &TopicPartition,
         record: &NewRecord<'_>,
-    ) -> Result<(), Gone> {
+    ) -> Result<(), DeliveryStop> {
         while !self.producer.offer(partition, record)? {
             self.turn(true, TURN)?;
         }
@@ -155,13 +155,13 @@ impl<'c> Delivery<'c> {
     }
 
     /// Sends what is due and counts the answers, without waiting.
-    pub(super) fn look(&mut self) -> Result<(), Gone> {
+    pub(super) fn look(&mut self) -> Result<(), DeliveryStop> {
         self.turn(false, Duration::ZERO)
     }
 
     /// Sends everything and waits until it is stored or given up. Once `hurry` returns true, stops
     /// waiting for a broker that is already reported as silent.
-    pub(super) fn flush(&mut self, hurry: impl Fn() -> bool) -> Result<(), Gone> {
+    pub(super) fn flush(&mut self, hurry: impl Fn() -> bool) -> Result<(), DeliveryStop> {
         while !self.producer.is_idle() {
             if self.stall.reported && hurry() {
                 return Err(self.silent());
@@ -179,7 +179,7 @@ impl<'c> Delivery<'c> {
         self.progress.finish()
     }
 
-    fn turn(&mut self, flush: bool, wait: Duration) -> Result<(), Gone> {
+    fn turn(&mut self, flush: bool, wait: Duration) -> Result<(), DeliveryStop> {
         self.producer.turn_within(flush, wait)?;
         let moved = self.take_delivered();
         let waits = !self.producer.is_idle();
@@ -199,12 +199,12 @@ impl<'c> Delivery<'c> {
         }
     }
 
-    fn silent(&self) -> Gone {
+    fn silent(&self) -> DeliveryStop {
         let since = self
             .stall
             .since
             .map_or(Duration::ZERO, |since| since.elapsed());
-        Gone::Silent(since, self.producer.trouble().map(str::to_owned))
+        DeliveryStop::Silent(since, self.producer.trouble().map(str::to_owned))
     }
 
     fn take_delivered(&mut self) -> bool {

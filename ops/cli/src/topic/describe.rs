@@ -103,7 +103,7 @@ pub(super) struct DescribeTopics {
 }
 
 /// A partition with its first offset, the offset after its last record, and its size on the leader.
-struct Described {
+struct PartitionDetails {
     partition: Partition,
     earliest: Option<i64>,
     latest: Option<i64>,
@@ -154,7 +154,7 @@ fn describe(client: &mut Client, name: &str, format: Format) -> Result<String, C
     let described: Vec<_> = topic
         .partitions
         .values()
-        .map(|partition| Described {
+        .map(|partition| PartitionDetails {
             earliest: at(&earliest, partition.index),
             latest: at(&latest, partition.index),
             size_bytes: sizes.get(&partition.index).copied(),
@@ -203,7 +203,7 @@ fn origin(source: i8) -> &'static str {
     }
 }
 
-fn to_text(topic: &Topic, partitions: &[Described], configs: &[ConfigEntry]) -> String {
+fn to_text(topic: &Topic, partitions: &[PartitionDetails], configs: &[ConfigEntry]) -> String {
     let shown = |number: Option<i64>| number.map_or_else(|| "-".to_owned(), |it| it.to_string());
     let ids = |ids: &[BrokerId]| {
         ids.iter()
@@ -212,7 +212,7 @@ fn to_text(topic: &Topic, partitions: &[Described], configs: &[ConfigEntry]) -> 
             .join(",")
     };
     let rows = partitions.iter().map(
-        |Described {
+        |PartitionDetails {
              partition,
              earliest,
              latest,
@@ -268,10 +268,10 @@ fn to_text(topic: &Topic, partitions: &[Described], configs: &[ConfigEntry]) -> 
     out
 }
 
-fn to_json(topic: &Topic, partitions: &[Described], configs: &[ConfigEntry]) -> String {
+fn to_json(topic: &Topic, partitions: &[PartitionDetails], configs: &[ConfigEntry]) -> String {
     let ids = |ids: &[BrokerId]| ids.iter().map(|id| id.0).collect::<Vec<_>>();
     let rows = partitions.iter().map(
-        |Described {
+        |PartitionDetails {
              partition,
              earliest,
              latest,
@@ -329,9 +329,9 @@ mod tests {
         }
     }
 
-    fn described() -> Vec<Described> {
+    fn described() -> Vec<PartitionDetails> {
         let partition = topic().partitions.remove(&0).unwrap();
-        vec![Described {
+        vec![PartitionDetails {
             partition,
             earliest: Some(3),
             latest: None,

@@ -19,7 +19,7 @@ use crate::{
     output::count,
     partitioner::Partitioner,
     progress::Progress,
-    topic::delivery::{Delivery, Gone, Tally},
+    topic::delivery::{Delivery, DeliveryStop, Tally},
 };
 
 /// The setting that limits the size of a topic's batches.
@@ -105,7 +105,7 @@ pub(super) struct Produce {
 }
 
 /// Why reading ended.
-enum Ended {
+enum InputEnd {
     /// The input ended.
     Input,
     /// Ctrl-C or a termination signal. `unfinished` bytes of an incomplete line were read.
@@ -113,12 +113,12 @@ enum Ended {
     /// A line or the input was invalid.
     Wrong(CliError),
     /// The producer accepts no more records.
-    Gone(Gone),
+    Gone(DeliveryStop),
 }
 
 /// How much of the input was sent.
 #[derive(Copy, Clone, Default)]
-struct Taken {
+struct InputTotals {
     lines: u64,
     bytes: u64,
 }
@@ -163,13 +163,13 @@ impl Produce {
             .with_acks(self.acks.0);
         let limit = Duration::from_secs(self.timeout.max(1));
         let mut delivery = Delivery::new(producer, progress, limit);
-        let mut taken = Taken::default();
+        let mut taken = InputTotals::default();
         let mut ended = recipe.produce_lines(&input, &mut delivery, &mut taken);
         // Even after a bad line or a signal, write the lines before it.
-        if !matches!(ended, Ended::Gone(_))
+        if !matches!(ended, InputEnd::Gone(_))
             && let Err(gone) = delivery.flush(|| input.is_stopped())
         {
-            ended = Ended::Gone(gone);
+            ended = InputEnd::Gone(gone);
         }
         let elapsed = delivery.end();
         if Input::is_typed() && input.is_stopped() {
@@ -202,28 +202,33 @@ impl Produce {
     }
 
     /// Describes what went wrong, and how much of the input it concerns.
-    fn verdict(ended: Ended, tally: &Tally, input: &Input, taken: Taken) -> Result<(), CliError> {
+    fn verdict(
+        ended: InputEnd,
+        tally: &Tally,
+        input: &Input,
+        taken: InputTotals,
+    ) -> Result<(), CliError> {
         let mut parts = Vec::new();
         let mut unread = true;
         match ended {
-            Ended::Input => unread = false,
-            Ended::Stopped { unfinished } => {
+            InputEnd::Input => unread = false,
+            InputEnd::Stopped { unfinished } => {
                 unread = false;
                 if unfinished > 0 {
                     let bytes = count(unfinished as u64, "byte");
                     eprintln!("{bytes} of a line without an end were not written");
                 }
             }
-            Ended::Wrong(CliError::Refused(why)) => parts.push(why),
-            Ended::Wrong(error) => parts.push(error.to_string()),
-            Ended::Gone(Gone::Silent(since, why)) => {
+            InputEnd::Wrong(CliError::Refused(why)) => parts.push(why),
+            InputEnd::Wrong(error) => parts.push(error.to_string()),
+            InputEnd::Gone(DeliveryStop::Silent(since, why)) => {
                 let why = why.map(|why| format!(" ({why})")).unwrap_or_default();
                 parts.push(format!(
                     "gave up: the broker has stored nothing for {} s{why}",
                     since.as_secs()
                 ));
             }
-            Ended::Gone(Gone::Failed(error)) => parts.push(error.to_string()),
+            InputEnd::Gone(DeliveryStop::Failed(error)) => parts.push(error.to_string()),
         }
         if let Some(loss) = tally.loss() {
             let reason = tally.reason.as_deref().filter(|_| parts.is_empty());
@@ -290,8 +295,8 @@ impl Recipe<'_> {
         &self,
         input: &Input,
         delivery: &mut Delivery<'_>,
-        taken: &mut Taken,
-    ) -> Ended {
+        taken: &mut InputTotals,
+    ) -> InputEnd {
         let mut lines = Lines::new(self.bytes_max);
         let mut partitioner = Partitioner::new(self.partitions.len());
         // After a signal, send what was already read, and stop waiting for more.
@@ -310,16 +315,16 @@ impl Recipe<'_> {
                 }
                 Event::Chunk(_) | Event::Nothing if stopped => {
                     let unfinished = lines.unfinished();
-                    return Ended::Stopped { unfinished };
+                    return InputEnd::Stopped { unfinished };
                 }
                 Event::Chunk(_) | Event::Nothing => {}
-                Event::End(Some(error)) => return Ended::Wrong(CliError::Input(error)),
+                Event::End(Some(error)) => return InputEnd::Wrong(CliError::Input(error)),
                 Event::End(None) => {
                     let number = lines.count() + 1;
                     let last = lines.last();
                     let last =
                         last.map(|line| self.append(line, number, &mut partitioner, delivery));
-                    return last.and_then(Result::err).unwrap_or(Ended::Input);
+                    return last.and_then(Result::err).unwrap_or(InputEnd::Input);
                 }
             }
             loop {
@@ -327,18 +332,18 @@ impl Recipe<'_> {
                 let appended = match lines.next() {
                     Ok(Some(line)) => self.append(line, number, &mut partitioner, delivery),
                     Ok(None) => break,
-                    Err(TooLong) => return Ended::Wrong(self.too_long(number)),
+                    Err(TooLong) => return InputEnd::Wrong(self.too_long(number)),
                 };
                 if let Err(ended) = appended {
                     return ended;
                 }
-                *taken = Taken {
+                *taken = InputTotals {
                     lines: lines.count(),
                     bytes: lines.bytes(),
                 };
             }
             if let Err(gone) = delivery.look() {
-                return Ended::Gone(gone);
+                return InputEnd::Gone(gone);
             }
         }
     }
@@ -349,8 +354,8 @@ impl Recipe<'_> {
         number: u64,
         partitioner: &mut Partitioner,
         delivery: &mut Delivery<'_>,
-    ) -> Result<(), Ended> {
-        let (key, value) = self.key_and_value(line, number).map_err(Ended::Wrong)?;
+    ) -> Result<(), InputEnd> {
+        let (key, value) = self.key_and_value(line, number).map_err(InputEnd::Wrong)?;
         // The partitioner chooses among exactly these partitions.
         let Some(partition) = self.partitions.get(partitioner.choose(key)) else {
             return Ok(());
@@ -362,8 +367,10 @@ impl Recipe<'_> {
             headers: &self.headers,
         };
         match delivery.append(partition, &record) {
-            Err(Gone::Failed(ClientError::Append(_))) => Err(Ended::Wrong(self.too_long(number))),
-            taken => taken.map_err(Ended::Gone),
+            Err(DeliveryStop::Failed(ClientError::Append(_))) => {
+                Err(InputEnd::Wrong(self.too_long(number)))
+            }
+            taken => taken.map_err(InputEnd::Gone),
         }
     }
 

@@ -10,7 +10,9 @@ use streambus_proto::messages::fetch_response::PartitionData;
 use streambus_proto::records::{BatchView, Record};
 
 use super::{Client, RETRY_PAUSE};
-use crate::consumer::{AbortedTransaction, Consumer, ConsumerConfig, Fetched, Isolation, Start};
+use crate::consumer::{
+    AbortedTransaction, Consumer, ConsumerConfig, FetchedPartition, Isolation, Start,
+};
 use crate::error::ClientError;
 use crate::partition::TopicPartition;
 use crate::reaction::Reaction;
@@ -297,7 +299,7 @@ impl BlockingConsumer<'_> {
                 producer_id: ProducerId(begun.producer_id),
             })
             .collect();
-        let fetched = Fetched {
+        let fetched = FetchedPartition {
             high_watermark: match self.isolation {
                 Isolation::ReadUncommitted => Some(Offset(data.high_watermark)),
                 Isolation::ReadCommitted => Some(Offset(data.last_stable_offset)),

@@ -22,7 +22,7 @@ const JOIN_EXTRA_MS: u64 = 5_000;
 
 /// A request that was sent.
 #[derive(Debug)]
-struct Asked {
+struct SentRequest {
     request: GroupRequest,
     correlation_id: i32,
     sent_ms: u64,
@@ -33,7 +33,7 @@ struct Asked {
 pub(super) struct LinkedMember {
     pub(super) member: Member,
     link: Option<Link>,
-    asked: Option<Asked>,
+    asked: Option<SentRequest>,
 }
 
 impl LinkedMember {
@@ -58,7 +58,7 @@ impl LinkedMember {
             GroupRequest::Sync(request) => link.send(request, &[]),
             GroupRequest::Heartbeat(request) => link.send(request, &[]),
         };
-        self.asked = Some(Asked {
+        self.asked = Some(SentRequest {
             correlation_id: sent?,
             sent_ms: client.now_ms(),
             request,

@@ -37,7 +37,7 @@ pub use features::Feature;
 pub use group_consumer::{GroupConsumer, RebalanceListener};
 pub use groups::{GroupDescription, GroupMember, ListedGroup};
 pub use offsets::{ListedOffset, OffsetSpec};
-pub use produce::Produced;
+pub use produce::ProduceReceipt;
 pub use producer::BlockingProducer;
 pub use quorum::QuorumDescription;
 pub use replicas::{Election, MovingPartition};

@@ -47,7 +47,7 @@ pub struct ListedOffset {
 }
 
 /// A partition's answer to a lookup.
-pub(super) type Found = (TopicPartition, Result<ListedOffset, Refusal>);
+pub(super) type LookupAnswer = (TopicPartition, Result<ListedOffset, Refusal>);
 
 impl Client {
     /// Looks offsets up. Partitions that nobody leads, or that moved, are asked for again until
@@ -104,7 +104,7 @@ impl Client {
         broker: BrokerId,
         lookups: &[Lookup],
         isolation: Isolation,
-    ) -> Result<Vec<Found>, ClientError> {
+    ) -> Result<Vec<LookupAnswer>, ClientError> {
         let mut by_topic: BTreeMap<&str, Vec<ListOffsetsPartition>> = BTreeMap::new();
         for lookup in lookups {
             by_topic

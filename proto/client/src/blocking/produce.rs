@@ -15,7 +15,7 @@ use crate::request::Reply;
 
 /// A batch that a broker has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Produced {
+pub struct ProduceReceipt {
     /// Offset of its first record.
     pub base_offset: Offset,
     /// When the broker appended it, if the topic keeps that time.
@@ -34,7 +34,7 @@ impl Client {
         partition: &TopicPartition,
         batch: &[u8],
         acks: Acks,
-    ) -> Result<Option<Produced>, ClientError> {
+    ) -> Result<Option<ProduceReceipt>, ClientError> {
         self.find_leaders(std::iter::once(partition))?;
         let leader = self.leader_of(partition)?;
         let topic_id = self.topic_id(partition);
@@ -71,7 +71,7 @@ impl Client {
             });
         }
         let time = result.log_append_time_ms;
-        Ok(Some(Produced {
+        Ok(Some(ProduceReceipt {
             base_offset: Offset(result.base_offset),
             log_append_time_ms: (time >= 0).then_some(time),
         }))

@@ -45,7 +45,7 @@ fn marker(offset: i64, producer: i64, kind: ControlKind) -> Vec<u8> {
     bytes
 }
 
-fn read(consumer: &mut Consumer, fetched: Fetched<'_>) -> Result<Vec<i64>, ConsumeError> {
+fn read(consumer: &mut Consumer, fetched: FetchedPartition<'_>) -> Result<Vec<i64>, ConsumeError> {
     let mut offsets = vec![];
     consumer.fetched(&partition(), fetched, |_, record| {
         let value = std::str::from_utf8(record.value.unwrap()).unwrap();
@@ -99,7 +99,7 @@ fn records_before_the_position_are_left_out_and_a_cut_batch_waits() {
     let mut consumer = consumer(ConsumerConfig::default(), Start::Offset(Offset(3)));
     let mut records = [batch(0, 5, None), batch(5, 2, None), batch(7, 9, None)].concat();
     records.truncate(records.len() - 10);
-    let fetched = Fetched {
+    let fetched = FetchedPartition {
         records: &records,
         high_watermark: Some(Offset(16)),
         ..Default::default()
@@ -108,7 +108,7 @@ fn records_before_the_position_are_left_out_and_a_cut_batch_waits() {
     assert_eq!(consumer.position(&partition()), Some(Offset(7)));
     assert!(!consumer.at_end());
     let rest = batch(7, 9, None);
-    let fetched = Fetched {
+    let fetched = FetchedPartition {
         records: &rest,
         high_watermark: Some(Offset(16)),
         ..Default::default()
@@ -125,7 +125,7 @@ fn a_damaged_batch_is_told_and_not_passed() {
     *records.last_mut().unwrap() ^= 1;
     let failed = read(
         &mut consumer,
-        Fetched {
+        FetchedPartition {
             records: &records,
             ..Default::default()
         },
@@ -173,7 +173,7 @@ fn aborted_transactions_are_left_out_when_reading_committed() {
             ..ConsumerConfig::default()
         };
         let mut consumer = consumer(config, Start::Offset(Offset(0)));
-        let fetched = Fetched {
+        let fetched = FetchedPartition {
             records: &records,
             aborted: &aborted,
             ..Default::default()
@@ -233,6 +233,6 @@ fn errors_pause_and_lost_answers_are_asked_for_again() {
         assert_eq!(consumer.wake_at_ms(), Some(now + 100));
     }
     // An answer that does come ends the pause.
-    read(&mut consumer, Fetched::default()).unwrap();
+    read(&mut consumer, FetchedPartition::default()).unwrap();
     assert_eq!(consumer.take_fetches(|_| Some(LEADER), 101).len(), 1);
 }

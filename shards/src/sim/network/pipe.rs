@@ -36,7 +36,7 @@ struct Segment {
 
 /// The result of the pump.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Pumped {
+pub(crate) struct PumpOutcome {
     /// Whether bytes or the end of the stream have arrived.
     pub(crate) arrived: bool,
     /// Whether bytes were acknowledged, so that the sender may have room.
@@ -149,9 +149,9 @@ impl Pipe {
     }
 
     /// Moves the segments that are due, as far as the path is open.
-    pub(crate) fn pump(&mut self, now_ns: u64, path: Path) -> Pumped {
+    pub(crate) fn pump(&mut self, now_ns: u64, path: Path) -> PumpOutcome {
         self.pump_ns = None;
-        let mut pumped = Pumped::default();
+        let mut pumped = PumpOutcome::default();
         while path.forward
             && let Some(segment) = self.flight.get(self.arrived)
             && segment.due_ns <= now_ns

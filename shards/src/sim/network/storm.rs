@@ -11,14 +11,14 @@ use crate::{Buf, BufMut, Listener, Stream, now, sleep, spawn};
 
 /// The result of one connection.
 #[derive(Debug, Default)]
-struct Carried {
+struct TransferOutcome {
     written: usize,
     read: Vec<u8>,
     /// How the reader's stream ended. `None` while it continues, or if the reader was killed.
     end: Option<io::Result<()>>,
 }
 
-type Ledger = Rc<RefCell<Vec<Carried>>>;
+type Ledger = Rc<RefCell<Vec<TransferOutcome>>>;
 
 const CONNECTIONS: usize = 4;
 /// How long faults occur. Afterwards, packets on their way need at most another timeout of the same
@@ -112,11 +112,13 @@ fn tear(world: &World, (server, client): (HostId, HostId)) {
 
 /// Runs four connections through forty seconds of faults. In every second seed, no fault ends a
 /// connection.
-fn storm(seed: u64) -> Report<Vec<Carried>> {
+fn storm(seed: u64) -> Report<Vec<TransferOutcome>> {
     run(Simulation::new(seed), move |world| async move {
         let hosts = two_hosts(&world);
         let ledger: Ledger = Rc::new(RefCell::new(
-            (0..CONNECTIONS).map(|_| Carried::default()).collect(),
+            (0..CONNECTIONS)
+                .map(|_| TransferOutcome::default())
+                .collect(),
         ));
         let told = Rc::clone(&ledger);
         world

@@ -8,7 +8,7 @@ use super::*;
 use crate::kafka::api::test_host::{TestHost, answered};
 
 /// Topic, first partition, number of partitions and code of each topic in an answer.
-type Told = Vec<(String, i32, usize, i16)>;
+type TopicSummaries = Vec<(String, i32, usize, i16)>;
 
 fn ask(
     topics: &[&'static str],
@@ -36,7 +36,7 @@ fn described(
     describe(&host.call(0), request, &names)
 }
 
-fn told(answer: &DescribeTopicPartitionsResponse<'_>) -> (Told, Option<(String, i32)>) {
+fn told(answer: &DescribeTopicPartitionsResponse<'_>) -> (TopicSummaries, Option<(String, i32)>) {
     let topics = answer.topics.iter().map(|topic| {
         let first = topic
             .partitions

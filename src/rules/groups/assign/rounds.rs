@@ -25,7 +25,7 @@ pub(super) struct Rounds {
     moved: u32,
     look: Option<Look>,
     /// The best partition that each member has found in this round.
-    found: Vec<Found>,
+    found: Vec<SearchMark>,
 }
 
 /// A member's load, whether this assignment gave it new partitions, and its number. The highest
@@ -36,14 +36,14 @@ type Giver = (u32, bool, Reverse<u32>);
 /// The result of a member's search. Other members only gain partitions during a round, so
 /// partitions that were rejected stay bad.
 #[derive(Debug, Clone, Copy)]
-struct Found {
+struct SearchMark {
     /// The lowest cost when the member last searched all its partitions.
     cost: Cost,
     /// The last partition that was rejected, or [`NOBODY`] if the search starts at the first one.
     before: u32,
 }
 
-const NOTHING_FOUND: Found = Found {
+const NOTHING_FOUND: SearchMark = SearchMark {
     cost: Cost {
         taker_load: 0,
         leaves_owner: false,
@@ -170,7 +170,7 @@ impl Rounds {
     /// Decides where a member continues its search.
     fn begin_look(&self, giver: Giver, shares: &Shares) -> Look {
         let (load, was_given, Reverse(member)) = giver;
-        let Found { cost, before } = self.found[member as usize];
+        let SearchMark { cost, before } = self.found[member as usize];
         let is_full = before == NOBODY;
         // Accept any new owner whose load is at most half way between the earlier best and this
         // member. Otherwise each move to the same owner would restart the search.

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use super::current::{Current, Held, PartitionId};
+use super::current::{Current, HeldPartition, PartitionId};
 use super::interests::Subscription;
 use super::member::{ClassicProfile, Deadlines, Member, Profile};
 use super::protocol::{ClassicSubscription, read_assignment, write_assignment};
@@ -45,7 +45,7 @@ impl ConsumerGroup {
                 topics: names.into(),
                 pattern: None,
             };
-            let held = partitions.iter().map(|partition| Held {
+            let held = partitions.iter().map(|partition| HeldPartition {
                 partition: *partition,
                 since: generation,
             });

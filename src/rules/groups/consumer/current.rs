@@ -2,14 +2,14 @@
 
 use streambus_proto::ids::TopicId;
 
-use super::taken::Taken;
+use super::taken::TakenPartitions;
 
 /// A partition of a topic.
 pub(super) type PartitionId = (TopicId, i32);
 
 /// A partition that a member has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Held {
+pub(super) struct HeldPartition {
     pub(super) partition: PartitionId,
     /// The epoch in which the member got it. Commits from earlier epochs do not come from this
     /// member.
@@ -35,9 +35,9 @@ pub(super) struct Current {
     /// The previous epoch. A member that missed a response still names it.
     pub(super) previous_epoch: i32,
     pub(super) state: State,
-    pub(super) assigned: Vec<Held>,
+    pub(super) assigned: Vec<HeldPartition>,
     /// The partitions that it must still give up.
-    pub(super) revoking: Vec<Held>,
+    pub(super) revoking: Vec<HeldPartition>,
 }
 
 /// The target of a member, and what is known of its situation.
@@ -52,14 +52,14 @@ pub(super) struct Goal<'a> {
     /// The partitions that the member says it has, sorted. `None` if it did not say.
     pub(super) owned: Option<&'a [PartitionId]>,
     /// The partitions that any member has.
-    pub(super) taken: &'a Taken,
+    pub(super) taken: &'a TakenPartitions,
     /// Whether the member has just changed its subscription.
     pub(super) resubscribed: bool,
 }
 
 impl Goal<'_> {
     /// Whether the member may still use any of these partitions.
-    fn may_use(&self, partitions: &[Held]) -> bool {
+    fn may_use(&self, partitions: &[HeldPartition]) -> bool {
         self.owned.is_none_or(|owned| {
             let mut partitions = partitions.iter();
             partitions.any(|held| owned.binary_search(&held.partition).is_ok())
@@ -88,8 +88,8 @@ impl Current {
     /// Takes away partitions of topics that the member no longer subscribes to, even if its target
     /// still has them.
     fn without_unsubscribed(&self, goal: &Goal<'_>) -> Current {
-        let subscribes = |held: &&Held| (goal.subscribes)(held.partition.0);
-        let (assigned, dropped): (Vec<Held>, Vec<Held>) =
+        let subscribes = |held: &&HeldPartition| (goal.subscribes)(held.partition.0);
+        let (assigned, dropped): (Vec<HeldPartition>, Vec<HeldPartition>) =
             self.assigned.iter().partition(subscribes);
         if dropped.is_empty() {
             return self.clone();
@@ -126,11 +126,12 @@ impl Current {
         }
         // Both lists are sorted, so one pass finds the common partitions.
         let mut next = wanted.iter().peekable();
-        let is_wanted = |held: &&Held| {
+        let is_wanted = |held: &&HeldPartition| {
             while next.next_if(|wanted| **wanted < held.partition).is_some() {}
             next.next_if(|wanted| **wanted == held.partition).is_some()
         };
-        let (kept, revoking): (Vec<Held>, Vec<Held>) = self.assigned.iter().partition(is_wanted);
+        let (kept, revoking): (Vec<HeldPartition>, Vec<HeldPartition>) =
+            self.assigned.iter().partition(is_wanted);
         if !revoking.is_empty() && goal.may_use(&revoking) {
             return Current {
                 epoch: self.epoch,
@@ -151,12 +152,12 @@ impl Current {
                     continue;
                 }
                 // The member may get a partition back at once that it has just given up.
-                let was_own = |held: &Held| held.partition.cmp(partition);
+                let was_own = |held: &HeldPartition| held.partition.cmp(partition);
                 if taken.contains(partition.1) && self.revoking.binary_search_by(was_own).is_err() {
                     state = State::Waiting;
                     continue;
                 }
-                assigned.push(Held {
+                assigned.push(HeldPartition {
                     partition: *partition,
                     since: goal.epoch,
                 });

@@ -52,12 +52,12 @@ struct Interest {
     /// The number of subscriptions that name the topic and of patterns that match it.
     uses: usize,
     /// `None` if the topic does not exist.
-    seen: Option<Seen>,
+    seen: Option<TopicSnapshot>,
 }
 
 /// A topic as the group last saw it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Seen {
+pub(super) struct TopicSnapshot {
     pub(super) id: TopicId,
     pub(super) partitions: u32,
 }
@@ -70,7 +70,7 @@ impl Interests {
     }
 
     /// All subscribed topics that exist.
-    pub(super) fn topics(&self) -> impl Iterator<Item = (&Rc<str>, Seen)> {
+    pub(super) fn topics(&self) -> impl Iterator<Item = (&Rc<str>, TopicSnapshot)> {
         let topics = self.topics.iter();
         topics.filter_map(|(name, interest)| Some((name, interest.seen?)))
     }
@@ -224,21 +224,21 @@ impl Interests {
     }
 }
 
-fn topic_bytes(name: &str, seen: Option<Seen>) -> usize {
+fn topic_bytes(name: &str, seen: Option<TopicSnapshot>) -> usize {
     let partitions = seen.map_or(0, |seen| seen.partitions as usize);
     size_of::<(Rc<str>, Interest)>() + name.len() + partitions * PARTITION_BYTES
 }
 
-fn look_up(name: &str, topics: &dyn Topics) -> Option<Seen> {
+fn look_up(name: &str, topics: &dyn Topics) -> Option<TopicSnapshot> {
     let topic = topics.by_name(name)?;
-    Some(Seen {
+    Some(TopicSnapshot {
         id: topic.id,
         partitions: topic.partitions,
     })
 }
 
 /// A topic's part of the hash; 0 if the topic does not exist.
-fn hash(name: &str, seen: Option<Seen>) -> u64 {
+fn hash(name: &str, seen: Option<TopicSnapshot>) -> u64 {
     let Some(seen) = seen else {
         return 0;
     };

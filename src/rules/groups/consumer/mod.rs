@@ -47,8 +47,8 @@ use interests::{Interests, Subscription};
 use matching::Matching;
 use member::{Deadlines, Member, Profile};
 pub use pattern::Pattern;
-use record::Replayed;
-use taken::Taken;
+use record::ReplayedGroup;
+use taken::TakenPartitions;
 use target::Targeting;
 
 use crate::groups::MemberId;
@@ -73,7 +73,7 @@ pub(crate) struct ConsumerGroup {
     /// The static members, by instance.
     instances: BTreeMap<Rc<str>, MemberId>,
     interests: Interests,
-    taken: Taken,
+    taken: TakenPartitions,
     job: Option<Job>,
     /// Whether members joined, left or changed their subscriptions since the epoch began.
     has_changed: bool,
@@ -85,7 +85,7 @@ pub(crate) struct ConsumerGroup {
     /// The version of the topics that regular expressions are being compared with.
     matching_version: u64,
     /// The content of the log so far, while it is read.
-    replayed: Option<Box<Replayed>>,
+    replayed: Option<Box<ReplayedGroup>>,
 }
 
 /// A computation that takes several steps.

@@ -18,7 +18,7 @@ use streambus_proto::coordinators::{
 };
 use streambus_proto::ids::TopicId;
 
-use super::current::{Current, Held, PartitionId, State};
+use super::current::{Current, HeldPartition, PartitionId, State};
 use super::interests::{Interests, Matches, Subscription};
 use super::member::{ClassicProfile, Profile};
 use crate::groups::assign::Assignor;
@@ -122,7 +122,7 @@ pub(super) fn put_current(member: &str, current: &Current, turn: &mut Turn<'_>) 
         group_id: turn.id.into(),
         member_id: member.into(),
     };
-    let topics = |held: &[Held]| {
+    let topics = |held: &[HeldPartition]| {
         let topics = held.chunk_by(|one, other| one.partition.0 == other.partition.0);
         let topics = topics.map(|held| TopicPartitions {
             topic_id: held[0].partition.0,
@@ -210,7 +210,7 @@ pub(super) fn group<'r>(record: &'r GroupRecord<'_>) -> Option<(&'r str, bool)> 
 /// The state of a group while its records are read. Compaction removes older records of a key, so
 /// records may arrive in another order than they were written.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Replayed {
+pub(super) struct ReplayedGroup {
     pub(super) epoch: i32,
     pub(super) metadata_hash: i64,
     pub(super) target_epoch: i32,
@@ -229,7 +229,7 @@ pub(super) struct ReplayedMember {
     pub(super) target: Rc<[PartitionId]>,
 }
 
-impl Replayed {
+impl ReplayedGroup {
     /// Applies a record of the group.
     pub(super) fn read(&mut self, record: GroupRecord<'_>) {
         match record {
@@ -352,7 +352,7 @@ fn current(value: &ConsumerGroupCurrentMemberAssignmentValue<'_>) -> Current {
             // Older versions of Kafka did not write these epochs.
             let epochs = epochs.chain(std::iter::repeat(value.member_epoch));
             let partitions = topic.partitions.iter().zip(epochs);
-            all.extend(partitions.map(|(partition, since)| Held {
+            all.extend(partitions.map(|(partition, since)| HeldPartition {
                 partition: (topic.topic_id, partition),
                 since,
             }));

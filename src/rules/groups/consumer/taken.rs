@@ -3,18 +3,18 @@
 use rustc_hash::FxHashMap;
 use streambus_proto::ids::TopicId;
 
-use super::current::{Current, Held};
+use super::current::{Current, HeldPartition};
 
 /// All partitions that members have, including those that they are giving up. A partition in here
 /// is not assigned to another member, so two members never have the same one.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Taken(FxHashMap<TopicId, Partitions>);
+pub(super) struct TakenPartitions(FxHashMap<TopicId, Partitions>);
 
 /// A set of a topic's partitions, one bit each.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Partitions(Vec<u64>);
 
-impl Taken {
+impl TakenPartitions {
     /// The partitions of one topic.
     pub(super) fn of(&self, topic: TopicId) -> &Partitions {
         const NONE: &Partitions = &Partitions(Vec::new());
@@ -34,7 +34,7 @@ impl Taken {
 
     /// Adds a member's partitions from the log. Returns those that another member already has.
     pub(super) fn take_free(&mut self, current: &mut Current) {
-        let is_free = |held: &Held| {
+        let is_free = |held: &HeldPartition| {
             let (topic, partition) = held.partition;
             !self.of(topic).contains(partition)
         };
@@ -50,7 +50,7 @@ impl Taken {
         });
     }
 
-    fn each(&mut self, current: &Current, mut act: impl FnMut(&mut Partitions, &Held)) {
+    fn each(&mut self, current: &Current, mut act: impl FnMut(&mut Partitions, &HeldPartition)) {
         for list in [&current.assigned, &current.revoking] {
             for topic in list.chunk_by(|one, other| one.partition.0 == other.partition.0) {
                 let id = topic[0].partition.0;

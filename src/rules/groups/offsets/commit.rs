@@ -17,7 +17,7 @@ use streambus_proto::messages::{
 };
 use streambus_proto::wire::Array;
 
-use super::{Committed, Expiry, GroupOffsets, topic};
+use super::{CommittedOffset, Expiry, GroupOffsets, topic};
 use crate::groups::classic::ClassicGroup;
 use crate::groups::group::Group;
 use crate::groups::{Answer, Caller, Context, Groups, ID_BYTES_MAX, Outcome, Topic, Turn};
@@ -77,7 +77,7 @@ struct Commit<'a> {
 }
 
 /// The topics of a response, with a result for each partition.
-type Stored = Vec<OffsetCommitResponseTopic<'static>>;
+type TopicResults = Vec<OffsetCommitResponseTopic<'static>>;
 
 impl Commit<'_> {
     fn find<'t>(
@@ -106,7 +106,7 @@ impl Commit<'_> {
         &self,
         context: &Context<'_>,
         mut store: impl FnMut(&Topic<'_>, &OffsetCommitRequestPartition<'_>) -> ErrorCode,
-    ) -> Stored {
+    ) -> TopicResults {
         let topics = self.topics.iter().map(|asked| {
             let found = self.find(&asked, context);
             let partitions = asked.partitions.iter().map(|asked| {
@@ -142,7 +142,7 @@ impl Commit<'_> {
             return ErrorCode::OffsetMetadataTooLarge;
         }
         let now_ms = turn.context.now_ms;
-        let committed = Committed {
+        let committed = CommittedOffset {
             offset: asked.committed_offset,
             leader_epoch: asked.committed_leader_epoch,
             metadata: metadata.into(),
@@ -172,7 +172,7 @@ fn is_longer(text: &str, max: usize) -> bool {
     text.len() > max && text.encode_utf16().count() > max
 }
 
-fn write(topic: &str, partition: i32, committed: &Committed, turn: &mut Turn<'_>) {
+fn write(topic: &str, partition: i32, committed: &CommittedOffset, turn: &mut Turn<'_>) {
     let key = OffsetCommitKey {
         group: turn.id.into(),
         topic: topic.into(),
@@ -284,7 +284,7 @@ impl Groups {
         caller: &Caller<'_>,
         commit: &Commit<'_>,
         context: &Context<'_>,
-        answer: impl Fn(Stored) -> Answer,
+        answer: impl Fn(TopicResults) -> Answer,
     ) -> Outcome {
         let (id, committer) = (commit.group, &commit.committer);
         let known = commit.known(context);

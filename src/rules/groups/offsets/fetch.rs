@@ -9,7 +9,7 @@ use streambus_proto::messages::offset_fetch_response::{
     OffsetFetchResponseGroup, OffsetFetchResponsePartitions, OffsetFetchResponseTopics,
 };
 
-use super::{Committed, GroupOffsets, topic};
+use super::{CommittedOffset, GroupOffsets, topic};
 use crate::groups::{Answer, Caller, Context, Groups, Outcome, Topics};
 
 /// From this version on, requests name topics by id.
@@ -38,7 +38,7 @@ impl View<'_> {
         }
         let committed = offsets.committed.get(topic, partition);
         // The offset may belong to a deleted topic with the same name.
-        let of_this = |known: &&Committed| {
+        let of_this = |known: &&CommittedOffset| {
             known.topic_id == id || [known.topic_id, id].contains(&TopicId::ZERO)
         };
         match committed.filter(of_this) {

@@ -23,7 +23,7 @@ use table::OffsetTable;
 
 /// The committed offset of a partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Committed {
+pub(super) struct CommittedOffset {
     offset: i64,
     /// The leader epoch of the last consumed record, or -1 if the client did not send it.
     leader_epoch: i32,
@@ -37,10 +37,10 @@ pub(super) struct Committed {
     order: u64,
 }
 
-impl Committed {
+impl CommittedOffset {
     /// The memory that it takes in a table, where a vector may have room for twice as many.
     fn bytes(&self) -> usize {
-        2 * size_of::<(i32, Committed)>() + self.metadata.len()
+        2 * size_of::<(i32, CommittedOffset)>() + self.metadata.len()
     }
 }
 
@@ -103,7 +103,7 @@ impl GroupOffsets {
         mut producer: Option<ProducerId>,
         topic: &str,
         partition: i32,
-        mut committed: Committed,
+        mut committed: CommittedOffset,
     ) {
         if planted::on("show-pending-offsets") {
             producer = None;
@@ -125,7 +125,7 @@ impl GroupOffsets {
             None => Some(&self.committed),
         };
         let replaced = table.and_then(|table| table.get(topic, partition));
-        replaced.map_or(0, Committed::bytes)
+        replaced.map_or(0, CommittedOffset::bytes)
     }
 
     /// Ends a transaction. Its offsets become valid, or are dropped.
@@ -165,7 +165,7 @@ impl GroupOffsets {
     fn delete_where(
         &mut self,
         turn: &mut Turn<'_>,
-        mut gone: impl FnMut(&str, i32, &Committed) -> bool,
+        mut gone: impl FnMut(&str, i32, &CommittedOffset) -> bool,
     ) {
         let mut removed = Vec::new();
         let tables = self.pending.values_mut();
@@ -205,7 +205,7 @@ impl GroupOffsets {
             self.remove(&key.topic, key.partition);
             return;
         };
-        let committed = Committed {
+        let committed = CommittedOffset {
             offset: value.offset,
             leader_epoch: value.leader_epoch,
             metadata: (&*value.metadata).into(),

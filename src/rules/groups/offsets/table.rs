@@ -3,20 +3,20 @@
 
 use std::collections::BTreeMap;
 
-use super::Committed;
+use super::CommittedOffset;
 
 /// Offsets, ordered by topic and partition. Every topic has at least one.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct OffsetTable {
-    topics: BTreeMap<Box<str>, Vec<(i32, Committed)>>,
-    /// The total of [`topic_bytes`] and [`Committed::bytes`].
+    topics: BTreeMap<Box<str>, Vec<(i32, CommittedOffset)>>,
+    /// The total of [`topic_bytes`] and [`CommittedOffset::bytes`].
     bytes: usize,
     len: usize,
 }
 
 /// The memory for a topic, without its offsets.
 fn topic_bytes(name: &str) -> usize {
-    size_of::<(Box<str>, Vec<(i32, Committed)>)>() + name.len()
+    size_of::<(Box<str>, Vec<(i32, CommittedOffset)>)>() + name.len()
 }
 
 impl OffsetTable {
@@ -34,13 +34,13 @@ impl OffsetTable {
         self.bytes
     }
 
-    pub(super) fn get(&self, topic: &str, partition: i32) -> Option<&Committed> {
+    pub(super) fn get(&self, topic: &str, partition: i32) -> Option<&CommittedOffset> {
         let partitions = self.topics.get(topic)?;
         let place = partitions.binary_search_by_key(&partition, |(number, _)| *number);
         place.ok().map(|place| &partitions[place].1)
     }
 
-    pub(super) fn put(&mut self, topic: &str, partition: i32, committed: Committed) {
+    pub(super) fn put(&mut self, topic: &str, partition: i32, committed: CommittedOffset) {
         self.bytes += committed.bytes();
         let partitions = if let Some(partitions) = self.topics.get_mut(topic) {
             partitions
@@ -80,7 +80,7 @@ impl OffsetTable {
     }
 
     /// Removes all offsets for which `keep` returns `false`.
-    pub(super) fn retain(&mut self, mut keep: impl FnMut(&str, i32, &Committed) -> bool) {
+    pub(super) fn retain(&mut self, mut keep: impl FnMut(&str, i32, &CommittedOffset) -> bool) {
         let bytes = &mut self.bytes;
         self.topics.retain(|topic, partitions| {
             partitions.retain(|(partition, committed)| {
@@ -99,13 +99,13 @@ impl OffsetTable {
     }
 
     /// Each topic with its partitions.
-    pub(super) fn iter(&self) -> impl Iterator<Item = (&str, &[(i32, Committed)])> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&str, &[(i32, CommittedOffset)])> {
         let topics = self.topics.iter();
         topics.map(|(topic, partitions)| (&**topic, partitions.as_slice()))
     }
 
     /// Each offset with its topic and partition.
-    pub(super) fn into_entries(self) -> impl Iterator<Item = (Box<str>, i32, Committed)> {
+    pub(super) fn into_entries(self) -> impl Iterator<Item = (Box<str>, i32, CommittedOffset)> {
         self.topics.into_iter().flat_map(|(topic, partitions)| {
             let partitions = partitions.into_iter();
             partitions.map(move |(number, committed)| (topic.clone(), number, committed))

@@ -76,7 +76,7 @@ impl<'a> Beat<'a> {
 
 /// The heartbeat response that a member gets.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Told {
+pub(super) struct BeatAnswer {
     pub(super) error: ErrorCode,
     pub(super) message: String,
     pub(super) member: String,
@@ -86,7 +86,7 @@ pub(super) struct Told {
 }
 
 impl Stage {
-    pub(super) fn beat(&mut self, beat: Beat<'_>) -> Told {
+    pub(super) fn beat(&mut self, beat: Beat<'_>) -> BeatAnswer {
         let owned = beat.owned.map(|owned| {
             let topics = owned.iter().map(|(topic, partition)| TopicPartitions {
                 topic_id: TopicId([*topic; 16]),
@@ -121,7 +121,7 @@ impl Stage {
     }
 
     /// The same; it must be accepted.
-    pub(super) fn accepted(&mut self, beat: Beat<'_>) -> Told {
+    pub(super) fn accepted(&mut self, beat: Beat<'_>) -> BeatAnswer {
         let told = self.beat(beat);
         assert_eq!(told.error, ErrorCode::None, "{beat:?}: {}", told.message);
         told
@@ -141,7 +141,7 @@ impl Stage {
     }
 }
 
-fn told(response: &ConsumerGroupHeartbeatResponse<'_>) -> Told {
+fn told(response: &ConsumerGroupHeartbeatResponse<'_>) -> BeatAnswer {
     let assigned = response.assignment.as_ref().map(|assignment| {
         let topics = assignment.topic_partitions.iter();
         let partitions = topics.flat_map(|topic| {
@@ -151,7 +151,7 @@ fn told(response: &ConsumerGroupHeartbeatResponse<'_>) -> Told {
         });
         partitions.collect()
     });
-    Told {
+    BeatAnswer {
         error: ErrorCode::from_i16(response.error_code),
         message: response.error_message.as_deref().unwrap_or_default().into(),
         member: response.member_id.as_deref().unwrap_or_default().into(),

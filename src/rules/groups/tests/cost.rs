@@ -8,7 +8,7 @@ use streambus_proto::messages::{ConsumerGroupHeartbeatRequest, HeartbeatRequest}
 
 use super::beat::Beat;
 use super::classic::settled;
-use super::log::Logged;
+use super::log::LogEntry;
 use super::stage::{Commit, Stage};
 use crate::groups::{Caller, Context, GroupSettings, Groups, Ticket};
 
@@ -143,7 +143,7 @@ fn an_idle_group_takes_little_memory() {
         let mut groups = Groups::new(GroupSettings::default());
         let used = measure(|| {
             for logged in &stage.log {
-                if let Logged::Record { key, value, .. } = logged {
+                if let LogEntry::Record { key, value, .. } = logged {
                     groups.replay(None, key, value.as_deref()).unwrap();
                 }
             }

@@ -11,7 +11,7 @@ use crate::groups::{GroupSettings, Groups, Topics};
 
 /// What a driver appends.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Logged {
+pub(crate) enum LogEntry {
     Record {
         producer: Option<ProducerId>,
         key: Vec<u8>,
@@ -27,16 +27,16 @@ pub(crate) enum Logged {
 static ORDER: LazyLock<Regex> = LazyLock::new(|| Regex::new("order: [0-9]+").unwrap());
 
 /// The groups that a new coordinator reads from a log.
-pub(super) fn replay(log: &[Logged], settings: GroupSettings) -> Groups {
+pub(super) fn replay(log: &[LogEntry], settings: GroupSettings) -> Groups {
     let mut groups = Groups::new(settings);
     for logged in log {
         match logged {
-            Logged::Record {
+            LogEntry::Record {
                 producer,
                 key,
                 value,
             } => groups.replay(*producer, key, value.as_deref()).unwrap(),
-            Logged::Marker {
+            LogEntry::Marker {
                 producer,
                 is_committed,
             } => drop(groups.replay_marker(*producer, *is_committed)),
@@ -46,7 +46,7 @@ pub(super) fn replay(log: &[Logged], settings: GroupSettings) -> Groups {
 }
 
 /// Panics if the groups depend on how far the log was compacted.
-pub(super) fn check_compaction(log: &[Logged], topics: &dyn Topics) {
+pub(super) fn check_compaction(log: &[LogEntry], topics: &dyn Topics) {
     let whole = stored(log, topics);
     for end in [log.len() / 2, log.len()] {
         for keeps_tombstones in [true, false] {
@@ -60,7 +60,7 @@ pub(super) fn check_compaction(log: &[Logged], topics: &dyn Topics) {
 }
 
 /// The members and offsets of each group that has any.
-fn stored(log: &[Logged], topics: &dyn Topics) -> Vec<String> {
+fn stored(log: &[LogEntry], topics: &dyn Topics) -> Vec<String> {
     let groups = replay(log, GroupSettings::default());
     let lines = groups.by_id.into_iter().filter_map(|(id, mut entry)| {
         let members = match &mut entry.group {
@@ -79,17 +79,17 @@ fn stored(log: &[Logged], topics: &dyn Topics) -> Vec<String> {
 
 /// The log after it was compacted up to `end`, or up to its first open transaction. There, only
 /// the newest record of each key stays that is not aborted.
-fn compacted(log: &[Logged], end: usize, keeps_tombstones: bool) -> Vec<Logged> {
+fn compacted(log: &[LogEntry], end: usize, keeps_tombstones: bool) -> Vec<LogEntry> {
     let mut open: BTreeMap<ProducerId, Vec<usize>> = BTreeMap::new();
     let mut aborted = BTreeSet::new();
     for (at, logged) in log.iter().enumerate() {
         match logged {
-            Logged::Record { producer, .. } => {
+            LogEntry::Record { producer, .. } => {
                 if let Some(producer) = producer {
                     open.entry(*producer).or_default().push(at);
                 }
             }
-            Logged::Marker {
+            LogEntry::Marker {
                 producer,
                 is_committed,
             } => {
@@ -103,8 +103,8 @@ fn compacted(log: &[Logged], end: usize, keeps_tombstones: bool) -> Vec<Logged> 
         .map(|records| records[0])
         .fold(end, usize::min);
     let mut seen = BTreeSet::new();
-    let stays = |(at, logged): &(usize, &'_ Logged)| match logged {
-        Logged::Record { key, value, .. } if *at < end => {
+    let stays = |(at, logged): &(usize, &'_ LogEntry)| match logged {
+        LogEntry::Record { key, value, .. } if *at < end => {
             !aborted.contains(at)
                 && seen.insert(key.clone())
                 && (keeps_tombstones || value.is_some())

@@ -6,7 +6,7 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
 use streambus_proto::messages::ListGroupsRequest;
 
-use super::stage::{Commit, Fetched, Stage};
+use super::stage::{Commit, FetchedOffset, Stage};
 use crate::groups::GroupSettings;
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
@@ -76,7 +76,7 @@ fn clients_without_members_store_offsets() {
     for _ in 0..2 {
         let fetched = stage.fetch(None, true);
         let expected = [(0, 10, &long), (1, 11, &umlauts), (2, 12, &long)].map(
-            |(partition, offset, metadata)| Fetched {
+            |(partition, offset, metadata)| FetchedOffset {
                 partition: ("topic".into(), partition),
                 offset,
                 metadata: metadata.clone(),

@@ -25,7 +25,7 @@ use streambus_proto::messages::{
     OffsetCommitRequest, SyncGroupRequest, SyncGroupResponse, TxnOffsetCommitRequest,
 };
 
-use super::log::{self, Logged};
+use super::log::{self, LogEntry};
 use crate::groups::{
     Answer, Caller, Context, GroupSettings, Groups, Outcome, Ticket, Topic, Topics,
 };
@@ -97,7 +97,7 @@ pub(crate) struct Stage {
     tickets: u64,
     answers: BTreeMap<Ticket, Answer>,
     /// All that was appended to the partition, in order.
-    pub(crate) log: Vec<Logged>,
+    pub(crate) log: Vec<LogEntry>,
 }
 
 /// The wall clock when monotonic time is 0.
@@ -151,11 +151,12 @@ impl Stage {
             assert!(is_offset, "an abort would remove {record:?}");
         }
         let records = outcome.records.iter();
-        self.log.extend(records.map(|(key, value)| Logged::Record {
-            producer,
-            key: key.to_vec(),
-            value: value.map(<[u8]>::to_vec),
-        }));
+        self.log
+            .extend(records.map(|(key, value)| LogEntry::Record {
+                producer,
+                key: key.to_vec(),
+                value: value.map(<[u8]>::to_vec),
+            }));
         for (ticket, answer) in outcome.answers {
             let before = self.answers.insert(ticket, answer);
             assert!(before.is_none(), "{ticket:?} was answered twice");
@@ -409,7 +410,7 @@ impl Stage {
     pub(crate) fn end_transaction(&mut self, producer: i64, is_committed: bool) {
         let producer = ProducerId(producer);
         self.groups.end_transaction(producer, is_committed);
-        self.log.push(Logged::Marker {
+        self.log.push(LogEntry::Marker {
             producer,
             is_committed,
         });
@@ -420,7 +421,7 @@ impl Stage {
         &mut self,
         asked: Option<(&str, &[i32])>,
         require_stable: bool,
-    ) -> Vec<Fetched> {
+    ) -> Vec<FetchedOffset> {
         let topics = asked.map(|(topic, partitions)| {
             vec![OffsetFetchRequestTopics {
                 name: topic.into(),
@@ -444,7 +445,7 @@ impl Stage {
         let topics = response.topics.iter();
         let partitions = topics.flat_map(|topic| {
             let partitions = topic.partitions.iter();
-            let partitions = partitions.map(|partition| Fetched {
+            let partitions = partitions.map(|partition| FetchedOffset {
                 partition: (topic.name.to_string(), partition.partition_index),
                 offset: partition.committed_offset,
                 metadata: partition.metadata.unwrap_or_default().into_owned(),
@@ -490,7 +491,7 @@ impl Default for Commit<'_> {
 
 /// What a client reads of a committed offset.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Fetched {
+pub(crate) struct FetchedOffset {
     pub(crate) partition: (String, i32),
     pub(crate) offset: i64,
     pub(crate) metadata: String,

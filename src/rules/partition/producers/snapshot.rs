@@ -7,7 +7,7 @@
 use streambus_proto::ids::{LeaderEpoch, Offset, ProducerEpoch};
 use streambus_proto::records::Decision;
 
-use super::window::{Remembered, WINDOW_BATCHES, Window};
+use super::window::{WINDOW_BATCHES, Window, WindowBatch};
 use super::{LastMarker, Producer, Producers, add_sequence};
 
 /// The current format.
@@ -142,7 +142,7 @@ impl Producer {
             producer.last_marker.as_mut()?.decision = Some(decision);
         }
         producer.window = input.window(|input| {
-            Some(Remembered {
+            Some(WindowBatch {
                 base_sequence: input.sequence()?,
                 record_count: input.i32()?,
                 base_offset: input.offset()?,
@@ -159,7 +159,7 @@ impl Producer {
             let (base_offset, last_offset) = (input.offset()?, input.offset()?);
             timestamp_ms = input.i64()?;
             let record_count = i32::try_from(last_offset.0 - base_offset.0).ok()?;
-            (add_sequence(base_sequence, record_count) == last_sequence).then_some(Remembered {
+            (add_sequence(base_sequence, record_count) == last_sequence).then_some(WindowBatch {
                 base_sequence,
                 record_count: record_count.checked_add(1)?,
                 base_offset,
@@ -207,7 +207,7 @@ impl Fields<'_> {
     }
 
     /// Reads a count and that many batches.
-    fn window(&mut self, mut read: impl FnMut(&mut Self) -> Option<Remembered>) -> Option<Window> {
+    fn window(&mut self, mut read: impl FnMut(&mut Self) -> Option<WindowBatch>) -> Option<Window> {
         let count = usize::from(self.u8()?);
         if count > WINDOW_BATCHES {
             return None;

@@ -9,14 +9,14 @@ pub const WINDOW_BATCHES: usize = 5;
 
 /// A batch in the log, with the sequences and offsets of its records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Remembered {
+pub(super) struct WindowBatch {
     pub(super) base_sequence: i32,
     pub(super) record_count: i32,
     pub(super) base_offset: Offset,
 }
 
-impl Remembered {
-    const NONE: Remembered = Remembered {
+impl WindowBatch {
+    const NONE: WindowBatch = WindowBatch {
         base_sequence: 0,
         record_count: 0,
         base_offset: Offset(0),
@@ -39,14 +39,14 @@ impl Remembered {
 /// costs one allocation.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Window {
-    batches: [Remembered; WINDOW_BATCHES],
+    batches: [WindowBatch; WINDOW_BATCHES],
     len: u8,
 }
 
 impl Default for Window {
     fn default() -> Window {
         Window {
-            batches: [Remembered::NONE; WINDOW_BATCHES],
+            batches: [WindowBatch::NONE; WINDOW_BATCHES],
             len: 0,
         }
     }
@@ -61,11 +61,11 @@ impl PartialEq for Window {
 impl Eq for Window {}
 
 impl Window {
-    pub(super) fn as_slice(&self) -> &[Remembered] {
+    pub(super) fn as_slice(&self) -> &[WindowBatch] {
         &self.batches[..usize::from(self.len)]
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = &Remembered> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = &WindowBatch> {
         self.as_slice().iter()
     }
 
@@ -73,19 +73,19 @@ impl Window {
         self.len == 0
     }
 
-    pub(super) fn newest(&self) -> Option<&Remembered> {
+    pub(super) fn newest(&self) -> Option<&WindowBatch> {
         self.as_slice().last()
     }
 
     /// The batch with exactly these sequences.
-    pub(super) fn find(&self, base_sequence: i32, record_count: i32) -> Option<&Remembered> {
+    pub(super) fn find(&self, base_sequence: i32, record_count: i32) -> Option<&WindowBatch> {
         self.iter().find(|known| {
             known.base_sequence == base_sequence && known.record_count == record_count
         })
     }
 
     /// Adds the newest batch, and removes the oldest if the window is full.
-    pub(super) fn push(&mut self, batch: Remembered) {
+    pub(super) fn push(&mut self, batch: WindowBatch) {
         assert!(batch.record_count > 0, "a batch without records");
         if usize::from(self.len) == WINDOW_BATCHES {
             self.batches.copy_within(1.., 0);

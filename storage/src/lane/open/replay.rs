@@ -12,7 +12,7 @@ use crate::manifest::Cut;
 use crate::wal::WalPlace;
 use crate::wal::buffer::FramedBatch;
 use crate::wal::record::{RecordAt, RecordHeader, RecordKind};
-use crate::wal::replay::{Fed, Replay, WalEnd};
+use crate::wal::replay::{Replay, ReplayStep, WalEnd};
 
 impl Opening {
     /// Reads the WAL to its end and applies its records. Also returns the last commit.
@@ -29,8 +29,8 @@ impl Opening {
             self.state.memtables.hold(fresh);
             self.recovery.scanned_bytes += fresh as u64;
             match replay.feed(&bytes) {
-                Fed::Nothing => {}
-                Fed::Commit { records, sealed_ms } => {
+                ReplayStep::Nothing => {}
+                ReplayStep::Commit { records, sealed_ms } => {
                     self.note_time(sealed_ms);
                     self.recovery.replayed_commits += 1;
                     self.recovery.replayed_bytes += bytes.len() as u64;
@@ -42,7 +42,7 @@ impl Opening {
                     }
                     last = Some(LastCommit { need, bytes });
                 }
-                Fed::Corrupt { epoch, position } => {
+                ReplayStep::Corrupt { epoch, position } => {
                     let what = "a synced commit does not match its checksum, but a later one does";
                     return Err(wal.corrupt(epoch, position, what));
                 }

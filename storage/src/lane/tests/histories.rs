@@ -15,7 +15,7 @@ use streambus_proto::records::Codec;
 use streambus_shards::sim::{self, Kill, Simulation, Stream, World};
 use streambus_shards::sleep;
 
-use self::reference::{Keyed, Reference, State, marker_event, records_event};
+use self::reference::{KeyedRecord, Reference, State, marker_event, records_event};
 use super::power::one_fault;
 use super::*;
 use crate::LaneStats;
@@ -68,7 +68,7 @@ impl LaneObserver for Promises {
 
 /// Counts what happened in the histories of a seed.
 #[derive(Debug, Clone, Copy, Default)]
-struct Met {
+struct HistoryCounts {
     merges: u64,
     cleanings: u64,
     cleaned_away_bytes: u64,
@@ -76,7 +76,7 @@ struct Met {
     tables_read: u64,
 }
 
-impl Met {
+impl HistoryCounts {
     fn add(&mut self, stats: &LaneStats) {
         self.merges += stats.merges;
         self.cleanings += stats.cleanings;
@@ -307,7 +307,7 @@ impl Life {
     }
 
     /// Some keys are used often, so that most records are soon replaced.
-    fn record(&self) -> Keyed {
+    fn record(&self) -> KeyedRecord {
         let range = 1 + self.below(60);
         let key = format!("key-{}", self.below(range)).into_bytes();
         let size = if self.below(30) == 0 { 12_000 } else { 900 };
@@ -517,7 +517,7 @@ async fn check(lane: &Rc<Lane>, references: &References, recovery: &Recovery) {
     }
 }
 
-async fn lives(world: World, met: Rc<RefCell<Met>>) {
+async fn lives(world: World, met: Rc<RefCell<HistoryCounts>>) {
     let host = world.add_host([10, 0, 0, 1].into());
     let disk = world.disk(host);
     disk.create_dir_all("/data");
@@ -570,7 +570,7 @@ fn random_histories_match_the_reference() {
     // Proves flushes, merges, rewrites, cleaning, filters, look-ups, retention and recovery
     // together, after any crash: partitions without compaction return exactly the appended batches,
     // and compacted ones return the newest committed record of each key.
-    let met = Rc::new(RefCell::new(Met::default()));
+    let met = Rc::new(RefCell::new(HistoryCounts::default()));
     let seeds = match number("STREAMBUS_HISTORY") {
         Some(seed) => seed..seed + 1,
         None => 0..number("STREAMBUS_HISTORIES").unwrap_or(SEEDS),

@@ -130,18 +130,18 @@ impl History {
 }
 
 /// The commits of the WAL: their places, whether they only have batches, and which.
-async fn commits() -> Vec<(u64, u64, bool, Vec<Lost>)> {
+async fn commits() -> Vec<(u64, u64, bool, Vec<LostRange>)> {
     let mut commits = Vec::new();
     examine(Path::new(DIR), Depth::Listing, &mut |one| match one {
-        Seen::Commit {
+        LanePart::Commit {
             epoch, position, ..
         } => commits.push((epoch, position, true, Vec::new())),
-        Seen::Record {
+        LanePart::Record {
             kind, key, offsets, ..
         } => {
             let (_, _, only_batches, lost) = commits.last_mut().unwrap();
             *only_batches &= kind == "batch";
-            lost.extend(offsets.map(|(start, end)| Lost { key, start, end }));
+            lost.extend(offsets.map(|(start, end)| LostRange { key, start, end }));
         }
         _ => {}
     })
@@ -161,7 +161,7 @@ async fn flip(path: &Path, position: u64) {
 }
 
 /// Damages the lane. Returns the damage, and the batches in a damaged commit, which can't be known.
-async fn damage(chance: &mut Chance) -> (String, Vec<Lost>) {
+async fn damage(chance: &mut Chance) -> (String, Vec<LostRange>) {
     let dir = Path::new(DIR);
     let mut tables = files::list(dir).unwrap();
     tables.retain(|file| matches!(file.kind, files::FileRole::Table { .. }));
@@ -226,7 +226,7 @@ async fn run(seed: u64) {
     let mut expected = std::mem::take(&mut history.expected);
     let (what, unknown) = damage(&mut history.chance).await;
     let examined = examine(Path::new(DIR), Depth::Everything, &mut |_| {}).await;
-    let lost: Vec<Lost> = examined
+    let lost: Vec<LostRange> = examined
         .findings
         .iter()
         .flat_map(|finding| finding.lost.clone())
@@ -239,7 +239,7 @@ async fn run(seed: u64) {
     for (at, bytes) in &kept {
         assert_eq!(expected.get(at), Some(bytes), "{what}: {at:?} came back");
     }
-    let is_of = |((key, base), bytes): (&(PartitionKey, Offset), &Vec<u8>), lost: &Lost| {
+    let is_of = |((key, base), bytes): (&(PartitionKey, Offset), &Vec<u8>), lost: &LostRange| {
         let end = BatchHeader::read(bytes).unwrap().next_offset();
         *key == lost.key && *base < lost.end && end > lost.start
     };

@@ -29,7 +29,7 @@ where
     }
 }
 
-async fn seen(dir: &Path) -> Examined {
+async fn seen(dir: &Path) -> Examination {
     examine(dir, Depth::Everything, &mut |_| {}).await
 }
 
@@ -74,7 +74,7 @@ fn the_rest_of_the_wal_is_read_around_what_cannot_be() {
         with_lane(move |dir, content, faults| async move {
             let mut last_commit = 0;
             let see = &mut |one| {
-                if let Seen::Commit { epoch, .. } = one {
+                if let LanePart::Commit { epoch, .. } = one {
                     last_commit = epoch;
                 }
             };
@@ -148,7 +148,7 @@ fn data_of_a_table_that_cannot_be_read_is_lost_like_what_is_damaged() {
             }
         };
         faults.heal();
-        let lost: Vec<Lost> = examined
+        let lost: Vec<LostRange> = examined
             .findings
             .iter()
             .flat_map(|one| one.lost.clone())

@@ -9,7 +9,7 @@ use super::{LOG, PASS, ms, read, sound, stored, value};
 
 /// What was stored, offset by offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Stored {
+enum StoredRecord {
     A,
     B,
     /// A tombstone of A.
@@ -19,7 +19,7 @@ enum Stored {
 }
 
 /// A compacted log of these records, one after the other, of which the last pass found some.
-fn history(records: &[Stored], found: &[i64]) -> History {
+fn history(records: &[StoredRecord], found: &[i64]) -> History {
     let (a, b) = (key_of(value(0)), key_of(value(1)));
     assert_ne!(a, b, "two keys");
     let mut numbers = 0..;
@@ -37,12 +37,12 @@ fn history(records: &[Stored], found: &[i64]) -> History {
     };
     for (offset, record) in (0..).zip(records) {
         let number = match record {
-            Stored::A => next(a, false),
-            Stored::B => next(b, false),
-            Stored::DeletesA | Stored::PerhapsDeletesA => next(a, true),
+            StoredRecord::A => next(a, false),
+            StoredRecord::B => next(b, false),
+            StoredRecord::DeletesA | StoredRecord::PerhapsDeletesA => next(a, true),
         };
         let mut send = stored(number);
-        let end = if *record == Stored::PerhapsDeletesA {
+        let end = if *record == StoredRecord::PerhapsDeletesA {
             End::Unknown
         } else {
             End::Stored(Some(Offset(offset)))
@@ -61,10 +61,10 @@ fn history(records: &[Stored], found: &[i64]) -> History {
 #[test]
 fn a_compacted_log_lacks_only_what_was_replaced_or_deleted() {
     // Proves each way in which a record may be gone, and the next to it in which it may not.
-    use Stored::{A, B, DeletesA, PerhapsDeletesA};
+    use StoredRecord::{A, B, DeletesA, PerhapsDeletesA};
     type Case = (
         &'static str,
-        &'static [Stored],
+        &'static [StoredRecord],
         &'static [i64],
         &'static [Rule],
     );

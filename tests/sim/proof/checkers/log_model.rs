@@ -5,7 +5,7 @@ use streambus_tests::checkers::Rule::{
     AbortedRead, Duplicate, Garbage, Hole, LogStart, LostWrite, Phantom, TwoValues, Vanished,
 };
 use streambus_tests::checkers::log_model::check;
-use streambus_tests::history::{Acks, Cut, End, History, Log, Seen, Value, payload, seen};
+use streambus_tests::history::{Acks, Cut, End, History, Log, ReadValue, Value, payload, seen};
 
 use super::{Case, LOG, PASS, ms, read, run, stored, value};
 
@@ -64,7 +64,7 @@ const BROKEN: &[Case] = &[
     (
         "an offset is one thing to one reader and another to the next",
         |history| {
-            history.reads[3].seen = Seen::Value(value(4));
+            history.reads[3].seen = ReadValue::Value(value(4));
         },
         &[Duplicate, TwoValues],
     ),
@@ -100,7 +100,7 @@ const BROKEN: &[Case] = &[
     ),
     (
         "bytes are read that nobody wrote",
-        |history| history.reads[2].seen = Seen::Garbage,
+        |history| history.reads[2].seen = ReadValue::Garbage,
         &[Garbage],
     ),
     (
@@ -222,15 +222,15 @@ fn payloads_say_their_value_and_no_other_bytes_do() {
     for bytes in [8, 9, 100, 5_000] {
         let whole = payload(one, bytes);
         assert_eq!(whole.len(), bytes);
-        assert_eq!(seen(&whole), Seen::Value(one));
+        assert_eq!(seen(&whole), ReadValue::Value(one));
         let mut changed = whole.clone();
         *changed.last_mut().unwrap() ^= 1;
         if bytes > 8 {
-            assert_eq!(seen(&changed), Seen::Garbage, "{bytes}");
+            assert_eq!(seen(&changed), ReadValue::Garbage, "{bytes}");
         }
     }
-    assert_eq!(seen(&payload(one, 100)[..7]), Seen::Garbage);
+    assert_eq!(seen(&payload(one, 100)[..7]), ReadValue::Garbage);
     let mut mixed = payload(one, 100);
     mixed[7] = 8;
-    assert_eq!(seen(&mixed), Seen::Garbage);
+    assert_eq!(seen(&mixed), ReadValue::Garbage);
 }

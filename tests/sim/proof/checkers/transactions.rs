@@ -8,7 +8,8 @@ use streambus_tests::checkers::Rule::{
 };
 use streambus_tests::checkers::transactions::check;
 use streambus_tests::history::{
-    History, Log, Marker, Pass, ProgressRead, Read, Seen, Topic, Transaction, TransactionEnd, Value,
+    History, Log, Marker, Pass, ProgressRead, Read, ReadValue, Topic, Transaction, TransactionEnd,
+    Value,
 };
 
 use super::{Case, LOG, PASS, ms, run_on};
@@ -25,7 +26,7 @@ fn read(reader: u32, log: Log, offset: i64, producer: u32, sequence: u32) -> Rea
         reader,
         log,
         offset: Offset(offset),
-        seen: Seen::Value(Value { producer, sequence }),
+        seen: ReadValue::Value(Value { producer, sequence }),
         leader_epoch: LeaderEpoch(0),
         at: ms(if reader == PASS { 1_000 } else { 100 }),
         repositioned: offset == 0,
@@ -110,7 +111,7 @@ fn sound() -> History {
 /// Removes all reads of a transaction's records from these logs.
 fn gone(history: &mut History, number: u32, from: &[Log]) {
     history.reads.retain(|read| {
-        let Seen::Value(value) = read.seen else {
+        let ReadValue::Value(value) = read.seen else {
             return true;
         };
         value.producer != number || !from.contains(&read.log)
@@ -175,7 +176,7 @@ fn a_transaction_has_one_outcome_and_is_seen_once_it_is_decided() {
         ),
         (
             "bytes that nobody wrote",
-            |history| history.reads[0].seen = Seen::Garbage,
+            |history| history.reads[0].seen = ReadValue::Garbage,
             &[Garbage],
         ),
         (

@@ -8,7 +8,7 @@ use streambus_proto::ids::{ProducerEpoch, ProducerId};
 use super::super::super::{
     ProducerIdAndEpoch, Refusal, TransactionAnswer, TransactionRequest, TransactionVersion,
 };
-use super::{Asker, Dice, Message, PARTITIONS, ProducerBatch, Truth, Written, topic_partition};
+use super::{Asker, Dice, Message, ModelBatch, PARTITIONS, ProducerBatch, Truth, topic_partition};
 
 /// A request without an answer is sent again after this time.
 const AGAIN_AFTER: Duration = Duration::from_millis(700);
@@ -39,10 +39,10 @@ enum Phase {
 }
 
 #[derive(Debug)]
-struct Sent {
+struct SentBatch {
     call: u64,
     partition: usize,
-    batch: Written,
+    batch: ModelBatch,
     at: Duration,
     is_written: bool,
 }
@@ -59,7 +59,7 @@ pub(super) struct Client {
     /// What the coordinator was asked, and when.
     asked: Option<(u64, TransactionRequest, Duration)>,
     /// The batches of the open transaction.
-    sent: Vec<Sent>,
+    sent: Vec<SentBatch>,
     transaction: usize,
     /// Batches that the transaction still gets.
     to_write: u32,
@@ -183,7 +183,7 @@ impl Client {
     }
 
     fn write(&mut self, own: usize, now: Duration, dice: &mut Dice, network: &mut Vec<Message>) {
-        let produce = |sent: &Sent, id| Message::Produce {
+        let produce = |sent: &SentBatch, id| Message::Produce {
             client: own,
             call: sent.call,
             id,
@@ -203,10 +203,10 @@ impl Client {
             let base_sequence = self.sequences[partition];
             self.sequences[partition] += record_count;
             self.last_call += 1;
-            let sent = Sent {
+            let sent = SentBatch {
                 call: self.last_call,
                 partition,
-                batch: Written {
+                batch: ModelBatch {
                     transaction: self.transaction,
                     version: self.version,
                     producer: ProducerBatch {

@@ -58,7 +58,7 @@ enum Message {
         call: u64,
         id: usize,
         partition: usize,
-        batch: Written,
+        batch: ModelBatch,
     },
     Produced {
         client: usize,
@@ -82,7 +82,7 @@ enum Message {
 
 /// A batch, with the number of its transaction, which only the test knows.
 #[derive(Debug, Clone, Copy, PartialEq)]
-struct Written {
+struct ModelBatch {
     transaction: usize,
     version: TransactionVersion,
     producer: ProducerBatch,

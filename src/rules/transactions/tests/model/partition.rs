@@ -11,11 +11,11 @@ use super::super::super::{
     MarkerResult, Refusal, TransactionAnswer, TransactionRequest, TransactionVersion,
 };
 use super::client::Reply;
-use super::{Asker, Dice, Message, Written, topic_partition};
+use super::{Asker, Dice, Message, ModelBatch, topic_partition};
 use crate::partition::producers::{Producers, TransactionEnd};
 use crate::partition::{
-    Admission, BatchFacts, Isolation, MarkerAdmission, MarkerRefusal, Partition, Unverified,
-    Verified,
+    Admission, BatchFacts, Isolation, MarkerAdmission, MarkerRefusal, Partition, Verification,
+    VerificationGuard,
 };
 
 /// How long a leader waits for the coordinator.
@@ -23,7 +23,7 @@ const ANSWER_MAX: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Clone)]
 enum Entry {
-    Batch(Written),
+    Batch(ModelBatch),
     Marker(TransactionEnd),
 }
 
@@ -32,7 +32,7 @@ enum Entry {
 struct Waiting {
     client: usize,
     call: u64,
-    batch: Written,
+    batch: ModelBatch,
 }
 
 /// Batches of one producer, the first of which the coordinator is asked about.
@@ -40,7 +40,7 @@ struct Waiting {
 struct Line {
     id: usize,
     question: u64,
-    asked: Unverified,
+    asked: VerificationGuard,
     until: Duration,
     batches: Vec<Waiting>,
 }
@@ -56,7 +56,7 @@ pub(super) struct Leader {
     held: Vec<(Offset, Message)>,
 }
 
-fn facts(batch: &Written) -> BatchFacts {
+fn facts(batch: &ModelBatch) -> BatchFacts {
     BatchFacts {
         size_bytes: 100,
         record_count: batch.producer.record_count,
@@ -85,7 +85,7 @@ impl Leader {
         client: usize,
         call: u64,
         id: usize,
-        batch: Written,
+        batch: ModelBatch,
         now: Duration,
         network: &mut Vec<Message>,
     ) {
@@ -109,7 +109,7 @@ impl Leader {
     fn ask(
         &mut self,
         id: usize,
-        asked: Unverified,
+        asked: VerificationGuard,
         batches: Vec<Waiting>,
         now: Duration,
         network: &mut Vec<Message>,
@@ -154,7 +154,7 @@ impl Leader {
         waiting: &Waiting,
         admission: Admission,
         network: &mut Vec<Message>,
-    ) -> Option<Unverified> {
+    ) -> Option<VerificationGuard> {
         let reply = match admission {
             Admission::VerifyFirst(asked) => return Some(asked),
             Admission::Append { base_offset } => {
@@ -210,7 +210,7 @@ impl Leader {
             self.refuse(&line, refusal, network);
             return;
         }
-        let mut verified = Some(Verified {
+        let mut verified = Some(Verification {
             asked: line.asked,
             epoch_is_new: line.batches[0].batch.version == TransactionVersion::V2,
         });

@@ -9,7 +9,7 @@ use streambus_proto::records::{
 };
 
 /// Key and value.
-pub(super) type Keyed = (Vec<u8>, Option<Vec<u8>>);
+pub(super) type KeyedRecord = (Vec<u8>, Option<Vec<u8>>);
 
 /// A batch that was appended.
 #[derive(Debug, Clone)]
@@ -17,7 +17,7 @@ pub(super) enum Event {
     /// Records, and the producer of their transaction.
     Records {
         producer: Option<i64>,
-        records: Vec<Keyed>,
+        records: Vec<KeyedRecord>,
         bytes: Vec<u8>,
     },
     Marker {
@@ -77,7 +77,7 @@ pub(super) struct Reference {
 }
 
 /// The reference's records by offset, each with its state and the marker that decided it.
-pub(super) type Records<'a> = BTreeMap<i64, (&'a Keyed, State, Option<i64>)>;
+pub(super) type Records<'a> = BTreeMap<i64, (&'a KeyedRecord, State, Option<i64>)>;
 
 impl Reference {
     pub(super) fn push(&mut self, event: Event) {
@@ -319,7 +319,7 @@ pub(super) fn records_event(
     codec: Codec,
     producer: Option<i64>,
     timestamp: i64,
-    records: Vec<Keyed>,
+    records: Vec<KeyedRecord>,
     base: Offset,
 ) -> Event {
     let mut builder = BatchBuilder::new(codec);
