@@ -22,7 +22,7 @@ use streambus_rules::partition::BatchFacts;
 use streambus_rules::partition::producers::ProducerBatch;
 use streambus_settings::topics::TopicSettings;
 
-/// The most records whose timestamps are scanned at once, at 2 to 5 ns each.
+/// The most records whose timestamps are scanned at once, at about 7 ns each.
 const WALKED_RECORDS_MAX: i32 = 16_384;
 /// The largest compressed batch that is scanned at once, provided that it decompresses to no more
 /// than one step.

@@ -134,19 +134,19 @@ fn copies_of_a_compacted_log_may_differ_only_by_what_compaction_removed() {
     use streambus_proto::ids::{BrokerId, LeaderEpoch, Offset, TopicId};
     use streambus_tests::checkers::copies::{self, Replica, StoredBatch};
 
-    let copy =
-        |batches: &[(i64, i32, u32, bool)]| Replica {
-            broker: BrokerId(0),
-            offsets: Offset(0)..Offset(4),
-            batches: Vec::from_iter(batches.iter().map(|&(end, epoch, crc, is_whole)| {
-                StoredBatch {
-                    end: Offset(end),
-                    leader_epoch: LeaderEpoch(epoch),
-                    crc,
-                    is_whole,
-                }
-            })),
-        };
+    let copy = |batches: &[(i64, i32, u32, bool)]| Replica {
+        broker: BrokerId(0),
+        offsets: Offset(0)..Offset(4),
+        batches: batches
+            .iter()
+            .map(|&(end, epoch, crc, is_whole)| StoredBatch {
+                end: Offset(end),
+                leader_epoch: LeaderEpoch(epoch),
+                crc,
+                is_whole,
+            })
+            .collect(),
+    };
     let log = streambus_tests::history::Log {
         topic: TopicId([1; 16]),
         partition: 0,

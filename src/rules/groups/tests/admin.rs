@@ -237,7 +237,8 @@ fn a_member_whose_session_has_ended_blocks_no_administrator() {
     let consumer = |stage: &mut Stage| {
         stage.accepted(Beat::joining("m", &["topic"]));
     };
-    let members: [(fn(&mut Stage), u64); 2] = [(classic, 10_000), (consumer, 45_000)];
+    let joins: [fn(&mut Stage); 2] = [classic, consumer];
+    let members = joins.into_iter().zip([10_000, 45_000]);
     let requests: [fn(&mut Stage) -> bool; 3] = [
         |stage| delete(stage, "group") == ErrorCode::None,
         |stage| delete_offsets(stage, "group", "topic").get(1) == Some(&ErrorCode::None),
