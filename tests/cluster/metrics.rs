@@ -326,17 +326,26 @@ fn work(seen: &mut SeriesPeaks, data: &Path) {
         flood(&broker);
         seen.look(&broker);
     }
-    let deadline = Instant::now() + PATIENCE;
     seen.await_moved(
         &broker,
         &[
             "streambus_cleanings_total",
             "streambus_merges_total",
             "streambus_producer_state_bytes",
+            "streambus_scrub_passes_total",
+            "streambus_scrubbed_bytes_total",
             "streambus_storage_written_bytes_total{stage=\"rewrite\"}",
             "streambus_connections_refused_total{reason=\"slow_reader\"}",
         ],
     );
+    drop(deaf);
+    broker.kill();
+}
+
+/// Damages tables until the broker has found damage. No broker may start in `data` afterwards: the
+/// damage may be in a part of a table that a start needs.
+fn find_damage(seen: &mut SeriesPeaks, broker: &Broker, data: &Path) {
+    let deadline = Instant::now() + PATIENCE;
     // A table may be merged away before anybody reads it: then those that come are damaged.
     let mut damaged = BTreeSet::new();
     let found = ["streambus_damaged_places", "streambus_damage_found_total"];
@@ -347,10 +356,8 @@ fn work(seen: &mut SeriesPeaks, data: &Path) {
                 damaged.insert(table);
             }
         }
-        seen.look(&broker);
+        seen.look(broker);
     }
-    drop(deaf);
-    broker.kill();
 }
 
 /// The first three records of an idempotent producer.
@@ -377,11 +384,16 @@ fn every_figure_is_one_that_something_moves() {
     work(&mut seen, &data);
 
     tear(&data);
-    let limit = ("STREAMBUS_LIMITS__CONNECTIONS_PER_IP_MAX", "2");
-    let broker = Broker::start_logged(&data, &[limit], &home.path().join("log"));
+    let settings = [
+        ("STREAMBUS_LIMITS__CONNECTIONS_PER_IP_MAX", "2"),
+        ("STREAMBUS_STORAGE__SCRUB_BYTES_PER_SECOND", "268435456"),
+        ("STREAMBUS_STORAGE__SCRUB_INTERVAL_MS", "1000"),
+    ];
+    let broker = Broker::start_logged(&data, &settings, &home.path().join("log"));
     let held = served(&broker);
     assert_eq!(exchange(broker.node, &[]), b"", "the third of an address");
     seen.look(&broker);
+    find_damage(&mut seen, &broker, &data);
     drop(held);
     broker.kill();
 

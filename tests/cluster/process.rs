@@ -188,7 +188,8 @@ impl Broker {
         command
             .env(LOGGED, "1")
             .stderr(File::create_new(log).unwrap());
-        Self::started(command).expect("the broker serves")
+        let started = Self::started(command);
+        started.unwrap_or_else(|| panic!("it did not start: {:?}", std::fs::read_to_string(log)))
     }
 
     fn started(mut command: Command) -> Option<Self> {
