@@ -269,9 +269,9 @@ impl LaneObserver for Shard {
         }
     }
 
-    fn is_last_of_producer(&self, key: PartitionKey, batch: &BatchHeader) -> bool {
+    fn is_recent_of_producer(&self, key: PartitionKey, batch: &BatchHeader) -> bool {
         let hosted = self.partitions.get(key);
-        hosted.is_some_and(|hosted| hosted.partition.producers().is_last(batch))
+        hosted.is_some_and(|hosted| hosted.partition.producers().is_recent(batch))
     }
 
     fn failed(&self, error: &StorageError) {

@@ -47,10 +47,10 @@ pub trait LaneObserver {
     /// batches.
     fn snapshot(&self, key: PartitionKey) -> Snapshot;
 
-    /// Whether this is the last batch of a producer that the owner still knows. Key compaction then
-    /// keeps the header of the batch, so that a replica that reads the log learns the producer's
-    /// sequence.
-    fn is_last_of_producer(&self, key: PartitionKey, batch: &BatchHeader) -> bool {
+    /// Whether this is one of the last batches of a producer that the owner still knows. Key
+    /// compaction then keeps the header of the batch, so that a replica that reads the log learns
+    /// the producer's sequence and recognizes its retries.
+    fn is_recent_of_producer(&self, key: PartitionKey, batch: &BatchHeader) -> bool {
         let _ = (key, batch);
         false
     }

@@ -381,11 +381,11 @@ impl Producers {
         self.record(&written, batch.base_offset, now_ms)
     }
 
-    /// Whether `batch` is the last one of a known producer.
-    pub fn is_last(&self, batch: &BatchHeader) -> bool {
+    /// Whether `batch` is one of the last batches of a known producer, which may send it again.
+    pub fn is_recent(&self, batch: &BatchHeader) -> bool {
         let producer = batch.producer_id.and_then(|id| self.get(id));
-        let newest = producer.and_then(|producer| producer.window.newest());
-        newest.is_some_and(|newest| newest.last_offset() == batch.last_offset())
+        let mut window = producer.into_iter().flat_map(|one| one.window.iter());
+        window.any(|known| known.last_offset() == batch.last_offset())
     }
 
     /// Whether the producer is known.

@@ -439,7 +439,7 @@ impl Cleaning {
             let is_last = last_source && position + at as u64 > last_start;
             let must_stay = is_last
                 || info.producer_id.is_some()
-                    && observer.is_some_and(|owner| owner.is_last_of_producer(key, &info));
+                    && observer.is_some_and(|owner| owner.is_recent_of_producer(key, &info));
             let remains = self.survey.remains(
                 &batch,
                 &policy,

@@ -70,7 +70,7 @@ impl LaneObserver for Owner {
         }
     }
 
-    fn is_last_of_producer(&self, _: PartitionKey, batch: &BatchHeader) -> bool {
+    fn is_recent_of_producer(&self, _: PartitionKey, batch: &BatchHeader) -> bool {
         self.last_batches.borrow().contains(&batch.base_offset)
     }
 

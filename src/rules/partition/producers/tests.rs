@@ -293,19 +293,26 @@ fn a_log_says_what_its_batches_said_when_they_came() {
 }
 
 #[test]
-fn the_last_batch_of_each_producer_is_known() {
-    // Proves which batch headers compaction must keep: those of batches that end where a producer's
-    // newest batch ends.
+fn the_last_batches_of_each_producer_are_known() {
+    // Proves which batch headers compaction must keep: those of the five batches that a producer
+    // may send again. Kafka keeps only the last one.
     let (mut producers, mut log_end) = (Producers::default(), 0);
-    for written in [batch(1, 0, 0, 1), batch(1, 0, 1, 1), batch(2, 0, 0, 1)] {
+    let six = (0..6).map(|sequence| batch(1, 0, sequence, 1));
+    for written in six.chain([batch(2, 0, 0, 1)]) {
         offer(&mut producers, &mut log_end, written);
     }
-    for (id, offset, is_last) in [(1, 0, false), (1, 1, true), (2, 2, true), (3, 2, false)] {
+    for (id, offset, is_recent) in [
+        (1, 0, false),
+        (1, 1, true),
+        (1, 5, true),
+        (2, 6, true),
+        (3, 6, false),
+    ] {
         let mut builder = BatchBuilder::new(Codec::None);
         builder.set_producer(ProducerId(id), ProducerEpoch(0), 0);
         builder.push(&NewRecord::default());
         let header = BatchHeader::read(&placed(builder.build(), offset)).unwrap();
-        assert_eq!(producers.is_last(&header), is_last, "{id} at {offset}");
+        assert_eq!(producers.is_recent(&header), is_recent, "{id} at {offset}");
     }
 }
 
