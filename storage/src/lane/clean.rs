@@ -374,7 +374,7 @@ impl Cleaning {
         }
         assert!(at > 0, "a survey that goes nowhere");
         let next = position + at as u64;
-        self.position = (next < end).then_some(next);
+        self.position = Some(next);
         if next == end {
             self.pass_source();
         }
@@ -387,7 +387,7 @@ impl Cleaning {
         if let Some(source) = self.sources.get_mut(self.at) {
             source.cursor.forget();
         }
-        self.at += 1;
+        (self.at, self.position) = (self.at + 1, None);
     }
 
     fn end_survey(&mut self) {
@@ -400,7 +400,7 @@ impl Cleaning {
             // The survey began with an open transaction, so nothing can be cleaned.
             self.sources.clear();
         }
-        (self.surveyed, self.at, self.position) = (true, 0, None);
+        (self.surveyed, self.at) = (true, 0);
     }
 
     /// Rewrites the next batches of the group. Returns whether the group is complete.
@@ -469,7 +469,7 @@ impl Cleaning {
         }
         assert!(at > 0, "a cleaning that goes nowhere");
         let next = position + at as u64;
-        self.position = (next < end).then_some(next);
+        self.position = Some(next);
         let group_end = group.end;
         if next == end {
             self.pass_source();

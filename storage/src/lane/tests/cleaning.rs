@@ -613,3 +613,32 @@ fn a_cleaning_holds_one_window_of_its_ranges() {
     })
     .unwrap();
 }
+
+#[test]
+fn a_range_that_was_cut_at_the_end_of_a_window_is_cleaned() {
+    // Proves that each range is read from its own start. The survey leaves a range that was cut
+    // while bytes of it are still unread.
+    for cut in 243..247 {
+        let dir = tempfile::tempdir().unwrap();
+        run_alone(async {
+            let config = LaneConfig {
+                wal_file_bytes: 1 << 20,
+                memtable_bytes: 1 << 20,
+                index_stride_bytes: 32 << 10,
+                ..small()
+            };
+            let (lane, owner, _) = started(dir.path(), config).await;
+            owner.truncates.set(true);
+            in_turn(&lane, 0, 255).await;
+            lane.truncate_to(key(0), Offset(cut)).await.unwrap();
+            let end = in_turn(&lane, 0, 10).await;
+            assert!(lane.clean(key(0), POLICY, end, 10_000));
+            let mut cleaning = lane.begin_cleaning().unwrap();
+            while lane.clean_step(&mut cleaning).await.unwrap() {}
+            let left: Vec<i64> = records_of(&lane, 0, 9_000).await.into_keys().collect();
+            assert_eq!(left, [cut + 8, cut + 9]);
+            lane.close().await.unwrap();
+        })
+        .unwrap();
+    }
+}
