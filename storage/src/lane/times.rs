@@ -263,8 +263,9 @@ fn hit_in_kept(
     let entries = part.index.iter().enumerate().skip(first);
     let mut late = entries.filter(|(_, entry)| entry.max_timestamp >= timestamp);
     late.find_map(|(at, entry)| {
+        // After a truncation, the offsets from the range's end on belong to other batches.
         let next = part.index.get(at + 1);
-        let end = next.map_or(range.end, |next| next.offset);
+        let end = next.map_or(range.end, |next| next.offset.min(range.end));
         memory_hit(partition, from.max(entry.offset)..end, timestamp)
     })
 }

@@ -280,3 +280,25 @@ fn a_log_start_that_moves_past_the_look_up_is_no_error() {
     })
     .unwrap();
 }
+
+#[test]
+fn the_index_of_a_table_does_not_count_beyond_a_cut() {
+    // Proves it for a table whose batches are also in memory, with new batches after the cut.
+    let dir = tempfile::tempdir().unwrap();
+    run_alone(async {
+        let (lane, owner, _) = started(dir.path(), keeping(2)).await;
+        owner.truncates.set(true);
+        for timestamp in 0..20 {
+            append(&lane, key(0), &timed(&[timestamp; 100])).await;
+        }
+        while lane.stats().flushes == 0 {
+            append(&lane, key(1), &batch(1, 5, &[7; 2_000])).await;
+            yield_now().await;
+        }
+        lane.truncate_to(key(0), Offset(500)).await.unwrap();
+        write(&lane, &vec![timed(&[300; 100]); 10]).await;
+        finds(&lane, "cut", &[(Some(10), Some((500, 300)))]).await;
+        lane.close().await.unwrap();
+    })
+    .unwrap();
+}
