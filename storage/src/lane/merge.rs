@@ -31,7 +31,7 @@ use crate::table::writer::TableWriter;
 
 /// The purpose of a merge.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum MergePurpose {
+pub(super) enum MergePurpose {
     /// To have fewer tables. This can wait.
     Merge,
     /// To free disk space, by rewriting one table without its unneeded parts.
@@ -386,7 +386,7 @@ impl State {
     }
 
     /// Creates a merge of these tables with their current ranges.
-    fn merging(&self, purpose: MergePurpose, ids: &[u64], merges: u32) -> Merging {
+    pub(super) fn merging(&self, purpose: MergePurpose, ids: &[u64], merges: u32) -> Merging {
         let known = |id: &u64| {
             self.tables
                 .get(*id)
@@ -481,6 +481,15 @@ impl State {
             if new.end < part.end {
                 live.clips
                     .insert(u32::try_from(at).expect("fewer than 2^32 parts"), new.end);
+            }
+            if part.index.is_empty() {
+                // Only the producers are left, if a log starts and was truncated in one gap.
+                let had_ranges = !partition.take_ranges(replaced).is_empty();
+                if had_ranges && partition.ranges.is_empty() {
+                    partition.emptied = Some(new.clone());
+                    live.count_in(new.note_bytes().bytes);
+                    continue;
+                }
             }
             if !partition.replace(replaced, new.clone()).is_empty() {
                 live.count_in(new.all_bytes().bytes);

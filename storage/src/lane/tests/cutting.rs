@@ -3,9 +3,11 @@
 use streambus_shards::yield_now;
 
 use super::*;
+use crate::lane::merge::MergePurpose;
 use crate::lane::replace::Replacement;
 use crate::manifest::Cut;
 use crate::memtable::MemBatch;
+use crate::partition::TableRange;
 use crate::samples::place;
 use crate::table::writer::TableWriter;
 
@@ -368,6 +370,52 @@ fn producers_are_replayed_up_to_the_log_end() {
             .await
             .unwrap();
         assert_eq!(batches, 1);
+        lane.close().await.unwrap();
+    })
+    .unwrap();
+}
+
+/// Merges the tables of partition 0.
+async fn merge(lane: &Lane) {
+    let mut merging = {
+        let state = lane.state.borrow();
+        let ranges = state.partition(key(0)).unwrap().ranges.iter();
+        let tables: Vec<u64> = ranges.map(|range| range.table.id()).collect();
+        state.merging(MergePurpose::Merge, &tables, 1)
+    };
+    while lane.merge_step(&mut merging).await.unwrap() {}
+}
+
+#[test]
+fn a_merge_keeps_no_range_without_batches() {
+    // Proves it for a range whose log start and cut are in one gap, and that its producers stay.
+    let dir = tempfile::tempdir().unwrap();
+    run_alone(async {
+        let config = LaneConfig {
+            merge_fan_in: 64,
+            ..small()
+        };
+        let (lane, owner, _) = started(dir.path(), config).await;
+        owner.truncates.set(true);
+        owner.producers.borrow_mut().insert(key(0), vec![1, 2, 3]);
+        follow(&lane, 0, 4, 0).await.unwrap();
+        flushed(&lane, 2).await;
+        follow(&lane, 10, 4, 0).await.unwrap();
+        follow(&lane, 14, 4, 0).await.unwrap();
+        // The next table has no producers, so the merged range has those of offset 4.
+        lane.truncate_to(key(0), Offset(14)).await.unwrap();
+        flushed(&lane, 6).await;
+        settled(&lane).await;
+        merge(&lane).await;
+        lane.truncate_to(key(0), Offset(8)).await.unwrap();
+        lane.set_log_start(key(0), Offset(6)).await.unwrap();
+        merge(&lane).await;
+        {
+            let state = lane.state.borrow();
+            let partition = state.partition(key(0)).unwrap();
+            let kept = partition.emptied.as_ref().map(TableRange::producers_at);
+            assert_eq!((partition.ranges.len(), kept), (0, Some(Some(Offset(4)))));
+        }
         lane.close().await.unwrap();
     })
     .unwrap();
