@@ -4,7 +4,9 @@
 //!
 //! 1. The controller adds the new copies. The old ones keep everything, so the move can be
 //!    cancelled.
-//! 2. Once all new copies are in sync, one of them leads if the leader does not stay.
+//! 2. Once all new copies are in sync, a leader that does not stay hands over: it asks for the same
+//!    in-sync set again. It first waits until the others have all records, because one of them
+//!    may have started with a torn tail.
 //! 3. The leader asks for an in-sync set without the old copies. Only it knows when that is safe:
 //!    one of them may still believe that it leads.
 //! 4. In the same change, the controller removes the old copies.
@@ -204,7 +206,7 @@ fn with_copies(
         replicas: target,
         ..place.clone()
     };
-    let (placed, moving) = advanced(image, topic, placed, moving);
+    let (placed, moving) = advanced(topic, placed, moving);
     let is_other_move = image.moving(id, index) != moving.as_ref();
     let mut changes = Vec::new();
     // Another move needs another epoch too, because the leader may have asked to end the old one.
@@ -225,13 +227,24 @@ fn with_copies(
 pub(super) fn with_in_sync(
     image: &Image,
     (id, index): (TopicId, i32),
-    place: PartitionPlace,
+    mut place: PartitionPlace,
 ) -> Vec<Change> {
     let Some(moving) = image.moving(id, index) else {
         return vec![Change::PartitionChanged { id, index, place }];
     };
     let topic = image.topic_by_id(id).expect("it has the partition");
-    let (place, left) = advanced(image, topic, place, moving.clone());
+    let unneeded = moving.unneeded(topic, &place);
+    let before = topic.partition(index).map_or(&[][..], |old| &old.in_sync);
+    let is_same = before.len() == place.in_sync.len()
+        && before.iter().all(|node| place.in_sync.contains(node));
+    if is_same && unneeded.contains(&place.leader) {
+        let set = place.in_sync.iter().copied();
+        let may_lead = set.filter(|node| !unneeded.contains(node));
+        let leader = may_lead.min_by_key(|node| !image.serves(*node));
+        place.leader = leader.expect("a copy that stays is in sync");
+        place.leader_epoch = LeaderEpoch(place.leader_epoch.0 + 1);
+    }
+    let (place, left) = advanced(topic, place, moving.clone());
     let mut changes = vec![Change::PartitionChanged { id, index, place }];
     if left.is_none() {
         let moving = None;
@@ -240,30 +253,22 @@ pub(super) fn with_in_sync(
     changes
 }
 
-/// Takes the next step of a move, if one is due. Returns the move if it goes on. The partition
-/// epoch stays as it is.
+/// Removes the unneeded copies once none of them is in sync. Returns the move if it goes on. The
+/// partition epoch stays as it is.
 fn advanced(
-    image: &Image,
     topic: &Topic,
     mut place: PartitionPlace,
     moving: Move,
 ) -> (PartitionPlace, Option<Move>) {
     let unneeded = moving.unneeded(topic, &place);
     let stays = |node: &NodeId| !unneeded.contains(node);
-    let next_epoch = LeaderEpoch(place.leader_epoch.0 + 1);
-    if !stays(&place.leader) {
-        let copies = place.replicas.iter().map(|copy| copy.node);
-        let may_lead = copies.filter(|node| stays(node) && place.in_sync.contains(node));
-        let leader = may_lead.min_by_key(|node| !image.serves(*node));
-        place.leader = leader.expect("a copy that stays is in sync");
-        place.leader_epoch = next_epoch;
-    } else if !unneeded.is_empty() && place.in_sync.iter().all(stays) {
+    if !unneeded.is_empty() && stays(&place.leader) && place.in_sync.iter().all(stays) {
         place.replicas.retain(|copy| stays(&copy.node));
         place.eligible_leaders.retain(stays);
         // A removed copy may be added again before its node knows of either. The node would then
         // drop a log that counts as in sync. With a new epoch, the leader refuses it until it
         // knows.
-        place.leader_epoch = next_epoch;
+        place.leader_epoch = LeaderEpoch(place.leader_epoch.0 + 1);
     }
     let is_over = moving.has_arrived(&place) && place.replicas.len() == moving.target.len();
     (place, (!is_over).then_some(moving))
@@ -318,7 +323,7 @@ pub(super) fn spread(
 /// Which copy may lead after an election that a client asked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Election {
-    /// The first copy, if it is in sync.
+    /// The first copy, if it is anywhere in the in-sync set, as in Kafka.
     Preferred,
     /// Any copy on a node in service, if the partition has no leader. Committed records are lost if
     /// the copy lacks them.
@@ -368,10 +373,12 @@ pub(super) fn any_leader(image: &Image, place: &PartitionPlace) -> Option<NodeId
     let copies = place.replicas.iter().map(|copy| copy.node);
     let serving = copies.filter(|node| image.serves(*node));
     serving.min_by_key(|node| {
+        let mut complete = place.in_sync.iter().chain(&place.eligible_leaders);
         (
             !place.in_sync.contains(node),
             !place.is_complete_on(*node),
             *node != place.leader,
+            complete.position(|other| other == node),
         )
     })
 }
@@ -467,7 +474,9 @@ mod tests {
         in_sync(&mut image, &[0]);
         assert_eq!(state(&image), (vec![2, 1, 0], vec![0], (0, 0), true));
         in_sync(&mut image, &[0, 1, 2]);
-        assert_eq!(state(&image), (vec![2, 1, 0], vec![0, 1, 2], (2, 1), true));
+        assert_eq!(state(&image), (vec![2, 1, 0], vec![0, 1, 2], (0, 0), true));
+        in_sync(&mut image, &[2, 0, 1]);
+        assert_eq!(state(&image), (vec![2, 1, 0], vec![2, 0, 1], (2, 1), true));
         in_sync(&mut image, &[1, 2]);
         assert_eq!(state(&image), (vec![2, 1], vec![1, 2], (2, 2), false));
         // Another order of the same copies needs no record to be moved.
@@ -504,6 +513,8 @@ mod tests {
         let mut image = cluster("t", &[0, 1]);
         let started = start(&image, PLACE, &to(&[1])).unwrap();
         absorb(&mut image, started);
+        assert_eq!(state(&image), (vec![1, 0], vec![0, 1], (0, 0), true));
+        in_sync(&mut image, &[0, 1]);
         assert_eq!(state(&image), (vec![1, 0], vec![0, 1], (1, 1), true));
         in_sync(&mut image, &[1]);
         assert_eq!(state(&image), (vec![1], vec![1], (1, 2), false));
@@ -516,9 +527,26 @@ mod tests {
         absorb(&mut image, elected);
         let cancelled = cancel(&image, TOPIC, 0).unwrap();
         absorb(&mut image, cancelled);
+        in_sync(&mut image, &[0, 2]);
         assert_eq!(state(&image), (vec![0, 1, 2, 3], vec![0, 2], (0, 2), true));
         in_sync(&mut image, &[0]);
         assert_eq!(state(&image), (vec![0, 1], vec![0], (0, 3), false));
+    }
+
+    #[test]
+    fn a_cancellation_elects_from_the_front_of_the_in_sync_set() {
+        // Node 0 is at the back, as after a start with a torn tail.
+        let mut image = cluster("t", &[0, 1]);
+        let started = start(&image, PLACE, &to(&[2, 3])).unwrap();
+        absorb(&mut image, started);
+        in_sync(&mut image, &[2, 1, 0]);
+        let elected = elect(&image, PLACE, Election::Preferred).unwrap();
+        absorb(&mut image, elected);
+        let cancelled = cancel(&image, TOPIC, 0).unwrap();
+        absorb(&mut image, cancelled);
+        assert_eq!(state(&image).2, (2, 1), "the leader has not handed over");
+        in_sync(&mut image, &[2, 1, 0]);
+        assert_eq!(state(&image).2, (1, 2));
     }
 
     #[test]
@@ -606,6 +634,17 @@ mod tests {
                 assert_eq!((in_sync, leader, moves), (vec![2], (2, 0), true));
             }
         }
+    }
+
+    #[test]
+    fn an_unclean_election_prefers_the_front_of_the_in_sync_set() {
+        // Node 1 is at the back, as after a start with a torn tail.
+        let mut image = cluster("t", &[0, 1, 2]);
+        in_sync(&mut image, &[0, 2, 1]);
+        let (node, is_fenced) = (NodeId(0), true);
+        absorb(&mut image, vec![Change::NodeFenced { node, is_fenced }]);
+        let place = find(&image, TOPIC, 0).unwrap();
+        assert_eq!(any_leader(&image, place), Some(NodeId(2)));
     }
 
     #[test]

@@ -112,6 +112,16 @@ impl<N: Copy + Ord> Replicas<N> {
         self.released = nodes;
     }
 
+    /// Whether each follower in sync has connected since its node's latest start. An older report
+    /// may name records that a torn tail has cost it, so the leader must not hand over.
+    pub fn are_reports_current(&self, registered: impl Fn(N) -> Option<u64>) -> bool {
+        let mut others = self.in_sync.iter().filter(|node| **node != self.own);
+        others.all(|node| {
+            let follower = self.followers.get(node);
+            follower.is_some_and(|follower| Some(follower.broker_epoch) == registered(*node))
+        })
+    }
+
     /// The other copies were removed.
     pub fn keep(&mut self, stays: impl Fn(N) -> bool) {
         self.followers.retain(|node, _| stays(*node));
@@ -432,6 +442,17 @@ mod tests {
             let wanted = replicas.wanted(ends, seconds(1), WAITS, |_, _| is_running);
             assert_eq!(wanted, expected);
         }
+    }
+
+    #[test]
+    fn a_report_is_current_until_its_node_starts_again() {
+        let mut replicas = replicas(&[0, 1]);
+        assert!(!replicas.are_reports_current(|_| Some(7)));
+        replicas.joined(1, 7, Offset(100), seconds(0));
+        // Node 2 is not in sync, so it does not count.
+        replicas.joined(2, 3, Offset(100), seconds(0));
+        assert!(replicas.are_reports_current(|_| Some(7)));
+        assert!(!replicas.are_reports_current(|_| Some(8)));
     }
 
     #[test]

@@ -12,7 +12,8 @@ use streambus_proto::messages::alter_partition_reassignments_request::{
 };
 use streambus_proto::messages::describe_quorum_request::{PartitionData, TopicData};
 use streambus_proto::messages::{
-    AlterPartitionReassignmentsRequest, DescribeQuorumRequest, UnregisterBrokerRequest,
+    AlterPartitionReassignmentsRequest, DescribeQuorumRequest, ElectLeadersRequest,
+    UnregisterBrokerRequest,
 };
 use streambus_shards::sim::Kill;
 use streambus_shards::{now, sleep, spawn};
@@ -294,6 +295,13 @@ async fn move_from(client: Rc<Client>, partition: TopicPartition, [old, new, oth
     };
     let [old, new] = [old, new].map(BrokerId);
     client.call(Some(new), &request).await.unwrap();
+    // The old leader can't hand over, so the operator elects the new one.
+    let election = ElectLeadersRequest {
+        topic_partitions: None,
+        timeout_ms: 1_000,
+        ..Default::default()
+    };
+    client.call(Some(new), &election).await.unwrap();
     sleep(SESSION / 10).await;
     let is_acknowledged = async || produce_at(&client, new, &partition).await.0 == 0;
     let reader = Reader::new(Rc::clone(&client), 0, 0, Recorder::new());
