@@ -22,7 +22,6 @@ use streambus_proto::records::{
 use streambus_rules::lease::Lease;
 use streambus_rules::partition::producers::TransactionEnd;
 use streambus_rules::partition::{Isolation, LogTail};
-use streambus_shards::probe::thread_cpu_time;
 use streambus_shards::sim::{Simulation, run};
 use streambus_shards::{Buf, MeshSeed, mesh_seeds, now, sleep, spawn, timeout, wall_ms};
 use streambus_storage::{Lane, LaneConfig, PartitionKey};
@@ -35,7 +34,7 @@ use super::copies::{Comparison, FollowingNode};
 use super::elsewhere::Markers;
 use super::{AnswerFuture, LeaderLog, LeadershipObserver, OpenedLane, Shard, Space};
 use streambus_metadata::{
-    Change, ConfigScope, Delta, Identity, Image, Limits, MetadataIndex, NodeFile, NodeId, NodeView,
+    Change, ConfigScope, Delta, Identity, Image, Limits, NodeFile, NodeId, NodeView,
     PartitionPlace, Registration, Replica, Topic,
 };
 use streambus_settings::layers::ConfigMap;
@@ -281,49 +280,6 @@ fn an_observer_hears_which_partitions_of_its_topic_are_led_here() {
     // Proves the calls for existing partitions, new ones, later epochs and deletions, and that
     // there are none for partitions that another node leads.
     on_a_core(leadership);
-}
-
-/// The most CPU time that a core may take for 10,000 changes of partitions.
-const CHANGES_MAX: Duration = Duration::from_millis(50);
-
-async fn changes_of_partitions(shard: Rc<Shard>) {
-    let id = create(&shard, "large", &vec![0; 10_000]);
-    // A second image, like the controller's.
-    let other = shard.image(NodeView::clone);
-    let first = shard.image(|image| image.index().0 + 1);
-    let delta = |(index, number)| Delta {
-        after: MetadataIndex(number - 1),
-        index: MetadataIndex(number),
-        changes: vec![Change::PartitionChanged {
-            id,
-            index,
-            place: PartitionPlace {
-                leader_epoch: LeaderEpoch(4),
-                partition_epoch: 1,
-                ..place_on(&[0, 1, 2])
-            },
-        }],
-    };
-    let deltas: Vec<Delta> = (0..10_000).zip(first..).map(delta).collect();
-    let began = thread_cpu_time();
-    for delta in &deltas {
-        shard.absorb(delta);
-    }
-    let took = thread_cpu_time().saturating_sub(began);
-    println!("10,000 changes took {took:?}");
-    assert!(took < CHANGES_MAX, "{took:?}");
-    let epoch = |image: &NodeView| {
-        let topic = image.topic_by_id(id).unwrap();
-        topic.partition(9_999).unwrap().partition_epoch
-    };
-    assert_eq!((epoch(&other), shard.image(epoch)), (0, 1));
-}
-
-#[test]
-fn a_change_of_a_partition_does_not_cost_its_topic() {
-    // Proves that changing the leader epoch of 10,000 partitions of a topic does not copy the topic
-    // for each.
-    on_a_core(changes_of_partitions);
 }
 
 /// The log of the one partition of an internal topic.

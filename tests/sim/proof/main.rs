@@ -8,6 +8,7 @@ mod cluster;
 mod damage;
 mod failover;
 mod faults;
+mod large_topic;
 mod node;
 mod rig;
 mod seeds;
