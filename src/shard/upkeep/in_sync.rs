@@ -113,12 +113,16 @@ impl Shard {
             if released.is_empty() {
                 released.extend(image.slow_copy(place, in_sync_min));
             }
+            let registered = |node: NodeId| Some(image.registration(node)?.broker_epoch);
+            if released.contains(&place.leader) && !copies.replicas.are_reports_current(registered)
+            {
+                released.clear();
+            }
             copies.replicas.release(released);
             let wanted = copies
                 .replicas
                 .wanted(ends, at.since_start(), waits, is_running)?;
             copies.hurry(key);
-            let registered = |node: NodeId| Some(image.registration(node)?.broker_epoch);
             let in_sync = wanted
                 .into_iter()
                 .map(|(node, broker_epoch)| (node, broker_epoch.or(registered(node)).unwrap_or(0)));
