@@ -314,8 +314,8 @@ mod tests {
 
     #[test]
     fn recovery_may_take_long() {
-        // Proves: a node that replays for minutes is alive and not ready, and starts with a clean
-        // slate.
+        // Proves: a node that replays for minutes is alive and not ready, and that this time does
+        // not count as a stall.
         let health = Health::new(1);
         health.set(State::Recovering);
         let mut watch = Watch::new(&health, at(0));

@@ -145,7 +145,7 @@ impl Registry {
         &self.shared.groups
     }
 
-    /// Lets the exporter clean up. The ops thread calls this regularly.
+    /// Lets the exporter do its upkeep. The ops thread calls this regularly.
     pub(crate) fn upkeep(&self) {
         self.shared.handle.run_upkeep();
     }

@@ -304,7 +304,7 @@ mod tests {
 
     #[test]
     fn memory_is_aligned_and_recycled() {
-        // Proves that a pooled size comes back aligned, and clean where it is filled.
+        // Proves that a pooled size comes back aligned, and without old bytes where it is filled.
         let mut filling = BufMut::with_capacity(64 << 10);
         filling.put_zeros(64 << 10);
         filling.as_mut_slice().fill(7);

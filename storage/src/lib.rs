@@ -116,7 +116,7 @@
 //!            topic id 16 bytes, partition i32, log start i64,
 //!            log end at the floor i64 (-1: unknown),
 //!            created at sequence u64, cleaned up to i64,
-//!            leader epochs that no table tells of u32, then for each: epoch i32, start offset i64
+//!            leader epochs that are in no table u32, then for each: epoch i32, start offset i64
 //!            state of producers from version 3: offset i64 (-1: none), bytes u32, the state
 //!            truncations behind the floor u32, then for each: sequence u64, offset i64
 //! ```

@@ -191,7 +191,7 @@ fn a_transaction_that_hangs_is_found_and_aborted_and_no_other() {
         run(broker.core, &arguments, b"")
     };
     good(broker.core, &["topic", "create", "orders"], b"");
-    // Who looks for a coordinator has the topic of transactions made.
+    // The search for a coordinator creates the topic of transactions.
     assert_refused(
         &transaction("describe", &["copier"]),
         "transaction copier does not exist",

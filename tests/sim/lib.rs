@@ -6,7 +6,7 @@
 //! | [`cluster`] | brokers, each on a host of its own, running the code that ships |
 //! | `swarm` | what a seed draws: operations, rates, sizes, faults |
 //! | `workload` | a seed from beginning to end, one file an operation |
-//! | [`run`] | runs seeds, judges them, tells of them |
+//! | [`run`] | runs seeds, judges them, reports them |
 //! | [`speed`] | how fast virtual time passes |
 //! | [`client`] | a client over the protocol crate's cores; runs in both worlds |
 //! | `planted` | bugs on purpose, by which the checkers are proved |

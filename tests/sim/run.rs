@@ -36,7 +36,7 @@ impl Outcome {
         self.failures.is_empty()
     }
 
-    /// The line that tells of this promise as broken, if one does.
+    /// The line that reports this rule as broken, if there is one.
     pub fn breach_of(&self, rule: Rule) -> Option<&str> {
         let told = format!("{rule:?}: ");
         let mut failures = self.failures.iter().map(String::as_str);

@@ -92,7 +92,7 @@ pub struct BatchAnswer {
     pub batch: BatchId,
     /// What the broker says of it.
     pub outcome: BatchResult,
-    /// Who leads now, if a refusal says so; else negative.
+    /// The current leader, if a refusal names it; otherwise negative.
     pub leader: BrokerId,
     /// Its epoch.
     pub leader_epoch: LeaderEpoch,

@@ -31,13 +31,13 @@ pub struct Broker {
 pub struct Partition {
     /// The partition's number.
     pub index: i32,
-    /// Who leads it; `None` while nobody does.
+    /// The leader; `None` while there is none.
     pub leader: Option<BrokerId>,
     /// Grows with each change of leader.
     pub leader_epoch: LeaderEpoch,
-    /// Who holds it.
+    /// The brokers that have a copy.
     pub replicas: Vec<BrokerId>,
-    /// Who holds all of it.
+    /// The brokers whose copies are in sync.
     pub in_sync: Vec<BrokerId>,
 }
 
@@ -152,7 +152,7 @@ impl Router {
         self.topics.get(&name.topic)?.partitions.get(&name.index)
     }
 
-    /// Who leads a partition, if somebody does and its address is known.
+    /// The leader of a partition, if there is one and its address is known.
     pub fn leader(&self, name: &TopicPartition) -> Option<BrokerId> {
         self.partition(name)?
             .leader

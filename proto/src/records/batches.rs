@@ -63,7 +63,7 @@ mod tests {
 
     #[test]
     fn walks_each_batch_once() {
-        // Every batch of a run comes out once, in order, and the run ends clean.
+        // Every batch of a run comes out once, in order, and the run ends without an error.
         let run = [batch(1), batch(3), batch(2)].concat();
         let counts: Vec<i32> = Batches::new(&run)
             .map(|batch| batch.unwrap().record_count())

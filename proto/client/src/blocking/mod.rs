@@ -1,8 +1,8 @@
 //! The client over blocking sockets: for the command line, the load generator and tests.
 //!
 //! A [`Client`] keeps a connection to each broker that it needed. Every call does its work before
-//! it returns: there are no threads. What leads where is asked for when it is needed, and again
-//! when a broker says that it moved.
+//! it returns: there are no threads. The client asks for the leaders when it needs them, and again
+//! when a broker says that one has moved.
 
 mod admin;
 mod configs;

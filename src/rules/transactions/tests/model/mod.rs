@@ -28,7 +28,7 @@ use partition::Leader;
 const PARTITIONS: usize = 3;
 const CLIENTS: usize = 3;
 
-/// Who is to hear the coordinator's answer.
+/// The receiver of the coordinator's answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Asker {
     Client {

@@ -27,7 +27,7 @@ enum Entry {
     Marker(TransactionEnd),
 }
 
-/// A batch that waits, and who is to hear of it.
+/// A batch that waits, and the receiver of its result.
 #[derive(Debug)]
 struct Waiting {
     client: usize,
