@@ -38,6 +38,9 @@ pub struct InSyncChange {
     /// The new set. Each node comes with its broker epoch as the leader knows it, because a node
     /// that has restarted since may have lost records (KIP-903).
     pub in_sync: Vec<(NodeId, u64)>,
+    /// Whether a move no longer needs the leader, and the leader has seen that every copy in the
+    /// set has all committed records. The controller then elects one of them.
+    pub hands_over: bool,
 }
 
 impl PartitionPlace {
@@ -308,7 +311,7 @@ pub(super) fn change_in_sync(
             let is_sound = in_sync.contains(&leader);
             let key = (wanted.topic, wanted.index);
             let place = place.with_in_sync(in_sync);
-            (is_current && is_sound).then(|| moves::with_in_sync(image, key, place))
+            (is_current && is_sound).then(|| moves::with_in_sync(image, key, place, wanted.hands_over))
         })
         .flatten()
         .collect();

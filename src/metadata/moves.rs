@@ -4,9 +4,9 @@
 //!
 //! 1. The controller adds the new copies. The old ones keep everything, so the move can be
 //!    cancelled.
-//! 2. Once all new copies are in sync, a leader that does not stay hands over: it asks for the same
-//!    in-sync set again. It first waits until the others have all records, because one of them
-//!    may have started with a torn tail.
+//! 2. Once all new copies are in sync, a leader that does not stay asks to hand over. It first
+//!    waits until the others have all records, because one of them may have started with a torn
+//!    tail.
 //! 3. The leader asks for an in-sync set without the old copies. Only it knows when that is safe:
 //!    one of them may still believe that it leads.
 //! 4. In the same change, the controller removes the old copies.
@@ -228,16 +228,14 @@ pub(super) fn with_in_sync(
     image: &Image,
     (id, index): (TopicId, i32),
     mut place: PartitionPlace,
+    hands_over: bool,
 ) -> Vec<Change> {
     let Some(moving) = image.moving(id, index) else {
         return vec![Change::PartitionChanged { id, index, place }];
     };
     let topic = image.topic_by_id(id).expect("it has the partition");
     let unneeded = moving.unneeded(topic, &place);
-    let before = topic.partition(index).map_or(&[][..], |old| &old.in_sync);
-    let is_same = before.len() == place.in_sync.len()
-        && before.iter().all(|node| place.in_sync.contains(node));
-    if is_same && unneeded.contains(&place.leader) {
+    if hands_over && unneeded.contains(&place.leader) {
         let set = place.in_sync.iter().copied();
         let may_lead = set.filter(|node| !unneeded.contains(node));
         let leader = may_lead.min_by_key(|node| !image.serves(*node));
@@ -450,13 +448,22 @@ mod tests {
 
     /// The leader reports this in-sync set.
     fn in_sync(image: &mut Image, nodes: &[u16]) {
+        request(image, nodes, false);
+    }
+
+    /// The leader reports this in-sync set, and that all copies in it have all records.
+    fn hand_over(image: &mut Image, nodes: &[u16]) {
+        request(image, nodes, true);
+    }
+
+    fn request(image: &mut Image, nodes: &[u16], hands_over: bool) {
         let place = find(image, TOPIC, 0).unwrap();
         let place = PartitionPlace {
             in_sync: nodes.iter().map(|node| NodeId(*node)).collect(),
             partition_epoch: place.partition_epoch + 1,
             ..place.clone()
         };
-        let changes = with_in_sync(image, PLACE, place);
+        let changes = with_in_sync(image, PLACE, place, hands_over);
         absorb(image, changes);
     }
 
@@ -475,7 +482,7 @@ mod tests {
         assert_eq!(state(&image), (vec![2, 1, 0], vec![0], (0, 0), true));
         in_sync(&mut image, &[0, 1, 2]);
         assert_eq!(state(&image), (vec![2, 1, 0], vec![0, 1, 2], (0, 0), true));
-        in_sync(&mut image, &[2, 0, 1]);
+        hand_over(&mut image, &[2, 0, 1]);
         assert_eq!(state(&image), (vec![2, 1, 0], vec![2, 0, 1], (2, 1), true));
         in_sync(&mut image, &[1, 2]);
         assert_eq!(state(&image), (vec![2, 1], vec![1, 2], (2, 2), false));
@@ -514,7 +521,7 @@ mod tests {
         let started = start(&image, PLACE, &to(&[1])).unwrap();
         absorb(&mut image, started);
         assert_eq!(state(&image), (vec![1, 0], vec![0, 1], (0, 0), true));
-        in_sync(&mut image, &[0, 1]);
+        hand_over(&mut image, &[0, 1]);
         assert_eq!(state(&image), (vec![1, 0], vec![0, 1], (1, 1), true));
         in_sync(&mut image, &[1]);
         assert_eq!(state(&image), (vec![1], vec![1], (1, 2), false));
@@ -527,7 +534,7 @@ mod tests {
         absorb(&mut image, elected);
         let cancelled = cancel(&image, TOPIC, 0).unwrap();
         absorb(&mut image, cancelled);
-        in_sync(&mut image, &[0, 2]);
+        hand_over(&mut image, &[0, 2]);
         assert_eq!(state(&image), (vec![0, 1, 2, 3], vec![0, 2], (0, 2), true));
         in_sync(&mut image, &[0]);
         assert_eq!(state(&image), (vec![0, 1], vec![0], (0, 3), false));
@@ -544,8 +551,10 @@ mod tests {
         absorb(&mut image, elected);
         let cancelled = cancel(&image, TOPIC, 0).unwrap();
         absorb(&mut image, cancelled);
-        assert_eq!(state(&image).2, (2, 1), "the leader has not handed over");
+        // The set also stays the same if the controller refuses a copy that wants to join.
         in_sync(&mut image, &[2, 1, 0]);
+        assert_eq!(state(&image).2, (2, 1), "the leader has not handed over");
+        hand_over(&mut image, &[2, 1, 0]);
         assert_eq!(state(&image).2, (1, 2));
     }
 

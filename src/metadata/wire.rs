@@ -357,6 +357,7 @@ fn put_in_sync(out: &mut Vec<u8>, change: &InSyncChange) {
         put_node(out, *node);
         out.extend_from_slice(&broker_epoch.to_le_bytes());
     });
+    out.push(u8::from(change.hands_over));
 }
 
 impl Bytes<'_> {
@@ -410,6 +411,7 @@ impl Bytes<'_> {
             leader_epoch: LeaderEpoch(self.i32()?),
             partition_epoch: self.i32()?,
             in_sync: self.few(|bytes| Some((bytes.node()?, bytes.u64()?)))?,
+            hands_over: self.bool()?,
         })
     }
 }
@@ -558,6 +560,7 @@ mod tests {
                     leader_epoch: LeaderEpoch(2),
                     partition_epoch: 3,
                     in_sync: vec![(NodeId(0), 5), (NodeId(1), 6)],
+                    hands_over: true,
                 }],
             },
             Command::SetVote {

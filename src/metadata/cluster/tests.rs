@@ -208,6 +208,7 @@ fn a_leader_changes_the_set_that_it_knows() {
             leader_epoch: LeaderEpoch(leader_epoch),
             partition_epoch,
             in_sync: in_sync.collect(),
+            hands_over: false,
         };
         change_in_sync(image, NodeId(leader), &[wanted])
     };
@@ -308,6 +309,7 @@ fn preferred_copies_lead_again() {
         in_sync: [0, 1, 2]
             .map(|node| (NodeId(node), epoch_of(&image, node)))
             .to_vec(),
+        hands_over: false,
     };
     let changes = change_in_sync(&image, NodeId(1), &[wanted]).unwrap();
     absorb(&mut image, changes);
@@ -439,6 +441,7 @@ fn a_copy_is_eligible_only_while_nothing_is_committed_without_it() {
         leader_epoch: place.leader_epoch,
         partition_epoch: place.partition_epoch,
         in_sync: vec![epoch(2), epoch(0)],
+        hands_over: false,
     };
     let changes = change_in_sync(&image, NodeId(2), &[wanted]).unwrap();
     let changes = bounded(&image, changes);

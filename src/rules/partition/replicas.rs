@@ -107,18 +107,25 @@ impl<N: Copy + Ord> Replicas<N> {
         self.preferred = node;
     }
 
-    /// Names the copies that are no longer needed. See [`Replicas::wanted`].
+    /// Names the copies that are no longer needed. See [`Replicas::wanted`]. The leader may be
+    /// among them only if it [may hand over](Replicas::may_hand_over).
     pub fn release(&mut self, nodes: Vec<N>) {
         self.released = nodes;
     }
 
-    /// Whether each follower in sync has connected since its node's latest start. An older report
-    /// may name records that a torn tail has cost it, so the leader must not hand over.
-    pub fn are_reports_current(&self, registered: impl Fn(N) -> Option<u64>) -> bool {
+    /// Whether each follower in sync has reported all committed records since its node's latest
+    /// start. An older report may name records that a torn tail has cost it. `registered` returns
+    /// the current broker epoch of a node.
+    pub fn may_hand_over(
+        &self,
+        high_watermark: Offset,
+        registered: impl Fn(N) -> Option<u64>,
+    ) -> bool {
         let mut others = self.in_sync.iter().filter(|node| **node != self.own);
         others.all(|node| {
             let follower = self.followers.get(node);
             follower.is_some_and(|follower| Some(follower.broker_epoch) == registered(*node))
+                && self.may_join(*node, high_watermark)
         })
     }
 
@@ -271,12 +278,8 @@ impl<N: Copy + Ord> Replicas<N> {
         let mut staying = self.in_sync.clone();
         staying.retain(|node| !lags(node) || may_lead(node));
         let is_released = |node: &N| self.released.contains(node);
-        let is_ready = |node: &N| match (is_released(&self.own), is_released(node)) {
-            // It may lead next, and a start with a torn tail may have cost it records.
-            (true, false) => self.may_join(*node, high_watermark),
-            (false, true) => !may_lead(node),
-            _ => true,
-        };
+        // A released leader only hands over, so no copy leaves yet.
+        let is_ready = |node: &N| is_released(&self.own) || !(is_released(node) && may_lead(node));
         let is_release_due =
             !self.released.is_empty() && staying == self.in_sync && staying.iter().all(is_ready);
         if is_release_due && !is_released(&self.own) {
@@ -445,14 +448,23 @@ mod tests {
     }
 
     #[test]
-    fn a_report_is_current_until_its_node_starts_again() {
-        let mut replicas = replicas(&[0, 1]);
-        assert!(!replicas.are_reports_current(|_| Some(7)));
-        replicas.joined(1, 7, Offset(100), seconds(0));
-        // Node 2 is not in sync, so it does not count.
-        replicas.joined(2, 3, Offset(100), seconds(0));
-        assert!(replicas.are_reports_current(|_| Some(7)));
-        assert!(!replicas.are_reports_current(|_| Some(8)));
+    fn a_leader_hands_over_only_to_copies_that_have_everything() {
+        // Each row: what node 1 reported under broker epoch 7, its broker epoch now, the result.
+        for (end, registered, expected) in [
+            (None, 7, false),
+            (Some(99), 7, false),
+            (Some(100), 8, false),
+            (Some(100), 7, true),
+        ] {
+            let mut replicas = replicas(&[0, 1]);
+            // Node 2 is not in sync, so it does not count.
+            join(&mut replicas, 2, 0);
+            if let Some(end) = end {
+                join(&mut replicas, 1, end);
+            }
+            let may = replicas.may_hand_over(Offset(80), |_| Some(registered));
+            assert_eq!(may, expected, "{end:?} {registered}");
+        }
     }
 
     #[test]
@@ -465,7 +477,6 @@ mod tests {
             (&[2, 3], false, 3, Some(&[0, 1])),
             (&[1, 2, 3], true, 0, Some(&[0])),
             (&[0, 2, 3], false, 0, Some(&[0, 1, 2])),
-            (&[0, 3], false, 0, None),
             (&[3], false, 0, Some(&[0, 1, 2])),
             // Node 2 lags, so node 1 is needed.
             (&[1, 3], false, 10, Some(&[0, 1])),

@@ -114,10 +114,11 @@ impl Shard {
                 released.extend(image.slow_copy(place, in_sync_min));
             }
             let registered = |node: NodeId| Some(image.registration(node)?.broker_epoch);
-            if released.contains(&place.leader) && !copies.replicas.are_reports_current(registered)
+            if released.contains(&place.leader) && !copies.replicas.may_hand_over(ends.1, registered)
             {
                 released.clear();
             }
+            let hands_over = released.contains(&place.leader);
             copies.replicas.release(released);
             let wanted = copies
                 .replicas
@@ -132,6 +133,7 @@ impl Shard {
                 leader_epoch,
                 partition_epoch: place.partition_epoch,
                 in_sync: in_sync.collect(),
+                hands_over,
             })
         })
     }
