@@ -11,6 +11,7 @@
 //! The caller must hold the lock of the data directory. The WAL of a running lane changes, and
 //! would look damaged.
 
+mod aborted;
 mod behind;
 mod files;
 mod holes;
@@ -170,7 +171,7 @@ pub struct Finding {
     pub file: PathBuf,
     /// The position in the file.
     pub position: u64,
-    /// What is wrong.
+    /// What is wrong, and which aborted transactions a repair forgets.
     pub what: String,
     /// How a repair handles it.
     pub remedy: Remedy,
@@ -314,6 +315,9 @@ pub async fn examine(dir: &Path, depth: Depth, see: &mut dyn FnMut(LanePart)) ->
             for lost in &finding.lost {
                 note_hole(&mut examined.holes, lost.key, lost.start);
             }
+        }
+        if let Remedy::DropTable { .. } = finding.remedy {
+            aborted::report_dropped(finding, &examined.logs);
         }
     }
     if examined.cut.is_some() {

@@ -11,7 +11,7 @@ use streambus_shards::{Buf, DiskError, File, OpenOptions, disk, rng_u64};
 use super::holes::{epoch_at, fill};
 use super::logs::Logs;
 use super::tables::{self, Bad, Step, Walk, hits};
-use super::{Examination, Finding, LeaderEpochs, LostRange, Remedy, files};
+use super::{Examination, Finding, LeaderEpochs, LostRange, Remedy, aborted, files};
 use crate::config::LaneConfig;
 use crate::error::StorageError;
 use crate::lane::{free_name, write_manifest};
@@ -285,8 +285,8 @@ async fn rewrite(
     }))
 }
 
-/// Copies the notes of a partition if they are valid. If they are lost, opening the lane restores
-/// the state of the producers from the batches.
+/// Copies the valid notes of a partition. If the state of the producers is lost, opening the lane
+/// restores it from the batches. Nothing restores lost aborted transactions.
 async fn keep_notes(
     table: &Table,
     (part, end): (&TablePart, Offset),
@@ -294,18 +294,17 @@ async fn keep_notes(
     writer: &mut TableWriter,
 ) -> Result<(), StorageError> {
     let batches_end = part.position + part.bytes;
-    let sound = !hits(bad, &(batches_end..batches_end + part.notes.bytes()));
-    let producers = if sound {
-        table.producers(part).await?
-    } else {
+    let state = batches_end..batches_end + u64::from(part.notes.producers_bytes);
+    let producers = if hits(bad, &state) {
         None
+    } else {
+        table.producers(part).await?
     };
     let producers = producers.filter(|state| state.offset <= end);
     let mut epochs = part.epochs.clone();
     epochs.retain(|(_, start)| *start < end);
-    if writer.end_part(part.key, epochs, producers).await? && sound {
-        let all = 0..part.notes.aborted_count;
-        let mut aborted = table.aborted(part, all).await?;
+    if writer.end_part(part.key, epochs, producers).await? {
+        let mut aborted = aborted::read_valid(table, part, bad).await?;
         aborted.retain(|one| one.last_offset < end);
         writer.add_aborted(&aborted).await?;
     }

@@ -9,8 +9,8 @@ use streambus_proto::records::{BATCH_BYTES_MIN, BatchHeader};
 use streambus_shards::{Buf, disk, yield_if_needed};
 
 use super::logs::Logs;
-use super::reading;
 use super::{Depth, Examination, Finding, LanePart, LostRange, Remedy, note_epochs, note_hole};
+use super::{aborted, reading};
 use crate::error::StorageError;
 use crate::manifest::{Manifest, TableEntry};
 use crate::names;
@@ -132,13 +132,15 @@ async fn examine_data(
     }
     let lost = lost_with(table, entry, &examined.logs, &bad).await?;
     for (bad, lost) in bad.iter().zip(lost) {
-        examined.findings.push(Finding {
+        let mut finding = Finding {
             file: table.path().to_owned(),
             position: bad.at.start,
             what: bad.what(),
             remedy: Remedy::RewriteTable { id: entry.id },
             lost,
-        });
+        };
+        aborted::report_damaged(&mut finding, bad, (table, entry), &examined.logs);
+        examined.findings.push(finding);
     }
     examined.bad.insert(entry.id, bad);
     Ok(())

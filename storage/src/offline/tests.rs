@@ -1,6 +1,7 @@
 //! Planted damage: each kind is found at its place, and a repair drops what was said and nothing
 //! else.
 
+mod aborted;
 mod histories;
 mod unreadable;
 
