@@ -25,6 +25,7 @@
 mod entries;
 mod open;
 mod record;
+mod reserve;
 mod snapshot;
 #[cfg(test)]
 mod tests;
@@ -32,10 +33,11 @@ mod tests;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use streambus_shards::{DiskError, File, OpenOptions, wall_ms};
+use streambus_shards::{File, wall_ms};
 
 use self::entries::Entries;
 use self::record::{StagedRecords, commit_bytes, record_bytes};
+use self::reserve::Reserve;
 use self::snapshot::Head;
 use crate::config::SyncMode;
 use crate::error::StorageError;
@@ -48,7 +50,6 @@ pub use self::open::RecoveredJournal;
 
 /// Space that files need beyond their lengths: the rest of each last block, and the directory.
 const BLOCKS_REST_BYTES: u64 = 16 << 10;
-const RESERVE: &str = "RESERVE";
 
 /// The settings of a journal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -88,6 +89,7 @@ pub struct Journal {
     staged: StagedRecords,
     entries: Entries,
     snapshot_bytes: u64,
+    reserve: Reserve,
 }
 
 impl Journal {
@@ -172,7 +174,7 @@ impl Journal {
         }
     }
 
-    /// Makes all added records durable.
+    /// Makes all added records durable. Then restores a short reserve, if the disk has space again.
     ///
     /// # Errors
     /// The process must end. A failed sync is never retried, because the state on disk is unknown.
@@ -199,6 +201,7 @@ impl Journal {
         let path = self.files().path(self.place.epoch);
         written.map_err(|source| StorageError::disk(&path, source))?;
         self.place = after(&header);
+        self.reserve.retry(self.reserve_bytes()).await;
         Ok(())
     }
 
@@ -232,13 +235,13 @@ impl Journal {
         );
         let installed = match self.try_install(at, state()).await {
             Err(StorageError::NoSpace { .. }) => {
-                snapshot::remove_if_there(&self.dir.join(RESERVE)).await?;
+                self.reserve.release().await?;
                 self.try_install(at, state()).await
             }
             done => done,
         };
         installed?;
-        self.keep_reserve().await
+        self.reserve.keep(self.reserve_bytes()).await
     }
 
     async fn try_install(
@@ -299,19 +302,6 @@ impl Journal {
         let grown = self.file_bytes + self.file_bytes / 1_024;
         self.config.file_bytes + self.snapshot_bytes + grown + BLOCKS_REST_BYTES
     }
-
-    /// Creates or resizes the reserve if there is enough space.
-    async fn keep_reserve(&self) -> Result<(), StorageError> {
-        let path = self.dir.join(RESERVE);
-        match size_reserve(&path, self.reserve_bytes()).await {
-            Err(DiskError::NoSpace { .. }) => {
-                let bytes = self.reserve_bytes();
-                tracing::warn!(path = %path.display(), bytes, "no space for the journal's reserve");
-                Ok(())
-            }
-            done => done.map_err(|source| StorageError::disk(&path, source)),
-        }
-    }
 }
 
 /// Where the log continues after a commit.
@@ -331,25 +321,4 @@ fn files_of(dir: &Path, nonce: Nonce, config: JournalConfig) -> WalFiles {
         ..crate::config::LaneConfig::default()
     };
     WalFiles::new(dir, nonce, &config)
-}
-
-/// Resizes the reserve. Keeps the old size if there is not enough space.
-async fn size_reserve(path: &Path, bytes: u64) -> Result<(), DiskError> {
-    let options = OpenOptions {
-        write: true,
-        create: true,
-        ..OpenOptions::default()
-    };
-    let file = File::open(path, options).await?;
-    let before = file.len()?;
-    if before > bytes {
-        return file.set_len(bytes);
-    }
-    // Nothing is ever written to the reserve, so allocating its space is enough.
-    let allocated = file.allocate(bytes).await;
-    if allocated.is_err() {
-        // A larger part of a reserve would only waste the remaining space.
-        file.set_len(before)?;
-    }
-    allocated
 }

@@ -7,6 +7,7 @@ use streambus_shards::{Buf, DiskError, File, OpenOptions, disk, rng_u64};
 
 use super::entries::{Entries, EntryId, HardState};
 use super::record::{Record, Records, StagedRecords};
+use super::reserve::Reserve;
 use super::snapshot::{self, Head, JournalSnapshot, SNAPSHOT};
 use super::{Journal, JournalConfig, files_of};
 use crate::error::StorageError;
@@ -139,7 +140,7 @@ impl Journal {
         for stale in lengths.keys().filter(|other| **other != epoch) {
             snapshot::remove_if_there(&files.path(*stale)).await?;
         }
-        let journal = Journal {
+        let mut journal = Journal {
             dir: dir.to_owned(),
             label: snapshot.head.label,
             config,
@@ -151,8 +152,9 @@ impl Journal {
             staged: StagedRecords::default(),
             entries: snapshot.entries,
             snapshot_bytes: snapshot.file_bytes as u64,
+            reserve: Reserve::in_dir(dir),
         };
-        journal.keep_reserve().await?;
+        journal.reserve.keep(journal.reserve_bytes()).await?;
         Ok((journal, recovered))
     }
 

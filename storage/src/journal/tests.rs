@@ -324,6 +324,91 @@ fn the_reserve_is_enough_for_a_snapshot_on_a_full_disk() {
     report.result.expect("it goes on");
 }
 
+/// Runs `test` with a new journal on a simulated disk.
+fn on_a_disk(test: impl AsyncFnOnce(Journal, sim::DiskFaults) + Send + 'static) {
+    let report = sim::run(Simulation::new(1), |world| async move {
+        let host = world.add_host([10, 0, 0, 1].into());
+        let disk = world.disk(host);
+        disk.create_dir_all("/data");
+        world.boot(host);
+        let done = world.spawn_on(host, async move {
+            test(created(Path::new(DIR)).await, disk).await;
+        });
+        done.await;
+    });
+    report.result.expect("it goes on");
+}
+
+/// Fills the disk, and installs a snapshot of `bytes`.
+async fn roll_on_a_full_disk(
+    journal: &mut Journal,
+    disk: &sim::DiskFaults,
+    bytes: usize,
+) -> Result<(), StorageError> {
+    disk.set_capacity("/data", Some(disk.used_bytes()));
+    let state = || std::iter::once(vec![1; bytes]);
+    journal.install(journal.last(), state).await
+}
+
+async fn commit_one(journal: &mut Journal) {
+    let next = entry(1, journal.last().index + 1, 100);
+    assert_eq!(journal.append(next), Room::Fits);
+    journal.commit().await.unwrap();
+}
+
+fn reserved_bytes(disk: &sim::DiskFaults) -> usize {
+    let reserve = disk.read(Path::new(DIR).join("RESERVE"));
+    reserve.map_or(0, |bytes| bytes.len())
+}
+
+#[test]
+fn a_commit_restores_the_reserve_when_space_is_back() {
+    // Proves that the journal survives a second full disk, whether the first snapshot fitted into
+    // the reserve or not.
+    for (bytes, fits) in [(30_000, true), (1 << 20, false)] {
+        on_a_disk(async move |mut journal, disk| {
+            let rolled = roll_on_a_full_disk(&mut journal, &disk, bytes).await;
+            assert_eq!(rolled.is_ok(), fits);
+            // Other files take the space that the roll has left.
+            disk.set_capacity("/data", Some(disk.used_bytes()));
+            commit_one(&mut journal).await;
+            assert_eq!(reserved_bytes(&disk), 0);
+            disk.set_capacity("/data", None);
+            commit_one(&mut journal).await;
+            let rolled = roll_on_a_full_disk(&mut journal, &disk, 31_000).await;
+            rolled.expect("the reserve is back");
+        });
+    }
+}
+
+#[test]
+fn a_commit_grows_the_reserve_for_larger_log_files() {
+    on_a_disk(async |mut journal, disk| {
+        journal.grow_for(500_000);
+        commit_one(&mut journal).await;
+        let rolled = roll_on_a_full_disk(&mut journal, &disk, 100).await;
+        rolled.expect("the reserve has grown");
+    });
+}
+
+#[test]
+fn a_failed_retry_of_the_reserve_fails_no_commit() {
+    // Proves also that the next retry comes only after a pause.
+    on_a_disk(async |mut journal, disk| {
+        let rolled = roll_on_a_full_disk(&mut journal, &disk, 1 << 20).await;
+        assert!(rolled.unwrap_err().is_no_space());
+        disk.set_capacity("/data", None);
+        disk.fail_names("/data", 1_000_000);
+        commit_one(&mut journal).await;
+        disk.heal();
+        commit_one(&mut journal).await;
+        assert_eq!(reserved_bytes(&disk), 0);
+        sleep(Duration::from_secs(1)).await;
+        commit_one(&mut journal).await;
+        assert!(reserved_bytes(&disk) > 0);
+    });
+}
+
 /// A commit of two records, and a snapshot, of a journal with a fixed nonce.
 fn golden() -> (Vec<u8>, CommitHeader) {
     let mut staged = StagedRecords::default();
