@@ -1,6 +1,7 @@
 //! Asks the cores of other nodes about partitions that they lead. Coordinators need this: the
 //! partitions of a transaction or a group may be on any node.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::pin::Pin;
@@ -73,10 +74,21 @@ pub trait OtherNodes {
     ) -> Pin<Box<dyn Future<Output = PartitionResults>>>;
 }
 
+/// The connections to other nodes, once they are registered.
+#[derive(Default)]
+pub(super) struct NodeConnections(RefCell<Option<Weak<dyn OtherNodes>>>);
+
+impl NodeConnections {
+    /// Whether none were ever registered, as on a node without a cluster.
+    pub(super) fn is_alone(&self) -> bool {
+        self.0.borrow().is_none()
+    }
+}
+
 impl Shard {
     /// Registers the connections to other nodes, until they are dropped.
     pub fn connect_nodes(&self, nodes: &Rc<dyn OtherNodes>) {
-        *self.cluster.nodes.borrow_mut() = Some(Rc::downgrade(nodes));
+        *self.cluster.nodes.0.borrow_mut() = Some(Rc::downgrade(nodes));
     }
 
     /// How long another node may take to answer a request.
@@ -140,7 +152,13 @@ impl Shard {
         core: CoreElsewhere,
         request: Request,
     ) -> PartitionResults {
-        let nodes = self.cluster.nodes.borrow().as_ref().and_then(Weak::upgrade);
+        let nodes = self
+            .cluster
+            .nodes
+            .0
+            .borrow()
+            .as_ref()
+            .and_then(Weak::upgrade);
         match nodes {
             Some(nodes) => nodes.ask(core, request).await,
             None => PartitionResults::new(),

@@ -7,7 +7,7 @@
 //! |---|---|
 //! | what one core can ask another | `asks` |
 //! | how a batch gets into a log | `append`, `inspect`, `scans`, `verify` |
-//! | which partitions are here, and who leads them | `hosted`, `roles` |
+//! | which partitions are here, and who leads them | `hosted`, `roles`, `lease` |
 //! | how a partition gets to other nodes | [`copies`] |
 //! | what other nodes are asked | [`elsewhere`] |
 //! | who waits for a commit or for records | `waiters` |
@@ -24,6 +24,7 @@ mod hosted;
 mod inspect;
 mod lanes;
 mod leader_log;
+mod lease;
 mod lifecycle;
 mod long_work;
 mod producers;
@@ -37,29 +38,28 @@ mod waiters;
 #[cfg(test)]
 pub(crate) mod tests;
 
-use std::cell::{Cell, RefCell};
-use std::rc::{Rc, Weak};
-use std::sync::Arc;
+use std::cell::RefCell;
+use std::rc::Rc;
 
 use streambus_ops::CoreMetrics;
 use streambus_proto::ids::Offset;
 use streambus_proto::partition::{LogEnds, PartitionKey};
 use streambus_proto::records::BatchHeader;
-use streambus_rules::lease::Lease;
 use streambus_rules::throttle::Throttle;
 use streambus_shards::{CoreId, Mesh};
 use streambus_storage::{CommitMeasurement, Lane, LaneObserver, Snapshot, StorageError};
 
-use crate::control::{Controller, QuorumState};
-use asks::{AnyAnswer, AnyAsk, TransactionService};
+use crate::control::Controller;
+use asks::{AnyAnswer, AnyAsk, TransactionLink};
 use copies::{CopySources, Outbox};
 use departures::Departures;
-use elsewhere::OtherNodes;
+use elsewhere::NodeConnections;
 pub(crate) use hosted::saved_producers;
 use hosted::{Partitions, RecoveredPartitions};
 use lanes::Lanes;
 pub use lanes::OpenedLane;
 pub use leader_log::LeaderLog;
+use lease::NodeLease;
 use lifecycle::Lifecycle;
 pub(crate) use long_work::LongWork;
 use producers::KnownProducers;
@@ -95,12 +95,9 @@ struct Cluster {
     sources: CopySources,
     /// Partitions whose in-sync set may have to change.
     in_sync_due: Outbox,
-    /// The connections to other nodes.
-    nodes: RefCell<Option<Weak<dyn OtherNodes>>>,
+    nodes: NodeConnections,
     departures: Departures,
-    quorum: RefCell<Option<Arc<QuorumState>>>,
-    lease: Cell<Lease>,
-    was_cut_off: Cell<bool>,
+    lease: NodeLease,
     /// Limits what this core sends to copies that are not in sync.
     throttle: RefCell<Throttle>,
 }
@@ -110,7 +107,7 @@ struct Cluster {
 struct Coordinators {
     /// They are informed when this core starts or stops leading a partition.
     observers: Observers,
-    transactions: RefCell<Option<Weak<dyn TransactionService>>>,
+    transactions: TransactionLink,
     /// Batches that wait for the coordinator of their transaction.
     verifications: Verifications,
 }
@@ -233,7 +230,7 @@ impl Shard {
 
 impl LaneObserver for Shard {
     fn writing(&self, ends: &mut dyn Iterator<Item = (PartitionKey, Offset)>) {
-        if self.cluster.nodes.borrow().is_none() {
+        if self.cluster.nodes.is_alone() {
             return;
         }
         for (key, end) in ends {

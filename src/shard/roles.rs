@@ -1,7 +1,7 @@
 //! The roles that this core has for partitions, and who is informed of changes.
 //!
 //! A core hosts a partition whose log is on one of its lanes, as the leader or as a follower.
-//! Absorbing a delta of the metadata returns [`RoleEvent`]s. They start and stop the coordinators.
+//! Absorbing a delta of the metadata creates [`RoleEvent`]s. They start and stop the coordinators.
 //! Producers and copies are part of the hosted partition and change with its role. Retention reads
 //! the role at each pass.
 
@@ -173,6 +173,42 @@ impl Shard {
                     RoleEvent::BecameFollower(..) => {}
                 }
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use streambus_proto::ids::TopicId;
+
+    use super::*;
+
+    #[test]
+    fn each_change_of_a_role_ends_the_old_one_first() {
+        use RoleEvent::{BecameFollower, BecameLeader, Resigned};
+        let key = PartitionKey {
+            topic: TopicId([1; 16]),
+            index: 0,
+        };
+        let (first, second, other) = (LeaderEpoch(1), LeaderEpoch(2), NodeId(7));
+        let leader = Some(Role::Leader(first));
+        for (before, now, expected) in [
+            (None, leader, vec![BecameLeader(key, first)]),
+            (leader, leader, vec![]),
+            (
+                leader,
+                Some(Role::Leader(second)),
+                vec![Resigned(key), BecameLeader(key, second)],
+            ),
+            (
+                leader,
+                Some(Role::Follower(second, other)),
+                vec![Resigned(key), BecameFollower(key, second, other)],
+            ),
+            (leader, None, vec![Resigned(key)]),
+        ] {
+            let events: Vec<_> = RoleEvent::between(key, before, now).collect();
+            assert_eq!(events, expected, "{before:?} to {now:?}");
         }
     }
 }

@@ -118,7 +118,7 @@ fn core_knowing(
     );
     // No controller renews it.
     let lease = Lease::until(Duration::from_hours(10_000));
-    shard.cluster.lease.set(lease);
+    shard.cluster.lease.renew(lease, None);
     shard
 }
 

@@ -52,6 +52,7 @@ pub use read::{Read, ReadEnd, ReadFrom, ReadItem, ReadOutcome};
 pub use renew_lease::RenewLease;
 pub use stop::{BeginStop, ConnectionsClosed, HasStarted};
 pub use submit::{CONTROLLER_CORE, SubmitCommand};
+pub(super) use transact::TransactionLink;
 pub use transact::{PendingListings, Transact, TransactOutcome, TransactionService};
 pub use write_markers::{MarkerOutcome, MarkerPlace, WriteMarkers};
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use streambus_rules::lease::{Certainty, Lease};
-use streambus_shards::{Traffic, now};
+use streambus_shards::Traffic;
 
 use super::Ask;
 use crate::control::{Leaseholder, QuorumState};
@@ -23,15 +23,17 @@ impl Ask for RenewLease {
     const TRAFFIC: Traffic = Traffic::Control;
 
     async fn run(self, shard: Rc<Shard>) -> Duration {
-        shard.cluster.quorum.replace(self.1);
-        shard.cluster.lease.set(self.0);
+        let became_cut_off = shard.cluster.lease.renew(self.0, self.1);
         shard.lifecycle.cluster_changed();
-        let is_cut_off = shard.node_certainty() == Certainty::CutOff;
-        if !shard.cluster.was_cut_off.replace(is_cut_off) && is_cut_off {
+        if became_cut_off {
             // Their clients should look for the new leaders.
             shard.wake_writers();
         }
-        shard.metrics().cluster.cut_off.set(u8::from(is_cut_off));
+        shard
+            .metrics()
+            .cluster
+            .cut_off
+            .set(u8::from(shard.is_cut_off()));
         if shard.space_refusal().is_some() {
             return Duration::MAX;
         }
@@ -51,18 +53,17 @@ impl Shard {
     /// What the controller last said of the voters. `None` if no controller answers, or if the node
     /// is alone.
     pub fn quorum(&self) -> Option<Arc<QuorumState>> {
-        let last = self.cluster.quorum.borrow().clone();
-        last.filter(|_| self.node_certainty() > Certainty::CutOff)
+        self.cluster.lease.quorum()
     }
 
     /// Whether this is a node of a cluster that no controller answers.
     pub fn is_cut_off(&self) -> bool {
-        self.cluster.was_cut_off.get()
+        self.cluster.lease.is_cut_off()
     }
 
     /// How sure this node is that it is still in service.
     pub(in crate::shard) fn node_certainty(&self) -> Certainty {
-        self.cluster.lease.get().certainty(now().since_start())
+        self.cluster.lease.certainty()
     }
 
     /// How sure this node is of its role for a partition. Nobody can take over the only copy.

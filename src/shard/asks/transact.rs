@@ -1,6 +1,7 @@
 //! Passes a request to the coordinator of a transactional id. The coordinator is on the core that
 //! leads the id's partition of `__transaction_state`.
 
+use std::cell::RefCell;
 use std::future::Future;
 use std::pin::Pin;
 use std::rc::{Rc, Weak};
@@ -68,16 +69,20 @@ impl Ask for Transact {
     }
 }
 
+/// The transaction coordinators of this core, once they are registered.
+#[derive(Default)]
+pub(in crate::shard) struct TransactionLink(RefCell<Option<Weak<dyn TransactionService>>>);
+
 impl Shard {
     /// Registers the service that answers requests about transactional ids, until it is dropped.
     pub fn serve_transactions(&self, service: &Rc<dyn TransactionService>) {
-        *self.coordinators.transactions.borrow_mut() = Some(Rc::downgrade(service));
+        *self.coordinators.transactions.0.borrow_mut() = Some(Rc::downgrade(service));
     }
 
     pub(in crate::shard) fn transaction_service(
         &self,
     ) -> Result<Rc<dyn TransactionService>, ErrorCode> {
-        let service = self.coordinators.transactions.borrow();
+        let service = self.coordinators.transactions.0.borrow();
         let service = service.as_ref().and_then(Weak::upgrade);
         service.ok_or(ErrorCode::CoordinatorNotAvailable)
     }

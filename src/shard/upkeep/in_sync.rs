@@ -114,7 +114,8 @@ impl Shard {
                 released.extend(image.slow_copy(place, in_sync_min));
             }
             let registered = |node: NodeId| Some(image.registration(node)?.broker_epoch);
-            if released.contains(&place.leader) && !copies.replicas.may_hand_over(ends.1, registered)
+            if released.contains(&place.leader)
+                && !copies.replicas.may_hand_over(ends.1, registered)
             {
                 released.clear();
             }
