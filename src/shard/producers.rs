@@ -38,6 +38,12 @@ impl KnownProducers {
         self.ages.borrow().bytes()
     }
 
+    /// Sets another bound. No producer may be known yet.
+    #[cfg(test)]
+    pub(super) fn limit_to(&self, bytes_max: usize) {
+        self.ages.replace(ProducerAges::new(bytes_max));
+    }
+
     /// Records that a partition has a new producer.
     pub(super) fn entered(&self, key: PartitionKey, id: ProducerId, at_ms: i64) {
         self.ages.borrow_mut().entered(key, id, at_ms);

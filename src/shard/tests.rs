@@ -102,6 +102,11 @@ pub(crate) fn view() -> NodeView {
     view
 }
 
+thread_local! {
+    /// The metrics of this test's cores.
+    static REGISTRY: Registry = Registry::new();
+}
+
 fn core_knowing(
     view: NodeView,
     seed: MeshSeed<AnyAsk, AnyAnswer>,
@@ -113,7 +118,7 @@ fn core_knowing(
         lanes,
         // Nobody runs it, so commands wait.
         Some(Rc::default()),
-        Rc::new(CoreMetrics::new(&Registry::new(), 0, 1)),
+        Rc::new(REGISTRY.with(|registry| CoreMetrics::new(registry, 0, 1))),
         Space::new("/nowhere".into(), 0),
     );
     // No controller renews it.

@@ -423,6 +423,8 @@ impl Shard {
         }
         if let Some(producer) = batch.producer_id().filter(|_| is_new) {
             self.producers.entered(key, producer, now_ms);
+            drop(hosted);
+            self.bound_producers();
         }
         CopyOutcome::Appended
     }

@@ -142,6 +142,28 @@ fn a_core_forgets_producers_after_the_set_time() {
     on_a_core(idle_producer);
 }
 
+async fn too_many_producers(shard: Rc<Shard>) {
+    let key = log(&shard).key();
+    // Even the lowest bound leaves room for one.
+    shard.producers.limit_to(1);
+    for id in 1..=3 {
+        abort(&shard, key, ProducerId(id)).await;
+    }
+    shard.bound_producers();
+    let led = shard.partitions.led(key).unwrap();
+    let known = [1, 2, 3].map(|id| led.partition.producers().knows(ProducerId(id)));
+    assert_eq!(known, [false, false, true]);
+    let metrics = REGISTRY.with(Registry::render);
+    let mut lines = metrics.lines();
+    let evicted = lines.find(|line| line.starts_with("streambus_producers_evicted_total"));
+    assert!(evicted.unwrap().ends_with(" 2"), "{evicted:?}");
+}
+
+#[test]
+fn a_core_evicts_its_oldest_producers_and_counts_them() {
+    on_a_core(too_many_producers);
+}
+
 async fn restarts(_: Rc<Shard>) {
     let mut view = view();
     let (topic, created) = created("data", &[0]);
