@@ -8,6 +8,9 @@ use streambus_settings::value::{Kind, list_items};
 
 use super::command::Refusal;
 
+/// The longest value, as in Kafka. Older versions of `DescribeConfigs` cannot hold a longer one.
+const VALUE_BYTES_MAX: usize = i16::MAX as usize;
+
 /// A change of settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Alteration {
@@ -111,7 +114,7 @@ pub(super) fn replaced(
     let mut after = ConfigMap::new();
     for (name, value) in pairs {
         let value = present(name, value.as_ref(), rules)?;
-        (rules.check)(name, value).map_err(invalid)?;
+        check(name, value, rules)?;
         if after.insert(name.clone(), value.clone()).is_some() {
             return Err(duplicate(name));
         }
@@ -153,22 +156,31 @@ fn edited(
                 changed_list(&current, items, edit.op)
             }
         };
-        (rules.check)(name, &value).map_err(invalid)?;
+        check(name, &value, rules)?;
         after.insert(name.clone(), value);
     }
     Ok(after)
 }
 
 fn changed_list(current: &str, items: &str, op: ConfigOp) -> String {
-    let mut list = list_items(current);
-    for item in list_items(items) {
-        match op {
-            ConfigOp::Append if !list.contains(&item) => list.push(item),
-            ConfigOp::Subtract => list.retain(|kept| *kept != item),
-            _ => {}
-        }
+    let (mut list, items) = (list_items(current), list_items(items));
+    if op == ConfigOp::Append {
+        let mut seen: BTreeSet<&str> = list.iter().copied().collect();
+        list.extend(items.into_iter().filter(|item| seen.insert(item)));
+    } else {
+        let removed: BTreeSet<&str> = items.into_iter().collect();
+        list.retain(|item| !removed.contains(item));
     }
     list.join(",")
+}
+
+fn check(name: &str, value: &str, rules: &Rules<'_>) -> Result<(), Refusal> {
+    if value.len() > VALUE_BYTES_MAX {
+        return Err(invalid(format!(
+            "The configuration value cannot be added because it exceeds the maximum value size of {VALUE_BYTES_MAX} bytes."
+        )));
+    }
+    (rules.check)(name, value).map_err(invalid)
 }
 
 fn present<'a>(

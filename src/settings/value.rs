@@ -1,5 +1,7 @@
 //! Checks the values of settings, with Kafka's types and error texts.
 
+use std::collections::BTreeSet;
+
 /// The type of a setting. The numbers are those of `DescribeConfigs`.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub enum Kind {
@@ -166,7 +168,8 @@ fn text(bound: Bound, value: &str) -> Result<(), String> {
 
 fn list(name: &str, bound: Bound, value: &str) -> Result<(), String> {
     let items = list_items(value);
-    for (at, item) in items.iter().enumerate() {
+    let mut seen = BTreeSet::new();
+    for item in &items {
         match bound {
             Bound::OneOf(names) if !names.contains(item) => {
                 return Err(format!("String must be one of: {}", names.join(", ")));
@@ -180,7 +183,7 @@ fn list(name: &str, bound: Bound, value: &str) -> Result<(), String> {
             }
             _ => {}
         }
-        if items.iter().take(at).any(|earlier| earlier == item) {
+        if !seen.insert(item) {
             return Err(format!(
                 "Configuration '{name}' values must not be duplicated."
             ));

@@ -513,6 +513,23 @@ fn deleted_topics_are_remembered_until_they_are_forgotten() {
 }
 
 #[test]
+fn a_list_does_not_grow_without_bound() {
+    // Proves that appending stops at the longest value, and that known items take no room.
+    let mut image = empty(1);
+    done(&mut image, &create("t", 1, auto(1, 1), &[]));
+    let append = |broker: u16| {
+        let items: Vec<String> = (0..3_000)
+            .map(|index| format!("{index}:{broker}"))
+            .collect();
+        let name = "leader.replication.throttled.replicas";
+        edit(name, ConfigOp::Append, Some(&items.join(",")))
+    };
+    done(&mut image, &append(0));
+    done(&mut image, &append(0));
+    expect(&image, &append(1), ErrorCode::InvalidConfig, "32767 bytes");
+}
+
+#[test]
 fn topic_settings_change_one_by_one_or_all_at_once() {
     // Proves set, delete, append and subtract, the full replacement, and that the resolved
     // settings follow.
