@@ -154,6 +154,13 @@ impl Broker {
         self.in_flight.end_waits();
     }
 
+    /// Waits until [`Broker::drain`] has been called.
+    pub(super) async fn drain_began(&self) {
+        if !self.draining.get() {
+            self.drained.notified().await;
+        }
+    }
+
     /// Waits until no connection of this core is open.
     pub async fn all_closed(&self) {
         while self.open.get() > 0 {

@@ -1,23 +1,29 @@
 //! Consumer groups as administrators see them from the command line.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use streambus_client::blocking::Client;
 use streambus_client::partition::TopicPartition;
+use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{BrokerId, Offset};
 use streambus_proto::messages::join_group_request::{JoinGroupRequest, JoinGroupRequestProtocol};
 use streambus_proto::messages::{
-    ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest, DescribeGroupsRequest,
+    ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest, DeleteGroupsRequest,
+    DescribeGroupsRequest, HeartbeatRequest,
 };
 
 use crate::cli::{CommandOutput, Running, client, good, run};
 use crate::listeners::scrape;
 use crate::process::{Broker, eventually};
+use crate::slow_clients::terminate;
 use crate::wire::Wire;
 
 /// The epochs with which a member joins a group and leaves it.
 const JOIN: i32 = 0;
 const LEAVE: i32 = -1;
+/// The last version in which a member joins with one request.
+const JOIN_GROUP: i16 = 3;
 
 /// Has the member `m` join or leave the group `billing`, which reads `orders`.
 fn heartbeat(client: &mut Client, coordinator: BrokerId, epoch: i32) {
@@ -46,15 +52,13 @@ pub(crate) fn assert_refused(ran: &CommandOutput, reason: &str) {
     assert!(ran.errors.contains(reason), "{reason} is not in {ran:?}");
 }
 
-#[test]
-fn members_that_wait_leave_room_for_others() {
-    // Proves that large subscriptions do not fill a core while their members wait for each other.
-    let home = tempfile::tempdir().unwrap();
+/// A broker with one core, and 50 members with large subscriptions whose `JoinGroup` waits there.
+fn waiting_members(home: &Path) -> (Broker, Vec<Wire>) {
     let settings = [
         ("STREAMBUS_NODE__CORES", "1"),
         ("STREAMBUS_GROUPS__INITIAL_REBALANCE_DELAY_MS", "200000"),
     ];
-    let broker = Broker::start(home.path(), &settings);
+    let broker = Broker::start(home, &settings);
     good(broker.core, &["topic", "create", "orders"], b"");
     let mut client = client(broker.core);
     let offsets = BTreeMap::from([(TopicPartition::new("orders", 0), Offset(0))]);
@@ -73,11 +77,45 @@ fn members_that_wait_leave_room_for_others() {
     };
     let mut members: Vec<Wire> = (0..50).map(|_| Wire::connect(broker.core)).collect();
     for member in &mut members {
-        member.send(&request, 3).unwrap();
+        member.send(&request, JOIN_GROUP).unwrap();
     }
     eventually("all members are in the group", || {
         client.describe_group("large").unwrap().members.len() == members.len()
     });
+    (broker, members)
+}
+
+#[test]
+fn members_that_wait_leave_room_for_others() {
+    // Proves that large subscriptions do not fill a core while their members wait for each other.
+    // Neither do requests behind them, although each of these is charged over 40 MiB.
+    let home = tempfile::tempdir().unwrap();
+    let (broker, mut members) = waiting_members(home.path());
+    let large = HeartbeatRequest {
+        group_id: "g".repeat(30_000).into(),
+        ..Default::default()
+    };
+    for member in &mut members {
+        member.send(&large, 0).unwrap();
+    }
+    let mut other = Wire::connect(broker.core);
+    for _ in 0..members.len() {
+        other.ask(&large, 0, |answer| assert_ne!(answer.error_code, 0));
+    }
+}
+
+#[test]
+fn a_stop_answers_members_that_wait() {
+    // Proves that they are sent to look for their coordinator, and do not hold up the stop.
+    let home = tempfile::tempdir().unwrap();
+    let (mut broker, members) = waiting_members(home.path());
+    terminate(&broker);
+    for mut member in members {
+        member.answer::<JoinGroupRequest<'_>, _>(JOIN_GROUP, |answer| {
+            assert_eq!(answer.error_code, i16::from(ErrorCode::NotCoordinator));
+        });
+    }
+    assert!(broker.ended().success());
 }
 
 #[test]
@@ -108,6 +146,10 @@ fn groups_are_shown_with_their_lag_and_deleted_when_nobody_is_in_them() {
     assert_row(&described, &["orders", "0", "1", "3", "2", "m"]);
     assert_refused(&group("delete", &["billing"]), "group billing is in use");
     heartbeat(&mut client, coordinator, LEAVE);
+    let twice = DeleteGroupsRequest {
+        groups_names: vec!["unknown".into(); 2].into(),
+    };
+    Wire::connect(broker.core).ask(&twice, 2, |answer| assert_eq!(answer.results.len(), 1));
     let deleted = group("delete", &["billing"]);
     assert_eq!(deleted.errors, "group billing deleted\n");
     assert_refused(&group("describe", &["billing"]), "does not exist");

@@ -218,6 +218,47 @@ fn clients_that_never_read_are_bounded_and_closed() {
 }
 
 #[test]
+fn long_answers_to_short_requests_are_bounded() {
+    // Proves it for 200 clients that ask for 1.5 MB of metadata, ten times, and never read. Short
+    // answers are still given, and long ones again when these clients are gone.
+    let home = tempfile::tempdir().unwrap();
+    let settings = [("STREAMBUS_LIMITS__FETCH_BYTES_PER_CORE_MAX", "8388608")];
+    let broker = Broker::start(home.path(), &settings);
+    let mut client = client(broker.core);
+    for topic in 0..6 {
+        client
+            .create_topic(&format!("t{topic}"), 10_000, 1)
+            .unwrap();
+    }
+    let all = MetadataRequest {
+        topics: None,
+        ..Default::default()
+    };
+    let before = resident_at_rest(broker.id());
+    let mut deaf: Vec<Wire> = (0..200).map(|_| Wire::connect(broker.core)).collect();
+    for wire in &mut deaf {
+        for _ in 0..10 {
+            // The broker may have closed the connection already.
+            let _ = wire.send(&all, 12);
+        }
+    }
+    let answered = deaf.iter_mut().filter_map(Wire::receive).count();
+    assert!(answered < 100, "{answered} long answers at a time");
+    let grown = resident(broker.id()).saturating_sub(before);
+    assert!(grown < 64 * MIB, "{} MiB", grown / MIB);
+    Wire::connect(broker.core).ask(&MetadataRequest::default(), 1, |answer| {
+        assert!(!answer.brokers.is_empty());
+    });
+    drop(deaf);
+    eventually("long answers are given again", || {
+        let mut wire = Wire::connect(broker.core);
+        wire.send(&all, 12).unwrap();
+        wire.receive()
+            .is_some_and(|answer| answer.len() > 60_000 * 26)
+    });
+}
+
+#[test]
 fn parked_fetches_cost_little_and_nothing_once_their_clients_are_gone() {
     // Proves fault row 34 with ten thousand fetches that wait for minutes, each on its own
     // connection. Their memory is freed when they close. This is done twice.

@@ -249,7 +249,7 @@ fn a_fetch_that_waits_for_many_bytes_reads_when_they_are_there() {
     assert!(reads <= 4 * 8, "{reads} reads for four answers");
 }
 
-fn terminate(broker: &Broker) {
+pub(crate) fn terminate(broker: &Broker) {
     let id = broker.id().to_string();
     let sent = Command::new("kill").args(["-TERM", &id]).status().unwrap();
     assert!(sent.success());

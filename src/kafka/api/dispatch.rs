@@ -48,6 +48,11 @@ pub(crate) enum CloseReason {
     /// Clients ask the same broker for leaders again and again, until its connection ends.
     #[error("no controller answers, so this node does not know who leads; the client asks another")]
     CutOff,
+    /// Other responses have filled the core, and this one is long too.
+    #[error(
+        "a response of more than {bytes} bytes was not built, because unsent responses have reached limits.fetch_bytes_per_core_max={bytes_max}; the client asks again; look for clients that do not read, or raise the setting"
+    )]
+    CoreFull { bytes: usize, bytes_max: usize },
     /// The client broke the protocol's order of requests.
     #[error("{0}")]
     Protocol(String),
@@ -73,6 +78,8 @@ pub(crate) enum Answer {
     Now(Slices),
     /// The response will be ready later.
     Later(Later),
+    /// The response waits for other members of a group, which may take minutes.
+    AfterMembers(Later),
 }
 
 /// The most tagged fields in a request's header. Kafka's clients send none.
@@ -232,8 +239,9 @@ pub(crate) async fn dispatch(
                 return Ok(Answer::Now(refused));
             }
             let answer = respond(call, body, reply_to);
-            Ok(match row.handler {
-                Handler::AtOnce(_) => Answer::Now(answer.await?),
+            Ok(match (row.handler, row.api) {
+                (Handler::AtOnce(_), _) => Answer::Now(answer.await?),
+                (_, ApiKey::JoinGroup | ApiKey::SyncGroup) => Answer::AfterMembers(answer),
                 _ => Answer::Later(answer),
             })
         }

@@ -16,11 +16,13 @@ use streambus_proto::messages::{
     ListGroupsResponse, Message, Request, SyncGroupRequest, SyncGroupResponse,
 };
 use streambus_rules::groups::Answer;
+use streambus_shards::sync::either;
 
 use super::call::Call;
 use super::dispatch::CloseReason;
 use super::request_memory::Steps;
-use super::together::{describe_each, together};
+use super::response_room::{LISTING_BYTES, ResponseRoom};
+use super::together::{describe_each, together, without_repeats};
 use crate::coordinators::groups::Client;
 use crate::coordinators::requests::GroupRequest;
 
@@ -35,13 +37,8 @@ pub(crate) async fn join_group<'a>(
     call: &Call,
     request: &JoinGroupRequest<'a>,
 ) -> Result<JoinGroupResponse<'a>, CloseReason> {
-    ask(
-        call,
-        &request.group_id,
-        request,
-        GroupRequest::JoinGroup(request),
-    )
-    .await
+    let asked = GroupRequest::JoinGroup(request);
+    ask_until_stop(call, &request.group_id, request, asked).await
 }
 
 /// `SyncGroup`.
@@ -49,13 +46,8 @@ pub(crate) async fn sync_group<'a>(
     call: &Call,
     request: &SyncGroupRequest<'a>,
 ) -> Result<SyncGroupResponse<'a>, CloseReason> {
-    ask(
-        call,
-        &request.group_id,
-        request,
-        GroupRequest::SyncGroup(request),
-    )
-    .await
+    let asked = GroupRequest::SyncGroup(request);
+    ask_until_stop(call, &request.group_id, request, asked).await
 }
 
 /// `Heartbeat`.
@@ -119,6 +111,26 @@ where
     }
 }
 
+/// As [`ask`], for a request that waits for other members. It does not hold up a stop of the node.
+async fn ask_until_stop<'a, R>(
+    call: &Call,
+    group: &str,
+    request: &R,
+    asked: GroupRequest<'_>,
+) -> Result<R::Response, CloseReason>
+where
+    R: Request<'a>,
+    R::Response: TryFrom<Answer, Error = Answer>,
+{
+    let mut outcome = Err(ErrorCode::NotCoordinator);
+    let answered = async { outcome = part(call, group, asked).await };
+    either(answered, call.broker.drain_began()).await;
+    match outcome {
+        Ok(response) => Ok(response),
+        Err(code) => call.refuse(request, code, None).await,
+    }
+}
+
 /// Passes a request, or the part of it about one group, to the group's coordinator.
 pub(super) async fn part<T: TryFrom<Answer, Error = Answer>>(
     call: &Call,
@@ -157,10 +169,19 @@ pub(crate) async fn list_groups(
     });
     let encoding = (call.version, ListGroupsResponse::FLEXIBLE_FROM);
     Ok(match listed.await {
-        Ok(groups) => ListGroupsResponse {
-            groups: Steps::default().array(encoding, groups).await?,
-            ..ListGroupsResponse::default()
-        },
+        Ok(groups) => {
+            let room = ResponseRoom::new(call);
+            room.take(
+                groups
+                    .iter()
+                    .map(|one| LISTING_BYTES + one.group_id.len())
+                    .sum(),
+            )?;
+            ListGroupsResponse {
+                groups: Steps::default().array(encoding, groups).await?,
+                ..ListGroupsResponse::default()
+            }
+        }
         Err(code) => ListGroupsResponse {
             error_code: code.into(),
             ..ListGroupsResponse::default()
@@ -225,7 +246,7 @@ pub(crate) async fn consumer_group_describe<'a>(
     })
 }
 
-/// `DeleteGroups`.
+/// `DeleteGroups`. Answers once for a group that is named twice, as Kafka does.
 pub(crate) async fn delete_groups<'a>(
     call: &Call,
     request: &DeleteGroupsRequest<'a>,
@@ -238,7 +259,8 @@ pub(crate) async fn delete_groups<'a>(
             error_code: code.into(),
         })
     };
-    let results = together(GROUPS_AT_ONCE, &request.groups_names, &delete).await;
+    let names = without_repeats(&request.groups_names).await;
+    let results = together(GROUPS_AT_ONCE, names, &delete).await;
     Ok(DeleteGroupsResponse {
         results: results.into(),
         ..DeleteGroupsResponse::default()

@@ -16,8 +16,12 @@ use streambus_shards::{CoreId, disk};
 use super::call::Call;
 use super::dispatch::CloseReason;
 use super::request_memory::Steps;
+use super::response_room::ResponseRoom;
 use crate::shard::asks::PartitionSizes;
 use streambus_metadata::Topic;
+
+/// The memory for a partition: its size, its struct in the response, and the encoded struct.
+const PARTITION_BYTES: usize = 80;
 
 /// The data directory, with the partitions of the answering broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,14 +64,15 @@ pub(crate) async fn describe_log_dirs(
     request: &DescribeLogDirsRequest<'_>,
 ) -> Result<DescribeLogDirsResponse<'static>, CloseReason> {
     let asked = asked(request).await;
-    let dirs = [data_dir(call).await];
+    let room = ResponseRoom::new(call);
+    let dirs = [data_dir(call, &room).await?];
     let shard = &call.broker.shard;
     let find = |id| shard.image(|image| image.topic_by_id(id).cloned());
     describe(call.version, find, &asked, &dirs).await
 }
 
 /// The data directory, with the logs of this broker as the listener shows it.
-async fn data_dir(call: &Call) -> LogDir {
+async fn data_dir(call: &Call, room: &ResponseRoom<'_>) -> Result<LogDir, CloseReason> {
     let shard = &call.broker.shard;
     let cores: Vec<CoreId> = match call.conn.view.shown_core() {
         Some(core) => vec![CoreId(core)],
@@ -78,6 +83,7 @@ async fn data_dir(call: &Call) -> LogDir {
         // A core that has stopped has no logs to report.
         let own = shard.ask(core, PartitionSizes).await;
         let own = own.unwrap_or_default();
+        room.take(own.len() * PARTITION_BYTES)?;
         sizes.extend(
             own.iter()
                 .map(|size| (size.key.topic, size.key.index, size.size_bytes)),
@@ -86,12 +92,12 @@ async fn data_dir(call: &Call) -> LogDir {
     let path = call.broker.config.data.dir.clone();
     let space = disk::space(Path::new(&path));
     let (total_bytes, usable_bytes) = space.unwrap_or((0, 0));
-    LogDir {
+    Ok(LogDir {
         path,
         total_bytes,
         usable_bytes,
         sizes,
-    }
+    })
 }
 
 async fn describe(

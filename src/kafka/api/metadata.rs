@@ -21,7 +21,7 @@ use super::cluster::CLUSTER_OPERATIONS;
 use super::dispatch::CloseReason;
 use super::request_memory::Steps;
 use super::resolve::Operation;
-use super::response::ResponseError;
+use super::response_room::ResponseRoom;
 use super::topic_partitions::TOPIC_OPERATIONS;
 use crate::control::Submit;
 use crate::kafka::broker::Broker;
@@ -35,6 +35,8 @@ const EMPTY_MEANS_NONE_FROM: i16 = 1;
 const MAY_FORBID_CREATION_FROM: i16 = 4;
 /// The first version that may omit the name of a topic.
 const NAME_MAY_BE_NULL_FROM: i16 = 12;
+/// About the size of a topic without its name, and of a partition with three copies.
+const ENTRY_BYTES: usize = 48;
 
 /// A topic that a request names.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -57,6 +59,7 @@ pub(super) async fn metadata(
     let may_create = version < MAY_FORBID_CREATION_FROM || request.allow_auto_topic_creation;
     let mut answer = Topics {
         with_operations: request.include_topic_authorized_operations,
+        room: ResponseRoom::new(call),
         steps: Steps::default(),
         written: ArrayBuilder::new(version, MetadataResponse::FLEXIBLE_FROM),
     };
@@ -66,7 +69,8 @@ pub(super) async fn metadata(
                 .shard
                 .image(|image| image.topics().cloned().collect());
             for topic in all {
-                answer.push(told(call, &topic).await?).await?;
+                let topic = told(call, &answer.room, &topic).await?;
+                answer.push(topic).await?;
             }
         }
         Some(asked) => {
@@ -79,7 +83,7 @@ pub(super) async fn metadata(
                     _ => RequestedTopic::Id(topic.topic_id),
                 };
                 if !seen.contains(&asked) {
-                    let topic = one(call, &asked, may_create).await?;
+                    let topic = one(call, &answer.room, &asked, may_create).await?;
                     answer.push(topic).await?;
                     seen.insert(asked);
                 }
@@ -105,17 +109,15 @@ pub(super) async fn metadata(
 }
 
 /// Builds the topics of a response.
-struct Topics {
+struct Topics<'a> {
     with_operations: bool,
+    room: ResponseRoom<'a>,
     steps: Steps,
     written: ArrayBuilder<MetadataResponseTopic<'static>>,
 }
 
-impl Topics {
-    async fn push(
-        &mut self,
-        mut topic: MetadataResponseTopic<'static>,
-    ) -> Result<(), ResponseError> {
+impl Topics<'_> {
+    async fn push(&mut self, mut topic: MetadataResponseTopic<'static>) -> Result<(), CloseReason> {
         if self.with_operations && topic.name.is_some() {
             topic.topic_authorized_operations = TOPIC_OPERATIONS;
         }
@@ -147,12 +149,13 @@ fn brokers(
 
 async fn one(
     call: &Call,
+    room: &ResponseRoom<'_>,
     asked: &RequestedTopic<'_>,
     may_create: bool,
-) -> Result<MetadataResponseTopic<'static>, ResponseError> {
+) -> Result<MetadataResponseTopic<'static>, CloseReason> {
     Ok(match asked {
         RequestedTopic::Id(id) => match call.resolve(Operation::Describe, *id) {
-            Ok(topic) => told(call, &topic).await?,
+            Ok(topic) => told(call, room, &topic).await?,
             Err(code) => MetadataResponseTopic {
                 error_code: code.into(),
                 topic_id: *id,
@@ -161,7 +164,7 @@ async fn one(
             },
         },
         RequestedTopic::Name(name) => match named(call, name, may_create).await {
-            Ok(topic) => told(call, &topic).await?,
+            Ok(topic) => told(call, room, &topic).await?,
             Err(code) => MetadataResponseTopic {
                 error_code: code.into(),
                 is_internal: topic_name::is_internal(name),
@@ -214,7 +217,12 @@ async fn create(broker: &Broker, name: &str) -> Result<(), ErrorCode> {
 }
 
 /// A topic as clients of this listener see it.
-async fn told(call: &Call, topic: &Topic) -> Result<MetadataResponseTopic<'static>, ResponseError> {
+async fn told(
+    call: &Call,
+    room: &ResponseRoom<'_>,
+    topic: &Topic,
+) -> Result<MetadataResponseTopic<'static>, CloseReason> {
+    room.take(topic.name.len() + ENTRY_BYTES * (1 + topic.partitions.len()))?;
     let places = (0_i32..).zip(&topic.partitions);
     let partitions =
         places.map(|(index, place)| call.routing(|routing| told_partition(routing, index, place)));

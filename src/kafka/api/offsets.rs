@@ -31,6 +31,7 @@ use super::dispatch::CloseReason;
 use super::request_memory::Steps;
 use super::resolve::{self, Operation};
 use super::response::ResponseError;
+use super::response_room::ResponseRoom;
 use crate::shard::asks::{DeleteRecords, FindEpochEnd, FindOffset, FoundOffset, ListProducers};
 use streambus_rules::partition::Isolation;
 use streambus_rules::partition::producers::ProducerView;
@@ -403,36 +404,59 @@ const PRODUCERS_ASKED_MAX: usize = 8;
 /// The size of a producer in a response.
 const PRODUCER_BYTES: usize = 40;
 
+type ProducerStates = Array<'static, ProducerState>;
+
+/// Encodes the producers of a partition in steps.
+async fn producer_states(
+    call: &Call,
+    room: &ResponseRoom<'_>,
+    views: Vec<ProducerView>,
+) -> Result<ProducerStates, ErrorCode> {
+    // Clients ask again after this error.
+    room.take(views.len() * PRODUCER_BYTES)
+        .map_err(|_| ErrorCode::RequestTimedOut)?;
+    let states = views.into_iter().map(|view| ProducerState {
+        producer_id: view.producer_id.0,
+        producer_epoch: i32::from(view.producer_epoch.0),
+        last_sequence: view.last_sequence,
+        last_timestamp: view.last_timestamp_ms,
+        coordinator_epoch: view.coordinator_epoch,
+        current_txn_start_offset: view.transaction_start.map_or(-1, |start| start.0),
+    });
+    let encoding = (call.version, DescribeProducersResponse::FLEXIBLE_FROM);
+    let states = Steps::default().array(encoding, states).await;
+    Ok(states.expect("every version has all these fields"))
+}
+
 /// `DescribeProducers`. A partition may have thousands of producers. Partitions that do not fit the
 /// response are refused.
 pub(super) async fn describe_producers(
     call: &Call,
     request: &DescribeProducersRequest<'_>,
 ) -> Result<DescribeProducersResponse<'static>, CloseReason> {
-    let ask = async |items| call.broker.shard.ask_each(items).await;
+    let room = ResponseRoom::new(call);
+    let ask = async |items| {
+        let mut listed = Vec::new();
+        for views in call.broker.shard.ask_each(items).await {
+            listed.push(match views {
+                Ok(views) => producer_states(call, &room, views).await,
+                Err(code) => Err(code),
+            });
+        }
+        listed
+    };
     let mut answer = ResponseBuilder::new::<DescribeProducersResponse<'_>>(
         call,
         Operation::Read,
-        |partition_index, views: Result<Vec<ProducerView>, ErrorCode>| PartitionResponse {
+        |partition_index, states: Result<ProducerStates, ErrorCode>| PartitionResponse {
             partition_index,
-            error_code: views
+            error_code: states
                 .as_ref()
                 .err()
                 .copied()
                 .unwrap_or(ErrorCode::None)
                 .into(),
-            active_producers: views
-                .unwrap_or_default()
-                .into_iter()
-                .map(|view| ProducerState {
-                    producer_id: view.producer_id.0,
-                    producer_epoch: i32::from(view.producer_epoch.0),
-                    last_sequence: view.last_sequence,
-                    last_timestamp: view.last_timestamp_ms,
-                    coordinator_epoch: view.coordinator_epoch,
-                    current_txn_start_offset: view.transaction_start.map_or(-1, |start| start.0),
-                })
-                .collect(),
+            active_producers: states.unwrap_or_default(),
             ..PartitionResponse::default()
         },
         |name, partitions| TopicResponse {
@@ -441,7 +465,7 @@ pub(super) async fn describe_producers(
         },
     );
     answer.asked_max = PRODUCERS_ASKED_MAX;
-    answer.bytes_of = |views| views.len() * PRODUCER_BYTES;
+    answer.bytes_of = |states| states.len() * PRODUCER_BYTES;
     answer.found_bytes_max = call.memory.answer_bytes_max();
     for topic in &request.topics {
         let partitions = topic

@@ -5,9 +5,12 @@ use std::cell::Cell;
 use streambus_proto::error_code::ErrorCode;
 
 use super::call::Call;
+use super::dispatch::CloseReason;
 
 /// A response may reach this size even if its core is full.
 const ALWAYS_BYTES: usize = 256 << 10;
+/// About the memory for a listed group or transaction, without its name.
+pub(super) const LISTING_BYTES: usize = 128;
 
 /// Counts a response that is being built among the unsent responses of its core.
 pub(super) struct ResponseRoom<'a> {
@@ -33,6 +36,21 @@ impl<'a> ResponseRoom<'a> {
             || broker.fetch_bytes.get() >= broker.limits_config().fetch_bytes_per_core_max;
         if is_full && bytes >= ALWAYS_BYTES {
             return Err(ErrorCode::CoordinatorLoadInProgress);
+        }
+        Ok(())
+    }
+
+    /// Counts bytes that a response needs which must be complete. A core that has room may exceed
+    /// its limit by this one response, so that no response is too long to be built at all.
+    ///
+    /// # Errors
+    /// [`CloseReason::CoreFull`] if the other responses have filled the core.
+    pub(super) fn take(&self, bytes: usize) -> Result<(), CloseReason> {
+        self.add(bytes);
+        let (broker, bytes) = (&self.call.broker, self.bytes.get());
+        let bytes_max = broker.limits_config().fetch_bytes_per_core_max;
+        if bytes >= ALWAYS_BYTES && broker.fetch_bytes.get() - bytes >= bytes_max {
+            return Err(CloseReason::CoreFull { bytes, bytes_max });
         }
         Ok(())
     }

@@ -74,7 +74,9 @@ pub(super) async fn describe_each<'a, T: Element<'a>, F: Future<Output = T>>(
 }
 
 /// Leaves out names that came before.
-async fn without_repeats<'a>(names: impl IntoIterator<Item = Cow<'a, str>>) -> Vec<Cow<'a, str>> {
+pub(super) async fn without_repeats<'a>(
+    names: impl IntoIterator<Item = Cow<'a, str>>,
+) -> Vec<Cow<'a, str>> {
     let mut steps = Steps::default();
     let (mut seen, mut kept) = (BTreeSet::new(), Vec::new());
     for name in names {

@@ -45,6 +45,7 @@ use super::group_offsets::{A_TURN, turns};
 use super::groups::part;
 use super::request_memory::Steps;
 use super::resolve::{Operation, partition};
+use super::response_room::{LISTING_BYTES, ResponseRoom};
 use super::together::describe_each;
 use super::whole_topics::WholeTopics;
 use crate::coordinators::requests::GroupRequest;
@@ -545,9 +546,12 @@ pub(crate) async fn list_transactions(
         Ok(listed) => listed,
         Err(code) => return Ok(refused(code)),
     };
+    let room = ResponseRoom::new(call);
+    room.take(listed.len() * LISTING_BYTES)?;
     let mut states = ArrayBuilder::new(call.version, flexible_from);
     for one in listed {
         steps.next().await;
+        room.take(one.transactional_id.len())?;
         states.push(ListedTransaction {
             transactional_id: String::from(one.transactional_id).into(),
             producer_id: one.producer_id.0,

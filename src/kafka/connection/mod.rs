@@ -78,6 +78,8 @@ struct Shared {
     sent: Notify,
     reader_ended: Cell<bool>,
     writer_ended: Cell<bool>,
+    /// Whether the last request waits for other members of its group.
+    member_waits: Cell<bool>,
     /// Why a request without a response closes the connection. Such requests run on their own.
     refused: RefCell<Option<CloseReason>>,
 }
@@ -98,6 +100,19 @@ impl Shared {
     fn give_back(&self, charge: Charge) {
         self.in_flight.set(self.in_flight.get() - charge.bytes());
         drop(charge);
+    }
+
+    /// Waits until a request that waits for other members is answered. A request behind it would
+    /// hold its room on the core for minutes, or even the one turn above the limit.
+    async fn member_answered(&self) -> Result<(), ConnectionEnd> {
+        while self.member_waits.get() && self.in_flight.get() > 0 {
+            if self.writer_ended.get() {
+                return Err(ConnectionEnd::Closed);
+            }
+            self.sent.notified().await;
+        }
+        self.member_waits.set(false);
+        Ok(())
     }
 }
 
@@ -131,6 +146,7 @@ pub(super) async fn serve(broker: Rc<Broker>, stream: Stream, conn: Rc<Conn>) ->
         sent: Notify::new(),
         reader_ended: Cell::new(false),
         writer_ended: Cell::new(false),
+        member_waits: Cell::new(false),
         refused: RefCell::new(None),
     });
     let writer = spawn(write(
@@ -185,6 +201,8 @@ async fn read(
         let frame_bytes = charge.bytes();
         let begun = dispatch(broker, conn, frame, &mut charge).await;
         shared.count(charge.bytes() - frame_bytes);
+        let member_waits = matches!(begun, Ok(Answer::AfterMembers(_)));
+        shared.member_waits.set(member_waits);
         let (answer, answer_bytes) = match begun {
             Ok(Answer::Nothing) => {
                 shared.give_back(charge);
@@ -210,7 +228,7 @@ async fn read(
                 let bytes = bytes_of(&slices);
                 (ResponseBody::Now(slices), bytes)
             }
-            Ok(Answer::Later(later)) => {
+            Ok(Answer::Later(later) | Answer::AfterMembers(later)) => {
                 let bytes = size_of_val(&*later);
                 (ResponseBody::Later(later), bytes)
             }
@@ -243,7 +261,11 @@ async fn has_room(broker: &Broker, shared: &Shared) -> Result<(), ConnectionEnd>
         if own_room && (shared.in_flight.get() == 0 || !broker.in_flight.is_full()) {
             return Ok(());
         }
-        either(sent, freed).await;
+        if own_room {
+            either(sent, freed).await;
+        } else {
+            sent.await;
+        }
     }
 }
 
@@ -288,6 +310,8 @@ impl RequestReader {
                 }
                 continue;
             }
+            // Not earlier, so that a member that disconnects while it waits is noticed.
+            shared.member_answered().await?;
             let length = frame_length(filled, limits.request_bytes_max)?;
             if let Some(length) = length.filter(|length| filled.len() >= LENGTH_BYTES + length) {
                 return Ok(self.cut(length));
