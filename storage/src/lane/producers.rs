@@ -59,11 +59,20 @@ struct ProducerSource {
 }
 
 impl ProducerSource {
-    fn of(partition: &Partition) -> ProducerSource {
+    /// The caller has the batches from `unflushed_start` on, from memory or from the WAL.
+    ///
+    /// Ignores a snapshot if batches after it may have been deleted. One of them may have ended a
+    /// transaction, which would otherwise stay open forever.
+    fn of(partition: &Partition, unflushed_start: Offset) -> ProducerSource {
+        let oldest = partition.ranges.first();
+        let oldest = oldest.map_or(unflushed_start, |range| range.start);
+        let is_usable = |offset: Offset| offset >= oldest.min(partition.log_start);
         let newest_first = partition.ranges.iter().rev().chain(&partition.emptied);
-        let mut with_state = newest_first.filter(|range| range.producers_at().is_some());
+        let mut with_state =
+            newest_first.filter(|range| range.producers_at().is_some_and(is_usable));
         let table = with_state.next().cloned();
-        let inherited = partition.inherited.as_ref().filter(|_| table.is_none());
+        let inherited = partition.inherited.as_ref();
+        let inherited = inherited.filter(|state| table.is_none() && is_usable(state.offset));
         let inherited = inherited.map(|state| (state.offset, state.bytes.clone()));
         let offset = table.as_ref().and_then(TableRange::producers_at);
         let offset = offset.or(inherited.as_ref().map(|(offset, _)| *offset));
@@ -132,8 +141,8 @@ async fn see_batches(
 
 impl Lane {
     /// Restores the state of the partition's producers after a truncation. Passes the newest
-    /// snapshot to `see`, if there is one, and then each later batch of a producer. The log must
-    /// not change until this returns.
+    /// snapshot to `see`, if the log has all batches after it, and then each later batch of a
+    /// producer. The log must not change until this returns.
     ///
     /// # Errors
     /// [`StorageError::UnknownPartition`], and if the disk fails or is damaged.
@@ -150,7 +159,9 @@ impl Lane {
             let partition = state.partition(key);
             let partition = partition.ok_or(StorageError::UnknownPartition(key))?;
             let memory: Vec<Buf> = partition.mem.iter().map(MemBatch::bytes).collect();
-            (ProducerSource::of(partition), memory)
+            let first = partition.mem.iter().next();
+            let unflushed_start = first.map_or(partition.log_end, |batch| batch.base_offset);
+            (ProducerSource::of(partition, unflushed_start), memory)
         };
         let replayed = source.replay(&mut see).await;
         let known_end = replayed.inspect_err(|error| self.note_error(error))?;
@@ -184,7 +195,9 @@ impl Opening {
             for found in some.iter_mut() {
                 let partitions = &self.state.partitions;
                 let slot = partitions.slot_of(found.key).expect("just recovered");
-                let source = ProducerSource::of(partitions.in_slot(slot).expect("known slot"));
+                let partition = partitions.in_slot(slot).expect("known slot");
+                // The tail also has the batches of the WAL that are before the log start.
+                let source = ProducerSource::of(partition, partition.flushed_end);
                 let tail = tails.remove(&slot).unwrap_or_default();
                 reads.push((found, spawn(collect(source)), tail));
             }

@@ -248,6 +248,9 @@ impl State {
         // The log start may have moved past the batch after the append.
         if end > partition.log_start {
             self.memtables.push(partition, batch, now_ms);
+        } else {
+            // The flush must store the log end. It shows that older snapshots lack this batch.
+            self.memtables.include(partition, slot);
         }
     }
 

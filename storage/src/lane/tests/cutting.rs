@@ -4,6 +4,7 @@ use streambus_shards::yield_now;
 
 use super::*;
 use crate::lane::merge::MergePurpose;
+use crate::lane::producers::ProducerReplay;
 use crate::lane::replace::Replacement;
 use crate::manifest::Cut;
 use crate::memtable::MemBatch;
@@ -419,4 +420,70 @@ fn a_merge_keeps_no_range_without_batches() {
         lane.close().await.unwrap();
     })
     .unwrap();
+}
+
+/// Starts a lane whose partition 0 ends at 10, in a table with a snapshot of its producers.
+async fn with_snapshot(dir: &Path, config: LaneConfig) -> (Rc<Lane>, Rc<Owner>) {
+    let (lane, owner, _) = started(dir, config).await;
+    owner.truncates.set(true);
+    owner.producers.borrow_mut().insert(key(0), vec![1, 2, 3]);
+    follow(&lane, 0, 10, 0).await.unwrap();
+    append(&lane, key(1), &batch(1, 0, b"shares the table")).await;
+    flushed(&lane, 1).await;
+    settled(&lane).await;
+    (lane, owner)
+}
+
+#[test]
+fn a_cut_uses_a_snapshot_only_with_all_later_batches() {
+    // Proves that a snapshot is ignored if a later batch was deleted, because that batch may have
+    // ended a transaction. A log start within the next batch does not delete it.
+    for (start, expected) in [(10, Some(10)), (12, Some(10)), (15, None)] {
+        let dir = tempfile::tempdir().unwrap();
+        run_alone(async {
+            let (lane, _) = with_snapshot(dir.path(), small()).await;
+            for base in [10, 15, 20] {
+                follow(&lane, base, 5, 0).await.unwrap();
+            }
+            durable(&lane, key(0), Offset(25)).await;
+            lane.set_log_start(key(0), Offset(start)).await.unwrap();
+            lane.truncate_to(key(0), Offset(20)).await.unwrap();
+            let mut used = None;
+            let replayed = lane.replay_producers(key(0), |one| {
+                if let ProducerReplay::State { offset, .. } = one {
+                    used = Some(offset.0);
+                }
+            });
+            replayed.await.unwrap();
+            assert_eq!(used, expected, "log start {start}");
+            lane.close().await.unwrap();
+        })
+        .unwrap();
+    }
+}
+
+#[test]
+fn a_restart_uses_a_snapshot_only_with_all_later_batches() {
+    // Proves that expired producers do not come back with an old snapshot, also if the log start
+    // passed a batch before its commit was sealed. The snapshot counts while the WAL has the batch.
+    for (is_sealed, flushes, expected) in [(true, 0, Some(10)), (true, 2, None), (false, 2, None)] {
+        let dir = tempfile::tempdir().unwrap();
+        run_alone(async {
+            let (lane, owner) = with_snapshot(dir.path(), small()).await;
+            follow(&lane, 10, 5, 0).await.unwrap();
+            if is_sealed {
+                durable(&lane, key(0), Offset(15)).await;
+            }
+            lane.set_log_start(key(0), Offset(15)).await.unwrap();
+            owner.producers.borrow_mut().clear();
+            flushed(&lane, lane.stats().flushes + flushes).await;
+            lane.close().await.unwrap();
+            let (lane, _, recovery) = started(dir.path(), small()).await;
+            let used = recovery.partitions[0].producers.as_ref();
+            let used = used.map(|(offset, _)| offset.0);
+            assert_eq!(used, expected, "sealed: {is_sealed}, {flushes} flushes");
+            lane.close().await.unwrap();
+        })
+        .unwrap();
+    }
 }

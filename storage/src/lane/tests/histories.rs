@@ -274,10 +274,11 @@ impl Life {
             );
             known.clone()
         };
-        let (mut at, mut tail) = (0, Vec::new());
+        let (mut snapshot_at, mut tail) = (None, Vec::new());
         let replayed = self.lane.replay_producers(key, |one| match one {
             ProducerReplay::State { offset, bytes } => {
-                at = offset.0;
+                let at = offset.0;
+                snapshot_at = Some(at);
                 assert_eq!(
                     bytes,
                     known.fingerprint(at).to_le_bytes(),
@@ -287,11 +288,7 @@ impl Life {
             ProducerReplay::Batch(batch) => tail.push(batch.header.base_offset.0),
         });
         match replayed.await {
-            Ok(()) => {
-                let start = ends.start.0;
-                tail.retain(|base| *base >= start);
-                assert_eq!(tail, known.produced_from(at.max(start)), "{key} from {at}");
-            }
+            Ok(()) => check_tail(key, &known, snapshot_at, tail),
             // A disk that goes wrong ends the life soon.
             Err(StorageError::Disk { .. }) => {}
             Err(error) => panic!("{key}: {error}"),
@@ -410,6 +407,17 @@ impl Life {
     }
 }
 
+/// Checks the first offsets of the batches that restore the producers. A snapshot needs all later
+/// batches, also those before the log start.
+fn check_tail(key: PartitionKey, known: &Reference, snapshot_at: Option<i64>, mut tail: Vec<i64>) {
+    let start = known.start_asked;
+    let from = snapshot_at.unwrap_or(start);
+    let expected = known.produced_from(from);
+    // The WAL may have more batches before the log start.
+    tail.retain(|base| *base >= start || expected.contains(base));
+    assert_eq!(tail, expected, "{key} from {from}");
+}
+
 /// Checks the notes of a partition, whose batches are `found`.
 async fn check_notes(
     lane: &Lane,
@@ -427,13 +435,8 @@ async fn check_notes(
     );
     let start = recovered.ends.start;
     let tail = recovered.tail.iter();
-    let tail = tail.map(|batch| batch.header.base_offset.0);
-    let tail: Vec<i64> = tail.filter(|base| *base >= start.0).collect();
-    assert_eq!(
-        tail,
-        known.produced_from(at.max(start.0)),
-        "{key} from {at}"
-    );
+    let tail = tail.map(|batch| batch.header.base_offset.0).collect();
+    check_tail(key, known, state.map(|(at, _)| at.0), tail);
     known.handed_over = recovered.flushed_end.0;
     let handed_over = |one: &&AbortedTransaction| one.last_offset < recovered.flushed_end;
     let expected: Vec<_> = known
