@@ -491,8 +491,9 @@ impl Partition {
         part: &TablePart,
         replaced: impl Fn(&TableRange) -> bool,
     ) -> Offset {
-        if self.emptied.as_ref().is_some_and(&replaced) {
-            return part.end;
+        if let Some(emptied) = self.emptied.as_ref().filter(|range| replaced(range)) {
+            // It was the last range, so anything after it was truncated.
+            return emptied.end.clamp(part.start, part.end);
         }
         let inside = |range: &&TableRange| {
             replaced(range) && range.end > part.start && range.start < part.end

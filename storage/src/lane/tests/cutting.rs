@@ -3,7 +3,7 @@
 use streambus_shards::yield_now;
 
 use super::*;
-use crate::lane::merge::MergePurpose;
+use crate::lane::merge::{MergePurpose, Merging};
 use crate::lane::producers::ProducerReplay;
 use crate::lane::replace::Replacement;
 use crate::manifest::Cut;
@@ -376,14 +376,17 @@ fn producers_are_replayed_up_to_the_log_end() {
     .unwrap();
 }
 
+/// Begins to merge the tables of partition 0.
+fn begin_merge(lane: &Lane) -> Merging {
+    let state = lane.state.borrow();
+    let ranges = state.partition(key(0)).unwrap().ranges.iter();
+    let tables: Vec<u64> = ranges.map(|range| range.table.id()).collect();
+    state.merging(MergePurpose::Merge, &tables, 1)
+}
+
 /// Merges the tables of partition 0.
 async fn merge(lane: &Lane) {
-    let mut merging = {
-        let state = lane.state.borrow();
-        let ranges = state.partition(key(0)).unwrap().ranges.iter();
-        let tables: Vec<u64> = ranges.map(|range| range.table.id()).collect();
-        state.merging(MergePurpose::Merge, &tables, 1)
-    };
+    let mut merging = begin_merge(lane);
     while lane.merge_step(&mut merging).await.unwrap() {}
 }
 
@@ -486,4 +489,36 @@ fn a_restart_uses_a_snapshot_only_with_all_later_batches() {
         })
         .unwrap();
     }
+}
+
+#[test]
+fn a_merge_does_not_bring_back_what_was_cut_from_an_emptied_log() {
+    // Proves it for a log that is truncated and then emptied during the merge. Another partition
+    // keeps the new table alive.
+    let dir = tempfile::tempdir().unwrap();
+    run_alone(async {
+        let config = LaneConfig {
+            merge_fan_in: 64,
+            rewrite_dead_percent: 100,
+            ..small()
+        };
+        let (lane, _) = with_snapshot(dir.path(), config).await;
+        follow(&lane, 10, 10, 0).await.unwrap();
+        append(&lane, key(1), &batch(1, 0, b"shares the table")).await;
+        flushed(&lane, lane.stats().flushes + 1).await;
+        settled(&lane).await;
+        let mut merging = begin_merge(&lane);
+        lane.truncate_to(key(0), Offset(10)).await.unwrap();
+        lane.set_log_start(key(0), Offset(10)).await.unwrap();
+        settled(&lane).await;
+        while lane.merge_step(&mut merging).await.unwrap() {}
+        // The floor passes the record of the truncation.
+        flushed(&lane, lane.stats().flushes + 2).await;
+        lane.close().await.unwrap();
+        let lane = truncating(dir.path()).await;
+        assert_eq!(lane.ends(key(0)).unwrap().end, Offset(10));
+        assert_eq!(bases(&lane).await, []);
+        lane.close().await.unwrap();
+    })
+    .unwrap();
 }

@@ -319,8 +319,11 @@ impl Life {
         let to = {
             let mut references = self.references.borrow_mut();
             let known = references.get_mut(&key).expect("it is there");
-            let to =
-                known.start_asked + self.below_i64((known.promised_end - known.start_asked) / 2);
+            let to = if self.below(5) == 0 {
+                known.promised_end
+            } else {
+                known.start_asked + self.below_i64((known.promised_end - known.start_asked) / 2)
+            };
             known.start_asked = to;
             to
         };
