@@ -384,8 +384,11 @@ impl Partition {
     /// Removes everything from the cut's offset on. No batch may contain that offset after its
     /// first record.
     pub(crate) fn truncate(&mut self, cut: Cut) -> ReleasedData {
-        // After a restart, the manifest may already include later truncations.
-        let includes = |later: &Cut| later.sequence > cut.sequence && later.offset <= cut.offset;
+        // After a restart, the manifest may already include later truncations. Those that the WAL
+        // has lost share a sequence number with its last record: see `move_cuts_before`.
+        let includes = |other: &Cut| {
+            *other != cut && other.sequence >= cut.sequence && other.offset <= cut.offset
+        };
         if self.cuts.iter().any(includes) {
             return ReleasedData::default();
         }

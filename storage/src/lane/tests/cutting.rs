@@ -522,3 +522,66 @@ fn a_merge_does_not_bring_back_what_was_cut_from_an_emptied_log() {
     })
     .unwrap();
 }
+
+/// Truncates partition 0 to each offset, with a batch in between. A manifest includes these cuts,
+/// but the WAL does not, as after a repair.
+async fn lose_cuts(dir: &Path, offsets: &[i64]) {
+    // Nothing is written to the WAL, because the lane is not started.
+    let config = LaneConfig {
+        memtable_bytes: 512 << 10,
+        ..small()
+    };
+    let (lane, _) = Lane::open(dir, config).await.unwrap();
+    for offset in offsets {
+        {
+            let mut state = lane.state.borrow_mut();
+            let offset = Offset(*offset);
+            let sequence = state.append_control(RecordKind::Truncate, key(0), Some(offset));
+            let sequence = sequence.unwrap();
+            state.apply_cut(RecordKind::Truncate, key(0), Cut { sequence, offset });
+        }
+        follow(&lane, offset + 10, 1, 0).await.unwrap();
+    }
+    let manifest = {
+        let state = lane.state.borrow();
+        state.manifest(state.wal.floor(), &[])
+    };
+    lane.write_manifest(&manifest).await.unwrap();
+}
+
+/// Checks that a log of 20 offsets ends at 15 after its cuts, at each start, and continues there.
+fn check_lost_cuts(last_in_wal: Option<i64>, lost: &[i64]) {
+    let dir = tempfile::tempdir().unwrap();
+    run_alone(async {
+        let (lane, _) = with_snapshot(dir.path(), small()).await;
+        for base in 10..20 {
+            follow(&lane, base, 1, 0).await.unwrap();
+        }
+        if let Some(offset) = last_in_wal {
+            lane.truncate_to(key(0), Offset(offset)).await.unwrap();
+        }
+        lane.close().await.unwrap();
+        lose_cuts(dir.path(), lost).await;
+        for (start, end) in [15, 15, 16].into_iter().enumerate() {
+            let lane = truncating(dir.path()).await;
+            assert_eq!(lane.ends(key(0)).unwrap().end.0, end, "start {start}");
+            if start == 1 {
+                follow(&lane, end, 1, 0).await.unwrap();
+            }
+            lane.close().await.unwrap();
+        }
+    })
+    .unwrap();
+}
+
+#[test]
+fn the_lower_of_two_lost_cuts_stays() {
+    // The first start gives both the same sequence number.
+    check_lost_cuts(None, &[15, 19]);
+}
+
+#[test]
+fn a_lost_cut_stays_if_the_wal_ends_with_a_higher_one() {
+    // The first start gives the lost cut the sequence number of the other.
+    check_lost_cuts(Some(17), &[15]);
+}
