@@ -386,6 +386,8 @@ fn begin_merge(lane: &Lane) -> Merging {
 
 /// Merges the tables of partition 0.
 async fn merge(lane: &Lane) {
+    // The keeper must not write a manifest at the same time.
+    settled(lane).await;
     let mut merging = begin_merge(lane);
     while lane.merge_step(&mut merging).await.unwrap() {}
 }
@@ -409,7 +411,6 @@ fn a_merge_keeps_no_range_without_batches() {
         // The next table has no producers, so the merged range has those of offset 4.
         lane.truncate_to(key(0), Offset(14)).await.unwrap();
         flushed(&lane, 6).await;
-        settled(&lane).await;
         merge(&lane).await;
         lane.truncate_to(key(0), Offset(8)).await.unwrap();
         lane.set_log_start(key(0), Offset(6)).await.unwrap();
