@@ -13,6 +13,7 @@ mod clean;
 mod collect;
 mod commit;
 mod cut;
+mod drops;
 mod flush;
 mod gather;
 mod keep;
@@ -48,6 +49,7 @@ use streambus_proto::records::BatchView;
 use streambus_shards::sync::{Line, Notify};
 use streambus_shards::{Instant, Queue, Task, spawn_in};
 
+use self::drops::DropWatches;
 pub(crate) use self::flush::write_manifest;
 pub use self::lookup::KeyHit;
 pub(crate) use self::open::free_name;
@@ -100,6 +102,7 @@ pub struct Lane {
     line: Rc<Line>,
     /// See [`Lane::decompressions`].
     decompressions: RefCell<Rc<Line>>,
+    drop_watches: DropWatches,
     tasks: RefCell<Vec<Task<()>>>,
     cache: Rc<BlockCache>,
     table_files: Rc<TableFiles>,
@@ -256,15 +259,16 @@ impl Lane {
     /// the log becomes empty and begins there. Creates the partition if it is unknown.
     ///
     /// # Errors
-    /// If the lane stops before this is durable.
+    /// [`StorageError::UnknownPartition`] if the partition is dropped while this waits for its
+    /// turn; if the lane stops before this is durable.
     pub async fn set_log_start(
         &self,
         key: PartitionKey,
         offset: Offset,
     ) -> Result<(), StorageError> {
-        let sequence = self
-            .control(RecordKind::LogStart, key, Some(offset))
-            .await?;
+        let watch = self.drop_watches.watch(key);
+        let control = self.control(RecordKind::LogStart, key, Some(offset), || watch.check());
+        let sequence = control.await?;
         if planted::on("log-start-before-durable") {
             return Ok(());
         }
@@ -279,9 +283,13 @@ impl Lane {
     /// If the lane stops before this is durable.
     pub async fn drop_partition(&self, key: PartitionKey) -> Result<(), StorageError> {
         if self.state.borrow().partition(key).is_none() {
+            // A waiting call may be about to create it.
+            self.drop_watches.dropped(key);
             return Ok(());
         }
-        let sequence = self.control(RecordKind::DropPartition, key, None).await?;
+        let control = self.control(RecordKind::DropPartition, key, None, || Ok(()));
+        let sequence = control.await?;
+        self.drop_watches.dropped(key);
         self.wait_durable(sequence).await
     }
 
@@ -377,14 +385,17 @@ impl Lane {
         Ok(())
     }
 
-    /// Appends a control record and applies it. Waits until there is room.
+    /// Appends a control record and applies it. Waits until there is room. Before each attempt,
+    /// `check` may end the call.
     async fn control(
         &self,
         kind: RecordKind,
         key: PartitionKey,
         offset: Option<Offset>,
+        check: impl Fn() -> Result<(), StorageError>,
     ) -> Result<u64, StorageError> {
         loop {
+            check()?;
             let applied = apply(&mut self.state.borrow_mut(), kind, key, offset);
             self.wal_wake.notify_one();
             match applied {

@@ -10,6 +10,7 @@ use streambus_proto::partition::{LogEnds, PartitionKey};
 use streambus_proto::records::BatchHeader;
 
 use super::Lane;
+use super::drops::DropWatch;
 use super::state::State;
 use crate::error::{AppendError, StorageError};
 use crate::manifest::Cut;
@@ -53,9 +54,10 @@ impl Lane {
         if offset < ends.start {
             return self.reset_to(key, offset).await;
         }
+        let watch = self.drop_watches.watch(key);
         let found = self.batch_start(key, offset).await;
         let start = found.inspect_err(|error| self.note_error(error))?;
-        self.cut(RecordKind::Truncate, key, start).await
+        self.cut(RecordKind::Truncate, key, start, &watch).await
     }
 
     /// Removes all records and producers of the partition, durably. Its log is then empty and
@@ -63,13 +65,15 @@ impl Lane {
     /// after this.
     ///
     /// # Errors
-    /// If the lane stops before this is durable.
+    /// [`StorageError::UnknownPartition`] if the partition is dropped meanwhile; if the lane stops
+    /// before this is durable.
     pub async fn reset_to(
         &self,
         key: PartitionKey,
         offset: Offset,
     ) -> Result<LogEnds, StorageError> {
-        self.cut(RecordKind::Reset, key, offset).await
+        let watch = self.drop_watches.watch(key);
+        self.cut(RecordKind::Reset, key, offset, &watch).await
     }
 
     async fn cut(
@@ -77,8 +81,10 @@ impl Lane {
         kind: RecordKind,
         key: PartitionKey,
         offset: Offset,
+        watch: &DropWatch<'_>,
     ) -> Result<LogEnds, StorageError> {
         let sequence = loop {
+            watch.check()?;
             let begun = self.state.borrow_mut().begin_cut(kind, key, offset);
             self.wal_wake.notify_one();
             match begun {

@@ -22,6 +22,7 @@ use streambus_shards::{disk, now, rng_u64, wall_ms};
 use self::directory::Directory;
 pub(crate) use self::directory::free_name;
 use self::wal::FoundWal;
+use super::drops::DropWatches;
 use super::producers::ProducedBatch;
 use super::state::State;
 use super::{Lane, Notify};
@@ -236,6 +237,7 @@ impl Opening {
             writable_wake: Notify::new(),
             line: Rc::default(),
             decompressions: RefCell::default(),
+            drop_watches: DropWatches::default(),
             tasks: RefCell::default(),
             table_files: self.table_files,
         };

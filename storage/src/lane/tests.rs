@@ -20,6 +20,7 @@ mod ages;
 mod caching;
 mod cleaning;
 mod cutting;
+mod dropping;
 mod histories;
 mod keeping;
 mod lookup;
