@@ -49,6 +49,17 @@ struct EncodedElements {
     version: i16,
 }
 
+impl EncodedElements {
+    // Only long arrays get here. Inlined, this would slow the encoding of every short one.
+    #[cold]
+    fn append_to(&self, writer: &mut Writer, version: i16) {
+        assert_eq!(self.version, version, "written as it is sent");
+        for chunk in &self.chunks {
+            writer.append(chunk);
+        }
+    }
+}
+
 /// The most elements that an [`ArrayBuilder`] keeps before it encodes them. Most responses have
 /// fewer, and this many are encoded in one short step.
 const ITEMS_MAX: usize = 256;
@@ -176,10 +187,7 @@ impl<'a, T: Element<'a>> Array<'a, T> {
                 Ok(())
             }
             Inner::Written(written) => {
-                assert_eq!(written.version, version, "written as it is sent");
-                for chunk in &written.chunks {
-                    writer.append(chunk);
-                }
+                written.append_to(writer, version);
                 Ok(())
             }
             Inner::Wire { .. } => self.encode_again(writer, version),

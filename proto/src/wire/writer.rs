@@ -75,6 +75,7 @@ impl Writer {
     }
 
     /// Removes the content, and keeps the memory for the next message.
+    #[inline]
     pub fn clear(&mut self) {
         self.out.clear();
         self.splices.clear();
@@ -309,6 +310,7 @@ impl Writer {
         }
     }
 
+    #[inline]
     fn splice(&mut self, len: usize, encoded: Option<(Arc<Vec<u8>>, usize)>) {
         if len > 0 {
             self.spliced_bytes += len;
@@ -357,6 +359,7 @@ impl Writer {
     ///
     /// # Errors
     /// [`EncodeError`].
+    #[cold]
     pub fn tagged(
         &mut self,
         tag: u32,
