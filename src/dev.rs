@@ -103,16 +103,16 @@ impl Dev {
                 }
                 NodeEvent::Ended(node, status) => {
                     running.remove(&node);
-                    let told = match status {
+                    let how = match status {
                         Ok(status) => status.to_string(),
                         Err(error) => error.to_string(),
                     };
                     if outcome.is_none() && ready == self.nodes {
-                        eprintln!("node {node} ended: {told}; the others go on");
+                        eprintln!("node {node} ended: {how}; the others go on");
                         continue;
                     }
                     // The others would wait for it.
-                    let reason = format!("node {node} ended before all were there: {told}");
+                    let reason = format!("node {node} ended before all were there: {how}");
                     outcome.get_or_insert(Err(reason));
                 }
                 NodeEvent::Stop => {

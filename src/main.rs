@@ -53,7 +53,7 @@ enum Command {
     Version(Version),
 }
 
-/// Look whether this machine suits a node, and say what to mend.
+/// Check whether this machine suits a node, and say what to change.
 #[derive(FromArgs)]
 #[argh(subcommand, name = "check")]
 struct Check {

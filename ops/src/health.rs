@@ -327,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn troubles_are_told_until_they_are_gone() {
+    fn troubles_are_reported_until_they_are_gone() {
         // Proves that the troubles of all cores form one report and change neither liveness nor
         // readiness. A new damaged place is reported even if the count stays the same. The report
         // clears when no core has a trouble.

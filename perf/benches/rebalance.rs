@@ -61,7 +61,7 @@ struct Member {
     id: String,
     epoch: i32,
     /// The assignment that the member received and has not yet acknowledged.
-    told: Vec<(TopicId, Vec<i32>)>,
+    target: Vec<(TopicId, Vec<i32>)>,
 }
 
 impl Member {
@@ -78,7 +78,7 @@ impl Member {
         if let Some(assignment) = &response.assignment {
             let topics = assignment.topic_partitions.iter();
             let topics = topics.map(|topic| (topic.topic_id, topic.partitions.iter().collect()));
-            self.told = topics.collect();
+            self.target = topics.collect();
         }
     }
 }
@@ -151,7 +151,7 @@ impl Group {
     fn beat(&mut self, number: usize) {
         let member = &mut self.members[number];
         let (id, epoch) = (member.id.clone(), member.epoch);
-        let owned = std::mem::take(&mut member.told);
+        let owned = std::mem::take(&mut member.target);
         let names = if epoch == 0 { &*self.topics.0 } else { &[] };
         let names: Vec<String> = names.to_vec();
         let request = ConsumerGroupHeartbeatRequest {

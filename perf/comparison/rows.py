@@ -149,7 +149,7 @@ ROWS = [
 
 
 def warm_up(kit, broker):
-    """Lets a JVM compile and files come to be, outside of the figures."""
+    """Lets a JVM compile and the brokers create their files before the measurement."""
     for row in ROWS:
         if row.run is bytes_rate or row.run is record_rate:
             short = dataclasses.replace(row, name=f"warm-{row.name}", records=max(4_000, row.records // 4))

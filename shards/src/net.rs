@@ -15,10 +15,10 @@ use real::{RealBound, RealListener, RealStream};
 
 /// Accepts connections.
 #[derive(Debug)]
-pub struct Listener(Accepts);
+pub struct Listener(ListenerKind);
 
 #[derive(Debug)]
-enum Accepts {
+enum ListenerKind {
     Real(RealListener),
     Sim(SimListener),
 }
@@ -39,8 +39,8 @@ impl Listener {
     /// The kernel's error.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         match &self.0 {
-            Accepts::Real(listener) => listener.local_addr(),
-            Accepts::Sim(listener) => listener.local_addr(),
+            ListenerKind::Real(listener) => listener.local_addr(),
+            ListenerKind::Sim(listener) => listener.local_addr(),
         }
     }
 
@@ -51,8 +51,8 @@ impl Listener {
     /// again.
     pub async fn accept(&self) -> io::Result<Stream> {
         match &self.0 {
-            Accepts::Real(listener) => listener.accept().await.map(Ends::Real).map(Stream),
-            Accepts::Sim(listener) => listener.accept().await.map(Ends::Sim).map(Stream),
+            ListenerKind::Real(listener) => listener.accept().await.map(Ends::Real).map(Stream),
+            ListenerKind::Sim(listener) => listener.accept().await.map(Ends::Sim).map(Stream),
         }
     }
 }
@@ -298,8 +298,8 @@ impl BoundAddress {
     /// The kernel's error.
     pub fn listen(&self) -> io::Result<Listener> {
         match &self.0 {
-            Binding::Real(bound) => bound.listen().map(Accepts::Real).map(Listener),
-            Binding::Sim(bound) => bound.listen().map(Accepts::Sim).map(Listener),
+            Binding::Real(bound) => bound.listen().map(ListenerKind::Real).map(Listener),
+            Binding::Sim(bound) => bound.listen().map(ListenerKind::Sim).map(Listener),
         }
     }
 }

@@ -99,9 +99,9 @@ where
             .name(format!("core-{core}"))
             .spawn(move || {
                 let (executor, sockets) = (executor(&placement)?, Sockets::new()?);
-                let told = started.send(());
+                let report = started.send(());
                 drop(started);
-                if told.is_err() || may_go.recv().is_err() {
+                if report.is_err() || may_go.recv().is_err() {
                     // Another core could not start, and reports the reason.
                     return Ok(None);
                 }
@@ -302,7 +302,7 @@ mod tests {
             pin: true,
             spin: Duration::ZERO,
         };
-        let (tell, told) = mpsc::channel();
+        let (tell, report) = mpsc::channel();
         let pinned = run_node(&plan, move |_: CoreContext<(), ()>| {
             let tell = tell.clone();
             async move {
@@ -315,6 +315,6 @@ mod tests {
             }
         });
         assert_eq!(pinned.unwrap(), [1]);
-        assert_eq!(told.recv().unwrap(), online_cpus());
+        assert_eq!(report.recv().unwrap(), online_cpus());
     }
 }

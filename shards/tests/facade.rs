@@ -55,8 +55,8 @@ fn a_busy_core_sees_a_ready_socket_when_it_looks() {
         let listener = Listener::bind(([127, 0, 0, 1], 0).into(), false).unwrap();
         let address = listener.local_addr().unwrap();
         let accepted = Rc::new(Cell::new(false));
-        let told = Rc::clone(&accepted);
-        let _accepting = spawn(async move { told.set(listener.accept().await.is_ok()) });
+        let shared = Rc::clone(&accepted);
+        let _accepting = spawn(async move { shared.set(listener.accept().await.is_ok()) });
         yield_now().await;
         assert!(!accepted.get());
         let _client = std::net::TcpStream::connect(address).unwrap();

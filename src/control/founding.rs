@@ -15,12 +15,12 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use streambus_metadata::codec::{Bytes, put_members, put_text};
-use streambus_metadata::{FIRST_VERSION, Joining, Member, MetadataIndex, NodeId};
+use streambus_metadata::{FIRST_VERSION, JoinRequest, Member, MetadataIndex, NodeId};
 use streambus_shards::{
     Buf, DiskError, File, Listener, OpenOptions, disk, now, rng_u64, sleep, spawn,
 };
 
-use super::quorum::Own;
+use super::quorum::OwnNode;
 use crate::peers::{Frame, FrameReader, Network, PeerStream, send_frame};
 
 /// The kind of the only frame that a node without a cluster sends, and of the answer.
@@ -28,7 +28,7 @@ const FIND: u8 = 255;
 /// How often the seeds are asked.
 const ASK_EVERY: Duration = Duration::from_millis(100);
 /// The node logs which seeds are missing once in this many rounds.
-const ROUNDS_UNTOLD: u32 = 30;
+const ROUNDS_PER_LOG_LINE: u32 = 30;
 const RAFT_ID: &str = "raft-id";
 
 /// A cluster, as a node that belongs to it knows it.
@@ -58,7 +58,7 @@ impl KnownCluster {
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum SeedAnswer {
     /// The node has no metadata yet.
-    Empty(Joining),
+    Empty(JoinRequest),
     /// The node belongs to a cluster.
     Member(KnownCluster),
 }
@@ -143,7 +143,7 @@ fn judge(own: u64, answers: &[(String, Option<SeedAnswer>)]) -> Conclusion {
 /// Why this node can't be part of a cluster, also if seeds are still missing after `patience`.
 pub async fn find(
     network: &Rc<Network>,
-    own: Joining,
+    own: JoinRequest,
     (seeds, patience): (&[String], Duration),
     listener: Listener,
     new_cluster_id: impl Fn() -> String,
@@ -203,7 +203,7 @@ pub async fn find(
                 patience.as_millis()
             ));
         }
-        if round.is_multiple_of(ROUNDS_UNTOLD) {
+        if round.is_multiple_of(ROUNDS_PER_LOG_LINE) {
             tracing::info!(
                 missing,
                 "waiting for the other nodes of cluster.seeds: a cluster begins only when all of them answer"
@@ -248,7 +248,7 @@ async fn ask(network: &Rc<Network>, seed: &str) -> io::Result<SeedAnswer> {
 /// none of them sends it anything any more.
 pub(super) async fn was_removed(
     network: &Rc<Network>,
-    own: &Own,
+    own: &OwnNode,
     members: &[Member],
     index: MetadataIndex,
 ) -> bool {
@@ -266,7 +266,7 @@ pub(super) async fn was_removed(
 /// A seed that belongs to another cluster than this node, with the id of that cluster.
 pub async fn foreign_seed<'a>(
     network: &Rc<Network>,
-    own: &Own,
+    own: &OwnNode,
     seeds: &'a [String],
 ) -> Option<(&'a str, String)> {
     for seed in seeds {
@@ -320,7 +320,7 @@ impl SeedAnswer {
     fn take(bytes: &[u8]) -> Option<SeedAnswer> {
         let mut bytes = Bytes(bytes);
         if !bytes.bool()? {
-            return Joining::take(&mut bytes).map(SeedAnswer::Empty);
+            return JoinRequest::take(&mut bytes).map(SeedAnswer::Empty);
         }
         Some(SeedAnswer::Member(KnownCluster {
             cluster_id: bytes.text()?,
@@ -371,7 +371,7 @@ mod tests {
     const SEEDS: [&str; 3] = ["a:1", "b:1", "c:1"];
 
     fn empty(node: u16) -> SeedAnswer {
-        SeedAnswer::Empty(Joining {
+        SeedAnswer::Empty(JoinRequest {
             node: Some(NodeId(node)),
             raft_id: u64::from(node) + 100,
             advertised: vec![("host".to_owned(), node)],
@@ -426,7 +426,7 @@ mod tests {
         let twins = verdict(100, [empty(0), empty(1), SeedAnswer::Empty(twin)].map(Some));
         assert_eq!(twins, Conclusion::SameAdvertised("host".to_owned(), 1));
         let unnumbered = |raft_id| {
-            Some(SeedAnswer::Empty(Joining {
+            Some(SeedAnswer::Empty(JoinRequest {
                 advertised: Vec::new(),
                 node: None,
                 raft_id,

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use streambus_metadata::codec::{Bytes, put_bytes};
-use streambus_metadata::{Change, Delta, Joining, NodeId, Refusal};
+use streambus_metadata::{Change, Delta, JoinRequest, NodeId, Refusal};
 use streambus_proto::error_code::ErrorCode;
 use streambus_settings::cluster::ClusterConfig;
 use streambus_shards::{Buf, now, sleep, timeout};
@@ -41,11 +41,11 @@ pub struct JoinSnapshot {
 pub async fn join(
     network: &Rc<Network>,
     known: &KnownCluster,
-    joining: &Joining,
+    joining: &JoinRequest,
     config: &ClusterConfig,
 ) -> Result<JoinSnapshot, String> {
     let began = now();
-    let mut is_told = false;
+    let mut is_logged = false;
     let sessions = Duration::from_millis(config.session_timeout_ms) * 3;
     while began.elapsed() < Duration::from_millis(config.seeds_timeout_ms) {
         // If this node has lost its directory, it may be among the voters.
@@ -66,7 +66,7 @@ pub async fn join(
             if !may_pass {
                 return Err(refusal.message);
             }
-            if !std::mem::replace(&mut is_told, true) {
+            if !std::mem::replace(&mut is_logged, true) {
                 tracing::info!(%refusal, "the cluster does not accept this node yet; it asks again");
             }
             break;
@@ -84,7 +84,7 @@ pub async fn join(
 async fn ask(
     network: &Rc<Network>,
     voter: &str,
-    joining: &Joining,
+    joining: &JoinRequest,
 ) -> Option<Result<JoinSnapshot, Refusal>> {
     let stream = network.connect(voter).await.ok()?;
     let mut body = Vec::new();
@@ -162,7 +162,7 @@ mod tests {
                 voters: vec![voter],
                 observers: Vec::new(),
             };
-            let joining = Joining {
+            let joining = JoinRequest {
                 node: None,
                 raft_id: 2,
                 address: "10.0.0.1:7001".to_owned(),

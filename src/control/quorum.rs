@@ -33,8 +33,8 @@ use streambus_storage::journal::{EntryId, Journal};
 use super::controller::too_large;
 use super::log::LogError;
 pub use heartbeats::{Leaseholder, QuorumState};
-use leading::{BALANCE_EVERY, Leading};
-pub use office::{ClusterRules, Office, Own};
+use leading::{BALANCE_EVERY, ControllerState};
+pub use office::{ClusterRules, Office, OwnNode};
 use store::Store;
 
 /// Raft counts time in ticks. A leader sends heartbeats with each.
@@ -68,7 +68,7 @@ pub struct Quorum {
     office: Rc<Office>,
     /// As of the last applied entry.
     image: Rc<RefCell<Image>>,
-    leading: Option<Leading>,
+    leading: Option<ControllerState>,
     answers: VecDeque<PendingAnswer>,
     next_tick: Instant,
     /// When to stand for election, because the controller's process has ended.
@@ -282,14 +282,14 @@ impl Quorum {
     /// Begins to lead once everything of earlier terms is applied, and ends with the term.
     fn note_role(&mut self) {
         let raft = &self.raft.raft;
-        let leads = raft.state == StateRole::Leader;
+        let is_controller = raft.state == StateRole::Leader;
         let leader = self.office.address(raft.leader_id);
-        self.office.set_leader(leader.as_deref(), leads);
+        self.office.set_leader(leader.as_deref(), is_controller);
         let term = raft.term;
         if self
             .leading
             .as_ref()
-            .is_some_and(|leading| leading.term == term && leads)
+            .is_some_and(|leading| leading.term == term && is_controller)
         {
             return;
         }
@@ -301,11 +301,11 @@ impl Quorum {
             }
         }
         let index = self.image.borrow().index().0;
-        if leads && self.raft.store().term(index) == Ok(term) {
+        if is_controller && self.raft.store().term(index) == Ok(term) {
             tracing::info!(term, "this node is the controller now");
             let image = self.image.borrow().clone();
             let timeout = self.office.rules().session_timeout;
-            self.leading = Some(Leading::new(term, image, timeout));
+            self.leading = Some(ControllerState::new(term, image, timeout));
         }
     }
 

@@ -100,7 +100,7 @@ type AnswerSlot<A> = Rc<Slot<Result<A, ErrorCode>>>;
 type OpenAppend = Pin<Box<dyn Future<Output = Result<Offset, String>>>>;
 
 /// The coordinator while its state is in memory.
-struct Serving<R: Rules> {
+struct LoadedCoordinator<R: Rules> {
     rules: R,
     /// Requests that wait for their answer.
     asked: FxHashMap<Ticket, AnswerSlot<R::Answer>>,
@@ -119,7 +119,7 @@ struct Serving<R: Rules> {
 pub(super) struct Seat<R: Rules> {
     log: LeaderLog,
     /// `None` while the log is read.
-    serving: RefCell<Option<Serving<R>>>,
+    serving: RefCell<Option<LoadedCoordinator<R>>>,
     /// Continues when the state is read again, because an earlier request may not be dropped yet.
     last_ticket: Cell<u64>,
     /// Notified when a batch is appended.
@@ -169,7 +169,7 @@ impl<R: Rules> Seat<R> {
             }
             tracing::debug!(partition = %self.log.key(), elapsed = ?began.elapsed(), "a coordinator read its state");
             self.alarm.set(rules.next_deadline());
-            *self.serving.borrow_mut() = Some(Serving {
+            *self.serving.borrow_mut() = Some(LoadedCoordinator {
                 rules,
                 asked: FxHashMap::default(),
                 held: BTreeMap::new(),
@@ -261,7 +261,7 @@ impl<R: Rules> Seat<R> {
     /// it need not wait.
     fn carry_out(
         &self,
-        serving: &mut Serving<R>,
+        serving: &mut LoadedCoordinator<R>,
         effects: Effects<R::Answers>,
         own: Option<Ticket>,
     ) -> Option<R::Answer> {
@@ -373,7 +373,7 @@ impl<R: Rules> Seat<R> {
     }
 }
 
-impl<R: Rules> Serving<R> {
+impl<R: Rules> LoadedCoordinator<R> {
     fn answer(&mut self, ticket: Ticket, answer: R::Answer) {
         // If the request is not here, its client has disconnected.
         if let Some(slot) = self.asked.remove(&ticket) {

@@ -215,10 +215,11 @@ pub(super) fn register(
         }
         // A leader may have lost records that were not durable, and that its followers have. So
         // what it writes from now on needs another epoch.
-        let leads = place.leader == node && !place.in_sync.is_empty();
+        let is_leader = place.leader == node && !place.in_sync.is_empty();
         let torn = || has_torn_tail.then(|| place.with_torn_tail(node)).flatten();
-        let led_anew = || torn().or_else(|| leads.then(|| place.led_by(node)));
-        let offline = || (leads && place.replicas.len() > 1).then(|| place.offline(place.leader));
+        let led_anew = || torn().or_else(|| is_leader.then(|| place.led_by(node)));
+        let offline =
+            || (is_leader && place.replicas.len() > 1).then(|| place.offline(place.leader));
         let without = || place.without_lost(node, image).or_else(offline);
         let place = (!is_whole).then(without).flatten().or_else(led_anew)?;
         Some(Change::PartitionChanged { id, index, place })
@@ -311,7 +312,8 @@ pub(super) fn change_in_sync(
             let is_sound = in_sync.contains(&leader);
             let key = (wanted.topic, wanted.index);
             let place = place.with_in_sync(in_sync);
-            (is_current && is_sound).then(|| moves::with_in_sync(image, key, place, wanted.hands_over))
+            (is_current && is_sound)
+                .then(|| moves::with_in_sync(image, key, place, wanted.hands_over))
         })
         .flatten()
         .collect();

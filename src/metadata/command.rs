@@ -10,7 +10,7 @@ use super::alteration::Alteration;
 use super::cluster::{DataDirectory, InSyncChange};
 use super::delta::Delta;
 use super::image::ConfigScope;
-use super::members::Joining;
+use super::members::JoinRequest;
 use super::moves::{Destination, Election};
 use super::node::{NodeId, Registration};
 
@@ -124,7 +124,7 @@ pub enum Command {
         election: Election,
     },
     /// Add a node to the cluster, as an observer.
-    Join(Joining),
+    Join(JoinRequest),
     /// Give an observer a vote.
     Promote {
         /// Its number in Raft.

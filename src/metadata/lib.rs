@@ -37,7 +37,7 @@ pub use cluster::{DataDirectory, InSyncChange};
 pub use command::{Command, Decision, Layout, ManualPartition, Refusal};
 pub use delta::{Change, Delta, MetadataIndex};
 pub use image::{ConfigScope, Image, PartitionPlace, Replica, Topic};
-pub use members::{Joining, next_voter};
+pub use members::{JoinRequest, next_voter};
 pub use moves::{Destination, Election, Move};
 pub use node::{CLUSTER_ENDPOINT, Endpoint, Member, NodeId, Registration};
 pub use record::RecordError;

@@ -21,7 +21,7 @@ const MEMBERS_MAX: usize = 200;
 
 /// A request of a node to join the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Joining {
+pub struct JoinRequest {
     /// The number that the node's settings ask for. `None` takes a free one.
     pub node: Option<NodeId>,
     /// The number of its data directory in Raft.
@@ -34,8 +34,8 @@ pub struct Joining {
 
 /// Adds a node as an observer. If it replaces a node that has lost its data directory, that one
 /// leaves the cluster, and its copies are no longer in sync.
-pub(super) fn join(image: &Image, joining: &Joining) -> Result<Vec<Change>, Refusal> {
-    let Joining {
+pub(super) fn join(image: &Image, joining: &JoinRequest) -> Result<Vec<Change>, Refusal> {
+    let JoinRequest {
         node,
         raft_id,
         address,
@@ -353,8 +353,8 @@ mod tests {
             .collect()
     }
 
-    fn ask(node: Option<u16>, raft_id: u64, address: &str) -> Joining {
-        Joining {
+    fn ask(node: Option<u16>, raft_id: u64, address: &str) -> JoinRequest {
+        JoinRequest {
             advertised: Vec::new(),
             node: node.map(NodeId),
             raft_id,

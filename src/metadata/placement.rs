@@ -55,8 +55,13 @@ impl<'a> Turn<'a> {
         let of_rank = &mut self.given_by_rank[rank];
         // The first one of equally loaded lanes, so that the result depends on the image only.
         let lane = (0..lanes).min_by_key(|&lane| {
-            let leads = (rank == 0).then(|| self.first_copies[lane]);
-            (of_rank[lane], leads, self.given[lane], self.copies[lane])
+            let leader_count = (rank == 0).then(|| self.first_copies[lane]);
+            (
+                of_rank[lane],
+                leader_count,
+                self.given[lane],
+                self.copies[lane],
+            )
         });
         let lane = lane.expect("a node has at least one lane");
         of_rank[lane] += 1;
@@ -268,13 +273,17 @@ mod tests {
                 absorb(&mut image, created);
             }
             let case = format!("topics of {partitions} partitions with {copies} copies");
-            let mut leads: BTreeMap<(NodeId, u16), usize> = BTreeMap::new();
+            let mut leader_count: BTreeMap<(NodeId, u16), usize> = BTreeMap::new();
             for place in image.topics().flat_map(|topic| &topic.partitions) {
-                *leads
+                *leader_count
                     .entry((place.leader, place.leader_lane()))
                     .or_default() += 1;
             }
-            assert_eq!(leads.into_values().collect::<Vec<_>>(), [2; 18], "{case}");
+            assert_eq!(
+                leader_count.into_values().collect::<Vec<_>>(),
+                [2; 18],
+                "{case}"
+            );
             let mut held = (0..3).flat_map(|node| image.lane_partitions(NodeId(node)));
             assert!(held.all(|held| held.abs_diff(2 * copies) <= 1), "{case}");
         }

@@ -11,7 +11,7 @@ use super::apply::Limits;
 use super::cluster::{DataDirectory, InSyncChange};
 use super::codec::{Bytes, put_bytes, put_few, put_many, put_map, put_option, put_text};
 use super::command::{Command, Layout, ManualPartition, Refusal};
-use super::members::Joining;
+use super::members::JoinRequest;
 use super::moves::{Destination, Election};
 use super::node::NodeId;
 use super::record::{put_registration, put_scope};
@@ -247,7 +247,7 @@ impl Command {
                     Election::Preferred
                 },
             },
-            JOIN => Command::Join(Joining::take(bytes)?),
+            JOIN => Command::Join(JoinRequest::take(bytes)?),
             PROMOTE => Command::Promote {
                 raft_id: bytes.u64()?,
             },
@@ -266,7 +266,7 @@ impl Command {
     }
 }
 
-impl Joining {
+impl JoinRequest {
     /// Appends the bytes of the request to `out`.
     pub fn encode(&self, out: &mut Vec<u8>) {
         put_option(out, self.node, put_node);
@@ -279,8 +279,8 @@ impl Joining {
     }
 
     /// Decodes a request. `None` if the bytes are not one.
-    pub fn take(bytes: &mut Bytes<'_>) -> Option<Joining> {
-        Some(Joining {
+    pub fn take(bytes: &mut Bytes<'_>) -> Option<JoinRequest> {
+        Some(JoinRequest {
             node: bytes.option(Bytes::node)?,
             raft_id: bytes.u64()?,
             address: bytes.text()?,
@@ -570,7 +570,7 @@ mod tests {
             Command::FinalizeVersion { version: 2 },
             Command::BalanceLeaders,
             Command::Barrier,
-            Command::Join(Joining {
+            Command::Join(JoinRequest {
                 advertised: vec![("one".to_owned(), 9_092)],
                 node: Some(NodeId(1)),
                 raft_id: 2,

@@ -12,10 +12,10 @@ use crate::control::{Leaseholder, Publish, QuorumState, Submit, stops};
 use crate::shard::Shard;
 
 /// What core 0 asks the control thread.
-pub(super) enum ForControl {
+pub(super) enum ControlAsk {
     Submit(Box<Command>),
     /// The node has no data of topics that were deleted before this index.
-    IsClean(MetadataIndex),
+    HasDropped(MetadataIndex),
     /// Let other nodes take over.
     HandOver,
     /// Write nothing more.
@@ -23,7 +23,7 @@ pub(super) enum ForControl {
 }
 
 /// What the control thread asks all cores.
-enum ForCores {
+enum CoresAsk {
     Publish(Vec<Arc<Delta>>),
     Renew(Lease, Option<Arc<QuorumState>>),
 }
@@ -37,8 +37,8 @@ const THREAD: CoreId = CoreId(1);
 
 /// Creates one end of the link, on its own thread.
 pub(super) struct LinkSeed(
-    MeshSeed<ForControl, Option<Decision>>,
-    MeshSeed<ForCores, Duration>,
+    MeshSeed<ControlAsk, Option<Decision>>,
+    MeshSeed<CoresAsk, Duration>,
 );
 
 /// The seeds for core 0 and for the control thread.
@@ -54,8 +54,8 @@ impl LinkSeed {
             let shard = Rc::clone(&shard);
             async move {
                 match asked {
-                    ForCores::Renew(lease, quorum) => shard.renew(lease, quorum).await,
-                    ForCores::Publish(deltas) => {
+                    CoresAsk::Renew(lease, quorum) => shard.renew(lease, quorum).await,
+                    CoresAsk::Publish(deltas) => {
                         shard.publish(&deltas).await;
                         Duration::ZERO
                     }
@@ -68,7 +68,7 @@ impl LinkSeed {
     /// The control thread's end. `answer` returns the decision of a command.
     pub(super) fn on_thread<F: Future<Output = Option<Decision>> + 'static>(
         self,
-        answer: impl Fn(CoresLink, ForControl) -> F + 'static,
+        answer: impl Fn(CoresLink, ControlAsk) -> F + 'static,
     ) -> CoresLink {
         let cores = CoresLink(serve(self.1, async |_| {
             unreachable!("only the thread asks")
@@ -92,17 +92,17 @@ fn serve<Q: Send + 'static, R: Send + 'static, F: Future<Output = R> + 'static>(
 
 /// The control thread, as core 0 sees it.
 #[derive(Clone)]
-pub(super) struct ControlLink(Mesh<ForControl, Option<Decision>>);
+pub(super) struct ControlLink(Mesh<ControlAsk, Option<Decision>>);
 
 impl ControlLink {
     /// Returns when the thread has done it.
-    pub(super) async fn ask(&self, asked: ForControl) {
+    pub(super) async fn ask(&self, asked: ControlAsk) {
         // A thread that has ended has nothing to do.
         let _ = self.0.call(THREAD, Traffic::Control, asked).await;
     }
 
     /// Asks for a step of a stop. A thread that is stuck must not keep the node running.
-    pub(super) async fn ask_to_stop(&self, asked: ForControl) {
+    pub(super) async fn ask_to_stop(&self, asked: ControlAsk) {
         if timeout(STOP_WITHIN, self.ask(asked)).await.is_err() {
             tracing::warn!("the control thread does not answer; stopping without it");
         }
@@ -111,7 +111,7 @@ impl ControlLink {
 
 impl Submit for ControlLink {
     async fn submit(&self, command: Command) -> Decision {
-        let asked = ForControl::Submit(Box::new(command));
+        let asked = ControlAsk::Submit(Box::new(command));
         let decided = self.0.call(THREAD, Traffic::Work, asked).await;
         decided.ok().flatten().unwrap_or_else(|| Err(stops()))
     }
@@ -119,10 +119,10 @@ impl Submit for ControlLink {
 
 /// The cores, as the control thread sees them.
 #[derive(Clone)]
-pub(super) struct CoresLink(Mesh<ForCores, Duration>);
+pub(super) struct CoresLink(Mesh<CoresAsk, Duration>);
 
 impl CoresLink {
-    async fn ask(&self, asked: ForCores) -> Duration {
+    async fn ask(&self, asked: CoresAsk) -> Duration {
         // Cores that have stopped need nothing.
         self.0
             .call(CORE, Traffic::Control, asked)
@@ -133,13 +133,13 @@ impl CoresLink {
 
 impl Publish for CoresLink {
     async fn publish(&self, deltas: &[Arc<Delta>]) {
-        self.ask(ForCores::Publish(deltas.to_vec())).await;
+        self.ask(CoresAsk::Publish(deltas.to_vec())).await;
     }
 }
 
 impl Leaseholder for CoresLink {
     async fn renew(&self, lease: Lease, quorum: Option<Arc<QuorumState>>) -> Duration {
-        self.ask(ForCores::Renew(lease, quorum)).await
+        self.ask(CoresAsk::Renew(lease, quorum)).await
     }
 }
 
@@ -175,7 +175,7 @@ mod tests {
             let [core, _thread] = link_seeds();
             let began = now();
             ControlLink(core.0.grow())
-                .ask_to_stop(ForControl::HandOver)
+                .ask_to_stop(ControlAsk::HandOver)
                 .await;
             assert_eq!(began.elapsed().as_secs(), STOP_WITHIN.as_secs());
         });

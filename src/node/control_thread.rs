@@ -15,7 +15,7 @@ use streambus_shards::{
     DiskError, Queue, Task, disk, halt, spawn, spawn_in, spawn_thread, timeout,
 };
 
-use super::control_link::{ControlLink, CoresLink, ForControl, LinkSeed, link_seeds};
+use super::control_link::{ControlAsk, ControlLink, CoresLink, LinkSeed, link_seeds};
 use super::prepare::{Membership, Start, marks, open_metadata};
 use crate::control::founding::foreign_seed;
 use crate::control::log::OpenedLog;
@@ -48,10 +48,10 @@ pub(super) fn begin(
     let to = link.clone();
     spawn(async move { commands.pass_on(to).await }).detach();
     let to = link.clone();
-    let tell = async move |index| to.ask(ForControl::IsClean(index)).await;
+    let tell = async move |index| to.ask(ControlAsk::HasDropped(index)).await;
     spawn_in(
         Queue::Background,
-        Rc::clone(shard).keep_telling_what_is_clean(tell),
+        Rc::clone(shard).keep_reporting_dropped(tell),
     )
     .detach();
     Ok(link)
@@ -103,12 +103,12 @@ async fn run(start: Arc<Start>, file: NodeFile, link: LinkSeed) -> Result<(), St
 }
 
 impl ControlThread {
-    async fn answer(self: Rc<Self>, cores: CoresLink, asked: ForControl) -> Option<Decision> {
+    async fn answer(self: Rc<Self>, cores: CoresLink, asked: ControlAsk) -> Option<Decision> {
         match asked {
-            ForControl::Submit(command) => return Some(self.office.submit(*command).await),
-            ForControl::IsClean(index) => self.office.is_clean(index),
-            ForControl::HandOver => self.hand_over(&cores).await,
-            ForControl::End => self.quorum.take()?.cancel().await?,
+            ControlAsk::Submit(command) => return Some(self.office.submit(*command).await),
+            ControlAsk::HasDropped(index) => self.office.record_dropped(index),
+            ControlAsk::HandOver => self.hand_over(&cores).await,
+            ControlAsk::End => self.quorum.take()?.cancel().await?,
         }
         None
     }

@@ -15,7 +15,7 @@ use streambus_storage::offline::{self, Depth};
 use streambus_storage::{Lane, RecoveredPartition, Recovery, StorageError};
 
 use super::NodeError;
-use super::control_link::{ControlLink, ForControl};
+use super::control_link::{ControlAsk, ControlLink};
 use super::control_thread;
 use super::listeners::listen;
 use super::prepare::{LANE_PREFIX, METADATA_DIR, Membership, Start, open_metadata};
@@ -43,13 +43,13 @@ pub async fn run_core(
     let core = usize::from(context.core.0);
     let directory = PathBuf::from(&start.config.data.dir);
     start.around.health.set(State::Recovering);
-    let leads = core == 0;
-    let writes = leads && start.cluster.is_none();
+    let is_first_core = core == 0;
+    let writes = is_first_core && start.cluster.is_none();
     let (image, log) = or_halt(metadata(&start, &directory, writes).await).await;
     let topics_max = start.config.metrics.topics_max;
     let metrics = Rc::new(CoreMetrics::new(&start.around.registry, core, topics_max));
     let lanes = or_halt(open_lanes(&start, core, &image, &metrics.wal).await).await;
-    let controller = leads.then(Rc::<Controller>::default);
+    let controller = is_first_core.then(Rc::<Controller>::default);
     let log = log.map(|log| (image.clone(), log));
     let file = NodeFile {
         node: start.identity.node,
@@ -86,12 +86,12 @@ pub async fn run_core(
     );
     let lag = Rc::clone(&broker.groups).keep_lag(start.config.metrics.groups_max);
     spawn_in(Queue::Background, lag).detach();
-    if leads {
+    if is_first_core {
         spawn(stop_when_asked(Rc::clone(&shard), control.clone())).detach();
     }
     let other_nodes = meet_other_nodes(&start, &shard).await;
     let accepting = or_halt(listen(&start, core, &broker)).await;
-    if leads {
+    if is_first_core {
         start.around.health.set(State::Ready);
         (start.around.ready)(start.ready());
     }
@@ -102,7 +102,7 @@ pub async fn run_core(
     shard.close().await;
     drop(other_nodes);
     if let Some(control) = control {
-        control.ask_to_stop(ForControl::End).await;
+        control.ask_to_stop(ControlAsk::End).await;
     }
     start.around.health.end(core);
     Ok(())
@@ -216,7 +216,7 @@ async fn stop_when_asked(shard: Rc<Shard>, control: Option<ControlLink>) {
     tracing::info!("stopping: answering open requests");
     // All cores serve until then, so that they can name the new leaders to their clients.
     if let Some(control) = control {
-        control.ask_to_stop(ForControl::HandOver).await;
+        control.ask_to_stop(ControlAsk::HandOver).await;
     }
     shard.stop_all();
 }

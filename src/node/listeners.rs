@@ -301,7 +301,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_core_has_a_port_and_one_that_clients_are_told() {
+    fn every_core_has_a_port_and_one_that_clients_get() {
         // Each row: port, core_port_first, advertised_port, core, expected result.
         let table = [
             (9_092, 0, None, 1, Ok(10_093)),

@@ -18,11 +18,11 @@ use super::{NodeError, Ready, ReadyListener};
 use crate::control::founding;
 use crate::control::joining;
 use crate::control::log::{LogError, MetadataLog, OpenedLog};
-use crate::control::quorum::Own;
+use crate::control::quorum::OwnNode;
 use crate::kafka::ConnectionLimits;
 use crate::peers::Network;
 use streambus_metadata::{
-    Endpoint, Identity, Image, Joining, Member, NodeId, Registration, Versions,
+    Endpoint, Identity, Image, JoinRequest, Member, NodeId, Registration, Versions,
 };
 
 /// Lane directories are `lane-0`, `lane-1`, and so on.
@@ -83,7 +83,7 @@ pub struct Start {
 /// What a node needs to take part in its cluster.
 pub(super) struct Membership {
     pub(super) taken: TakenCluster,
-    pub(super) own: Own,
+    pub(super) own: OwnNode,
     /// Sent to the controller once the node can serve.
     pub(super) registration: Registration,
     /// Whether lanes may be other ones than at the last start.
@@ -275,18 +275,18 @@ async fn join(
     around: &Surroundings,
 ) -> Result<(), String> {
     let metadata = directory.join(METADATA_DIR);
-    let told = |error: &dyn std::fmt::Display| error.to_string();
-    if MetadataLog::is_in(&metadata).map_err(|error| told(&error))? {
+    let text_of = |error: &dyn std::fmt::Display| error.to_string();
+    if MetadataLog::is_in(&metadata).map_err(|error| text_of(&error))? {
         return Ok(());
     }
     refuse_lanes_alone(directory)?;
     let node = node_id(config);
     let raft_id = founding::raft_id(&metadata).await;
-    let raft_id = raft_id.map_err(|error| told(&error))?;
-    let listener = cluster.shared.listen().map_err(|error| told(&error))?;
+    let raft_id = raft_id.map_err(|error| text_of(&error))?;
+    let listener = cluster.shared.listen().map_err(|error| text_of(&error))?;
     let new_id = || cluster_id(config);
     let advertised = endpoints.iter().map(|one| (one.host.clone(), one.port));
-    let candidate = Joining {
+    let candidate = JoinRequest {
         node,
         raft_id,
         address: cluster.address.clone(),
@@ -316,9 +316,9 @@ async fn join(
             "joined a cluster"
         );
         let mark = disk::replace_file(&directory.join(JOINED), Vec::new()).await;
-        mark.map_err(|error| told(&error))?;
+        mark.map_err(|error| text_of(&error))?;
         let logged = MetadataLog::join(&metadata, known.cluster_id, &joined, bytes).await;
-        return logged.map_err(|error| told(&error));
+        return logged.map_err(|error| text_of(&error));
     };
     tracing::info!(
         cluster = known.cluster_id,
@@ -330,7 +330,7 @@ async fn join(
         node: own.node,
     };
     let founded = MetadataLog::found(&metadata, &identity, known.voters, bytes).await;
-    founded.map_err(|error| told(&error))
+    founded.map_err(|error| text_of(&error))
 }
 
 /// Turns a node that was alone until now into the first one of a cluster, which others can join.
@@ -386,7 +386,7 @@ fn membership(
     let mut registration = registration;
     registration.listeners.push(taken.endpoint());
     Ok(Membership {
-        own: Own {
+        own: OwnNode {
             cluster_id: opened.identity.cluster_id.clone(),
             node,
             raft_id: own.raft_id,

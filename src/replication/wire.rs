@@ -17,7 +17,7 @@ use streambus_shards::Buf;
 use crate::peers::{Frame, Frames};
 use crate::shard::asks::MarkerPlace;
 use crate::shard::copies::{Comparison, Content, FollowingNode, News, Positions, Report};
-use crate::shard::elsewhere::{Markers, PartitionResults, Request, TakesPart};
+use crate::shard::elsewhere::{Markers, ParticipationQuery, PartitionResults, Request};
 
 const HELLO: u8 = 0;
 const COMPARE: u8 = 1;
@@ -147,7 +147,7 @@ pub(super) fn put_news(frames: &mut Frames, news: &News) {
             head.push(u8::from(positions.all_are_in_sync));
             frames.push(BATCHES, &head, batches);
         }
-        Content::Differs(Overlap::All) => unreachable!("equal logs are not told"),
+        Content::Differs(Overlap::All) => unreachable!("equal logs get no answer"),
         Content::Differs(Overlap::Nothing(start)) => {
             put_offset(&mut head, *start);
             frames.push(DIFFERS_IN_ALL, &head, &[]);
@@ -222,13 +222,13 @@ pub(super) fn take_stored(frame: Frame) -> Option<Buf> {
     (frame.kind == STORED).then_some(frame.body)
 }
 
-/// The requests of clients that lead to [`TakesPart`], by their numbers in the frame.
+/// The requests of clients that lead to [`ParticipationQuery`], by their numbers in the frame.
 const ASKERS: [fn(i16) -> Asker; 2] = [Asker::Produce, Asker::TxnOffsetCommit];
 
 pub(super) fn put_request(frames: &mut Frames, number: u64, request: &Request) {
     let mut head = number.to_le_bytes().to_vec();
     match request {
-        Request::TakesPart(TakesPart {
+        Request::ParticipationQuery(ParticipationQuery {
             transactional_id,
             producer,
             partition,
@@ -277,7 +277,7 @@ pub(super) fn take_request(frame: &Frame) -> Option<(u64, Request)> {
     let mut bytes = Bytes(&frame.body);
     let number = bytes.u64()?;
     let request = match frame.kind {
-        TAKES_PART => Request::TakesPart(TakesPart {
+        TAKES_PART => Request::ParticipationQuery(ParticipationQuery {
             transactional_id: bytes.text()?.into(),
             producer: ProducerIdAndEpoch {
                 id: ProducerId(bytes.i64()?),
@@ -359,7 +359,7 @@ mod tests {
 
     /// The frames as they arrive over a socket.
     fn arrived(frames: Frames, count: usize) -> Vec<Frame> {
-        let (told, came) = std::sync::mpsc::channel();
+        let (sender, came) = std::sync::mpsc::channel();
         let sent = async move {
             let listener = streambus_shards::Listener::bind(([127, 0, 0, 1], 0).into(), false);
             let listener = listener.unwrap();
@@ -370,7 +370,7 @@ mod tests {
             });
             let mut reader = FrameReader::new(peer(listener.accept().await.unwrap()));
             for _ in 0..count {
-                told.send(reader.next().await.unwrap()).unwrap();
+                sender.send(reader.next().await.unwrap()).unwrap();
             }
             sending.await;
         };
@@ -399,7 +399,7 @@ mod tests {
             epoch: ProducerEpoch(3),
         };
         let takes_part = |asker| {
-            Request::TakesPart(TakesPart {
+            Request::ParticipationQuery(ParticipationQuery {
                 transactional_id: "id".into(),
                 producer,
                 partition: TopicPartition {

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 #[derive(Debug)]
 pub struct Deletions<N, T> {
     /// For each node: it has no data of topics that were deleted before this index.
-    clean: BTreeMap<N, u64>,
+    dropped_before: BTreeMap<N, u64>,
     /// Topics that were deleted before this index.
     waiting: Option<(u64, Vec<T>)>,
 }
@@ -15,7 +15,7 @@ pub struct Deletions<N, T> {
 impl<N, T> Default for Deletions<N, T> {
     fn default() -> Self {
         Deletions {
-            clean: BTreeMap::new(),
+            dropped_before: BTreeMap::new(),
             waiting: None,
         }
     }
@@ -23,8 +23,8 @@ impl<N, T> Default for Deletions<N, T> {
 
 impl<N: Ord, T> Deletions<N, T> {
     /// A node reports that it has no data of topics that were deleted before `index`.
-    pub fn is_clean(&mut self, node: N, index: u64) {
-        self.clean.insert(node, index);
+    pub fn record_dropped(&mut self, node: N, index: u64) {
+        self.dropped_before.insert(node, index);
     }
 
     /// The topics that can be forgotten, if every node has dropped them. `now` is the present index
@@ -36,7 +36,7 @@ impl<N: Ord, T> Deletions<N, T> {
     ) -> Option<Vec<T>> {
         let (index, deleted) = now;
         let (from, _) = self.waiting.get_or_insert_with(|| (index, deleted()));
-        let has_dropped = |node| self.clean.get(&node) >= Some(from);
+        let has_dropped = |node| self.dropped_before.get(&node) >= Some(from);
         if !nodes.all(has_dropped) {
             return None;
         }
@@ -68,8 +68,8 @@ mod tests {
             (None, 20, &[], None),
         ];
         for (step, (report, index, deleted, expected)) in table.into_iter().enumerate() {
-            if let Some((node, clean)) = report {
-                deletions.is_clean(node, clean);
+            if let Some((node, dropped_before)) = report {
+                deletions.record_dropped(node, dropped_before);
             }
             let due = deletions.due([0, 1].into_iter(), (index, || deleted.to_vec()));
             assert_eq!(due.as_deref(), expected, "step {step}");

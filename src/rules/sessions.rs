@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn a_silent_node_is_told_from_one_that_was_never_heard() {
+    fn a_silent_node_is_distinguished_from_one_that_was_never_heard() {
         // Proves who is silent at each time, in seconds: node 1 sends heartbeats until 3, node 2
         // never sends any, and node 3 is only looked at from 4 on.
         let mut sessions = Sessions::new(Duration::from_secs(2));

@@ -94,11 +94,11 @@ section! {
         /// The advertised bootstrap port. In core mode, core i is advertised with this + 1000 + i.
         /// When unset, the ports of this machine are advertised.
         advertised_port: Option<u16> = None, Between(1, 65_535), File,
-            Tested("every_core_has_a_port_and_one_that_clients_are_told");
+            Tested("every_core_has_a_port_and_one_that_clients_get");
         /// In core mode, core i listens on this port + i. 0 uses port + 1000, or ports that the
         /// system chooses if port is 0.
         core_port_first: u16 = 0, Between(0, 65_535), File,
-            Tested("every_core_has_a_port_and_one_that_clients_are_told");
+            Tested("every_core_has_a_port_and_one_that_clients_get");
     }
 }
 

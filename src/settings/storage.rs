@@ -57,11 +57,11 @@ section! {
         /// The most bytes per second that the background verification of tables reads; 0 turns it
         /// off.
         scrub_bytes_per_second: u64 = 8 * MIB, Between(0, 16 * GIB), File,
-            Tested("damage_is_found_told_and_forgotten_when_it_verifies_again");
+            Tested("damage_is_found_reported_and_forgotten_when_it_verifies_again");
         /// The time from the start of one verification of all tables to the start of the next, if
         /// it takes less.
         scrub_interval_ms: u64 = 86_400_000, Between(1_000, 2_678_400_000), File,
-            Tested("damage_is_found_told_and_forgotten_when_it_verifies_again");
+            Tested("damage_is_found_reported_and_forgotten_when_it_verifies_again");
         /// Produce requests are refused when the disk has less free space than this.
         min_free_bytes: u64 = 512 * MIB, Between(16 << 20, 1_024 * GIB), File,
             Tested("produce_is_refused_before_the_disk_is_full_and_taken_again_after");

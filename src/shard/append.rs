@@ -18,7 +18,7 @@ use streambus_shards::{Instant, LastingTask, now, spawn, timeout, wall_ms};
 use streambus_storage::{AppendError, Lane, PartitionKey};
 
 use super::asks::{Acks, AppendItem, AppendOrigin, AppendOutcome, AppendReceipt, AppendRefusal};
-use super::hosted::Hosted;
+use super::hosted::HostedPartition;
 use super::inspect::{InspectionOutcome, SoundBatch, coordinated, inspect, too_large};
 use super::waiters::End;
 use super::{LongWork, Shard};
@@ -40,7 +40,7 @@ const BATCH_BYTES: usize = 1 << 10;
 
 /// The state of a batch after it was handed in.
 #[derive(Debug)]
-pub enum Pending {
+pub enum AppendState {
     /// Refused; nothing of it was appended.
     Refused(AppendRefusal),
     /// In the log.
@@ -68,11 +68,11 @@ pub struct Goal {
 #[derive(Debug)]
 pub(super) enum AppendProgress {
     /// It is in the log, or refused.
-    Done(Pending),
+    Done(AppendState),
     /// It waits in a line: its lane is full, or its records or those of an earlier batch are being
     /// scanned. It stays in line when its client disconnects, because later batches of the same
     /// producer may follow it.
-    InLine(LastingTask<Pending>),
+    InLine(LastingTask<AppendState>),
 }
 
 /// A batch that passed the first checks, its lane, and the line of its partition.
@@ -82,15 +82,15 @@ pub(super) struct CheckedBatch {
     line: Rc<Line>,
 }
 
-impl Pending {
-    fn refused(code: ErrorCode, message: String) -> Pending {
-        Pending::Refused(AppendRefusal::new(code, message))
+impl AppendState {
+    fn refused(code: ErrorCode, message: String) -> AppendState {
+        AppendState::Refused(AppendRefusal::new(code, message))
     }
 }
 
 impl AppendProgress {
     /// Resolves once it is in the log or refused.
-    pub(super) async fn done(self) -> Pending {
+    pub(super) async fn done(self) -> AppendState {
         match self {
             AppendProgress::Done(pending) => pending,
             AppendProgress::InLine(task) => task.await,
@@ -109,7 +109,7 @@ impl Shard {
     ) -> AppendProgress {
         let judged = match self.judge(item, scans_left) {
             Ok(judged) => judged,
-            Err(refusal) => return AppendProgress::Done(Pending::Refused(refusal)),
+            Err(refusal) => return AppendProgress::Done(AppendState::Refused(refusal)),
         };
         match self.verify_first(item, judged) {
             Ok(begun) => begun,
@@ -160,7 +160,7 @@ impl Shard {
         self: &Rc<Self>,
         items: &[AppendItem],
         turn: Option<Place>,
-    ) -> Vec<Pending> {
+    ) -> Vec<AppendState> {
         // All take their place in a line before this waits for any of them. So a batch that waits
         // delays no other partition, and the next request can't overtake it.
         self.bound_producers();
@@ -216,14 +216,14 @@ impl Shard {
         item: &AppendItem,
         inspected: InspectionOutcome,
         lane: &Rc<Lane>,
-    ) -> Pending {
+    ) -> AppendState {
         let (batch, _turn) = match inspected {
             InspectionOutcome::Sound(batch) => (batch, None),
             InspectionOutcome::Unseen(inspection) => {
                 let scan = self.lanes.scans.scan(item.connection, &inspection, lane);
                 match scan.await {
                     Ok(scanned) => scanned,
-                    Err(refusal) => return Pending::Refused(refusal),
+                    Err(refusal) => return AppendState::Refused(refusal),
                 }
             }
         };
@@ -242,7 +242,7 @@ impl Shard {
         item: &AppendItem,
         batch: &SoundBatch,
         place: Place,
-    ) -> Pending {
+    ) -> AppendState {
         if !planted::on("overtake-the-line") {
             place.first().await;
         }
@@ -255,15 +255,15 @@ impl Shard {
     }
 
     /// Tries to append a batch. Returns its lane if the lane is full.
-    fn try_append(&self, item: &AppendItem, batch: &SoundBatch) -> Result<Pending, Rc<Lane>> {
+    fn try_append(&self, item: &AppendItem, batch: &SoundBatch) -> Result<AppendState, Rc<Lane>> {
         let facts = &batch.facts;
         let led = self.partitions.led_mut(item.key);
         let Some(mut led) = led.filter(|led| self.may_append(led) && led.is_open_to(item.origin))
         else {
-            return Ok(Pending::Refused(self.not_led(item)));
+            return Ok(AppendState::Refused(self.not_led(item)));
         };
         if let Some(refusal) = self.overtakes(&led, item, facts) {
-            return Ok(Pending::Refused(refusal));
+            return Ok(AppendState::Refused(refusal));
         }
         // The rules of coordinators bound their records. A refused one would cost them their state.
         let bytes_max = match item.origin {
@@ -280,7 +280,7 @@ impl Shard {
                         .keep_order(&mut led.partition, item.key, facts);
                     let topic = TopicRef::Id(item.key.topic);
                     self.remember_refused(topic, item.key.index, &item.records);
-                    return Ok(Pending::Refused(refusal));
+                    return Ok(AppendState::Refused(refusal));
                 }
                 return self.write(&mut led, item, batch, base_offset);
             }
@@ -291,7 +291,7 @@ impl Shard {
                 if planted::on("retry-at-zero") {
                     base_offset = Offset(0);
                 }
-                Pending::Committing {
+                AppendState::Committing {
                     goal: led.goal(item, end_offset),
                     appended: AppendReceipt {
                         base_offset,
@@ -301,25 +301,25 @@ impl Shard {
                     },
                 }
             }
-            Admission::TooLarge => Pending::Refused(too_large(facts.size_bytes, bytes_max)),
+            Admission::TooLarge => AppendState::Refused(too_large(facts.size_bytes, bytes_max)),
             Admission::OutOfOrderSequence { expected } => {
-                Pending::Refused(self.out_of_order(&led, item, expected))
+                AppendState::Refused(self.out_of_order(&led, item, expected))
             }
             Admission::FencedProducer => {
-                Pending::refused(ErrorCode::InvalidProducerEpoch, String::new())
+                AppendState::refused(ErrorCode::InvalidProducerEpoch, String::new())
             }
             // The batch was verified, but its transaction has ended since.
-            Admission::VerifyFirst(_) => Pending::refused(
+            Admission::VerifyFirst(_) => AppendState::refused(
                 ErrorCode::NotEnoughReplicas,
                 "the producer's transaction ended before this batch arrived; send it again"
                     .to_owned(),
             ),
-            Admission::OutsideTransaction => Pending::refused(
+            Admission::OutsideTransaction => AppendState::refused(
                 ErrorCode::InvalidTxnState,
                 "the producer has a transaction open here, and this batch is not part of it"
                     .to_owned(),
             ),
-            Admission::HangingTransaction { start } => Pending::refused(
+            Admission::HangingTransaction { start } => AppendState::refused(
                 ErrorCode::NotEnoughReplicas,
                 format!(
                     "a transaction of this producer that began at offset {start} was never ended; find it with `transaction find-hanging` and abort it"
@@ -330,7 +330,7 @@ impl Shard {
     }
 
     /// The refusal of a batch for a reason that passes, so that its client sends it again.
-    fn passing_refusal(&self, led: &Hosted, item: &AppendItem) -> Option<AppendRefusal> {
+    fn passing_refusal(&self, led: &HostedPartition, item: &AppendItem) -> Option<AppendRefusal> {
         let no_space = match item.origin {
             AppendOrigin::Coordinator(_) => self.coordinator_space_refusal(),
             AppendOrigin::Client | AppendOrigin::VerifiedClient(_) => self.space_refusal(),
@@ -339,7 +339,12 @@ impl Shard {
     }
 
     /// The refusal of a batch whose sequence is not the next one.
-    fn out_of_order(&self, led: &Hosted, item: &AppendItem, expected: i32) -> AppendRefusal {
+    fn out_of_order(
+        &self,
+        led: &HostedPartition,
+        item: &AppendItem,
+        expected: i32,
+    ) -> AppendRefusal {
         // If the batch before was refused for a reason that passes, this one is too. A wrong
         // sequence would make the producer begin a new epoch, in which it may repeat records that
         // are in the log.
@@ -356,11 +361,11 @@ impl Shard {
     /// timestamp if the header is wrong.
     fn write(
         &self,
-        led: &mut Hosted,
+        led: &mut HostedPartition,
         item: &AppendItem,
         batch: &SoundBatch,
         base_offset: Offset,
-    ) -> Result<Pending, Rc<Lane>> {
+    ) -> Result<AppendState, Rc<Lane>> {
         let (key, facts, now_ms) = (item.key, &batch.facts, wall_ms());
         let stamps_time = led.settings.message_timestamp_type == TimestampSource::LogAppendTime;
         let mut copy = Vec::new();
@@ -385,7 +390,7 @@ impl Shard {
             Err(AppendError::Full) => return Err(Rc::clone(&led.lane)),
             Err(other) => {
                 self.producers.keep_order(&mut led.partition, key, facts);
-                return Ok(Pending::refused(
+                return Ok(AppendState::refused(
                     error::of_append(&other),
                     other.to_string(),
                 ));
@@ -403,7 +408,7 @@ impl Shard {
             led.partition.durable(log_end);
             led.partition.advance_high_watermark(log_end);
         }
-        Ok(Pending::Committing {
+        Ok(AppendState::Committing {
             goal: led.goal(item, led.partition.log_end()),
             appended: AppendReceipt {
                 base_offset,
@@ -415,7 +420,7 @@ impl Shard {
     }
 
     /// Whether this node is sure enough that it leads a partition to append to it.
-    pub(super) fn may_append(&self, led: &Hosted) -> bool {
+    pub(super) fn may_append(&self, led: &HostedPartition) -> bool {
         self.certainty(led) > Certainty::CutOff
     }
 
@@ -447,7 +452,7 @@ impl Shard {
     /// refused before the partition was here. The error makes the client send both again, in order.
     fn overtakes(
         &self,
-        led: &Hosted,
+        led: &HostedPartition,
         item: &AppendItem,
         facts: &BatchFacts,
     ) -> Option<AppendRefusal> {
@@ -472,12 +477,12 @@ impl Shard {
     }
 
     /// Waits until each batch is committed, or can never be.
-    pub async fn committed(&self, pending: Vec<Pending>) -> Vec<AppendOutcome> {
+    pub async fn committed(&self, pending: Vec<AppendState>) -> Vec<AppendOutcome> {
         let mut outcomes = Vec::with_capacity(pending.len());
         for one in pending {
             outcomes.push(match one {
-                Pending::Refused(refusal) => Err(refusal),
-                Pending::Committing { goal, appended } => {
+                AppendState::Refused(refusal) => Err(refusal),
+                AppendState::Committing { goal, appended } => {
                     let reached = match self.reached(goal).await {
                         Ok(()) if goal.end == End::Durable => self.sure_to_lead(goal).await,
                         reached => reached,
@@ -523,7 +528,7 @@ impl Shard {
     }
 }
 
-impl Hosted {
+impl HostedPartition {
     /// A coordinator writes only in its own epoch. The next one may have read the log already.
     fn is_open_to(&self, origin: AppendOrigin) -> bool {
         match origin {
@@ -549,13 +554,13 @@ impl Hosted {
 }
 
 /// The refusal of a batch that too few copies would have.
-fn lacks_copies(led: &Hosted, acks: Acks) -> Option<AppendRefusal> {
+fn lacks_copies(led: &HostedPartition, acks: Acks) -> Option<AppendRefusal> {
     let is_refused = matches!(acks, Acks::All { .. }) && !led.has_enough_copies();
     is_refused.then(|| ErrorCode::NotEnoughReplicas.into())
 }
 
 /// The refusal of a batch that is in the log, while other nodes take too long to confirm it.
-fn late(led: &Hosted) -> AppendRefusal {
+fn late(led: &HostedPartition) -> AppendRefusal {
     if led.has_enough_copies() {
         ErrorCode::RequestTimedOut.into()
     } else {

@@ -14,7 +14,7 @@ use super::Shard;
 /// response does not list it, and `send_offsets_to_transaction` may then never return (its issue
 /// 5511). As long as the broker is listed, librdkafka tries to connect, and finds out who has taken
 /// over.
-const TOLD_FOR: Duration = Duration::from_secs(10);
+const LISTED_FOR: Duration = Duration::from_secs(10);
 
 /// The nodes that went out of service while this core ran.
 #[derive(Default)]
@@ -45,7 +45,7 @@ impl Shard {
     /// Whether a node went out of service only a short time ago.
     pub fn left_lately(&self, node: NodeId) -> bool {
         let left = self.cluster.departures.0.borrow();
-        left.get(&node).is_some_and(|at| at.elapsed() < TOLD_FOR)
+        left.get(&node).is_some_and(|at| at.elapsed() < LISTED_FOR)
     }
 }
 
@@ -64,10 +64,10 @@ mod tests {
         let fence = |is_fenced| absorb(&shard, Change::NodeFenced { node, is_fenced });
         assert!(!shard.left_lately(node));
         fence(true);
-        sleep(TOLD_FOR / 2).await;
+        sleep(LISTED_FOR / 2).await;
         assert!(shard.left_lately(node));
         fence(true);
-        sleep(TOLD_FOR / 2).await;
+        sleep(LISTED_FOR / 2).await;
         assert!(!shard.left_lately(node), "it left when it was fenced first");
         fence(false);
         fence(true);

@@ -28,16 +28,16 @@ pub type CoreElsewhere = (NodeId, u16);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Request {
     /// Whether a partition takes part in a transaction.
-    TakesPart(TakesPart),
+    ParticipationQuery(ParticipationQuery),
     /// To end a transaction in these partitions.
     WriteMarkers(Markers),
     /// The high watermarks of these partitions.
     HighWatermarks(Vec<PartitionKey>),
 }
 
-/// See [`Request::TakesPart`].
+/// See [`Request::ParticipationQuery`].
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TakesPart {
+pub struct ParticipationQuery {
     /// The transactional id.
     pub transactional_id: Box<str>,
     /// The producer that writes.
@@ -169,7 +169,7 @@ impl Shard {
     /// leader do not ask each other forever.
     pub async fn answer_elsewhere(self: &Rc<Self>, request: Request) -> PartitionResults {
         let results = match request {
-            Request::TakesPart(question) => vec![self.takes_part_here(question).await],
+            Request::ParticipationQuery(question) => vec![self.takes_part_here(question).await],
             Request::WriteMarkers(markers) => self.write_markers_here(markers).await,
             Request::HighWatermarks(keys) => return self.high_watermarks_here(keys).await,
         };

@@ -26,7 +26,7 @@ use streambus_metadata::{Change, Delta, PartitionPlace, Topic};
 use streambus_settings::topics::TopicSettings;
 
 /// A partition on a lane of this core, with everything that belongs to it.
-pub(super) struct Hosted {
+pub(super) struct HostedPartition {
     role: Role,
     /// The first epoch since which this core has led without a break, if it leads.
     led_since: LeaderEpoch,
@@ -50,7 +50,7 @@ pub(super) struct Hosted {
     pub(super) figures: Arc<TopicMetrics>,
 }
 
-impl Hosted {
+impl HostedPartition {
     pub(super) fn is_led(&self) -> bool {
         matches!(self.role, Role::Leader(_)) && !self.is_being_cut
     }
@@ -92,33 +92,37 @@ impl Hosted {
 /// All partitions of one core. They are boxed, so that the table stays in the CPU's cache and grows
 /// without moving them.
 #[derive(Default)]
-pub(super) struct Partitions(RefCell<FxHashMap<PartitionKey, Box<Hosted>>>);
+pub(super) struct Partitions(RefCell<FxHashMap<PartitionKey, Box<HostedPartition>>>);
 
 impl Partitions {
     /// A partition in any role.
-    pub(super) fn get(&self, key: PartitionKey) -> Option<Ref<'_, Hosted>> {
+    pub(super) fn get(&self, key: PartitionKey) -> Option<Ref<'_, HostedPartition>> {
         Ref::filter_map(self.0.borrow(), |all| all.get(&key).map(Box::as_ref)).ok()
     }
 
     /// A partition in any role, mutable.
-    pub(super) fn get_mut(&self, key: PartitionKey) -> Option<RefMut<'_, Hosted>> {
+    pub(super) fn get_mut(&self, key: PartitionKey) -> Option<RefMut<'_, HostedPartition>> {
         let all = self.0.borrow_mut();
         RefMut::filter_map(all, |all| all.get_mut(&key).map(Box::as_mut)).ok()
     }
 
     /// A partition that this core leads.
-    pub(super) fn led(&self, key: PartitionKey) -> Option<Ref<'_, Hosted>> {
+    pub(super) fn led(&self, key: PartitionKey) -> Option<Ref<'_, HostedPartition>> {
         self.get(key).filter(|one| one.is_led())
     }
 
     /// A partition that this core may serve to a consumer.
-    pub(super) fn readable(&self, key: PartitionKey, copy: ReadFrom) -> Option<Ref<'_, Hosted>> {
+    pub(super) fn readable(
+        &self,
+        key: PartitionKey,
+        copy: ReadFrom,
+    ) -> Option<Ref<'_, HostedPartition>> {
         let hosted = self.get(key)?;
         (hosted.is_led() || (copy == ReadFrom::Here && hosted.is_copying())).then_some(hosted)
     }
 
     /// A partition that this core leads, mutable.
-    pub(super) fn led_mut(&self, key: PartitionKey) -> Option<RefMut<'_, Hosted>> {
+    pub(super) fn led_mut(&self, key: PartitionKey) -> Option<RefMut<'_, HostedPartition>> {
         self.get_mut(key).filter(|one| one.is_led())
     }
 
@@ -135,7 +139,7 @@ impl Partitions {
     }
 
     /// Calls `look` for each partition.
-    pub(super) fn each(&self, mut look: impl FnMut(PartitionKey, &Hosted)) {
+    pub(super) fn each(&self, mut look: impl FnMut(PartitionKey, &HostedPartition)) {
         for (key, hosted) in self.0.borrow().iter() {
             look(*key, hosted);
         }
@@ -245,7 +249,7 @@ impl Shard {
             let here =
                 held.and_then(|(place, lane, role)| Some((place, self.lanes.get(lane)?, role)));
             // After a snapshot, the partition may be on another lane of this node.
-            let stays = |known: Ref<'_, Hosted>| {
+            let stays = |known: Ref<'_, HostedPartition>| {
                 here.is_some_and(|(_, lane, _)| Rc::ptr_eq(lane, &known.lane))
             };
             if !self.partitions.get(key).is_none_or(stays) {
@@ -262,7 +266,7 @@ impl Shard {
             let mut hosted = self.partitions.0.borrow_mut();
             let before = hosted.get(&key).map(|hosted| hosted.role);
             let hosted = hosted.entry(key).or_insert_with(|| {
-                Box::new(Hosted {
+                Box::new(HostedPartition {
                     role,
                     led_since: role.epoch(),
                     partition: partition(role, place, recovered.remove(&key)),
@@ -296,7 +300,7 @@ impl Shard {
     /// Gives a partition its current role and copies.
     fn assume_role(
         &self,
-        hosted: &mut Hosted,
+        hosted: &mut HostedPartition,
         key: PartitionKey,
         place: &PartitionPlace,
         role: Role,
@@ -372,16 +376,16 @@ impl Shard {
         &self,
         key: PartitionKey,
         current_leader_epoch: i32,
-    ) -> Result<Ref<'_, Hosted>, ErrorCode> {
+    ) -> Result<Ref<'_, HostedPartition>, ErrorCode> {
         in_epoch(self.partitions.led(key), current_leader_epoch)
     }
 }
 
 /// The partition, unless the client knows another leader epoch. -1 means any.
 pub(super) fn in_epoch(
-    hosted: Option<Ref<'_, Hosted>>,
+    hosted: Option<Ref<'_, HostedPartition>>,
     current_leader_epoch: i32,
-) -> Result<Ref<'_, Hosted>, ErrorCode> {
+) -> Result<Ref<'_, HostedPartition>, ErrorCode> {
     let hosted = hosted.ok_or(ErrorCode::NotLeaderOrFollower)?;
     let epoch = hosted.partition.leader_epoch().0;
     if current_leader_epoch >= 0 && current_leader_epoch < epoch {

@@ -13,9 +13,9 @@ use streambus_shards::Buf;
 use streambus_storage::{Batches, PartitionKey, ReadPlan};
 
 use super::Shard;
-use super::append::Pending;
+use super::append::AppendState;
 use super::asks::{Acks, AppendItem, AppendOrigin, AppendRefusal, ConnectionKey};
-use super::hosted::Hosted;
+use super::hosted::HostedPartition;
 use super::waiters::End;
 use crate::error;
 
@@ -143,8 +143,8 @@ impl LeaderLog {
         let begun = led.map(|()| self.shard.begin_append(&item, &mut 0));
         async move {
             match begun?.done().await {
-                Pending::Committing { goal, .. } => Ok(goal.offset),
-                Pending::Refused(refusal) => Err(refusal),
+                AppendState::Committing { goal, .. } => Ok(goal.offset),
+                AppendState::Refused(refusal) => Err(refusal),
             }
         }
     }
@@ -172,7 +172,7 @@ impl LeaderLog {
         }
     }
 
-    fn led(&self) -> Result<Ref<'_, Hosted>, ErrorCode> {
+    fn led(&self) -> Result<Ref<'_, HostedPartition>, ErrorCode> {
         let led = self.shard.partitions.led(self.key);
         led.filter(|led| led.partition.leader_epoch() == self.epoch)
             .ok_or(ErrorCode::NotLeaderOrFollower)

@@ -8,7 +8,7 @@ use streambus_shards::sync::Notify;
 use streambus_shards::yield_now;
 
 use super::Shard;
-use super::asks::{BeginStop, ConnectionsClosed, HasStarted};
+use super::asks::{AwaitStart, BeginStop, ConnectionsClosed};
 
 /// The state of a core that is ending.
 #[derive(Default)]
@@ -71,7 +71,7 @@ async fn until<T>(bell: &Notify, seen: impl Fn() -> Option<T>) -> T {
 impl Shard {
     /// Waits until every core has started.
     pub async fn all_started(self: &Rc<Self>) {
-        self.ask_all(&HasStarted).await;
+        self.ask_all(&AwaitStart).await;
     }
 
     /// Waits until the cluster has accepted this start of the node, which drew `incarnation`.

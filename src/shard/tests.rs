@@ -28,7 +28,7 @@ use streambus_storage::{Lane, LaneConfig, PartitionKey};
 
 use super::asks::{
     Acks, AnyAnswer, AnyAsk, Append, AppendItem, AppendOrigin, AppendRefusal, Ask, AwaitItem,
-    ConnectionKey, CoordinatorRequest, HasStarted, MarkerPlace, ReadFrom, ReadItem,
+    AwaitStart, ConnectionKey, CoordinatorRequest, MarkerPlace, ReadFrom, ReadItem,
 };
 use super::copies::{Comparison, FollowingNode};
 use super::elsewhere::Markers;
@@ -531,7 +531,7 @@ async fn one_ends_early(_: Rc<Shard>) {
     // any yet.
     for _ in 0..20 {
         let early = Rc::clone(&early);
-        spawn(async move { early.ask(other, HasStarted).await }).detach();
+        spawn(async move { early.ask(other, AwaitStart).await }).detach();
     }
     let ending = spawn(async move {
         early.all_closed().await;

@@ -22,9 +22,9 @@ use streambus_shards::{spawn, timeout};
 use streambus_storage::PartitionKey;
 
 use super::Shard;
-use super::append::{AppendProgress, CheckedBatch, Pending};
+use super::append::{AppendProgress, AppendState, CheckedBatch};
 use super::asks::{AppendItem, AppendOrigin, AppendRefusal};
-use super::elsewhere::{Request, TakesPart};
+use super::elsewhere::{ParticipationQuery, Request};
 
 /// How often the coordinator is asked about a batch. Usually the first batch of a transaction
 /// arrives before the marker of the previous one. The coordinator answers after that marker, so its
@@ -91,7 +91,7 @@ impl Shard {
                         let partition = &mut led.partition;
                         shard.producers.keep_order(partition, key, &facts);
                     }
-                    Pending::Refused(refusal)
+                    AppendState::Refused(refusal)
                 }
             };
             drop(place);
@@ -183,7 +183,7 @@ impl Shard {
         if !epoch_is_new && !is_wanted {
             return Ok(Some(verified));
         }
-        let question = TakesPart {
+        let question = ParticipationQuery {
             transactional_id: transactional_id.into(),
             producer: ProducerIdAndEpoch {
                 id: written.producer_id,
@@ -200,7 +200,9 @@ impl Shard {
         let elsewhere = coordinator.ok().and_then(|key| self.led_elsewhere(key));
         let answer = match elsewhere {
             Some(core) => {
-                let codes = self.ask_elsewhere(core, Request::TakesPart(question)).await;
+                let codes = self
+                    .ask_elsewhere(core, Request::ParticipationQuery(question))
+                    .await;
                 let answer = codes.first().map(|result| result.map(drop));
                 answer.unwrap_or_else(|| Err(Refusal::StillCompleting.code(asker)))
             }
@@ -213,9 +215,9 @@ impl Shard {
     /// part. With transactions v2, it does from then on.
     pub(super) async fn takes_part_here(
         self: &Rc<Self>,
-        question: TakesPart,
+        question: ParticipationQuery,
     ) -> Result<(), ErrorCode> {
-        let TakesPart {
+        let ParticipationQuery {
             transactional_id,
             producer,
             partition,

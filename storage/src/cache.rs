@@ -61,14 +61,14 @@ type RunKey = (u64, u64);
 /// A range of a table that is in memory or being read.
 struct Run {
     blocks: Range<u64>,
-    loading: Rc<Loading>,
+    loading: Rc<BlockLoad>,
     /// The position of its last use. A use at the same or an earlier position is a new one. A use
     /// at a later position belongs to the same reader, which continues.
     last_use: Option<u64>,
 }
 
 #[derive(Default)]
-struct Loading {
+struct BlockLoad {
     bytes: RefCell<Option<Buf>>,
     done: Cell<bool>,
     done_wake: Notify,
@@ -199,8 +199,8 @@ impl BlockCache {
     }
 
     /// Begins to read blocks, and caches them if they fit.
-    fn load(self: &Rc<Self>, table: &Rc<Table>, blocks: Range<u64>) -> Rc<Loading> {
-        let loading = Rc::new(Loading::default());
+    fn load(self: &Rc<Self>, table: &Rc<Table>, blocks: Range<u64>) -> Rc<BlockLoad> {
+        let loading = Rc::new(BlockLoad::default());
         let key = (table.id(), blocks.start);
         let front = self.runs.borrow().end_of_a_run(table, blocks.start);
         let kept = self
@@ -245,7 +245,7 @@ impl Runs {
     }
 
     /// The bytes of this run, which may still be read, and their position.
-    fn loading(&self, table: u64, range: &Range<u64>) -> Option<(Rc<Loading>, u64)> {
+    fn loading(&self, table: u64, range: &Range<u64>) -> Option<(Rc<BlockLoad>, u64)> {
         let key = self.covering(table, range)?;
         let run = self.by_place.get(&key)?;
         Some((Rc::clone(&run.loading), run.blocks.start))
@@ -294,7 +294,7 @@ impl Runs {
         &mut self,
         key: RunKey,
         blocks: &Range<u64>,
-        loading: &Rc<Loading>,
+        loading: &Rc<BlockLoad>,
         bytes_max: usize,
     ) -> bool {
         // Reads use whole blocks of the device, and this much memory.
@@ -320,7 +320,7 @@ impl Runs {
         self.by_place.remove(key);
     }
 
-    fn remove_if(&mut self, key: &RunKey, loading: &Rc<Loading>) {
+    fn remove_if(&mut self, key: &RunKey, loading: &Rc<BlockLoad>) {
         let same = self
             .by_place
             .get(key)

@@ -21,7 +21,7 @@ use streambus_planted as planted;
 use streambus_proto::ids::Offset;
 use streambus_proto::records::{
     BatchBuilder, BatchView, Codec, ControlKind, DecompressLimits, EndTransactionMarker, Progress,
-    Record, Records, RecordsError,
+    Record, RecordIter, RecordsError,
 };
 use streambus_shards::{Instant, yield_if_needed};
 
@@ -49,7 +49,7 @@ const RECORDS_A_YIELD: usize = 2_048;
 pub(crate) async fn records_in_steps<'s>(
     batch: &BatchView<'s>,
     scratch: &'s mut Vec<u8>,
-) -> Result<Records<'s>, RecordsError> {
+) -> Result<RecordIter<'s>, RecordsError> {
     if batch.codec()? == Codec::None {
         return batch.records(scratch, LIMITS);
     }
@@ -97,7 +97,7 @@ pub(crate) async fn for_each_key(
 /// compaction. So the offsets must be checked before they are used.
 fn in_place<'a>(
     batch: &BatchView<'_>,
-    records: Records<'a>,
+    records: RecordIter<'a>,
 ) -> impl Iterator<Item = Result<Record<'a>, RecordsError>> {
     let (mut before, last) = (-1, batch.last_offset_delta());
     records.map(move |record| {
@@ -219,7 +219,7 @@ pub(crate) enum Remains {
 
 /// The records of a transaction whose end was not found yet.
 #[derive(Debug)]
-struct Pending {
+struct UndecidedRecords {
     first: Offset,
     keys: Vec<(u128, Offset)>,
 }
@@ -234,7 +234,7 @@ pub(crate) struct Survey {
     hash: KeyHash,
     keys_max: usize,
     newest: HashMap<u128, Offset, BuildHasherDefault<KeyHasher>>,
-    pending: BTreeMap<i64, Pending>,
+    pending: BTreeMap<i64, UndecidedRecords>,
     pending_keys: usize,
     /// The aborted transactions by producer: the first offset, and the offset of the marker.
     aborted: BTreeMap<i64, Vec<(Offset, Offset)>>,
@@ -330,7 +330,7 @@ impl Survey {
                 continue;
             }
             if let Some(producer) = transaction {
-                let begun = || Pending {
+                let begun = || UndecidedRecords {
                     first: batch.base_offset(),
                     keys: Vec::new(),
                 };

@@ -30,12 +30,12 @@ use std::path::{Path, PathBuf};
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::partition::PartitionKey;
 
-use self::behind::Behind;
+use self::behind::LaterCommits;
 pub use self::files::is_empty;
 use self::files::read_manifest;
 use self::logs::Logs;
 pub use self::repair::{begin, repair};
-use self::tables::Bad;
+use self::tables::DamagedRange;
 use crate::manifest::Manifest;
 use crate::wal::WalPlace;
 
@@ -218,10 +218,10 @@ pub struct Examination {
     /// The leader epochs in the manifest and the tables, by partition and first offset.
     epochs: LeaderEpochs,
     /// The damaged parts of tables, by id. A repair removes exactly these.
-    bad: BTreeMap<u64, Vec<Bad>>,
+    bad: BTreeMap<u64, Vec<DamagedRange>>,
     logs: Logs,
     /// Where the WAL must be cut, and the valid commits after that.
-    cut: Option<(WalPlace, Behind)>,
+    cut: Option<(WalPlace, LaterCommits)>,
 }
 
 impl Examination {

@@ -172,7 +172,7 @@ pub(crate) struct Partition {
     pub(crate) is_being_cut: bool,
     /// The leader epochs before this offset are in the manifest, because tables of version 2 do not
     /// have them.
-    pub(crate) epochs_untold_end: Offset,
+    pub(crate) manifest_epochs_end: Offset,
     /// See [`PartitionEntry::cleaned_end`].
     pub(crate) cleaned_end: Offset,
     /// The last survey without a result. Not durable, so it is repeated after a restart.
@@ -208,7 +208,7 @@ impl Partition {
             truncations: 0,
             producers_unseen: false,
             is_being_cut: false,
-            epochs_untold_end: Offset(0),
+            manifest_epochs_end: Offset(0),
             cleaned_end: Offset(0),
             undecided: None,
             keyed: false,
@@ -256,21 +256,21 @@ impl Partition {
             .take_while(|notes| notes.memtable <= flushed);
         let newest = in_tables.last();
         let log_end = newest.map_or(self.flushed_end, |notes| notes.end);
-        let untold_end = if self.ranges.is_empty() {
+        let unrecorded_end = if self.ranges.is_empty() {
             log_end
         } else {
-            self.epochs_untold_end.min(log_end)
+            self.manifest_epochs_end.min(log_end)
         };
-        let untold = self
+        let unrecorded = self
             .epochs
-            .partition_point(|(_, start)| *start < untold_end);
+            .partition_point(|(_, start)| *start < unrecorded_end);
         PartitionEntry {
             key: self.key,
             log_start: self.log_start,
             log_end: Some(log_end),
             created_sequence: self.created_sequence,
             cleaned_end: self.cleaned_end,
-            epochs: self.epochs.iter().take(untold).copied().collect(),
+            epochs: self.epochs.iter().take(unrecorded).copied().collect(),
             inherited: self.inherited.clone().filter(|_| newest.is_none()),
             cuts: self.cuts_since(floor_sequence).copied().collect(),
         }

@@ -19,16 +19,16 @@ where
 
 /// The range of a file's blocks that the disk can't read.
 #[derive(Debug)]
-pub(crate) struct Unreadable {
+pub(crate) struct UnreadableRange {
     pub(crate) first: u64,
     pub(crate) last: u64,
     /// The error for the first one.
     pub(crate) error: DiskError,
 }
 
-impl Unreadable {
+impl UnreadableRange {
     /// Extends the range with later findings in the same file.
-    pub(crate) fn extend(&mut self, other: Unreadable) {
+    pub(crate) fn extend(&mut self, other: UnreadableRange) {
         self.last = self.last.max(other.last);
         if other.first < self.first {
             (self.first, self.error) = (other.first, other.error);
@@ -41,13 +41,13 @@ pub(crate) async fn read_around(
     file: &File,
     position: u64,
     length: usize,
-) -> Result<(Buf, Option<Unreadable>), DiskError> {
+) -> Result<(Buf, Option<UnreadableRange>), DiskError> {
     match twice(|| file.read_at(position, length)).await {
         Err(error) if error.is_of_medium() => {}
         done => return done.map(|bytes| (bytes, None)),
     }
     let mut bytes = BufMut::with_capacity(length);
-    let mut found: Option<Unreadable> = None;
+    let mut found: Option<UnreadableRange> = None;
     while bytes.len() < length {
         let take = (length - bytes.len()).min(BLOCK_BYTES);
         let at = position + bytes.len() as u64;
@@ -56,7 +56,7 @@ pub(crate) async fn read_around(
             Err(error) if error.is_of_medium() => {
                 bytes.put_zeros(take);
                 let (first, last) = (at, at);
-                let one = Unreadable { first, last, error };
+                let one = UnreadableRange { first, last, error };
                 match &mut found {
                     Some(found) => found.extend(one),
                     None => found = Some(one),

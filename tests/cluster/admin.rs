@@ -18,7 +18,7 @@ const TOPIC_OPERATIONS: i32 = 0b1101_1111_1000;
 const CLUSTER_OPERATIONS: i32 = 0b1_1111_1010_0000;
 
 #[test]
-fn operations_are_told_when_asked_for_and_else_not() {
+fn operations_are_reported_when_asked_for_and_else_not() {
     // Proves Metadata's authorized operations, version by version. Without ACLs everybody may do
     // every operation of the resource. If the client does not ask, the field is `i32::MIN`, Kafka's
     // value for "omitted".
@@ -32,7 +32,7 @@ fn operations_are_told_when_asked_for_and_else_not() {
             let request = MetadataRequest {
                 topics: Some(
                     vec![metadata::MetadataRequestTopic {
-                        name: Some("told".into()),
+                        name: Some("named".into()),
                         ..metadata::MetadataRequestTopic::default()
                     }]
                     .into(),
@@ -41,7 +41,7 @@ fn operations_are_told_when_asked_for_and_else_not() {
                 include_cluster_authorized_operations: cluster,
                 include_topic_authorized_operations: topics,
             };
-            let told = wire.ask(&request, version, |answer| {
+            let reported = wire.ask(&request, version, |answer| {
                 let topic = answer.topics.iter().next().unwrap();
                 assert_eq!(topic.error_code, 0);
                 let of_topic = topic.topic_authorized_operations;
@@ -49,7 +49,7 @@ fn operations_are_told_when_asked_for_and_else_not() {
             });
             let expected = |asked, all| if asked { all } else { i32::MIN };
             assert_eq!(
-                told,
+                reported,
                 (
                     expected(topics, TOPIC_OPERATIONS),
                     expected(cluster, CLUSTER_OPERATIONS)

@@ -42,7 +42,7 @@ pub(crate) fn command(broker: SocketAddr, arguments: &[&str]) -> Command {
 
 /// Runs a command to its end, with this input.
 pub(crate) fn run(broker: SocketAddr, arguments: &[&str], input: &[u8]) -> CommandOutput {
-    let mut running = Running::start(broker, arguments);
+    let mut running = RunningCommand::start(broker, arguments);
     // A command that refuses its input ends before it has read it.
     let _ = running.input.as_mut().unwrap().write_all(input);
     running.end()
@@ -56,12 +56,12 @@ pub(crate) fn good(broker: SocketAddr, arguments: &[&str], input: &[u8]) -> Comm
 }
 
 /// A command whose input is open.
-pub(crate) struct Running {
+pub(crate) struct RunningCommand {
     process: Child,
     input: Option<ChildStdin>,
 }
 
-impl Running {
+impl RunningCommand {
     pub(crate) fn start(broker: SocketAddr, arguments: &[&str]) -> Self {
         Self::spawn(command(broker, arguments))
     }
@@ -74,7 +74,7 @@ impl Running {
             .spawn()
             .unwrap();
         let input = process.stdin.take();
-        Running { process, input }
+        RunningCommand { process, input }
     }
 
     fn write(&mut self, text: &str) {
@@ -134,7 +134,7 @@ fn lines_are_written_as_they_come_and_ctrl_c_loses_none() {
     let broker = Broker::start(home.path(), &[]);
     let mut client = client(broker.node);
     good(broker.node, &["topic", "create", "typed"], b"");
-    let mut produce = Running::start(broker.node, &["topic", "produce", "typed"]);
+    let mut produce = RunningCommand::start(broker.node, &["topic", "produce", "typed"]);
     produce.write("first\n");
     await_records(&mut client, "typed", 1);
     // One write that a pipe takes whole, so that it is read whole.
@@ -177,7 +177,7 @@ fn no_progress_is_drawn_over_what_a_person_types() {
             .args(["-qec", &line, "/dev/null"])
             .env("TERM", "xterm")
             .env_remove("NO_COLOR");
-        let mut produce = Running::spawn(script);
+        let mut produce = RunningCommand::spawn(script);
         produce.write("first\n");
         await_records(&mut client, topic, 1);
         // Ctrl-D.
@@ -276,7 +276,8 @@ fn a_broker_that_goes_is_reported_and_given_up_with_an_account() {
     let broker = Broker::start(home.path(), &[]);
     good(broker.node, &["topic", "create", "lost"], b"");
     let mut client = client(broker.node);
-    let mut produce = Running::start(broker.node, &["topic", "produce", "lost", "--timeout=4"]);
+    let mut produce =
+        RunningCommand::start(broker.node, &["topic", "produce", "lost", "--timeout=4"]);
     produce.write("kept\n");
     await_records(&mut client, "lost", 1);
     // A kill could come before the acknowledgement.

@@ -110,7 +110,7 @@ fn cores_change_and_lanes_are_added_without_a_copy() {
 }
 
 #[test]
-fn lanes_that_changed_places_are_told() {
+fn lanes_that_changed_places_are_reported() {
     // Proves that swapped lane directories are refused, whichever core has them, and that they
     // serve again under their own names.
     let home = tempfile::tempdir().unwrap();

@@ -13,7 +13,7 @@ use streambus_proto::messages::{
     DescribeGroupsRequest, HeartbeatRequest,
 };
 
-use crate::cli::{CommandOutput, Running, client, good, run};
+use crate::cli::{CommandOutput, RunningCommand, client, good, run};
 use crate::listeners::scrape;
 use crate::process::{Broker, eventually};
 use crate::slow_clients::terminate;
@@ -326,7 +326,7 @@ fn members_share_a_topic_and_each_record_is_printed_once() {
     let rest = good(broker.core, &consume, b"").out;
     assert_eq!((first.lines().count(), rest.lines().count()), (30, 70));
     let follow = [&consume[..], &["--follow"]].concat();
-    let members = [(); 2].map(|()| Running::start(broker.core, &follow));
+    let members = [(); 2].map(|()| RunningCommand::start(broker.core, &follow));
     let mut client = client(broker.core);
     eventually("each member has a partition", || {
         let members = client.describe_group("billing").unwrap().members;

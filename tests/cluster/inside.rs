@@ -95,8 +95,8 @@ fn a_largest_timestamp_that_lies_is_stamped_with_the_records() {
             let topic = format!("fresh-{number}");
             create(&mut wire, &topic, &[("retention.ms", "3600000")]);
             let bytes = claiming(claim, batch(codec, &[now - 2, now, now - 1]));
-            let told = send(&mut wire, &topic, &bytes, PRODUCE);
-            assert_eq!(told.code, 0, "{codec:?} claims {claim}: {told:?}");
+            let reported = send(&mut wire, &topic, &bytes, PRODUCE);
+            assert_eq!(reported.code, 0, "{codec:?} claims {claim}: {reported:?}");
             let kept = stored(&mut wire, &topic, 0);
             let kept = BatchView::produced(&kept).unwrap();
             assert_eq!(kept.max_timestamp(), now, "{codec:?} claims {claim}");
@@ -140,11 +140,14 @@ fn records_out_of_the_times_allowed_are_named() {
             (claiming(0, batch(codec, &[now, old, new])), vec![1, 2]),
         ];
         for (bytes, blamed) in cases {
-            let told = send(&mut wire, "bounded", &bytes, PRODUCE);
-            assert_eq!(told.code, INVALID_TIMESTAMP, "{codec:?}: {told:?}");
-            let named: Vec<i32> = told.records.iter().map(|(index, _)| *index).collect();
+            let reported = send(&mut wire, "bounded", &bytes, PRODUCE);
+            assert_eq!(reported.code, INVALID_TIMESTAMP, "{codec:?}: {reported:?}");
+            let named: Vec<i32> = reported.records.iter().map(|(index, _)| *index).collect();
             assert_eq!(named, blamed, "{codec:?}");
-            assert!(told.records[0].1.contains("is out of range"), "{told:?}");
+            assert!(
+                reported.records[0].1.contains("is out of range"),
+                "{reported:?}"
+            );
         }
     }
     assert_eq!(offset_of(&mut wire, "bounded", -1), 0);
@@ -192,8 +195,12 @@ fn topics_store_batches_with_their_own_codec() {
                 let bytes = builder.build();
                 let offset = number * 3;
                 for _ in 0..2 {
-                    let told = send(&mut wire, &topic, &bytes, PRODUCE);
-                    assert_eq!((told.code, told.base_offset), (0, offset), "{topic}");
+                    let reported = send(&mut wire, &topic, &bytes, PRODUCE);
+                    assert_eq!(
+                        (reported.code, reported.base_offset),
+                        (0, offset),
+                        "{topic}"
+                    );
                 }
                 let kept = stored(&mut wire, &topic, offset);
                 let kept = BatchView::produced(&kept).unwrap();
@@ -249,8 +256,8 @@ fn topics_store_batches_with_their_own_codec() {
         ..NewRecord::default()
     });
     let bytes = builder.build();
-    let told = send(&mut wire, "uncompressed-large", &bytes, PRODUCE);
-    assert_eq!(told.code, MESSAGE_TOO_LARGE, "{told:?}");
+    let reported = send(&mut wire, "uncompressed-large", &bytes, PRODUCE);
+    assert_eq!(reported.code, MESSAGE_TOO_LARGE, "{reported:?}");
     assert_eq!(offset_of(&mut wire, "uncompressed-large", -1), 15);
 }
 

@@ -98,19 +98,19 @@ type Place = Result<(i32, i64), String>;
 #[derive(Default)]
 struct Deliveries(Mutex<BTreeMap<usize, Place>>);
 
-struct Noting(Arc<Deliveries>);
+struct DeliveryLog(Arc<Deliveries>);
 
-impl ClientContext for Noting {}
+impl ClientContext for DeliveryLog {}
 
-impl ProducerContext for Noting {
+impl ProducerContext for DeliveryLog {
     type DeliveryOpaque = usize;
 
     fn delivery(&self, result: &DeliveryResult<'_>, number: usize) {
-        let told = match result {
+        let reported = match result {
             Ok(message) => Ok((message.partition(), message.offset())),
             Err((error, _)) => Err(error.to_string()),
         };
-        self.0.0.lock().unwrap().insert(number, told);
+        self.0.0.lock().unwrap().insert(number, reported);
     }
 }
 
@@ -122,7 +122,7 @@ fn config(bootstrap: SocketAddr) -> ClientConfig {
 
 /// A producer of a topic's records.
 struct Sender<'a> {
-    producer: BaseProducer<Noting>,
+    producer: BaseProducer<DeliveryLog>,
     deliveries: Arc<Deliveries>,
     topic: &'a str,
     base_ms: i64,
@@ -135,7 +135,7 @@ impl<'a> Sender<'a> {
             .set("enable.idempotence", "true")
             .set("compression.codec", codec)
             .set("linger.ms", "5")
-            .create_with_context(Noting(Arc::clone(&deliveries)))
+            .create_with_context(DeliveryLog(Arc::clone(&deliveries)))
             .unwrap();
         Sender {
             producer,
@@ -176,11 +176,11 @@ impl<'a> Sender<'a> {
             }
         }
         self.producer.flush(DEADLINE).unwrap();
-        let told = self.deliveries.0.lock().unwrap();
+        let reported = self.deliveries.0.lock().unwrap();
         for number in range {
             let record = expected(number, self.base_ms);
             assert_eq!(
-                told.get(&usize::try_from(number).unwrap()),
+                reported.get(&usize::try_from(number).unwrap()),
                 Some(&Ok((record.partition, record.offset))),
                 "the answer to record {number} of {}",
                 self.topic
@@ -383,11 +383,11 @@ fn an_idempotent_producer_outlives_its_topic() {
         let admin: AdminClient<DefaultClientContext> = config(bootstrap).create().unwrap();
         let options = AdminOptions::new().operation_timeout(Some(PATIENCE));
         let deliveries = Arc::new(Deliveries::default());
-        let producer: BaseProducer<Noting> = config(bootstrap)
+        let producer: BaseProducer<DeliveryLog> = config(bootstrap)
             .set("enable.idempotence", "true")
             .set("linger.ms", "1")
             .set("batch.num.messages", "10")
-            .create_with_context(Noting(Arc::clone(&deliveries)))
+            .create_with_context(DeliveryLog(Arc::clone(&deliveries)))
             .unwrap();
         for round in 0..ROUNDS {
             let new = NewTopic::new(&topic, PARTITIONS, TopicReplication::Fixed(1));
@@ -413,10 +413,10 @@ fn an_idempotent_producer_outlives_its_topic() {
             let fatal = producer.client().fatal_error();
             assert_eq!(fatal, None, "in round {round}");
         }
-        let told = deliveries.0.lock().unwrap();
+        let reported = deliveries.0.lock().unwrap();
         for number in (ROUNDS - 1) * EACH..ROUNDS * EACH {
-            let delivered = told.get(&number).is_some_and(Result::is_ok);
-            assert!(delivered, "{number}: {:?}", told.get(&number));
+            let delivered = reported.get(&number).is_some_and(Result::is_ok);
+            assert!(delivered, "{number}: {:?}", reported.get(&number));
         }
         let reader = consumer(bootstrap);
         let mut count = 0;

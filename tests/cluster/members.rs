@@ -205,7 +205,7 @@ fn an_application_steers_what_it_reads() {
 }
 
 #[test]
-fn a_member_that_was_replaced_is_told_so() {
+fn a_member_that_was_replaced_learns_it() {
     // Proves that a commit after the session has ended is an error of its own, and that the member
     // joins again by itself.
     let home = tempfile::tempdir().unwrap();

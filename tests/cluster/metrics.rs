@@ -430,20 +430,20 @@ fn produce_counts_what_was_appended_and_errors_what_was_answered() {
     records::create(&mut wire, "counted", &[]);
     let sequenced = sequenced();
     for _ in 0..2 {
-        let told = records::send(&mut wire, "counted", &sequenced, PRODUCE);
-        assert_eq!(told.code, 0, "{told:?}");
+        let reported = records::send(&mut wire, "counted", &sequenced, PRODUCE);
+        assert_eq!(reported.code, 0, "{reported:?}");
     }
     let mut torn = batch(16);
     torn.truncate(40);
-    let told = records::send(&mut wire, "counted", &torn, PRODUCE);
-    assert_eq!(told.code, ErrorCode::InvalidRecord.code());
+    let reported = records::send(&mut wire, "counted", &torn, PRODUCE);
+    assert_eq!(reported.code, ErrorCode::InvalidRecord.code());
     let unheard = batch(16);
     let request = produce_to("counted", 0, &unheard);
     wire.send(&request, PRODUCE).unwrap();
     // Answered after it.
     ask_in_vain(&mut wire);
-    let told = records::send(&mut wire, "nowhere", &sequenced, PRODUCE);
-    assert_eq!(told.code, ErrorCode::UnknownTopicOrPartition.code());
+    let reported = records::send(&mut wire, "nowhere", &sequenced, PRODUCE);
+    assert_eq!(reported.code, ErrorCode::UnknownTopicOrPartition.code());
     let text = scrape(broker.admin);
     let bytes = u64::try_from(sequenced.len() + unheard.len()).unwrap();
     for (name, count) in [
@@ -477,8 +477,8 @@ fn a_node_that_takes_no_produce_for_want_of_space_says_so() {
     }
     let mut wire = Wire::connect(broker.node);
     records::create(&mut wire, "full", &[]);
-    let told = records::send(&mut wire, "full", &batch(16), PRODUCE);
-    assert_eq!(told.code, ErrorCode::KafkaStorageError.code());
+    let reported = records::send(&mut wire, "full", &batch(16), PRODUCE);
+    assert_eq!(reported.code, ErrorCode::KafkaStorageError.code());
     let deadline = Instant::now() + PATIENCE;
     let report = loop {
         let report = health(&broker);

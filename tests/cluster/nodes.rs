@@ -202,7 +202,7 @@ fn listed(broker: &Broker, column: usize) -> Vec<String> {
 fn an_operator_takes_work_from_nodes() {
     // Proves maintenance and its end, that a node which is dead for good can be removed, and what
     // `node list` and the metrics show meanwhile.
-    let (role, state, leads) = (1, 2, 5);
+    let (role, state, leader_count) = (1, 2, 5);
     let home = tempfile::tempdir().unwrap();
     let [one, two, dead] = start_all(home.path(), free_ports());
     let run = |line: &str| good(one.core, &line.split(' ').collect::<Vec<_>>(), b"").out;
@@ -223,7 +223,7 @@ fn an_operator_takes_work_from_nodes() {
         run("node describe 1").contains("in-sync")
     });
     run("cluster recommission 1");
-    eventually("it leads again", || listed(&one, leads)[1] != "0");
+    eventually("it leads again", || listed(&one, leader_count)[1] != "0");
     run("cluster health --watch --exit-when-healthy");
     dead.kill();
     shows("sends_total");

@@ -315,15 +315,15 @@ fn status_bytes(process: u32, field: &str) -> u64 {
 
 /// Runs a broker under a limit of the shell (`ulimit -n 64`) that is expected to refuse to start.
 pub(crate) fn refused_under(limit: &str, data_dir: &Path) -> (Output, String) {
-    told(&mut under(limit, data_dir))
+    reported(&mut under(limit, data_dir))
 }
 
 /// Runs a broker that is expected to refuse to start.
 pub(crate) fn refused(data_dir: &Path, settings: &[(&str, &str)]) -> (Output, String) {
-    told(&mut command(data_dir, settings))
+    reported(&mut command(data_dir, settings))
 }
 
-fn told(command: &mut Command) -> (Output, String) {
+fn reported(command: &mut Command) -> (Output, String) {
     let command = command.stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut process = command.spawn().unwrap();
     let deadline = Instant::now() + PATIENCE;

@@ -60,24 +60,24 @@ pub(crate) fn request<'a>(topic: &'a str, batch: &'a [u8]) -> ProduceRequest<'a>
 }
 
 /// What the answer to a request for one partition says.
-fn told(answer: &ProduceResponse<'_>) -> ProduceAnswer {
+fn reported(answer: &ProduceResponse<'_>) -> ProduceAnswer {
     let topic = answer.responses.iter().next().unwrap();
-    let told = topic.partition_responses.iter().next().unwrap();
+    let reported = topic.partition_responses.iter().next().unwrap();
     let name = |error: produce_response::BatchIndexAndErrorMessage<'_>| {
         let why = error.batch_index_error_message.unwrap_or_default();
         (error.batch_index, why.into_owned())
     };
     ProduceAnswer {
-        code: told.error_code,
-        base_offset: told.base_offset,
-        log_append_time_ms: told.log_append_time_ms,
-        records: told.record_errors.iter().map(name).collect(),
-        message: told.error_message.map(std::borrow::Cow::into_owned),
+        code: reported.error_code,
+        base_offset: reported.base_offset,
+        log_append_time_ms: reported.log_append_time_ms,
+        records: reported.record_errors.iter().map(name).collect(),
+        message: reported.error_message.map(std::borrow::Cow::into_owned),
     }
 }
 
 pub(crate) fn send(wire: &mut Wire, topic: &str, batch: &[u8], version: i16) -> ProduceAnswer {
-    wire.ask(&request(topic, batch), version, |answer| told(&answer))
+    wire.ask(&request(topic, batch), version, |answer| reported(&answer))
 }
 
 /// Sends all of them before it reads an answer; returns the code and the base offset of each.
@@ -87,8 +87,8 @@ pub(crate) fn send_all(wire: &mut Wire, topic: &str, batches: &[Vec<u8>]) -> Vec
     }
     let answer = |_| {
         wire.answer::<ProduceRequest<'_>, _>(PRODUCE, |answer| {
-            let told = told(&answer);
-            (told.code, told.base_offset)
+            let reported = reported(&answer);
+            (reported.code, reported.base_offset)
         })
     };
     batches.iter().map(answer).collect()
@@ -303,11 +303,11 @@ fn batches_that_lie_are_refused_whole_and_nothing_is_appended() {
         ),
     ];
     for (what, batch, code) in &cases {
-        let told = send(&mut wire, "lies", batch, PRODUCE);
+        let reported = send(&mut wire, "lies", batch, PRODUCE);
         assert_eq!(
-            (told.code, told.base_offset),
+            (reported.code, reported.base_offset),
             (*code, -1),
-            "{what}: {told:?}"
+            "{what}: {reported:?}"
         );
         assert_eq!(log_end(&mut wire, "lies"), 0, "{what}");
     }
@@ -337,19 +337,24 @@ fn records_without_keys_are_named_and_kept_out_of_compacted_topics() {
         }
         let batch = builder.build();
         for topic in ["compacted", "both"] {
-            let told = send(&mut wire, topic, &batch, PRODUCE);
+            let reported = send(&mut wire, topic, &batch, PRODUCE);
             assert_eq!(
-                (told.code, told.base_offset),
+                (reported.code, reported.base_offset),
                 (INVALID_RECORD, -1),
-                "{told:?}"
+                "{reported:?}"
             );
-            let blamed: Vec<i32> = told.records.iter().map(|(index, _)| *index).collect();
+            let blamed: Vec<i32> = reported.records.iter().map(|(index, _)| *index).collect();
             assert_eq!(blamed, [2, 5], "{codec:?}");
             assert!(
-                told.records.iter().all(|(_, why)| why.contains("key")),
-                "{told:?}"
+                reported.records.iter().all(|(_, why)| why.contains("key")),
+                "{reported:?}"
             );
-            assert!(told.message.unwrap().contains("2 of the batch's 6 records"));
+            assert!(
+                reported
+                    .message
+                    .unwrap()
+                    .contains("2 of the batch's 6 records")
+            );
             let old = send(&mut wire, topic, &batch, 7);
             assert_eq!((old.code, old.records), (INVALID_RECORD, vec![]));
             assert_eq!(log_end(&mut wire, topic), 0);
@@ -393,8 +398,8 @@ fn bombs_are_refused_where_they_are_opened_and_stored_where_they_are_not() {
     for _ in 0..5 {
         // One record of a few kilobytes that is too much, and forty where the header says one.
         for (batch, code) in [(&one, MESSAGE_TOO_LARGE), (&bomb, INVALID_RECORD)] {
-            let told = send(&mut wire, "compacted", batch, PRODUCE);
-            assert_eq!(told.code, code, "{told:?}");
+            let reported = send(&mut wire, "compacted", batch, PRODUCE);
+            assert_eq!(reported.code, code, "{reported:?}");
         }
     }
     let grown = resident(broker.id()).saturating_sub(before);
@@ -495,7 +500,7 @@ fn no_client_id_may_write_to_an_internal_topic() {
         "__admin_client",
     );
     wire.raw(&frame.unwrap().bytes).unwrap();
-    let code = wire.answer::<ProduceRequest<'_>, _>(PRODUCE, |answer| told(&answer).code);
+    let code = wire.answer::<ProduceRequest<'_>, _>(PRODUCE, |answer| reported(&answer).code);
     assert_eq!(code, INVALID_TOPIC_EXCEPTION);
 }
 

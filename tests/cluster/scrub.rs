@@ -153,7 +153,7 @@ fn ask_cli(broker: &Broker) -> (Option<i32>, String) {
 }
 
 #[test]
-fn damage_under_a_running_broker_is_told_and_costs_only_its_own_bytes() {
+fn damage_under_a_running_broker_is_reported_and_costs_only_its_own_bytes() {
     // Proves that a running broker finds a flipped bit in a table that no client reads. Health, the
     // metrics, the log and the command line name it, and the node stays live and ready. A fetch of
     // those bytes fails for that partition; earlier records and the other partition are served.
@@ -207,11 +207,11 @@ fn damage_under_a_running_broker_is_told_and_costs_only_its_own_bytes() {
         lines[0]
     );
     assert!(lines[0].contains(&position.to_string()), "{}", lines[0]);
-    let (code, told) = ask_cli(&broker);
+    let (code, reported) = ask_cli(&broker);
     assert_eq!(code, Some(1));
     assert!(
-        told.contains(&format!("{} at byte {position}", table.display())),
-        "{told}"
+        reported.contains(&format!("{} at byte {position}", table.display())),
+        "{reported}"
     );
     let mut ends = [read(&broker, 0), read(&broker, 1)];
     ends.sort_by_key(|(end, _)| *end);

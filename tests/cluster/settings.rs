@@ -230,7 +230,7 @@ fn cpus_of_threads(process: u32) -> Vec<String> {
 fn a_node_shows_what_its_file_says_of_it() {
     // Proves the cluster's name, the rack and the host that Metadata returns, and that a core's
     // thread is pinned to one CPU if so configured.
-    let told = |settings: &[(&str, &str)]| {
+    let reported = |settings: &[(&str, &str)]| {
         let home = tempfile::tempdir().unwrap();
         let broker = Broker::start(home.path(), settings);
         let mut wire = Wire::connect(broker.core);
@@ -247,7 +247,7 @@ fn a_node_shows_what_its_file_says_of_it() {
             .any(|cpus| !cpus.contains(['-', ',']));
         (shown, pinned)
     };
-    let (shown, pinned) = told(&[
+    let (shown, pinned) = reported(&[
         ("STREAMBUS_NODE__CORES", "1"),
         ("STREAMBUS_NODE__CLUSTER_ID", "blue"),
         ("STREAMBUS_NODE__RACK", "r7"),
@@ -257,7 +257,7 @@ fn a_node_shows_what_its_file_says_of_it() {
     assert_eq!(shown, (Some(expected.0), Some(expected.1), expected.2));
     let one_cpu = std::thread::available_parallelism().unwrap().get() == 1;
     assert!(pinned);
-    let (shown, pinned) = told(&[
+    let (shown, pinned) = reported(&[
         ("STREAMBUS_NODE__CORES", "1"),
         ("STREAMBUS_NODE__PIN", "false"),
     ]);

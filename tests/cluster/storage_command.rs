@@ -88,7 +88,7 @@ fn middle_commit(data: &Path) -> (PathBuf, usize) {
 }
 
 #[test]
-fn damage_is_reported_and_repaired_only_when_told_to() {
+fn damage_is_reported_and_repaired_only_on_request() {
     // Proves the life of an operator's worst day: sound is 0; a flipped bit in the WAL's middle is
     // 1, stops the broker, and is named; a repair without --yes changes nothing; with it the broker
     // starts, and has all records before the damage.
@@ -154,7 +154,7 @@ fn stopped(home: &Path) -> (PathBuf, PathBuf) {
 }
 
 #[test]
-fn what_is_missing_is_told_and_a_lane_is_begun_anew_only_when_told_to() {
+fn what_is_missing_is_reported_and_a_lane_is_begun_anew_only_on_request() {
     // Proves that a lane without its files, as of a disk that is not mounted, and lanes without
     // metadata are damage and keep the broker down; and that a lane that is lost for good can be
     // begun anew.
@@ -206,7 +206,7 @@ fn what_is_lost_is_said_even_if_the_repair_fails() {
 }
 
 #[test]
-fn what_cannot_be_looked_at_is_two_and_the_rest_is_told() {
+fn what_cannot_be_looked_at_is_two_and_the_rest_is_reported() {
     // Proves: a lane that can't be listed is reported as such, is not damage, and does not stop the
     // check of the other lane. Metadata of a later version is not called damaged either.
     let home = tempfile::tempdir().unwrap();

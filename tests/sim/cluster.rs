@@ -14,7 +14,7 @@ use streambus_metadata::{Image, Versions};
 use streambus_ops::{Health, Registry, State};
 use streambus_settings::node::{Advertise, ListenerConfig};
 use streambus_settings::{Config, TextList};
-use streambus_shards::sim::{HostId, Kill, Running, World};
+use streambus_shards::sim::{HostId, Kill, Process, World};
 use streambus_shards::sync::Notify;
 use streambus_shards::{CoreContext, halt, now, sleep};
 
@@ -48,7 +48,7 @@ pub struct Node {
 type Images = Arc<Mutex<BTreeSet<(u64, u32)>>>;
 
 struct Life {
-    running: Running<()>,
+    running: Process<()>,
     registry: Registry,
     health: Arc<Health>,
 }
@@ -87,7 +87,7 @@ pub fn small_config(address: IpAddr, id: u32) -> Config {
 
 /// What the cores of one life share before they run: the first prepares, the others wait for it.
 #[derive(Default)]
-struct Beginning {
+struct NodeStart {
     start: RefCell<Option<Arc<Start>>>,
     /// Holds the directory's lock for as long as the process lives.
     prepared: RefCell<Option<PreparedNode>>,
@@ -183,16 +183,16 @@ impl Node {
         let config = self.config.borrow().clone();
         let (cores, versions) = (config.node.cores, self.versions.get());
         let health = Arc::new(Health::new(cores));
-        let beginning = Rc::new(Beginning::default());
+        let beginning = Rc::new(NodeStart::default());
         let registry = Registry::new();
-        let told = (Arc::clone(&health), registry.clone());
+        let shared = (Arc::clone(&health), registry.clone());
         let images = Arc::clone(&self.images);
         let body = move |context: CoreContext<AnyAsk, AnyAnswer>| {
             let (config, beginning) = (config.clone(), Rc::clone(&beginning));
-            let (told, images) = (told.clone(), Arc::clone(&images));
+            let (shared, images) = (shared.clone(), Arc::clone(&images));
             async move {
                 if context.core.0 == 0 {
-                    begin(config, versions, told, images, &beginning).await;
+                    begin(config, versions, shared, images, &beginning).await;
                 }
                 let start = await_start(&beginning).await;
                 if let Err(failed) = run_core(start, context).await {
@@ -302,7 +302,7 @@ async fn begin(
     versions: Versions,
     (health, registry): (Arc<Health>, Registry),
     images: Images,
-    beginning: &Beginning,
+    beginning: &NodeStart,
 ) {
     let cores = config.node.cores;
     let around = Surroundings {
@@ -331,7 +331,7 @@ async fn begin(
     }
 }
 
-async fn await_start(beginning: &Beginning) -> Arc<Start> {
+async fn await_start(beginning: &NodeStart) -> Arc<Start> {
     loop {
         let there = beginning.there.notified();
         if let Some(start) = &*beginning.start.borrow() {

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use streambus_shards::sim::{Stream, World};
+use streambus_shards::sim::{RandomStream, World};
 
 /// Draws from one stream.
 #[derive(Clone)]
 pub(crate) struct Dice {
     world: World,
-    stream: Stream,
+    stream: RandomStream,
 }
 
 impl Dice {
@@ -16,7 +16,7 @@ impl Dice {
     pub(crate) fn of_workload(world: &World) -> Dice {
         Dice {
             world: world.clone(),
-            stream: Stream::Workload,
+            stream: RandomStream::Workload,
         }
     }
 
@@ -24,7 +24,7 @@ impl Dice {
     pub(crate) fn of_faults(world: &World) -> Dice {
         Dice {
             world: world.clone(),
-            stream: Stream::Faults,
+            stream: RandomStream::Faults,
         }
     }
 

@@ -38,9 +38,9 @@ impl Outcome {
 
     /// The line that reports this rule as broken, if there is one.
     pub fn breach_of(&self, rule: Rule) -> Option<&str> {
-        let told = format!("{rule:?}: ");
+        let reported = format!("{rule:?}: ");
         let mut failures = self.failures.iter().map(String::as_str);
-        failures.find(|what| what.starts_with(&told))
+        failures.find(|what| what.starts_with(&reported))
     }
 
     /// One line for a run of many.
@@ -131,11 +131,11 @@ pub struct Soak {
 }
 
 impl Soak {
-    /// Runs seeds on `threads` threads and calls `told` with each outcome as its seed ends.
+    /// Runs seeds on `threads` threads and calls `reported` with each outcome as its seed ends.
     ///
     /// # Panics
-    /// If `told` does.
-    pub fn run(seeds: &[u64], threads: usize, told: impl Fn(&Outcome) + Sync) -> Soak {
+    /// If `reported` does.
+    pub fn run(seeds: &[u64], threads: usize, reported: impl Fn(&Outcome) + Sync) -> Soak {
         let began = Instant::now();
         let next = AtomicUsize::new(0);
         let soak = Mutex::new(Soak::default());
@@ -150,7 +150,7 @@ impl Soak {
                         if !outcome.is_sound() {
                             soak.failed.push(outcome.seed);
                         }
-                        told(&outcome);
+                        reported(&outcome);
                     }
                 });
             }

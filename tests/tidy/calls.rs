@@ -85,7 +85,7 @@ fn rules_neither_wait_nor_look_at_a_clock() {
             }
         }
     }
-    assert_none("a rule is told what it needs to know", &breaches);
+    assert_none("a rule gets what it needs as arguments", &breaches);
 }
 
 #[test]

@@ -6,7 +6,7 @@ use crate::{FOLDERS, Source, assert_none, sources};
 const COMMENT_WIDTH_MAX: usize = 100;
 
 /// Idioms that are hard to read, and what to write.
-const IDIOMS: [(&str, &str); 11] = [
+const IDIOMS: [(&str, &str); 12] = [
     ("all the same", "anyway"),
     ("but for", "except"),
     ("comes to be", "is created"),
@@ -16,6 +16,7 @@ const IDIOMS: [(&str, &str); 11] = [
     ("of itself", "about itself"),
     ("so many", "this many, or the count"),
     ("takes note", "records"),
+    ("told", "logged, returned, answered"),
     ("unfold", "decompress"),
     ("whence", "from where"),
 ];

@@ -5,28 +5,9 @@ use std::collections::BTreeMap;
 use crate::imports::crates;
 use crate::{Source, assert_none, crate_sources};
 
-/// Names that two types of a crate share: crate, name, reason.
-const SHARED: [(&str, &str, &str); 3] = [
-    (
-        "proto",
-        "Records",
-        "`wire::Records` is named after Kafka's field type, `records::Records` iterates over a batch",
-    ),
-    (
-        "shards",
-        "Stream",
-        "`sim::Stream` is a stream of random numbers, which only simulations use",
-    ),
-    (
-        "shards",
-        "World",
-        "`sim::World` is the handle by which tests use `sim::world::World`",
-    ),
-];
-
 #[test]
 fn types_have_their_own_names() {
-    // Proves that a name means one type, and that each exception is still needed.
+    // Proves that a name means one type.
     let mut breaches = Vec::new();
     for folder in crates() {
         let sources = crate_sources(folder);
@@ -45,12 +26,8 @@ fn types_have_their_own_names() {
             }
         }
         for (name, places) in found {
-            let excused = SHARED.iter().any(|(f, n, _)| (*f, *n) == (folder, name));
-            let places = places.join(", ");
-            match (excused, places.contains(", ")) {
-                (false, true) => breaches.push(format!("{name}: {places}")),
-                (true, false) => breaches.push(format!("{name}: only {places} has it now")),
-                _ => {}
+            if places.len() > 1 {
+                breaches.push(format!("{name}: {}", places.join(", ")));
             }
         }
     }

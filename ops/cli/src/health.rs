@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_report_is_told_in_words() {
+    fn a_report_is_printed_in_words() {
         // Proves the text and the verdict for a healthy node, a damaged one, one without space, and
         // one that does not serve.
         let sound = json!({"state": "ready", "ready": true, "reason": null, "degraded": false, "damage": null});

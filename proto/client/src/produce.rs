@@ -10,7 +10,7 @@ use streambus_proto::messages::produce_response::TopicProduceResponse;
 use streambus_proto::wire::{DecodeError, Records};
 
 use crate::partition::TopicPartition;
-use crate::producer::{BatchId, BatchResult, ToSend};
+use crate::producer::{BatchId, BatchResult, ReadyBatch};
 use crate::request::Reply;
 
 /// Who must have a batch before the broker answers.
@@ -71,8 +71,8 @@ pub fn produce_request<'n>(
 
 /// Divides batches for one broker into requests: each has at most one batch of a partition. Batches
 /// of a partition keep their order.
-pub fn in_requests(sends: Vec<ToSend>) -> Vec<Vec<ToSend>> {
-    let mut requests: Vec<Vec<ToSend>> = Vec::new();
+pub fn in_requests(sends: Vec<ReadyBatch>) -> Vec<Vec<ReadyBatch>> {
+    let mut requests: Vec<Vec<ReadyBatch>> = Vec::new();
     let mut places: BTreeMap<TopicPartition, usize> = BTreeMap::new();
     for send in sends {
         let place = places.entry(send.partition.clone()).or_default();

@@ -85,7 +85,7 @@ pub enum AppendError {
 
 /// A batch to be sent now.
 #[derive(Debug, Clone)]
-pub struct ToSend {
+pub struct ReadyBatch {
     /// To name in [`Producer::finished`].
     pub batch: BatchId,
     /// The leader to send it to.
@@ -321,7 +321,7 @@ impl Producer {
         mut leader: impl FnMut(&TopicPartition) -> Option<BrokerId>,
         flush: bool,
         now_ms: u64,
-    ) -> Vec<ToSend> {
+    ) -> Vec<ReadyBatch> {
         if self.identity == Identity::Wanted {
             return Vec::new();
         }
@@ -352,7 +352,7 @@ impl Producer {
                 batch.in_flight = Some(broker);
                 batch.sendings += 1;
                 self.in_flight += 1;
-                sends.push(ToSend {
+                sends.push(ReadyBatch {
                     batch: batch.id,
                     broker,
                     partition: partition.clone(),
@@ -366,7 +366,7 @@ impl Producer {
     /// Whether a batch before one of these has failed since they were handed out. Ask this after
     /// any wait, and report them as lost instead of sending them: a partition that does not know
     /// the producer yet would accept them first.
-    pub fn would_overtake(&self, sends: &[ToSend]) -> bool {
+    pub fn would_overtake(&self, sends: &[ReadyBatch]) -> bool {
         sends.iter().any(|send| {
             let queue = self.queues.get(&send.partition);
             let batches = queue.into_iter().flat_map(|queue| &queue.batches);

@@ -116,7 +116,7 @@ requests! {
 
 /// A request ready to be sent: the written bytes, and where the caller's go in between.
 #[derive(Debug)]
-pub struct Outgoing {
+pub struct EncodedRequest {
     /// The frame without the spliced bytes, length first.
     pub bytes: Vec<u8>,
     /// Where they go.
@@ -132,7 +132,7 @@ pub fn encode<R: Request>(
     version: i16,
     correlation_id: i32,
     client_id: &str,
-) -> Result<Outgoing, EncodeError> {
+) -> Result<EncodedRequest, EncodeError> {
     let mut writer = Writer::new();
     let header = RequestHeader {
         api_key: R::KEY as i16,
@@ -144,7 +144,7 @@ pub fn encode<R: Request>(
     request.write_body(&mut writer, version)?;
     let length = writer.total_len();
     let (bytes, splices) = frame::finish(writer).ok_or(EncodeError::TooLong(length))?;
-    Ok(Outgoing { bytes, splices })
+    Ok(EncodedRequest { bytes, splices })
 }
 
 /// An answer to a request of type `R`, not read yet.

@@ -224,9 +224,9 @@ impl Router {
     /// Takes in a refusal that says the partition has moved, and perhaps where to. Without usable
     /// news of that, what is known becomes doubtful.
     pub fn heed(&mut self, name: &TopicPartition, leader: BrokerId, epoch: LeaderEpoch) -> bool {
-        let told = leader.0 >= 0 && self.moved(name, leader, epoch);
-        self.stale |= !told;
-        told
+        let has_moved = leader.0 >= 0 && self.moved(name, leader, epoch);
+        self.stale |= !has_moved;
+        has_moved
     }
 
     /// Forgets a topic that was deleted.

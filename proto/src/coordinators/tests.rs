@@ -312,7 +312,7 @@ fn transactions_are_written_as_kafka_does() {
 }
 
 #[test]
-fn records_of_newer_software_are_told_from_damage() {
+fn records_of_newer_software_are_distinguished_from_damage() {
     // Proves that an unknown type is not an error, so that the record can be kept. A newer value
     // version and bytes after the last field are errors.
     assert_eq!(GroupRecord::decode(&[0, 17, 0, 1, b'g'], None), Ok(None));

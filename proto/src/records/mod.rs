@@ -48,7 +48,7 @@ pub use patch::{
     set_base_offset, set_log_append_time, set_max_timestamp, set_partition_leader_epoch,
     set_producer,
 };
-pub use record::{Header, Headers, Record, Records};
+pub use record::{Header, Headers, Record, RecordIter};
 pub use rewrite::BatchRewrite;
 pub use scan::{RecordScan, ScannedRecord};
 pub use timestamps::{OffsetAndTimestamp, TimestampRange, TimestampSearch};

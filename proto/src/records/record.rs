@@ -98,7 +98,7 @@ fn read_header<'a>(cursor: &mut Cursor<'a>) -> Result<Header<'a>, RecordsError> 
 /// Iterates over a batch's records. Checks that their number matches the header and that they use
 /// all bytes. Ends after the first error.
 #[derive(Debug, Clone)]
-pub struct Records<'a> {
+pub struct RecordIter<'a> {
     cursor: Cursor<'a>,
     left: usize,
     done: bool,
@@ -107,7 +107,7 @@ pub struct Records<'a> {
     append_time: Option<i64>,
 }
 
-impl<'a> Records<'a> {
+impl<'a> RecordIter<'a> {
     fn new(batch: &BatchView<'_>, payload: &'a [u8]) -> Result<Self, RecordsError> {
         let count = usize::try_from(batch.record_count())
             .map_err(|_| RecordsError::Corrupt("negative record count"))?;
@@ -118,7 +118,7 @@ impl<'a> Records<'a> {
             TimestampType::CreateTime => None,
             TimestampType::LogAppendTime => Some(batch.max_timestamp()),
         };
-        Ok(Records {
+        Ok(RecordIter {
             cursor: Cursor::new(payload),
             left: count,
             done: false,
@@ -149,7 +149,7 @@ impl<'a> Records<'a> {
     }
 }
 
-impl<'a> Iterator for Records<'a> {
+impl<'a> Iterator for RecordIter<'a> {
     type Item = Result<Record<'a>, RecordsError>;
 
     fn next(&mut self) -> Option<Self::Item> {
@@ -173,7 +173,7 @@ impl<'a> Iterator for Records<'a> {
     }
 }
 
-impl std::iter::FusedIterator for Records<'_> {}
+impl std::iter::FusedIterator for RecordIter<'_> {}
 
 impl<'a> BatchView<'a> {
     /// Reads the records. A compressed batch is decompressed into `scratch`, which is cleared first
@@ -186,7 +186,7 @@ impl<'a> BatchView<'a> {
         &self,
         scratch: &'s mut Vec<u8>,
         limits: DecompressLimits,
-    ) -> Result<Records<'s>, RecordsError>
+    ) -> Result<RecordIter<'s>, RecordsError>
     where
         'a: 's,
     {
@@ -197,7 +197,7 @@ impl<'a> BatchView<'a> {
                 scratch
             }
         };
-        Records::new(self, payload)
+        RecordIter::new(self, payload)
     }
 
     /// Starts to decompress the records in steps. [`BatchView::records_in`] reads the result.
@@ -215,7 +215,7 @@ impl<'a> BatchView<'a> {
     ///
     /// # Errors
     /// [`RecordsError::Corrupt`].
-    pub fn records_in<'s>(&self, payload: &'s [u8]) -> Result<Records<'s>, RecordsError> {
-        Records::new(self, payload)
+    pub fn records_in<'s>(&self, payload: &'s [u8]) -> Result<RecordIter<'s>, RecordsError> {
+        RecordIter::new(self, payload)
     }
 }

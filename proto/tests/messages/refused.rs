@@ -50,12 +50,12 @@ macro_rules! each_is_refused {
                 let codes: Vec<i16> = errors.iter().map(|(code, _)| *code).collect();
                 let expected = if silent { vec![] } else { vec![i16::from(CODE)] };
                 assert_eq!(codes, expected, "{at}");
-                let told = format!("{answer:?}").contains("throttle_time_ms: 1234");
+                let reported = format!("{answer:?}").contains("throttle_time_ms: 1234");
                 let has_room = response.structs[0].fields.iter().any(|field| {
                     field.name == "throttle_time_ms"
                         && (field.versions.first..=field.versions.last).contains(&version)
                 });
-                assert_eq!(told, has_room, "{at}");
+                assert_eq!(reported, has_room, "{at}");
                 let carried: u64 = errors.iter().map(|(_, times)| *times).sum();
                 assert!(carried <= entries + 1, "{at}: a pause before each entry");
             }

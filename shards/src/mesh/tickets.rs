@@ -181,7 +181,10 @@ mod tests {
         let mut tickets = Tickets::new(MAX);
         let first = tickets.take(Traffic::Work).unwrap();
         assert!(poll(&mut tickets, first).is_pending());
-        assert!(tickets.drop_request(first), "the other core is to be told");
+        assert!(
+            tickets.drop_request(first),
+            "the other core must be informed"
+        );
         assert_eq!(tickets.out(), 1, "until it is, the ticket is out");
         assert!(tickets.answer(first, 1).is_none());
         tickets.give_back(first);

@@ -15,10 +15,10 @@ const LOOK_EVERY: Duration = Duration::from_millis(2);
 /// minute, so it gets a thread of its own.
 pub(super) async fn look_up(name: &str) -> io::Result<Vec<SocketAddr>> {
     let name = name.to_owned();
-    let (told, answer) = channel();
+    let (sender, answer) = channel();
     let ask = move || {
         // Nobody listens any more if the connection was given up.
-        let _ = told.send(name.to_socket_addrs());
+        let _ = sender.send(name.to_socket_addrs());
     };
     thread::Builder::new().name("names".to_owned()).spawn(ask)?;
     loop {

@@ -129,7 +129,7 @@ fn an_address_is_taken_shared_and_free_again() {
 }
 
 #[test]
-fn who_writes_to_a_closed_end_is_told() {
+fn a_write_to_a_closed_end_fails() {
     // Proves that bytes which nobody will read come back as an error, after the end was read.
     in_both_worlds(SEEDS, |_| async {
         let (open, closed) = connected().await;

@@ -13,14 +13,14 @@ pub(crate) mod world {
     use crate::task::Queue;
 
     #[derive(Debug)]
-    pub(crate) enum World {}
+    pub(crate) enum WorldState {}
 
     #[inline]
-    pub(crate) fn current() -> Option<World> {
+    pub(crate) fn current() -> Option<WorldState> {
         None
     }
 
-    impl World {
+    impl WorldState {
         pub(crate) fn monotonic_ns(&self) -> u64 {
             match *self {}
         }
@@ -53,10 +53,10 @@ pub(crate) mod executor {
     use std::pin::Pin;
     use std::task::{Context, Poll};
 
-    use super::world::World;
+    use super::world::WorldState;
 
     #[derive(Debug)]
-    pub(crate) struct SimTask<T>(World, PhantomData<fn() -> T>);
+    pub(crate) struct SimTask<T>(WorldState, PhantomData<fn() -> T>);
 
     impl<T> SimTask<T> {
         pub(crate) fn detach(self) {
@@ -81,12 +81,12 @@ pub(crate) mod timer {
     use std::task::{Context, Poll};
     use std::time::Duration;
 
-    use super::world::World;
+    use super::world::WorldState;
 
-    pub(crate) struct SimTimer(World);
+    pub(crate) struct SimTimer(WorldState);
 
     impl SimTimer {
-        pub(crate) fn new(world: &World, _: Duration) -> SimTimer {
+        pub(crate) fn new(world: &WorldState, _: Duration) -> SimTimer {
             match *world {}
         }
     }
@@ -104,7 +104,7 @@ pub(crate) mod disk {
     use std::io;
     use std::path::Path;
 
-    use super::world::World;
+    use super::world::WorldState;
     use crate::buffer::{Buf, BufMut};
     use crate::disk::OpenOptions;
 
@@ -115,7 +115,11 @@ pub(crate) mod disk {
     pub(crate) enum SimLock {}
 
     impl SimFile {
-        pub(crate) async fn open(world: World, _: &Path, _: OpenOptions) -> io::Result<SimFile> {
+        pub(crate) async fn open(
+            world: WorldState,
+            _: &Path,
+            _: OpenOptions,
+        ) -> io::Result<SimFile> {
             match world {}
         }
         pub(crate) async fn read(
@@ -143,28 +147,28 @@ pub(crate) mod disk {
         }
     }
 
-    pub(crate) async fn remove_file(world: World, _: &Path) -> io::Result<()> {
+    pub(crate) async fn remove_file(world: WorldState, _: &Path) -> io::Result<()> {
         match world {}
     }
-    pub(crate) async fn rename(world: World, _: &Path, _: &Path) -> io::Result<()> {
+    pub(crate) async fn rename(world: WorldState, _: &Path, _: &Path) -> io::Result<()> {
         match world {}
     }
-    pub(crate) async fn sync_dir(world: World, _: &Path) -> io::Result<()> {
+    pub(crate) async fn sync_dir(world: WorldState, _: &Path) -> io::Result<()> {
         match world {}
     }
-    pub(crate) fn create_dir_all(world: &World, _: &Path) -> io::Result<()> {
+    pub(crate) fn create_dir_all(world: &WorldState, _: &Path) -> io::Result<()> {
         match *world {}
     }
-    pub(crate) fn list(world: &World, _: &Path) -> io::Result<Vec<String>> {
+    pub(crate) fn list(world: &WorldState, _: &Path) -> io::Result<Vec<String>> {
         match *world {}
     }
-    pub(crate) fn exists(world: &World, _: &Path) -> bool {
+    pub(crate) fn exists(world: &WorldState, _: &Path) -> bool {
         match *world {}
     }
-    pub(crate) fn space(world: &World, _: &Path) -> io::Result<(u64, u64)> {
+    pub(crate) fn space(world: &WorldState, _: &Path) -> io::Result<(u64, u64)> {
         match *world {}
     }
-    pub(crate) fn lock(world: &World, _: &Path, _: &str) -> io::Result<Result<SimLock, u32>> {
+    pub(crate) fn lock(world: &WorldState, _: &Path, _: &str) -> io::Result<Result<SimLock, u32>> {
         match *world {}
     }
 }
@@ -175,7 +179,7 @@ pub(crate) mod network {
         use std::net::SocketAddr;
 
         use crate::buffer::{Buf, BufMut};
-        use crate::sim::world::World;
+        use crate::sim::world::WorldState;
 
         #[derive(Debug)]
         pub(crate) enum SimBound {}
@@ -187,7 +191,7 @@ pub(crate) mod network {
         pub(crate) enum SimStream {}
 
         impl SimBound {
-            pub(crate) fn take(world: &World, _: SocketAddr, _: bool) -> io::Result<SimBound> {
+            pub(crate) fn take(world: &WorldState, _: SocketAddr, _: bool) -> io::Result<SimBound> {
                 match *world {}
             }
             pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
@@ -231,10 +235,10 @@ pub(crate) mod network {
             }
         }
 
-        pub(crate) async fn connect(world: &World, _: SocketAddr) -> io::Result<SimStream> {
+        pub(crate) async fn connect(world: &WorldState, _: SocketAddr) -> io::Result<SimStream> {
             match *world {}
         }
-        pub(crate) fn check_free(world: &World, _: SocketAddr) -> io::Result<()> {
+        pub(crate) fn check_free(world: &WorldState, _: SocketAddr) -> io::Result<()> {
             match *world {}
         }
     }

@@ -34,8 +34,8 @@ pub use atlas::Atlas;
 pub use handle::DiskFaults;
 
 use super::host::{HostId, Kill};
-use super::stream::Stream;
-use super::world::{EventKey, Location, World, current};
+use super::stream::RandomStream;
+use super::world::{EventKey, Location, WorldState, current};
 use crate::buffer::{Buf, BufMut};
 use crate::disk::OpenOptions;
 use file_system::{Descriptor, errno};
@@ -45,7 +45,7 @@ use operation::{Disk, Operation, Outcome};
 type Draw<'a> = &'a mut dyn FnMut(u64) -> u64;
 
 /// An operation that has not taken effect yet.
-struct UnderWay {
+struct PendingOperation {
     event: EventKey,
     operation: Operation,
 }
@@ -54,7 +54,7 @@ struct UnderWay {
 struct HostDisk {
     disk: Disk,
     /// By number. Bounded by the number of tasks on the host.
-    under_way: BTreeMap<u64, UnderWay>,
+    under_way: BTreeMap<u64, PendingOperation>,
     operations: u64,
 }
 
@@ -67,14 +67,14 @@ impl Disks {
     /// otherwise.
     fn with<T>(
         &self,
-        world: &World,
+        world: &WorldState,
         host: HostId,
         act: impl FnOnce(&mut Disk, Draw<'_>) -> T,
     ) -> T {
         let (result, notes) = {
             let mut disks = self.0.borrow_mut();
             let disk = &mut disks.entry(host).or_default().disk;
-            let result = act(disk, &mut |end| world.below(Stream::Disk, end));
+            let result = act(disk, &mut |end| world.below(RandomStream::Disk, end));
             (result, std::mem::take(&mut disk.notes))
         };
         for note in notes {
@@ -84,13 +84,13 @@ impl Disks {
     }
 
     /// Called when a host was killed. Its pending operations take effect or not.
-    pub(crate) fn killed(&self, world: &Rc<World>, host: HostId, how: Kill) {
+    pub(crate) fn killed(&self, world: &Rc<WorldState>, host: HostId, how: Kill) {
         let under_way = {
             let mut disks = self.0.borrow_mut();
             std::mem::take(&mut disks.entry(host).or_default().under_way)
         };
         let mut operations = Vec::with_capacity(under_way.len());
-        for (_, UnderWay { event, operation }) in under_way {
+        for (_, PendingOperation { event, operation }) in under_way {
             world.forget(event);
             operations.push(operation);
         }
@@ -100,7 +100,12 @@ impl Disks {
     }
 
     /// Starts an operation, which takes effect later.
-    fn begin(&self, world: &Rc<World>, place: Location, operation: Operation) -> Waiting {
+    fn begin(
+        &self,
+        world: &Rc<WorldState>,
+        place: Location,
+        operation: Operation,
+    ) -> OperationFuture {
         let waiter: Rc<RefCell<Waiter>> = Rc::default();
         let kind = operation.kind();
         let (shortest, longer) = operation.length_ns();
@@ -110,26 +115,27 @@ impl Disks {
             }
             disk.faults.slowness(&disk.path_of(&operation))
         });
-        let length = (shortest + world.below(Stream::Disk, longer)).saturating_mul(slowness);
+        let length = (shortest + world.below(RandomStream::Disk, longer)).saturating_mul(slowness);
         let number = {
             let mut disks = self.0.borrow_mut();
             let disk = disks.entry(place.host).or_default();
             disk.operations += 1;
             disk.operations
         };
-        let told = Rc::clone(&waiter);
+        let to_wake = Rc::clone(&waiter);
         let event = world.after(length, move |world| {
-            world.disks.happen(world, place, number, kind, &told);
+            world.disks.happen(world, place, number, kind, &to_wake);
         });
         let mut disks = self.0.borrow_mut();
         let disk = disks.entry(place.host).or_default();
-        disk.under_way.insert(number, UnderWay { event, operation });
-        Waiting { waiter, place }
+        disk.under_way
+            .insert(number, PendingOperation { event, operation });
+        OperationFuture { waiter, place }
     }
 
     fn happen(
         &self,
-        world: &Rc<World>,
+        world: &Rc<WorldState>,
         place: Location,
         number: u64,
         kind: u64,
@@ -140,7 +146,7 @@ impl Disks {
             let disk = disks.entry(place.host).or_default();
             disk.under_way.remove(&number)
         };
-        let Some(UnderWay { operation, .. }) = operation else {
+        let Some(PendingOperation { operation, .. }) = operation else {
             return;
         };
         let outcome = self.with(world, place.host, |disk, draw| {
@@ -171,12 +177,12 @@ struct Waiter {
 }
 
 /// Resolves when the operation has taken effect. Never resolves if the host was killed before.
-struct Waiting {
+struct OperationFuture {
     waiter: Rc<RefCell<Waiter>>,
     place: Location,
 }
 
-impl Future for Waiting {
+impl Future for OperationFuture {
     type Output = io::Result<Outcome>;
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
@@ -189,7 +195,7 @@ impl Future for Waiting {
     }
 }
 
-impl Drop for Waiting {
+impl Drop for OperationFuture {
     fn drop(&mut self) {
         let outcome = {
             let mut waiter = self.waiter.borrow_mut();
@@ -211,7 +217,10 @@ fn close(place: Location, descriptor: Descriptor) {
 }
 
 /// Calls `act` with the disk of the current task's host. Fails if that life of the host has ended.
-fn here<T>(world: &World, act: impl FnOnce(&mut Disk, Location) -> io::Result<T>) -> io::Result<T> {
+fn here<T>(
+    world: &WorldState,
+    act: impl FnOnce(&mut Disk, Location) -> io::Result<T>,
+) -> io::Result<T> {
     let place = world.place();
     if !world.lives(place) {
         return Err(errno(libc::EIO));
@@ -222,12 +231,16 @@ fn here<T>(world: &World, act: impl FnOnce(&mut Disk, Location) -> io::Result<T>
 }
 
 /// Carries out an operation for the current task. Never returns if that life of the host has ended.
-async fn run(world: Rc<World>, operation: Operation) -> io::Result<Outcome> {
+async fn run(world: Rc<WorldState>, operation: Operation) -> io::Result<Outcome> {
     let place = world.place();
     run_at(world, place, operation).await
 }
 
-async fn run_at(world: Rc<World>, place: Location, operation: Operation) -> io::Result<Outcome> {
+async fn run_at(
+    world: Rc<WorldState>,
+    place: Location,
+    operation: Operation,
+) -> io::Result<Outcome> {
     if !world.lives(place) {
         return std::future::pending().await;
     }
@@ -251,7 +264,7 @@ impl Drop for SimFile {
 
 impl SimFile {
     pub(crate) async fn open(
-        world: Rc<World>,
+        world: Rc<WorldState>,
         path: &Path,
         options: OpenOptions,
     ) -> io::Result<SimFile> {
@@ -345,36 +358,36 @@ impl SimFile {
     }
 }
 
-pub(crate) async fn remove_file(world: Rc<World>, path: &Path) -> io::Result<()> {
+pub(crate) async fn remove_file(world: Rc<WorldState>, path: &Path) -> io::Result<()> {
     let path = path.to_path_buf();
     run(world, Operation::Remove { path }).await.map(drop)
 }
 
-pub(crate) async fn rename(world: Rc<World>, from: &Path, to: &Path) -> io::Result<()> {
+pub(crate) async fn rename(world: Rc<WorldState>, from: &Path, to: &Path) -> io::Result<()> {
     let (from, to) = (from.to_path_buf(), to.to_path_buf());
     run(world, Operation::Rename { from, to }).await.map(drop)
 }
 
-pub(crate) async fn sync_dir(world: Rc<World>, path: &Path) -> io::Result<()> {
+pub(crate) async fn sync_dir(world: Rc<WorldState>, path: &Path) -> io::Result<()> {
     let covers = here(&world, |disk, _| disk.files.begin_sync_dir(path))?;
     let path = path.to_path_buf();
     let sync = Operation::SyncDir { path, covers };
     run(world, sync).await.map(drop)
 }
 
-pub(crate) fn create_dir_all(world: &World, path: &Path) -> io::Result<()> {
+pub(crate) fn create_dir_all(world: &WorldState, path: &Path) -> io::Result<()> {
     here(world, |disk, _| disk.files.create_dir_all(path))
 }
 
-pub(crate) fn list(world: &World, path: &Path) -> io::Result<Vec<String>> {
+pub(crate) fn list(world: &WorldState, path: &Path) -> io::Result<Vec<String>> {
     here(world, |disk, _| disk.files.list(path))
 }
 
-pub(crate) fn exists(world: &World, path: &Path) -> bool {
+pub(crate) fn exists(world: &WorldState, path: &Path) -> bool {
     here(world, |disk, _| disk.files.find(path)).is_ok()
 }
 
-pub(crate) fn space(world: &World, path: &Path) -> io::Result<(u64, u64)> {
+pub(crate) fn space(world: &WorldState, path: &Path) -> io::Result<(u64, u64)> {
     here(world, |disk, _| disk.files.space(path))
 }
 
@@ -388,7 +401,7 @@ pub(crate) struct SimLock {
 /// Locks a directory through its file `name`, which is created if necessary. If another life of the
 /// host holds the lock, the inner error is its number.
 pub(crate) fn lock(
-    world: &World,
+    world: &WorldState,
     directory: &Path,
     name: &str,
 ) -> io::Result<Result<SimLock, u32>> {

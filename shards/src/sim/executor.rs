@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 
-use super::stream::{Stream, Streams};
+use super::stream::{RandomStream, Streams};
 use super::world::{Location, current};
 use crate::task::Queue;
 
@@ -144,7 +144,7 @@ impl Executor {
             drawn = Some(index);
             let share = SHARES.iter().find(|(queue, _)| *queue == slot.queue);
             let share = share.map_or(1_000, |(_, share)| *share);
-            if draw + 1 == DRAWS_MAX || streams.below(Stream::Schedule, 1_000) < share {
+            if draw + 1 == DRAWS_MAX || streams.below(RandomStream::Schedule, 1_000) < share {
                 break;
             }
         }
@@ -229,19 +229,19 @@ impl Executor {
 }
 
 fn below(streams: &Streams, end: usize) -> usize {
-    let drawn = streams.below(Stream::Schedule, end as u64);
+    let drawn = streams.below(RandomStream::Schedule, end as u64);
     usize::try_from(drawn).expect("below a length")
 }
 
 /// How a task ended.
-struct Ending<T> {
+struct TaskEnd<T> {
     value: RefCell<Option<T>>,
     gone: Cell<bool>,
     waiter: RefCell<Option<Waker>>,
 }
 
 /// Wakes the waiting task when the future has ended or was dropped.
-struct EndGuard<T>(Rc<Ending<T>>);
+struct EndGuard<T>(Rc<TaskEnd<T>>);
 
 impl<T> Drop for EndGuard<T> {
     fn drop(&mut self) {
@@ -257,7 +257,7 @@ impl<T> Drop for EndGuard<T> {
 pub(crate) struct SimTask<T> {
     id: TaskId,
     world: u64,
-    ending: Rc<Ending<T>>,
+    ending: Rc<TaskEnd<T>>,
     detached: bool,
 }
 
@@ -265,12 +265,12 @@ impl<T: 'static> SimTask<T> {
     /// Starts `future` at a place. If that life of the host has ended, the future is dropped at
     /// once.
     pub(crate) fn spawn(
-        world: &super::world::World,
+        world: &super::world::WorldState,
         place: Location,
         queue: Queue,
         future: impl Future<Output = T> + 'static,
     ) -> SimTask<T> {
-        let ending = Rc::new(Ending {
+        let ending = Rc::new(TaskEnd {
             value: RefCell::new(None),
             gone: Cell::new(false),
             waiter: RefCell::new(None),

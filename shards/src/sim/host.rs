@@ -8,8 +8,8 @@ use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use super::executor::SimTask;
-use super::stream::Stream;
-use super::world::{Location, World};
+use super::stream::RandomStream;
+use super::world::{Location, WorldState};
 use crate::mesh::mesh_seeds;
 use crate::node::CoreContext;
 use crate::task::Queue;
@@ -94,12 +94,12 @@ impl Host {
 }
 
 /// A process on a host, and the results of its cores.
-pub struct Running<T> {
+pub struct Process<T> {
     results: Rc<RefCell<Vec<Option<T>>>>,
     place: Location,
 }
 
-impl<T> Running<T> {
+impl<T> Process<T> {
     /// The results of all cores, once they have ended. `None` if the host was killed before.
     pub async fn ended(&self) -> Option<Vec<T>> {
         std::future::poll_fn(|cx| {
@@ -122,11 +122,11 @@ impl<T> Running<T> {
 
 /// Starts a new life of the host with a body on each core, as [`run_node`](crate::run_node) does.
 pub(crate) fn start<Q, R, T, F>(
-    world: &Rc<World>,
+    world: &Rc<WorldState>,
     id: HostId,
     cores: usize,
     body: impl Fn(CoreContext<Q, R>) -> F + Clone + 'static,
-) -> Running<T>
+) -> Process<T>
 where
     Q: Send + 'static,
     R: Send + 'static,
@@ -163,14 +163,14 @@ where
         };
         SimTask::spawn(world, place(core_number), Queue::Foreground, run).detach();
     }
-    Running {
+    Process {
         results,
         place: place(0),
     }
 }
 
 /// Starts a new life of the host, without tasks.
-pub(crate) fn begin_life(world: &Rc<World>, id: HostId) -> u32 {
+pub(crate) fn begin_life(world: &Rc<WorldState>, id: HostId) -> u32 {
     let life = {
         let mut hosts = world.hosts.borrow_mut();
         let host = &mut hosts[id.index()];
@@ -188,11 +188,11 @@ pub(crate) fn begin_life(world: &Rc<World>, id: HostId) -> u32 {
     life
 }
 
-impl World {
+impl WorldState {
     /// Adds a host, which does not run yet.
     pub(crate) fn add_host(&self, address: IpAddr) -> HostId {
         // A machine has been running for some time when its broker starts.
-        let up_ns = self.below(Stream::Schedule, 1_000_000) * 1_000_000;
+        let up_ns = self.below(RandomStream::Schedule, 1_000_000) * 1_000_000;
         let mut hosts = self.hosts.borrow_mut();
         let id = HostId(u16::try_from(hosts.len()).expect("a few hosts"));
         hosts.push(Host::new(address, up_ns));

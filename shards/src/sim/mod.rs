@@ -26,10 +26,10 @@ use std::time::Duration;
 
 pub use both::in_both_worlds;
 pub use disk::{Atlas, DiskFaults};
-pub use host::{HostId, Kill, Running};
+pub use host::{HostId, Kill, Process};
 pub use mutations::mutated;
 pub use network::NetworkFaults;
-pub use stream::Stream;
+pub use stream::RandomStream;
 pub use world::{Failure, OTHER_THREADS};
 
 use crate::node::CoreContext;
@@ -82,7 +82,7 @@ where
     T: 'static,
     F: Future<Output = T> + 'static,
 {
-    let inner = world::World::new(simulation.seed);
+    let inner = world::WorldState::new(simulation.seed);
     let entered = WorldGuard::new(&inner);
     let result = Rc::new(RefCell::new(None));
     let fill = Rc::clone(&result);
@@ -117,7 +117,7 @@ where
 
 /// Lets a test control its world. Clones control the same world.
 #[derive(Clone)]
-pub struct World(Rc<world::World>);
+pub struct World(Rc<world::WorldState>);
 
 impl World {
     /// The world of the calling task. `None` outside of simulations.
@@ -150,7 +150,7 @@ impl World {
         host: HostId,
         cores: usize,
         body: impl Fn(CoreContext<Q, R>) -> F + Clone + 'static,
-    ) -> Running<T>
+    ) -> Process<T>
     where
         Q: Send + 'static,
         R: Send + 'static,
@@ -256,17 +256,17 @@ impl World {
     }
 
     /// The next random number of a stream.
-    pub fn draw(&self, stream: Stream) -> u64 {
+    pub fn draw(&self, stream: RandomStream) -> u64 {
         self.0.draw(stream)
     }
 
     /// A random number below `end`, which must not be 0.
-    pub fn below(&self, stream: Stream, end: u64) -> u64 {
+    pub fn below(&self, stream: RandomStream, end: u64) -> u64 {
         self.0.below(stream, end)
     }
 
     /// Returns true `per_million` times in a million.
-    pub fn chance(&self, stream: Stream, per_million: u32) -> bool {
+    pub fn chance(&self, stream: RandomStream, per_million: u32) -> bool {
         self.0.chance(stream, per_million)
     }
 

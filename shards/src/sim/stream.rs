@@ -7,7 +7,7 @@ use std::cell::Cell;
 
 /// The part of the world that draws.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Stream {
+pub enum RandomStream {
     /// The order of ready tasks, and the delay of timers.
     Schedule,
     /// Latencies, chunks and losses.
@@ -22,13 +22,13 @@ pub enum Stream {
     Code,
 }
 
-const STREAMS: [Stream; 6] = [
-    Stream::Schedule,
-    Stream::Network,
-    Stream::Disk,
-    Stream::Workload,
-    Stream::Faults,
-    Stream::Code,
+const STREAMS: [RandomStream; 6] = [
+    RandomStream::Schedule,
+    RandomStream::Network,
+    RandomStream::Disk,
+    RandomStream::Workload,
+    RandomStream::Faults,
+    RandomStream::Code,
 ];
 
 /// The streams of one world.
@@ -52,7 +52,7 @@ impl Streams {
     }
 
     /// The next number of a stream.
-    pub(crate) fn next(&self, stream: Stream) -> u64 {
+    pub(crate) fn next(&self, stream: RandomStream) -> u64 {
         let state = &self.0[stream as usize];
         state.set(state.get().wrapping_add(GOLDEN));
         mix(state.get())
@@ -62,7 +62,7 @@ impl Streams {
     ///
     /// # Panics
     /// If `end` is 0.
-    pub(crate) fn below(&self, stream: Stream, end: u64) -> u64 {
+    pub(crate) fn below(&self, stream: RandomStream, end: u64) -> u64 {
         assert!(end > 0, "there is no number below 0");
         // The high half of the product is uniform, with a bias of at most end / 2^64.
         let wide = u128::from(self.next(stream)) * u128::from(end);
@@ -79,13 +79,16 @@ mod tests {
         // Proves that streams are apart, and that the seed decides them.
         let (one, other) = (Streams::new(7), Streams::new(7));
         for _ in 0..5 {
-            one.next(Stream::Network);
+            one.next(RandomStream::Network);
         }
-        assert_eq!(one.next(Stream::Disk), other.next(Stream::Disk));
-        assert_ne!(one.next(Stream::Network), other.next(Stream::Network));
+        assert_eq!(one.next(RandomStream::Disk), other.next(RandomStream::Disk));
         assert_ne!(
-            Streams::new(8).next(Stream::Disk),
-            Streams::new(7).next(Stream::Disk)
+            one.next(RandomStream::Network),
+            other.next(RandomStream::Network)
+        );
+        assert_ne!(
+            Streams::new(8).next(RandomStream::Disk),
+            Streams::new(7).next(RandomStream::Disk)
         );
     }
 
@@ -95,7 +98,7 @@ mod tests {
         let streams = Streams::new(1);
         let mut seen = [0_u32; 3];
         for _ in 0..3_000 {
-            let drawn = usize::try_from(streams.below(Stream::Schedule, 3)).unwrap();
+            let drawn = usize::try_from(streams.below(RandomStream::Schedule, 3)).unwrap();
             seen[drawn] += 1;
         }
         assert!(

@@ -200,7 +200,7 @@ fn a_panic_ends_the_simulation_or_the_process() {
 }
 
 #[test]
-fn a_process_that_is_asked_to_stop_is_told_once_and_not_in_its_next_life() {
+fn a_process_that_is_asked_to_stop_hears_it_once_and_not_in_its_next_life() {
     // Proves that the request reaches whoever waits, and ends with the life.
     let report = run(Simulation::new(4), |world| async move {
         let host = world.add_host(address(1));
@@ -269,12 +269,12 @@ fn a_stalled_core_waits_and_a_skewed_clock_jumps() {
         let host = world.add_host(address(1));
         let done = Rc::new(RefCell::new(Vec::new()));
         let bell = Rc::new(Notify::new());
-        let (told, rung) = (Rc::clone(&done), Rc::clone(&bell));
+        let (shared, rung) = (Rc::clone(&done), Rc::clone(&bell));
         let running = world.start(host, 2, move |context: CoreContext<u64, u64>| {
-            let (told, rung) = (Rc::clone(&told), Rc::clone(&rung));
+            let (shared, rung) = (Rc::clone(&shared), Rc::clone(&rung));
             async move {
                 rung.notified().await;
-                told.borrow_mut().push((context.core, now(), wall_ms()));
+                shared.borrow_mut().push((context.core, now(), wall_ms()));
             }
         });
         sleep(Duration::from_millis(1)).await;

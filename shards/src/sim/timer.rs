@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use super::world::{EventKey, World, current};
+use super::world::{EventKey, WorldState, current};
 
 /// Resolves at a virtual time, or a little later.
 pub(crate) struct SimTimer {
@@ -17,7 +17,7 @@ pub(crate) struct SimTimer {
 }
 
 impl SimTimer {
-    pub(crate) fn new(world: &Rc<World>, duration: Duration) -> SimTimer {
+    pub(crate) fn new(world: &Rc<WorldState>, duration: Duration) -> SimTimer {
         let length = u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX / 2);
         let due_ns = world.now_ns().saturating_add(length);
         let waiter: Rc<RefCell<Option<Waker>>> = Rc::default();

@@ -11,7 +11,7 @@ use super::disk::Disks;
 use super::executor::{Executor, SimTask, TaskId};
 use super::host::{Host, HostId, Kill};
 use super::network::Network;
-use super::stream::{Stream, Streams, mix};
+use super::stream::{RandomStream, Streams, mix};
 use crate::task::Queue;
 
 /// The number of a host's core that runs what [`spawn_thread`](crate::spawn_thread) has started.
@@ -52,7 +52,7 @@ const TIMER_LATE_NS_MAX: u64 = 50_000;
 /// The most recorded events. People read them.
 const NOTES_MAX: usize = 2_000;
 
-type Event = Box<dyn FnOnce(&Rc<World>)>;
+type Event = Box<dyn FnOnce(&Rc<WorldState>)>;
 
 /// The position of an event: its time, and its number among events of the same time.
 pub(crate) type EventKey = (u64, u64);
@@ -92,7 +92,7 @@ pub(crate) struct Budget {
 }
 
 /// The world of this thread. Tests use it through [`World`](super::World).
-pub(crate) struct World {
+pub(crate) struct WorldState {
     serial: u64,
     seed: u64,
     clock: Cell<u64>,
@@ -114,12 +114,12 @@ pub(crate) struct World {
 }
 
 thread_local! {
-    static WORLD: RefCell<Option<Rc<World>>> = const { RefCell::new(None) };
+    static WORLD: RefCell<Option<Rc<WorldState>>> = const { RefCell::new(None) };
     static SERIAL: Cell<u64> = const { Cell::new(0) };
 }
 
 /// The simulated world of this thread. `None` outside of simulations.
-pub(crate) fn current() -> Option<Rc<World>> {
+pub(crate) fn current() -> Option<Rc<WorldState>> {
     WORLD
         .try_with(|world| world.borrow().clone())
         .ok()
@@ -130,7 +130,7 @@ pub(crate) fn current() -> Option<Rc<World>> {
 pub(crate) struct WorldGuard;
 
 impl WorldGuard {
-    pub(crate) fn new(world: &Rc<World>) -> WorldGuard {
+    pub(crate) fn new(world: &Rc<WorldState>) -> WorldGuard {
         WORLD.with_borrow_mut(|current| {
             assert!(current.is_none(), "a simulation inside a simulation");
             *current = Some(Rc::clone(world));
@@ -146,11 +146,11 @@ impl Drop for WorldGuard {
     }
 }
 
-impl World {
-    pub(crate) fn new(seed: u64) -> Rc<World> {
+impl WorldState {
+    pub(crate) fn new(seed: u64) -> Rc<WorldState> {
         let serial = SERIAL.get() + 1;
         SERIAL.set(serial);
-        Rc::new(World {
+        Rc::new(WorldState {
             serial,
             seed,
             clock: Cell::new(0),
@@ -225,32 +225,36 @@ impl World {
 
     /// Whether the running task must let others run.
     pub(crate) fn time_is_used_up(&self) -> bool {
-        self.below(Stream::Schedule, YIELDS_ONE_IN) == 0
+        self.below(RandomStream::Schedule, YIELDS_ONE_IN) == 0
     }
 
     /// A random number for the broker's code.
     pub(crate) fn draw_for_code(&self) -> u64 {
-        self.draw(Stream::Code)
+        self.draw(RandomStream::Code)
     }
 
-    pub(crate) fn draw(&self, stream: Stream) -> u64 {
+    pub(crate) fn draw(&self, stream: RandomStream) -> u64 {
         self.streams.next(stream)
     }
 
     /// A random number below `end`, which must not be 0.
-    pub(crate) fn below(&self, stream: Stream, end: u64) -> u64 {
+    pub(crate) fn below(&self, stream: RandomStream, end: u64) -> u64 {
         self.streams.below(stream, end)
     }
 
     /// Returns true `per_million` times in a million. Draws no number for 0, so that a disabled
     /// fault does not change the stream.
-    pub(crate) fn chance(&self, stream: Stream, per_million: u32) -> bool {
+    pub(crate) fn chance(&self, stream: RandomStream, per_million: u32) -> bool {
         per_million > 0 && self.streams.below(stream, 1_000_000) < u64::from(per_million)
     }
 
     /// Schedules `event` at a time, at the earliest now. Events of the same time happen in the
     /// order of their creation.
-    pub(crate) fn at(&self, when_ns: u64, event: impl FnOnce(&Rc<World>) + 'static) -> EventKey {
+    pub(crate) fn at(
+        &self,
+        when_ns: u64,
+        event: impl FnOnce(&Rc<WorldState>) + 'static,
+    ) -> EventKey {
         let number = self.events_made.get();
         self.events_made.set(number + 1);
         let key = (when_ns.max(self.clock.get()), number);
@@ -259,7 +263,7 @@ impl World {
     }
 
     /// Schedules `event` after some nanoseconds.
-    pub(crate) fn after(&self, ns: u64, event: impl FnOnce(&Rc<World>) + 'static) -> EventKey {
+    pub(crate) fn after(&self, ns: u64, event: impl FnOnce(&Rc<WorldState>) + 'static) -> EventKey {
         self.at(self.clock.get().saturating_add(ns), event)
     }
 
@@ -271,7 +275,7 @@ impl World {
 
     /// When a timer fires that is due at this time.
     pub(crate) fn late(&self, due_ns: u64) -> u64 {
-        due_ns.saturating_add(self.below(Stream::Schedule, TIMER_LATE_NS_MAX))
+        due_ns.saturating_add(self.below(RandomStream::Schedule, TIMER_LATE_NS_MAX))
     }
 
     /// Adds `value` to the trace hash. Two runs of one seed must give the same hash.
@@ -390,7 +394,7 @@ impl World {
             self.panicked(id, place, panic.as_ref());
         }
         self.place.set(CONTROL);
-        let cost = self.below(Stream::Schedule, POLL_NS_MAX);
+        let cost = self.below(RandomStream::Schedule, POLL_NS_MAX);
         self.clock.set(self.clock.get() + cost);
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use streambus_metadata::{Command, Layout, Limits, NodeFile, apply, snapshot};
 use streambus_proto::ids::TopicId;
-use streambus_shards::sim::{self, Kill, Simulation, Stream, World, mutated};
+use streambus_shards::sim::{self, Kill, RandomStream, Simulation, World, mutated};
 use streambus_shards::{run_alone, sleep};
 
 use super::*;
@@ -265,8 +265,11 @@ async fn convert(world: World) -> bool {
     let mut between = false;
     for _ in 0..4 {
         let _opening = world.spawn_on(host, open());
-        sleep(Duration::from_micros(world.below(Stream::Faults, 4_000))).await;
-        let power = world.below(Stream::Faults, 2) == 0;
+        sleep(Duration::from_micros(
+            world.below(RandomStream::Faults, 4_000),
+        ))
+        .await;
+        let power = world.below(RandomStream::Faults, 2) == 0;
         world.kill(host, if power { Kill::Power } else { Kill::Process });
         let names = names();
         between |= names.iter().any(is_old) && names.iter().any(|name| name == "SNAPSHOT");

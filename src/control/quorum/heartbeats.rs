@@ -56,7 +56,7 @@ pub(super) struct Heartbeat {
     /// The broker epoch of its latest registration.
     pub(super) broker_epoch: u64,
     /// The node has no data of topics that were deleted before this index.
-    pub(super) clean: MetadataIndex,
+    pub(super) dropped_before: MetadataIndex,
     /// When it was sent, on the node's clock.
     pub(super) sent: Duration,
     /// How long a commit takes on its slowest lane.
@@ -83,7 +83,7 @@ impl Heartbeat {
         let mut body = self.node.0.to_le_bytes().to_vec();
         for number in [
             self.broker_epoch,
-            self.clean.0,
+            self.dropped_before.0,
             micros(self.sent),
             micros(self.commit_time),
         ] {
@@ -96,7 +96,7 @@ impl Heartbeat {
         Some(Heartbeat {
             node: bytes.node()?,
             broker_epoch: bytes.u64()?,
-            clean: MetadataIndex(bytes.u64()?),
+            dropped_before: MetadataIndex(bytes.u64()?),
             sent: Duration::from_micros(bytes.u64()?),
             commit_time: Duration::from_micros(bytes.u64()?),
         })

@@ -20,7 +20,7 @@ use super::heartbeats::{Grant, Heartbeat};
 pub(super) const BALANCE_EVERY: Duration = Duration::from_secs(5);
 
 /// See the module.
-pub(super) struct Leading {
+pub(super) struct ControllerState {
     pub(super) term: u64,
     /// The image with all deltas that were decided, committed or not.
     pub(super) image: Image,
@@ -40,10 +40,10 @@ pub(super) struct Leading {
 /// A node that goes out of service or comes back: its broker epoch, and whether it is fenced.
 pub(super) type Fence = (NodeId, u64, bool);
 
-impl Leading {
+impl ControllerState {
     /// The state at the begin of a term.
-    pub(super) fn new(term: u64, image: Image, session_timeout: Duration) -> Leading {
-        Leading {
+    pub(super) fn new(term: u64, image: Image, session_timeout: Duration) -> ControllerState {
+        ControllerState {
             term,
             image,
             sessions: Sessions::new(session_timeout),
@@ -90,7 +90,8 @@ impl Leading {
                 continue;
             }
             self.sessions.heard(node, now);
-            self.deletions.is_clean(node, heartbeat.clean.0);
+            self.deletions
+                .record_dropped(node, heartbeat.dropped_before.0);
             self.unanswered.insert(node, heartbeat);
             if !self.image.serves(node) {
                 fences.push((node, broker_epoch, false));

@@ -9,7 +9,7 @@ use std::time::Duration;
 use rustc_hash::FxHashMap;
 use streambus_metadata::codec::{Bytes, put_bytes, put_text};
 use streambus_metadata::{
-    Change, Command, Decision, Delta, Image, Joining, MetadataIndex, NodeFile, NodeId, Refusal,
+    Change, Command, Decision, Delta, Image, JoinRequest, MetadataIndex, NodeFile, NodeId, Refusal,
     snapshot,
 };
 use streambus_proto::error_code::ErrorCode;
@@ -51,7 +51,7 @@ const RETRY_AFTER: Duration = Duration::from_millis(20);
 
 /// This node in its cluster.
 #[derive(Debug, Clone)]
-pub struct Own {
+pub struct OwnNode {
     /// The cluster's id.
     pub cluster_id: String,
     /// The node.
@@ -81,7 +81,7 @@ struct NodeSession {
     /// That of the last heartbeat.
     broker_epoch: Cell<u64>,
     /// This node has no data of topics that were deleted before this index.
-    clean: Cell<MetadataIndex>,
+    dropped_before: Cell<MetadataIndex>,
     grants: RefCell<Grants>,
     was_granted: Notify,
     quorum: RefCell<Option<Arc<QuorumState>>>,
@@ -104,7 +104,7 @@ type IndexedDecision = (MetadataIndex, Decision);
 
 /// See the module.
 pub struct Office {
-    own: Own,
+    own: OwnNode,
     file: NodeFile,
     rules: ClusterRules,
     controller: Rc<Controller>,
@@ -135,7 +135,7 @@ pub struct Office {
 impl Office {
     /// Begins with an image that all cores have.
     pub fn new(
-        own: Own,
+        own: OwnNode,
         file: NodeFile,
         rules: ClusterRules,
         network: Rc<Network>,
@@ -190,7 +190,7 @@ impl Office {
         (registered.incarnation == incarnation).then_some(registered.broker_epoch)
     }
 
-    pub(super) fn own(&self) -> &Own {
+    pub(super) fn own(&self) -> &OwnNode {
         &self.own
     }
 
@@ -362,7 +362,7 @@ impl Office {
             let heartbeat = Heartbeat {
                 node: self.own.node,
                 broker_epoch,
-                clean: session.clean.get(),
+                dropped_before: session.dropped_before.get(),
                 sent: sent.since_start(),
                 commit_time,
             };
@@ -437,8 +437,8 @@ impl Office {
     }
 
     /// This node has no data of topics that were deleted before this index.
-    pub fn is_clean(&self, index: MetadataIndex) {
-        self.session.clean.set(index);
+    pub fn record_dropped(&self, index: MetadataIndex) {
+        self.session.dropped_before.set(index);
     }
 
     fn hear(&self, heartbeat: Heartbeat) {
@@ -510,8 +510,8 @@ impl Office {
 
     /// Resolves when the node at this address has ended, or is no longer the controller.
     async fn is_gone(&self, leader: &str) {
-        let leads = || self.leader().0.is_none_or(|now| &*now == leader);
-        while leads() && !self.peers.is_down(leader) {
+        let is_still_controller = || self.leader().0.is_none_or(|now| &*now == leader);
+        while is_still_controller() && !self.peers.is_down(leader) {
             sleep(LOOK_EVERY).await;
         }
     }
@@ -595,7 +595,7 @@ impl Office {
 
     /// Answers a node that wants to join.
     async fn admit(&self, stream: &PeerStream, body: &Buf) {
-        let Some(joining) = Joining::take(&mut Bytes(body)) else {
+        let Some(joining) = JoinRequest::take(&mut Bytes(body)) else {
             return;
         };
         let raft_id = joining.raft_id;

@@ -20,7 +20,7 @@ async fn start() -> Quorum {
         node: NodeId(node),
         address: format!("10.0.0.1:700{node}"),
     });
-    let own = Own {
+    let own = OwnNode {
         cluster_id: "test".to_owned(),
         node: NodeId(0),
         raft_id: 1,
@@ -101,7 +101,7 @@ fn a_change_of_the_voters_waits_for_the_one_before() {
             index: image.index().next(),
             changes: without_vote(&quorum, 2),
         });
-        quorum.leading = Some(Leading::new(5, image, TICK));
+        quorum.leading = Some(ControllerState::new(5, image, TICK));
         let second = Command::SetVote {
             node: NodeId(1),
             votes: false,

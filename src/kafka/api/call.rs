@@ -73,7 +73,7 @@ impl Body {
         reader.set_strings_left(call.memory.strings_max());
         let message = M::read(&mut reader, call.version).map_err(|error| match error {
             DecodeError::TooManyEntries { .. } | DecodeError::TooManyStrings => {
-                call.memory.too_much().into()
+                call.memory.too_large().into()
             }
             error => CloseReason::from(error),
         })?;

@@ -12,7 +12,7 @@ use streambus_proto::messages::unregister_broker_response::UnregisterBrokerRespo
 use super::admin::Host;
 use super::call::Call;
 use super::dispatch::CloseReason;
-use super::topics::told;
+use super::topics::code_and_message;
 use crate::kafka::routing::{BrokerPlace, Routing};
 use streambus_metadata::{Command, NodeId, Refusal};
 
@@ -124,7 +124,7 @@ pub(crate) async fn unregister_broker(
             .map(drop),
         Err(unknown) => Err(unknown),
     };
-    let (error_code, error_message) = told(removed);
+    let (error_code, error_message) = code_and_message(removed);
     Ok(UnregisterBrokerResponse {
         error_code,
         error_message: error_message.map(Into::into),

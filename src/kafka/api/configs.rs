@@ -35,7 +35,7 @@ use super::call::Call;
 use super::dispatch::CloseReason;
 use super::request_memory::Steps;
 use super::resolve::Operation;
-use super::topics::told;
+use super::topics::code_and_message;
 use crate::kafka::routing::{BrokerAddress, Routing};
 use streambus_metadata::{
     Alteration, Command, ConfigEdit, ConfigOp, ConfigScope, NodeView, Refusal, topic_name,
@@ -90,7 +90,7 @@ pub(crate) async fn describe_configs(
         };
         Steps::default().free(keys).await;
         steps.take(configs.len()).await;
-        let (error_code, error_message) = told(outcome);
+        let (error_code, error_message) = code_and_message(outcome);
         results.push(DescribeConfigsResult {
             error_code,
             // Kafka sends an empty message if there is no error.
@@ -391,7 +391,7 @@ pub(crate) async fn alter_configs(
     let mut responses = ArrayBuilder::new(call.version, flexible_from);
     for ((resource_type, name), outcome) in alter(call, wishes, request.validate_only).await {
         steps.next().await;
-        let (error_code, error_message) = told(outcome);
+        let (error_code, error_message) = code_and_message(outcome);
         responses.push(AlterConfigsResourceResponse {
             error_code,
             error_message: error_message.map(Into::into),
@@ -422,7 +422,7 @@ pub(crate) async fn incremental_alter_configs(
     let mut responses = ArrayBuilder::new(call.version, flexible_from);
     for ((resource_type, name), outcome) in alter(call, wishes, request.validate_only).await {
         steps.next().await;
-        let (error_code, error_message) = told(outcome);
+        let (error_code, error_message) = code_and_message(outcome);
         responses.push(incremental_response::AlterConfigsResourceResponse {
             error_code,
             error_message: error_message.map(Into::into),

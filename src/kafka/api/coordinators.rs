@@ -14,7 +14,7 @@ use super::call::Call;
 use super::dispatch::CloseReason;
 use super::request_memory::Steps;
 use super::resolve::Operation;
-use super::topics::told;
+use super::topics::code_and_message;
 use crate::coordinators::topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, partition_of};
 use crate::kafka::routing::{BrokerAddress, Routing};
 use streambus_metadata::{Command, Layout, Refusal, Topic};
@@ -64,7 +64,7 @@ pub(crate) async fn find_coordinator(
                 port,
                 outcome,
             } = find(&key);
-            let (error_code, error_message) = told(outcome);
+            let (error_code, error_message) = code_and_message(outcome);
             coordinators.push(Coordinator {
                 key: key.into_owned().into(),
                 node_id,
@@ -86,7 +86,7 @@ pub(crate) async fn find_coordinator(
         port,
         outcome,
     } = find(&request.key);
-    let (error_code, error_message) = told(outcome);
+    let (error_code, error_message) = code_and_message(outcome);
     Ok(FindCoordinatorResponse {
         error_code,
         // Kafka sends "NONE" too.

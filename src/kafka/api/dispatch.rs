@@ -12,7 +12,7 @@ use streambus_proto::wire::{DecodeError, EncodeError, Reader};
 use streambus_shards::{Buf, now};
 
 use super::call::{Body, Call};
-use super::request_memory::{RequestMemory, TooMuch};
+use super::request_memory::{RequestMemory, RequestTooLarge};
 use super::response::{ReplyTo, ResponseError, Slices};
 use super::table::{Handler, Row};
 use super::{features, fetch, produce};
@@ -28,7 +28,7 @@ pub(crate) enum CloseReason {
     Malformed(#[from] DecodeError),
     /// The request's entries would take more memory than one request may use.
     #[error(transparent)]
-    TooMuch(#[from] TooMuch),
+    RequestTooLarge(#[from] RequestTooLarge),
     /// The broker does not serve this API or version.
     #[error("API {api_key} version {version} is not served")]
     NotServed { api_key: i16, version: i16 },
@@ -65,7 +65,7 @@ impl From<EncodeError> for CloseReason {
 }
 
 /// A response that is not ready yet.
-pub(crate) type Later = Pin<Box<dyn Future<Output = Result<Slices, CloseReason>>>>;
+pub(crate) type ResponseFuture = Pin<Box<dyn Future<Output = Result<Slices, CloseReason>>>>;
 
 /// The result of a request. Responses are sent in the order of their requests.
 pub(crate) enum Answer {
@@ -77,9 +77,9 @@ pub(crate) enum Answer {
     /// The response is ready.
     Now(Slices),
     /// The response will be ready later.
-    Later(Later),
+    Later(ResponseFuture),
     /// The response waits for other members of a group, which may take minutes.
-    AfterMembers(Later),
+    AfterMembers(ResponseFuture),
 }
 
 /// The most tagged fields in a request's header. Kafka's clients send none.

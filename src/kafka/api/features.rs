@@ -16,7 +16,7 @@ use super::admin::{Host, shown};
 use super::call::Call;
 use super::dispatch::CloseReason;
 use super::table::TABLE;
-use super::topics::told;
+use super::topics::code_and_message;
 use streambus_metadata::{Command, NodeView, Refusal};
 
 /// The features and their versions.
@@ -108,7 +108,7 @@ pub(crate) async fn update_features(
     call: &Call<impl Host>,
     request: &UpdateFeaturesRequest<'_>,
 ) -> Result<UpdateFeaturesResponse<'static>, CloseReason> {
-    let (error_code, error_message) = told(update(call, request).await);
+    let (error_code, error_message) = code_and_message(update(call, request).await);
     Ok(UpdateFeaturesResponse {
         error_code,
         error_message: error_message.map(Into::into),

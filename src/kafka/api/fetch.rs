@@ -375,8 +375,8 @@ fn aborted_transactions(
         outcome.error,
         ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId
     );
-    let is_told = unknown || isolation == Isolation::ReadCommitted;
-    is_told.then(|| {
+    let is_included = unknown || isolation == Isolation::ReadCommitted;
+    is_included.then(|| {
         let aborted = outcome.aborted.iter().map(|one| AbortedTransaction {
             producer_id: one.producer_id.0,
             first_offset: one.first_offset.0,
@@ -395,8 +395,8 @@ fn leader(
     error: ErrorCode,
     (topic, index): (&TopicRef, i32),
 ) -> LeaderIdAndEpoch {
-    let is_told = version >= LEADERS_FROM;
-    let found = is_told.then(|| leaders.after(error, topic.into(), index));
+    let is_included = version >= LEADERS_FROM;
+    let found = is_included.then(|| leaders.after(error, topic.into(), index));
     let leader = found.flatten().map(|leader| LeaderIdAndEpoch {
         leader_id: leader.id,
         leader_epoch: leader.epoch,
@@ -431,13 +431,13 @@ async fn answer(
     for (wanted, outcome) in plan.wanted.iter().zip(outcomes) {
         steps.next().await;
         let bytes = outcome.bytes();
-        let told = LastResponse {
+        let last_sent = LastResponse {
             high_watermark: outcome.high_watermark,
             log_start: outcome.log_start,
             failed: ends_the_wait(&outcome),
         };
         let mut sessions = call.broker.sessions.borrow_mut();
-        let changed = sessions.changed(plan, wanted, told, bytes > 0);
+        let changed = sessions.changed(plan, wanted, last_sent, bytes > 0);
         drop(sessions);
         if !changed {
             continue;

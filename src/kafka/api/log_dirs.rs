@@ -167,7 +167,7 @@ mod tests {
 
     type Sizes = Vec<(String, i32, i64)>;
 
-    fn told(request: &DescribeLogDirsRequest<'_>) -> Sizes {
+    fn reported(request: &DescribeLogDirsRequest<'_>) -> Sizes {
         let image = image(&[("a", 2), ("b", 1)]);
         let dir = LogDir {
             path: "/data".to_owned(),
@@ -206,12 +206,12 @@ mod tests {
     }
 
     #[test]
-    fn sizes_are_told_of_what_is_asked_for() {
+    fn sizes_are_reported_of_what_is_asked_for() {
         // Proves all, none, and some, in order, without what was deleted.
         let all = DescribeLogDirsRequest { topics: None };
         let size = |name: &str, index, bytes| (name.to_owned(), index, bytes);
         assert_eq!(
-            told(&all),
+            reported(&all),
             [size("a", 0, 10), size("a", 1, 20), size("b", 0, 30)]
         );
         let ask = |topics: Vec<(&'static str, Vec<i32>)>| {
@@ -224,9 +224,9 @@ mod tests {
             let topics = Some(topics.collect());
             DescribeLogDirsRequest { topics }
         };
-        assert_eq!(told(&ask(vec![])), []);
+        assert_eq!(reported(&ask(vec![])), []);
         assert_eq!(
-            told(&ask(vec![("a", vec![1, 7]), ("x", vec![0])])),
+            reported(&ask(vec![("a", vec![1, 7]), ("x", vec![0])])),
             [size("a", 1, 20)]
         );
     }

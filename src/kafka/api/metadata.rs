@@ -69,7 +69,7 @@ pub(super) async fn metadata(
                 .shard
                 .image(|image| image.topics().cloned().collect());
             for topic in all {
-                let topic = told(call, &answer.room, &topic).await?;
+                let topic = describe_topic(call, &answer.room, &topic).await?;
                 answer.push(topic).await?;
             }
         }
@@ -155,7 +155,7 @@ async fn one(
 ) -> Result<MetadataResponseTopic<'static>, CloseReason> {
     Ok(match asked {
         RequestedTopic::Id(id) => match call.resolve(Operation::Describe, *id) {
-            Ok(topic) => told(call, room, &topic).await?,
+            Ok(topic) => describe_topic(call, room, &topic).await?,
             Err(code) => MetadataResponseTopic {
                 error_code: code.into(),
                 topic_id: *id,
@@ -164,7 +164,7 @@ async fn one(
             },
         },
         RequestedTopic::Name(name) => match named(call, name, may_create).await {
-            Ok(topic) => told(call, room, &topic).await?,
+            Ok(topic) => describe_topic(call, room, &topic).await?,
             Err(code) => MetadataResponseTopic {
                 error_code: code.into(),
                 is_internal: topic_name::is_internal(name),
@@ -217,15 +217,15 @@ async fn create(broker: &Broker, name: &str) -> Result<(), ErrorCode> {
 }
 
 /// A topic as clients of this listener see it.
-async fn told(
+async fn describe_topic(
     call: &Call,
     room: &ResponseRoom<'_>,
     topic: &Topic,
 ) -> Result<MetadataResponseTopic<'static>, CloseReason> {
     room.take(topic.name.len() + ENTRY_BYTES * (1 + topic.partitions.len()))?;
     let places = (0_i32..).zip(&topic.partitions);
-    let partitions =
-        places.map(|(index, place)| call.routing(|routing| told_partition(routing, index, place)));
+    let partitions = places
+        .map(|(index, place)| call.routing(|routing| describe_partition(routing, index, place)));
     let encoding = (call.version, MetadataResponse::FLEXIBLE_FROM);
     Ok(MetadataResponseTopic {
         partitions: Steps::default().array(encoding, partitions).await?,
@@ -236,7 +236,7 @@ async fn told(
     })
 }
 
-fn told_partition(
+fn describe_partition(
     routing: &impl Routing,
     partition_index: i32,
     place: &PartitionPlace,

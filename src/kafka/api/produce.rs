@@ -21,13 +21,14 @@ use streambus_storage::PartitionKey;
 use super::call::Call;
 use super::dispatch::{Answer, CloseReason};
 use super::leaders::Leaders;
-use super::request_memory::{Steps, TooMuch};
+use super::request_memory::{RequestTooLarge, Steps};
 use super::resolve::{self, Operation, TopicName};
 use super::response::{ReplyTo, ResponseError};
 use crate::kafka::broker::Broker;
-use crate::kafka::connection::in_flight::{Charge, SeenThrough};
+use crate::kafka::connection::in_flight::{Charge, ChargedWork};
 use crate::shard::asks::{
-    Acks, AppendItem, AppendOrigin, AppendOutcome, AppendRefusal, Appending, TransactionalWriter,
+    Acks, AppendItem, AppendOrigin, AppendOutcome, AppendRefusal, PendingAppends,
+    TransactionalWriter,
 };
 use crate::shard::nanos;
 use streambus_metadata::topic_name;
@@ -51,12 +52,12 @@ struct TopicPlaces {
 }
 
 /// Batches whose commit the client waits for.
-enum Committing {
+enum PendingCommit {
     /// All are in the logs of this core.
-    Here(Appending),
+    Here(PendingAppends),
     /// Some are on their way to other cores. They may wait there, and hold the request's memory,
     /// long after the client has disconnected.
-    Elsewhere(SeenThrough<Vec<AppendOutcome>>),
+    Elsewhere(ChargedWork<Vec<AppendOutcome>>),
 }
 
 /// Appends the batches of the request in order. Responds when they are committed.
@@ -92,14 +93,14 @@ pub(super) async fn produce(
     let leaders = Leaders::new(call);
     let committing = if appending.leaves_core() {
         let committed = appending.committed();
-        Committing::Elsewhere(broker.in_flight.see_through(frame.len(), committed))
+        PendingCommit::Elsewhere(broker.in_flight.see_through(frame.len(), committed))
     } else {
-        Committing::Here(appending)
+        PendingCommit::Here(appending)
     };
     Ok(Answer::Later(Box::pin(async move {
         let outcomes = match committing {
-            Committing::Here(appending) => appending.committed().await,
-            Committing::Elsewhere(committed) => committed.await,
+            PendingCommit::Here(appending) => appending.committed().await,
+            PendingCommit::Elsewhere(committed) => committed.await,
         };
         let durable = now();
         let figures = &shard.metrics().produce;
@@ -164,7 +165,7 @@ async fn places(
     call: &Call,
     frame: &Buf,
     request: &ProduceRequest<'_>,
-) -> Result<(Vec<TopicPlaces>, Vec<AppendItem>), TooMuch> {
+) -> Result<(Vec<TopicPlaces>, Vec<AppendItem>), RequestTooLarge> {
     let (broker, mut memory) = (&call.broker, call.memory);
     let valid_acks = matches!(request.acks, -1..=1);
     let (acks, connection) = (acks(request), call.conn.key());
@@ -272,9 +273,9 @@ async fn response(
 ) -> Result<ProduceResponse<'static>, ResponseError> {
     let mut room = RECORD_ERRORS_MAX;
     let mut refused = |topic: &TopicPlaces, index, refusal: &AppendRefusal| {
-        let told = refusal.records.len().min(room);
-        room -= told;
-        let mut refused = refused(index, refusal, told);
+        let listed = refusal.records.len().min(room);
+        room -= listed;
+        let mut refused = refused(index, refusal, listed);
         let name = if version >= TOPIC_IDS_FROM {
             TopicName::Id(topic.id)
         } else {
@@ -340,13 +341,13 @@ async fn response(
 fn refused(
     index: i32,
     refusal: &AppendRefusal,
-    records_told: usize,
+    records_listed: usize,
 ) -> PartitionProduceResponse<'static> {
     let record_error = |(batch_index, why): &(i32, Cow<'static, str>)| BatchIndexAndErrorMessage {
         batch_index: *batch_index,
         batch_index_error_message: Some(why.clone()),
     };
-    let told = refusal.records.iter().take(records_told);
+    let listed = refusal.records.iter().take(records_listed);
     let message = (!refusal.message.is_empty()).then(|| refusal.message.clone().into());
     PartitionProduceResponse {
         index,
@@ -354,7 +355,7 @@ fn refused(
         base_offset: -1,
         log_append_time_ms: -1,
         log_start_offset: -1,
-        record_errors: told.map(record_error).collect(),
+        record_errors: listed.map(record_error).collect(),
         error_message: message,
         ..PartitionProduceResponse::default()
     }

@@ -16,7 +16,7 @@ use super::call::Call;
 use super::cluster::node_of;
 use super::dispatch::CloseReason;
 use super::request_memory::Steps;
-use super::topics::told;
+use super::topics::code_and_message;
 use crate::control::QuorumState;
 use crate::kafka::routing::Routing;
 use streambus_metadata::{Command, Member, MetadataIndex, NodeId, NodeView, Refusal, topic_name};
@@ -70,7 +70,7 @@ pub(crate) async fn add_raft_voter(
     request: &AddRaftVoterRequest<'_>,
 ) -> Result<AddRaftVoterResponse<'static>, CloseReason> {
     let set = set_vote(call, request.cluster_id.as_deref(), request.voter_id, true);
-    let (error_code, error_message) = told(set.await);
+    let (error_code, error_message) = code_and_message(set.await);
     Ok(AddRaftVoterResponse {
         error_code,
         error_message: error_message.map(Into::into),
@@ -84,7 +84,7 @@ pub(crate) async fn remove_raft_voter(
     request: &RemoveRaftVoterRequest<'_>,
 ) -> Result<RemoveRaftVoterResponse<'static>, CloseReason> {
     let set = set_vote(call, request.cluster_id.as_deref(), request.voter_id, false);
-    let (error_code, error_message) = told(set.await);
+    let (error_code, error_message) = code_and_message(set.await);
     Ok(RemoveRaftVoterResponse {
         error_code,
         error_message: error_message.map(Into::into),

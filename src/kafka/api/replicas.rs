@@ -31,7 +31,7 @@ use super::dispatch::CloseReason;
 use super::request_memory::Steps;
 use super::resolve::{Operation, partition};
 use super::together::together;
-use super::topics::told;
+use super::topics::code_and_message;
 use crate::kafka::routing::Routing;
 use streambus_metadata::{
     Command, Destination, Election, Move, NodeId, NodeView, PartitionPlace, Refusal, Topic,
@@ -120,7 +120,7 @@ pub(crate) async fn elect_leaders<'a>(
 }
 
 fn election_result(partition_id: i32, outcome: Result<(), Refusal>) -> PartitionResult<'static> {
-    let (error_code, error_message) = told(outcome);
+    let (error_code, error_message) = code_and_message(outcome);
     PartitionResult {
         partition_id,
         error_code,
@@ -260,7 +260,7 @@ pub(crate) async fn alter_partition_reassignments<'a>(
         let name = topic.name.into_owned();
         let partitions = together(AT_ONCE, &topic.partitions, async |partition| {
             let outcome = reassign(call, &name, &partition, may_resize).await;
-            let (error_code, error_message) = told(outcome);
+            let (error_code, error_message) = code_and_message(outcome);
             ReassignablePartitionResponse {
                 partition_index: partition.partition_index,
                 error_code,

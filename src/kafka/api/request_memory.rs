@@ -37,7 +37,7 @@ const COPIES: usize = 3;
      entry of its arrays, or it has more strings than one for each {LIMIT_BYTES_PER_STRING} bytes of this limit: \
      split it, or raise the setting"
 )]
-pub(crate) struct TooMuch {
+pub(crate) struct RequestTooLarge {
     name: &'static str,
     body_bytes: usize,
     entry_bytes: usize,
@@ -60,12 +60,12 @@ impl RequestMemory {
     /// The limit for a request of this API with `body_bytes` bytes.
     ///
     /// # Errors
-    /// [`TooMuch`] if its text alone would take too much.
+    /// [`RequestTooLarge`] if its text alone would take too much.
     pub(crate) fn new(
         row: &'static Row,
         body_bytes: usize,
         bytes_max: usize,
-    ) -> Result<RequestMemory, TooMuch> {
+    ) -> Result<RequestMemory, RequestTooLarge> {
         // The records of a produce request are not copied.
         let copied_bytes = match row.api {
             ApiKey::Produce => 0,
@@ -79,7 +79,7 @@ impl RequestMemory {
             entries_max: 0,
         };
         let left = bytes_max.checked_sub(copied_bytes);
-        let fitting = left.ok_or_else(|| memory.too_much())? / row.entry_bytes;
+        let fitting = left.ok_or_else(|| memory.too_large())? / row.entry_bytes;
         memory.entries_max = fitting.min(bytes_max / LIMIT_BYTES_PER_ENTRY);
         Ok(memory)
     }
@@ -92,11 +92,11 @@ impl RequestMemory {
     /// Adds text of a produce request that is copied while its partitions are sorted.
     ///
     /// # Errors
-    /// [`TooMuch`].
-    pub(crate) fn copy(&mut self, bytes: usize) -> Result<(), TooMuch> {
+    /// [`RequestTooLarge`].
+    pub(crate) fn copy(&mut self, bytes: usize) -> Result<(), RequestTooLarge> {
         self.copied_bytes += bytes * COPIES;
         if self.copied_bytes > self.bytes_max {
-            return Err(self.too_much());
+            return Err(self.too_large());
         }
         Ok(())
     }
@@ -119,8 +119,8 @@ impl RequestMemory {
     }
 
     /// The refusal of the request.
-    pub(crate) fn too_much(&self) -> TooMuch {
-        TooMuch {
+    pub(crate) fn too_large(&self) -> RequestTooLarge {
+        RequestTooLarge {
             name: self.row.api.info().name,
             body_bytes: self.body_bytes,
             entry_bytes: self.row.entry_bytes.max(LIMIT_BYTES_PER_ENTRY),
@@ -203,7 +203,7 @@ mod tests {
         let mut produce = bound(ApiKey::Produce, 100 << 20).unwrap();
         assert_eq!(produce.copy(15 << 20), Ok(()));
         assert_eq!(produce.cost_bytes(2), (45 << 20) + 640);
-        assert_eq!(produce.copy(2 << 20), Err(produce.too_much()));
+        assert_eq!(produce.copy(2 << 20), Err(produce.too_large()));
     }
 
     #[test]

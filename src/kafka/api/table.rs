@@ -7,7 +7,7 @@
 use streambus_proto::api::ApiKey;
 
 use super::call::{Body, Call};
-use super::dispatch::Later;
+use super::dispatch::ResponseFuture;
 use super::request_memory::Steps;
 use super::response::ReplyTo;
 use super::{
@@ -44,7 +44,7 @@ pub(crate) enum Handler {
 }
 
 /// Decodes a request, handles it and encodes the response.
-type Respond = fn(Call, Body, ReplyTo) -> Later;
+type Respond = fn(Call, Body, ReplyTo) -> ResponseFuture;
 
 /// Cost of an entry that becomes a place in a list, while the response is written as results
 /// arrive.

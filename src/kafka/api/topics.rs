@@ -421,7 +421,7 @@ pub(crate) async fn create_partitions(
     let mut results = ArrayBuilder::new(call.version, flexible_from);
     for (name, outcome) in carry_out(host, judged).await {
         steps.next().await;
-        let (error_code, error_message) = told(outcome);
+        let (error_code, error_message) = code_and_message(outcome);
         results.push(CreatePartitionsTopicResult {
             name: name.into(),
             error_code,
@@ -435,7 +435,7 @@ pub(crate) async fn create_partitions(
 }
 
 /// The error code and message of a result. Success has no message.
-pub(super) fn told(outcome: Result<(), Refusal>) -> (i16, Option<String>) {
+pub(super) fn code_and_message(outcome: Result<(), Refusal>) -> (i16, Option<String>) {
     match outcome {
         Ok(()) => (ErrorCode::None.into(), None),
         Err(refusal) => (refusal.code.into(), Some(refusal.message)),

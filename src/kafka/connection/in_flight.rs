@@ -98,7 +98,7 @@ impl InFlight {
         self: &Rc<Self>,
         bytes: usize,
         work: impl Future<Output = T> + 'static,
-    ) -> SeenThrough<T> {
+    ) -> ChargedWork<T> {
         let left_behind: Rc<RefCell<Option<Charge>>> = Rc::default();
         let seen = Rc::downgrade(&left_behind);
         let task = spawn(async move {
@@ -106,7 +106,7 @@ impl InFlight {
             drop(left_behind);
             done
         });
-        SeenThrough {
+        ChargedWork {
             task: task.lasting(),
             left_behind: seen,
             owner: Rc::clone(self),
@@ -216,7 +216,7 @@ impl Drop for Charge {
 
 /// The work that [`InFlight::see_through`] runs, and its result. The client's own charge counts the
 /// bytes until this is dropped.
-pub(crate) struct SeenThrough<T: 'static> {
+pub(crate) struct ChargedWork<T: 'static> {
     task: LastingTask<T>,
     /// Takes over the charge if the client disconnects. Gone once the work is done.
     left_behind: Weak<RefCell<Option<Charge>>>,
@@ -224,7 +224,7 @@ pub(crate) struct SeenThrough<T: 'static> {
     bytes: usize,
 }
 
-impl<T> Future for SeenThrough<T> {
+impl<T> Future for ChargedWork<T> {
     type Output = T;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<T> {
@@ -232,7 +232,7 @@ impl<T> Future for SeenThrough<T> {
     }
 }
 
-impl<T> Drop for SeenThrough<T> {
+impl<T> Drop for ChargedWork<T> {
     fn drop(&mut self) {
         if let Some(left_behind) = self.left_behind.upgrade() {
             left_behind.replace(Some(self.owner.charge(self.bytes)));

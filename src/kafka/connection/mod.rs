@@ -27,7 +27,7 @@ use streambus_proto::frame::{LENGTH_BYTES, frame_length};
 use streambus_shards::sync::{Notify, either};
 use streambus_shards::{Buf, BufMut, Stream, now, spawn, timeout};
 
-use crate::kafka::api::dispatch::{Answer, CloseReason, Later, check_announced, dispatch};
+use crate::kafka::api::dispatch::{Answer, CloseReason, ResponseFuture, check_announced, dispatch};
 use crate::kafka::api::response::Slices;
 use crate::kafka::broker::Broker;
 use crate::shard::LongWork;
@@ -58,7 +58,7 @@ const COALESCED_BYTES_MAX: usize = 1 << 20;
 
 enum ResponseBody {
     Now(Slices),
-    Later(Later),
+    Later(ResponseFuture),
 }
 
 /// A response in the queue, and the memory that it holds until it is sent.
@@ -68,7 +68,7 @@ struct QueuedResponse {
 }
 
 /// The state shared by reader and writer.
-struct Shared {
+struct ConnectionState {
     queue: RefCell<VecDeque<QueuedResponse>>,
     /// Bytes of unanswered requests and of responses that are being sent.
     in_flight: Cell<usize>,
@@ -84,7 +84,7 @@ struct Shared {
     refused: RefCell<Option<CloseReason>>,
 }
 
-impl Shared {
+impl ConnectionState {
     /// Counts bytes for this connection and for its core.
     fn charge(&self, broker: &Broker, bytes: usize) -> Charge {
         self.in_flight.set(self.in_flight.get() + bytes);
@@ -96,7 +96,7 @@ impl Shared {
         self.in_flight.set(self.in_flight.get() + bytes);
     }
 
-    /// Frees what [`Shared::charge`] counted.
+    /// Frees what [`ConnectionState::charge`] counted.
     fn give_back(&self, charge: Charge) {
         self.in_flight.set(self.in_flight.get() - charge.bytes());
         drop(charge);
@@ -139,7 +139,7 @@ pub(super) enum ConnectionEnd {
 
 /// Serves a connection until it ends.
 pub(super) async fn serve(broker: Rc<Broker>, stream: Stream, conn: Rc<Conn>) -> ConnectionEnd {
-    let shared = Rc::new(Shared {
+    let shared = Rc::new(ConnectionState {
         queue: RefCell::new(VecDeque::new()),
         in_flight: Cell::new(0),
         queued: Notify::new(),
@@ -185,7 +185,7 @@ async fn read(
     broker: &Rc<Broker>,
     reader: &mut RequestReader,
     conn: &Rc<Conn>,
-    shared: &Rc<Shared>,
+    shared: &Rc<ConnectionState>,
 ) -> ConnectionEnd {
     loop {
         if let Err(ended) = has_room(broker, shared).await {
@@ -248,7 +248,7 @@ async fn read(
 
 /// Waits until the next request may be read. The connection must have few enough requests in
 /// progress, and so must the core, unless this connection has none.
-async fn has_room(broker: &Broker, shared: &Shared) -> Result<(), ConnectionEnd> {
+async fn has_room(broker: &Broker, shared: &ConnectionState) -> Result<(), ConnectionEnd> {
     let limits = broker.limits_config();
     loop {
         let sent = shared.sent.notified();
@@ -293,7 +293,11 @@ struct RequestReader {
 
 impl RequestReader {
     /// Reads the next frame. Returns it without its length.
-    async fn next(&mut self, broker: &Rc<Broker>, shared: &Shared) -> Result<Buf, ConnectionEnd> {
+    async fn next(
+        &mut self,
+        broker: &Rc<Broker>,
+        shared: &ConnectionState,
+    ) -> Result<Buf, ConnectionEnd> {
         let limits = broker.limits_config();
         let idle = Duration::from_millis(limits.idle_timeout_ms);
         let slow = Duration::from_millis(limits.request_read_timeout_ms);
@@ -438,7 +442,7 @@ impl RequestReader {
 }
 
 /// Sends responses in order until the reader has ended and the queue is empty.
-async fn write(broker: Rc<Broker>, conn: Rc<Conn>, stream: Stream, shared: Rc<Shared>) {
+async fn write(broker: Rc<Broker>, conn: Rc<Conn>, stream: Stream, shared: Rc<ConnectionState>) {
     let limit = Duration::from_millis(broker.limits_config().write_timeout_ms);
     loop {
         let next = shared.queue.borrow_mut().pop_front();
@@ -500,7 +504,7 @@ async fn settle(queued: ResponseBody) -> Result<Slices, CloseReason> {
 }
 
 /// Adds the following responses that are ready now. Returns `false` if one could not be created.
-async fn gather(shared: &Shared, slices: &mut Slices, charge: &mut Charge) -> bool {
+async fn gather(shared: &ConnectionState, slices: &mut Slices, charge: &mut Charge) -> bool {
     let mut bytes = bytes_of(slices);
     for _ in 1..COALESCED_MAX {
         if bytes >= COALESCED_BYTES_MAX {

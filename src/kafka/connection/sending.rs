@@ -6,7 +6,7 @@ use std::time::Duration;
 use streambus_shards::{Buf, Stream, WriteCursor, now, timeout, yield_if_needed};
 
 use super::patience::{Patience, WRITE_STEP_BYTES};
-use super::{Shared, Slices};
+use super::{ConnectionState, Slices};
 use crate::kafka::api::response::pinned_bytes_max;
 use crate::kafka::broker::Broker;
 use crate::shard::LongWork;
@@ -43,12 +43,16 @@ impl From<io::Error> for SendError {
 /// ends early.
 pub(super) struct Answers<'a> {
     broker: &'a Broker,
-    shared: &'a Shared,
+    shared: &'a ConnectionState,
     bytes: usize,
 }
 
 impl<'a> Answers<'a> {
-    pub(super) fn new(broker: &'a Broker, shared: &'a Shared, bytes: usize) -> Answers<'a> {
+    pub(super) fn new(
+        broker: &'a Broker,
+        shared: &'a ConnectionState,
+        bytes: usize,
+    ) -> Answers<'a> {
         let all = &broker.fetch_bytes;
         all.set(all.get() + pinned_bytes_max(bytes));
         shared.in_flight.set(shared.in_flight.get() + bytes);

@@ -305,7 +305,7 @@ async fn without_a_file(disk: DiskFaults, address: SocketAddr) {
 }
 
 #[test]
-fn a_batch_in_the_log_is_told_that_there_is_no_space_for_its_file() {
+fn a_batch_in_the_log_learns_that_there_is_no_space_for_its_file() {
     // Proves what happens to an appended batch whose commit needs a new log file on a full disk.
     // The request gets KAFKA_STORAGE_ERROR instead of waiting, and the batch is committed once
     // there is space.

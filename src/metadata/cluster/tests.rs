@@ -172,7 +172,7 @@ fn a_partition_whose_last_copy_was_repaired_waits_for_an_unclean_election() {
     // The repaired copy is elected, unless its disk is replaced first.
     let mut replaced = image.clone();
     fence(&mut replaced, 2, true);
-    let joining = crate::Joining {
+    let joining = crate::JoinRequest {
         advertised: Vec::new(),
         node: Some(NodeId(2)),
         raft_id: 9,

@@ -21,7 +21,7 @@ use streambus_proto::records::{
 
 use super::aborted::AbortedTransactions;
 use super::refusals::Sequence;
-use super::unstable::Unstable;
+use super::unstable::UnstableTransactions;
 use window::{Window, WindowBatch};
 
 pub use window::WINDOW_BATCHES;
@@ -213,7 +213,7 @@ pub enum ForgetOutcome {
 pub struct Producers {
     /// Boxed, so that a growing map moves only pointers.
     by_id: FxHashMap<i64, Box<Producer>>,
-    unstable: Unstable,
+    unstable: UnstableTransactions,
     aborted: AbortedTransactions,
     /// The end of the newest marker of all forgotten producers.
     forgotten_end: Offset,

@@ -7,7 +7,7 @@ use streambus_proto::ids::Offset;
 /// Open transactions, and transactions that have ended but whose markers are not committed. A new
 /// leader may not have such a marker, and would then show less than this one did.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
-pub(super) struct Unstable {
+pub(super) struct UnstableTransactions {
     /// The offsets where these transactions began.
     starts: BTreeSet<Offset>,
     /// Transactions that have ended, ordered by their markers.
@@ -21,7 +21,7 @@ struct EndedTransaction {
     end: Offset,
 }
 
-impl Unstable {
+impl UnstableTransactions {
     /// Adds a transaction that begins with the batch at `start`. Returns `false` if another one
     /// begins there, which is impossible because a batch has one producer.
     #[must_use]

@@ -15,7 +15,7 @@ use streambus_storage::PartitionKey;
 use super::owners::{AboutPartition, CORE_ENDED};
 use super::{Ask, RemoteAnswer};
 use crate::shard::Shard;
-use crate::shard::append::Pending;
+use crate::shard::append::AppendState;
 
 /// Batches to append.
 #[derive(Debug)]
@@ -143,14 +143,14 @@ impl AboutPartition for AppendItem {
 }
 
 /// Batches that were handed in on this core and on others, each with its place in the request.
-pub struct Appending {
+pub struct PendingAppends {
     shard: Rc<Shard>,
     count: usize,
-    here: Option<(Vec<usize>, Vec<Pending>)>,
+    here: Option<(Vec<usize>, Vec<AppendState>)>,
     elsewhere: Vec<(Vec<usize>, RemoteAnswer<Append>)>,
 }
 
-impl Appending {
+impl PendingAppends {
     /// Whether some batches went to other cores. Those that are not in a log yet are lost if this
     /// is dropped.
     pub fn leaves_core(&self) -> bool {
@@ -162,8 +162,8 @@ impl Appending {
         let here = self.here.iter();
         let batches = here.flat_map(|(places, pending)| places.iter().zip(pending));
         let refused = batches.filter_map(|(place, pending)| match pending {
-            Pending::Refused(refusal) => Some((*place, refusal)),
-            Pending::Committing { .. } => None,
+            AppendState::Refused(refusal) => Some((*place, refusal)),
+            AppendState::Committing { .. } => None,
         });
         refused.collect()
     }
@@ -171,13 +171,13 @@ impl Appending {
     /// Bytes that this core's refusals hold until the response is written.
     pub fn refusal_bytes(&self) -> usize {
         let pending = self.here.iter().flat_map(|(_, pending)| pending);
-        let bytes = |one: &Pending| match one {
-            Pending::Refused(refusal) => {
+        let bytes = |one: &AppendState| match one {
+            AppendState::Refused(refusal) => {
                 let named = refusal.records.iter();
                 let named = named.map(|record| size_of_val(record) + record.1.len());
                 refusal.message.len() + named.sum::<usize>()
             }
-            Pending::Committing { .. } => 0,
+            AppendState::Committing { .. } => 0,
         };
         pending.map(bytes).sum()
     }
@@ -202,8 +202,8 @@ impl Appending {
 impl Shard {
     /// Appends batches to their partitions on any core. When this returns, this core's batches are
     /// in the logs in order, and the others are on their way in order.
-    pub async fn append(self: &Rc<Self>, items: Vec<AppendItem>) -> Appending {
-        let mut appending = Appending {
+    pub async fn append(self: &Rc<Self>, items: Vec<AppendItem>) -> PendingAppends {
+        let mut appending = PendingAppends {
             shard: Rc::clone(self),
             count: items.len(),
             here: None,
@@ -227,11 +227,11 @@ impl Shard {
         self: &Rc<Self>,
         items: Vec<AppendItem>,
         turn: Option<Place>,
-    ) -> Vec<Pending> {
+    ) -> Vec<AppendState> {
         let pending = self.append_here(&items, turn).await;
         let figures = &self.metrics().produce;
         for (item, pending) in items.iter().zip(&pending) {
-            if let Pending::Committing { appended, .. } = pending
+            if let AppendState::Committing { appended, .. } = pending
                 && appended.record_count > 0
             {
                 figures.bytes.increment(item.records.len() as u64);

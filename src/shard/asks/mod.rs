@@ -35,8 +35,8 @@ use streambus_shards::{CoreId, CoreStopped, Reply, Traffic, spawn};
 use super::Shard;
 pub use absorb::Absorb;
 pub use append::{
-    Acks, Append, AppendItem, AppendOrigin, AppendOutcome, AppendReceipt, AppendRefusal, Appending,
-    ConnectionKey, TransactionalWriter,
+    Acks, Append, AppendItem, AppendOrigin, AppendOutcome, AppendReceipt, AppendRefusal,
+    ConnectionKey, PendingAppends, TransactionalWriter,
 };
 pub use await_records::{AwaitItem, AwaitRecords};
 pub use coordinate::{Coordinate, CoordinatorRequest};
@@ -50,7 +50,7 @@ pub use owners::Question;
 pub use partition_sizes::{PartitionSize, PartitionSizes};
 pub use read::{Read, ReadEnd, ReadFrom, ReadItem, ReadOutcome};
 pub use renew_lease::RenewLease;
-pub use stop::{BeginStop, ConnectionsClosed, HasStarted};
+pub use stop::{AwaitStart, BeginStop, ConnectionsClosed};
 pub use submit::{CONTROLLER_CORE, SubmitCommand};
 pub(super) use transact::TransactionLink;
 pub use transact::{PendingListings, Transact, TransactOutcome, TransactionService};
@@ -71,7 +71,7 @@ pub trait Ask: Send + 'static {
 }
 
 /// An ask that is in the list of [`asks!`], so that it can travel.
-pub trait Listed: Ask {
+pub trait MeshAsk: Ask {
     /// Wraps the ask for the mesh.
     fn wrap(self) -> AnyAsk;
 
@@ -91,7 +91,7 @@ macro_rules! asks {
             $(#[doc = "See the type."] $name(<$ask as Ask>::Answer),)*
         }
 
-        $(impl Listed for $ask {
+        $(impl MeshAsk for $ask {
             fn wrap(self) -> AnyAsk {
                 AnyAsk::$name(self)
             }
@@ -128,7 +128,7 @@ asks! {
     DroppingTopics(DroppingTopics),
     FindEpochEnd(Vec<FindEpochEnd>),
     FindOffset(Vec<FindOffset>),
-    HasStarted(HasStarted),
+    AwaitStart(AwaitStart),
     ListProducers(Vec<ListProducers>),
     ListTransactions(ListTransactions),
     PartitionSizes(PartitionSizes),
@@ -150,7 +150,7 @@ pub struct RemoteAnswer<A> {
     ask: PhantomData<fn() -> A>,
 }
 
-impl<A: Listed> Future for RemoteAnswer<A> {
+impl<A: MeshAsk> Future for RemoteAnswer<A> {
     type Output = Result<A::Answer, CoreStopped>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
@@ -164,7 +164,7 @@ impl Shard {
     ///
     /// # Errors
     /// [`CoreStopped`] if the core has stopped. It may have done the work before.
-    pub async fn ask<A: Listed>(
+    pub async fn ask<A: MeshAsk>(
         self: &Rc<Self>,
         core: CoreId,
         ask: A,
@@ -176,7 +176,7 @@ impl Shard {
     }
 
     /// Sends the same ask to every core at once. The answers are in the order of the cores.
-    pub async fn ask_all<A: Listed + Clone>(
+    pub async fn ask_all<A: MeshAsk + Clone>(
         self: &Rc<Self>,
         ask: &A,
     ) -> Vec<Result<A::Answer, CoreStopped>> {
@@ -195,7 +195,7 @@ impl Shard {
     }
 
     /// Sends the same ask to every core and does not wait for the answers.
-    pub(super) fn tell_all<A: Listed + Clone>(self: &Rc<Self>, ask: A) {
+    pub(super) fn tell_all<A: MeshAsk + Clone>(self: &Rc<Self>, ask: A) {
         let shard = Rc::clone(self);
         spawn(async move {
             shard.ask_all(&ask).await;
@@ -205,7 +205,7 @@ impl Shard {
 
     /// Sends an ask to another core. When this returns, the ask is on its way, after all earlier
     /// ones.
-    async fn send<A: Listed>(&self, core: CoreId, ask: A) -> RemoteAnswer<A> {
+    async fn send<A: MeshAsk>(&self, core: CoreId, ask: A) -> RemoteAnswer<A> {
         let mut traffic = A::TRAFFIC;
         if planted::on("control-waits-in-line") {
             traffic = Traffic::Wait;

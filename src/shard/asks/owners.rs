@@ -8,7 +8,7 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_shards::CoreId;
 use streambus_storage::PartitionKey;
 
-use super::{Ask, Listed};
+use super::{Ask, MeshAsk};
 use crate::shard::{LongWork, Shard};
 
 /// The code for partitions of a core that has stopped because the node stops. The client then looks
@@ -95,7 +95,7 @@ impl Shard {
         ended: impl Fn() -> O,
     ) -> Vec<O>
     where
-        A: Listed + Ask<Answer = Vec<O>>,
+        A: MeshAsk + Ask<Answer = Vec<O>>,
     {
         let count = by_owner.values().map(|(places, _)| places.len()).sum();
         let mut outcomes: Vec<O> = (0..count).map(|_| ended()).collect();
@@ -128,7 +128,7 @@ impl Shard {
         questions: Vec<Q>,
     ) -> Vec<Result<Q::Answer, ErrorCode>>
     where
-        Vec<Q>: Listed + Ask<Answer = Vec<Result<Q::Answer, ErrorCode>>>,
+        Vec<Q>: MeshAsk + Ask<Answer = Vec<Result<Q::Answer, ErrorCode>>>,
     {
         let by_owner = self.by_owner(questions).await;
         self.ask_owners(by_owner, |questions| questions, || Err(CORE_ENDED))

@@ -10,7 +10,7 @@ use streambus_shards::Traffic;
 use super::Ask;
 use crate::control::{Leaseholder, QuorumState};
 use crate::shard::Shard;
-use crate::shard::hosted::Hosted;
+use crate::shard::hosted::HostedPartition;
 
 /// The node's lease from now on, and the controller that granted it.
 #[derive(Debug, Clone)]
@@ -67,7 +67,7 @@ impl Shard {
     }
 
     /// How sure this node is of its role for a partition. Nobody can take over the only copy.
-    pub(in crate::shard) fn certainty(&self, hosted: &Hosted) -> Certainty {
+    pub(in crate::shard) fn certainty(&self, hosted: &HostedPartition) -> Certainty {
         if hosted.is_copied() {
             self.node_certainty()
         } else {
@@ -76,7 +76,7 @@ impl Shard {
     }
 
     /// Whether no consumer can have seen more of a partition than is known to be committed here.
-    pub(in crate::shard) fn knows_the_end(&self, hosted: &Hosted) -> bool {
+    pub(in crate::shard) fn knows_the_end(&self, hosted: &HostedPartition) -> bool {
         self.certainty(hosted) == Certainty::Sure && !hosted.may_lag_behind_consumers()
     }
 }

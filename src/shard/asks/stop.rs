@@ -9,9 +9,9 @@ use crate::shard::Shard;
 
 /// Answered once the core has started.
 #[derive(Debug, Clone, Copy)]
-pub struct HasStarted;
+pub struct AwaitStart;
 
-impl Ask for HasStarted {
+impl Ask for AwaitStart {
     type Answer = ();
 
     const TRAFFIC: Traffic = Traffic::Control;

@@ -17,7 +17,7 @@ use streambus_storage::{AppendError, Lane, ProducerReplay, StorageError};
 
 use super::{Comparison, Content, Copies, News, Outbox, Positions, Report};
 use crate::shard::Shard;
-use crate::shard::hosted::Hosted;
+use crate::shard::hosted::HostedPartition;
 use crate::shard::roles::{Role, RoleEvent};
 use streambus_metadata::NodeId;
 
@@ -121,7 +121,7 @@ impl CopySources {
 
 /// The partition, if it is copied from this source under this epoch.
 fn followed<'a>(
-    hosted: &'a mut Hosted,
+    hosted: &'a mut HostedPartition,
     source: &Rc<Outbox>,
     leader_epoch: LeaderEpoch,
 ) -> Option<&'a mut FollowerCopy> {
@@ -431,7 +431,7 @@ impl Shard {
 
     /// Begins to move the log start to the leader's, if the records before it are committed here.
     /// Batches are copied meanwhile.
-    fn follow_log_start(self: &Rc<Self>, hosted: &mut Hosted, key: PartitionKey) {
+    fn follow_log_start(self: &Rc<Self>, hosted: &mut HostedPartition, key: PartitionKey) {
         let (Copies::Followed(followed), partition) = (&mut hosted.copies, &hosted.partition)
         else {
             return;
@@ -500,7 +500,7 @@ impl Shard {
         self.begin_cut(&mut hosted, key, cut);
     }
 
-    fn begin_cut(self: &Rc<Self>, hosted: &mut Hosted, key: PartitionKey, cut: Cut) {
+    fn begin_cut(self: &Rc<Self>, hosted: &mut HostedPartition, key: PartitionKey, cut: Cut) {
         hosted.is_being_cut = true;
         let (shard, lane) = (Rc::clone(self), Rc::clone(&hosted.lane));
         let high_watermark = hosted.partition.high_watermark();

@@ -25,7 +25,7 @@ use streambus_shards::{Queue, disk, sleep, spawn_in};
 use streambus_storage::offline::note_hole;
 
 use crate::shard::Shard;
-use crate::shard::hosted::Hosted;
+use crate::shard::hosted::HostedPartition;
 
 /// How often a core looks whether a lane still has holes.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -105,7 +105,7 @@ impl Shard {
 
     /// Where a log must be cut before it may get into the in-sync set. Forgets a hole that is gone,
     /// or that stays.
-    pub(super) fn hole(&self, hosted: &mut Hosted, key: PartitionKey) -> Option<Offset> {
+    pub(super) fn hole(&self, hosted: &mut HostedPartition, key: PartitionKey) -> Option<Offset> {
         let (hole, log_start) = (hosted.hole?, hosted.partition.log_start());
         let is_compacted = hosted.settings.cleanup_policy.compact;
         let cut = if is_compacted { log_start } else { hole };

@@ -12,7 +12,7 @@ use streambus_storage::{Batches, Lane, ReadPlan, StorageError};
 
 use super::{Comparison, Content, Copies, News, Outbox, Positions};
 use crate::shard::Shard;
-use crate::shard::hosted::Hosted;
+use crate::shard::hosted::HostedPartition;
 use streambus_metadata::{NodeId, PartitionPlace};
 
 /// The copies of a partition that this core leads.
@@ -38,7 +38,7 @@ struct Reader {
     /// Whether the partition is in the outbox, or waits to catch up.
     is_listed: bool,
     /// The positions that were sent last.
-    told: Option<Positions>,
+    last_sent: Option<Positions>,
 }
 
 impl Reader {
@@ -142,7 +142,7 @@ impl LeaderCopies {
 
     pub(super) fn tell_positions(&mut self, key: PartitionKey, positions: Positions) {
         for reader in &mut self.readers {
-            if reader.told != Some(positions) {
+            if reader.last_sent != Some(positions) {
                 reader.list(key);
             }
         }
@@ -155,7 +155,7 @@ impl LeaderCopies {
 }
 
 /// The copies of a partition, if this core leads it under this epoch.
-fn led(hosted: &mut Hosted, leader_epoch: LeaderEpoch) -> Option<&mut LeaderCopies> {
+fn led(hosted: &mut HostedPartition, leader_epoch: LeaderEpoch) -> Option<&mut LeaderCopies> {
     let is_current = hosted.partition.leader_epoch() == leader_epoch;
     match &mut hosted.copies {
         Copies::Led(led) if is_current => Some(led),
@@ -211,7 +211,7 @@ impl Shard {
             outbox: Rc::clone(outbox),
             next: tail.end.max(log_start),
             is_listed: true,
-            told: None,
+            last_sent: None,
         });
         outbox.push(key);
         self.continue_move(key);
@@ -351,7 +351,7 @@ impl Shard {
             }
             Ok(batches) => {
                 reader.next = batches.next_offset;
-                reader.told = Some(positions);
+                reader.last_sent = Some(positions);
                 reader.is_listed = false;
                 if reader.next < sendable_end {
                     reader.list(key);

@@ -21,7 +21,7 @@ use streambus_shards::{Buf, now};
 
 use super::Shard;
 use super::asks::Acks;
-use super::hosted::Hosted;
+use super::hosted::HostedPartition;
 use super::roles::Role;
 use super::waiters::End;
 pub use following::Source;
@@ -179,7 +179,7 @@ impl Shard {
     }
 }
 
-impl Hosted {
+impl HostedPartition {
     /// The leader epochs of the log, each with its first offset. The last one is the present one,
     /// even if it has no records.
     fn epochs(&self, key: PartitionKey) -> Vec<(LeaderEpoch, Offset)> {

@@ -32,16 +32,18 @@ impl Shard {
 
     /// Tells again and again up to which index of the metadata no lane of this node has data of
     /// deleted topics. Runs on one core of a node in a cluster, until the node stops.
-    pub async fn keep_telling_what_is_clean(self: Rc<Self>, tell: impl AsyncFn(MetadataIndex)) {
+    pub async fn keep_reporting_dropped(self: Rc<Self>, tell: impl AsyncFn(MetadataIndex)) {
         loop {
             sleep(EVERY).await;
             let answers = self.ask_all(&DroppingTopics).await;
-            let clean = answers.into_iter().map(|answer| match answer {
+            let dropped_before = answers.into_iter().map(|answer| match answer {
                 Ok((seen, topics)) if topics.is_empty() => Some(seen),
                 _ => None,
             });
-            let clean: Option<Vec<MetadataIndex>> = clean.collect();
-            if let Some(index) = clean.and_then(|clean| clean.into_iter().min()) {
+            let dropped_before: Option<Vec<MetadataIndex>> = dropped_before.collect();
+            if let Some(index) =
+                dropped_before.and_then(|dropped_before| dropped_before.into_iter().min())
+            {
                 tell(index).await;
             }
         }

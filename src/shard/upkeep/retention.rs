@@ -7,14 +7,14 @@ use streambus_shards::{Instant, now, sleep, wall_ms, yield_if_needed};
 use streambus_storage::{CleanPolicy, PartitionKey};
 
 use crate::shard::Shard;
-use crate::shard::hosted::Hosted;
+use crate::shard::hosted::HostedPartition;
 
 /// How often retention by size and by key is applied. A fast producer can fill a disk within
 /// minutes, and looking at a partition costs about a microsecond.
 const EVERY: Duration = Duration::from_secs(10);
 
 /// Smaller jumps of the wall clock are not logged, because clocks are corrected every day.
-const TOLD_FROM: Duration = Duration::from_mins(1);
+const LOGGED_FROM: Duration = Duration::from_mins(1);
 
 /// The clock by which records age. It follows the wall clock, but never runs more than twice as
 /// fast as time passes.
@@ -53,7 +53,7 @@ impl RetentionClock {
 
     /// Whether the wall clock is so far ahead that it should be logged.
     fn is_behind(&self) -> bool {
-        self.behind_ms >= i64::try_from(TOLD_FROM.as_millis()).unwrap_or(i64::MAX)
+        self.behind_ms >= i64::try_from(LOGGED_FROM.as_millis()).unwrap_or(i64::MAX)
     }
 }
 
@@ -109,7 +109,7 @@ impl Shard {
 
 /// Removes records whose key has a newer one, if the topic wants that. Each copy does this by
 /// itself.
-fn clean(hosted: &Hosted, key: PartitionKey, now_ms: i64) {
+fn clean(hosted: &HostedPartition, key: PartitionKey, now_ms: i64) {
     let settings = &hosted.settings;
     if !settings.cleanup_policy.compact {
         return hosted.lane.clean_no_more(key);
@@ -126,7 +126,7 @@ fn clean(hosted: &Hosted, key: PartitionKey, now_ms: i64) {
 }
 
 /// Moves the log start behind records that are too old or too much.
-fn remove_old(led: &mut Hosted, key: PartitionKey, now_ms: i64, by_age: bool) {
+fn remove_old(led: &mut HostedPartition, key: PartitionKey, now_ms: i64, by_age: bool) {
     // Without the delete policy, only compaction limits the log.
     if !led.settings.cleanup_policy.delete {
         return;
@@ -177,10 +177,10 @@ mod tests {
             (10_000, 1_075_000 - HOUR_MS, 1_075_000 - HOUR_MS, false),
             (10_000, i64::MAX, 1_095_000 - HOUR_MS, true),
         ];
-        for (step, (passed_ms, wall_ms, shown_ms, told)) in table.into_iter().enumerate() {
+        for (step, (passed_ms, wall_ms, shown_ms, is_behind)) in table.into_iter().enumerate() {
             at = at + Duration::from_millis(passed_ms);
             assert_eq!(clock.look(at, wall_ms), shown_ms, "step {step}");
-            assert_eq!(clock.is_behind(), told, "step {step}");
+            assert_eq!(clock.is_behind(), is_behind, "step {step}");
         }
     }
 }

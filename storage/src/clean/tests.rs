@@ -302,11 +302,11 @@ fn pass(log: &[Vec<u8>], now_ms: i64) -> (Vec<Vec<u8>>, String) {
     let survey = survey(log);
     let (mut passed, mut scratch) = (PassState::default(), Vec::new());
     let mut left = Vec::new();
-    let mut told = String::new();
+    let mut reported = String::new();
     for bytes in log {
         let remains = survey.remains(bytes, &POLICY, now_ms, false, &mut scratch, &mut passed);
         let remains = at_once(remains);
-        told.push(match &remains {
+        reported.push(match &remains {
             Remains::Whole => 'w',
             Remains::Part(_) => 'p',
             Remains::Nothing => '-',
@@ -317,7 +317,7 @@ fn pass(log: &[Vec<u8>], now_ms: i64) -> (Vec<Vec<u8>>, String) {
             Remains::Nothing => {}
         }
     }
-    (left, told)
+    (left, reported)
 }
 
 #[test]
@@ -338,10 +338,10 @@ fn markers_go_a_while_after_their_records() {
         marker(8, 1, ControlKind::Other(7)),
     ];
     // Records: a of producer 1 is replaced, b is aborted, c stays.
-    let (log, told) = pass(&log, 10_000);
-    assert_eq!(told, "--wwwwwww");
-    let (log, told) = pass(&log, 20_000);
-    assert_eq!(told, "wppwwww");
+    let (log, reported) = pass(&log, 10_000);
+    assert_eq!(reported, "--wwwwwww");
+    let (log, reported) = pass(&log, 20_000);
+    assert_eq!(reported, "wppwwww");
     for (bytes, kind, offset) in [
         (&log[1], ControlKind::Commit, 3),
         (&log[2], ControlKind::Abort, 4),
@@ -354,12 +354,12 @@ fn markers_go_a_while_after_their_records() {
         let read = EndTransactionMarker::of_batch(&view).unwrap().unwrap();
         assert_eq!((read.kind, read.coordinator_epoch), (kind, 1));
     }
-    let (log, told) = pass(&log, 20_999);
-    assert_eq!(told, "wwwwwww");
-    let (log, told) = pass(&log, 21_000);
-    assert_eq!(told, "w--wwww");
-    let (_, told) = pass(&log, 90_000);
-    assert_eq!(told, "wwwww");
+    let (log, reported) = pass(&log, 20_999);
+    assert_eq!(reported, "wwwwwww");
+    let (log, reported) = pass(&log, 21_000);
+    assert_eq!(reported, "w--wwww");
+    let (_, reported) = pass(&log, 90_000);
+    assert_eq!(reported, "wwwww");
 }
 
 #[test]

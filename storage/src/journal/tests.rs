@@ -3,7 +3,7 @@ use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
-use streambus_shards::sim::{self, HostId, Kill, Simulation, Stream, World, mutated};
+use streambus_shards::sim::{self, HostId, Kill, RandomStream, Simulation, World, mutated};
 use streambus_shards::{disk, run_alone, sleep};
 
 use super::record::{Record, Records};
@@ -136,7 +136,7 @@ type Shared = Rc<RefCell<Promises>>;
 
 /// Appends, overwrites, votes and installs until the host dies or the disk fails.
 async fn work(world: World, mut journal: Journal, promises: Shared) {
-    let below = |end| world.below(Stream::Workload, end);
+    let below = |end| world.below(RandomStream::Workload, end);
     loop {
         for _ in 0..below(4) {
             let (last, state) = (journal.last(), journal.hard_state());
@@ -177,7 +177,7 @@ async fn work(world: World, mut journal: Journal, promises: Shared) {
 async fn install(world: &World, journal: &mut Journal, promises: &Shared) {
     let committed = journal.hard_state().commit.max(journal.snapshot_at().index);
     let term = journal.term(committed).expect("it is committed");
-    let at = match world.below(Stream::Workload, 6) {
+    let at = match world.below(RandomStream::Workload, 6) {
         // A leader sends a follower that is far behind its own state.
         0 => EntryId {
             term: journal.last().term + 1,
@@ -211,7 +211,7 @@ async fn lives(world: World, with_faults: bool) {
     let promises = Shared::default();
     let config = JournalConfig {
         sync: [SyncMode::Dsync, SyncMode::WriteThenSync]
-            [usize::from(world.below(Stream::Faults, 2) == 0)],
+            [usize::from(world.below(RandomStream::Faults, 2) == 0)],
         ..CONFIG
     };
     for life in 0..8 {
@@ -229,13 +229,16 @@ async fn lives(world: World, with_faults: bool) {
             streambus_shards::spawn(work(of_life, journal, promises)).detach();
         });
         opened.await;
-        let us_max = [1_000, 120_000][usize::from(world.below(Stream::Faults, 3) > 0)];
-        sleep(Duration::from_micros(world.below(Stream::Faults, us_max))).await;
-        if with_faults && world.below(Stream::Faults, 2) == 0 {
+        let us_max = [1_000, 120_000][usize::from(world.below(RandomStream::Faults, 3) > 0)];
+        sleep(Duration::from_micros(
+            world.below(RandomStream::Faults, us_max),
+        ))
+        .await;
+        if with_faults && world.below(RandomStream::Faults, 2) == 0 {
             one_fault(&world, host);
-            sleep(Duration::from_millis(world.below(Stream::Faults, 60))).await;
+            sleep(Duration::from_millis(world.below(RandomStream::Faults, 60))).await;
         }
-        let power = world.below(Stream::Faults, 2) == 0;
+        let power = world.below(RandomStream::Faults, 2) == 0;
         world.kill(host, if power { Kill::Power } else { Kill::Process });
         disk.heal();
         disk.set_capacity("/data", None);
@@ -248,12 +251,12 @@ async fn lives(world: World, with_faults: bool) {
 
 fn one_fault(world: &World, host: HostId) {
     let disk = world.disk(host);
-    match world.below(Stream::Faults, 6) {
+    match world.below(RandomStream::Faults, 6) {
         0 => disk.fail_syncs("/data", 1),
         1 => disk.fail_writes("/data", 20_000),
         2 => disk.set_capacity("/data", Some(disk.used_bytes() + (16 << 10))),
         3 => disk.fail_names("/data", 200_000),
-        4 => disk.refuse_syncs("/data", 1 + world.below(Stream::Faults, 6)),
+        4 => disk.refuse_syncs("/data", 1 + world.below(RandomStream::Faults, 6)),
         _ => disk.slow("/data", 50),
     }
 }

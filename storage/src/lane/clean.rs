@@ -45,7 +45,7 @@ struct DirtyRange {
 }
 
 /// A running cleaning.
-pub(super) struct Cleaning {
+pub(super) struct CleanJob {
     request: CleanRequest,
     /// Identifies the partition, if it is dropped and created again.
     created_sequence: u64,
@@ -139,7 +139,7 @@ impl Lane {
     }
 
     /// Begins to clean the next partition in the queue.
-    pub(super) fn begin_cleaning(&self) -> Option<Cleaning> {
+    pub(super) fn begin_cleaning(&self) -> Option<CleanJob> {
         let mut state = self.state.borrow_mut();
         while let Some(request) = state.cleans.pop_front() {
             let request = request.as_of_now();
@@ -160,7 +160,7 @@ impl Lane {
             });
             let start = partition.dirty_start();
             let hash = KeyHash::new(self.nonce);
-            return Some(Cleaning {
+            return Some(CleanJob {
                 dirty_bytes: request.dirt(partition).dirty_bytes,
                 request,
                 created_sequence: partition.created_sequence,
@@ -179,7 +179,7 @@ impl Lane {
     }
 
     /// Does one step. Returns whether there are more. Abandon the cleaning after an error.
-    pub(super) async fn clean_step(&self, cleaning: &mut Cleaning) -> Result<bool, StorageError> {
+    pub(super) async fn clean_step(&self, cleaning: &mut CleanJob) -> Result<bool, StorageError> {
         if !cleaning.surveyed {
             cleaning.survey_step(self).await?;
             if cleaning.surveyed && cleaning.sources.is_empty() {
@@ -201,7 +201,7 @@ impl Lane {
     }
 
     /// Abandons the cleaning. Published groups stay, and the unfinished one is deleted.
-    pub(super) async fn abandon_cleaning(&self, cleaning: Cleaning) {
+    pub(super) async fn abandon_cleaning(&self, cleaning: CleanJob) {
         if let Some(group) = cleaning.group {
             self.abandon_tables(&[group.id]).await;
         }
@@ -209,7 +209,7 @@ impl Lane {
 
     /// Remembers that the survey ended in an open transaction, so that it is not repeated over the
     /// same bytes.
-    fn note_undecided(&self, cleaning: &Cleaning) {
+    fn note_undecided(&self, cleaning: &CleanJob) {
         let mut state = self.state.borrow_mut();
         let partition = state.partition_mut(cleaning.request.key);
         if let Some(partition) = partition.filter(|known| cleaning.is_of(known)) {
@@ -222,13 +222,13 @@ impl Lane {
     }
 
     /// Whether the partition still exists, and was not truncated.
-    fn is_there(&self, cleaning: &Cleaning) -> bool {
+    fn is_there(&self, cleaning: &CleanJob) -> bool {
         let state = self.state.borrow();
         let partition = state.partition(cleaning.request.key);
         partition.is_some_and(|known| cleaning.is_of(known))
     }
 
-    async fn begin_group(&self, cleaning: &Cleaning) -> Result<Group, StorageError> {
+    async fn begin_group(&self, cleaning: &CleanJob) -> Result<Group, StorageError> {
         let (first, mut end, mut bytes) = (cleaning.at, cleaning.at, 0);
         for source in cleaning.sources.iter().skip(first) {
             let more = source.range.batch_bytes();
@@ -257,7 +257,7 @@ impl Lane {
 
     /// Publishes the group if records were removed. After the last group, updates the offset up to
     /// which the partition is clean.
-    async fn end_group(&self, cleaning: &Cleaning, group: Group) -> Result<(), StorageError> {
+    async fn end_group(&self, cleaning: &CleanJob, group: Group) -> Result<(), StorageError> {
         let Group { id, changed, .. } = group;
         let last = group.end == cleaning.sources.len();
         let settled = last.then(|| cleaning.survey.settled_end());
@@ -316,7 +316,7 @@ impl Lane {
     }
 }
 
-impl Cleaning {
+impl CleanJob {
     fn is_of(&self, partition: &Partition) -> bool {
         let known = (partition.created_sequence, partition.truncations);
         known == (self.created_sequence, self.truncations)
@@ -342,7 +342,7 @@ impl Cleaning {
     /// Surveys the next new batches. At the end of the survey, keeps only the sources that begin
     /// before its end.
     async fn survey_step(&mut self, lane: &Lane) -> Result<(), StorageError> {
-        let Cleaning {
+        let CleanJob {
             survey, sources, ..
         } = self;
         let start = survey.end();

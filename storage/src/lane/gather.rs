@@ -20,7 +20,7 @@ use crate::table::cursor::TableCursor;
 use crate::table::writer::TableWriter;
 
 /// Adjacent ranges of a partition that are copied into one table.
-pub(super) struct Gathering {
+pub(super) struct GatherJob {
     created_sequence: u64,
     copied: BatchChoice,
     ranges: Vec<TableRange>,
@@ -34,7 +34,7 @@ pub(super) struct Gathering {
     writer: Option<TableWriter>,
 }
 
-impl Gathering {
+impl GatherJob {
     /// The table that could not be read, if that is the error.
     pub(super) fn unreadable(&self, error: &StorageError) -> Option<u64> {
         let (StorageError::Corrupt { file, .. } | StorageError::Disk { file, .. }) = error else {
@@ -74,7 +74,7 @@ impl Gathering {
 
 impl Lane {
     /// Begins to gather the next partition that is due.
-    pub(super) fn begin_gathering(&self) -> Option<Gathering> {
+    pub(super) fn begin_gathering(&self) -> Option<GatherJob> {
         let mut state = self.state.borrow_mut();
         if state.space.merges_rest(now()) {
             return None;
@@ -99,7 +99,7 @@ impl Lane {
     /// Does one step. Returns whether there are more. Abandon the gathering after an error.
     pub(super) async fn gather_step(
         &self,
-        gathering: &mut Gathering,
+        gathering: &mut GatherJob,
     ) -> Result<bool, StorageError> {
         let Some(mut writer) = gathering.writer.take() else {
             let id = self.state.borrow_mut().tables.take_id();
@@ -119,7 +119,7 @@ impl Lane {
     }
 
     /// Abandons the gathering and deletes its file.
-    pub(super) async fn abandon_gathering(&self, gathering: Gathering) {
+    pub(super) async fn abandon_gathering(&self, gathering: GatherJob) {
         self.abandon_tables(gathering.unpublished.as_slice()).await;
         let mut state = self.state.borrow_mut();
         let rest = state.config.no_space_retry;
@@ -128,7 +128,7 @@ impl Lane {
 
     async fn end_gathering(
         &self,
-        gathering: &mut Gathering,
+        gathering: &mut GatherJob,
         writer: TableWriter,
     ) -> Result<(), StorageError> {
         let BatchChoice { key, .. } = gathering.copied;
@@ -163,7 +163,7 @@ impl State {
     /// The oldest adjacent ranges of the partition that are enough for a large table. `None` if
     /// there are none. Compacted partitions are not gathered, because cleaning combines their
     /// ranges.
-    fn gathering(&self, key: PartitionKey) -> Option<Gathering> {
+    fn gathering(&self, key: PartitionKey) -> Option<GatherJob> {
         let partition = self.partition(key).filter(|known| !known.keyed)?;
         let large = self.config.gathered_table_bytes;
         let (mut first, mut bytes) = (0, 0);
@@ -177,7 +177,7 @@ impl State {
             bytes += range.batch_bytes();
             if bytes >= large {
                 let ranges = partition.ranges.get(first..=at)?.to_vec();
-                return Some(Gathering {
+                return Some(GatherJob {
                     created_sequence: partition.created_sequence,
                     copied: BatchChoice {
                         key,

@@ -10,17 +10,17 @@ use std::rc::Rc;
 use streambus_shards::{sleep, yield_if_needed};
 
 use super::Lane;
-use super::clean::Cleaning;
+use super::clean::CleanJob;
 use super::flush::flushable;
-use super::gather::Gathering;
-use super::merge::Merging;
+use super::gather::GatherJob;
+use super::merge::MergeJob;
 use crate::error::StorageError;
 
 /// Work that is done in steps. There is only one at a time.
 enum Work {
-    Merge(Box<Merging>),
-    Clean(Box<Cleaning>),
-    Gather(Box<Gathering>),
+    Merge(Box<MergeJob>),
+    Clean(Box<CleanJob>),
+    Gather(Box<GatherJob>),
 }
 
 impl Work {

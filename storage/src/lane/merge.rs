@@ -59,7 +59,7 @@ struct Piece {
 }
 
 /// The output that is being written.
-struct Writing {
+struct MergeOutput {
     id: u64,
     writer: TableWriter,
     pieces: VecDeque<Piece>,
@@ -70,7 +70,7 @@ struct Writing {
 }
 
 /// A running merge.
-pub(super) struct Merging {
+pub(super) struct MergeJob {
     purpose: MergePurpose,
     merges: u32,
     sequence_end: u64,
@@ -78,13 +78,13 @@ pub(super) struct Merging {
     written_ms: i64,
     inputs: Vec<TableCursor>,
     outputs: VecDeque<Vec<Piece>>,
-    writing: Option<Writing>,
+    writing: Option<MergeOutput>,
     written: Vec<(TableEntry, Vec<TablePart>)>,
     /// New tables that no manifest names yet.
     unpublished: Vec<u64>,
 }
 
-impl Merging {
+impl MergeJob {
     /// Whether its purpose is to free disk space.
     pub(super) fn gives_back(&self) -> bool {
         self.purpose == MergePurpose::Rewrite
@@ -107,14 +107,14 @@ impl Merging {
 
 impl Lane {
     /// Begins to rewrite a table without its unneeded parts.
-    pub(super) fn begin_rewrite(&self) -> Option<Merging> {
+    pub(super) fn begin_rewrite(&self) -> Option<MergeJob> {
         let state = self.state.borrow();
         let live = state.tables.to_rewrite().next()?;
         Some(state.merging(MergePurpose::Rewrite, &[live.table.id()], live.merges))
     }
 
     /// Begins the rewrite that frees the most space, among those that fit into the free space.
-    pub(super) fn begin_rewrite_that_fits(&self) -> Option<Merging> {
+    pub(super) fn begin_rewrite_that_fits(&self) -> Option<MergeJob> {
         let state = self.state.borrow();
         let mut tables = state.tables.to_rewrite().peekable();
         tables.peek()?;
@@ -129,7 +129,7 @@ impl Lane {
     }
 
     /// Begins the next merge, if one is due.
-    pub(super) fn begin_merge(&self) -> Option<Merging> {
+    pub(super) fn begin_merge(&self) -> Option<MergeJob> {
         let state = self.state.borrow();
         if state.space.merges_rest(now()) {
             return None;
@@ -142,7 +142,7 @@ impl Lane {
     }
 
     /// Does one step. Returns whether there are more. Abandon the merge after an error.
-    pub(super) async fn merge_step(&self, merging: &mut Merging) -> Result<bool, StorageError> {
+    pub(super) async fn merge_step(&self, merging: &mut MergeJob) -> Result<bool, StorageError> {
         if self.copy_step(merging).await? {
             return Ok(true);
         }
@@ -151,8 +151,8 @@ impl Lane {
     }
 
     /// Abandons the merge and deletes its files.
-    pub(super) async fn abandon_merge(&self, merging: Merging) {
-        let Merging {
+    pub(super) async fn abandon_merge(&self, merging: MergeJob) {
+        let MergeJob {
             purpose,
             unpublished,
             ..
@@ -166,7 +166,7 @@ impl Lane {
     }
 
     /// Does one step of copying. Returns whether there are more.
-    async fn copy_step(&self, merging: &mut Merging) -> Result<bool, StorageError> {
+    async fn copy_step(&self, merging: &mut MergeJob) -> Result<bool, StorageError> {
         let Some(writing) = merging.writing.as_mut() else {
             let Some(pieces) = merging.outputs.pop_front() else {
                 return Ok(false);
@@ -205,7 +205,7 @@ impl Lane {
             }
             return Ok(true);
         }
-        let Writing { id, writer, .. } = merging.writing.take().expect("just looked at");
+        let MergeOutput { id, writer, .. } = merging.writing.take().expect("just looked at");
         if writer.is_empty() {
             // All of it was deleted during the merge.
             merging.unpublished.retain(|unpublished| *unpublished != id);
@@ -227,10 +227,10 @@ impl Lane {
         Ok(true)
     }
 
-    async fn begin_output(&self, id: u64, pieces: Vec<Piece>) -> Result<Writing, StorageError> {
+    async fn begin_output(&self, id: u64, pieces: Vec<Piece>) -> Result<MergeOutput, StorageError> {
         let config = self.state.borrow().config.clone();
         let bytes = pieces.iter().map(|piece| piece.bytes).sum();
-        Ok(Writing {
+        Ok(MergeOutput {
             id,
             writer: TableWriter::create(&self.dir, self.nonce, id, bytes, &config).await?,
             pieces: pieces.into(),
@@ -241,7 +241,7 @@ impl Lane {
 
     /// Replaces the manifest. From then on the outputs belong to the lane, and the inputs are
     /// obsolete.
-    async fn publish(&self, merging: &mut Merging) -> Result<(), StorageError> {
+    async fn publish(&self, merging: &mut MergeJob) -> Result<(), StorageError> {
         let inputs = merging.input_ids();
         let of_inputs = |range: &TableRange| inputs.contains(&range.table.id());
         let written = std::mem::take(&mut merging.written);
@@ -386,7 +386,7 @@ impl State {
     }
 
     /// Creates a merge of these tables with their current ranges.
-    pub(super) fn merging(&self, purpose: MergePurpose, ids: &[u64], merges: u32) -> Merging {
+    pub(super) fn merging(&self, purpose: MergePurpose, ids: &[u64], merges: u32) -> MergeJob {
         let known = |id: &u64| {
             self.tables
                 .get(*id)
@@ -402,7 +402,7 @@ impl State {
         let sequence_end = ends.max().expect("a merge of something");
         let times = ids.iter().map(known).map(|live| live.table.written_ms());
         let written_ms = times.max().expect("a merge of something");
-        Merging {
+        MergeJob {
             purpose,
             merges,
             sequence_end,

@@ -81,7 +81,7 @@ pub struct RecoveredPartition {
 }
 
 /// A lane that is being opened.
-pub(super) struct Opening {
+pub(super) struct LaneOpener {
     pub(super) state: State,
     pub(super) recovery: Recovery,
     /// The batches of producers in the WAL, by the slots of their partitions.
@@ -119,7 +119,7 @@ impl Lane {
         let keeper_wake = Rc::new(Notify::new());
         let table_files = TableFiles::new(config.table_files_max, Rc::clone(&keeper_wake));
         let buffer = buffer(&config, nonce, manifest.floor);
-        let mut opening = Opening {
+        let mut opening = LaneOpener {
             state: State::new(config, &manifest, buffer),
             recovery: Recovery::default(),
             produced: BTreeMap::new(),
@@ -174,7 +174,7 @@ fn buffer(config: &LaneConfig, nonce: Nonce, place: WalPlace) -> WalBuffer {
     WalBuffer::new(nonce, run, bounds, place)
 }
 
-impl Opening {
+impl LaneOpener {
     /// Completes the state of all partitions, and adds them to the result.
     fn settle(&mut self, cut_bytes: u64) {
         self.recovery.cut_bytes = cut_bytes;

@@ -7,7 +7,7 @@ use streambus_proto::records::{BatchHeader, BatchView, EndTransactionMarker};
 use streambus_shards::{Buf, spawn, yield_if_needed};
 
 use super::Lane;
-use super::open::Opening;
+use super::open::LaneOpener;
 use crate::error::StorageError;
 use crate::memtable::MemBatch;
 use crate::partition::{Partition, TableRange};
@@ -180,7 +180,7 @@ impl Lane {
     }
 }
 
-impl Opening {
+impl LaneOpener {
     /// Adds the state of the producers to each recovered partition.
     ///
     /// # Errors

@@ -532,7 +532,7 @@ fn unknown_files_are_set_aside() {
 }
 
 #[test]
-fn damage_is_told_and_changes_nothing() {
+fn damage_is_reported_and_changes_nothing() {
     // Proves that a lane does not open if its manifest, a table or the WAL is damaged, missing or
     // has another version.
     let dir = tempfile::tempdir().unwrap();
@@ -584,7 +584,7 @@ fn damage_is_told_and_changes_nothing() {
 }
 
 #[test]
-fn a_log_file_that_is_gone_is_told() {
+fn a_log_file_that_is_gone_is_reported() {
     // Proves that a missing WAL file is detected even if it was the last one with commits.
     let dir = tempfile::tempdir().unwrap();
     let config = || LaneConfig {

@@ -7,7 +7,7 @@ use streambus_proto::ids::Offset;
 use streambus_proto::records::AbortedTransaction;
 
 use super::logs::Logs;
-use super::tables::{Bad, hits};
+use super::tables::{DamagedRange, hits};
 use super::{Finding, LostRange};
 use crate::error::StorageError;
 use crate::manifest::TableEntry;
@@ -20,7 +20,7 @@ const CONSEQUENCE: &str = "unless another copy replaces this one, read_committed
 /// Adds to the finding of a damaged range which partitions lose aborted transactions with it.
 pub(super) fn report_damaged(
     finding: &mut Finding,
-    bad: &Bad,
+    bad: &DamagedRange,
     (table, entry): (&Table, &TableEntry),
     logs: &Logs,
 ) {
@@ -67,7 +67,7 @@ fn place(range: LostRange) -> String {
 pub(super) async fn read_valid(
     table: &Table,
     part: &TablePart,
-    bad: &[Bad],
+    bad: &[DamagedRange],
 ) -> Result<Vec<AbortedTransaction>, StorageError> {
     let count = part.notes.aborted_count;
     let is_damaged = |number: &u32| hits(bad, &part.aborted_range(*number..number + 1));

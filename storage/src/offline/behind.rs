@@ -73,13 +73,13 @@ impl Changes {
 
 /// The valid commits after a damaged one.
 #[derive(Debug, Default)]
-pub(super) struct Behind {
+pub(super) struct LaterCommits {
     partitions: BTreeMap<PartitionKey, Changes>,
     /// The id and the first sequence number of the commits at the beginning of a file.
     first_of_files: Vec<(u64, u64)>,
 }
 
-impl Behind {
+impl LaterCommits {
     pub(super) fn note_commit(&mut self, header: &CommitHeader) {
         if header.position == FIRST_COMMIT_POSITION {
             let first = (header.commit_id, header.first_sequence);

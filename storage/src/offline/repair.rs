@@ -10,7 +10,7 @@ use streambus_shards::{Buf, DiskError, File, OpenOptions, disk, rng_u64};
 
 use super::holes::{epoch_at, fill};
 use super::logs::Logs;
-use super::tables::{self, Bad, Step, Walk, hits};
+use super::tables::{self, DamagedRange, Step, Walk, hits};
 use super::{Examination, Finding, LeaderEpochs, LostRange, Remedy, aborted, files};
 use crate::config::LaneConfig;
 use crate::error::StorageError;
@@ -100,7 +100,7 @@ async fn mend_tables(
     dir: &Path,
     mut manifest: Manifest,
     findings: &[Finding],
-    bad: &BTreeMap<u64, Vec<Bad>>,
+    bad: &BTreeMap<u64, Vec<DamagedRange>>,
     holes: &Holes,
 ) -> Result<(), StorageError> {
     let mut rewritten = BTreeSet::new();
@@ -221,7 +221,7 @@ async fn rewrite(
     dir: &Path,
     manifest: &mut Manifest,
     entry: TableEntry,
-    bad: &[Bad],
+    bad: &[DamagedRange],
     holes: &Holes,
 ) -> Result<Option<TableEntry>, StorageError> {
     let table = tables::open(dir, entry.id, manifest, entry.file_bytes).await?;
@@ -290,7 +290,7 @@ async fn rewrite(
 async fn keep_notes(
     table: &Table,
     (part, end): (&TablePart, Offset),
-    bad: &[Bad],
+    bad: &[DamagedRange],
     writer: &mut TableWriter,
 ) -> Result<(), StorageError> {
     let batches_end = part.position + part.bytes;

@@ -34,13 +34,13 @@ pub(super) struct Span {
 
 /// A damaged range of a table's data.
 #[derive(Debug)]
-pub(super) struct Bad {
+pub(super) struct DamagedRange {
     pub(super) at: Range<u64>,
     /// The disk's error, if the range can't be read.
     unreadable: Option<String>,
 }
 
-impl Bad {
+impl DamagedRange {
     fn what(&self) -> String {
         let bytes = self.at.end - self.at.start;
         match &self.unreadable {
@@ -184,8 +184,8 @@ fn tell(table: &Table, see: &mut dyn FnMut(LanePart)) {
 async fn bad_blocks(
     table: &Table,
     see: &mut dyn FnMut(LanePart),
-) -> Result<Vec<Bad>, StorageError> {
-    let mut bad: Vec<Bad> = Vec::new();
+) -> Result<Vec<DamagedRange>, StorageError> {
+    let mut bad: Vec<DamagedRange> = Vec::new();
     let mut position = 0;
     while position < table.footer.data_bytes {
         let end = (position + READ_BYTES).min(table.footer.data_bytes);
@@ -204,12 +204,12 @@ async fn bad_blocks(
                     }
                     Err(other) => return Err(other),
                 };
-                let joins = |last: &&mut Bad| {
+                let joins = |last: &&mut DamagedRange| {
                     last.at.end == block.start && last.unreadable.is_some() == unreadable.is_some()
                 };
                 match bad.last_mut().filter(joins) {
                     Some(last) => last.at.end = block.end,
-                    None => bad.push(Bad {
+                    None => bad.push(DamagedRange {
                         at: block,
                         unreadable,
                     }),
@@ -222,11 +222,11 @@ async fn bad_blocks(
 }
 
 /// The index of the first damaged range that ends after `position`.
-fn first_behind(bad: &[Bad], position: u64) -> usize {
+fn first_behind(bad: &[DamagedRange], position: u64) -> usize {
     bad.partition_point(|bad| bad.at.end <= position)
 }
 
-pub(super) fn hits(bad: &[Bad], range: &Range<u64>) -> bool {
+pub(super) fn hits(bad: &[DamagedRange], range: &Range<u64>) -> bool {
     let first = bad.get(first_behind(bad, range.start));
     first.is_some_and(|bad| bad.at.start < range.end)
 }
@@ -237,7 +237,7 @@ async fn lost_with(
     table: &Table,
     entry: &TableEntry,
     logs: &Logs,
-    bad: &[Bad],
+    bad: &[DamagedRange],
 ) -> Result<Vec<Vec<LostRange>>, StorageError> {
     let mut lost = vec![Vec::new(); bad.len()];
     for (part, end) in logs.parts(table, entry) {
@@ -284,7 +284,7 @@ pub(super) struct Walk<'a> {
     part: &'a TablePart,
     /// The offset before which the part is valid.
     end: Offset,
-    bad: &'a [Bad],
+    bad: &'a [DamagedRange],
     position: u64,
     /// The offset after the last returned batch or loss.
     next: Offset,
@@ -296,7 +296,7 @@ impl<'a> Walk<'a> {
         table: &'a Table,
         part: &'a TablePart,
         end: Offset,
-        bad: &'a [Bad],
+        bad: &'a [DamagedRange],
     ) -> Walk<'a> {
         Walk {
             table,
@@ -376,9 +376,9 @@ impl<'a> Walk<'a> {
             .is_some_and(|(start, window)| inside(*start, window))
         {
             let behind = self.bad.partition_point(|bad| bad.at.start < range.end);
-            let clean = self.bad.get(behind).map(|bad| bad.at.start);
-            let clean = clean.unwrap_or(self.table.footer.data_bytes);
-            let wanted = range.start..(range.start + READ_BYTES).max(range.end).min(clean);
+            let sound_end = self.bad.get(behind).map(|bad| bad.at.start);
+            let sound_end = sound_end.unwrap_or(self.table.footer.data_bytes);
+            let wanted = range.start..(range.start + READ_BYTES).max(range.end).min(sound_end);
             let blocks = self.table.blocks_of(&wanted);
             let start = blocks.start;
             let read = twice(|| self.table.read_blocks(blocks.clone())).await?;

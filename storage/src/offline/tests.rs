@@ -230,7 +230,7 @@ fn a_sound_lane_is_listed_whole() {
     assert_eq!(examined.findings, vec![]);
     assert!(examined.totals.tables > 0 && examined.totals.records > 10);
     assert_eq!(examined.totals.torn_bytes, 0);
-    let mut told = 0;
+    let mut reported = 0;
     for one in &seen {
         let offsets = match one {
             LanePart::Part { offsets, .. } => Some(*offsets),
@@ -241,9 +241,9 @@ fn a_sound_lane_is_listed_whole() {
             } => *offsets,
             _ => None,
         };
-        told += offsets.map_or(0, |(start, end)| end.0 - start.0);
+        reported += offsets.map_or(0, |(start, end)| end.0 - start.0);
     }
-    assert_eq!(told, BATCHES * 2, "two records a batch");
+    assert_eq!(reported, BATCHES * 2, "two records a batch");
     assert_eq!(tables(dir.path()), before);
     assert_eq!(read_back(dir.path()), content);
 }
@@ -635,13 +635,16 @@ fn planted_damage_is_found_and_mended() {
             "{name}: {} batches are lost",
             missing.len()
         );
-        let told = |(key, base): &(PartitionKey, Offset)| {
+        let reported = |(key, base): &(PartitionKey, Offset)| {
             lost.iter()
                 .any(|lost| lost.key == *key && (lost.start..lost.end).contains(base))
         };
         if plant.lost_is_known {
-            let expected: Vec<_> = content.keys().filter(|at| told(at)).collect();
-            assert_eq!(missing, expected, "{name}: what is lost is what was told");
+            let expected: Vec<_> = content.keys().filter(|at| reported(at)).collect();
+            assert_eq!(
+                missing, expected,
+                "{name}: what is lost is what was reported"
+            );
         }
         let aside = fs::read_dir(dir.path().join("quarantine")).map_or(0, Iterator::count);
         assert!(
@@ -712,13 +715,13 @@ fn a_cut_tells_the_commits_behind_the_damage() {
         .keys()
         .filter(|at| !found.contains_key(at))
         .collect();
-    let untold = missing.iter().filter(|(key, base)| {
+    let unrecorded = missing.iter().filter(|(key, base)| {
         !lost
             .iter()
             .any(|one| one.key == *key && (one.start..one.end).contains(base))
     });
     // The damaged commit's own batch is not reported, because its bytes can't be trusted.
-    assert_eq!(untold.count(), 1);
+    assert_eq!(unrecorded.count(), 1);
     let appended = run_alone(async {
         let (lane, _) = Lane::open(dir.path(), config()).await.unwrap();
         let owner = Rc::new(Owner::default());

@@ -10,7 +10,7 @@ use streambus_proto::ids::Offset;
 use streambus_proto::records::BatchHeader;
 use streambus_shards::{Buf, File, OpenOptions, yield_if_needed};
 
-use super::behind::Behind;
+use super::behind::LaterCommits;
 use super::files::{FileRole, FoundFile};
 use super::holes::{self, WalFirsts};
 use super::reading;
@@ -18,7 +18,7 @@ use super::{Examination, Finding, LanePart, Remedy};
 use crate::error::StorageError;
 use crate::manifest::Manifest;
 use crate::names;
-use crate::salvage::{Unreadable, read_around, twice};
+use crate::salvage::{UnreadableRange, read_around, twice};
 use crate::wal::record::{
     BLOCK_BYTES, CommitHeader, FIRST_COMMIT_POSITION, FileHeader, FileHeaderRead, Nonce, RecordAt,
     RecordHeader, RecordKind, WAL_VERSION, read_commit,
@@ -35,7 +35,7 @@ struct WalLog {
     files: BTreeMap<u64, WalFile>,
     /// The blocks that the disk can't read, by epoch. They are replaced with zeros, so they look
     /// like damaged commits.
-    unreadable: RefCell<BTreeMap<u64, Unreadable>>,
+    unreadable: RefCell<BTreeMap<u64, UnreadableRange>>,
 }
 
 struct WalFile {
@@ -307,8 +307,8 @@ impl WalLog {
     }
 
     /// The valid commits after this place.
-    async fn behind(&self, place: WalPlace) -> Result<Behind, StorageError> {
-        let mut behind = Behind::default();
+    async fn behind(&self, place: WalPlace) -> Result<LaterCommits, StorageError> {
+        let mut behind = LaterCommits::default();
         for (file_epoch, file) in self.files.range(place.epoch..) {
             let mut at = if *file_epoch == place.epoch {
                 place.position
@@ -342,7 +342,7 @@ impl WalLog {
         from: u64,
         window: &Buf,
         commit_id: u64,
-        behind: &mut Behind,
+        behind: &mut LaterCommits,
     ) -> Result<u64, StorageError> {
         let end = from + window.len() as u64;
         let mut at = from;

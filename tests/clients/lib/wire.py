@@ -274,7 +274,7 @@ class Connection:
         return self.exactly(size)
 
     def exactly(self, count):
-        """Reads so many bytes."""
+        """Reads this many bytes."""
         data = b""
         while len(data) < count:
             piece = self.socket.recv(count - len(data))

@@ -17,7 +17,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 TOPIC = "flights"
 PARTITIONS = 6
-# A line is printed each time so many rows were acknowledged: the harness kills the broker at one.
+# A line is printed each time this many rows were acknowledged: the harness kills the broker at one.
 PROGRESS_ROWS = 20_000
 DEADLINE_S = 120
 

@@ -12,9 +12,9 @@ pub fn check(history: &History) -> Vec<Breach> {
         hashes.entry(*index).or_default().push(*hash);
     }
     let differ = hashes.into_iter().filter(|(_, hashes)| hashes.len() > 1);
-    let told = differ.map(|(index, hashes)| {
+    let reported = differ.map(|(index, hashes)| {
         let what = format!("{} images of index {index}: {hashes:x?}", hashes.len());
         Breach::new(Rule::Metadata, what)
     });
-    told.collect()
+    reported.collect()
 }

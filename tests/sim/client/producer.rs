@@ -8,7 +8,7 @@ use std::time::Duration;
 use streambus_client::partition::TopicPartition;
 use streambus_client::produce::{self, produce_request, results_of};
 use streambus_client::producer::{
-    BatchId, BatchResult, Delivery, DeliveryError, Producer, ProducerConfig, ToSend,
+    BatchId, BatchResult, Delivery, DeliveryError, Producer, ProducerConfig, ReadyBatch,
 };
 use streambus_client::reaction::{Reaction, reaction};
 use streambus_client::request::Reply;
@@ -167,7 +167,7 @@ impl Shared {
                 false,
                 clock_ms(),
             );
-            let mut by_broker: BTreeMap<BrokerId, Vec<ToSend>> = BTreeMap::new();
+            let mut by_broker: BTreeMap<BrokerId, Vec<ReadyBatch>> = BTreeMap::new();
             for send in sends {
                 by_broker.entry(send.broker).or_default().push(send);
             }
@@ -201,7 +201,7 @@ impl Shared {
     /// Sends batches: one of a partition in each request, as the protocol has it, and all over the
     /// connection that carries what went before. On a new one, a batch would overtake those that
     /// the old one lost.
-    async fn send_to(self: &Rc<Self>, broker: BrokerId, mut sends: Vec<ToSend>) {
+    async fn send_to(self: &Rc<Self>, broker: BrokerId, mut sends: Vec<ReadyBatch>) {
         let link = self.client.link(Some(broker)).await.ok();
         let is_next = !self.core.borrow().would_overtake(&sends);
         let link = link.filter(|link| is_next && self.may_use(broker, link));
@@ -209,7 +209,7 @@ impl Shared {
             return self.lose(sends);
         };
         while !sends.is_empty() {
-            let mut taken: Vec<ToSend> = Vec::new();
+            let mut taken: Vec<ReadyBatch> = Vec::new();
             let mut rest = Vec::new();
             for send in sends {
                 let again = taken.iter().any(|other| other.partition == send.partition);
@@ -236,7 +236,7 @@ impl Shared {
     }
 
     /// What was not sent goes again, behind what was lost.
-    fn lose(&self, sends: Vec<ToSend>) {
+    fn lose(&self, sends: Vec<ReadyBatch>) {
         for send in sends {
             let ended = self
                 .core
@@ -248,7 +248,7 @@ impl Shared {
     }
 
     /// Sends a request; returns whether it went out.
-    fn request(self: &Rc<Self>, broker: BrokerId, link: &Rc<Link>, sends: &[ToSend]) -> bool {
+    fn request(self: &Rc<Self>, broker: BrokerId, link: &Rc<Link>, sends: &[ReadyBatch]) -> bool {
         let batches: Vec<Batch> = sends
             .iter()
             .map(|send| {
@@ -302,7 +302,7 @@ impl Shared {
         }
     }
 
-    fn count_sendings(&self, sends: &[ToSend]) {
+    fn count_sendings(&self, sends: &[ReadyBatch]) {
         let by_batch = self.sends.borrow();
         self.recorder.with(|history| {
             let ids = sends.iter().filter_map(|send| by_batch.get(&send.batch));

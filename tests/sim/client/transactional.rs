@@ -11,7 +11,7 @@ use streambus_client::member::GroupMetadata;
 use streambus_client::partition::TopicPartition;
 use streambus_client::produce::{Acks, in_requests, produce_request, results_of};
 use streambus_client::producer::{
-    BatchId, BatchResult, Delivery, DeliveryError, Producer, ProducerConfig, ToSend,
+    BatchId, BatchResult, Delivery, DeliveryError, Producer, ProducerConfig, ReadyBatch,
 };
 use streambus_client::request::Reply;
 use streambus_client::router::CoordinatorOf;
@@ -150,7 +150,7 @@ impl Transactional {
         if sends.is_empty() {
             sleep(client.config().retry_pause).await;
         }
-        let mut by_broker: BTreeMap<BrokerId, Vec<ToSend>> = BTreeMap::new();
+        let mut by_broker: BTreeMap<BrokerId, Vec<ReadyBatch>> = BTreeMap::new();
         for send in sends {
             by_broker.entry(send.broker).or_default().push(send);
         }
@@ -166,7 +166,7 @@ impl Transactional {
     async fn send_to(
         &self,
         broker: BrokerId,
-        sends: Vec<ToSend>,
+        sends: Vec<ReadyBatch>,
     ) -> BTreeMap<BatchId, BatchResult> {
         let lost = sends.iter().map(|send| (send.batch, BatchResult::Lost));
         let mut outcomes: BTreeMap<BatchId, BatchResult> = lost.collect();

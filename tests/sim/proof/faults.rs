@@ -44,7 +44,7 @@ fn killed_under_load(how: Kill) {
                 for _ in 0..6 {
                     let pause = killer
                         .world
-                        .below(streambus_shards::sim::Stream::Faults, 60);
+                        .below(streambus_shards::sim::RandomStream::Faults, 60);
                     sleep(Duration::from_millis(5 + pause)).await;
                     killer.node.kill(how);
                     assert_eq!(killer.restart().await, Ok(()));
@@ -73,7 +73,7 @@ fn rows_3_to_5_a_power_loss_loses_nothing_it_acknowledged() {
 }
 
 #[test]
-fn row_7_a_flipped_bit_in_the_middle_of_the_log_is_told_and_nothing_is_cut() {
+fn row_7_a_flipped_bit_in_the_middle_of_the_log_is_reported_and_nothing_is_cut() {
     // Proves that the node refuses to start if damage is followed by later commits. It names the
     // file and changes no file.
     for seed in 0..SEEDS {
@@ -156,7 +156,7 @@ fn rows_8_and_36_damaged_metadata_or_manifest_keeps_the_node_down_and_deletes_no
 fn a_lane_or_the_metadata_that_is_not_there_keeps_the_node_down() {
     // Proves that lanes and metadata are checked against each other. A lane whose disk is not
     // mounted does not restart at offset 0, and lanes without metadata are not treated as orphans.
-    for (gone, told) in [(LANE, LANE), ("/data/metadata", "no metadata")] {
+    for (gone, reported) in [(LANE, LANE), ("/data/metadata", "no metadata")] {
         rigged(1, move |rig| async move {
             assert_eq!(rig.produce(60, DELIVERY_MS).await, 60);
             rig.node.stop().await;
@@ -164,7 +164,7 @@ fn a_lane_or_the_metadata_that_is_not_there_keeps_the_node_down() {
             assert!(disk.lose_files(gone) > 0, "there were files in {gone}");
             let before = disk.files();
             let said = rig.restart().await.expect_err("it is not there");
-            assert!(said.contains(told), "{said}");
+            assert!(said.contains(reported), "{said}");
             let made: Vec<_> = disk
                 .files()
                 .into_iter()

@@ -31,8 +31,8 @@ fn every_planted_bug_is_caught() {
                 missed.lock().expect("nobody panics with it").push(bug.name);
                 continue;
             };
-            let told = caught.breach_of(bug.breaks).unwrap_or_default();
-            println!("{}: seed {}: {told}", bug.name, caught.seed);
+            let reported = caught.breach_of(bug.breaks).unwrap_or_default();
+            println!("{}: seed {}: {reported}", bug.name, caught.seed);
         }
     };
     thread::scope(|scope| {

@@ -24,7 +24,7 @@ const FAULTS_MAX: u32 = 200;
 /// Has faults happen for the length of the seed's work.
 pub(super) async fn run(scene: &Rc<Scene>) {
     let end = now() + scene.mix.length;
-    let passing = Passing::default();
+    let passing = TransientFaults::default();
     let short_io = scene.mix.faults.short_io_per_million;
     let mut operators = Vec::new();
     for (number, node) in scene.nodes.iter().enumerate() {
@@ -59,12 +59,12 @@ pub(super) async fn run(scene: &Rc<Scene>) {
 
 /// Faults that end by themselves after a while, unless all end before.
 #[derive(Default)]
-struct Passing {
+struct TransientFaults {
     undoing: RefCell<Vec<Task<()>>>,
     has_lost_a_disk: Cell<bool>,
 }
 
-impl Passing {
+impl TransientFaults {
     fn undo_after(&self, scene: &Rc<Scene>, undo: impl FnOnce(&Scene) + 'static) {
         // In a cluster, some faults last until other nodes have taken over.
         let longest_ms = scene.mix.cluster.map_or(2_000, |_| 5_000);
@@ -110,7 +110,7 @@ async fn restart(scene: &Rc<Scene>, node: &Node) {
     }
 }
 
-async fn happen(scene: &Rc<Scene>, kind: FaultKind, passing: &Passing) {
+async fn happen(scene: &Rc<Scene>, kind: FaultKind, passing: &TransientFaults) {
     let node = scene.any_node();
     let (world, host) = (&scene.world, node.host());
     let disk = world.disk(host);
@@ -187,7 +187,7 @@ async fn blackout(scene: &Scene, lagging: &DiskFaults) {
     lagging.slow(DATA_DIR, 1);
 }
 
-fn damage(scene: &Rc<Scene>, node: &Node, kind: FaultKind, passing: &Passing) {
+fn damage(scene: &Rc<Scene>, node: &Node, kind: FaultKind, passing: &TransientFaults) {
     let host = node.host();
     let may_lose_records = scene
         .mix
@@ -203,7 +203,7 @@ fn damage(scene: &Rc<Scene>, node: &Node, kind: FaultKind, passing: &Passing) {
     });
 }
 
-fn wipe(scene: &Scene, node: &Node, passing: &Passing) {
+fn wipe(scene: &Scene, node: &Node, passing: &TransientFaults) {
     if !passing.has_lost_a_disk.replace(true) {
         node.kill(Kill::Power);
         let disk = scene.world.disk(node.host());
@@ -217,7 +217,7 @@ fn other_nodes(scene: &Scene, node: HostId) -> Vec<HostId> {
     hosts.filter(|host| *host != node).collect()
 }
 
-fn isolate(scene: &Rc<Scene>, node: HostId, passing: &Passing) {
+fn isolate(scene: &Rc<Scene>, node: HostId, passing: &TransientFaults) {
     let (network, direction) = (scene.world.network(), scene.trouble.between(0, 3));
     for other in other_nodes(scene, node) {
         match direction {
@@ -236,7 +236,7 @@ fn isolate(scene: &Rc<Scene>, node: HostId, passing: &Passing) {
 /// Has one operation in five fail for a while.
 fn often(
     scene: &Rc<Scene>,
-    passing: &Passing,
+    passing: &TransientFaults,
     host: HostId,
     under: PathBuf,
     fail: fn(&DiskFaults, PathBuf, u32),
@@ -252,7 +252,7 @@ fn clock_jump_ms(scene: &Scene) -> i64 {
     ms(scene.trouble.between(0, 2 * CLOCK_JUMP_MS)) - ms(CLOCK_JUMP_MS)
 }
 
-fn network(scene: &Rc<Scene>, node: HostId, kind: FaultKind, passing: &Passing) {
+fn network(scene: &Rc<Scene>, node: HostId, kind: FaultKind, passing: &TransientFaults) {
     let network = scene.world.network();
     let mut peers: Vec<_> = scene.client_hosts().collect();
     // Copying records a few bytes at a time would take most of a seed's time.

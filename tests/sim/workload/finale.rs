@@ -138,7 +138,7 @@ async fn read_logs(recorder: &Recorder, client: &Rc<Client>, isolation: Isolatio
         let high_watermark = reader.position(&partition).unwrap_or_default();
         recorder.with(|history| {
             let log_start = if history.is_compacted(log) {
-                last_told_start(history, log)
+                last_seen_start(history, log)
             } else {
                 first_read(history, log, number)
             };
@@ -164,9 +164,9 @@ fn first_read(history: &History, log: Log, reader: u32) -> Option<Offset> {
 }
 
 /// The first offset that a log was last said to have; the record there may be compacted away.
-fn last_told_start(history: &History, log: Log) -> Option<Offset> {
+fn last_seen_start(history: &History, log: Log) -> Option<Offset> {
     let mut sightings = history.sightings.iter().rev();
-    sightings.find_map(|told| told.log_start.filter(|_| told.log == log))
+    sightings.find_map(|sighting| sighting.log_start.filter(|_| sighting.log == log))
 }
 
 /// Deletes the topics that are there; returns one that could not be.

@@ -95,7 +95,7 @@ impl Decommission {
         if !node.brokers.is_empty() {
             set_maintenance(&mut client, &node, true)?;
         }
-        let mut told = None;
+        let mut last_shown = None;
         loop {
             let topics = client.list_topics()?;
             let moving = client.moving_partitions()?;
@@ -107,7 +107,7 @@ impl Decommission {
                 );
                 return Ok(());
             }
-            if told.replace(left.len()) != Some(left.len()) {
+            if last_shown.replace(left.len()) != Some(left.len()) {
                 eprintln!("{} to move", count(left.len() as u64, "partition"));
             }
             let waiting = left.into_iter().filter(|partition| {

@@ -451,7 +451,7 @@ mod tests {
     }
 
     #[test]
-    fn an_offset_outside_a_partition_is_told() {
+    fn an_offset_outside_a_partition_is_reported() {
         // Proves: reading may start at the end offset. An offset past the end of every partition is
         // refused. One past the end of only some, or before the first record, is reported (golden).
         let at = |offsets: [i64; 2]| -> PartitionOffsets {
@@ -461,17 +461,20 @@ mod tests {
                 .collect()
         };
         let (starts, ends) = (at([0, 3]), at([5, 9]));
-        let told =
+        let reported =
             |offset| outside(Offset(offset), &starts, &ends).map_err(|error| error.to_string());
         let past = |index: i32, end: i64, offset: i64| {
             format!("offset {offset} is past the end of t-{index}, which is {end}")
         };
-        assert_eq!(told(4), Ok(vec![]));
-        assert_eq!(told(5), Ok(vec![]));
-        assert_eq!(told(9), Ok(vec![past(0, 5, 9)]));
-        assert_eq!(told(10), Err([past(0, 5, 10), past(1, 9, 10)].join("; ")));
+        assert_eq!(reported(4), Ok(vec![]));
+        assert_eq!(reported(5), Ok(vec![]));
+        assert_eq!(reported(9), Ok(vec![past(0, 5, 9)]));
+        assert_eq!(
+            reported(10),
+            Err([past(0, 5, 10), past(1, 9, 10)].join("; "))
+        );
         let deleted = "offset 1 of t-1 is deleted; reading begins at 3".to_owned();
-        assert_eq!(told(1), Ok(vec![deleted]));
+        assert_eq!(reported(1), Ok(vec![deleted]));
     }
 
     #[test]

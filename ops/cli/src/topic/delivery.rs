@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_lost_is_told_apart_from_what_may_be() {
+    fn what_is_lost_is_distinguished_from_what_may_be() {
         // Proves: records that are certainly not stored get one sentence, and records with an
         // unknown outcome get another (golden).
         let lost = |not_stored, unknown| {

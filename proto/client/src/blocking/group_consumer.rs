@@ -49,7 +49,7 @@ pub trait RebalanceListener {
 type OnEnd<'c> = Box<dyn FnOnce(Result<(), ClientError>) + 'c>;
 
 /// A commit that nobody waits for.
-struct Committing<'c> {
+struct AsyncCommit<'c> {
     broker: BrokerId,
     correlation_id: i32,
     on_end: OnEnd<'c>,
@@ -65,7 +65,7 @@ pub struct GroupConsumer<'c> {
     /// Where to begin in partitions of which the group has committed nothing.
     start: Start,
     /// At most `COMMITS_MAX`, the oldest first.
-    committing: VecDeque<Committing<'c>>,
+    committing: VecDeque<AsyncCommit<'c>>,
 }
 
 impl fmt::Debug for GroupConsumer<'_> {
@@ -298,7 +298,7 @@ impl<'c> GroupConsumer<'c> {
                 Ok((broker, client.on_link(Some(broker), send)?))
             });
         match sent {
-            Ok((broker, correlation_id)) => self.committing.push_back(Committing {
+            Ok((broker, correlation_id)) => self.committing.push_back(AsyncCommit {
                 broker,
                 correlation_id,
                 on_end: Box::new(on_end),
@@ -309,7 +309,7 @@ impl<'c> GroupConsumer<'c> {
 
     /// Takes the results of commits that nobody waited for: all, or those that have come.
     fn take_commits(&mut self, waits: bool) {
-        while let Some(Committing {
+        while let Some(AsyncCommit {
             broker,
             correlation_id,
             on_end,
@@ -326,7 +326,7 @@ impl<'c> GroupConsumer<'c> {
             });
             let result = match reply {
                 Ok(None) => {
-                    let committing = Committing {
+                    let committing = AsyncCommit {
                         broker,
                         correlation_id,
                         on_end,

@@ -12,7 +12,7 @@ use crate::error::ClientError;
 use crate::partition::TopicPartition;
 use crate::produce::{Acks, produce_request, results_of};
 use crate::producer::{
-    AppendError, BatchId, BatchResult, Delivery, Producer, ProducerConfig, Ticket, ToSend,
+    AppendError, BatchId, BatchResult, Delivery, Producer, ProducerConfig, ReadyBatch, Ticket,
 };
 use crate::reaction::{Reaction, reaction};
 use crate::request::Reply;
@@ -291,7 +291,7 @@ impl BlockingProducer<'_> {
                 self.trouble = Some(error.to_string());
             }
         }
-        let mut by_broker: BTreeMap<BrokerId, Vec<ToSend>> = BTreeMap::new();
+        let mut by_broker: BTreeMap<BrokerId, Vec<ReadyBatch>> = BTreeMap::new();
         for send in sends {
             by_broker.entry(send.broker).or_default().push(send);
         }
@@ -302,9 +302,9 @@ impl BlockingProducer<'_> {
     }
 
     /// Sends batches to a broker: one of a partition in each request, as the protocol has it.
-    fn send_to(&mut self, broker: BrokerId, mut sends: Vec<ToSend>) {
+    fn send_to(&mut self, broker: BrokerId, mut sends: Vec<ReadyBatch>) {
         while !sends.is_empty() {
-            let mut taken: Vec<ToSend> = Vec::new();
+            let mut taken: Vec<ReadyBatch> = Vec::new();
             let mut rest = Vec::new();
             for send in sends {
                 if taken.iter().any(|other| other.partition == send.partition) {
@@ -328,7 +328,7 @@ impl BlockingProducer<'_> {
     }
 
     /// Sends a request; returns whether it went out.
-    fn send_request(&mut self, broker: BrokerId, sends: &[ToSend]) -> bool {
+    fn send_request(&mut self, broker: BrokerId, sends: &[ReadyBatch]) -> bool {
         let with_ids = sends
             .iter()
             .map(|send| (send, self.client.topic_id(&send.partition)));
@@ -347,7 +347,7 @@ impl BlockingProducer<'_> {
             request.transactional_id = Some(id.clone().into());
             last = version.last_of_produce();
         }
-        let mut in_order: Vec<&ToSend> = sends.iter().collect();
+        let mut in_order: Vec<&ReadyBatch> = sends.iter().collect();
         in_order.sort_by(|a, b| a.partition.topic.cmp(&b.partition.topic));
         let spliced: Vec<&[u8]> = in_order.iter().map(|send| &*send.bytes).collect();
         let acks = self.acks;

@@ -56,7 +56,7 @@ fn read(consumer: &mut Consumer, fetched: FetchedPartition<'_>) -> Result<Vec<i6
 }
 
 #[test]
-fn begins_where_it_was_told() {
+fn begins_where_it_was_asked_to() {
     // Each start asks for its offset first, or for none, and reads from what was found.
     let table = [
         (Start::Earliest, Some(EARLIEST)),
@@ -118,7 +118,7 @@ fn records_before_the_position_are_left_out_and_a_cut_batch_waits() {
 }
 
 #[test]
-fn a_damaged_batch_is_told_and_not_passed() {
+fn a_damaged_batch_is_reported_and_not_passed() {
     // What cannot be read stops the position before it; what came before was handed on.
     let mut consumer = consumer(ConsumerConfig::default(), Start::Offset(Offset(0)));
     let mut records = [batch(0, 2, None), batch(2, 2, None)].concat();
@@ -188,7 +188,7 @@ fn aborted_transactions_are_left_out_when_reading_committed() {
 }
 
 #[test]
-fn out_of_range_is_reset_or_told() {
+fn out_of_range_is_reset_or_reported() {
     // A position that retention removed is looked up again, or reported, as configured.
     let code = ErrorCode::OffsetOutOfRange;
     let table = [
@@ -203,15 +203,15 @@ fn out_of_range_is_reset_or_told() {
         };
         let mut consumer = consumer(config, Start::Offset(Offset(3)));
         consumer.take_fetches(|_| Some(LEADER), 0);
-        let told = consumer.failed(&partition(), code, 0);
+        let reported = consumer.failed(&partition(), code, 0);
         let lookups = consumer.take_lookups(|_| Some(LEADER), 0);
         assert_eq!(
             lookups.get(&LEADER).map(|lookups| lookups[0].timestamp),
             asks
         );
         match asks {
-            Some(_) => assert_eq!(told, Ok(Reaction::Retry)),
-            None => assert_eq!(told, Err(ConsumeError::OutOfRange(Offset(3)))),
+            Some(_) => assert_eq!(reported, Ok(Reaction::Retry)),
+            None => assert_eq!(reported, Err(ConsumeError::OutOfRange(Offset(3)))),
         }
     }
 }
@@ -224,8 +224,8 @@ fn errors_pause_and_lost_answers_are_asked_for_again() {
         let now = round * 100;
         assert_eq!(consumer.take_fetches(|_| Some(LEADER), now).len(), 1);
         if round == 0 {
-            let told = consumer.failed(&partition(), ErrorCode::NotLeaderOrFollower, now);
-            assert_eq!(told, Ok(Reaction::RefreshAndRetry));
+            let reported = consumer.failed(&partition(), ErrorCode::NotLeaderOrFollower, now);
+            assert_eq!(reported, Ok(Reaction::RefreshAndRetry));
         } else {
             consumer.lost(&partition(), now);
         }

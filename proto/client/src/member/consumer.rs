@@ -27,7 +27,7 @@ const LEAVING: i32 = -1;
 #[derive(Debug, Default)]
 pub(super) struct ConsumerProtocol {
     /// The assignment as the coordinator sent it.
-    told: Vec<(TopicId, i32)>,
+    target: Vec<(TopicId, i32)>,
     names: BTreeMap<TopicId, Arc<str>>,
     /// Whether the assignment has topics whose names are to be looked up.
     needs_names: bool,
@@ -53,7 +53,7 @@ impl ConsumerProtocol {
         topics: impl Iterator<Item = &'t Topic>,
     ) {
         for topic in topics {
-            if self.told.iter().any(|(id, _)| *id == topic.id) {
+            if self.target.iter().any(|(id, _)| *id == topic.id) {
                 self.names.insert(topic.id, Arc::clone(&topic.name));
             }
         }
@@ -64,7 +64,7 @@ impl ConsumerProtocol {
     /// Assigns the partitions whose topics have a known name. A topic without one was deleted, or
     /// is new: the next heartbeat looks it up again.
     fn assign(&self, base: &mut Membership) {
-        let named = self.told.iter().filter_map(|(id, index)| {
+        let named = self.target.iter().filter_map(|(id, index)| {
             let name = Arc::clone(self.names.get(id)?);
             Some((TopicPartition::new(name, *index), *id))
         });
@@ -82,15 +82,15 @@ impl ConsumerProtocol {
         let Some(assignment) = &answer.assignment else {
             return;
         };
-        self.told.clear();
+        self.target.clear();
         for topic in &assignment.topic_partitions {
             let partitions = topic.partitions.iter();
             let partitions = partitions.map(|partition| (topic.topic_id, partition));
-            self.told.extend(partitions);
+            self.target.extend(partitions);
         }
-        let Self { told, names, .. } = self;
-        names.retain(|known, _| told.iter().any(|(id, _)| id == known));
-        self.needs_names = told.iter().any(|(id, _)| !names.contains_key(id));
+        let Self { target, names, .. } = self;
+        names.retain(|known, _| target.iter().any(|(id, _)| id == known));
+        self.needs_names = target.iter().any(|(id, _)| !names.contains_key(id));
         self.assign(base);
     }
 }

@@ -35,11 +35,11 @@ fn append(producer: &mut Producer, value: &[u8], now_ms: u64) -> Ticket {
         .unwrap()
 }
 
-fn take(producer: &mut Producer, now_ms: u64) -> Vec<ToSend> {
+fn take(producer: &mut Producer, now_ms: u64) -> Vec<ReadyBatch> {
     producer.take_ready(|_| Some(LEADER), false, now_ms)
 }
 
-fn sequences(sends: &[ToSend]) -> Vec<i32> {
+fn sequences(sends: &[ReadyBatch]) -> Vec<i32> {
     sends
         .iter()
         .map(|send| BatchView::produced(&send.bytes).unwrap().base_sequence())
@@ -47,7 +47,7 @@ fn sequences(sends: &[ToSend]) -> Vec<i32> {
 }
 
 /// Three batches of one large record each, sent and in flight.
-fn three_in_flight(config: ProducerConfig) -> (Producer, Vec<ToSend>) {
+fn three_in_flight(config: ProducerConfig) -> (Producer, Vec<ReadyBatch>) {
     let mut producer = producer(config);
     for _ in 0..3 {
         append(&mut producer, &[b'x'; 120], 0);
@@ -329,7 +329,7 @@ fn stale_answers_are_ignored() {
 }
 
 #[test]
-fn what_is_given_up_is_told_apart_by_whether_it_may_be_stored() {
+fn what_is_given_up_is_distinguished_by_whether_it_may_be_stored() {
     // Giving up removes every batch that is not in flight, however young. A batch that was sent and
     // not answered may be stored; an unsent batch is not.
     let (mut producer, sends) = three_in_flight(config());
@@ -352,7 +352,7 @@ fn what_is_given_up_is_told_apart_by_whether_it_may_be_stored() {
 }
 
 #[test]
-fn a_transactional_producer_is_told_its_identity() {
+fn a_transactional_producer_gets_its_identity() {
     // Proves: it does not ask for one itself, sends nothing without it, and marks its batches.
     let mut producer = Producer::transactional(config());
     append(&mut producer, b"a", 0);

@@ -174,7 +174,7 @@ fn a_late_request_cannot_reach_the_next_transaction() {
 }
 
 #[test]
-fn refusals_are_told_apart() {
+fn refusals_are_distinguished() {
     // Proves which error the caller gets for each kind of code, and what it can do then.
     use ErrorCode as E;
     let (fenced, retriable) = (TransactionError::Fenced, TransactionError::Retriable);

@@ -29,7 +29,7 @@ pub(crate) enum Fault {
 
 /// How often a fault occurs.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Often {
+pub(crate) enum Frequency {
     /// This many times in a row, starting with the next operation.
     Next(u64),
     /// This many times in a million.
@@ -40,7 +40,7 @@ pub(crate) enum Often {
 struct Rule {
     under: PathBuf,
     fault: Fault,
-    often: Often,
+    often: Frequency,
 }
 
 /// The faults of one disk, each for the files below a path.
@@ -52,10 +52,10 @@ pub(crate) struct Faults {
 
 impl Faults {
     /// Sets how often a fault occurs below a path, and replaces the earlier value.
-    pub(crate) fn set(&mut self, under: &Path, fault: Fault, often: Often) {
+    pub(crate) fn set(&mut self, under: &Path, fault: Fault, often: Frequency) {
         self.rules
             .retain(|rule| rule.under != under || rule.fault != fault);
-        if !matches!(often, Often::Next(0) | Often::PerMillion(0)) {
+        if !matches!(often, Frequency::Next(0) | Frequency::PerMillion(0)) {
             self.rules.push(Rule {
                 under: under.to_path_buf(),
                 fault,
@@ -75,8 +75,8 @@ impl Faults {
         let rule = rules.find(|rule| rule.fault == fault && path.starts_with(&rule.under));
         match rule.map(|rule| &mut rule.often) {
             None => false,
-            Some(Often::PerMillion(of)) => draw(1_000_000) < u64::from(*of),
-            Some(Often::Next(left)) => {
+            Some(Frequency::PerMillion(of)) => draw(1_000_000) < u64::from(*of),
+            Some(Frequency::Next(left)) => {
                 let strikes = *left > 0;
                 *left = left.saturating_sub(1);
                 strikes

@@ -3,23 +3,23 @@
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use super::faults::{Fault, Often};
+use super::faults::{Fault, Frequency};
 use super::operation::Disk;
 use super::pages::SECTOR_BYTES;
 use crate::sim::host::HostId;
-use crate::sim::stream::Stream;
-use crate::sim::world::World;
+use crate::sim::stream::RandomStream;
+use crate::sim::world::WorldState;
 
 /// Controls a host's disk: its faults, and its content. A fault applies to everything below a path,
 /// so that one lane fails, or all of them with `/`. The world records each fault that occurs.
 #[derive(Clone)]
 pub struct DiskFaults {
-    world: Rc<World>,
+    world: Rc<WorldState>,
     host: HostId,
 }
 
 impl DiskFaults {
-    pub(crate) fn new(world: Rc<World>, host: HostId) -> DiskFaults {
+    pub(crate) fn new(world: Rc<WorldState>, host: HostId) -> DiskFaults {
         DiskFaults { world, host }
     }
 
@@ -29,7 +29,7 @@ impl DiskFaults {
             .with(&self.world, self.host, |disk, _| act(disk))
     }
 
-    fn set(&self, under: impl AsRef<Path>, fault: Fault, often: Often) {
+    fn set(&self, under: impl AsRef<Path>, fault: Fault, often: Frequency) {
         self.with(|disk| disk.faults.set(under.as_ref(), fault, often));
     }
 
@@ -37,20 +37,20 @@ impl DiskFaults {
     /// What they covered can still be read until a power failure, but is not durable, and no later
     /// sync reports this. Operations on directories stay pending instead.
     pub fn fail_syncs(&self, under: impl AsRef<Path>, count: u64) {
-        self.set(under, Fault::FailSync, Often::Next(count));
+        self.set(under, Fault::FailSync, Frequency::Next(count));
     }
 
     /// As [`fail_syncs`](Self::fail_syncs), but with `ENOSPC`. Network file systems and quotas
     /// behave like this, because they assign space only when they write. Does not affect writes
     /// that are durable by themselves.
     pub fn refuse_syncs(&self, under: impl AsRef<Path>, count: u64) {
-        self.set(under, Fault::SyncNoSpace, Often::Next(count));
+        self.set(under, Fault::SyncNoSpace, Frequency::Next(count));
     }
 
     /// Makes opening, removing, renaming and extending files fail with `EIO`, `per_million` times
     /// in a million.
     pub fn fail_names(&self, under: impl AsRef<Path>, per_million: u32) {
-        self.set(under, Fault::FailName, Often::PerMillion(per_million));
+        self.set(under, Fault::FailName, Frequency::PerMillion(per_million));
     }
 
     /// Makes reads of the sector at `position` fail with `EIO`, until it is overwritten or
@@ -72,37 +72,37 @@ impl DiskFaults {
     /// Makes writes fail with `EIO`, `per_million` times in a million. The first bytes may be
     /// written.
     pub fn fail_writes(&self, under: impl AsRef<Path>, per_million: u32) {
-        self.set(under, Fault::FailWrite, Often::PerMillion(per_million));
+        self.set(under, Fault::FailWrite, Frequency::PerMillion(per_million));
     }
 
     /// Makes reads fail with `EIO`, `per_million` times in a million.
     pub fn fail_reads(&self, under: impl AsRef<Path>, per_million: u32) {
-        self.set(under, Fault::FailRead, Often::PerMillion(per_million));
+        self.set(under, Fault::FailRead, Frequency::PerMillion(per_million));
     }
 
     /// Makes writes end early, `per_million` times in a million. Direct writes end after a whole
     /// block. This is no error, and the world does not record it.
     pub fn shorten_writes(&self, under: impl AsRef<Path>, per_million: u32) {
-        self.set(under, Fault::ShortWrite, Often::PerMillion(per_million));
+        self.set(under, Fault::ShortWrite, Frequency::PerMillion(per_million));
     }
 
     /// Makes reads end early, `per_million` times in a million. Direct reads end after a whole
     /// block. This is no error, and the world does not record it.
     pub fn shorten_reads(&self, under: impl AsRef<Path>, per_million: u32) {
-        self.set(under, Fault::ShortRead, Often::PerMillion(per_million));
+        self.set(under, Fault::ShortRead, Frequency::PerMillion(per_million));
     }
 
     /// Makes reads and writes fail with `EINTR` or `EAGAIN`, `per_million` times in a million. The
     /// world does not record it.
     pub fn interrupt(&self, under: impl AsRef<Path>, per_million: u32) {
-        self.set(under, Fault::Interrupt, Often::PerMillion(per_million));
+        self.set(under, Fault::Interrupt, Frequency::PerMillion(per_million));
     }
 
     /// Makes the next `count` writes below `under` go to another place in their file, or to another
     /// file in the same directory, and report success. [`Atlas`](super::Atlas) knows whether a good
     /// copy remains.
     pub fn misdirect_writes(&self, under: impl AsRef<Path>, count: u64) {
-        self.set(under, Fault::Misdirect, Often::Next(count));
+        self.set(under, Fault::Misdirect, Frequency::Next(count));
     }
 
     /// Limits the capacity below `under`; `None` removes the limit. Files count with their length,
@@ -128,7 +128,7 @@ impl DiskFaults {
     /// is that long. [`Atlas`](super::Atlas) knows whether a good copy remains.
     pub fn rot(&self, path: impl AsRef<Path>, position: u64) -> bool {
         let path = path.as_ref();
-        let bit = u8::try_from(self.world.below(Stream::Faults, 8)).expect("below 8");
+        let bit = u8::try_from(self.world.below(RandomStream::Faults, 8)).expect("below 8");
         let at = usize::try_from(position % SECTOR_BYTES as u64).expect("below a sector");
         let rotten = self.with(|disk| disk.damage(path, position, |sector| sector[at] ^= 1 << bit));
         let rotten = rotten.unwrap_or(false);
@@ -192,11 +192,14 @@ impl DiskFaults {
         let mut files = self.files();
         files.retain(|(path, len)| path.starts_with(under.as_ref()) && *len > 0);
         let count = files.len() as u64;
-        let index = (count > 0).then(|| self.world.below(Stream::Faults, count))?;
+        let index = (count > 0).then(|| self.world.below(RandomStream::Faults, count))?;
         let (path, len) = files.swap_remove(usize::try_from(index).ok()?);
         let sector = SECTOR_BYTES as u64;
-        let start = self.world.below(Stream::Faults, len.div_ceil(sector)) * sector;
-        let position = start + self.world.below(Stream::Faults, sector.min(len - start));
+        let start = self.world.below(RandomStream::Faults, len.div_ceil(sector)) * sector;
+        let position = start
+            + self
+                .world
+                .below(RandomStream::Faults, sector.min(len - start));
         self.rot(&path, position).then_some((path, position))
     }
 

@@ -5,7 +5,7 @@ use std::path::Path;
 use super::file_system::FileSystem;
 use super::names::NodeId;
 use crate::OpenOptions;
-use crate::sim::stream::{Stream, Streams};
+use crate::sim::stream::{RandomStream, Streams};
 
 mod model;
 mod random;
@@ -22,7 +22,7 @@ const CREATE: OpenOptions = OpenOptions {
 /// Draws from a seed.
 fn draws(seed: u64) -> impl FnMut(u64) -> u64 {
     let streams = Streams::new(seed);
-    move |end| streams.below(Stream::Disk, end)
+    move |end| streams.below(RandomStream::Disk, end)
 }
 
 /// A file that is made or was there, and stays open.

@@ -65,7 +65,7 @@ impl End {
 
 /// Random parameters of one read.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Serving {
+pub(crate) struct ReadDraw {
     /// The most bytes to return.
     pub(crate) count_max: usize,
     /// The delay of the next read, in nanoseconds per byte of this one.
@@ -112,7 +112,7 @@ impl Connection {
         side: Side,
         buf: &mut BufMut,
         now_ns: u64,
-        serving: impl FnOnce(usize) -> Serving,
+        serving: impl FnOnce(usize) -> ReadDraw,
         effects: &mut Effects,
     ) -> SocketOutcome {
         let (end, pipe) = (&mut self.ends[side], &mut self.pipes[1 - side]);

@@ -9,15 +9,16 @@ use super::connection::{Connection, Effects};
 use super::links::Link;
 use super::{ConnectionId, State};
 use crate::sim::host::HostId;
-use crate::sim::stream::Stream;
-use crate::sim::world::World;
+use crate::sim::stream::RandomStream;
+use crate::sim::world::WorldState;
 
-/// Breaks and heals the network of a simulated world. Random numbers come from [`Stream::Faults`].
+/// Breaks and heals the network of a simulated world. Random numbers come from
+/// [`RandomStream::Faults`].
 ///
 /// A link that is cut keeps the packets on their way. The sending kernels retry at increasing
 /// intervals of up to two minutes. So packets may arrive that much later than the link was healed.
 #[derive(Clone)]
-pub struct NetworkFaults(Rc<World>);
+pub struct NetworkFaults(Rc<WorldState>);
 
 impl fmt::Debug for NetworkFaults {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -26,7 +27,7 @@ impl fmt::Debug for NetworkFaults {
 }
 
 impl NetworkFaults {
-    pub(crate) fn new(world: &Rc<World>) -> NetworkFaults {
+    pub(crate) fn new(world: &Rc<WorldState>) -> NetworkFaults {
         NetworkFaults(Rc::clone(world))
     }
 
@@ -80,7 +81,7 @@ impl NetworkFaults {
     pub fn flap(&self, one: HostId, other: HostId, period: Duration, length: Duration) {
         self.note(|| format!("{} and {} flap for {length:?}", one.0, other.0));
         let nanos = |time: Duration| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX / 4);
-        let flapping = Flapping {
+        let flapping = FlappingLink {
             period_ns: nanos(period).max(1),
             until_ns: self.0.now_ns().saturating_add(nanos(length)),
         };
@@ -181,7 +182,7 @@ impl NetworkFaults {
         if ids.is_empty() {
             return false;
         }
-        let drawn = self.0.below(Stream::Faults, ids.len() as u64);
+        let drawn = self.0.below(RandomStream::Faults, ids.len() as u64);
         let id = ids[usize::try_from(drawn).expect("an index")];
         self.note(|| format!("connection {id} of {} and {} {what}", one.0, other.0));
         let step = |_: &State, connection: &mut Connection, effects: &mut Effects| {
@@ -211,14 +212,14 @@ impl NetworkFaults {
 
 /// A link that is repeatedly cut and healed.
 #[derive(Clone, Copy)]
-struct Flapping {
+struct FlappingLink {
     period_ns: u64,
     until_ns: u64,
 }
 
-impl Flapping {
+impl FlappingLink {
     /// Cuts or heals the link, and schedules the next change.
-    fn turn(self, world: &Rc<World>, link: Link, number: u64, cut: bool) {
+    fn turn(self, world: &Rc<WorldState>, link: Link, number: u64, cut: bool) {
         let ends = world.now_ns() >= self.until_ns;
         {
             let mut state = world.network.state.borrow_mut();
@@ -236,7 +237,7 @@ impl Flapping {
         if ends {
             return;
         }
-        let wait_ns = self.period_ns / 2 + world.below(Stream::Faults, self.period_ns);
+        let wait_ns = self.period_ns / 2 + world.below(RandomStream::Faults, self.period_ns);
         let next_ns = world.now_ns().saturating_add(wait_ns).min(self.until_ns);
         world.at(next_ns, move |world| self.turn(world, link, number, !cut));
     }

@@ -4,24 +4,24 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::pipe::{Path, RTO_NS};
 use crate::sim::host::HostId;
-use crate::sim::stream::Stream;
-use crate::sim::world::World;
+use crate::sim::stream::RandomStream;
+use crate::sim::world::WorldState;
 
 /// The way from one host to another.
 pub(crate) type Link = (HostId, HostId);
 
 /// A link with faults.
 #[derive(Debug, Clone, Copy)]
-struct Ailing {
+struct LinkFaults {
     blocked: bool,
     /// The factor by which it is slower than usual.
     slower: u32,
     loss_per_million: u32,
 }
 
-impl Default for Ailing {
-    fn default() -> Ailing {
-        Ailing {
+impl Default for LinkFaults {
+    fn default() -> LinkFaults {
+        LinkFaults {
             blocked: false,
             slower: 1,
             loss_per_million: 0,
@@ -35,7 +35,7 @@ const LOSSES_MAX: u32 = 6;
 /// The links between all hosts.
 #[derive(Default)]
 pub(crate) struct Links {
-    ailing: BTreeMap<Link, Ailing>,
+    ailing: BTreeMap<Link, LinkFaults>,
     /// Hosts that no packet reaches or leaves.
     black_holes: BTreeSet<HostId>,
     /// Hosts whose power is on.
@@ -82,7 +82,7 @@ impl Links {
         self.black_holes.clear();
     }
 
-    fn ailing(&self, link: Link) -> Ailing {
+    fn ailing(&self, link: Link) -> LinkFaults {
         self.ailing.get(&link).copied().unwrap_or_default()
     }
 
@@ -105,8 +105,8 @@ impl Links {
     }
 
     /// The time that a packet takes: usually 20 to 200 µs, rarely some milliseconds.
-    pub(crate) fn latency_ns(&self, world: &World, link: Link) -> u64 {
-        let drawn = world.draw(Stream::Network);
+    pub(crate) fn latency_ns(&self, world: &WorldState, link: Link) -> u64 {
+        let drawn = world.draw(RandomStream::Network);
         let (kind, rest) = (drawn % 1_000, drawn >> 32);
         let usual_ns = match kind {
             _ if link.0 == link.1 => 5_000 + rest % 45_000,
@@ -118,12 +118,12 @@ impl Links {
     }
 
     /// Whether the link loses a packet.
-    pub(crate) fn loses(&self, world: &World, link: Link) -> bool {
-        link.0 != link.1 && world.chance(Stream::Network, self.ailing(link).loss_per_million)
+    pub(crate) fn loses(&self, world: &WorldState, link: Link) -> bool {
+        link.0 != link.1 && world.chance(RandomStream::Network, self.ailing(link).loss_per_million)
     }
 
     /// The time that a segment takes, including repetitions after losses.
-    pub(crate) fn transit_ns(&self, world: &World, link: Link) -> u64 {
+    pub(crate) fn transit_ns(&self, world: &WorldState, link: Link) -> u64 {
         let mut transit_ns = self.latency_ns(world, link);
         let mut losses = 0;
         while losses < LOSSES_MAX && self.loses(world, link) {

@@ -11,7 +11,7 @@
 //!
 //! These files take events as input and return their effects. This file connects them to the world:
 //! it draws random numbers, schedules events and wakes tasks. All random numbers come from
-//! [`Stream::Network`].
+//! [`RandomStream::Network`].
 
 mod connection;
 mod faults;
@@ -30,9 +30,9 @@ use std::task::Waker;
 pub use faults::NetworkFaults;
 
 use super::host::{HostId, Kill};
-use super::stream::Stream;
-use super::world::{CONTROL, Location, World};
-use connection::{Connection, Effects, End, Serving, Side};
+use super::stream::RandomStream;
+use super::world::{CONTROL, Location, WorldState};
+use connection::{Connection, Effects, End, ReadDraw, Side};
 use links::Links;
 use ports::{Ports, SocketId};
 
@@ -109,11 +109,11 @@ impl State {
     }
 
     /// How many bytes of a write travel together.
-    fn segment_bytes(&self, world: &World, host: HostId) -> usize {
+    fn segment_bytes(&self, world: &WorldState, host: HostId) -> usize {
         let count = if self.tiny_chunks.contains(&host) {
-            1 + world.below(Stream::Network, TINY_BYTES_MAX)
-        } else if world.below(Stream::Network, 4) == 0 {
-            1 + world.below(Stream::Network, SEGMENT_BYTES_MAX)
+            1 + world.below(RandomStream::Network, TINY_BYTES_MAX)
+        } else if world.below(RandomStream::Network, 4) == 0 {
+            1 + world.below(RandomStream::Network, SEGMENT_BYTES_MAX)
         } else {
             SEGMENT_BYTES_MAX
         };
@@ -121,7 +121,7 @@ impl State {
     }
 
     /// Draws the parameters of a read with at most `available` bytes.
-    fn serving(&self, world: &World, host: HostId, available: usize) -> Serving {
+    fn serving(&self, world: &WorldState, host: HostId, available: usize) -> ReadDraw {
         let end = available as u64;
         let ns_per_byte = self.slow_readers.get(&host).copied().unwrap_or(0);
         // A slow reader takes pieces that last at most 10 ms, or one byte.
@@ -130,13 +130,13 @@ impl State {
             None => end,
         };
         let count = if self.tiny_chunks.contains(&host) {
-            1 + world.below(Stream::Network, end.min(TINY_BYTES_MAX))
-        } else if world.below(Stream::Network, 2) == 0 {
-            1 + world.below(Stream::Network, end)
+            1 + world.below(RandomStream::Network, end.min(TINY_BYTES_MAX))
+        } else if world.below(RandomStream::Network, 2) == 0 {
+            1 + world.below(RandomStream::Network, end)
         } else {
             end
         };
-        Serving {
+        ReadDraw {
             count_max: usize::try_from(count).expect("at most what there is"),
             ns_per_byte,
         }
@@ -145,7 +145,7 @@ impl State {
 
 impl Network {
     /// Called when a host was killed.
-    pub(crate) fn killed(&self, world: &Rc<World>, host: HostId, how: Kill) {
+    pub(crate) fn killed(&self, world: &Rc<WorldState>, host: HostId, how: Kill) {
         // These contain wakers, which must not be dropped while the state is borrowed.
         let (ids, freed) = {
             let mut state = self.state.borrow_mut();
@@ -179,7 +179,7 @@ impl Network {
                         Kill::Process if !end.held => {}
                         // What the kernel sends depends on unread bytes and on socket options. Both
                         // cases occur.
-                        Kill::Process if world.below(Stream::Network, 2) == 0 => {
+                        Kill::Process if world.below(RandomStream::Network, 2) == 0 => {
                             end.held = false;
                             connection.abort(side, effects);
                         }
@@ -195,14 +195,14 @@ impl Network {
     }
 
     /// Called when a host has started again.
-    pub(crate) fn started(&self, _world: &Rc<World>, host: HostId) {
+    pub(crate) fn started(&self, _world: &Rc<WorldState>, host: HostId) {
         self.state.borrow_mut().links.set_powered(host, true);
     }
 
     /// Runs a step of one connection and schedules its effects. `None` if the connection has ended.
     fn step<T>(
         &self,
-        world: &Rc<World>,
+        world: &Rc<WorldState>,
         id: ConnectionId,
         step: impl FnOnce(&State, &mut Connection, &mut Effects) -> T,
     ) -> Option<T> {
@@ -237,7 +237,7 @@ impl Network {
         Some(result)
     }
 
-    fn pump(&self, world: &Rc<World>, id: ConnectionId, side: Side) {
+    fn pump(&self, world: &Rc<WorldState>, id: ConnectionId, side: Side) {
         self.step(world, id, |state, connection, effects| {
             let link = (
                 connection.ends[side].place.host,
@@ -248,7 +248,7 @@ impl Network {
     }
 
     /// A reset arrives at an end, if the link is open. It is not repeated.
-    fn reset(&self, world: &Rc<World>, id: ConnectionId, side: Side) {
+    fn reset(&self, world: &Rc<WorldState>, id: ConnectionId, side: Side) {
         self.step(world, id, |state, connection, effects| {
             let link = (
                 connection.ends[1 - side].place.host,
@@ -261,7 +261,7 @@ impl Network {
     }
 
     /// The host that has an address, as seen from another host.
-    fn host_at(world: &World, from: HostId, address: SocketAddr) -> Option<HostId> {
+    fn host_at(world: &WorldState, from: HostId, address: SocketAddr) -> Option<HostId> {
         if address.ip().is_loopback() || address.ip().is_unspecified() {
             return Some(from);
         }
@@ -271,7 +271,7 @@ impl Network {
     }
 
     /// Starts to connect. The caller must pass the attempt's number to [`Network::forget_attempt`].
-    fn begin_connect(&self, world: &Rc<World>, to: SocketAddr) -> u64 {
+    fn begin_connect(&self, world: &Rc<WorldState>, to: SocketAddr) -> u64 {
         let mut state = self.state.borrow_mut();
         let number = state.number();
         let place = world.place();
@@ -291,7 +291,7 @@ impl Network {
     }
 
     /// The packet of an attempt reaches the other host, or not.
-    fn syn(&self, world: &Rc<World>, number: u64) {
+    fn syn(&self, world: &Rc<WorldState>, number: u64) {
         let mut woken = Vec::new();
         {
             let mut state = self.state.borrow_mut();
@@ -312,7 +312,7 @@ impl Network {
                 Some(Some(listeners)) if !listeners.is_empty() => {
                     let drawn = match listeners.len() as u64 {
                         1 => 0,
-                        several => world.below(Stream::Network, several),
+                        several => world.below(RandomStream::Network, several),
                     };
                     let drawn = listeners[usize::try_from(drawn).expect("an index")];
                     Some(state.establish(world, place, to, drawn, &mut woken))
@@ -333,7 +333,7 @@ impl Network {
     }
 
     /// An attempt has ended with this result.
-    fn answered(&self, world: &Rc<World>, number: u64, answer: io::Result<ConnectionId>) {
+    fn answered(&self, world: &Rc<WorldState>, number: u64, answer: io::Result<ConnectionId>) {
         let connected = answer.as_ref().ok().copied();
         let known = {
             let mut state = self.state.borrow_mut();
@@ -355,7 +355,7 @@ impl Network {
 
     /// The attempt's future was dropped. If it has a connection that nobody took, the connection is
     /// closed.
-    fn forget_attempt(&self, world: &Rc<World>, number: u64) {
+    fn forget_attempt(&self, world: &Rc<WorldState>, number: u64) {
         let attempt = self.state.borrow_mut().attempts.remove(&number);
         if let Some(Ok(id)) = attempt.and_then(|attempt| attempt.outcome) {
             self.close(world, id, 0);
@@ -363,7 +363,7 @@ impl Network {
     }
 
     /// Closes a socket.
-    fn close(&self, world: &Rc<World>, id: ConnectionId, side: Side) {
+    fn close(&self, world: &Rc<WorldState>, id: ConnectionId, side: Side) {
         self.step(world, id, |state, connection, effects| {
             let due_ns = state.due_ns(world, connection, side);
             connection.close(side, due_ns, effects);
@@ -371,7 +371,7 @@ impl Network {
     }
 
     /// Called when a handle of a bound socket is dropped.
-    fn release(&self, world: &Rc<World>, socket: SocketId) {
+    fn release(&self, world: &Rc<WorldState>, socket: SocketId) {
         let unaccepted = self.state.borrow_mut().ports.release(socket);
         for id in unaccepted {
             self.step(world, id, |_, connection, effects| {
@@ -383,7 +383,7 @@ impl Network {
 }
 
 impl State {
-    fn due_ns(&self, world: &World, connection: &Connection, from: Side) -> u64 {
+    fn due_ns(&self, world: &WorldState, connection: &Connection, from: Side) -> u64 {
         let ends = &connection.ends;
         let link = (ends[from].place.host, ends[1 - from].place.host);
         world.now_ns() + self.links.transit_ns(world, link)
@@ -391,7 +391,7 @@ impl State {
 
     fn establish(
         &mut self,
-        world: &World,
+        world: &WorldState,
         place: Location,
         to: SocketAddr,
         listener: SocketId,
@@ -408,7 +408,7 @@ impl State {
         let accepting = self.ports.place(listener).expect("it listens");
         let id = self.number();
         let capacity = || {
-            let drawn = world.below(Stream::Network, CAPACITY_MAX - CAPACITY_MIN + 1);
+            let drawn = world.below(RandomStream::Network, CAPACITY_MAX - CAPACITY_MIN + 1);
             usize::try_from(CAPACITY_MIN + drawn).expect("a few KiB")
         };
         let ends = [
@@ -422,7 +422,7 @@ impl State {
         Ok(id)
     }
 
-    fn retry_syn(&mut self, world: &World, number: u64) {
+    fn retry_syn(&mut self, world: &WorldState, number: u64) {
         let attempt = self.attempts.get_mut(&number).expect("it was just found");
         let wait_ns = SYN_WAIT_NS << attempt.retries;
         if attempt.retries == SYN_RETRIES {

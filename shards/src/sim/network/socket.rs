@@ -11,7 +11,7 @@ use super::connection::{Side, SocketOutcome};
 use super::ports::SocketId;
 use super::{ConnectionId, Network};
 use crate::buffer::{Buf, BufMut};
-use crate::sim::world::{Location, World, current};
+use crate::sim::world::{Location, WorldState, current};
 
 /// The error after the socket's process has ended.
 fn gone() -> io::Error {
@@ -19,7 +19,7 @@ fn gone() -> io::Error {
 }
 
 /// The world, if it is still the one with this number and the place is alive.
-fn living(world: u64, place: Location) -> Option<Rc<World>> {
+fn living(world: u64, place: Location) -> Option<Rc<WorldState>> {
     current().filter(|current| current.serial() == world && current.lives(place))
 }
 
@@ -32,7 +32,7 @@ struct Handle {
 }
 
 impl Handle {
-    fn world(&self) -> io::Result<Rc<World>> {
+    fn world(&self) -> io::Result<Rc<WorldState>> {
         living(self.world, self.place).ok_or_else(gone)
     }
 
@@ -51,7 +51,7 @@ impl Drop for Handle {
 }
 
 /// Fails if the address is bound on this host.
-pub(crate) fn check_free(world: &Rc<World>, address: SocketAddr) -> io::Result<()> {
+pub(crate) fn check_free(world: &Rc<WorldState>, address: SocketAddr) -> io::Result<()> {
     check_own(world, address)?;
     let state = world.network.state.borrow();
     if address.port() != 0 && state.ports.is_taken(world.place().host, address) {
@@ -61,7 +61,7 @@ pub(crate) fn check_free(world: &Rc<World>, address: SocketAddr) -> io::Result<(
 }
 
 /// Fails if the address does not belong to the calling host.
-fn check_own(world: &Rc<World>, address: SocketAddr) -> io::Result<()> {
+fn check_own(world: &Rc<WorldState>, address: SocketAddr) -> io::Result<()> {
     let host = world.place().host;
     if !world.lives(world.place()) {
         return Err(gone());
@@ -78,7 +78,7 @@ pub(crate) struct SimBound(Handle);
 
 impl SimBound {
     pub(crate) fn take(
-        world: &Rc<World>,
+        world: &Rc<WorldState>,
         address: SocketAddr,
         shared: bool,
     ) -> io::Result<SimBound> {
@@ -133,13 +133,13 @@ impl SimListener {
 }
 
 /// An attempt to connect, until it has a result or is dropped.
-struct Connecting {
-    world: Rc<World>,
+struct ConnectAttempt {
+    world: Rc<WorldState>,
     place: Location,
     attempt: u64,
 }
 
-impl Drop for Connecting {
+impl Drop for ConnectAttempt {
     fn drop(&mut self) {
         if let Some(world) = living(self.world.serial(), self.place) {
             world.network.forget_attempt(&world, self.attempt);
@@ -148,12 +148,12 @@ impl Drop for Connecting {
 }
 
 /// Opens a connection from the calling place.
-pub(crate) async fn connect(world: &Rc<World>, to: SocketAddr) -> io::Result<SimStream> {
+pub(crate) async fn connect(world: &Rc<WorldState>, to: SocketAddr) -> io::Result<SimStream> {
     let place = world.place();
     if !world.lives(place) {
         return Err(gone());
     }
-    let connecting = Connecting {
+    let connecting = ConnectAttempt {
         world: Rc::clone(world),
         place,
         attempt: world.network.begin_connect(world, to),
@@ -195,7 +195,7 @@ impl Drop for Socket {
 pub(crate) struct SimStream(Rc<Socket>);
 
 impl SimStream {
-    fn new(world: &Rc<World>, place: Location, id: ConnectionId, side: Side) -> SimStream {
+    fn new(world: &Rc<WorldState>, place: Location, id: ConnectionId, side: Side) -> SimStream {
         let state = world.network.state.borrow();
         let connection = state.connections.get(&id).expect("an end of it is held");
         let addresses = [0, 1].map(|side: Side| connection.ends[side].address);
@@ -208,7 +208,7 @@ impl SimStream {
         }))
     }
 
-    fn world(&self) -> io::Result<Rc<World>> {
+    fn world(&self) -> io::Result<Rc<WorldState>> {
         living(self.0.world, self.0.place).ok_or_else(gone)
     }
 

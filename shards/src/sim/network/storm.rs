@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use super::tests::{pattern, server_address, two_hosts};
-use crate::sim::{HostId, Kill, Report, Simulation, Stream as Draws, World, run};
+use crate::sim::{HostId, Kill, RandomStream, Report, Simulation, World, run};
 use crate::{Buf, BufMut, Listener, Stream, now, sleep, spawn};
 
 /// The result of one connection.
@@ -39,7 +39,7 @@ async fn write_numbered(world: World, number: usize, ledger: Ledger) {
     let all = Buf::from(message(number, 300_000));
     while ledger.borrow()[number].written < all.len() {
         let start = ledger.borrow()[number].written;
-        let drawn = world.below(Draws::Workload, 60_000) + 1;
+        let drawn = world.below(RandomStream::Workload, 60_000) + 1;
         let end = all.len().min(start + usize::try_from(drawn).unwrap());
         // Count the bytes before the write, because any part of a failed write may arrive.
         ledger.borrow_mut()[number].written = end;
@@ -48,7 +48,10 @@ async fn write_numbered(world: World, number: usize, ledger: Ledger) {
         if stream.write_all(&slices).await.is_err() {
             return;
         }
-        sleep(Duration::from_millis(world.below(Draws::Workload, 5_000))).await;
+        sleep(Duration::from_millis(
+            world.below(RandomStream::Workload, 5_000),
+        ))
+        .await;
     }
 }
 
@@ -74,8 +77,8 @@ async fn read_numbered(stream: Stream, ledger: Ledger) {
 /// Adds a fault that ends by itself or when everything is healed. The seed decides which kinds
 /// occur.
 fn bend(world: &World, kinds: u64, (one, other): (HostId, HostId)) {
-    let (network, kind) = (world.network(), world.below(Draws::Faults, 10));
-    let some = world.below(Draws::Faults, 1_000);
+    let (network, kind) = (world.network(), world.below(RandomStream::Faults, 10));
+    let some = world.below(RandomStream::Faults, 1_000);
     match kind {
         _ if kinds & (1 << kind) == 0 => network.heal(one, other),
         0 => network.block(one, other),
@@ -94,12 +97,12 @@ fn bend(world: &World, kinds: u64, (one, other): (HostId, HostId)) {
 /// Kills connections or hosts.
 fn tear(world: &World, (server, client): (HostId, HostId)) {
     let network = world.network();
-    let host = if world.below(Draws::Faults, 2) == 0 {
+    let host = if world.below(RandomStream::Faults, 2) == 0 {
         server
     } else {
         client
     };
-    match world.below(Draws::Faults, 4) {
+    match world.below(RandomStream::Faults, 4) {
         0 => drop(network.reset_one(server, client)),
         1 => drop(network.half_open(server, client)),
         2 => world.kill(host, Kill::Process),
@@ -120,13 +123,13 @@ fn storm(seed: u64) -> Report<Vec<TransferOutcome>> {
                 .map(|_| TransferOutcome::default())
                 .collect(),
         ));
-        let told = Rc::clone(&ledger);
+        let shared = Rc::clone(&ledger);
         world
             .spawn_on(hosts.0, async move {
                 let listener = Listener::bind(server_address(), false).unwrap();
                 loop {
                     let stream = listener.accept().await.unwrap();
-                    spawn(read_numbered(stream, Rc::clone(&told))).detach();
+                    spawn(read_numbered(stream, Rc::clone(&shared))).detach();
                 }
             })
             .detach();
@@ -135,10 +138,13 @@ fn storm(seed: u64) -> Report<Vec<TransferOutcome>> {
             let writing = write_numbered(world.clone(), number, Rc::clone(&ledger));
             world.spawn_on(hosts.1, writing).detach();
         }
-        let (kinds, start) = (world.draw(Draws::Faults), now());
+        let (kinds, start) = (world.draw(RandomStream::Faults), now());
         while start.elapsed() < STORM {
-            sleep(Duration::from_millis(world.below(Draws::Faults, 3_000))).await;
-            if seed % 2 == 1 && world.below(Draws::Faults, 8) == 0 {
+            sleep(Duration::from_millis(
+                world.below(RandomStream::Faults, 3_000),
+            ))
+            .await;
+            if seed % 2 == 1 && world.below(RandomStream::Faults, 8) == 0 {
                 tear(&world, hosts);
             } else {
                 bend(&world, kinds, hosts);

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::time::Duration;
 use std::{future, io};
 
-use crate::sim::{HostId, Kill, Report, Simulation, Stream as Draws, World, run};
+use crate::sim::{HostId, Kill, RandomStream, Report, Simulation, World, run};
 use crate::{
     BoundAddress, Buf, BufMut, Listener, Stream, Task, check_free, now, sleep, spawn, timeout,
 };
@@ -177,7 +177,7 @@ fn listeners_share_an_address_or_find_it_taken() {
     passes(2, |world| async move {
         let (server, client) = two_hosts(&world);
         let counts = Rc::new(RefCell::new([0_u32; 3]));
-        let told = Rc::clone(&counts);
+        let shared = Rc::clone(&counts);
         world
             .spawn_on(server, async move {
                 let bound = BoundAddress::take(server_address(), true).unwrap();
@@ -193,12 +193,12 @@ fn listeners_share_an_address_or_find_it_taken() {
                 );
                 for listener in 0..3 {
                     let accepting = BoundAddress::take(server_address(), true).unwrap();
-                    let told = Rc::clone(&told);
+                    let shared = Rc::clone(&shared);
                     spawn(async move {
                         let accepting = accepting.listen().unwrap();
                         loop {
                             drop(accepting.accept().await.unwrap());
-                            told.borrow_mut()[listener] += 1;
+                            shared.borrow_mut()[listener] += 1;
                         }
                     })
                     .detach();
@@ -296,7 +296,10 @@ fn a_killed_process_leaves_an_end_or_a_reset() {
                     async move { write(&server, pattern(0, 1 << 20)).await },
                 );
             let reading = world.spawn_on(hosts.1, async move { read_all(&client).await });
-            sleep(Duration::from_micros(world.below(Draws::Workload, 2_000))).await;
+            sleep(Duration::from_micros(
+                world.below(RandomStream::Workload, 2_000),
+            ))
+            .await;
             world.kill(hosts.0, Kill::Process);
             assert_eq!(world.network().connections(hosts.0), 0);
             let (got, end) = reading.await;
@@ -330,7 +333,7 @@ fn a_host_without_power_is_silent() {
             if again {
                 world.boot(hosts.0);
                 let waited = timeout(Duration::from_mins(1), read_some(&client)).await;
-                assert!(waited.is_err(), "nobody told it");
+                assert!(waited.is_err(), "nothing arrives");
             }
             let start = now();
             write(&client, vec![1; 9]).await.unwrap();
@@ -440,7 +443,7 @@ fn connections_are_reset_or_forgotten_by_one_end() {
             io::ErrorKind::ConnectionReset
         );
         let waited = timeout(Duration::from_mins(5), read_some(&client)).await;
-        assert!(waited.is_err(), "nobody told it");
+        assert!(waited.is_err(), "nothing arrives");
         write(&client, vec![1]).await.unwrap();
         assert_eq!(
             kind(read_some(&client).await),
@@ -462,7 +465,7 @@ fn a_dropped_connect_leaves_nothing_open() {
                 }
             });
             sleep(Duration::from_millis(1)).await;
-            let limit = Duration::from_micros(world.below(Draws::Workload, 400));
+            let limit = Duration::from_micros(world.below(RandomStream::Workload, 400));
             world
                 .spawn_on(client, async move {
                     let _ = timeout(limit, Stream::connect(server_address())).await;

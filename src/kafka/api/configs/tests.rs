@@ -171,7 +171,7 @@ fn brokers_and_loggers_are_described() {
             .configs
             .iter()
             .find(|config| config.name == name)
-            .expect("told")
+            .expect("present")
     };
     assert!(of("num.partitions").read_only && !of("message.max.bytes").read_only);
     assert_eq!(
@@ -242,7 +242,7 @@ fn what_has_no_settings_is_refused() {
         (3, "x", 42, "Unexpected resource type 3"),
     ] {
         let result = described(&host, resource(resource_type, name, None), false);
-        let message = result.error_message.expect("told").into_owned();
+        let message = result.error_message.expect("present").into_owned();
         assert!(
             result.error_code == code && message.contains(part),
             "{name}: {message}"
@@ -331,10 +331,10 @@ fn bad_edits_are_refused_and_change_nothing() {
             ),
         ] {
             for validate_only in [true, false] {
-                let (told, message) = edit(&host, resource, change, validate_only).await;
+                let (reported, message) = edit(&host, resource, change, validate_only).await;
                 assert!(
-                    told == code && message.contains(part),
-                    "{change:?}: {told} {message}"
+                    reported == code && message.contains(part),
+                    "{change:?}: {reported} {message}"
                 );
             }
         }

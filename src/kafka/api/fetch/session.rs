@@ -52,7 +52,7 @@ pub(crate) struct LastResponse {
 #[derive(Debug)]
 struct SessionPartition {
     wanted: ReadPosition,
-    told: Option<LastResponse>,
+    last_sent: Option<LastResponse>,
 }
 
 #[derive(Debug)]
@@ -90,8 +90,13 @@ impl Session {
             return;
         }
         self.places.insert(key, self.next_place);
-        self.order
-            .insert(self.next_place, SessionPartition { wanted, told: None });
+        self.order.insert(
+            self.next_place,
+            SessionPartition {
+                wanted,
+                last_sent: None,
+            },
+        );
         self.next_place += 1;
     }
 
@@ -239,8 +244,9 @@ impl FetchSessions {
         let Some(mut followed) = session.order.remove(place) else {
             return true;
         };
-        let changed = !plan.incremental || has_records || now.failed || followed.told != Some(now);
-        followed.told = Some(now);
+        let changed =
+            !plan.incremental || has_records || now.failed || followed.last_sent != Some(now);
+        followed.last_sent = Some(now);
         if has_records {
             *place = session.next_place;
             session.next_place += 1;
@@ -392,7 +398,7 @@ mod tests {
         }
     }
 
-    fn told(high_watermark: i64) -> LastResponse {
+    fn last_sent(high_watermark: i64) -> LastResponse {
         LastResponse {
             high_watermark,
             log_start: 0,
@@ -479,22 +485,22 @@ mod tests {
             .plan(request(0, INITIAL_EPOCH, partitions), at(0))
             .expect("new session");
         assert!(
-            sessions.changed(&full, &wanted(0, 0), told(0), false),
+            sessions.changed(&full, &wanted(0, 0), last_sent(0), false),
             "a full answer has all"
         );
-        assert!(sessions.changed(&full, &wanted(1, 0), told(0), false));
+        assert!(sessions.changed(&full, &wanted(1, 0), last_sent(0), false));
         let plan = sessions
             .plan(request(1, 1, vec![]), at(0))
             .expect("incremental");
-        assert!(!sessions.changed(&plan, &wanted(1, 0), told(0), false));
-        assert!(sessions.changed(&plan, &wanted(0, 0), told(4), true));
+        assert!(!sessions.changed(&plan, &wanted(1, 0), last_sent(0), false));
+        assert!(sessions.changed(&plan, &wanted(0, 0), last_sent(4), true));
         let plan = sessions
             .plan(request(1, 2, vec![]), at(0))
             .expect("incremental");
         assert_eq!(indexes(&plan), [1, 0], "who got records is served last");
         let failed = LastResponse {
             failed: true,
-            ..told(4)
+            ..last_sent(4)
         };
         assert!(sessions.changed(&plan, &wanted(0, 0), failed, false));
         assert!(

@@ -36,7 +36,9 @@ fn described(
     describe(&host.call(0), request, &names)
 }
 
-fn told(answer: &DescribeTopicPartitionsResponse<'_>) -> (TopicSummaries, Option<(String, i32)>) {
+fn reported(
+    answer: &DescribeTopicPartitionsResponse<'_>,
+) -> (TopicSummaries, Option<(String, i32)>) {
     let topics = answer.topics.iter().map(|topic| {
         let first = topic
             .partitions
@@ -67,7 +69,7 @@ fn pages_follow_each_other_without_gap_or_overlap() {
                 let from = cursor.as_ref().map(|(name, index)| (name.as_str(), *index));
                 let request = ask(names, limit, from);
                 let answer = described(&host, &request).expect("good");
-                let (topics, next) = told(&answer);
+                let (topics, next) = reported(&answer);
                 let partitions: usize = topics.iter().map(|topic| topic.2).sum();
                 assert!(partitions <= usize::try_from(limit).expect("small"));
                 for (name, first, count, _) in topics {
@@ -85,13 +87,13 @@ fn pages_follow_each_other_without_gap_or_overlap() {
 }
 
 #[test]
-fn topics_that_are_not_there_are_told_so() {
+fn topics_that_are_not_there_are_reported() {
     // Proves the error codes for unknown and invalid names, and the fields returned for a
     // partition.
     let host = TestHost::new(&[("a", 2)]);
     let request = ask(&["a", "x", "bad name"], 100, None);
     let answer = described(&host, &request).expect("good");
-    let (topics, next) = told(&answer);
+    let (topics, next) = reported(&answer);
     let name = |name: &str| name.to_owned();
     assert_eq!(
         topics,
@@ -120,12 +122,12 @@ fn a_cursor_that_nobody_gave_is_refused_or_harmless() {
     assert_eq!(refused.code, ErrorCode::InvalidRequest);
     let gone = ask(&[], 10, Some(("b", 7)));
     let answer = described(&host, &gone).expect("good");
-    assert_eq!(told(&answer).0, [("c".to_owned(), 0, 1, 0)]);
+    assert_eq!(reported(&answer).0, [("c".to_owned(), 0, 1, 0)]);
     for limit in [0, -5] {
         let nothing = ask(&[], limit, None);
         let answer = described(&host, &nothing).expect("good");
         assert_eq!(
-            told(&answer),
+            reported(&answer),
             (vec![("a".to_owned(), 0, 1, 0)], Some(("a".to_owned(), 1)))
         );
     }

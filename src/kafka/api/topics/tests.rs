@@ -93,7 +93,7 @@ fn each_topic_of_a_request_stands_for_itself() {
 }
 
 #[test]
-fn a_made_topic_is_told_with_its_settings() {
+fn a_made_topic_is_reported_with_its_settings() {
     // Proves what versions 5 and 7 add: counts, id, and every setting with its source.
     run_alone(async {
         let host = TestHost::new(&[]);
@@ -119,13 +119,13 @@ fn a_made_topic_is_told_with_its_settings() {
         );
         let id = host.image(|image| image.topic("t").expect("made").id);
         assert_eq!(made.topic_id, id);
-        let configs: Vec<_> = made.configs.expect("told").iter().collect();
+        let configs: Vec<_> = made.configs.expect("present").iter().collect();
         assert_eq!(configs.len(), table::topics().len());
         let of = |name: &str| {
             let config = configs
                 .iter()
                 .find(|config| config.name == name)
-                .expect("told");
+                .expect("present");
             (
                 config.value.as_deref().map(str::to_owned),
                 config.config_source,
@@ -212,10 +212,10 @@ fn assignments_name_brokers_of_the_listener() {
             let answer = create_topics(&host.call(5), &request(vec![topic], false))
                 .await
                 .expect("an answer");
-            let (name, told, message) = outcomes(&answer).remove(0);
+            let (name, reported, message) = outcomes(&answer).remove(0);
             assert!(
-                told == code && message.contains(part),
-                "{name}: {told} {message}"
+                reported == code && message.contains(part),
+                "{name}: {reported} {message}"
             );
         }
     })
@@ -290,7 +290,11 @@ fn topics_are_deleted_by_name_and_by_id() {
         ];
         assert_eq!(codes(&answer), expected);
         let first = answer.responses.iter().next().expect("six");
-        assert_eq!(first.topic_id, topic_id("b"), "an id is told for a name");
+        assert_eq!(
+            first.topic_id,
+            topic_id("b"),
+            "an id is returned for a name"
+        );
         let left: Vec<String> =
             host.image(|image| image.topics().map(|topic| topic.name.to_string()).collect());
         assert_eq!(left, ["d"]);
@@ -361,7 +365,7 @@ fn partitions_are_added_each_topic_for_itself() {
             .expect("an answer");
         let result = answer.results.iter().next().expect("one");
         assert_eq!(result.error_code, 39);
-        assert!(result.error_message.expect("told").contains("broker 7"));
+        assert!(result.error_message.expect("present").contains("broker 7"));
     })
     .expect("an executor");
 }

@@ -17,7 +17,7 @@ pub(super) struct LocalRanges {
     visits: u32,
     /// Co-partitioned topics, by their number of partitions and their subscriptions.
     families: FxHashMap<(usize, Vec<u32>), Family>,
-    rearranging: Rearranging,
+    rearranging: RackPass,
 }
 
 #[derive(Debug, Clone)]
@@ -60,7 +60,7 @@ impl LocalRanges {
                 {
                     break;
                 }
-                self.rearranging = Rearranging::default();
+                self.rearranging = RackPass::default();
                 family.owners = Some(owners.to_vec());
             }
             work.done(cost);
@@ -74,14 +74,14 @@ impl LocalRanges {
 /// sorts the owners by rack. In the second, each partition takes the first owner in one of its
 /// racks. In the third, the remaining partitions take the remaining owners in their order.
 #[derive(Debug, Clone, Default)]
-struct Rearranging {
+struct RackPass {
     /// The number of visits of partitions so far, in all passes.
     visits: usize,
     /// The owners that are left, each once for each partition that it still gets.
     by_rack: FxHashMap<u64, VecDeque<u32>>,
 }
 
-impl Rearranging {
+impl RackPass {
     fn step(
         &mut self,
         spec: &GroupSpec,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::messages::JoinGroupRequest;
 
-use super::members::{ClassicMember, Protocol, Waiting, millis};
+use super::members::{ClassicMember, PendingResponse, Protocol, millis};
 use super::rebalance::{join_refused, refuse};
 use super::{ClassicGroup, GroupState};
 use crate::groups::{Answer, Caller, ID_BYTES_MAX, MemberId, Turn};
@@ -185,7 +185,7 @@ impl ClassicGroup {
                 _ => request.rebalance_timeout_ms,
             };
         }
-        let waiting = Waiting::Join {
+        let waiting = PendingResponse::Join {
             ticket: Some(caller.ticket),
             version: caller.version,
         };
@@ -204,12 +204,12 @@ impl ClassicGroup {
         }
         let member = self.members.get(id);
         let unchanged = member.is_some_and(|member| member.protocols() == join.protocols);
-        let leads = self.leader.as_deref() == Some(id);
+        let is_leader = self.leader.as_deref() == Some(id);
         let knows_all = match self.state {
             // The member may not have received the response to its first request.
             GroupState::Completing => unchanged,
             // A leader that joins again requests a new assignment, because topics may have changed.
-            GroupState::Stable => unchanged && !leads,
+            GroupState::Stable => unchanged && !is_leader,
             GroupState::Empty | GroupState::Preparing(_) => false,
         };
         if knows_all {
@@ -248,21 +248,21 @@ impl ClassicGroup {
     }
 
     /// A stable group only changes the member's id, and the other members continue.
-    fn welcome_back(&mut self, id: &str, old: &str, leads: bool, turn: &mut Turn<'_>) {
+    fn welcome_back(&mut self, id: &str, old: &str, is_leader: bool, turn: &mut Turn<'_>) {
         let waited = self.members.set_waiting(id, None);
         if let Some(member) = self.members.get_mut(id) {
             member.heard(turn.context.now);
             turn.wake_by(member.session_ends);
         }
-        if let Some(Waiting::Join {
+        if let Some(PendingResponse::Join {
             ticket: Some(ticket),
             version,
         }) = waited
         {
             let mut response = self.joined(id, version);
             if version >= SKIP_ASSIGNMENT_FROM {
-                response.skip_assignment = leads;
-            } else if leads {
+                response.skip_assignment = is_leader;
+            } else if is_leader {
                 // If the response named the member as leader, the member would compute an
                 // assignment that a stable group ignores. With the old id as leader, it acts as a
                 // follower.

@@ -21,7 +21,7 @@ pub(super) struct Protocol {
 /// A request of a member that waits for the group. The ticket is `None` if the client has
 /// disconnected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Waiting {
+pub(super) enum PendingResponse {
     /// `JoinGroup`, which waits for the end of the join phase.
     Join {
         ticket: Option<Ticket>,
@@ -49,7 +49,7 @@ pub(super) struct ClassicMember {
     pub(super) synced: bool,
     /// The strategies, in the member's order of preference.
     protocols: Vec<Protocol>,
-    waiting: Option<Waiting>,
+    waiting: Option<PendingResponse>,
 }
 
 impl ClassicMember {
@@ -92,11 +92,11 @@ impl ClassicMember {
     }
 
     pub(super) fn is_joining(&self) -> bool {
-        matches!(self.waiting, Some(Waiting::Join { .. }))
+        matches!(self.waiting, Some(PendingResponse::Join { .. }))
     }
 
     pub(super) fn is_syncing(&self) -> bool {
-        matches!(self.waiting, Some(Waiting::Sync { .. }))
+        matches!(self.waiting, Some(PendingResponse::Sync { .. }))
     }
 
     pub(super) fn is_waiting(&self) -> bool {
@@ -248,7 +248,11 @@ impl Members {
     }
 
     /// Sets or clears what a member waits for. Returns the previous value.
-    pub(super) fn set_waiting(&mut self, id: &str, waiting: Option<Waiting>) -> Option<Waiting> {
+    pub(super) fn set_waiting(
+        &mut self,
+        id: &str,
+        waiting: Option<PendingResponse>,
+    ) -> Option<PendingResponse> {
         let member = self.by_id.get_mut(id)?;
         self.joining -= usize::from(member.is_joining());
         let before = std::mem::replace(&mut member.waiting, waiting);
@@ -261,7 +265,7 @@ impl Members {
     /// client may ask again.
     pub(super) fn forget(&mut self, gone: Ticket) {
         for member in self.by_id.values_mut() {
-            if let Some(Waiting::Join { ticket, .. } | Waiting::Sync { ticket }) =
+            if let Some(PendingResponse::Join { ticket, .. } | PendingResponse::Sync { ticket }) =
                 &mut member.waiting
                 && *ticket == Some(gone)
             {

@@ -6,7 +6,7 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_proto::messages::join_group_response::JoinGroupResponseMember;
 use streambus_proto::messages::{JoinGroupResponse, SyncGroupResponse};
 
-use super::members::{ClassicMember, Waiting, millis};
+use super::members::{ClassicMember, PendingResponse, millis};
 use super::{ClassicGroup, GroupState, InitialDelay, JoinPhase};
 use crate::groups::{Answer, Answers, Turn};
 
@@ -164,7 +164,7 @@ impl ClassicGroup {
         let ids: Vec<_> = self.members.iter().map(|(id, _)| id.clone()).collect();
         for id in ids {
             let waited = self.members.set_waiting(&id, None);
-            if let Some(Waiting::Join {
+            if let Some(PendingResponse::Join {
                 ticket: Some(ticket),
                 version,
             }) = waited
@@ -258,20 +258,20 @@ impl ClassicGroup {
 
 /// Refuses a waiting request. `member_id` is the id for the response to `JoinGroup`.
 pub(super) fn refuse(
-    waited: Option<Waiting>,
+    waited: Option<PendingResponse>,
     error: ErrorCode,
     member_id: &str,
     answers: &mut Answers,
 ) {
     match waited {
-        Some(Waiting::Join {
+        Some(PendingResponse::Join {
             ticket: Some(ticket),
             version,
         }) => {
             let response = join_refused(error, member_id, version);
             answers.push(ticket, Answer::Join(response));
         }
-        Some(Waiting::Sync {
+        Some(PendingResponse::Sync {
             ticket: Some(ticket),
         }) => answers.push(ticket, Answer::Sync(sync_refused(error))),
         _ => {}

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::messages::{SyncGroupRequest, SyncGroupResponse};
 
-use super::members::{ClassicMember, Waiting};
+use super::members::{ClassicMember, PendingResponse};
 use super::rebalance::{refuse, sync_refused};
 use super::{ClassicGroup, GroupState};
 use crate::groups::{Answer, Caller, Turn};
@@ -35,7 +35,7 @@ impl ClassicGroup {
         if let Some(member) = self.members.get_mut(id) {
             member.synced = true;
         }
-        let waiting = Waiting::Sync {
+        let waiting = PendingResponse::Sync {
             ticket: Some(caller.ticket),
         };
         let before = self.members.set_waiting(id, Some(waiting));
@@ -104,7 +104,7 @@ impl ClassicGroup {
         };
         member.heard(turn.context.now);
         turn.wake_by(member.session_ends);
-        let Some(Waiting::Sync {
+        let Some(PendingResponse::Sync {
             ticket: Some(ticket),
         }) = waited
         else {

@@ -378,7 +378,7 @@ impl ConsumerGroup {
         let settings = turn.settings;
         let longest = settings.consumer_heartbeat_interval;
         let shortest = settings.consumer_min_heartbeat_interval.min(longest);
-        let told = if current.is_settled(self.epoch) {
+        let asked_interval = if current.is_settled(self.epoch) {
             let members = u32::try_from(turn.context.core_members).unwrap_or(u32::MAX);
             let fair = INTERVAL_FOR_A_MEMBER.saturating_mul(members);
             fair.max(STABLE_INTERVAL).clamp(shortest, longest)
@@ -386,9 +386,9 @@ impl ConsumerGroup {
             shortest
         };
         if PATIENT_CLIENTS.contains(&caller.software) {
-            told
+            asked_interval
         } else {
-            told.max(CAUTIOUS_INTERVAL)
+            asked_interval.max(CAUTIOUS_INTERVAL)
         }
     }
 

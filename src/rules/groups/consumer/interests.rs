@@ -17,7 +17,7 @@ pub(super) struct Subscription {
 }
 
 /// A subscription and the topics that its pattern matches.
-pub(super) type Reading = (Rc<Subscription>, Rc<[Rc<str>]>);
+pub(super) type ResolvedSubscription = (Rc<Subscription>, Rc<[Rc<str>]>);
 
 /// The topics that match a regular expression.
 #[derive(Debug, Clone, PartialEq, Eq)]

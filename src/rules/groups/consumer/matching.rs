@@ -18,7 +18,7 @@ const COST_A_UNIT: usize = 128;
 
 /// A search for the topics that match.
 #[derive(Debug, Clone)]
-pub(super) struct Matching {
+pub(super) struct PatternSearch {
     pub(super) expression: Rc<str>,
     /// `None` if this version cannot read the expression, which came from the log.
     pattern: Option<Rc<Pattern>>,
@@ -28,10 +28,10 @@ pub(super) struct Matching {
     last: String,
 }
 
-impl Matching {
-    pub(super) fn new(expression: &Rc<str>, topics: &dyn Topics, work: &mut Work) -> Matching {
+impl PatternSearch {
+    pub(super) fn new(expression: &Rc<str>, topics: &dyn Topics, work: &mut Work) -> PatternSearch {
         work.done(COMPILE_WORK);
-        Matching {
+        PatternSearch {
             expression: expression.clone(),
             pattern: Pattern::parse(expression).ok().map(Rc::new),
             version: topics.version(),

@@ -44,12 +44,12 @@ use super::{GroupSettings, Topics, Turn};
 use current::{Current, Goal, PartitionId, State};
 use heartbeat::Sender;
 use interests::{Interests, Subscription};
-use matching::Matching;
+use matching::PatternSearch;
 use member::{Deadlines, Member, Profile};
 pub use pattern::Pattern;
 use record::ReplayedGroup;
 use taken::TakenPartitions;
-use target::Targeting;
+use target::TargetComputation;
 
 use crate::groups::MemberId;
 
@@ -91,8 +91,8 @@ pub(crate) struct ConsumerGroup {
 /// A computation that takes several steps.
 #[derive(Debug, Clone)]
 enum Job {
-    Match(Matching),
-    Target(Box<Targeting>),
+    Match(PatternSearch),
+    Target(Box<TargetComputation>),
 }
 
 impl ConsumerGroup {
@@ -238,7 +238,7 @@ impl ConsumerGroup {
         }
         let (now, topics) = (turn.context.now, turn.context.topics);
         if let Some(expression) = self.next_pattern(turn) {
-            return Some(Job::Match(Matching::new(&expression, topics, work)));
+            return Some(Job::Match(PatternSearch::new(&expression, topics, work)));
         }
         if self.topics_version != topics.version() {
             self.topics_version = topics.version();
@@ -256,7 +256,10 @@ impl ConsumerGroup {
             turn.wake_by(may_begin);
             return None;
         }
-        Some(Job::Target(Box::new(Targeting::new(self, turn.settings))))
+        Some(Job::Target(Box::new(TargetComputation::new(
+            self,
+            turn.settings,
+        ))))
     }
 
     /// The next regular expression to compare with the topics. New expressions come first and at

@@ -282,9 +282,9 @@ impl ReplayedGroup {
 }
 
 /// Stands for the topics while the log is read.
-struct NotYet;
+struct NoTopics;
 
-impl Topics for NotYet {
+impl Topics for NoTopics {
     fn version(&self) -> u64 {
         0
     }
@@ -329,7 +329,7 @@ fn profile(value: &ConsumerGroupMemberMetadataValue<'_>, interests: &mut Interes
         client_host: owned(&value.client_host),
         rebalance_timeout_ms: value.rebalance_timeout_ms,
         assignor: value.server_assignor.as_deref().and_then(Assignor::named),
-        subscription: interests.add(subscription, &NotYet),
+        subscription: interests.add(subscription, &NoTopics),
         classic,
     }
 }

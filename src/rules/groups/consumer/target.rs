@@ -8,7 +8,7 @@ use streambus_proto::ids::TopicId;
 
 use super::ConsumerGroup;
 use super::current::PartitionId;
-use super::interests::{Reading, Subscription};
+use super::interests::{ResolvedSubscription, Subscription};
 use super::member::Member;
 use crate::groups::assign::{Assignor, Computation, GroupSpec, NOBODY, Progress, RACKS_MAX, Work};
 use crate::groups::{GroupSettings, MemberId, Topics, Turn};
@@ -16,7 +16,7 @@ use crate::groups::{GroupSettings, MemberId, Topics, Turn};
 /// A target assignment that is being computed. If the group changes meanwhile, this target belongs
 /// to an earlier epoch, and another one follows.
 #[derive(Debug, Clone)]
-pub(super) struct Targeting {
+pub(super) struct TargetComputation {
     /// The group's epoch when the computation began.
     epoch: i32,
     assignor: Assignor,
@@ -50,7 +50,7 @@ enum Stage {
     Enter(GroupSpec, usize),
     Compute(Box<Computation>),
     /// Sort the partitions into the lists of their owners.
-    Sort(Sorting),
+    Sort(OwnerSort),
     /// Set the targets of members, from this member on.
     Tell(Vec<Vec<PartitionId>>, usize),
     Finished,
@@ -61,13 +61,13 @@ struct Readers {
     /// The number of each topic.
     topics: FxHashMap<Rc<str>, u32>,
     /// The subscriptions that are not added yet.
-    subscriptions: Vec<Reading>,
+    subscriptions: Vec<ResolvedSubscription>,
     /// The numbers of the added subscriptions, by address. Members share subscriptions.
     known: FxHashMap<*const Subscription, u32>,
 }
 
 #[derive(Debug, Clone)]
-struct Sorting {
+struct OwnerSort {
     owners: Vec<u32>,
     lists: Vec<Vec<PartitionId>>,
     /// The next topic, and its first partition.
@@ -75,9 +75,9 @@ struct Sorting {
     first: usize,
 }
 
-impl Targeting {
+impl TargetComputation {
     /// Starts with the current state of the group.
-    pub(super) fn new(group: &mut ConsumerGroup, settings: &GroupSettings) -> Targeting {
+    pub(super) fn new(group: &mut ConsumerGroup, settings: &GroupSettings) -> TargetComputation {
         let have_replicas_moved = std::mem::take(&mut group.interests.have_replicas_moved);
         let interests = &group.interests;
         let mut topics: Vec<(TopicId, u32, &Rc<str>)> = { interests.topics() }
@@ -97,7 +97,7 @@ impl Targeting {
             spec.replicas_have_moved();
         }
         let (members, racks) = subjects(&group.members);
-        Targeting {
+        TargetComputation {
             epoch: group.epoch,
             assignor: group.assignor(settings),
             topics: topics
@@ -132,7 +132,7 @@ impl Targeting {
                 Stage::Enter(spec, next) => self.enter(spec, next, work),
                 Stage::Compute(mut computation) => match computation.step(work) {
                     Progress::Unfinished => Stage::Compute(computation),
-                    Progress::Finished => Stage::Sort(Sorting {
+                    Progress::Finished => Stage::Sort(OwnerSort {
                         owners: computation.into_owners(),
                         lists: vec![Vec::new(); self.members.len()],
                         topic: 0,
@@ -218,7 +218,7 @@ impl Targeting {
         Stage::Enter(spec, next + 1)
     }
 
-    fn sort(&self, mut sorting: Sorting, work: &mut Work) -> Stage {
+    fn sort(&self, mut sorting: OwnerSort, work: &mut Work) -> Stage {
         let Some((id, partitions)) = self.topics.get(sorting.topic) else {
             return Stage::Tell(sorting.lists, 0);
         };

@@ -9,7 +9,7 @@ use streambus_proto::messages::{ListGroupsRequest, OffsetDeleteRequest, offset_d
 
 use super::beat::Beat;
 use super::classic::{enter, settled};
-use super::stage::{Commit, Joining, Stage};
+use super::stage::{Commit, MemberJoin, Stage};
 use crate::groups::{Answer, GroupSettings};
 
 fn stage() -> Stage {
@@ -225,9 +225,9 @@ fn delete_offsets(stage: &mut Stage, group: &'static str, topic: &str) -> Vec<Er
 fn a_member_whose_session_has_ended_blocks_no_administrator() {
     // Proves that the answer does not depend on whether the alarm or the request comes first.
     let classic = |stage: &mut Stage| {
-        let connect = Joining {
+        let connect = MemberJoin {
             protocol_type: "connect",
-            ..Joining::default()
+            ..MemberJoin::default()
         };
         let (member, ticket) = enter(stage, connect);
         stage.pass(3_000);
@@ -296,9 +296,9 @@ fn offsets_are_deleted_where_no_member_reads() {
     assert_eq!(nameless, [ErrorCode::InvalidGroupId]);
     // Version 0 of a consumer's subscription: one topic, and no data of its own.
     let reads_topic = "\0\0\0\0\0\x01\0\x05topic\0\0\0\0";
-    let joining = Joining {
+    let joining = MemberJoin {
         metadata: reads_topic,
-        ..Joining::default()
+        ..MemberJoin::default()
     };
     let (member, ticket) = enter(&mut stage, joining);
     stage.pass(3_000);
@@ -320,9 +320,9 @@ fn offsets_are_deleted_where_no_member_reads() {
     assert_eq!(stage.fetch(None, true).len(), 1);
 
     stage.leave(&[(&member, None)]);
-    let connect = Joining {
+    let connect = MemberJoin {
         protocol_type: "connect",
-        ..Joining::default()
+        ..MemberJoin::default()
     };
     let (_, ticket) = enter(&mut stage, connect);
     stage.pass(3_000);

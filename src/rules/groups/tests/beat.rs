@@ -117,14 +117,19 @@ impl Stage {
         let Some(Answer::ConsumerHeartbeat(response)) = self.answer(ticket) else {
             panic!("{beat:?} was not answered");
         };
-        told(&response)
+        reported(&response)
     }
 
     /// The same; it must be accepted.
     pub(super) fn accepted(&mut self, beat: Beat<'_>) -> BeatAnswer {
-        let told = self.beat(beat);
-        assert_eq!(told.error, ErrorCode::None, "{beat:?}: {}", told.message);
-        told
+        let reported = self.beat(beat);
+        assert_eq!(
+            reported.error,
+            ErrorCode::None,
+            "{beat:?}: {}",
+            reported.message
+        );
+        reported
     }
 }
 
@@ -141,7 +146,7 @@ impl Stage {
     }
 }
 
-fn told(response: &ConsumerGroupHeartbeatResponse<'_>) -> BeatAnswer {
+fn reported(response: &ConsumerGroupHeartbeatResponse<'_>) -> BeatAnswer {
     let assigned = response.assignment.as_ref().map(|assignment| {
         let topics = assignment.topic_partitions.iter();
         let partitions = topics.flat_map(|topic| {

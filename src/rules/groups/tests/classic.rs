@@ -4,7 +4,7 @@
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::messages::{JoinGroupResponse, SyncGroupRequest};
 
-use super::stage::{Joining, Stage};
+use super::stage::{MemberJoin, Stage};
 use crate::groups::{GroupSettings, Ticket};
 
 const OK: i16 = 0;
@@ -14,9 +14,9 @@ fn stage() -> Stage {
 }
 
 /// Joins a member under the id that it is given. Returns the id and the request that waits.
-pub(crate) fn enter(stage: &mut Stage, joining: Joining<'_>) -> (String, Ticket) {
+pub(crate) fn enter(stage: &mut Stage, joining: MemberJoin<'_>) -> (String, Ticket) {
     let member = stage.new_id(joining);
-    let ticket = stage.join(Joining {
+    let ticket = stage.join(MemberJoin {
         member: &member,
         ..joining
     });
@@ -26,7 +26,7 @@ pub(crate) fn enter(stage: &mut Stage, joining: Joining<'_>) -> (String, Ticket)
 /// A group whose members all have an assignment: `0` the first, `1` the second, and so on.
 pub(crate) fn settled(stage: &mut Stage, count: usize) -> (Vec<String>, i32) {
     let joined: Vec<_> = (0..count)
-        .map(|_| enter(stage, Joining::default()))
+        .map(|_| enter(stage, MemberJoin::default()))
         .collect();
     stage.pass(10_000);
     let mut generation = 0;
@@ -65,9 +65,9 @@ fn members_join_and_share_what_the_leader_assigns() {
     // others, and one leader learns of all members. Each member gets its assignment, whether it
     // asked before or after the leader sent it.
     let mut stage = stage();
-    let (first, first_join) = enter(&mut stage, Joining::default());
+    let (first, first_join) = enter(&mut stage, MemberJoin::default());
     stage.pass(2_000);
-    let (second, second_join) = enter(&mut stage, Joining::default());
+    let (second, second_join) = enter(&mut stage, MemberJoin::default());
     stage.pass(3_999);
     assert!(
         stage.answer(first_join).is_none(),
@@ -123,44 +123,44 @@ fn members_that_do_not_fit_are_turned_away() {
         let ticket = stage.join(joining);
         ErrorCode::from_i16(stage.joined(ticket).error_code)
     };
-    let joining = Joining::default();
+    let joining = MemberJoin::default();
     assert_eq!(
-        join(Joining {
+        join(MemberJoin {
             member: "who",
             ..joining
         }),
         ErrorCode::UnknownMemberId
     );
     assert_eq!(
-        join(Joining {
+        join(MemberJoin {
             protocol_type: "connect",
             ..joining
         }),
         ErrorCode::InconsistentGroupProtocol
     );
     assert_eq!(
-        join(Joining {
+        join(MemberJoin {
             protocols: &["sticky"],
             ..joining
         }),
         ErrorCode::InconsistentGroupProtocol
     );
     assert_eq!(
-        join(Joining {
+        join(MemberJoin {
             session_ms: 5_999,
             ..joining
         }),
         ErrorCode::InvalidSessionTimeout
     );
     assert_eq!(
-        join(Joining {
+        join(MemberJoin {
             session_ms: 1_800_001,
             ..joining
         }),
         ErrorCode::InvalidSessionTimeout
     );
     assert_eq!(
-        join(Joining {
+        join(MemberJoin {
             session_ms: -1,
             ..joining
         }),
@@ -230,9 +230,9 @@ fn a_lost_member_makes_the_others_share_its_part() {
         stage.heartbeat(&members[0], generation, None),
         ErrorCode::UnknownMemberId
     );
-    let ticket = stage.join(Joining {
+    let ticket = stage.join(MemberJoin {
         member: &members[1],
-        ..Joining::default()
+        ..MemberJoin::default()
     });
     let response = stage.joined(ticket);
     assert_eq!(

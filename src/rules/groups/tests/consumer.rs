@@ -39,7 +39,7 @@ fn a_new_member_gets_what_others_give_back() {
         one.epoch, 1,
         "it stays until it gave back what it shall not have"
     );
-    let kept = one.assigned.expect("it is told what it shall have");
+    let kept = one.assigned.expect("it gets its assignment");
     assert_eq!(kept.len(), 2);
     let all = [(1, 0), (1, 1), (1, 2), (1, 3)];
     let one = stage.accepted(Beat::of("one", 1).owning(&all));
@@ -219,9 +219,13 @@ fn requests_that_make_no_sense_are_refused() {
     // regular expression.
     let mut stage = stage();
     for (beat, error, says) in senseless() {
-        let told = stage.beat(beat);
-        assert_eq!(told.error, error, "{beat:?}: {}", told.message);
-        assert!(told.message.contains(says), "{beat:?}: {}", told.message);
+        let reported = stage.beat(beat);
+        assert_eq!(reported.error, error, "{beat:?}: {}", reported.message);
+        assert!(
+            reported.message.contains(says),
+            "{beat:?}: {}",
+            reported.message
+        );
     }
     assert!(stage.log.is_empty() && stage.groups.by_id.is_empty());
     // The first version has members named by the broker.
@@ -236,7 +240,7 @@ fn requests_that_make_no_sense_are_refused() {
 }
 
 #[test]
-fn librdkafka_is_told_to_repeat_an_incomplete_join() {
+fn librdkafka_is_asked_to_repeat_an_incomplete_join() {
     // Proves that the error is not fatal to librdkafka, and is Kafka's for other clients.
     let mut stage = stage();
     for (software, error) in [

@@ -77,8 +77,8 @@ fn idle_consumer_group() -> (Stage, Vec<String>, i32) {
         for member in &members {
             // A full heartbeat gets the full assignment in its response.
             let again = Beat::joining(member, &names);
-            let told = stage.accepted(again).assigned.unwrap();
-            epoch = stage.accepted(Beat::of(member, 5).owning(&told)).epoch;
+            let reported = stage.accepted(again).assigned.unwrap();
+            epoch = stage.accepted(Beat::of(member, 5).owning(&reported)).epoch;
         }
     }
     commit(&mut stage, &topics, &members[0], epoch);

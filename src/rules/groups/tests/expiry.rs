@@ -6,7 +6,7 @@ use streambus_proto::error_code::ErrorCode;
 
 use super::beat::Beat;
 use super::classic::enter;
-use super::stage::{Commit, Joining, Stage};
+use super::stage::{Commit, MemberJoin, Stage};
 use crate::groups::GroupSettings;
 
 #[derive(Debug, Clone, Copy)]
@@ -44,10 +44,10 @@ fn subscribe(stage: &mut Stage, is_classic: bool) -> (String, i32) {
         let epoch = stage.accepted(Beat::joining("m", &["topic"])).epoch;
         return ("m".to_owned(), epoch);
     }
-    let joining = Joining {
+    let joining = MemberJoin {
         metadata: "\0\0\0\0\0\x01\0\x05topic",
         session_ms: 600_000,
-        ..Joining::default()
+        ..MemberJoin::default()
     };
     let (member, ticket) = enter(stage, joining);
     stage.pass(10_000);

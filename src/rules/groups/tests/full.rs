@@ -4,7 +4,7 @@ use streambus_proto::error_code::ErrorCode;
 
 use super::beat::Beat;
 use super::classic::settled;
-use super::stage::{Commit, Joining, Stage};
+use super::stage::{Commit, MemberJoin, Stage};
 use crate::groups::{BYTES_MAX, CoreMemory, GroupSettings, Groups, NEW_GROUPS_BYTES_MAX};
 
 /// A classic group with two members, a consumer group with one, and an offset of each. Returns the
@@ -57,7 +57,7 @@ fn a_full_coordinator_creates_no_groups() {
     };
     assert_eq!(stage.commit(old), [ErrorCode::None]);
     stage.groups.memory.resize(0, NEW_GROUPS_BYTES_MAX);
-    let ticket = stage.join(Joining::default());
+    let ticket = stage.join(MemberJoin::default());
     let joined = ErrorCode::from_i16(stage.joined(ticket).error_code);
     let beat = stage.beat(Beat::joining("m", &["topic"])).error;
     assert_eq!([joined, beat], [ErrorCode::GroupMaxSizeReached; 2]);
@@ -106,7 +106,7 @@ fn groups_of_a_full_coordinator_go_on_and_do_not_grow() {
         };
         assert_eq!(stage.commit(commit), [expected], "{offsets:?} {metadata}");
     }
-    let ticket = stage.join(Joining::default());
+    let ticket = stage.join(MemberJoin::default());
     let joined = stage.joined(ticket).error_code;
     assert_eq!(joined, ErrorCode::GroupMaxSizeReached.code());
     let other = Beat {
@@ -123,9 +123,9 @@ fn groups_of_a_full_coordinator_go_on_and_do_not_grow() {
     stage.accepted(consumer(0));
     // A member that joins again with the same strategies has the group rebalance.
     for member in &members {
-        stage.join(Joining {
+        stage.join(MemberJoin {
             member,
-            ..Joining::default()
+            ..MemberJoin::default()
         });
     }
     assert_eq!(

@@ -3,7 +3,7 @@
 use streambus_proto::error_code::ErrorCode;
 
 use super::beat::Beat;
-use super::stage::{Commit, Joining, Stage};
+use super::stage::{Commit, MemberJoin, Stage};
 use crate::groups::{GroupSettings, ID_BYTES_MAX};
 
 fn stage() -> Stage {
@@ -13,7 +13,7 @@ fn stage() -> Stage {
 }
 
 /// The error of a request to join. A request that waits has none.
-fn join(stage: &mut Stage, joining: Joining<'_>) -> ErrorCode {
+fn join(stage: &mut Stage, joining: MemberJoin<'_>) -> ErrorCode {
     let ticket = stage.join(joining);
     match stage.peek(ticket) {
         Some(_) => ErrorCode::from_i16(stage.joined(ticket).error_code),
@@ -46,17 +46,17 @@ fn long_names_are_refused() {
             assert_eq!(stage().beat(beat).error, of_member);
         }
         let short = &name[ID_BYTES_MAX - 255..];
-        let plain = Joining {
+        let plain = MemberJoin {
             version: 3,
-            ..Joining::default()
+            ..MemberJoin::default()
         };
         for joining in [
-            Joining { instance, ..plain },
-            Joining {
+            MemberJoin { instance, ..plain },
+            MemberJoin {
                 protocol_type: short,
                 ..plain
             },
-            Joining {
+            MemberJoin {
                 protocols: &[short],
                 ..plain
             },
@@ -98,9 +98,9 @@ fn the_names_of_members_count_as_memory() {
         |stage, name| {
             join(
                 stage,
-                Joining {
+                MemberJoin {
                     instance: Some(name),
-                    ..Joining::default()
+                    ..MemberJoin::default()
                 },
             )
         },
@@ -130,10 +130,10 @@ fn a_consumer_group_limits_the_metadata_of_classic_members() {
         let mut stage = stage();
         stage.accepted(Beat::joining("m", &["topic"]));
         let metadata = &*"\0".repeat(bytes);
-        let joining = Joining {
+        let joining = MemberJoin {
             metadata,
             version: 3,
-            ..Joining::default()
+            ..MemberJoin::default()
         };
         let joined = (0..20).filter(|_| join(&mut stage, joining) == ErrorCode::None);
         assert_eq!(joined.count(), expected, "{bytes}");

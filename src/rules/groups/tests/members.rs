@@ -3,7 +3,7 @@
 use streambus_proto::error_code::ErrorCode;
 
 use super::classic::{enter, names, settled};
-use super::stage::{Joining, Stage};
+use super::stage::{MemberJoin, Stage};
 use crate::groups::GroupSettings;
 
 fn stage() -> Stage {
@@ -11,11 +11,11 @@ fn stage() -> Stage {
 }
 
 /// A static member, as it starts: it has no id.
-fn named(instance: &str) -> Joining<'_> {
-    Joining {
+fn named(instance: &str) -> MemberJoin<'_> {
+    MemberJoin {
         instance: Some(instance),
         version: 9,
-        ..Joining::default()
+        ..MemberJoin::default()
     }
 }
 
@@ -61,7 +61,7 @@ fn an_older_leader_is_kept_from_assigning_in_a_stable_group() {
     // Proves that versions before 9 get another member as leader instead of `skip_assignment`.
     let mut stage = stage();
     let ids = two_static(&mut stage);
-    let ticket = stage.join(Joining {
+    let ticket = stage.join(MemberJoin {
         version: 8,
         ..named("a")
     });
@@ -75,7 +75,7 @@ fn an_older_leader_is_kept_from_assigning_in_a_stable_group() {
 fn a_static_member_with_another_strategy_makes_all_join() {
     // Proves that a replaced member does not bring a group out of step with the protocol it chose.
     let mut stage = stage();
-    let both = Joining {
+    let both = MemberJoin {
         protocols: &["range", "sticky"],
         ..named("a")
     };
@@ -83,7 +83,7 @@ fn a_static_member_with_another_strategy_makes_all_join() {
     stage.pass(3_000);
     let old = stage.joined(first).member_id.into_owned();
     stage.sync(&old, 1, &[(&old, "0")]);
-    let ticket = stage.join(Joining {
+    let ticket = stage.join(MemberJoin {
         protocols: &["sticky"],
         ..named("a")
     });
@@ -98,8 +98,8 @@ fn a_static_member_may_be_away_during_a_rebalance() {
     // for its assignment in time.
     let mut stage = stage();
     let ids = two_static(&mut stage);
-    let (_, newcomer) = enter(&mut stage, Joining::default());
-    let leader = stage.join(Joining {
+    let (_, newcomer) = enter(&mut stage, MemberJoin::default());
+    let leader = stage.join(MemberJoin {
         member: &ids[0],
         session_ms: 1_800_000,
         ..named("a")
@@ -121,7 +121,7 @@ fn a_static_member_may_be_away_during_a_rebalance() {
 fn a_dynamic_member_that_only_sends_heartbeats_is_removed_at_the_rebalance_timeout() {
     let mut stage = stage();
     let (ids, generation) = settled(&mut stage, 1);
-    let (newcomer, ticket) = enter(&mut stage, Joining::default());
+    let (newcomer, ticket) = enter(&mut stage, MemberJoin::default());
     for _ in 0..7 {
         assert!(stage.answer(ticket).is_none(), "the first has not joined");
         let error = stage.heartbeat(&ids[0], generation, None);
@@ -139,7 +139,7 @@ fn a_dynamic_member_that_only_sends_heartbeats_is_removed_at_the_rebalance_timeo
 fn members_that_never_ask_for_their_assignment_are_removed() {
     // Proves that the leader is one of them: a group whose leader hangs goes on with another one.
     let mut stage = stage();
-    let joined = [(); 2].map(|()| enter(&mut stage, Joining::default()));
+    let joined = [(); 2].map(|()| enter(&mut stage, MemberJoin::default()));
     stage.pass(6_000);
     let [(leader, first), (other, second)] = joined;
     assert_eq!(*stage.joined(first).leader, *leader);
@@ -151,9 +151,9 @@ fn members_that_never_ask_for_their_assignment_are_removed() {
         stage.pass(9_000);
     }
     assert_eq!(stage.synced(waiting).0, ErrorCode::RebalanceInProgress);
-    let again = stage.join(Joining {
+    let again = stage.join(MemberJoin {
         member: &other,
-        ..Joining::default()
+        ..MemberJoin::default()
     });
     let response = stage.joined(again);
     assert_eq!((&*response.leader, response.generation_id), (&*other, 2));
@@ -164,10 +164,10 @@ fn who_repeats_a_request_gets_one_answer() {
     // Proves that a client which gives up waiting and asks again is answered once, and that its
     // first request is answered immediately.
     let mut stage = stage();
-    let (member, first) = enter(&mut stage, Joining::default());
-    let joining = Joining {
+    let (member, first) = enter(&mut stage, MemberJoin::default());
+    let joining = MemberJoin {
         member: &member,
-        ..Joining::default()
+        ..MemberJoin::default()
     };
     let second = stage.join(joining);
     assert_eq!(
@@ -179,7 +179,7 @@ fn who_repeats_a_request_gets_one_answer() {
     // The answer was lost: with the same metadata there is no new generation.
     let third = stage.join(joining);
     assert_eq!(stage.joined(third).generation_id, 1);
-    let fourth = stage.join(Joining {
+    let fourth = stage.join(MemberJoin {
         metadata: "changed",
         ..joining
     });
@@ -191,8 +191,8 @@ fn a_client_that_is_gone_is_not_answered() {
     // Proves that the client's member still counts, because it may come back, and that the other
     // members are not delayed.
     let mut stage = stage();
-    let (gone, lost) = enter(&mut stage, Joining::default());
-    let (_, stays) = enter(&mut stage, Joining::default());
+    let (gone, lost) = enter(&mut stage, MemberJoin::default());
+    let (_, stays) = enter(&mut stage, MemberJoin::default());
     stage.groups.forget("group", lost);
     stage.pass(6_000);
     assert_eq!(stage.joined(stays).error_code, 0);
@@ -205,12 +205,12 @@ fn who_waits_hears_when_the_coordinator_moves() {
     // Proves that both kinds of waiting requests are answered, so no client has to wait for its own
     // timeout.
     let mut stage = stage();
-    let joined = [(); 2].map(|()| enter(&mut stage, Joining::default()));
+    let joined = [(); 2].map(|()| enter(&mut stage, MemberJoin::default()));
     stage.pass(6_000);
     let syncing = stage.sync(&joined[1].0, 1, &[]);
     assert!(stage.answer(syncing).is_none());
     assert_eq!(stage.resign(), [syncing]);
-    let (_, joining) = enter(&mut stage, Joining::default());
+    let (_, joining) = enter(&mut stage, MemberJoin::default());
     assert_eq!(stage.resign(), [joining]);
 }
 
@@ -220,10 +220,10 @@ fn ids_that_are_never_used_hold_nobody_up_for_long() {
     // session timeout.
     let mut stage = stage();
     let (members, generation) = settled(&mut stage, 1);
-    stage.new_id(Joining::default());
-    let ticket = stage.join(Joining {
+    stage.new_id(MemberJoin::default());
+    let ticket = stage.join(MemberJoin {
         member: &members[0],
-        ..Joining::default()
+        ..MemberJoin::default()
     });
     stage.pass(9_999);
     assert!(stage.answer(ticket).is_none());
@@ -255,7 +255,7 @@ fn members_leave_together_or_by_name() {
         ErrorCode::UnknownMemberId
     );
     stage.restart(GroupSettings::default());
-    let (_, ticket) = enter(&mut stage, Joining::default());
+    let (_, ticket) = enter(&mut stage, MemberJoin::default());
     stage.pass(3_000);
     assert_eq!(stage.joined(ticket).generation_id, 3);
 }
@@ -270,14 +270,14 @@ fn a_full_group_takes_nobody_in() {
     let mut stage = Stage::new(of(2));
     let (members, _) = settled(&mut stage, 2);
     let full = ErrorCode::GroupMaxSizeReached.code();
-    let ticket = stage.join(Joining::default());
+    let ticket = stage.join(MemberJoin::default());
     assert_eq!(stage.joined(ticket).error_code, full);
     stage.restart(of(1));
     stage.pass(0);
     let [stays, goes] = [&members[1], &members[0]].map(|member| {
-        stage.join(Joining {
+        stage.join(MemberJoin {
             member,
-            ..Joining::default()
+            ..MemberJoin::default()
         })
     });
     assert_eq!(stage.joined(goes).error_code, full);

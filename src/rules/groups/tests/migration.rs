@@ -6,7 +6,7 @@ use streambus_proto::wire::Reader;
 
 use super::beat::Beat;
 use super::classic::enter;
-use super::stage::{Joining, Stage};
+use super::stage::{MemberJoin, Stage};
 use crate::groups::{Answer, GroupSettings, MigrationPolicy, Ticket};
 
 /// A subscription to the topic `a` (`ConsumerProtocolSubscription`, version 0).
@@ -15,7 +15,7 @@ const READS_A: &str = "\0\0\0\0\0\x01\0\x01a\0\0\0\0";
 const FIRST_HALF: &str = "\0\0\0\0\0\x01\0\x01a\0\0\0\x02\0\0\0\0\0\0\0\x01\0\0\0\0";
 const SECOND_HALF: &str = "\0\0\0\0\0\x01\0\x01a\0\0\0\x02\0\0\0\x02\0\0\0\x03\0\0\0\0";
 
-const CLASSIC: Joining<'_> = Joining {
+const CLASSIC: MemberJoin<'_> = MemberJoin {
     member: "",
     instance: None,
     protocols: &["range"],
@@ -71,7 +71,7 @@ impl Stage {
 
     /// A classic member joins again, and asks what it shall have.
     fn rejoin(&mut self, member: &str) -> (i32, Vec<i32>) {
-        let joined = self.join(Joining { member, ..CLASSIC });
+        let joined = self.join(MemberJoin { member, ..CLASSIC });
         let response = self.joined(joined);
         assert_eq!(response.error_code, 0);
         let synced = self.sync(member, response.generation_id, &[]);
@@ -119,15 +119,15 @@ fn classic_members_live_in_a_consumer_group() {
     assert_eq!(stage.heartbeat(&id, 1, None), ErrorCode::IllegalGeneration);
     assert_eq!(stage.heartbeat("one", 2, None), ErrorCode::UnknownMemberId);
     for refused in [
-        Joining {
+        MemberJoin {
             protocol_type: "connect",
             ..CLASSIC
         },
-        Joining {
+        MemberJoin {
             protocols: &["roundrobin"],
             ..CLASSIC
         },
-        Joining {
+        MemberJoin {
             metadata: "no subscription",
             ..CLASSIC
         },
@@ -190,10 +190,10 @@ fn groups_change_over_only_as_the_policy_says() {
     ] {
         let mut up = stage(policy);
         let ids = classic_group(&mut up);
-        let told = up.beat(Beat::joining("new", &["a"]));
-        assert_eq!(told.error == ErrorCode::None, upgrades, "{told:?}");
+        let reported = up.beat(Beat::joining("new", &["a"]));
+        assert_eq!(reported.error == ErrorCode::None, upgrades, "{reported:?}");
         if !upgrades {
-            assert_eq!(told.error, ErrorCode::GroupIdNotFound);
+            assert_eq!(reported.error, ErrorCode::GroupIdNotFound);
             let all = ids.each_ref().map(|id| (&**id, None));
             assert_eq!(up.leave(&all), [ErrorCode::None; 2]);
             up.accepted(Beat::joining("new", &["a"]));
@@ -202,7 +202,7 @@ fn groups_change_over_only_as_the_policy_says() {
 
         let mut down = stage(policy);
         down.accepted(Beat::joining("old", &["a"]));
-        let joined = down.join(Joining {
+        let joined = down.join(MemberJoin {
             version: 3,
             ..CLASSIC
         });

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use streambus_proto::error_code::ErrorCode;
 
-use super::stage::{Commit, Joining, Stage};
+use super::stage::{Commit, MemberJoin, Stage};
 use crate::groups::dice::Dice;
 use crate::groups::{Answer, GroupSettings, Ticket};
 
@@ -167,12 +167,12 @@ impl Model {
     }
 
     fn join(&mut self, client: &mut Client) {
-        let ticket = self.stage.join(Joining {
+        let ticket = self.stage.join(MemberJoin {
             member: &client.member,
             instance: client.instance.as_deref(),
             metadata: &client.metadata,
             version: 9,
-            ..Joining::default()
+            ..MemberJoin::default()
         });
         client.phase = Phase::Joining(ticket);
         // The member id comes with the response: at once for a new dynamic member, and with the

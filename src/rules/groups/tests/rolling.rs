@@ -59,7 +59,7 @@ struct Client {
     /// What it works on.
     owned: Partitions,
     /// The assignment that the client received, kept until it has given up its other partitions.
-    told: Option<Partitions>,
+    reported: Option<Partitions>,
     /// The last answer was lost, or it has just changed what it reads: it says everything again.
     says_all: bool,
     /// It has to say what it owns.
@@ -115,7 +115,7 @@ impl Model {
             epoch: 0,
             phase: Phase::Out,
             owned: Partitions::new(),
-            told: None,
+            reported: None,
             says_all: true,
             says_owned: false,
             was_absent: false,
@@ -294,17 +294,17 @@ impl Model {
         let is_busy = has_faults && self.dice.one_in(2);
         if !is_busy
             && !client.says_all
-            && let Some(told) = client.told.take()
+            && let Some(reported) = client.reported.take()
         {
-            client.says_owned |= client.owned != told;
-            client.owned = told;
+            client.says_owned |= client.owned != reported;
+            client.owned = reported;
         }
         if has_faults && client.epoch > 1 && self.dice.one_in(8) {
             self.send_wrong_epoch(client);
         }
         let says_all = client.says_all || client.epoch == 0;
         let owned: Vec<Partition> = client.owned.iter().copied().collect();
-        let told = self.stage.beat(Beat {
+        let reported = self.stage.beat(Beat {
             instance: client.instance.as_deref(),
             topics: says_all.then_some(&client.topics),
             owned: (says_all || client.says_owned).then_some(&owned),
@@ -315,14 +315,14 @@ impl Model {
             client.says_all = true;
             return;
         }
-        match told.error {
+        match reported.error {
             ErrorCode::None => {
                 client.phase = Phase::Working;
-                client.epoch = told.epoch;
+                client.epoch = reported.epoch;
                 client.says_all = false;
                 client.says_owned = false;
-                if let Some(assigned) = told.assigned {
-                    client.told = Some(assigned.into_iter().collect());
+                if let Some(assigned) = reported.assigned {
+                    client.reported = Some(assigned.into_iter().collect());
                 }
             }
             ErrorCode::UnreleasedInstanceId => {
@@ -332,7 +332,7 @@ impl Model {
             }
             ErrorCode::FencedMemberEpoch | ErrorCode::UnknownMemberId => client.lose(),
             ErrorCode::GroupIdNotFound if client.epoch > 0 => client.lose(),
-            error => panic!("{client:?} was answered {error}: {}", told.message),
+            error => panic!("{client:?} was answered {error}: {}", reported.message),
         }
     }
 
@@ -342,15 +342,15 @@ impl Model {
         self.stage.pass(0);
         let log = self.stage.log.len();
         for epoch in [client.epoch - 1, client.epoch + 100] {
-            let told = self.stage.beat(Beat::of(&client.id, epoch));
+            let reported = self.stage.beat(Beat::of(&client.id, epoch));
             let refusals = [
                 ErrorCode::FencedMemberEpoch,
                 ErrorCode::UnknownMemberId,
                 ErrorCode::GroupIdNotFound,
             ];
             assert!(
-                refusals.contains(&told.error),
-                "{epoch} for {client:?}: {told:?}"
+                refusals.contains(&reported.error),
+                "{epoch} for {client:?}: {reported:?}"
             );
         }
         assert_eq!(self.stage.log.len(), log);
@@ -647,7 +647,7 @@ impl Client {
     /// It was taken out of the group: it works on nothing, and joins anew.
     fn lose(&mut self) {
         self.owned.clear();
-        self.told = None;
+        self.reported = None;
         self.epoch = 0;
         self.says_all = true;
         self.was_absent = false;

@@ -62,7 +62,7 @@ impl Topics for FewTopics {
 
 /// What a test says of a member that joins. The rest is the same for all.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Joining<'a> {
+pub(crate) struct MemberJoin<'a> {
     pub(crate) member: &'a str,
     pub(crate) instance: Option<&'a str>,
     /// Names of the strategies, each with the same metadata.
@@ -74,9 +74,9 @@ pub(crate) struct Joining<'a> {
     pub(crate) rebalance_ms: i32,
 }
 
-impl Default for Joining<'_> {
+impl Default for MemberJoin<'_> {
     fn default() -> Self {
-        Joining {
+        MemberJoin {
             member: "",
             instance: None,
             protocols: &["range"],
@@ -184,7 +184,7 @@ impl Stage {
         self.answers.get(&ticket)
     }
 
-    pub(crate) fn join(&mut self, joining: Joining<'_>) -> Ticket {
+    pub(crate) fn join(&mut self, joining: MemberJoin<'_>) -> Ticket {
         let protocols = joining.protocols.iter();
         let protocols: Vec<_> = protocols
             .map(|name| JoinGroupRequestProtocol {
@@ -216,7 +216,7 @@ impl Stage {
     }
 
     /// The id that a new member is given.
-    pub(crate) fn new_id(&mut self, joining: Joining<'_>) -> String {
+    pub(crate) fn new_id(&mut self, joining: MemberJoin<'_>) -> String {
         let ticket = self.join(joining);
         let response = self.joined(ticket);
         assert_eq!(response.error_code, ErrorCode::MemberIdRequired.code());

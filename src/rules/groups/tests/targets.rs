@@ -43,11 +43,11 @@ fn members_ask_often_only_while_something_is_pending() {
         };
         stage.groups.configure("group", settings);
         let [alone, waiting] = ["one", "two"].map(|member| {
-            let told = stage.accepted(Beat {
+            let reported = stage.accepted(Beat {
                 software,
                 ..Beat::joining(member, &["a"])
             });
-            told.interval_ms
+            reported.interval_ms
         });
         assert_eq!(
             (alone, waiting),
@@ -71,8 +71,8 @@ fn targets_come_no_faster_than_the_group_allows() {
         assert_eq!(stage.accepted(Beat::joining("one", &["a"])).epoch, 1);
         stage.pass(500);
         for member in ["two", "three"] {
-            let told = stage.accepted(Beat::joining(member, &["a"]));
-            assert_eq!((told.epoch, told.assigned), (1, Some(vec![])));
+            let reported = stage.accepted(Beat::joining(member, &["a"]));
+            assert_eq!((reported.epoch, reported.assigned), (1, Some(vec![])));
         }
         stage.pass(wait_ms - 501);
         assert_eq!(stage.accepted(Beat::of("two", 1)).epoch, 1);
@@ -88,12 +88,15 @@ fn a_first_member_does_not_wait_for_a_large_target() {
     // once, and gets its partitions with a later heartbeat.
     let mut stage = stage(1_000);
     stage.create_topic("large", 2, 100_000);
-    let told = stage.accepted(Beat::joining("one", &["a", "large"]));
-    assert_eq!((told.epoch, told.assigned), (1, Some(vec![])));
-    assert_eq!(told.interval_ms, 200);
+    let reported = stage.accepted(Beat::joining("one", &["a", "large"]));
+    assert_eq!((reported.epoch, reported.assigned), (1, Some(vec![])));
+    assert_eq!(reported.interval_ms, 200);
     stage.pass(0);
-    let told = stage.accepted(Beat::of("one", 1));
-    assert_eq!((told.epoch, told.assigned.unwrap().len()), (2, 100_004));
+    let reported = stage.accepted(Beat::of("one", 1));
+    assert_eq!(
+        (reported.epoch, reported.assigned.unwrap().len()),
+        (2, 100_004)
+    );
 }
 
 #[test]
@@ -113,8 +116,8 @@ fn most_members_choose_the_assignor() {
             ..Beat::joining(member, &topics)
         });
     }
-    let told = stage.beat(Beat::joining("four", &topics));
-    assert_eq!(told.error, ErrorCode::GroupMaxSizeReached);
+    let reported = stage.beat(Beat::joining("four", &topics));
+    assert_eq!(reported.error, ErrorCode::GroupMaxSizeReached);
     assert_eq!(stage.described("group").assignor_name, "uniform");
     stage.accepted(Beat {
         assignor: Some("range"),

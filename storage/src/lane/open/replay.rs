@@ -4,7 +4,7 @@ use streambus_proto::ids::Offset;
 use streambus_proto::records::BatchHeader;
 use streambus_shards::Buf;
 
-use super::Opening;
+use super::LaneOpener;
 use super::wal::{FoundWal, LastCommit};
 use crate::error::StorageError;
 use crate::lane::producers::ProducedBatch;
@@ -14,7 +14,7 @@ use crate::wal::buffer::FramedBatch;
 use crate::wal::record::{RecordAt, RecordHeader, RecordKind};
 use crate::wal::replay::{Replay, ReplayStep, WalEnd};
 
-impl Opening {
+impl LaneOpener {
     /// Reads the WAL to its end and applies its records. Also returns the last commit.
     pub(super) async fn replay(
         &mut self,

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use streambus_proto::partition::PartitionKey;
 
-use super::Opening;
+use super::LaneOpener;
 use crate::error::StorageError;
 use crate::lane::state::State;
 use crate::lane::tables::LiveTable;
@@ -14,7 +14,7 @@ use crate::names;
 use crate::partition::{Partition, TableRange};
 use crate::table::reader::Table;
 
-impl Opening {
+impl LaneOpener {
     /// Opens the tables and adds their parts to the partitions in the manifest.
     pub(super) async fn tables(
         &mut self,
@@ -136,7 +136,7 @@ impl Opening {
             partition.note_epoch(*leader_epoch, *start);
         }
         if range.part().epochs.is_empty() {
-            partition.epochs_untold_end = range.end;
+            partition.manifest_epochs_end = range.end;
         }
         partition.log_end = partition.log_end.max(range.end);
         partition.keyed |= !range.part().filters.is_empty();

@@ -3,7 +3,7 @@
 use streambus_shards::yield_now;
 
 use super::*;
-use crate::lane::merge::{MergePurpose, Merging};
+use crate::lane::merge::{MergeJob, MergePurpose};
 use crate::lane::producers::ProducerReplay;
 use crate::lane::replace::Replacement;
 use crate::manifest::Cut;
@@ -377,7 +377,7 @@ fn producers_are_replayed_up_to_the_log_end() {
 }
 
 /// Begins to merge the tables of partition 0.
-fn begin_merge(lane: &Lane) -> Merging {
+fn begin_merge(lane: &Lane) -> MergeJob {
     let state = lane.state.borrow();
     let ranges = state.partition(key(0)).unwrap().ranges.iter();
     let tables: Vec<u64> = ranges.map(|range| range.table.id()).collect();

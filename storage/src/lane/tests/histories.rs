@@ -12,7 +12,7 @@ mod reference;
 use std::time::Duration;
 
 use streambus_proto::records::Codec;
-use streambus_shards::sim::{self, Kill, Simulation, Stream, World};
+use streambus_shards::sim::{self, Kill, RandomStream, Simulation, World};
 use streambus_shards::sleep;
 
 use self::reference::{KeyedRecord, Reference, State, marker_event, records_event};
@@ -96,7 +96,7 @@ struct Life {
 
 impl Life {
     fn below(&self, end: u64) -> u64 {
-        self.world.below(Stream::Workload, end)
+        self.world.below(RandomStream::Workload, end)
     }
 
     fn below_i64(&self, end: i64) -> i64 {
@@ -453,11 +453,14 @@ async fn check_notes(
         for one in &expected {
             let marker_is_there = found.iter().any(|(base, _)| *base == one.last_offset);
             let inside = one.last_offset >= from && one.first_offset < to;
-            let told = aborted.contains(one);
-            assert!(told || !inside || !marker_is_there, "{key} forgot {one:?}");
+            let reported = aborted.contains(one);
             assert!(
-                inside || !told,
-                "{key} told {one:?} between {from} and {to}"
+                reported || !inside || !marker_is_there,
+                "{key} forgot {one:?}"
+            );
+            assert!(
+                inside || !reported,
+                "{key} returned {one:?} between {from} and {to}"
             );
         }
         assert!(
@@ -530,8 +533,8 @@ async fn lives(world: World, met: Rc<RefCell<HistoryCounts>>) {
     let references = References::default();
     let config = LaneConfig {
         // So few that surveys become full, also within a transaction.
-        clean_keys_max: 4 + usize::try_from(world.below(Stream::Workload, 60)).unwrap(),
-        ..keeping(world.below(Stream::Workload, 3))
+        clean_keys_max: 4 + usize::try_from(world.below(RandomStream::Workload, 60)).unwrap(),
+        ..keeping(world.below(RandomStream::Workload, 3))
     };
     for life in 0..=LIVES {
         world.boot(host);
@@ -553,14 +556,14 @@ async fn lives(world: World, met: Rc<RefCell<HistoryCounts>>) {
             streambus_shards::spawn(life.live(of_lane)).detach();
         });
         opened.await;
-        let us = world.below(Stream::Faults, 150_000);
+        let us = world.below(RandomStream::Faults, 150_000);
         sleep(Duration::from_micros(us)).await;
-        if world.below(Stream::Faults, 4) == 0 {
+        if world.below(RandomStream::Faults, 4) == 0 {
             one_fault(&world, host);
-            sleep(Duration::from_millis(world.below(Stream::Faults, 60))).await;
+            sleep(Duration::from_millis(world.below(RandomStream::Faults, 60))).await;
         }
         met.borrow_mut().add(&stats.borrow());
-        let power = world.below(Stream::Faults, 2) == 0;
+        let power = world.below(RandomStream::Faults, 2) == 0;
         world.kill(host, if power { Kill::Power } else { Kill::Process });
         disk.heal();
         disk.set_capacity("/data", None);

@@ -145,8 +145,8 @@ fn aborted_transactions_are_found_by_their_offsets() {
                     .map(aborted)
                     .filter(|one| one.last_offset.0 >= from && one.first_offset.0 < to)
                     .collect();
-                let told = lane.aborted_between(key(0), Offset(from), Offset(to));
-                assert_eq!(told.await.unwrap(), expected, "between {from} and {to}");
+                let reported = lane.aborted_between(key(0), Offset(from), Offset(to));
+                assert_eq!(reported.await.unwrap(), expected, "between {from} and {to}");
             }
         };
         assert!(handed_over() > 20);

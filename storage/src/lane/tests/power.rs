@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use streambus_shards::sim::{self, HostId, Kill, Simulation, Stream, World};
+use streambus_shards::sim::{self, HostId, Kill, RandomStream, Simulation, World};
 use streambus_shards::{disk, sleep};
 
 use super::*;
@@ -100,7 +100,7 @@ async fn check(lane: &Rc<Lane>, logs: &Logs) {
 
 /// Appends batches and moves log starts until the host dies.
 async fn work(world: World, lane: Rc<Lane>, logs: Logs) {
-    let below = |end| world.below(Stream::Workload, end);
+    let below = |end| world.below(RandomStream::Workload, end);
     loop {
         let key = key(i32::try_from(below(4)).unwrap());
         let records = i32::try_from(below(4) + 1).unwrap();
@@ -146,12 +146,12 @@ async fn work(world: World, lane: Rc<Lane>, logs: Logs) {
 
 fn below_i64(world: &World, end: i64) -> i64 {
     let end = u64::try_from(end.max(0)).unwrap() + 1;
-    i64::try_from(world.below(Stream::Workload, end)).unwrap()
+    i64::try_from(world.below(RandomStream::Workload, end)).unwrap()
 }
 
 pub(super) fn one_fault(world: &World, host: HostId) {
     let disk = world.disk(host);
-    match world.below(Stream::Faults, 6) {
+    match world.below(RandomStream::Faults, 6) {
         0 => disk.fail_syncs("/data", 1),
         1 => disk.fail_writes("/data", 20_000),
         2 => disk.set_capacity("/data", Some(disk.used_bytes() + (64 << 10))),
@@ -171,8 +171,8 @@ async fn lives(world: World, with_faults: bool) {
     let logs = Logs::default();
     let config = LaneConfig {
         sync: [SyncMode::Dsync, SyncMode::WriteThenSync]
-            [usize::from(world.below(Stream::Faults, 2) == 0)],
-        ..keeping(world.below(Stream::Workload, 3))
+            [usize::from(world.below(RandomStream::Faults, 2) == 0)],
+        ..keeping(world.below(RandomStream::Workload, 3))
     };
     for life in 0..=LIVES {
         world.boot(host);
@@ -191,13 +191,16 @@ async fn lives(world: World, with_faults: bool) {
         opened.await;
         // Some processes end before their first commit, so that the next start depends on earlier
         // ones.
-        let us_max = [1_000, 120_000][usize::from(world.below(Stream::Faults, 3) > 0)];
-        sleep(Duration::from_micros(world.below(Stream::Faults, us_max))).await;
-        if with_faults && world.below(Stream::Faults, 2) == 0 {
+        let us_max = [1_000, 120_000][usize::from(world.below(RandomStream::Faults, 3) > 0)];
+        sleep(Duration::from_micros(
+            world.below(RandomStream::Faults, us_max),
+        ))
+        .await;
+        if with_faults && world.below(RandomStream::Faults, 2) == 0 {
             one_fault(&world, host);
-            sleep(Duration::from_millis(world.below(Stream::Faults, 60))).await;
+            sleep(Duration::from_millis(world.below(RandomStream::Faults, 60))).await;
         }
-        let power = world.below(Stream::Faults, 2) == 0;
+        let power = world.below(RandomStream::Faults, 2) == 0;
         world.kill(host, if power { Kill::Power } else { Kill::Process });
         disk.heal();
         disk.set_capacity("/data", None);

@@ -69,7 +69,7 @@ async fn scrubbed_twice(lane: &Lane) {
 }
 
 #[test]
-fn damage_is_found_told_and_forgotten_when_it_verifies_again() {
+fn damage_is_found_reported_and_forgotten_when_it_verifies_again() {
     // Proves, on a real and a simulated disk, that the scrub finds a changed bit in a block and in
     // a footer, reports each once with its position, and forgets it when the bytes are corrected.
     // The lane continues.
@@ -96,7 +96,7 @@ fn damage_is_found_told_and_forgotten_when_it_verifies_again() {
         assert_eq!(lane.damage().unwrap().0, 2);
         scrubbed_twice(&lane).await;
         let stats = lane.stats();
-        assert_eq!((stats.damage_found, stats.damaged), (2, 2), "told once");
+        assert_eq!((stats.damage_found, stats.damaged), (2, 2), "counted once");
         flip(&footer.0, footer.1).await;
         flip(&path, position).await;
         scrubbed_twice(&lane).await;

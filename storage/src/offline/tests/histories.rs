@@ -244,8 +244,8 @@ async fn run(seed: u64) {
         *key == lost.key && *base < lost.end && end > lost.start
     };
     for batch in expected.iter().filter(|(at, _)| !kept.contains_key(at)) {
-        let is_told = lost.iter().chain(&unknown).any(|lost| is_of(batch, lost));
-        assert!(is_told, "{what}: {:?} is lost", batch.0);
+        let is_reported = lost.iter().chain(&unknown).any(|lost| is_of(batch, lost));
+        assert!(is_reported, "{what}: {:?} is lost", batch.0);
     }
     for lost in &lost {
         let was_there = expected.iter().any(|batch| is_of(batch, lost));

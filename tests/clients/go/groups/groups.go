@@ -42,7 +42,7 @@ type group struct {
 	rounds  int
 }
 
-// Run tells the whole story. `join` makes a member, `write` writes so many records to each partition.
+// Run tells the whole story. `join` makes a member, `write` writes this many records to each partition.
 func Run(join func() (Member, error), write func(count int) error) error {
 	g := &group{join: join, write: write}
 	for _, step := range []func() error{

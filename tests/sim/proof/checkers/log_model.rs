@@ -124,7 +124,7 @@ const BROKEN: &[Case] = &[
 ];
 
 #[test]
-fn every_broken_promise_is_told_by_its_rule() {
+fn every_broken_promise_is_reported_by_its_rule() {
     // Proves the log model: losses, duplicates, two values, reads of what was never or not stored,
     // holes.
     run(check, BROKEN);

@@ -58,7 +58,7 @@ const CASES: &[Case] = &[
         &[LogStartBack],
     ),
     (
-        "the first offset is before one that somebody was told to have asked for",
+        "the first offset is before an acknowledged log start",
         |history| {
             cut(history, 300, 4);
             history.sightings.push(sighting(400, 3, 10));
@@ -107,7 +107,7 @@ const CASES: &[Case] = &[
         &[Bounds],
     ),
     (
-        "what was not told is not compared",
+        "what was not seen is not compared",
         |history| {
             let mut later = sighting(300, 0, 10);
             later.high_watermark = None;

@@ -13,7 +13,7 @@ fn member() -> Member {
     Member::new(MemberConfig::new("g", topics), 1).unwrap()
 }
 
-fn told(epoch: i32, partitions: Option<&[i32]>) -> ConsumerGroupHeartbeatResponse<'static> {
+fn reported(epoch: i32, partitions: Option<&[i32]>) -> ConsumerGroupHeartbeatResponse<'static> {
     let assignment = partitions.map(|partitions| Assignment {
         topic_partitions: vec![TopicPartitions {
             topic_id: ID,
@@ -49,20 +49,22 @@ fn a_member_reads_what_it_is_assigned() {
     let mut member = member();
     assert_eq!(heartbeat(&mut member, 0), (0, vec![]));
     member
-        .answered::<Heartbeat>(&told(3, Some(&[0, 2])), 10)
+        .answered::<Heartbeat>(&reported(3, Some(&[0, 2])), 10)
         .unwrap();
     assert_eq!(member.next(10), Step::LookUp(Some(vec!["t".to_owned()])));
     member.learn(std::iter::once(&topic()), 0);
     assert_eq!(member.next(10), Step::Assign(of_t(&[0, 2])));
     assert_eq!(heartbeat(&mut member, 10), (3, vec![0, 2]));
     member
-        .answered::<Heartbeat>(&told(4, Some(&[1, 2])), 20)
+        .answered::<Heartbeat>(&reported(4, Some(&[1, 2])), 20)
         .unwrap();
     assert_eq!(member.next(20), Step::Revoke(of_t(&[0])));
     assert_eq!(member.next(20), Step::Assign(of_t(&[1])));
     for (at, again) in [(20, Some(&[2, 1][..])), (2_000, None)] {
         assert_eq!(heartbeat(&mut member, at), (4, vec![1, 2]));
-        member.answered::<Heartbeat>(&told(4, again), at).unwrap();
+        member
+            .answered::<Heartbeat>(&reported(4, again), at)
+            .unwrap();
         assert_eq!(member.next(at), Step::Wait(at + 1_000));
     }
 }
@@ -91,7 +93,7 @@ fn a_fenced_member_loses_its_partitions_and_joins_again() {
         let mut member = member();
         let id = member.metadata().member_id;
         member
-            .answered::<Heartbeat>(&told(3, Some(&[1])), 0)
+            .answered::<Heartbeat>(&reported(3, Some(&[1])), 0)
             .unwrap();
         member.next(0);
         member.learn(std::iter::once(&topic()), 0);

@@ -257,7 +257,7 @@ impl Client {
             TransactionAnswer::Refused(Refusal::Fenced) => self.phase = Phase::Done,
             TransactionAnswer::Refused(Refusal::TimedOut) => match self.phase {
                 Phase::Ending { .. } => {
-                    truths[self.transaction].told = Some(false);
+                    truths[self.transaction].reported = Some(false);
                     self.abort();
                 }
                 Phase::Adding => self.phase = Phase::Renewing,
@@ -270,9 +270,12 @@ impl Client {
 
     fn is_given(&mut self, producer: ProducerIdAndEpoch, truths: &mut [Truth]) {
         if let Phase::Ending { commits } = self.phase {
-            let told = &mut truths[self.transaction].told;
-            assert!(told.is_none_or(|told| told == commits), "told both ways");
-            *told = Some(commits);
+            let reported = &mut truths[self.transaction].reported;
+            assert!(
+                reported.is_none_or(|reported| reported == commits),
+                "two different answers"
+            );
+            *reported = Some(commits);
             if self.version == TransactionVersion::V1 {
                 // The answer does not say who the producer is.
                 let must_renew = std::mem::take(&mut self.must_renew);

@@ -92,7 +92,7 @@ struct ModelBatch {
 #[derive(Debug, Clone, Default)]
 struct Truth {
     /// The outcome that was returned to the transaction's client.
-    told: Option<bool>,
+    reported: Option<bool>,
     /// Partition and first sequence of each batch that was acknowledged.
     acknowledged: Vec<(usize, i32)>,
 }
@@ -318,10 +318,11 @@ impl World {
             }
         }
         for (transaction, truth) in self.truths.iter().enumerate() {
-            if let (Some(told), Some(committed)) = (truth.told, outcomes.get(&transaction)) {
+            if let (Some(reported), Some(committed)) = (truth.reported, outcomes.get(&transaction))
+            {
                 assert_eq!(
-                    told, *committed,
-                    "transaction {transaction} ended otherwise than told"
+                    reported, *committed,
+                    "transaction {transaction} ended otherwise than answered"
                 );
             }
             for (partition, sequence) in &truth.acknowledged {

@@ -29,7 +29,7 @@ enum Entry {
 
 /// A batch that waits, and the receiver of its result.
 #[derive(Debug)]
-struct Waiting {
+struct WaitingBatch {
     client: usize,
     call: u64,
     batch: ModelBatch,
@@ -42,7 +42,7 @@ struct Line {
     question: u64,
     asked: VerificationGuard,
     until: Duration,
-    batches: Vec<Waiting>,
+    batches: Vec<WaitingBatch>,
 }
 
 pub(super) struct Leader {
@@ -89,7 +89,7 @@ impl Leader {
         now: Duration,
         network: &mut Vec<Message>,
     ) {
-        let waiting = Waiting {
+        let waiting = WaitingBatch {
             client,
             call,
             batch,
@@ -110,7 +110,7 @@ impl Leader {
         &mut self,
         id: usize,
         asked: VerificationGuard,
-        batches: Vec<Waiting>,
+        batches: Vec<WaitingBatch>,
         now: Duration,
         network: &mut Vec<Message>,
     ) {
@@ -151,7 +151,7 @@ impl Leader {
     /// Does what the rules say of a batch. Returns what is to be verified first.
     fn settle(
         &mut self,
-        waiting: &Waiting,
+        waiting: &WaitingBatch,
         admission: Admission,
         network: &mut Vec<Message>,
     ) -> Option<VerificationGuard> {
@@ -176,7 +176,7 @@ impl Leader {
         None
     }
 
-    fn hold(&mut self, end: Offset, waiting: &Waiting) {
+    fn hold(&mut self, end: Offset, waiting: &WaitingBatch) {
         let said = Message::Produced {
             client: waiting.client,
             call: waiting.call,
@@ -388,7 +388,7 @@ impl Leader {
     }
 }
 
-fn answer(waiting: &Waiting, reply: Reply, network: &mut Vec<Message>) {
+fn answer(waiting: &WaitingBatch, reply: Reply, network: &mut Vec<Message>) {
     network.push(Message::Produced {
         client: waiting.client,
         call: waiting.call,

@@ -66,7 +66,7 @@ final class Groups {
         return count == PARTITIONS && all.size() == PARTITIONS;
     }
 
-    /** Polls all members until they share the topic and have read so many records; what they read. */
+    /** Polls all members until they share the topic and have read this many records; what they read. */
     private List<String> poll(int count) {
         List<String> got = new ArrayList<>();
         long deadline = System.nanoTime() + TimeUnit.SECONDS.toNanos(DEADLINE_S);
