@@ -1,6 +1,9 @@
 //! Tests what a core knows of producers and their transactions.
 
+use streambus_proto::records::{set_base_offset, set_partition_leader_epoch};
+
 use super::*;
+use crate::shard::copies::{Content, News, Positions};
 
 /// Appends records to a partition until another memtable is flushed.
 async fn flush(shard: &Rc<Shard>, key: PartitionKey) {
@@ -162,6 +165,47 @@ async fn too_many_producers(shard: Rc<Shard>) {
 #[test]
 fn a_core_evicts_its_oldest_producers_and_counts_them() {
     on_a_core(too_many_producers);
+}
+
+async fn too_many_copied_producers(shard: Rc<Shard>) {
+    let (topic, change) = created("followed", &[1]);
+    absorb(&shard, change);
+    shard.producers.limit_to(1);
+    let (key, leader_epoch) = (PartitionKey { topic, index: 0 }, LeaderEpoch(3));
+    let source = shard.next_source().await;
+    assert!(shard.next_report(&source, key).is_some(), "it compares");
+    let batches = (0..3).map(|number| {
+        let mut builder = BatchBuilder::new(Codec::None);
+        builder.set_producer(ProducerId(number), ProducerEpoch(0), 0);
+        builder.push(&NewRecord::default());
+        let mut batch = builder.build();
+        set_base_offset(&mut batch, Offset(number));
+        set_partition_leader_epoch(&mut batch, leader_epoch);
+        Buf::from(batch)
+    });
+    let content = Content::Batches {
+        from: Offset(0),
+        positions: Positions {
+            log_start: Offset(0),
+            high_watermark: Offset(0),
+            all_are_in_sync: false,
+        },
+        batches: batches.collect(),
+    };
+    let news = News {
+        key,
+        leader_epoch,
+        content,
+    };
+    shard.follow(&source, news).await.unwrap();
+    let copy = shard.partitions.get(key).unwrap();
+    let known = [0, 1, 2].map(|id| copy.partition.producers().knows(ProducerId(id)));
+    assert_eq!(known, [false, false, true]);
+}
+
+#[test]
+fn a_follower_evicts_producers_too() {
+    on_a_core(too_many_copied_producers);
 }
 
 async fn restarts(_: Rc<Shard>) {
