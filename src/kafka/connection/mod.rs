@@ -15,7 +15,7 @@ mod sending;
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
-use std::future::poll_fn;
+use std::future::{poll_fn, ready};
 use std::mem::size_of_val;
 use std::pin::pin;
 use std::rc::Rc;
@@ -103,7 +103,8 @@ impl ConnectionState {
     }
 
     /// Waits until a request that waits for other members is answered. A request behind it would
-    /// hold its room on the core for minutes, or even the one turn above the limit.
+    /// hold its room on the core for minutes, or even the one turn above the limit. As in Kafka,
+    /// the socket is not read meanwhile.
     async fn member_answered(&self) -> Result<(), ConnectionEnd> {
         while self.member_waits.get() && self.in_flight.get() > 0 {
             if self.writer_ended.get() {
@@ -462,9 +463,7 @@ async fn write(broker: Rc<Broker>, conn: Rc<Conn>, stream: Stream, shared: Rc<Co
                 break;
             }
         };
-        if !gather(&shared, &mut slices, &mut charge).await {
-            break;
-        }
+        gather(&shared, &mut slices, &mut charge).await;
         let bytes = bytes_of(&slices);
         let mut answers = Answers::new(&broker, &shared, bytes);
         let outcome = send(&stream, slices, limit, &mut answers).await;
@@ -503,12 +502,13 @@ async fn settle(queued: ResponseBody) -> Result<Slices, CloseReason> {
     }
 }
 
-/// Adds the following responses that are ready now. Returns `false` if one could not be created.
-async fn gather(shared: &ConnectionState, slices: &mut Slices, charge: &mut Charge) -> bool {
+/// Adds the following responses that are ready now. One that has failed stays in the queue, so that
+/// those before it are sent before the connection closes.
+async fn gather(shared: &ConnectionState, slices: &mut Slices, charge: &mut Charge) {
     let mut bytes = bytes_of(slices);
     for _ in 1..COALESCED_MAX {
         if bytes >= COALESCED_BYTES_MAX {
-            return true;
+            return;
         }
         let next = shared.queue.borrow_mut().pop_front();
         let Some(QueuedResponse {
@@ -516,29 +516,34 @@ async fn gather(shared: &ConnectionState, slices: &mut Slices, charge: &mut Char
             charge: more_charge,
         }) = next
         else {
-            return true;
+            return;
         };
         let more = match answer {
-            ResponseBody::Now(more) => more,
+            ResponseBody::Now(more) => Ok(more),
             ResponseBody::Later(mut later) => {
                 match poll_fn(|cx| Poll::Ready(later.as_mut().poll(cx))).await {
-                    Poll::Ready(Ok(more)) => more,
-                    Poll::Ready(Err(_)) => return false,
-                    Poll::Pending => {
-                        shared.queue.borrow_mut().push_front(QueuedResponse {
-                            answer: ResponseBody::Later(later),
-                            charge: more_charge,
-                        });
-                        return true;
+                    Poll::Ready(Ok(more)) => Ok(more),
+                    Poll::Ready(Err(refused)) => {
+                        Err(Box::pin(ready(Err(refused))) as ResponseFuture)
                     }
+                    Poll::Pending => Err(later),
                 }
+            }
+        };
+        let more = match more {
+            Ok(more) => more,
+            Err(later) => {
+                shared.queue.borrow_mut().push_front(QueuedResponse {
+                    answer: ResponseBody::Later(later),
+                    charge: more_charge,
+                });
+                return;
             }
         };
         bytes += bytes_of(&more);
         slices.extend(more);
         charge.merge(more_charge);
     }
-    true
 }
 
 #[cfg(test)]

@@ -388,6 +388,23 @@ fn batches_for_another_core_count_until_it_has_them_in_its_log() {
     simulated(of_a_client_that_left);
 }
 
+async fn before_a_malformed_request(_: DiskFaults, address: SocketAddr) {
+    let _serving = serving(address).await;
+    let stream = Stream::connect(address).await.unwrap();
+    // A Heartbeat with only its header. It is decoded when its turn to respond comes.
+    let malformed = [0, 0, 0, 10, 0, 12, 0, 0, 0, 0, 0, 2, 255, 255];
+    let both = [produce(-1), malformed.to_vec()].concat();
+    stream.write_all(&[Buf::from(both)]).await.unwrap();
+    assert_eq!(answered(&stream).await, ErrorCode::None);
+    let (count, _) = stream.read(BufMut::with_capacity(4 << 10)).await;
+    assert_eq!(count.unwrap(), 0, "then the connection ends");
+}
+
+#[test]
+fn a_request_that_closes_the_connection_costs_no_earlier_answer() {
+    simulated(before_a_malformed_request);
+}
+
 async fn while_the_core_is_full(_: DiskFaults, address: SocketAddr) {
     let (broker, _) = serving(address).await;
     let limits = broker.limits_config();
