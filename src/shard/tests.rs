@@ -103,8 +103,8 @@ pub(crate) fn view() -> NodeView {
 }
 
 thread_local! {
-    /// The metrics of this test's cores.
-    static REGISTRY: Registry = Registry::new();
+    /// The metrics of the core that this test has created last.
+    static REGISTRY: RefCell<Registry> = RefCell::default();
 }
 
 fn core_knowing(
@@ -112,13 +112,16 @@ fn core_knowing(
     seed: MeshSeed<AnyAsk, AnyAnswer>,
     lanes: Vec<OpenedLane>,
 ) -> Rc<Shard> {
+    let registry = Registry::new();
+    let metrics = Rc::new(CoreMetrics::new(&registry, 0, 1));
+    REGISTRY.set(registry);
     let shard = Shard::new(
         seed.grow(),
         view,
         lanes,
         // Nobody runs it, so commands wait.
         Some(Rc::default()),
-        Rc::new(REGISTRY.with(|registry| CoreMetrics::new(registry, 0, 1))),
+        metrics,
         Space::new("/nowhere".into(), 0),
     );
     // No controller renews it.

@@ -156,7 +156,7 @@ async fn too_many_producers(shard: Rc<Shard>) {
     let led = shard.partitions.led(key).unwrap();
     let known = [1, 2, 3].map(|id| led.partition.producers().knows(ProducerId(id)));
     assert_eq!(known, [false, false, true]);
-    let metrics = REGISTRY.with(Registry::render);
+    let metrics = REGISTRY.with_borrow(Registry::render);
     let mut lines = metrics.lines();
     let evicted = lines.find(|line| line.starts_with("streambus_producers_evicted_total"));
     assert!(evicted.unwrap().ends_with(" 2"), "{evicted:?}");
