@@ -607,12 +607,13 @@ fn random_histories_match_the_reference() {
     }
 }
 
-/// Planted bugs in storage, each with the number of seeds within which it must be found.
-const PLANTED: [(&str, u64); 4] = [
-    ("no-directory-sync", 400),
-    ("truncate-before-durable", 100),
-    ("clip-too-late", 400),
-    ("keep-a-younger-snapshot", 100),
+/// Planted bugs in storage, each with the number of seeds within which it must be found, and
+/// the seed that found it last. That one is tried first: update it when the test gets slow.
+const PLANTED: [(&str, u64, u64); 4] = [
+    ("no-directory-sync", 400, 174),
+    ("truncate-before-durable", 100, 2),
+    ("clip-too-late", 400, 4),
+    ("keep-a-younger-snapshot", 100, 0),
 ];
 
 #[test]
@@ -620,13 +621,15 @@ fn planted_bugs_are_caught() {
     // Proves that these histories find planted bugs: a log file without a durable name, truncated
     // records that come back after a power failure, a table that returns one truncated record, and
     // a state of producers that is newer than its log.
-    for (bug, within) in PLANTED {
+    for (bug, within, last) in PLANTED {
         streambus_planted::plant(Some(bug));
         let fails = |seed: &u64| {
             let run = sim::run(Simulation::new(*seed), |world| lives(world, Rc::default()));
             run.result.is_err()
         };
-        let caught = (0..within).find(fails);
+        let mut seeds: Vec<u64> = (0..within).collect();
+        seeds.sort_by_key(|seed| *seed != last);
+        let caught = seeds.into_iter().find(fails);
         streambus_planted::plant(None);
         println!("{bug}: {caught:?}");
         assert!(caught.is_some(), "{bug} is not seen in {within} seeds");
