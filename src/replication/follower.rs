@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
-use streambus_metadata::CLUSTER_ENDPOINT;
+use streambus_metadata::{CLUSTER_ENDPOINT, NodeView};
 use streambus_shards::sync::either;
 use streambus_shards::{sleep, timeout, yield_if_needed};
 
@@ -33,6 +33,11 @@ pub(super) async fn copy_from(shard: Rc<Shard>, network: Rc<Network>, source: So
     }
 }
 
+fn own_broker_epoch(image: &NodeView) -> u64 {
+    let own = image.registration(image.node());
+    own.map_or(0, |own| own.broker_epoch)
+}
+
 /// Connects to a core of another node.
 pub(super) async fn connect(
     shard: &Shard,
@@ -48,11 +53,10 @@ pub(super) async fn connect(
             let port = endpoint.core_ports.get(usize::from(core))?;
             Some(SocketAddr::new(endpoint.host.parse().ok()?, *port))
         });
-        let own = image.registration(image.node());
         let hello = Hello {
             cluster_id: image.cluster_id().to_owned(),
             node: image.node(),
-            broker_epoch: own.map_or(0, |own| own.broker_epoch),
+            broker_epoch: own_broker_epoch(image),
         };
         (address, hello)
     });
@@ -66,6 +70,7 @@ pub(super) async fn connect(
 
 /// Copies over one connection until it ends.
 async fn copy(shard: &Rc<Shard>, network: &Rc<Network>, source: &Source) -> io::Result<()> {
+    let broker_epoch = shard.image(own_broker_epoch);
     let stream = connect(shard, network, (source.node, source.core)).await?;
     let receiving = async {
         let mut reader = FrameReader::new(stream.clone());
@@ -86,7 +91,9 @@ async fn copy(shard: &Rc<Shard>, network: &Rc<Network>, source: &Source) -> io::
         }
     };
     let sending = async {
-        loop {
+        // A node registers again if the registration of an earlier start arrives late. The leader
+        // lets no copy into an in-sync set over a connection with the old broker epoch.
+        while shard.image(own_broker_epoch) == broker_epoch {
             let mut frames = Frames::default();
             let keys = timeout(ALIVE_EVERY, source.outbox.next()).await;
             if keys.is_err() {
