@@ -15,7 +15,7 @@
 //! | how to find a row by name | [`table`] |
 //! | which of several values wins | [`layers`] |
 //!
-//! Nothing here reads a file or the environment. `src/config` does.
+//! Nothing here reads a file or the environment. `src/broker/config` does.
 
 #![forbid(unsafe_code)]
 

@@ -7,8 +7,9 @@ use streambus_proto::messages::{
 use streambus_proto::records::{BatchBuilder, Codec, NewRecord};
 
 use crate::process::Broker;
-use crate::records::{PRODUCE, create, send};
+use crate::records::{PRODUCE, send};
 use crate::wire::Wire;
+use streambus_harness::topics::create;
 
 const TOPIC: &str = "extreme";
 const OFFSET_OUT_OF_RANGE: i16 = 1;

@@ -14,10 +14,10 @@ use streambus_proto::messages::{
 };
 
 use crate::cli::{CommandOutput, RunningCommand, client, good, run};
-use crate::listeners::scrape;
 use crate::process::{Broker, eventually};
 use crate::slow_clients::terminate;
 use crate::wire::Wire;
+use streambus_harness::metrics::scrape;
 
 /// The epochs with which a member joins a group and leaves it.
 const JOIN: i32 = 0;

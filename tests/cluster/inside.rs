@@ -12,8 +12,9 @@ use streambus_proto::records::{
 };
 
 use crate::process::Broker;
-use crate::records::{PRODUCE, create, offset_of, request, send};
+use crate::records::{PRODUCE, offset_of, request, send};
 use crate::wire::Wire;
+use streambus_harness::topics::create;
 
 const INVALID_TIMESTAMP: i16 = 32;
 const MESSAGE_TOO_LARGE: i16 = 10;

@@ -1,12 +1,12 @@
 //! Two listeners: one shows each core as a broker, the other the node. Both give the same answers.
 
-use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 
 use streambus_client::blocking::{Client, ClientConfig};
 use streambus_client::consumer::{ConsumerConfig, Start};
 use streambus_client::partition::TopicPartition;
 use streambus_client::producer::ProducerConfig;
+use streambus_harness::metrics::{counter, scrape};
 use streambus_proto::messages::FetchRequest;
 
 use crate::overload::{FETCH, greedy};
@@ -14,24 +14,6 @@ use crate::process::Broker;
 use crate::wire::Wire;
 
 const PARTITIONS: i32 = 6;
-
-pub(crate) fn scrape(admin: SocketAddr) -> String {
-    let mut stream = TcpStream::connect(admin).unwrap();
-    stream
-        .write_all(b"GET /metrics HTTP/1.1\r\nHost: test\r\nConnection: close\r\n\r\n")
-        .unwrap();
-    let mut text = String::new();
-    stream.read_to_string(&mut text).unwrap();
-    text
-}
-
-/// The sum of a counter over all cores.
-pub(crate) fn counter(text: &str, name: &str) -> u64 {
-    let lines = text.lines().filter(|line| line.starts_with(name));
-    lines
-        .map(|line| line.rsplit(' ').next().unwrap().parse::<u64>().unwrap())
-        .sum()
-}
 
 fn produce(bootstrap: SocketAddr, values: std::ops::Range<u32>) {
     let mut client = Client::connect(&bootstrap.to_string(), ClientConfig::default()).unwrap();

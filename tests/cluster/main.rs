@@ -17,15 +17,12 @@ mod hostile;
 mod idle;
 mod inside;
 mod kept;
-mod large;
-mod librdkafka;
 mod listeners;
 mod members;
 mod metrics;
 mod nodes;
 mod offsets;
 mod overload;
-mod process;
 mod records;
 mod scrub;
 mod settings;
@@ -38,4 +35,11 @@ mod topics;
 mod tour;
 mod transactions;
 mod volume;
-mod wire;
+
+use streambus_harness::{process, wire};
+
+#[test]
+fn is_the_broker_when_asked() {
+    // Proves nothing by itself: it is the process that the other tests start.
+    process::be_the_broker_if_asked();
+}

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use streambus_client::request::encode;
+use streambus_harness::topics::create;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{ProducerEpoch, ProducerId};
 use streambus_proto::messages::{
@@ -17,13 +18,13 @@ use streambus_proto::records::{BatchBuilder, Codec, NewRecord};
 use streambus_proto::wire::Records;
 
 use crate::hostile::exchange;
-use crate::listeners::{counter, scrape};
 use crate::overload::{FETCH, greedy};
 use crate::process::Broker;
 use crate::records::{self, PRODUCE};
 use crate::scrub::{damage, health, tables};
 use crate::storage_command::storage;
 use crate::wire::Wire;
+use streambus_harness::metrics::{counter, scrape};
 
 /// More than enough on a busy machine.
 const PATIENCE: Duration = Duration::from_mins(1);
@@ -156,14 +157,14 @@ fn batch(value_bytes: usize) -> Vec<u8> {
 
 fn fill(wire: &mut Wire) {
     for topic in KEPT.iter().chain(&DOOMED) {
-        records::create(wire, topic, &[]);
+        create(wire, topic, &[]);
     }
     let compact = [
         ("cleanup.policy", "compact"),
         ("min.cleanable.dirty.ratio", "0"),
     ];
     for topic in COMPACTED {
-        records::create(wire, topic, &compact);
+        create(wire, topic, &compact);
     }
     let batch = batch(VALUE_BYTES);
     for _ in 0..BATCHES {
@@ -310,7 +311,7 @@ fn work(seen: &mut SeriesPeaks, data: &Path) {
             });
         }
     }
-    records::create(&mut wire, "quiet", &[]);
+    create(&mut wire, "quiet", &[]);
     wire.ask(&greedy("quiet", 1, 1, 100), FETCH, |_| ());
     records::send(&mut wire, "quiet", &sequenced(), PRODUCE);
     ask_in_vain(&mut wire);
@@ -427,7 +428,7 @@ fn produce_counts_what_was_appended_and_errors_what_was_answered() {
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(home.path(), &[]);
     let mut wire = Wire::connect(broker.node);
-    records::create(&mut wire, "counted", &[]);
+    create(&mut wire, "counted", &[]);
     let sequenced = sequenced();
     for _ in 0..2 {
         let reported = records::send(&mut wire, "counted", &sequenced, PRODUCE);
@@ -476,7 +477,7 @@ fn a_node_that_takes_no_produce_for_want_of_space_says_so() {
         return;
     }
     let mut wire = Wire::connect(broker.node);
-    records::create(&mut wire, "full", &[]);
+    create(&mut wire, "full", &[]);
     let reported = records::send(&mut wire, "full", &batch(16), PRODUCE);
     assert_eq!(reported.code, ErrorCode::KafkaStorageError.code());
     let deadline = Instant::now() + PATIENCE;
@@ -533,7 +534,7 @@ fn topics_have_figures_of_their_own_within_a_limit() {
         owned.collect()
     };
     for (topic, batches) in [("b", 1), ("d", 2), ("a", 3), ("c", 4)] {
-        records::create(&mut wire, topic, &[]);
+        create(&mut wire, topic, &[]);
         for _ in 0..batches {
             assert_eq!(records::send(&mut wire, topic, &batch, PRODUCE).code, 0);
         }
@@ -568,7 +569,7 @@ fn topics_have_figures_of_their_own_within_a_limit() {
     await_sizes(&broker, &bytes_in);
     delete(&mut wire, &["d", "c"]);
     await_sizes(&broker, &named(&[("b", bytes), ("(other)", 3 * bytes)]));
-    records::create(&mut wire, "e", &[]);
+    create(&mut wire, "e", &[]);
     let expected = named(&[("b", 1), ("e", 0), ("(other)", 7)]);
     assert_eq!(
         by_topic(&broker, "streambus_topic_records_in_total"),

@@ -13,11 +13,11 @@ use streambus_proto::messages::{DescribeLogDirsRequest, FindCoordinatorRequest};
 
 use crate::cli::good;
 use crate::groups::assert_row;
-use crate::listeners::{counter, scrape};
 use crate::process::{Broker, eventually, refused};
 use crate::records::{honest, list_offset, send};
 use crate::scrub::{damage, tables};
 use crate::wire::Wire;
+use streambus_harness::metrics::{counter, scrape};
 
 /// Ports that must be known before a node starts, and must stay free while it restarts. So they lie
 /// below the range from which the kernel chooses, and no two tests get the same.

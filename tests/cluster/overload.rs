@@ -7,14 +7,15 @@ use std::time::{Duration, Instant};
 use streambus_client::blocking::{Client, ClientConfig};
 use streambus_client::partition::TopicPartition;
 use streambus_client::producer::ProducerConfig;
+use streambus_harness::topics::fill;
 use streambus_proto::messages::{FetchRequest, MetadataRequest, fetch_request as fetch};
 use streambus_shards::probe;
 
-use crate::listeners::{counter, scrape};
 use crate::process::{
     Broker, eventually, peak_resident, reset_peak_resident, resident, resident_at_rest,
 };
 use crate::wire::{PATIENCE, Wire};
+use streambus_harness::metrics::{counter, scrape};
 
 /// Fetch by topic name, without a session.
 pub(crate) const FETCH: i16 = 4;
@@ -22,21 +23,6 @@ const MIB: u64 = 1 << 20;
 
 fn client(address: SocketAddr) -> Client {
     Client::connect(&address.to_string(), ClientConfig::default()).unwrap()
-}
-
-/// Makes a topic and puts `mib` megabytes into each of its partitions.
-pub(crate) fn fill(address: SocketAddr, topic: &str, partitions: i32, mib: usize) {
-    let mut client = client(address);
-    client.create_topic(topic, partitions, 1).unwrap();
-    let mut producer = client.producer(ProducerConfig::default());
-    let value = vec![7; 16 << 10];
-    for partition in 0..partitions {
-        let to = TopicPartition::new(topic, partition);
-        for _ in 0..mib * 64 {
-            producer.send(&to, None, &value).unwrap();
-        }
-        producer.flush().unwrap();
-    }
 }
 
 /// Asks for `times` x all of some partitions, of each as much as can be said.

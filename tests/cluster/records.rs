@@ -4,12 +4,12 @@ use std::time::{Duration, Instant};
 
 use streambus_client::blocking::{Client, ClientConfig};
 use streambus_client::request::encode;
+use streambus_harness::topics::create;
 use streambus_proto::ids::{ProducerEpoch, ProducerId};
 use streambus_proto::messages::{
-    CreateTopicsRequest, DescribeProducersRequest, FindCoordinatorRequest, ListOffsetsRequest,
-    ProduceRequest, ProduceResponse, create_topics_request as create, describe_producers_request,
-    describe_producers_response, list_offsets_request as list, produce_request as produce,
-    produce_response,
+    DescribeProducersRequest, FindCoordinatorRequest, ListOffsetsRequest, ProduceRequest,
+    ProduceResponse, describe_producers_request, describe_producers_response,
+    list_offsets_request as list, produce_request as produce, produce_response,
 };
 use streambus_proto::records::{BatchBuilder, Codec, NewRecord};
 use streambus_proto::wire::Records;
@@ -92,31 +92,6 @@ pub(crate) fn send_all(wire: &mut Wire, topic: &str, batches: &[Vec<u8>]) -> Vec
         })
     };
     batches.iter().map(answer).collect()
-}
-
-pub(crate) fn create(wire: &mut Wire, name: &str, configs: &[(&'static str, &'static str)]) {
-    let configs = configs
-        .iter()
-        .map(|(name, value)| create::CreatableTopicConfig {
-            name: (*name).into(),
-            value: Some((*value).into()),
-        });
-    let request = CreateTopicsRequest {
-        topics: vec![create::CreatableTopic {
-            name: name.into(),
-            num_partitions: 1,
-            replication_factor: 1,
-            configs: configs.collect(),
-            ..create::CreatableTopic::default()
-        }]
-        .into(),
-        timeout_ms: 10_000,
-        ..CreateTopicsRequest::default()
-    };
-    let code = wire.ask(&request, 7, |answer| {
-        answer.topics.iter().next().unwrap().error_code
-    });
-    assert_eq!(code, 0, "{name}");
 }
 
 fn log_end(wire: &mut Wire, topic: &str) -> i64 {

@@ -11,8 +11,9 @@ use streambus_proto::records::{BatchBuilder, Codec, NewRecord};
 
 use crate::overload::{FETCH, greedy};
 use crate::process::Broker;
-use crate::records::{PRODUCE, create, request, send};
+use crate::records::{PRODUCE, request, send};
 use crate::wire::Wire;
+use streambus_harness::topics::create;
 
 const UNKNOWN_TOPIC_OR_PARTITION: i16 = 3;
 const MESSAGE_TOO_LARGE: i16 = 10;

@@ -14,10 +14,11 @@ use streambus_proto::records::{BatchBuilder, Codec, NewRecord};
 use streambus_proto::wire::Records;
 
 use crate::hostile::exchange;
-use crate::listeners::{counter, scrape};
-use crate::overload::{FETCH, fill, greedy};
+use crate::overload::{FETCH, greedy};
 use crate::process::{Broker, command, other_binary, spawn_stoppable};
 use crate::wire::{PATIENCE, Wire};
+use streambus_harness::metrics::{counter, scrape};
+use streambus_harness::topics::fill;
 
 const MIB: usize = 1 << 20;
 /// By topic name.

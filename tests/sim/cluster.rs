@@ -11,12 +11,12 @@ use std::time::Duration;
 use streambus::node::{PreparedNode, Start, Surroundings, prepare, run_core, take_listeners};
 use streambus::shard::asks::{AnyAnswer, AnyAsk};
 use streambus_metadata::{Image, Versions};
-use streambus_ops::{Health, Registry, State};
 use streambus_settings::node::{Advertise, ListenerConfig};
 use streambus_settings::{Config, TextList};
 use streambus_shards::sim::{HostId, Kill, Process, World};
 use streambus_shards::sync::Notify;
 use streambus_shards::{CoreContext, halt, now, sleep};
+use streambus_telemetry::{Health, Registry, State};
 
 use crate::checkers::disk::FileOnDisk;
 

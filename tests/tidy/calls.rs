@@ -41,12 +41,11 @@ const BANNED_IN_PURE: [&str; 8] = [
 ];
 
 /// These files do not run on the cores of a node.
-const AT_THE_EDGE: [&str; 5] = [
+const AT_THE_EDGE: [&str; 4] = [
     "src/main.rs",
-    "src/start.rs",
-    "src/storage.rs",
-    "src/check.rs",
-    "src/config",
+    "src/commands",
+    "src/broker/check.rs",
+    "src/broker/config",
 ];
 
 #[test]
@@ -92,7 +91,7 @@ fn rules_neither_wait_nor_look_at_a_clock() {
 fn unsafe_code_stays_in_shards() {
     // Proves that every crate but `shards` forbids unsafe code.
     let crates = [
-        "src",
+        "src/broker",
         "src/rules",
         "src/settings",
         "src/metadata",
@@ -100,7 +99,8 @@ fn unsafe_code_stays_in_shards() {
         "proto/src",
         "proto/client/src",
         "storage/src",
-        "ops/src",
+        "ops/admin/src",
+        "ops/telemetry/src",
         "ops/cli/src",
     ];
     let breaches: Vec<String> = crates

@@ -4,51 +4,52 @@ use std::fs;
 
 use crate::{assert_none, crate_sources, root};
 
-/// Each crate's folder and the crates of this workspace that it may use outside its tests.
-const CRATES: [(&str, &[&str]); 13] = [
-    ("proto", &[]),
-    ("proto/tests", &[]),
-    ("shards", &[]),
-    ("shards/planted", &[]),
-    ("proto/client", &["streambus-proto"]),
+/// Each crate's folder and the crates of this workspace that it may use outside its tests, without
+/// `streambus-`.
+const CRATES: &[(&str, &str)] = &[
+    ("proto", ""),
+    ("proto/tests", ""),
+    ("proto/client", "proto"),
+    ("shards", ""),
+    ("shards/planted", ""),
+    ("storage", "planted proto shards"),
+    ("src/rules", "planted proto"),
+    ("src/settings", "proto"),
+    ("src/metadata", "planted proto settings"),
     (
-        "storage",
-        &["streambus-planted", "streambus-proto", "streambus-shards"],
+        "src/broker",
+        "metadata planted proto rules settings shards storage telemetry",
     ),
-    ("src/rules", &["streambus-planted", "streambus-proto"]),
-    ("src/settings", &["streambus-proto"]),
-    (
-        "src/metadata",
-        &["streambus-planted", "streambus-proto", "streambus-settings"],
-    ),
-    ("ops", &["streambus-proto"]),
-    ("ops/cli", &["streambus-client", "streambus-proto"]),
-    (
-        "perf",
-        &["streambus-proto", "streambus-shards", "streambus-storage"],
-    ),
+    ("ops/telemetry", "proto"),
+    ("ops/admin", "telemetry"),
+    ("ops/cli", "client proto"),
+    ("perf", "proto shards storage"),
     (
         ".",
-        &[
-            "streambus-cli",
-            "streambus-metadata",
-            "streambus-ops",
-            "streambus-planted",
-            "streambus-proto",
-            "streambus-rules",
-            "streambus-settings",
-            "streambus-shards",
-            "streambus-storage",
-        ],
+        "admin broker cli features metadata proto settings shards storage telemetry",
     ),
+    (
+        "tests",
+        "broker client metadata planted proto settings shards storage telemetry",
+    ),
+    (
+        "tests/harness",
+        "admin broker client proto shards telemetry",
+    ),
+    ("tests/librdkafka", ""),
+    ("tests/sim/proof", ""),
+    ("tests/tidy", ""),
+];
+
+/// Dependencies that only select features, so that `cargo test -p` compiles nothing again.
+const FOR_FEATURES: [(&str, &str); 2] = [
+    ("streambus-features", "dependencies]"),
+    ("streambus-planted", "[dev-dependencies]"),
 ];
 
 /// The folders of all crates.
 pub(crate) fn crates() -> impl Iterator<Item = &'static str> {
-    CRATES
-        .into_iter()
-        .map(|(folder, _)| folder)
-        .chain(["tests"])
+    CRATES.iter().map(|(folder, _)| *folder)
 }
 
 #[test]
@@ -57,8 +58,10 @@ fn crates_import_only_downwards() {
     let mut breaches = Vec::new();
     for (folder, allowed) in CRATES {
         for (section, name) in dependencies(folder) {
-            let own = section == "[dependencies]" && name.starts_with("streambus");
-            if own && !allowed.contains(&name.as_str()) {
+            let own = name
+                .strip_prefix("streambus-")
+                .filter(|_| section == "[dependencies]");
+            if own.is_some_and(|own| !allowed.split(' ').any(|one| one == own)) {
                 breaches.push(format!("{folder} uses {name}"));
             }
         }
@@ -95,7 +98,13 @@ fn every_dependency_is_used() {
             if section == "[workspace.dependencies]" {
                 continue;
             }
-            let word = name.replace('-', "_");
+            let word = match name.as_str() {
+                "streambus-broker" => "streambus".to_owned(),
+                name => name.replace('-', "_"),
+            };
+            let is_for_features = FOR_FEATURES
+                .iter()
+                .any(|(one, place)| *one == name && section.ends_with(place));
             let named = |code: &str| {
                 // `crate::metrics::` is a module, `metrics::` is the crate.
                 let joined = |c: char| c.is_alphanumeric() || c == '_' || c == ':';
@@ -106,7 +115,9 @@ fn every_dependency_is_used() {
                 })
             };
             let lines = || sources.iter().flat_map(|source| source.text.lines());
-            if !lines().any(|line| named(line.split("//").next().unwrap_or(line))) {
+            if !is_for_features
+                && !lines().any(|line| named(line.split("//").next().unwrap_or(line)))
+            {
                 breaches.push(format!("{folder}/Cargo.toml: {name} in {section}"));
             }
             used_by_any.push(name);
@@ -118,4 +129,21 @@ fn every_dependency_is_used() {
         }
     }
     assert_none("remove dependencies that nothing uses", &breaches);
+}
+
+#[test]
+fn the_broker_and_the_simulator_do_not_depend_on_the_command_line_or_http() {
+    // Proves that an edit of those, or of the client, compiles no unit test of the broker again.
+    let heavy = [
+        "streambus-admin",
+        "streambus-cli",
+        "streambus-client",
+        "streambus-tests",
+        "rdkafka",
+    ];
+    for (folder, banned) in [("src/broker", &heavy[..]), ("tests", &heavy[..2])] {
+        for (_, name) in dependencies(folder) {
+            assert!(!banned.contains(&name.as_str()), "{folder} uses {name}");
+        }
+    }
 }

@@ -1,6 +1,6 @@
 //! Inside a crate, modules use only the modules below them.
 
-use crate::{INNER_CRATES, assert_none, sources};
+use crate::{assert_none, sources};
 
 /// The modules of one folder.
 struct Layers {
@@ -14,21 +14,18 @@ struct Layers {
 /// From any module.
 const ANY: &str = "*";
 
-const SRC: Layers = Layers {
-    folder: "src",
-    // Some are not written yet. They are here so that their place is settled: security, tenancy,
-    // replication, registry, streams.
+const BROKER: Layers = Layers {
+    folder: "src/broker",
     rows: &[
         &["config", "error"],
-        &["peers", "security", "tenancy"],
+        &["peers"],
         &["control"],
         &["shard"],
-        &["replication", "coordinators", "registry", "streams"],
+        &["replication", "coordinators"],
         &["kafka"],
         &["node"],
         &["check"],
-        &["dev", "lib", "start"],
-        &["storage", "main"],
+        &["lib"],
     ],
     exceptions: &[],
 };
@@ -87,7 +84,7 @@ const SHARDS: Layers = Layers {
 fn modules_use_only_those_below_them() {
     // Proves that no module reaches up or sideways, and that each exception is still needed.
     let mut breaches = Vec::new();
-    for layers in [SRC, STORAGE, SHARDS] {
+    for layers in [BROKER, STORAGE, SHARDS] {
         layers.check(&mut breaches);
     }
     assert_none("a module may use only those below it", &breaches);
@@ -104,8 +101,7 @@ impl Layers {
         for source in sources(folder) {
             let inside = &source.path[folder.len() + 1..];
             let module = inside.split(['/', '.']).next().unwrap_or("");
-            // `src` holds other crates.
-            if source.is_test() || INNER_CRATES.contains(&format!("{folder}/{module}").as_str()) {
+            if source.is_test() {
                 continue;
             }
             let Some(own) = self.row(module) else {

@@ -11,7 +11,6 @@ mod comments;
 mod imports;
 mod layers;
 mod names;
-mod settings;
 mod shape;
 
 /// The folders that hold all source files.
@@ -19,7 +18,8 @@ const FOLDERS: [&str; 7] = ["src", "proto", "shards", "storage", "ops", "perf", 
 
 /// The repository's root.
 fn root() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR"))
+    let tidy = Path::new(env!("CARGO_MANIFEST_DIR"));
+    tidy.ancestors().nth(2).expect("tests/tidy").to_owned()
 }
 
 /// A source file, its path relative to the root with `/` between the parts.
@@ -66,30 +66,19 @@ fn sources(folder: &str) -> Vec<Source> {
         .collect()
 }
 
-/// Crates whose folder is inside that of another crate.
-const INNER_CRATES: [&str; 7] = [
-    "proto/client",
-    "proto/tests",
-    "shards/planted",
-    "src/metadata",
-    "src/rules",
-    "src/settings",
-    "ops/cli",
-];
-
-/// The sources of the crate in `folder`, with its tests. Those of the broker, `.`, are in `src` and
-/// `tests`.
+/// The sources of the crate in `folder`, with its tests, and without the crates inside it.
 fn crate_sources(folder: &str) -> Vec<Source> {
     let folders = match folder {
-        "." => vec!["src", "tests"],
+        "." => vec!["src", "tests/cluster"],
+        "tests" => vec!["tests/sim"],
         folder => vec![folder],
     };
-    let inner = |source: &Source| {
-        let mut others = INNER_CRATES.iter().filter(|inner| **inner != folder);
-        others.any(|inner| source.path.starts_with(&format!("{inner}/")))
+    let is_inner = |source: &Source| {
+        let mut others = imports::crates().filter(|other| other.len() > folder.len());
+        others.any(|other| other != "tests" && source.path.starts_with(&format!("{other}/")))
     };
     let all = folders.into_iter().flat_map(sources);
-    all.filter(|source| !inner(source)).collect()
+    all.filter(|source| !is_inner(source)).collect()
 }
 
 fn walk(folder: &Path, found: &mut Vec<PathBuf>) {

@@ -318,3 +318,36 @@ fn settings_that_cores_read_from_the_metadata_have_a_broker_name() {
         assert!(setting.broker_name().is_some(), "{:?}", setting.file);
     }
 }
+
+/// Adds the names of the tests in the source files below `folder`.
+fn find_tests(folder: &std::path::Path, names: &mut Vec<String>) {
+    for entry in std::fs::read_dir(folder).unwrap() {
+        let path = entry.unwrap().path();
+        if path.is_dir() && !path.ends_with("target") && !path.ends_with("node_modules") {
+            find_tests(&path, names);
+        } else if path.extension().is_some_and(|extension| extension == "rs") {
+            let text = std::fs::read_to_string(path).unwrap();
+            let tests = text.split("#[test]").skip(1);
+            let tests = tests.filter_map(|after| after.split_once("fn ")?.1.split_once('('));
+            names.extend(tests.map(|(name, _)| name.to_owned()));
+        }
+    }
+}
+
+#[test]
+fn every_setting_has_its_effect_or_says_that_it_has_none() {
+    // Proves that the tests exist which the table of settings names.
+    let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let mut tests = Vec::new();
+    for folder in ["src", "storage/src", "ops", "shards", "tests"] {
+        find_tests(&root.join(folder), &mut tests);
+    }
+    for setting in all() {
+        if let Effect::Tested(test) | Effect::Refused { test, .. } = setting.effect {
+            assert!(
+                tests.iter().any(|name| name == test),
+                "there is no test {test}"
+            );
+        }
+    }
+}

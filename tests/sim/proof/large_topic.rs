@@ -12,13 +12,13 @@ use streambus_metadata::{
     Change, Delta, Identity, Image, Limits, MetadataIndex, NodeFile, NodeId, NodeView,
     PartitionPlace, Registration, Replica,
 };
-use streambus_ops::{CoreMetrics, Registry};
 use streambus_proto::ids::{LeaderEpoch, TopicId};
 use streambus_settings::layers::ConfigMap;
 use streambus_shards::mesh_seeds;
 use streambus_shards::probe::thread_cpu_time;
 use streambus_shards::sim::{Simulation, run};
 use streambus_storage::{Lane, LaneConfig};
+use streambus_telemetry::{CoreMetrics, Registry};
 
 const TOPIC: TopicId = TopicId([1; 16]);
 /// The most CPU time that a core may take for 10,000 changes of partitions.

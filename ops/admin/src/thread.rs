@@ -1,0 +1,200 @@
+//! The `ops` thread: serves the admin HTTP, watches the cores, and maintains the exporter.
+
+use std::{
+    io,
+    net::{SocketAddr, TcpListener},
+    sync::Arc,
+    thread::{self, JoinHandle},
+    time::{Duration, Instant},
+};
+
+use streambus_telemetry::{
+    Health, Registry,
+    health::{Change, Watch},
+    logs::DropCount,
+};
+use tokio::{runtime::Runtime, sync::oneshot};
+
+use crate::{
+    OpsError,
+    admission::Admission,
+    http::{self, Admin},
+};
+
+/// How often the cores' signs of life are checked.
+const WATCH_EVERY: Duration = Duration::from_millis(500);
+/// Checks between two calls of the exporter's upkeep: five seconds.
+const ROUNDS_AN_UPKEEP: u32 = 10;
+/// How long a stop waits for admin requests in progress.
+const STOP_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The address of the admin HTTP server.
+#[derive(Clone, Debug)]
+pub struct OpsConfig {
+    /// `None` for no server. Port 0 lets the system choose.
+    pub admin_address: Option<SocketAddr>,
+}
+
+/// What the ops thread reads.
+pub struct Handles {
+    /// The node's metrics.
+    pub registry: Registry,
+    /// The node's health.
+    pub health: Arc<Health>,
+    /// The number of dropped log lines, if there is a log.
+    pub log_lines_dropped: Option<DropCount>,
+}
+
+/// The running thread.
+pub struct OpsThread {
+    admin_address: Option<SocketAddr>,
+    stop: Option<oneshot::Sender<()>>,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl OpsThread {
+    /// The address of the admin HTTP server, with the port that the system chose.
+    pub fn admin_address(&self) -> Option<SocketAddr> {
+        self.admin_address
+    }
+
+    /// Stops the thread. Requests in progress get two seconds.
+    pub fn stop(mut self) {
+        self.stop_and_join();
+    }
+
+    fn stop_and_join(&mut self) {
+        drop(self.stop.take());
+        if let Some(thread) = self.thread.take()
+            && thread.join().is_err()
+        {
+            tracing::error!("the ops thread had panicked");
+        }
+    }
+}
+
+impl Drop for OpsThread {
+    fn drop(&mut self) {
+        self.stop_and_join();
+    }
+}
+
+/// Listens on the admin address and starts the thread.
+///
+/// # Errors
+/// [`OpsError::Bind`] if the address is not available, [`OpsError::Thread`] if the system refuses
+/// the thread. In both cases nothing keeps running.
+pub fn start(config: &OpsConfig, handles: Handles) -> Result<OpsThread, OpsError> {
+    let listener = config.admin_address.map(bind).transpose()?;
+    let admin_address = listener.as_ref().map(|(_, address)| *address);
+    let thread_error = |source| OpsError::Thread {
+        name: "ops",
+        source,
+    };
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_io()
+        .enable_time()
+        .build()
+        .map_err(thread_error)?;
+    let (stop, stopped) = oneshot::channel();
+    let thread = thread::Builder::new()
+        .name("ops".to_owned())
+        .spawn(move || {
+            run(
+                &runtime,
+                listener.map(|(listener, _)| listener),
+                handles,
+                stopped,
+            );
+        })
+        .map_err(thread_error)?;
+    Ok(OpsThread {
+        admin_address,
+        stop: Some(stop),
+        thread: Some(thread),
+    })
+}
+
+/// Binds before the thread starts, so that the caller gets the error.
+fn bind(address: SocketAddr) -> Result<(TcpListener, SocketAddr), OpsError> {
+    let bound = || -> io::Result<_> {
+        let listener = TcpListener::bind(address)?;
+        listener.set_nonblocking(true)?;
+        let local = listener.local_addr()?;
+        Ok((listener, local))
+    };
+    bound().map_err(|source| OpsError::Bind { address, source })
+}
+
+fn run(
+    runtime: &Runtime,
+    listener: Option<TcpListener>,
+    handles: Handles,
+    stopped: oneshot::Receiver<()>,
+) {
+    let admin = Arc::new(Admin {
+        registry: handles.registry,
+        health: handles.health,
+        log_lines_dropped: handles.log_lines_dropped,
+    });
+    runtime.block_on(async {
+        let watching = tokio::spawn(watch(admin.clone()));
+        let (stop_http, http_stopped) = oneshot::channel();
+        let serving = tokio::spawn(serve(listener, admin, http_stopped));
+        // An error means that the sender was dropped, which also means stop.
+        let _ = stopped.await;
+        watching.abort();
+        let _ = stop_http.send(());
+        if tokio::time::timeout(STOP_TIMEOUT, serving).await.is_err() {
+            tracing::warn!("admin requests in progress were cut off");
+        }
+    });
+}
+
+async fn serve(listener: Option<TcpListener>, admin: Arc<Admin>, stopped: oneshot::Receiver<()>) {
+    let Some(listener) = listener else { return };
+    let listener = match tokio::net::TcpListener::from_std(listener) {
+        Ok(listener) => Admission::new(listener),
+        Err(error) => {
+            tracing::error!(%error, "admin HTTP does not listen");
+            return;
+        }
+    };
+    let stopped = async {
+        let _ = stopped.await;
+    };
+    let served = axum::serve(listener, http::router(admin))
+        .with_graceful_shutdown(stopped)
+        .await;
+    if let Err(error) = served {
+        tracing::error!(%error, "admin HTTP ended");
+    }
+}
+
+/// Watches the cores forever.
+async fn watch(admin: Arc<Admin>) {
+    let start = Instant::now();
+    let mut watch = Watch::new(&admin.health, start.elapsed());
+    let cores = 0..admin.health.cores();
+    let stalls: Vec<_> = cores.map(|core| admin.registry.core_stalls(core)).collect();
+    let mut round = 0_u32;
+    loop {
+        tokio::time::sleep(WATCH_EVERY).await;
+        for change in watch.look(&admin.health, start.elapsed()) {
+            match change {
+                Change::Stalled(core) => {
+                    stalls[core].increment(1);
+                    tracing::error!(core, "a core does not respond");
+                }
+                Change::Recovered(core) => tracing::warn!(core, "a core responds again"),
+            }
+        }
+        round = round.wrapping_add(1);
+        if round.is_multiple_of(ROUNDS_AN_UPKEEP) {
+            admin.registry.upkeep();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

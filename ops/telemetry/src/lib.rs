@@ -1,0 +1,28 @@
+//! Metrics, health and logs, as the broker emits them. `streambus-admin` serves them over HTTP.
+//!
+//! Cores write to atomics ([`CoreMetrics`], [`Health`]) or to a bounded queue without waiting
+//! ([`logs`]). A core takes a lock only to create a new metric series, and twice a second while it
+//! has problems to report.
+#![forbid(unsafe_code)]
+
+mod core_metrics;
+mod error;
+mod families;
+mod group_metrics;
+pub mod health;
+mod histogram;
+pub mod logs;
+mod registry;
+mod topic_metrics;
+
+pub use core_metrics::{
+    BreakerMetrics, ClusterMetrics, ConnectionMetrics, CoreMetrics, FetchMetrics, MeshMetrics,
+    ProduceMetrics, RefusalReason, StorageMetrics, WalMetrics, WrittenMetrics,
+};
+pub use error::{LogError, os_reason};
+pub use families::metric_names;
+pub use group_metrics::{CoreGroups, GroupLags};
+pub use health::{DamageReport, Health, LowSpace, State, Troubles};
+pub use histogram::Histogram;
+pub use registry::Registry;
+pub use topic_metrics::{CoreTopics, TopicMetrics};

@@ -1,0 +1,101 @@
+//! The lag of this core's groups, for the metrics.
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use streambus_rules::groups::Position;
+use streambus_shards::{sleep, yield_if_needed};
+use streambus_storage::PartitionKey;
+use streambus_telemetry::GroupLags;
+
+use super::groups::GroupCoordinator;
+use crate::shard::Shard;
+
+/// The time between two updates.
+const EVERY: Duration = Duration::from_secs(10);
+
+/// A committed offset of a partition that exists.
+struct GroupOffset {
+    topic: Arc<str>,
+    key: PartitionKey,
+    offset: i64,
+}
+
+impl GroupCoordinator {
+    /// Updates the lag of at most `groups_max` groups of this core, as long as the core runs.
+    pub async fn keep_lag(self: Rc<Self>, groups_max: usize) {
+        if groups_max == 0 {
+            return;
+        }
+        loop {
+            sleep(EVERY).await;
+            let lags = self.lags(groups_max).await;
+            self.shard.metrics().groups.show(lags);
+        }
+    }
+
+    async fn lags(&self, groups_max: usize) -> GroupLags {
+        let mut lags = GroupLags::default();
+        let mut groups_left = groups_max;
+        for seat in self.seats_in_order() {
+            let mut last: Option<Rc<str>> = None;
+            while groups_left > 0 {
+                let next = seat.look(|rules| {
+                    let (group, positions) = rules.groups.next_progress(last.as_deref())?;
+                    Some((Rc::clone(group), existing(positions, &self.shard)))
+                });
+                // A partition of the offsets topic that is still loading shows no groups.
+                let Ok(Some((group, committed))) = next else {
+                    break;
+                };
+                lags.begin(&group);
+                add(&mut lags, &committed, &self.shard).await;
+                groups_left -= 1;
+                last = Some(group);
+                yield_if_needed().await;
+            }
+        }
+        lags
+    }
+}
+
+/// The offsets of topics that exist.
+fn existing<'a>(positions: impl Iterator<Item = Position<'a>>, shard: &Shard) -> Vec<GroupOffset> {
+    shard.image(|image| {
+        // Offsets of the same topic follow each other, so its name is looked up once.
+        let mut topic: Option<(Arc<str>, _)> = None;
+        let committed = positions.filter_map(|position| {
+            if topic
+                .as_ref()
+                .is_none_or(|(name, _)| **name != *position.topic)
+            {
+                let id = image.topic(position.topic)?.id;
+                topic = Some((position.topic.into(), id));
+            }
+            let (name, id) = topic.as_ref()?;
+            Some(GroupOffset {
+                topic: Arc::clone(name),
+                key: PartitionKey {
+                    topic: *id,
+                    index: position.partition,
+                },
+                offset: position.offset,
+            })
+        });
+        committed.collect()
+    })
+}
+
+/// Asks for the ends of the partitions and adds the lag of each.
+async fn add(lags: &mut GroupLags, committed: &[GroupOffset], shard: &Rc<Shard>) {
+    let keys: Vec<PartitionKey> = committed.iter().map(|one| one.key).collect();
+    let ends = shard.high_watermarks(&keys).await;
+    for (one, end) in committed.iter().zip(ends) {
+        // A partition without a leader shows no lag.
+        if let Some(end) = end {
+            let lag = u64::try_from(end.0.saturating_sub(one.offset)).unwrap_or(0);
+            lags.add(&one.topic, one.key.index, lag);
+        }
+    }
+}

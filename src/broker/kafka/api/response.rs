@@ -1,0 +1,90 @@
+//! Encodes responses. Stored batches are inserted as slices and not copied.
+
+use std::rc::Rc;
+
+use streambus_proto::api::ApiKey;
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::frame;
+use streambus_proto::messages::Message;
+use streambus_proto::wire::{EncodeError, Writer};
+use streambus_shards::Buf;
+use streambus_telemetry::CoreMetrics;
+
+/// The request to respond to, and where to count the error codes of the response.
+#[derive(Clone)]
+pub(crate) struct ReplyTo {
+    pub(crate) api: ApiKey,
+    pub(crate) version: i16,
+    pub(crate) correlation_id: i32,
+    pub(crate) figures: Rc<CoreMetrics>,
+}
+
+/// A whole frame, in slices, ready to send.
+pub(crate) type Slices = Vec<Buf>;
+
+/// The most memory that slices of `bytes` record bytes keep allocated. Slices of disk blocks are at
+/// least three quarters of their block. Other slices refer to log memory, which exists anyway
+/// unless the client is slow.
+pub(crate) fn pinned_bytes_max(bytes: usize) -> usize {
+    bytes + bytes / 3
+}
+
+/// The response could not be encoded. The cause is a bug or a limit of the protocol, never the
+/// client.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ResponseError {
+    #[error(transparent)]
+    Encode(#[from] EncodeError),
+    #[error("the response is longer than a frame can be")]
+    TooLong,
+}
+
+impl ReplyTo {
+    /// Encodes a response without records.
+    pub(crate) fn with<'a>(self, message: &impl Message<'a>) -> Result<Slices, ResponseError> {
+        self.with_records(message, Vec::new())
+    }
+
+    /// Encodes a response with records. `records` holds the slices for each place in the message
+    /// where records belong, in order.
+    pub(crate) fn with_records<'a>(
+        self,
+        message: &impl Message<'a>,
+        records: Vec<Vec<Buf>>,
+    ) -> Result<Slices, ResponseError> {
+        let mut writer = Writer::new();
+        frame::response_header(&mut writer, self.api, self.version, self.correlation_id);
+        message.write(&mut writer, self.version)?;
+        for (code, count) in writer.errors() {
+            let name = ErrorCode::from_i16(*code).name();
+            self.figures.errors(*code, name, *count);
+        }
+        let (own, splices) = frame::finish(writer).ok_or(ResponseError::TooLong)?;
+        let ours = Buf::from(own);
+        if splices.is_empty() {
+            return Ok(vec![ours]);
+        }
+        let mut records = records.into_iter();
+        let mut whole = Vec::with_capacity(2 * splices.len() + 1);
+        let mut written = 0;
+        for splice in splices {
+            if written < splice.position {
+                whole.push(ours.slice(written..splice.position));
+                written = splice.position;
+            }
+            if let Some((bytes, begin)) = splice.encoded {
+                whole.push(Buf::from(bytes).slice(begin..begin + splice.len));
+                continue;
+            }
+            let batches = records.next().expect("each place has its records");
+            let bytes: usize = batches.iter().map(|slice| slice.len()).sum();
+            assert_eq!(bytes, splice.len, "as many bytes as were announced");
+            whole.extend(batches);
+        }
+        assert!(records.next().is_none(), "all records have a place");
+        if written < ours.len() {
+            whole.push(ours.slice(written..ours.len()));
+        }
+        Ok(whole)
+    }
+}

@@ -1,0 +1,550 @@
+//! One connection: reads requests and sends responses in the same order.
+//!
+//! Each connection has two tasks. The reader takes frames from the socket, starts their requests
+//! and puts the pending responses into a queue. The writer awaits the responses in order and sends
+//! those that are ready with one call. This lets many produce requests of one client share a sync.
+//! If a client does not read its responses, the queue fills up and the client is not read either.
+
+pub(super) mod accept;
+pub(super) mod conn;
+pub(super) mod in_flight;
+pub(super) mod limits;
+pub(super) mod listener;
+mod patience;
+mod sending;
+
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::future::{poll_fn, ready};
+use std::mem::size_of_val;
+use std::pin::pin;
+use std::rc::Rc;
+use std::task::Poll;
+use std::time::Duration;
+
+use streambus_proto::frame::{LENGTH_BYTES, frame_length};
+use streambus_shards::sync::{Notify, either};
+use streambus_shards::{Buf, BufMut, Stream, now, spawn, timeout};
+use streambus_telemetry::RefusalReason;
+
+use crate::kafka::api::dispatch::{Answer, CloseReason, ResponseFuture, check_announced, dispatch};
+use crate::kafka::api::response::Slices;
+use crate::kafka::broker::Broker;
+use crate::shard::LongWork;
+use conn::Conn;
+use in_flight::Charge;
+use patience::{Patience, READ_STEP_BYTES, WRITE_STEP_BYTES};
+use sending::{Answers, SendError, send};
+
+/// The buffer of an idle connection, which is all that it holds.
+const IDLE_BYTES: usize = 4 << 10;
+/// The buffer for requests of ordinary size, taken from a pool.
+const READ_BYTES: usize = 64 << 10;
+/// Requests that do not fit the pooled sizes get a buffer of this many times the bytes received so
+/// far, repeatedly. So the length that a request claims never decides how much is allocated.
+const GROWTH: usize = 4;
+/// If the request needs less than this many times the bytes received so far, allocate all of it.
+/// The copy is then small compared with the request.
+const LAST_GROWTH: usize = 2 * GROWTH;
+/// Bytes that are copied to a larger buffer before other tasks run.
+const COPIED_PER_STEP: usize = 256 << 10;
+const POOLED_BYTES: [usize; 3] = [READ_BYTES, 256 << 10, 1 << 20];
+/// How long a connection that sent much keeps its buffer after it becomes idle.
+const KEEP_MEMORY: Duration = Duration::from_secs(1);
+/// The most responses that are sent with one call.
+const COALESCED_MAX: usize = 64;
+/// No further response is added to a call that has this many bytes.
+const COALESCED_BYTES_MAX: usize = 1 << 20;
+
+enum ResponseBody {
+    Now(Slices),
+    Later(ResponseFuture),
+}
+
+/// A response in the queue, and the memory that it holds until it is sent.
+struct QueuedResponse {
+    answer: ResponseBody,
+    charge: Charge,
+}
+
+/// The state shared by reader and writer.
+struct ConnectionState {
+    queue: RefCell<VecDeque<QueuedResponse>>,
+    /// Bytes of unanswered requests and of responses that are being sent.
+    in_flight: Cell<usize>,
+    /// Notified when a response is queued, or when the reader has ended.
+    queued: Notify,
+    /// Notified when a response was sent.
+    sent: Notify,
+    reader_ended: Cell<bool>,
+    writer_ended: Cell<bool>,
+    /// Whether the last request waits for other members of its group.
+    member_waits: Cell<bool>,
+    /// Why a request without a response closes the connection. Such requests run on their own.
+    refused: RefCell<Option<CloseReason>>,
+}
+
+impl ConnectionState {
+    /// Counts bytes for this connection and for its core.
+    fn charge(&self, broker: &Broker, bytes: usize) -> Charge {
+        self.in_flight.set(self.in_flight.get() + bytes);
+        broker.in_flight.charge(bytes)
+    }
+
+    /// Counts bytes that were added to a charge.
+    fn count(&self, bytes: usize) {
+        self.in_flight.set(self.in_flight.get() + bytes);
+    }
+
+    /// Frees what [`ConnectionState::charge`] counted.
+    fn give_back(&self, charge: Charge) {
+        self.in_flight.set(self.in_flight.get() - charge.bytes());
+        drop(charge);
+    }
+
+    /// Waits until a request that waits for other members is answered. A request behind it would
+    /// hold its room on the core for minutes, or even the one turn above the limit. As in Kafka,
+    /// the socket is not read meanwhile.
+    async fn member_answered(&self) -> Result<(), ConnectionEnd> {
+        while self.member_waits.get() && self.in_flight.get() > 0 {
+            if self.writer_ended.get() {
+                return Err(ConnectionEnd::Closed);
+            }
+            self.sent.notified().await;
+        }
+        self.member_waits.set(false);
+        Ok(())
+    }
+}
+
+/// Why a connection ended, for the log.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ConnectionEnd {
+    #[error("the client closed it")]
+    Closed,
+    #[error("the node stops")]
+    Draining,
+    #[error("no request for {0:?}")]
+    Idle(Duration),
+    #[error(
+        "a request was not complete, and less than {READ_STEP_BYTES} bytes of it came within {0:?}"
+    )]
+    SlowRequest(Duration),
+    #[error("{0}")]
+    Frame(#[from] streambus_proto::frame::FrameError),
+    #[error("{0}")]
+    Refused(#[from] CloseReason),
+    #[error("{0}")]
+    Socket(#[from] std::io::Error),
+}
+
+/// Serves a connection until it ends.
+pub(super) async fn serve(broker: Rc<Broker>, stream: Stream, conn: Rc<Conn>) -> ConnectionEnd {
+    let shared = Rc::new(ConnectionState {
+        queue: RefCell::new(VecDeque::new()),
+        in_flight: Cell::new(0),
+        queued: Notify::new(),
+        sent: Notify::new(),
+        reader_ended: Cell::new(false),
+        writer_ended: Cell::new(false),
+        member_waits: Cell::new(false),
+        refused: RefCell::new(None),
+    });
+    let writer = spawn(write(
+        Rc::clone(&broker),
+        Rc::clone(&conn),
+        stream.clone(),
+        Rc::clone(&shared),
+    ));
+    let mut reader = RequestReader {
+        stream: stream.clone(),
+        buf: None,
+        grown: None,
+        patience: None,
+        sends_much: false,
+    };
+    let ended = read(&broker, &mut reader, &conn, &shared).await;
+    shared.reader_ended.set(true);
+    shared.queued.notify_one();
+    match ended {
+        // The client broke the protocol or the node stops: send the pending responses, then close.
+        ConnectionEnd::Draining | ConnectionEnd::Frame(_) | ConnectionEnd::Refused(_) => {
+            writer.await;
+        }
+        // The client has gone: drop the pending responses. A fetch might wait for minutes.
+        ConnectionEnd::Closed
+        | ConnectionEnd::Idle(_)
+        | ConnectionEnd::SlowRequest(_)
+        | ConnectionEnd::Socket(_) => drop(writer),
+    }
+    stream.shutdown();
+    let refused = shared.refused.take();
+    refused.map_or(ended, ConnectionEnd::from)
+}
+
+async fn read(
+    broker: &Rc<Broker>,
+    reader: &mut RequestReader,
+    conn: &Rc<Conn>,
+    shared: &Rc<ConnectionState>,
+) -> ConnectionEnd {
+    loop {
+        if let Err(ended) = has_room(broker, shared).await {
+            return ended;
+        }
+        let frame = match reader.next(broker, shared).await {
+            Ok(frame) => frame,
+            Err(ended) => return ended,
+        };
+        // Charge the request before it starts: a batch may have to wait for a full lane, and its
+        // request stays in memory.
+        let mut charge = shared.charge(broker, frame.len());
+        let frame_bytes = charge.bytes();
+        let begun = dispatch(broker, conn, frame, &mut charge).await;
+        shared.count(charge.bytes() - frame_bytes);
+        let member_waits = matches!(begun, Ok(Answer::AfterMembers(_)));
+        shared.member_waits.set(member_waits);
+        let (answer, answer_bytes) = match begun {
+            Ok(Answer::Nothing) => {
+                shared.give_back(charge);
+                continue;
+            }
+            Ok(Answer::Quiet(rest)) => {
+                // This runs in its own task, because it must finish even if the connection ends.
+                // Its bytes count until then.
+                let (shared, stream) = (Rc::clone(shared), reader.stream.clone());
+                let counted = async move {
+                    if let Err(refused) = rest.await {
+                        shared.refused.replace(Some(refused));
+                        // Closing the socket also ends the reader.
+                        stream.shutdown();
+                    }
+                    shared.give_back(charge);
+                    shared.sent.notify_one();
+                };
+                spawn(counted).detach();
+                continue;
+            }
+            Ok(Answer::Now(slices)) => {
+                let bytes = bytes_of(&slices);
+                (ResponseBody::Now(slices), bytes)
+            }
+            Ok(Answer::Later(later) | Answer::AfterMembers(later)) => {
+                let bytes = size_of_val(&*later);
+                (ResponseBody::Later(later), bytes)
+            }
+            Err(refused) => {
+                shared.give_back(charge);
+                return refused.into();
+            }
+        };
+        charge.merge(shared.charge(broker, answer_bytes));
+        shared
+            .queue
+            .borrow_mut()
+            .push_back(QueuedResponse { answer, charge });
+        shared.queued.notify_one();
+    }
+}
+
+/// Waits until the next request may be read. The connection must have few enough requests in
+/// progress, and so must the core, unless this connection has none.
+async fn has_room(broker: &Broker, shared: &ConnectionState) -> Result<(), ConnectionEnd> {
+    let limits = broker.limits_config();
+    loop {
+        let sent = shared.sent.notified();
+        let freed = broker.in_flight.freed();
+        if shared.writer_ended.get() {
+            return Err(ConnectionEnd::Closed);
+        }
+        let own_room = shared.queue.borrow().len() < limits.in_flight_requests_per_connection_max
+            && shared.in_flight.get() < limits.in_flight_bytes_per_connection_max;
+        if own_room && (shared.in_flight.get() == 0 || !broker.in_flight.is_full()) {
+            return Ok(());
+        }
+        if own_room {
+            either(sent, freed).await;
+        } else {
+            sent.await;
+        }
+    }
+}
+
+/// The size of the next buffer for a request of `wanted` bytes, of which `came` have arrived.
+fn grown_bytes(came: usize, wanted: usize) -> usize {
+    if wanted < came * LAST_GROWTH {
+        wanted
+    } else {
+        came * GROWTH
+    }
+}
+
+/// Splits the received bytes into frames.
+struct RequestReader {
+    stream: Stream,
+    /// The bytes of the next frames. `None` if there are none.
+    buf: Option<BufMut>,
+    /// The charge for the part of `buf` above [`READ_BYTES`].
+    grown: Option<Charge>,
+    /// The deadline for the next part of the frame. It starts with the frame's first byte.
+    patience: Option<Patience>,
+    /// Whether the client sends more at once than fits the buffer of an idle connection.
+    sends_much: bool,
+}
+
+impl RequestReader {
+    /// Reads the next frame. Returns it without its length.
+    async fn next(
+        &mut self,
+        broker: &Rc<Broker>,
+        shared: &ConnectionState,
+    ) -> Result<Buf, ConnectionEnd> {
+        let limits = broker.limits_config();
+        let idle = Duration::from_millis(limits.idle_timeout_ms);
+        let slow = Duration::from_millis(limits.request_read_timeout_ms);
+        let mut work = LongWork::default();
+        loop {
+            let filled = self.buf.as_ref().map(BufMut::as_slice).unwrap_or_default();
+            if filled.is_empty() {
+                self.patience = None;
+                let came = self.first(broker, idle).await?;
+                // A client that waits for a response is not idle. If it does not read its
+                // responses, the deadline for writing closes the connection.
+                if came.is_none() && shared.in_flight.get() == 0 {
+                    return Err(ConnectionEnd::Idle(idle));
+                }
+                continue;
+            }
+            // Not earlier, so that a member that disconnects while it waits is noticed.
+            shared.member_answered().await?;
+            let length = frame_length(filled, limits.request_bytes_max)?;
+            if let Some(length) = length.filter(|length| filled.len() >= LENGTH_BYTES + length) {
+                return Ok(self.cut(length));
+            }
+            if let (Some(length), Some(begun)) = (length, filled.get(LENGTH_BYTES..)) {
+                check_announced(broker, begun, length)?;
+            }
+            let wanted = LENGTH_BYTES + length.unwrap_or_default();
+            let came = filled.len();
+            let began = now();
+            self.make_room(broker, wanted).await;
+            let roomy = now();
+            let patience = self
+                .patience
+                .get_or_insert_with(|| Patience::new(slow, READ_STEP_BYTES, came, began));
+            // Waiting for room on the core does not count against the client.
+            patience.excuse(roomy.since(began));
+            let left = patience.left(came, roomy);
+            if left.is_zero() {
+                return Err(ConnectionEnd::SlowRequest(slow));
+            }
+            timeout(left, self.fill(broker))
+                .await
+                .map_err(|_| ConnectionEnd::SlowRequest(slow))??;
+            // If the client is fast, the next bytes are already there and reading never waits.
+            if wanted > COPIED_PER_STEP {
+                work.yield_now().await;
+            }
+        }
+    }
+
+    /// Takes a complete frame from the buffer.
+    fn cut(&mut self, length: usize) -> Buf {
+        let buf = self.buf.as_mut().expect("the frame is in it");
+        let frame = buf.split_to(LENGTH_BYTES + length);
+        self.patience = None;
+        // From now on the frame is counted as part of its request.
+        self.grown = None;
+        if buf.is_empty() {
+            self.buf = None;
+        }
+        frame.slice(LENGTH_BYTES..frame.len())
+    }
+
+    /// Makes sure that the buffer has room for more bytes of a request that claims to have `wanted`
+    /// bytes.
+    async fn make_room(&mut self, broker: &Rc<Broker>, wanted: usize) {
+        let Some(buf) = self.buf.as_mut().filter(|buf| buf.remaining() == 0) else {
+            return;
+        };
+        // Use a separate buffer. The start of the old one belongs to other frames.
+        let came = buf.len();
+        let pooled = POOLED_BYTES.iter().find(|bytes| **bytes > came);
+        let bytes = pooled.map_or_else(|| grown_bytes(came, wanted), |bytes| *bytes);
+        assert!(bytes > came, "room for {bytes} where {came} have come");
+        if bytes > READ_BYTES {
+            let mut charge = self
+                .grown
+                .take()
+                .unwrap_or_else(|| broker.in_flight.charge(0));
+            let more = bytes.saturating_sub(charge.bytes());
+            broker.in_flight.grow(&mut charge, more).await;
+            self.grown = Some(charge);
+        }
+        let mut larger = BufMut::with_capacity(bytes);
+        let mut work = LongWork::default();
+        for part in buf.as_slice().chunks(COPIED_PER_STEP) {
+            larger.extend_from_slice(part);
+            if came > COPIED_PER_STEP {
+                work.yield_now().await;
+            }
+        }
+        *buf = larger;
+    }
+
+    /// Waits for the first byte of a request. Returns `None` after `limit`.
+    async fn first(
+        &mut self,
+        broker: &Broker,
+        limit: Duration,
+    ) -> Result<Option<()>, ConnectionEnd> {
+        if self.sends_much {
+            self.buf = Some(BufMut::with_capacity(READ_BYTES));
+            if let Ok(done) = timeout(KEEP_MEMORY, self.fill(broker)).await {
+                return done.map(Some);
+            }
+            self.sends_much = false;
+        }
+        self.buf = Some(BufMut::with_capacity(IDLE_BYTES));
+        match timeout(limit, self.fill(broker)).await {
+            Ok(done) => {
+                done?;
+                self.sends_much = self.buf.as_ref().is_some_and(|buf| buf.remaining() == 0);
+                Ok(Some(()))
+            }
+            Err(_) => Ok(None),
+        }
+    }
+
+    /// Reads available bytes into `buf`. If this is cancelled, `buf` is lost.
+    async fn fill(&mut self, broker: &Broker) -> Result<(), ConnectionEnd> {
+        let buf = self.buf.take().expect("room was made");
+        if broker.draining.get() && buf.is_empty() {
+            return Err(ConnectionEnd::Draining);
+        }
+        let mut read = pin!(self.stream.read(buf));
+        let mut drained = pin!(broker.drained.notified());
+        let (count, buf) = poll_fn(|cx| {
+            if let Poll::Ready(done) = read.as_mut().poll(cx) {
+                return Poll::Ready(Ok(done));
+            }
+            drained
+                .as_mut()
+                .poll(cx)
+                .map(|()| Err(ConnectionEnd::Draining))
+        })
+        .await?;
+        self.buf = Some(buf);
+        match count? {
+            0 => Err(ConnectionEnd::Closed),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Sends responses in order until the reader has ended and the queue is empty.
+async fn write(broker: Rc<Broker>, conn: Rc<Conn>, stream: Stream, shared: Rc<ConnectionState>) {
+    let limit = Duration::from_millis(broker.limits_config().write_timeout_ms);
+    loop {
+        let next = shared.queue.borrow_mut().pop_front();
+        let Some(QueuedResponse { answer, mut charge }) = next else {
+            if shared.reader_ended.get() {
+                break;
+            }
+            shared.queued.notified().await;
+            continue;
+        };
+        let mut slices = match settle(answer).await {
+            Ok(slices) => slices,
+            // The node has logged this once, for all clients.
+            Err(CloseReason::CutOff) => break,
+            Err(refused) => {
+                tracing::warn!(client = %conn, error = %refused, "an answer could not be given");
+                break;
+            }
+        };
+        gather(&shared, &mut slices, &mut charge).await;
+        let bytes = bytes_of(&slices);
+        let mut answers = Answers::new(&broker, &shared, bytes);
+        let outcome = send(&stream, slices, limit, &mut answers).await;
+        drop(answers);
+        shared.give_back(charge);
+        shared.sent.notify_one();
+        if let Err(SendError::Slow { sent }) = outcome {
+            let figures = &broker.shard.metrics().connections;
+            figures.refused(RefusalReason::SlowReader);
+            tracing::warn!(
+                client = %conn,
+                taken_bytes = sent,
+                answer_bytes = bytes,
+                "a client that did not take its answers was cut: it took less than {WRITE_STEP_BYTES} bytes within limits.write_timeout_ms={}",
+                limit.as_millis()
+            );
+        }
+        if outcome.is_err() {
+            break;
+        }
+    }
+    shared.writer_ended.set(true);
+    shared.sent.notify_one();
+    // If the client reads nothing, closing the socket also ends a reader that waits for it.
+    stream.shutdown();
+}
+
+fn bytes_of(slices: &Slices) -> usize {
+    slices.iter().map(|slice| slice.len()).sum()
+}
+
+async fn settle(queued: ResponseBody) -> Result<Slices, CloseReason> {
+    match queued {
+        ResponseBody::Now(slices) => Ok(slices),
+        ResponseBody::Later(later) => later.await,
+    }
+}
+
+/// Adds the following responses that are ready now. One that has failed stays in the queue, so that
+/// those before it are sent before the connection closes.
+async fn gather(shared: &ConnectionState, slices: &mut Slices, charge: &mut Charge) {
+    let mut bytes = bytes_of(slices);
+    for _ in 1..COALESCED_MAX {
+        if bytes >= COALESCED_BYTES_MAX {
+            return;
+        }
+        let next = shared.queue.borrow_mut().pop_front();
+        let Some(QueuedResponse {
+            answer,
+            charge: more_charge,
+        }) = next
+        else {
+            return;
+        };
+        let more = match answer {
+            ResponseBody::Now(more) => Ok(more),
+            ResponseBody::Later(mut later) => {
+                match poll_fn(|cx| Poll::Ready(later.as_mut().poll(cx))).await {
+                    Poll::Ready(Ok(more)) => Ok(more),
+                    Poll::Ready(Err(refused)) => {
+                        Err(Box::pin(ready(Err(refused))) as ResponseFuture)
+                    }
+                    Poll::Pending => Err(later),
+                }
+            }
+        };
+        let more = match more {
+            Ok(more) => more,
+            Err(later) => {
+                shared.queue.borrow_mut().push_front(QueuedResponse {
+                    answer: ResponseBody::Later(later),
+                    charge: more_charge,
+                });
+                return;
+            }
+        };
+        bytes += bytes_of(&more);
+        slices.extend(more);
+        charge.merge(more_charge);
+    }
+}
+
+#[cfg(test)]
+mod tests;

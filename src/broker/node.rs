@@ -1,0 +1,240 @@
+//! Starts and stops a node.
+//!
+//! The order matters. First come the checks that write nothing: the machine, the data directory and
+//! the ports. Then each core reads the metadata, opens its lanes and accepts connections.
+
+use std::any::Any;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use streambus_shards::{
+    NodePlan, abort_on_panic, catch_stop_signals, keep_large_allocations, now, probe, run_alone,
+    run_node, try_ring_memory, watch_stop,
+};
+use streambus_telemetry::{Health, Registry};
+
+mod control_link;
+mod control_thread;
+mod core;
+mod listeners;
+mod prepare;
+mod repair;
+
+pub use self::core::run_core;
+pub use self::listeners::{TakenAddresses, take_listeners};
+use self::prepare::refuse_in_use;
+pub use self::prepare::{LANE_PREFIX, METADATA_DIR, PreparedNode, Start, Surroundings, prepare};
+pub use self::repair::{mark_repaired, repair_lane};
+use crate::config::{core_count, executor_count};
+use streambus_metadata::{Image, Versions};
+use streambus_settings::Config;
+use streambus_settings::limits::LimitsConfig;
+use streambus_settings::node::Advertise;
+
+/// The future of a function that other crates call. The crate that polls an `async fn` compiles
+/// its body and all that it awaits. Behind a pointer, that happens once, in this crate.
+pub type NodeFuture<T> = Pin<Box<dyn Future<Output = Result<T, NodeError>>>>;
+
+/// Why the node did not start, or why it stopped without a request to stop. The text is one line
+/// that also says what to do.
+#[derive(Debug, thiserror::Error)]
+pub enum NodeError {
+    /// The machine or its settings do not allow a node.
+    #[error("{0}")]
+    Machine(String),
+    /// An address can't be listened on.
+    #[error("listener {listener} can't listen on {address}: {reason}")]
+    Address {
+        /// The listener's name.
+        listener: String,
+        /// The address.
+        address: String,
+        /// Why, and what to do.
+        reason: String,
+    },
+    /// The data directory can't be used.
+    #[error("data directory {path}: {reason}")]
+    Directory {
+        /// The directory.
+        path: String,
+        /// Why, and what to do.
+        reason: String,
+    },
+    /// The node ran and had to stop.
+    #[error("the node stopped: {0}")]
+    Stopped(String),
+}
+
+/// The description of a node that has started to serve.
+#[derive(Debug, Clone)]
+pub struct Ready {
+    /// The cluster's name.
+    pub cluster_id: String,
+    /// The number of cores.
+    pub cores: usize,
+    /// The number of lanes in the data directory.
+    pub lanes: u16,
+    /// The most memory that all lanes together use for written and read records.
+    pub memory_bytes: usize,
+    /// The part of it that keeps recent records for consumers after they are in tables:
+    /// `storage.memtables_kept_bytes` for each lane.
+    pub memtables_kept_bytes: usize,
+    /// The data directory.
+    pub data_dir: PathBuf,
+    /// The listeners that accept connections.
+    pub listeners: Vec<ReadyListener>,
+    /// The admin HTTP address, if it is on.
+    pub admin: Option<SocketAddr>,
+    /// How long the start took.
+    pub started_in: Duration,
+}
+
+/// A listener that accepts connections.
+#[derive(Debug, Clone)]
+pub struct ReadyListener {
+    /// Its name.
+    pub name: String,
+    /// The address that it listens on.
+    pub address: SocketAddr,
+    /// Whether it shows the node or each core as a broker.
+    pub advertise: Advertise,
+    /// The ports of the cores, if it shows each core as a broker.
+    pub core_ports: Vec<u16>,
+}
+
+/// What a node gives to the services beside its cores, such as the admin HTTP server.
+pub struct NodeHandles {
+    /// Where the admin HTTP server should listen, if it is on.
+    pub admin_address: Option<SocketAddr>,
+    /// The node's metrics.
+    pub registry: Registry,
+    /// The node's health.
+    pub health: Arc<Health>,
+}
+
+/// The services that run beside the cores.
+pub struct Services {
+    /// Where the admin HTTP server listens, if it is on.
+    pub admin_address: Option<SocketAddr>,
+    /// The node drops this after its cores have ended. That must stop the services.
+    pub running: Box<dyn Any>,
+}
+
+/// Runs a node until it is asked to stop. `start_services` is called before the node reads its
+/// disk, so that health reports the progress of the start. `ready` is called once, on core 0, when
+/// the node serves.
+///
+/// Nothing here is generic, so that callers do not compile the broker again.
+///
+/// # Errors
+/// [`NodeError`]. If the machine or an address is the reason, nothing was written.
+pub fn run(
+    mut config: Config,
+    start_services: &dyn Fn(NodeHandles) -> Result<Services, String>,
+    ready: Box<dyn Fn(Ready) + Send + Sync>,
+) -> Result<(), NodeError> {
+    let began = now();
+    abort_on_panic();
+    keep_large_allocations();
+    probe::io_uring().map_err(|refused| NodeError::Machine(refused.to_string()))?;
+    config.limits.connections_max = connections_within(probe::raise_open_files(), &config.limits)?;
+    catch_stop_signals().map_err(|failed| NodeError::Machine(failed.to_string()))?;
+    let cores = core_count(&config.node);
+    try_ring_memory(executor_count(&config))
+        .map_err(|refused| NodeError::Machine(refused.to_string()))?;
+    // If the same broker is started twice, its ports are in use too. The error should name the
+    // directory, so check it first.
+    refuse_in_use(&PathBuf::from(&config.data.dir))?;
+    let listeners = take_listeners(&config, cores)?;
+    let registry = Registry::new();
+    let health = Arc::new(Health::new(cores));
+    let services = start_services(NodeHandles {
+        admin_address: admin_address(&config)?,
+        registry: registry.clone(),
+        health: Arc::clone(&health),
+    });
+    let services = services.map_err(NodeError::Machine)?;
+    let drain_timeout = Duration::from_millis(config.shutdown.drain_timeout_ms);
+    end_if_stuck(Arc::clone(&health), drain_timeout)?;
+    let around = Surroundings {
+        registry,
+        health,
+        admin: services.admin_address,
+        began,
+        ready,
+        versions: Versions::OWN,
+        metadata: Box::new(|_: &Image| {}),
+    };
+    let plan = NodePlan {
+        cores,
+        pin: config.node.pin,
+        spin: Duration::from_micros(config.node.spin_us),
+    };
+    let prepared = run_alone(prepare(config, cores, listeners, around))
+        .map_err(|failed| NodeError::Machine(failed.to_string()))??;
+    let start = prepared.start();
+    let ended = run_node(&plan, move |context| run_core(Arc::clone(&start), context));
+    let ended = ended.map_err(|failed| NodeError::Machine(failed.to_string()))?;
+    drop(services);
+    ended.into_iter().collect()
+}
+
+/// How many checks in a row, half a second apart, must find a stuck core before the process ends.
+/// One check is not enough: after a suspended process continues, all its cores seem to be stuck.
+const STUCK_LOOKS: u32 = 5;
+
+/// Ends the process if it was asked to stop, the drain timeout is over and a core is stuck. The
+/// other cores would wait for the stuck one forever.
+fn end_if_stuck(health: Arc<Health>, drain_timeout: Duration) -> Result<(), NodeError> {
+    let mut looks = 0;
+    let look = move |since: Duration| {
+        let stuck = health.stalled();
+        looks = if stuck.is_empty() { 0 } else { looks + 1 };
+        (since >= drain_timeout && looks >= STUCK_LOOKS).then(|| {
+            format!(
+                "cores {stuck:?} are stuck and the timeout shutdown.drain_timeout_ms={} is over, so the process ends without them; all acknowledged records are on disk and are verified at the next start",
+                drain_timeout.as_millis()
+            )
+        })
+    };
+    watch_stop(look).map_err(|failed| NodeError::Machine(failed.to_string()))
+}
+
+/// A node needs at least this many file descriptors: for the files, rings and listeners of a few
+/// cores, and for some clients.
+const OPEN_FILES_MIN: u64 = 256;
+
+/// The most connections at a time. A quarter of the file descriptors is reserved for files, so that
+/// many clients can't prevent a lane from opening its files.
+fn connections_within(open_files: u64, limits: &LimitsConfig) -> Result<usize, NodeError> {
+    if open_files < OPEN_FILES_MIN {
+        return Err(NodeError::Machine(format!(
+            "this process may open only {open_files} files, and a node needs at least {OPEN_FILES_MIN}; raise the limit with `ulimit -n 65536` or LimitNOFILE=65536"
+        )));
+    }
+    let room = usize::try_from(open_files - open_files / 4).unwrap_or(usize::MAX);
+    if room < limits.connections_max {
+        tracing::warn!(
+            open_files,
+            connections_max = room,
+            "the node accepts fewer connections than limits.connections_max={}, because the process may not open enough files; raise the limit with `ulimit -n` or LimitNOFILE",
+            limits.connections_max
+        );
+    }
+    Ok(limits.connections_max.min(room))
+}
+
+/// The address of the admin HTTP server, if it is on.
+fn admin_address(config: &Config) -> Result<Option<SocketAddr>, NodeError> {
+    let address = config.admin.address.parse();
+    let address = address.map_err(|_| NodeError::Address {
+        listener: "admin".to_owned(),
+        address: config.admin.address.clone(),
+        reason: "it is not ADDRESS:PORT; set admin.address to one such as 127.0.0.1:9644"
+            .to_owned(),
+    })?;
+    Ok(config.admin.enabled.then_some(address))
+}

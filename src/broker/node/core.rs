@@ -1,0 +1,432 @@
+//! One core of a node, from its start to its end.
+
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use streambus_shards::sync::either;
+use streambus_shards::{
+    CoreContext, Queue, disk, halt, now, sleep, spawn, spawn_in, stop_requested, timeout,
+};
+use streambus_storage::offline::{self, Depth};
+use streambus_storage::{Lane, RecoveredPartition, Recovery, StorageError};
+use streambus_telemetry::{CoreMetrics, State, WalMetrics};
+
+use super::NodeError;
+use super::control_link::{ControlAsk, ControlLink};
+use super::control_thread;
+use super::listeners::listen;
+use super::prepare::{LANE_PREFIX, METADATA_DIR, Membership, Start, open_metadata};
+use super::repair::repair_at_start;
+use crate::config::lane_config;
+use crate::control::log::{MetadataLog, OpenedLog};
+use crate::control::spare::can_spare;
+use crate::control::{Controller, limits};
+use crate::kafka::Broker;
+use crate::replication;
+use crate::shard::asks::{AnyAnswer, AnyAsk};
+use crate::shard::copies::Holes;
+use crate::shard::elsewhere::OtherNodes;
+use crate::shard::{OpenedLane, Shard, Space, gauge, saved_producers};
+use streambus_metadata::{Image, NodeFile, NodeId, NodeView};
+
+/// Opens the lanes of a core, serves until the node stops, and then completes open requests.
+///
+/// # Errors
+/// Never: a core that fails ends the process instead.
+pub fn run_core(
+    start: Arc<Start>,
+    context: CoreContext<AnyAsk, AnyAnswer>,
+) -> super::NodeFuture<()> {
+    Box::pin(open_and_serve(start, context))
+}
+
+async fn open_and_serve(
+    start: Arc<Start>,
+    context: CoreContext<AnyAsk, AnyAnswer>,
+) -> Result<(), NodeError> {
+    let core = usize::from(context.core.0);
+    let directory = PathBuf::from(&start.config.data.dir);
+    start.around.health.set(State::Recovering);
+    let is_first_core = core == 0;
+    let writes = is_first_core && start.cluster.is_none();
+    let (image, log) = or_halt(metadata(&start, &directory, writes).await).await;
+    let topics_max = start.config.metrics.topics_max;
+    let metrics = Rc::new(CoreMetrics::new(&start.around.registry, core, topics_max));
+    let lanes = or_halt(open_lanes(&start, core, &image, &metrics.wal).await).await;
+    let controller = is_first_core.then(Rc::<Controller>::default);
+    let log = log.map(|log| (image.clone(), log));
+    let file = NodeFile {
+        node: start.identity.node,
+        settings: Arc::new(start.config.by_kafkas_names()),
+        limits: limits(&start.config),
+    };
+    let space = Space::new(directory, start.config.storage.min_free_bytes);
+    let shard = Shard::new(
+        context.mesh,
+        NodeView::new(image, start.identity.clone(), file),
+        lanes,
+        controller.clone(),
+        metrics,
+        space,
+    );
+    shard.look_at_space();
+    spawn(Rc::clone(&shard).serve_mesh()).detach();
+    let ages_every = Duration::from_millis(start.config.topics.retention_check_interval_ms);
+    let retention = Rc::clone(&shard).keep_retention(ages_every);
+    spawn_in(Queue::Background, retention).detach();
+    spawn(stop_on_failure(Rc::clone(&shard))).detach();
+    spawn(report(Rc::clone(&shard), Arc::clone(&start))).detach();
+    let mut control = None;
+    if let Some(controller) = controller {
+        // The other cores also read the files of the metadata, so nothing may be written there
+        // until they have started.
+        shard.all_started().await;
+        control = or_halt(begin_control(&start, &shard, controller, log)).await;
+    }
+    let broker = Broker::new(
+        Rc::clone(&shard),
+        Arc::clone(&start.config),
+        Arc::clone(&start.connections),
+    );
+    let lag = Rc::clone(&broker.groups).keep_lag(start.config.metrics.groups_max);
+    spawn_in(Queue::Background, lag).detach();
+    if is_first_core {
+        spawn(stop_when_asked(Rc::clone(&shard), control.clone())).detach();
+    }
+    let other_nodes = meet_other_nodes(&start, &shard).await;
+    let accepting = or_halt(listen(&start, core, &broker)).await;
+    if is_first_core {
+        start.around.health.set(State::Ready);
+        (start.around.ready)(start.ready());
+    }
+    shard.stop_began().await;
+    drop(accepting);
+    start.around.health.set(State::Draining);
+    drain(&start, &shard, &broker).await;
+    shard.close().await;
+    drop(other_nodes);
+    if let Some(control) = control {
+        control.ask_to_stop(ControlAsk::End).await;
+    }
+    start.around.health.end(core);
+    Ok(())
+}
+
+/// Begins to decide changes of the metadata, alone or together with other nodes. A node that is
+/// alone brings its metadata log.
+fn begin_control(
+    start: &Arc<Start>,
+    shard: &Rc<Shard>,
+    controller: Rc<Controller>,
+    log: Option<(Image, MetadataLog)>,
+) -> Result<Option<ControlLink>, String> {
+    let Some((image, log)) = log else {
+        return control_thread::begin(start, shard, controller).map(Some);
+    };
+    spawn_in(Queue::Background, Rc::clone(shard).keep_forgetting()).detach();
+    let publisher = Rc::clone(shard);
+    spawn(async move {
+        let Err(failed) = controller.run(image, log, &publisher).await else {
+            return;
+        };
+        halt::<()>(&failed.to_string()).await;
+    })
+    .detach();
+    Ok(None)
+}
+
+/// Waits until the cluster has accepted the node, and begins to copy partitions.
+async fn meet_other_nodes(start: &Start, shard: &Rc<Shard>) -> Option<Rc<dyn OtherNodes>> {
+    let (member, core) = (start.cluster.as_ref()?, usize::from(shard.core().0));
+    shard
+        .keep_checkpoints(Path::new(&start.config.data.dir))
+        .await;
+    let mut holes = Vec::new();
+    for lane in lanes_of(start, core) {
+        holes.push(or_halt(Holes::of(&lane_directory(start, lane)).await).await);
+    }
+    let accepted = shard.in_service(member.registration.incarnation);
+    either(accepted, shard.stop_began()).await;
+    if shard.is_stopping() {
+        return None;
+    }
+    for of_lane in holes {
+        shard.cut_out(of_lane);
+    }
+    let listener = member.taken.own[core].listen();
+    let listener = listener.map_err(|error| format!("{}: {error}", member.taken.address));
+    let network = start.around.network(&start.config, core);
+    let listener = or_halt(listener).await;
+    let session = Duration::from_millis(start.config.cluster.session_timeout_ms);
+    Some(replication::start(shard, network, listener, session))
+}
+
+/// Answers the open requests, and closes the connections.
+async fn drain(start: &Start, shard: &Rc<Shard>, broker: &Broker) {
+    broker.drain();
+    let limit = Duration::from_millis(start.config.shutdown.drain_timeout_ms);
+    let drained = async {
+        broker.all_closed().await;
+        // Connections of other cores may still need this core.
+        shard.all_closed().await;
+    };
+    if timeout(limit, drained).await.is_err() {
+        tracing::warn!(
+            core = shard.core().0,
+            open = broker.open_connections(),
+            "closed connections with open requests, because shutdown.drain_timeout_ms is over"
+        );
+    }
+}
+
+/// Returns the value, or ends the process: a node must not serve if a part of it did not start.
+async fn or_halt<T>(result: Result<T, String>) -> T {
+    match result {
+        Ok(value) => value,
+        Err(reason) => halt(&reason).await,
+    }
+}
+
+/// How often a core reports that it runs, updates its metrics, and checks the free disk space.
+const REPORT_EVERY: Duration = Duration::from_millis(500);
+
+/// Reports regularly that this core runs, and updates its metrics.
+async fn report(shard: Rc<Shard>, start: Arc<Start>) {
+    let core = usize::from(shard.core().0);
+    let health = &start.around.health;
+    loop {
+        health.beat(core);
+        if core == 0 {
+            health.set_cut_off(shard.is_cut_off());
+        }
+        shard.look_at_space();
+        shard.report();
+        shard.image(|image| (start.around.metadata)(image));
+        health.set_troubles(core, shard.troubles());
+        sleep(REPORT_EVERY).await;
+    }
+}
+
+async fn stop_on_failure(shard: Rc<Shard>) {
+    let reason = shard.failure().await;
+    halt::<()>(&format!(
+        "storage failed, so no more records are acknowledged: {reason}; all acknowledged records are on disk and are verified at the next start"
+    ))
+    .await;
+}
+
+async fn stop_when_asked(shard: Rc<Shard>, control: Option<ControlLink>) {
+    stop_requested().await;
+    tracing::info!("stopping: answering open requests");
+    // All cores serve until then, so that they can name the new leaders to their clients.
+    if let Some(control) = control {
+        control.ask_to_stop(ControlAsk::HandOver).await;
+    }
+    shard.stop_all();
+}
+
+/// Reads the metadata. On the core that `writes` it, also opens its log.
+async fn metadata(
+    start: &Start,
+    directory: &Path,
+    writes: bool,
+) -> Result<(Image, Option<MetadataLog>), String> {
+    if writes {
+        let opened = open_metadata(directory, &start.identity, &start.config).await;
+        let OpenedLog { image, log, .. } = opened.map_err(|error| error.to_string())?;
+        return Ok((image, Some(log)));
+    }
+    // Only one core may open the log: opening creates and removes files.
+    let read = MetadataLog::verify(directory.join(METADATA_DIR)).await;
+    let (_, image) = read.map_err(|error| error.to_string())?.ok_or_else(|| {
+        let path = directory.display();
+        format!("the metadata in {path} was removed during the start; restore it from a copy")
+    })?;
+    Ok((image, None))
+}
+
+/// Opens the lanes of this core. If the metadata has partitions in a lane, the lane must exist. A
+/// new, empty lane would assign their offsets a second time.
+async fn open_lanes(
+    start: &Start,
+    core: usize,
+    image: &Image,
+    figures: &WalMetrics,
+) -> Result<Vec<OpenedLane>, String> {
+    let mut opened = Vec::new();
+    for number in lanes_of(start, core) {
+        let directory = lane_directory(start, number);
+        let known = image.lane_partitions(start.identity.node);
+        let known = known.get(usize::from(number));
+        let known = known.copied().unwrap_or(0);
+        let is_new = start.cluster.as_ref().is_some_and(|member| member.is_new);
+        if known > 0 && !is_new && !Lane::is_in(&directory) {
+            return Err(format!(
+                "lane {number} has {known} partitions, but {} contains no lane: mount or restore it; if it is lost, `streambus storage repair` creates an empty one",
+                directory.display()
+            ));
+        }
+        let began = now();
+        let (lane, recovery) = open_lane(start, image, number)
+            .await
+            .map_err(|error| format!("lane {number} can't be opened: {error}"))?;
+        let Recovery {
+            partitions,
+            tables,
+            replayed_commits,
+            replayed_bytes,
+            scanned_bytes,
+            replayed_in,
+            cut_bytes,
+            quarantined,
+        } = recovery;
+        for found in &partitions {
+            check_partition(found, number, image, start.identity.node).map_err(|reason| {
+                format!(
+                    "partition {} in {} {reason}",
+                    found.key,
+                    directory.display()
+                )
+            })?;
+        }
+        tracing::info!(
+            lane = number,
+            partitions = partitions.len(),
+            tables,
+            replayed_commits,
+            replayed_bytes,
+            scanned_bytes,
+            replayed_ms = millis(replayed_in),
+            cut_bytes,
+            elapsed_ms = millis(began.elapsed()),
+            "opened a lane"
+        );
+        figures.replayed_bytes.increment(gauge(replayed_bytes));
+        figures.cut_bytes.increment(gauge(cut_bytes));
+        for file in &quarantined {
+            tracing::warn!(
+                lane = number,
+                file,
+                "moved a file that does not belong to the lane to quarantine/"
+            );
+        }
+        opened.push(OpenedLane {
+            number,
+            lane,
+            partitions,
+        });
+    }
+    Ok(opened)
+}
+
+fn lanes_of(start: &Start, core: usize) -> impl Iterator<Item = u16> {
+    (0..start.lanes).filter(move |lane| usize::from(*lane) % start.cores == core)
+}
+
+fn lane_directory(start: &Start, number: u16) -> PathBuf {
+    Path::new(&start.config.data.dir).join(format!("{LANE_PREFIX}{number}"))
+}
+
+/// Opens a lane. Repairs it first if it is damaged and other nodes have its records.
+async fn open_lane(
+    start: &Start,
+    image: &Image,
+    number: u16,
+) -> Result<(Rc<Lane>, Recovery), String> {
+    let (config, directory) = (&start.config, lane_directory(start, number));
+    let open = || Lane::open(&directory, lane_config(&config.storage));
+    let mut opened = open().await;
+    // The first repair leaves damaged blocks alone, because the running node can restore them.
+    for depth in [Depth::Listing, Depth::Everything] {
+        let member = start
+            .cluster
+            .as_ref()
+            .filter(|_| config.cluster.repair_at_start);
+        let damage = opened.as_ref().err().filter(|error| is_damage(error));
+        let (Some(error), Some(member)) = (damage, member) else {
+            break;
+        };
+        tracing::warn!(lane = number, %error, "a lane is damaged; it is repaired if other nodes lead all partitions of this one");
+        let examined = Box::pin(offline::examine(&directory, depth, &mut |_| {})).await;
+        let Some(id) = examined.id() else { break };
+        check_identity(&directory, number, id, member).await?;
+        let network = start
+            .around
+            .network(config, usize::from(number) % start.cores);
+        if !can_spare(&network, image, &start.identity, number).await {
+            break;
+        }
+        Box::pin(repair_at_start(Path::new(&config.data.dir), examined)).await?;
+        opened = open().await;
+    }
+    let (lane, recovery) = opened.map_err(|error| error.to_string())?;
+    if let Some(member) = &start.cluster {
+        check_identity(&directory, number, lane.id(), member).await?;
+        member
+            .has_torn_tail
+            .fetch_or(recovery.cut_bytes > 0, Ordering::Release);
+    }
+    Ok((lane, recovery))
+}
+
+/// Whether the bytes of a file are wrong, or the disk can't read them.
+fn is_damage(error: &StorageError) -> bool {
+    match error {
+        StorageError::Corrupt { .. } => true,
+        StorageError::Disk { source, .. } => source.is_of_medium(),
+        _ => false,
+    }
+}
+
+/// Checks that a lane is the one that this node had at its last start. With another one, the node
+/// would lead its partitions without their records, and the other copies would remove theirs.
+async fn check_identity(
+    directory: &Path,
+    number: u16,
+    id: u64,
+    member: &Membership,
+) -> Result<(), String> {
+    let path = directory.with_file_name(format!("ID-OF-LANE-{number}"));
+    let id = format!("{id:016x}\n").into_bytes();
+    let failed = |error| format!("{}: {error}", path.display());
+    if !disk::exists(&path) || member.may_have_new_lanes {
+        return disk::replace_file(&path, id).await.map_err(failed);
+    }
+    if disk::read_file(&path).await.map_err(failed)? == id {
+        return Ok(());
+    }
+    Err(format!(
+        "{} is not the lane that this node had before: mount the right disk; if it is lost, move this directory away, and `streambus storage repair` creates an empty one",
+        directory.display()
+    ))
+}
+
+/// Checks that a recovered partition belongs to the lane, and that this build can serve it.
+fn check_partition(
+    found: &RecoveredPartition,
+    lane: u16,
+    image: &Image,
+    node: NodeId,
+) -> Result<(), String> {
+    let topic = image.topic_by_id(found.key.topic);
+    let place = topic.and_then(|topic| topic.partition(found.key.index));
+    // A copy that does not count may have left the node and come back to another lane.
+    let counts = place.filter(|place| place.is_complete_on(node));
+    let belongs = counts.and_then(|place| place.lane_on(node));
+    if let Some(other) = belongs.filter(|other| *other != lane) {
+        return Err(format!(
+            "belongs to lane {other}; rename the lane directories to their original names"
+        ));
+    }
+    if saved_producers(found).is_none() {
+        return Err("has the state of its producers in a format that this build does not know; start the version that wrote it, or a later one".to_owned());
+    }
+    Ok(())
+}
+
+fn millis(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}

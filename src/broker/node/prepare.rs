@@ -1,0 +1,539 @@
+//! Prepares the start of the cores: locks the data directory, checks that it belongs to this node,
+//! and registers the node.
+
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+
+use streambus_settings::Config;
+use streambus_shards::{DirLock, Instant, LockError, disk, memory_bytes, probe, rng_u64};
+use streambus_storage::Lane;
+use streambus_telemetry::{BreakerMetrics, Health, Registry};
+
+use super::listeners::{TakenAddresses, TakenCluster, TakenListener};
+use super::{NodeError, Ready, ReadyListener};
+use crate::control::founding;
+use crate::control::joining;
+use crate::control::log::{LogError, MetadataLog, OpenedLog};
+use crate::control::quorum::OwnNode;
+use crate::kafka::ConnectionLimits;
+use crate::peers::Network;
+use streambus_metadata::{
+    Endpoint, Identity, Image, JoinRequest, Member, NodeId, Registration, Versions,
+};
+
+/// Lane directories are `lane-0`, `lane-1`, and so on.
+pub const LANE_PREFIX: &str = "lane-";
+/// The metadata's directory.
+pub const METADATA_DIR: &str = "metadata";
+/// A file that says that a repair may have dropped records. In a cluster, the copies on this node
+/// then have to catch up before they count.
+pub(super) const REPAIRED: &str = "REPAIRED";
+/// The same for a repair at a start. That never replaces a lane with a new one.
+pub(super) const REPAIRED_AT_START: &str = "REPAIRED-AT-START";
+/// A file that says that the node has joined a cluster and its lanes may not exist yet. The cluster
+/// may know partitions on them, of an earlier directory of this node.
+const JOINED: &str = "JOINED";
+
+/// How a node reports its state to the rest of the process.
+pub struct Surroundings {
+    /// The registry of the metrics.
+    pub registry: Registry,
+    /// The state of the node and its cores.
+    pub health: Arc<Health>,
+    /// The admin HTTP address, if it is on.
+    pub admin: Option<SocketAddr>,
+    /// When the start began.
+    pub began: Instant,
+    /// Called once, on a core, when the node serves.
+    pub ready: Box<dyn Fn(Ready) + Send + Sync>,
+    /// Called regularly on every core, with its metadata. The simulator compares the cores.
+    pub metadata: Box<dyn Fn(&Image) + Send + Sync>,
+    /// The versions that the node knows. The simulator plays other releases too.
+    pub versions: Versions,
+}
+
+impl Surroundings {
+    /// A way to the other nodes, for the calling thread. Its metrics are those of `core`.
+    pub(super) fn network(&self, config: &Config, core: usize) -> Rc<Network> {
+        Network::new(
+            self.versions,
+            &config.cluster,
+            BreakerMetrics::new(&self.registry, core),
+        )
+    }
+}
+
+/// What all cores need to start.
+pub struct Start {
+    pub(super) config: Arc<Config>,
+    pub(super) identity: Identity,
+    pub(super) lanes: u16,
+    pub(super) connections: Arc<ConnectionLimits>,
+    pub(super) listeners: Vec<TakenListener>,
+    /// `None` if the node is alone.
+    pub(super) cluster: Option<Membership>,
+    pub(super) cores: usize,
+    pub(super) around: Surroundings,
+}
+
+/// What a node needs to take part in its cluster.
+pub(super) struct Membership {
+    pub(super) taken: TakenCluster,
+    pub(super) own: OwnNode,
+    /// Sent to the controller once the node can serve.
+    pub(super) registration: Registration,
+    /// Whether lanes may be other ones than at the last start.
+    pub(super) may_have_new_lanes: bool,
+    /// Whether lanes may be missing.
+    pub(super) is_new: bool,
+    /// Whether a core found an incomplete commit at the end of a lane.
+    pub(super) has_torn_tail: AtomicBool,
+}
+
+/// Files to remove once the cluster has accepted this start. If there are any, the copies on this
+/// node have to catch up before they count.
+pub(super) fn marks(directory: &Path) -> Vec<PathBuf> {
+    let marks = [REPAIRED, REPAIRED_AT_START, JOINED].map(|name| directory.join(name));
+    marks
+        .into_iter()
+        .filter(|mark| disk::exists(mark))
+        .collect()
+}
+
+/// A node that is ready to start. Its data directory is locked until this is dropped.
+pub struct PreparedNode {
+    start: Arc<Start>,
+    _lock: DirLock,
+}
+
+impl PreparedNode {
+    /// What each core needs to start.
+    pub fn start(&self) -> Arc<Start> {
+        Arc::clone(&self.start)
+    }
+}
+
+/// Locks the data directory, and checks that it belongs to this node. Creates it if it does not
+/// exist.
+///
+/// # Errors
+/// [`NodeError::Directory`].
+pub fn prepare(
+    config: Config,
+    cores: usize,
+    taken: TakenAddresses,
+    around: Surroundings,
+) -> super::NodeFuture<PreparedNode> {
+    Box::pin(lock_and_check(config, cores, taken, around))
+}
+
+async fn lock_and_check(
+    mut config: Config,
+    cores: usize,
+    taken: TakenAddresses,
+    around: Surroundings,
+) -> Result<PreparedNode, NodeError> {
+    let directory = PathBuf::from(&config.data.dir);
+    let lock = lock(&directory)?;
+    let TakenAddresses {
+        clients: listeners,
+        cluster,
+    } = taken;
+    let failed = |reason: String| NodeError::Directory {
+        path: directory.display().to_string(),
+        reason,
+    };
+    let endpoints = listeners.iter().map(|one| one.endpoint(cluster.as_ref()));
+    let endpoints: Vec<Endpoint> = endpoints.collect();
+    if let Some(cluster) = &cluster {
+        let joined = join(&directory, &config, cluster, &endpoints, &around).await;
+        joined.map_err(failed)?;
+    }
+    let mut opened = identify(&directory, &config).await?;
+    let identity = opened.identity.clone();
+    let registration =
+        registration(&opened, &config, cores, endpoints, around.versions).map_err(failed)?;
+    let lanes = registration.lanes;
+    let cluster = if let Some(taken) = cluster {
+        let begun = begin_cluster(&directory, &mut opened, &taken).await;
+        begun.map_err(failed)?;
+        let mut member = membership(&opened, taken, registration).map_err(failed)?;
+        member.is_new = disk::exists(&directory.join(JOINED));
+        member.may_have_new_lanes = member.is_new || disk::exists(&directory.join(REPAIRED));
+        Some(member)
+    } else {
+        let registered = register(opened, registration).await;
+        registered.map_err(failed)?;
+        None
+    };
+    config
+        .storage
+        .settle(lanes, memory_bytes, probe::open_files);
+    let limits = &config.limits;
+    let per_address = u32::try_from(limits.connections_per_ip_max).unwrap_or(u32::MAX);
+    let start = Start {
+        connections: ConnectionLimits::new(limits.connections_max, per_address),
+        config: Arc::new(config),
+        identity,
+        lanes,
+        listeners,
+        cluster,
+        cores,
+        around,
+    };
+    Ok(PreparedNode {
+        start: Arc::new(start),
+        _lock: lock,
+    })
+}
+
+/// Refuses a directory that another process uses. Writes nothing.
+pub(super) fn refuse_in_use(directory: &Path) -> Result<(), NodeError> {
+    // A directory that does not exist or was never locked is not in use.
+    let names = disk::list(directory).unwrap_or_default();
+    if !names.iter().any(|name| name == DirLock::FILE_NAME) {
+        return Ok(());
+    }
+    match DirLock::acquire_to_look(directory) {
+        Err(LockError::Held { holder, .. }) => Err(in_use(directory, &holder)),
+        // `prepare` locks the directory and reports other errors.
+        Ok(_) | Err(LockError::Io { .. }) => Ok(()),
+    }
+}
+
+fn in_use(directory: &Path, holder: &str) -> NodeError {
+    let holder = if holder.parse::<u32>().is_ok() {
+        format!("another broker (process {holder}) uses it")
+    } else {
+        "another broker uses it".to_owned()
+    };
+    NodeError::Directory {
+        path: directory.display().to_string(),
+        reason: format!("{holder}; stop that broker or choose another directory"),
+    }
+}
+
+fn lock(directory: &Path) -> Result<DirLock, NodeError> {
+    let failed = |reason: String| NodeError::Directory {
+        path: directory.display().to_string(),
+        reason,
+    };
+    disk::create_dir_all(directory).map_err(|error| {
+        failed(format!(
+            "{error}; choose another with --data-dir or make it writable"
+        ))
+    })?;
+    DirLock::acquire(directory).map_err(|error| match error {
+        LockError::Held { holder, .. } => in_use(directory, &holder),
+        LockError::Io { error, .. } => failed(format!("{error}; make it writable for this user")),
+    })
+}
+
+/// Opens the metadata before the cores do, and checks that it belongs to this node. Creates the
+/// metadata in a new directory.
+async fn identify(directory: &Path, config: &Config) -> Result<OpenedLog, NodeError> {
+    let failed = |reason: String| NodeError::Directory {
+        path: directory.display().to_string(),
+        reason,
+    };
+    let new = Identity {
+        cluster_id: cluster_id(config),
+        node: node_id(config).unwrap_or(NodeId(0)),
+    };
+    refuse_lanes_alone(directory).map_err(failed)?;
+    let opened = open_metadata(directory, &new, config)
+        .await
+        .map_err(|error| failed(error.to_string()))?;
+    let found = &opened.identity;
+    if node_id(config).is_some_and(|node| node != found.node) {
+        let (found, new) = (found.node.0, new.node.0);
+        return Err(failed(format!(
+            "it belongs to node {found}, but this is node {new}; set node.id={found} or choose another directory"
+        )));
+    }
+    if let Some(configured) = config
+        .node
+        .cluster_id
+        .as_ref()
+        .filter(|id| **id != found.cluster_id)
+    {
+        return Err(failed(format!(
+            "it belongs to cluster {}, but node.cluster_id is {configured}; choose another directory",
+            found.cluster_id
+        )));
+    }
+    if opened.cut_bytes > 0 {
+        tracing::info!(
+            bytes = opened.cut_bytes,
+            "removed an incomplete write from the end of the metadata log; it was never acknowledged"
+        );
+    }
+    Ok(opened)
+}
+
+/// Finds or founds the cluster of a node that has no metadata yet.
+async fn join(
+    directory: &Path,
+    config: &Config,
+    cluster: &TakenCluster,
+    endpoints: &[Endpoint],
+    around: &Surroundings,
+) -> Result<(), String> {
+    let metadata = directory.join(METADATA_DIR);
+    let text_of = |error: &dyn std::fmt::Display| error.to_string();
+    if MetadataLog::is_in(&metadata).map_err(|error| text_of(&error))? {
+        return Ok(());
+    }
+    refuse_lanes_alone(directory)?;
+    let node = node_id(config);
+    let raft_id = founding::raft_id(&metadata).await;
+    let raft_id = raft_id.map_err(|error| text_of(&error))?;
+    let listener = cluster.shared.listen().map_err(|error| text_of(&error))?;
+    let new_id = || cluster_id(config);
+    let advertised = endpoints.iter().map(|one| (one.host.clone(), one.port));
+    let candidate = JoinRequest {
+        node,
+        raft_id,
+        address: cluster.address.clone(),
+        advertised: advertised.collect(),
+    };
+    let network = around.network(config, 0);
+    let patience = Duration::from_millis(config.cluster.seeds_timeout_ms);
+    let seeds = (&*cluster.seeds, patience);
+    let known = founding::find(&network, candidate.clone(), seeds, listener, new_id).await?;
+    let fits = around.versions.check(known.version);
+    fits.map_err(|refusal| refusal.message)?;
+    if let Some(wanted) = &config.node.cluster_id
+        && *wanted != known.cluster_id
+    {
+        return Err(format!(
+            "cluster.seeds belong to cluster {}, but node.cluster_id is {wanted}; correct one of them",
+            known.cluster_id
+        ));
+    }
+    let bytes = config.data.metadata_log_bytes;
+    let own = known.voters.iter().find(|voter| voter.raft_id == raft_id);
+    let Some(own) = own else {
+        let joined = joining::join(&network, &known, &candidate, &config.cluster).await?;
+        tracing::info!(
+            cluster = known.cluster_id,
+            node = joined.node.0,
+            "joined a cluster"
+        );
+        let mark = disk::replace_file(&directory.join(JOINED), Vec::new()).await;
+        mark.map_err(|error| text_of(&error))?;
+        let logged = MetadataLog::join(&metadata, known.cluster_id, &joined, bytes).await;
+        return logged.map_err(|error| text_of(&error));
+    };
+    tracing::info!(
+        cluster = known.cluster_id,
+        nodes = known.voters.len(),
+        "a new cluster begins"
+    );
+    let identity = Identity {
+        cluster_id: known.cluster_id.clone(),
+        node: own.node,
+    };
+    let founded = MetadataLog::found(&metadata, &identity, known.voters, bytes).await;
+    founded.map_err(|error| text_of(&error))
+}
+
+/// Turns a node that was alone until now into the first one of a cluster, which others can join.
+async fn begin_cluster(
+    directory: &Path,
+    opened: &mut OpenedLog,
+    taken: &TakenCluster,
+) -> Result<(), String> {
+    if !opened.image.voters().is_empty() {
+        return Ok(());
+    }
+    if taken.seeds != [taken.address.as_str()] {
+        return Err(format!(
+            "it belongs to a node that is a cluster of its own; to join the cluster of cluster.seeds, choose an empty directory; to let other nodes join this one, set cluster.seeds={}",
+            taken.address
+        ));
+    }
+    let raft_id = founding::raft_id(&directory.join(METADATA_DIR)).await;
+    let own = Member {
+        raft_id: raft_id.map_err(|error| error.to_string())?,
+        node: opened.identity.node,
+        address: taken.address.clone(),
+    };
+    let begun = opened.log.begin_cluster(&mut opened.image, own).await;
+    begun.map_err(|error| error.to_string())?;
+    tracing::info!(
+        address = %taken.address,
+        "this node is the first of a cluster now; others can join with its address as their seed"
+    );
+    Ok(())
+}
+
+/// Checks that the cluster has this node.
+fn membership(
+    opened: &OpenedLog,
+    taken: TakenCluster,
+    registration: Registration,
+) -> Result<Membership, String> {
+    let node = opened.identity.node;
+    let mut members = opened.image.members();
+    let Some(own) = members.find(|member| member.node == node) else {
+        return Err(format!(
+            "node {} was removed from the cluster; to join again, choose an empty directory",
+            node.0
+        ));
+    };
+    if own.address != taken.address {
+        return Err(format!(
+            "the cluster knows this node at {}, but cluster.address is {}; set cluster.address={}, or let the node join again with an empty directory",
+            own.address, taken.address, own.address
+        ));
+    }
+    let mut registration = registration;
+    registration.listeners.push(taken.endpoint());
+    Ok(Membership {
+        own: OwnNode {
+            cluster_id: opened.identity.cluster_id.clone(),
+            node,
+            raft_id: own.raft_id,
+            address: taken.address.clone(),
+        },
+        taken,
+        registration,
+        may_have_new_lanes: false,
+        is_new: false,
+        has_torn_tail: AtomicBool::new(false),
+    })
+}
+
+/// The number in the settings.
+fn node_id(config: &Config) -> Option<NodeId> {
+    let id = config.node.id?;
+    Some(NodeId(u16::try_from(id).expect("bounded by the settings")))
+}
+
+/// What the node announces at this start.
+fn registration(
+    opened: &OpenedLog,
+    config: &Config,
+    cores: usize,
+    listeners: Vec<Endpoint>,
+    versions: Versions,
+) -> Result<Registration, String> {
+    let fits = versions.check(opened.image.version());
+    fits.map_err(|refusal| refusal.message)?;
+    let registered = opened.image.registration(opened.identity.node);
+    let before = registered.map_or(0, |registered| registered.lanes);
+    let cores = u16::try_from(cores).expect("bounded by the settings");
+    let lanes = match u16::try_from(config.data.lanes).expect("bounded by the settings") {
+        0 if before > 0 => before,
+        0 => cores,
+        fewer if fewer < before => {
+            return Err(format!(
+                "it has {before} lanes, but data.lanes is {fewer}; lanes contain partitions and can't be removed: set data.lanes={before}, or 0 to keep the present number"
+            ));
+        }
+        lanes => lanes,
+    };
+    if before > 0 && lanes > before {
+        tracing::info!(lanes, before, "adding lanes");
+    }
+    Ok(Registration {
+        cores,
+        lanes,
+        listeners,
+        rack: config.node.rack.clone(),
+        broker_epoch: 0,
+        incarnation: rng_u64(),
+        versions,
+    })
+}
+
+/// Registers a node that is alone in its own metadata.
+async fn register(mut opened: OpenedLog, registration: Registration) -> Result<(), String> {
+    let node = opened.identity.node;
+    if !opened.image.voters().is_empty() {
+        return Err("it belongs to a node of a cluster; set cluster.address as it was".to_owned());
+    }
+    let lanes = opened.image.lane_partitions(node).len();
+    let has_new_lanes = usize::from(registration.lanes) > lanes;
+    let registered = opened.log.register(&mut opened.image, node, registration);
+    match registered.await {
+        // The node must start on a full disk, so that topics can be deleted.
+        Err(LogError::Journal(full)) if !has_new_lanes && full.is_no_space() => {
+            tracing::warn!(%full, "no space to register; the node keeps the registration of its last start");
+            Ok(())
+        }
+        done => done.map_err(|error| error.to_string()),
+    }
+}
+
+/// Refuses a directory that has lanes but no metadata. New metadata would not know the topics in
+/// the lanes.
+fn refuse_lanes_alone(directory: &Path) -> Result<(), String> {
+    let metadata = directory.join(METADATA_DIR);
+    if MetadataLog::is_in(&metadata).map_err(|error| error.to_string())? {
+        return Ok(());
+    }
+    let names = disk::list(directory).map_err(|error| error.to_string())?;
+    let is_lane =
+        |name: &&String| name.starts_with(LANE_PREFIX) && Lane::is_in(&directory.join(name));
+    match names.iter().find(is_lane) {
+        Some(lane) => Err(format!(
+            "it has {lane}, but no metadata in {}, which names the partitions of the lanes: mount or restore it, or choose another directory",
+            metadata.display()
+        )),
+        None => Ok(()),
+    }
+}
+
+/// The id for a new cluster.
+fn cluster_id(config: &Config) -> String {
+    if let Some(id) = &config.node.cluster_id {
+        return id.clone();
+    }
+    let bits = u128::from(rng_u64()) << 64 | u128::from(rng_u64());
+    streambus_proto::ids::TopicId(bits.to_be_bytes()).to_string()
+}
+
+/// Opens the metadata. This writes, so only one core may do it.
+pub(super) async fn open_metadata(
+    directory: &Path,
+    identity: &Identity,
+    config: &Config,
+) -> Result<OpenedLog, LogError> {
+    let directory = directory.join(METADATA_DIR);
+    MetadataLog::open(&directory, identity, config.data.metadata_log_bytes).await
+}
+
+impl Start {
+    /// The description of the node that is reported when it serves.
+    pub(super) fn ready(&self) -> Ready {
+        let lanes = usize::from(self.lanes);
+        let storage = &self.config.storage;
+        let kept = storage.memtables_kept_bytes.unwrap_or(0);
+        Ready {
+            memory_bytes: storage.lane_memory_bytes().saturating_mul(lanes),
+            memtables_kept_bytes: kept.saturating_mul(lanes),
+            cluster_id: self.identity.cluster_id.clone(),
+            cores: self.cores,
+            lanes: self.lanes,
+            data_dir: PathBuf::from(&self.config.data.dir),
+            listeners: self
+                .listeners
+                .iter()
+                .map(|taken| ReadyListener {
+                    name: taken.name.clone(),
+                    address: taken.address,
+                    advertise: taken.config.advertise,
+                    core_ports: taken.core_ports.clone(),
+                })
+                .collect(),
+            admin: self.around.admin,
+            started_in: self.around.began.elapsed(),
+        }
+    }
+}

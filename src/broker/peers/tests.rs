@@ -1,0 +1,196 @@
+//! Tests frames and links in a simulation, and frames over real sockets.
+
+use std::cell::Cell;
+use std::io::ErrorKind;
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+
+use streambus_metadata::Versions;
+use streambus_settings::cluster::ClusterConfig;
+use streambus_shards::sim::{Kill, Simulation, run};
+use streambus_shards::{Listener, Stream, now, run_alone, sleep, spawn};
+use streambus_telemetry::{BreakerMetrics, Registry};
+
+use super::*;
+
+/// A network with the default settings.
+pub(crate) fn network() -> Rc<Network> {
+    let metrics = BreakerMetrics::new(&Registry::new(), 0);
+    Network::new(Versions::OWN, &ClusterConfig::default(), metrics)
+}
+
+/// A connection without its handshake.
+pub(crate) fn peer(stream: Stream) -> PeerStream {
+    network().peer(stream)
+}
+
+/// The address of [`listen`].
+const ADDRESS: &str = "10.0.0.1:33145";
+
+fn listen() -> Listener {
+    Listener::bind(ADDRESS.parse().unwrap(), false).unwrap()
+}
+
+/// Runs `body` on a simulated host.
+pub(crate) fn on_a_host(body: impl Future<Output = ()> + 'static) {
+    let report = run(Simulation::new(1), |world| async move {
+        let host = world.add_host(IpAddr::from([10, 0, 0, 1]));
+        world.boot(host);
+        world.spawn_on(host, body).await;
+    });
+    if let Err(failure) = report.result {
+        panic!("{failure}\n{:#?}", report.notes);
+    }
+}
+
+#[test]
+fn a_node_that_does_not_greet_opens_the_breaker() {
+    // Proves the settings of connections and breakers, and their metrics.
+    on_a_host(async {
+        let config = ClusterConfig {
+            connect_timeout_ms: 2_000,
+            breaker_failures: 2,
+            breaker_open_ms: 9_000,
+            ..ClusterConfig::default()
+        };
+        let registry = Registry::new();
+        let own = Network::new(Versions::OWN, &config, BreakerMetrics::new(&registry, 0));
+        let shows = |line: &str| assert!(registry.render().contains(line), "{line}");
+        // Refusals do not count.
+        for _ in 0..3 {
+            let error = own.connect(ADDRESS).await.unwrap_err();
+            assert_eq!(error.kind(), ErrorKind::ConnectionRefused);
+        }
+        let listener = listen();
+        for seconds in [2, 2, 0] {
+            let began = now();
+            assert_eq!(
+                own.connect(ADDRESS).await.unwrap_err().kind(),
+                ErrorKind::TimedOut
+            );
+            assert_eq!(began.elapsed().as_secs(), seconds);
+        }
+        shows("breakers_open{core=\"0\"} 1");
+        let _serving = spawn(network().accept(listener, async |_| {}));
+        for is_reached in [false, true] {
+            sleep(Duration::from_secs(5)).await;
+            assert_eq!(own.connect(ADDRESS).await.is_ok(), is_reached);
+        }
+        shows("breakers_open{core=\"0\"} 0");
+        shows("breaker_changes_total{core=\"0\"} 3");
+    });
+}
+
+#[test]
+fn a_timeout_changes_for_open_connections() {
+    on_a_host(async {
+        let silent = async |_stream| std::future::pending().await;
+        let _serving = spawn(network().accept(listen(), silent));
+        let own = network();
+        let mut reader = FrameReader::new(own.connect(ADDRESS).await.unwrap());
+        own.configure(&ClusterConfig {
+            silence_timeout_ms: 7_000,
+            ..ClusterConfig::default()
+        });
+        let began = now();
+        assert_eq!(
+            reader.next_of_living().await.unwrap_err().kind(),
+            ErrorKind::TimedOut
+        );
+        assert_eq!(began.elapsed().as_secs(), 7);
+    });
+}
+
+/// Sends frames of all sizes, and compares what arrives.
+async fn all_sizes() {
+    let listener = Listener::bind(([127, 0, 0, 1], 0).into(), false).unwrap();
+    let address = listener.local_addr().unwrap();
+    let sizes = [0, 1, 5, 65_531, 65_536, 70_000, 3_000_000, 2];
+    let sending = spawn(async move {
+        let stream = peer(Stream::connect(address).await.unwrap());
+        for (kind, size) in (0_u8..).zip(sizes) {
+            let half = Buf::from(vec![kind; size / 2]);
+            let rest = Buf::from(vec![kind; size - size / 2]);
+            send_frame(&stream, kind, &[half, rest]).await.unwrap();
+        }
+    });
+    let mut reader = FrameReader::new(peer(listener.accept().await.unwrap()));
+    for (kind, size) in (0_u8..).zip(sizes) {
+        let frame = reader.next().await.unwrap();
+        assert_eq!((frame.kind, frame.body.len()), (kind, size));
+        assert!(frame.body.iter().all(|byte| *byte == kind), "{size} bytes");
+    }
+    sending.await;
+    let end = reader.next().await.unwrap_err();
+    assert_eq!(end.kind(), ErrorKind::UnexpectedEof);
+}
+
+#[test]
+fn frames_arrive_whole() {
+    // Proves that frames of all sizes arrive unchanged and in order, over real sockets.
+    run_alone(all_sizes()).unwrap();
+}
+
+#[test]
+fn a_stranger_is_not_waited_for() {
+    // Proves that the first frame of a connection must be small and whole, and must arrive soon.
+    on_a_host(async {
+        let listener = listen();
+        let large = u32::try_from(FRAME_BYTES_MAX).unwrap().to_le_bytes();
+        for (sent, expected) in [
+            (vec![], ErrorKind::TimedOut),
+            (vec![1, 0, 0, 0, 7, 7, 0, 0, 0, 0], ErrorKind::InvalidData),
+            (large.to_vec(), ErrorKind::TimedOut),
+            ([&large[..], &[0]].concat(), ErrorKind::InvalidData),
+        ] {
+            let stranger = Stream::connect(listener.local_addr().unwrap()).await;
+            let stranger = stranger.unwrap();
+            if !sent.is_empty() {
+                stranger.write_all(&[sent.into()]).await.unwrap();
+            }
+            let mut reader = FrameReader::new(peer(listener.accept().await.unwrap()));
+            assert_eq!(reader.first().await.unwrap_err().kind(), expected);
+        }
+    });
+}
+
+#[test]
+fn a_link_recovers_and_sends_nothing_old() {
+    // Proves that a node is reached again after it was down, and that it does not get the messages
+    // of that time.
+    let report = run(Simulation::new(3), |world| async move {
+        let address = IpAddr::from([10, 0, 0, 1]);
+        let host = world.add_host(address);
+        let peers = Peers::new(network(), vec![7]);
+        let to = SocketAddr::new(address, 33_145);
+        let name = to.to_string();
+        for life in 1..3_u8 {
+            world.boot(host);
+            let first = Rc::new(Cell::new(0));
+            let seen = Rc::clone(&first);
+            let serving = async move {
+                let listener = Listener::bind(to, false).unwrap();
+                let stream = peer(listener.accept().await.unwrap());
+                handshake::answer(&stream, Versions::OWN).await.unwrap();
+                let mut reader = FrameReader::new(stream);
+                let hello = reader.next().await.unwrap();
+                assert_eq!((hello.kind, &*hello.body), (link::HELLO, &[7_u8][..]));
+                seen.set(reader.next().await.unwrap().kind);
+            };
+            world.spawn_on(host, serving).detach();
+            while first.get() == 0 {
+                peers.send(&name, life, Vec::new());
+                sleep(Duration::from_millis(10)).await;
+            }
+            assert_eq!(first.get(), life);
+            world.kill(host, Kill::Process);
+            while !peers.is_down(&name) {
+                peers.send(&name, 99, Vec::new());
+                sleep(Duration::from_millis(10)).await;
+            }
+        }
+    });
+    if let Err(failure) = report.result {
+        panic!("{failure}\n{:#?}", report.notes);
+    }
+}

@@ -1,0 +1,287 @@
+//! What one core owns: its lanes, the partitions on them, and its copy of the metadata image.
+//!
+//! Everything here runs on that core. State is borrowed only between two `.await`s, never across
+//! one. After an `.await`, the partition is looked up again, because it may be gone.
+//!
+//! | To find out | Look in |
+//! |---|---|
+//! | what one core can ask another | `asks` |
+//! | how a batch gets into a log | `append`, `inspect`, `scans`, `verify` |
+//! | which partitions are here, and who leads them | `hosted`, `roles`, `lease` |
+//! | how a partition gets to other nodes | [`copies`] |
+//! | what other nodes are asked | [`elsewhere`] |
+//! | who waits for a commit or for records | `waiters` |
+//! | what a core does in the background | `upkeep` |
+//! | how long work lets other clients through | `long_work` |
+
+mod append;
+pub mod asks;
+mod contents;
+pub mod copies;
+mod departures;
+pub mod elsewhere;
+mod hosted;
+mod inspect;
+mod lanes;
+mod leader_log;
+mod lease;
+mod lifecycle;
+mod long_work;
+mod producers;
+mod refused;
+mod roles;
+mod scans;
+mod upkeep;
+mod verify;
+mod waiters;
+
+#[cfg(test)]
+pub(crate) mod tests;
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use streambus_proto::ids::Offset;
+use streambus_proto::partition::{LogEnds, PartitionKey};
+use streambus_proto::records::BatchHeader;
+use streambus_rules::throttle::Throttle;
+use streambus_shards::{CoreId, Mesh};
+use streambus_storage::{CommitMeasurement, Lane, LaneObserver, Snapshot, StorageError};
+use streambus_telemetry::CoreMetrics;
+
+use crate::control::Controller;
+use asks::{AnyAnswer, AnyAsk, TransactionLink};
+use copies::{CopySources, Outbox};
+use departures::Departures;
+use elsewhere::NodeConnections;
+pub(crate) use hosted::saved_producers;
+use hosted::{Partitions, RecoveredPartitions};
+use lanes::Lanes;
+pub use lanes::OpenedLane;
+pub use leader_log::LeaderLog;
+use lease::NodeLease;
+use lifecycle::Lifecycle;
+pub(crate) use long_work::LongWork;
+use producers::KnownProducers;
+use roles::Observers;
+pub use roles::{AnswerFuture, LeadershipObserver};
+use streambus_metadata::{NodeView, Topic};
+use upkeep::Figures;
+pub use upkeep::Space;
+pub(crate) use upkeep::{gauge, nanos};
+use verify::Verifications;
+
+/// The state of one core.
+pub struct Shard {
+    mesh: Mesh<AnyAsk, AnyAnswer>,
+    image: RefCell<NodeView>,
+    lanes: Lanes,
+    partitions: Partitions,
+    cluster: Cluster,
+    coordinators: Coordinators,
+    /// The controller. Only on core 0.
+    controller: Option<Rc<Controller>>,
+    producers: KnownProducers,
+    /// Whether the disk has space for new batches.
+    space: Space,
+    lifecycle: Lifecycle,
+    figures: Figures,
+}
+
+/// What a core knows of the other nodes.
+#[derive(Default)]
+struct Cluster {
+    /// The cores of other nodes that this core copies from.
+    sources: CopySources,
+    /// Partitions whose in-sync set may have to change.
+    in_sync_due: Outbox,
+    nodes: NodeConnections,
+    departures: Departures,
+    lease: NodeLease,
+    /// Limits what this core sends to copies that are not in sync.
+    throttle: RefCell<Throttle>,
+}
+
+/// How a core reaches its coordinators.
+#[derive(Default)]
+struct Coordinators {
+    /// They are informed when this core starts or stops leading a partition.
+    observers: Observers,
+    transactions: TransactionLink,
+    /// Batches that wait for the coordinator of their transaction.
+    verifications: Verifications,
+}
+
+impl Shard {
+    /// Takes over the lanes of a core, with the current image.
+    ///
+    /// Partitions of deleted topics are dropped. Their deletion is already durable in the metadata.
+    /// Partitions of topics that the image never knew are kept and logged.
+    pub fn new(
+        mesh: Mesh<AnyAsk, AnyAnswer>,
+        image: NodeView,
+        opened: Vec<OpenedLane>,
+        controller: Option<Rc<Controller>>,
+        metrics: Rc<CoreMetrics>,
+        space: Space,
+    ) -> Rc<Shard> {
+        // Topics are sorted by name, which gives the same order on every core. So all cores select
+        // the same topics for their own metric series.
+        for topic in image.topics() {
+            metrics.topics.begin(topic.id, &topic.name);
+        }
+        let mut recovered = RecoveredPartitions::default();
+        let mut lanes = Lanes::default();
+        let mut dead = Vec::new();
+        for OpenedLane {
+            number,
+            lane,
+            partitions,
+        } in opened
+        {
+            for found in partitions {
+                let key = found.key;
+                let topic = image.topic_by_id(key.topic);
+                let place = topic.and_then(|topic| topic.partition(key.index));
+                let has_moved =
+                    place.is_some_and(|place| place.lane_on(image.node()) != Some(number));
+                if image.deleted_topics().contains(&key.topic) || has_moved {
+                    tracing::info!(partition = %key, has_moved, "a lane has a partition that was deleted or moved to other nodes; it is dropped");
+                    lanes.begin_dropping(key);
+                    dead.push((Rc::clone(&lane), found.key));
+                } else {
+                    recovered.insert(found.key, found);
+                }
+            }
+            lanes.add(number, lane);
+        }
+        let shard = Rc::new(Shard {
+            mesh,
+            image: RefCell::new(image),
+            lanes,
+            partitions: Partitions::default(),
+            cluster: Cluster::default(),
+            coordinators: Coordinators::default(),
+            controller,
+            producers: KnownProducers::default(),
+            space,
+            lifecycle: Lifecycle::default(),
+            figures: Figures::new(metrics),
+        });
+        let topics: Vec<Rc<Topic>> = shard.image(|image| image.topics().cloned().collect());
+        for topic in &topics {
+            // Nobody observes the topic yet. Later observers are informed when they register.
+            shard.host(topic, 0..i32::MAX, &mut recovered);
+        }
+        for key in recovered.keys() {
+            tracing::warn!(partition = %key, "a lane has a partition of an unknown topic; it is kept, and not served");
+        }
+        for lane in shard.lanes.each() {
+            let observer: Rc<dyn LaneObserver> = Rc::clone(&shard) as Rc<dyn LaneObserver>;
+            lane.start(observer);
+        }
+        for (lane, key) in dead {
+            shard.drop_partition(lane, key);
+        }
+        shard
+    }
+
+    /// The number of this core.
+    pub fn core(&self) -> CoreId {
+        self.mesh.core()
+    }
+
+    /// The lanes of this core.
+    pub fn lanes(&self) -> impl Iterator<Item = &Rc<Lane>> {
+        self.lanes.each()
+    }
+
+    /// The number of cores of the node.
+    pub fn cores(&self) -> usize {
+        self.mesh.cores()
+    }
+
+    /// The core that drives a lane.
+    pub fn core_of(&self, lane: u16) -> CoreId {
+        let cores = u16::try_from(self.cores()).expect("at most 256 cores");
+        CoreId(lane % cores)
+    }
+
+    /// Reads this core's view of the metadata. Nothing of it may be held across an `.await`.
+    pub fn image<T>(&self, look: impl FnOnce(&NodeView) -> T) -> T {
+        look(&self.image.borrow())
+    }
+
+    /// Wakes all requests that wait for a commit on this core, because it may never happen.
+    fn wake_writers(&self) {
+        self.partitions
+            .each(|_, hosted| hosted.waiters.wake_writers());
+    }
+
+    /// The number of requests that wait for partitions of this core.
+    #[cfg(test)]
+    pub(crate) fn waiting(&self) -> usize {
+        let mut waiting = 0;
+        self.partitions
+            .each(|_, hosted| waiting += hosted.waiters.len());
+        waiting
+    }
+}
+
+impl LaneObserver for Shard {
+    fn writing(&self, ends: &mut dyn Iterator<Item = (PartitionKey, Offset)>) {
+        if self.cluster.nodes.is_alone() {
+            return;
+        }
+        for (key, end) in ends {
+            if let Some(mut led) = self.partitions.led_mut(key) {
+                led.send_up_to(key, end);
+            }
+        }
+    }
+
+    fn durable(&self, moved: &[(PartitionKey, LogEnds)]) {
+        for (key, ends) in moved {
+            let hosted = self.partitions.get_mut(*key);
+            if let Some(mut hosted) = hosted.filter(|hosted| !hosted.is_being_cut) {
+                hosted.durable(*key, ends.durable_end);
+                hosted.tell_copies(*key);
+            }
+        }
+    }
+
+    fn snapshot(&self, key: PartitionKey) -> Snapshot {
+        let Some(mut hosted) = self.partitions.get_mut(key) else {
+            return Snapshot::default();
+        };
+        let partition = &mut hosted.partition;
+        let (start, end) = (partition.log_start(), partition.log_end());
+        let aborted = partition
+            .aborted_since_snapshot(start, end)
+            .copied()
+            .collect();
+        partition.aborted_are_stored(end);
+        Snapshot {
+            producers: partition.producers().encode(),
+            aborted,
+        }
+    }
+
+    fn is_recent_of_producer(&self, key: PartitionKey, batch: &BatchHeader) -> bool {
+        let hosted = self.partitions.get(key);
+        hosted.is_some_and(|hosted| hosted.partition.producers().is_recent(batch))
+    }
+
+    fn failed(&self, error: &StorageError) {
+        self.lifecycle.fail(error.to_string());
+        self.wake_writers();
+    }
+
+    fn starved(&self) {
+        self.wake_writers();
+    }
+
+    fn measured(&self, commit: CommitMeasurement) {
+        self.figures.committed(commit);
+    }
+}

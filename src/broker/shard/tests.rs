@@ -1,0 +1,592 @@
+//! Tests one core with one lane, in a simulation.
+
+mod copies;
+mod producers;
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::path::Path;
+use std::pin::pin;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::{Context, Waker};
+use std::time::Duration;
+
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicId};
+use streambus_proto::records::{
+    BatchBuilder, BatchView, Codec, ControlKind, EndTransactionMarker, NewRecord,
+};
+use streambus_rules::lease::Lease;
+use streambus_rules::partition::producers::TransactionEnd;
+use streambus_rules::partition::{Isolation, LogTail};
+use streambus_shards::sim::{Simulation, run};
+use streambus_shards::{Buf, MeshSeed, mesh_seeds, now, sleep, spawn, timeout, wall_ms};
+use streambus_storage::{Lane, LaneConfig, PartitionKey};
+use streambus_telemetry::{CoreMetrics, Registry};
+
+use super::asks::{
+    Acks, AnyAnswer, AnyAsk, Append, AppendItem, AppendOrigin, AppendRefusal, Ask, AwaitItem,
+    AwaitStart, ConnectionKey, CoordinatorRequest, MarkerPlace, ReadFrom, ReadItem,
+};
+use super::copies::{Comparison, FollowingNode};
+use super::elsewhere::Markers;
+use super::{AnswerFuture, LeaderLog, LeadershipObserver, OpenedLane, Shard, Space};
+use streambus_metadata::{
+    Change, ConfigScope, Delta, Identity, Image, Limits, NodeFile, NodeId, NodeView,
+    PartitionPlace, Registration, Replica, Topic,
+};
+use streambus_settings::layers::ConfigMap;
+
+const INTERNAL: &str = "__transaction_state";
+
+/// Runs `body` with a core that has one lane and no topic.
+pub(crate) fn on_a_core<F: Future<Output = ()> + 'static>(body: fn(Rc<Shard>) -> F) {
+    for seed in 0..5 {
+        let report = run(Simulation::new(seed), move |world| async move {
+            let host = world.add_host(IpAddr::from([10, 0, 0, 1]));
+            world.disk(host).create_dir_all("/data");
+            world.boot(host);
+            world
+                .spawn_on(host, async move { body(core().await).await })
+                .await;
+        });
+        if let Err(failure) = report.result {
+            panic!("seed {seed}: {failure}\n{:#?}", report.notes);
+        }
+    }
+}
+
+async fn core() -> Rc<Shard> {
+    let opened = Lane::open(Path::new("/data/lane"), LaneConfig::default()).await;
+    let (lane, recovery) = opened.unwrap();
+    let opened = OpenedLane {
+        number: 0,
+        lane,
+        partitions: recovery.partitions,
+    };
+    core_with(mesh_seeds(1).remove(0), vec![opened])
+}
+
+fn core_with(seed: MeshSeed<AnyAsk, AnyAnswer>, lanes: Vec<OpenedLane>) -> Rc<Shard> {
+    core_knowing(view(), seed, lanes)
+}
+
+/// The metadata of node 0 in a cluster of three nodes with one lane each.
+pub(crate) fn view() -> NodeView {
+    let identity = Identity {
+        cluster_id: "test".to_owned(),
+        node: NodeId(0),
+    };
+    let file = NodeFile {
+        node: NodeId(0),
+        settings: Arc::default(),
+        limits: Limits::default(),
+    };
+    let mut view = NodeView::new(Image::default(), identity, file);
+    for node in 0..3 {
+        let registration = Registration {
+            lanes: 1,
+            ..Registration::default()
+        };
+        view.absorb(&Delta {
+            after: view.index(),
+            index: view.index().next(),
+            changes: vec![Change::NodeRegistered {
+                node: NodeId(node),
+                registration,
+            }],
+        });
+    }
+    view
+}
+
+thread_local! {
+    /// The metrics of the core that this test has created last.
+    static REGISTRY: RefCell<Registry> = RefCell::default();
+}
+
+fn core_knowing(
+    view: NodeView,
+    seed: MeshSeed<AnyAsk, AnyAnswer>,
+    lanes: Vec<OpenedLane>,
+) -> Rc<Shard> {
+    let registry = Registry::new();
+    let metrics = Rc::new(CoreMetrics::new(&registry, 0, 1));
+    REGISTRY.set(registry);
+    let shard = Shard::new(
+        seed.grow(),
+        view,
+        lanes,
+        // Nobody runs it, so commands wait.
+        Some(Rc::default()),
+        metrics,
+        Space::new("/nowhere".into(), 0),
+    );
+    // No controller renews it.
+    let lease = Lease::until(Duration::from_hours(10_000));
+    shard.cluster.lease.renew(lease, None);
+    shard
+}
+
+pub(crate) fn absorb(shard: &Rc<Shard>, change: Change) {
+    let after = shard.image(|image| image.index());
+    shard.absorb(&Delta {
+        after,
+        index: after.next(),
+        changes: vec![change],
+    });
+}
+
+/// The place of a partition on these nodes. The first one leads it, and is alone in sync.
+pub(crate) fn place_on(nodes: &[u16]) -> PartitionPlace {
+    let replica = |node: &u16| Replica {
+        node: NodeId(*node),
+        lane: 0,
+    };
+    let place = PartitionPlace::new(nodes.iter().map(replica).collect());
+    PartitionPlace {
+        in_sync: vec![place.leader],
+        ..place
+    }
+}
+
+/// Moves a partition to these nodes. The first one leads it.
+pub(super) fn move_to(
+    shard: &Rc<Shard>,
+    id: TopicId,
+    index: i32,
+    nodes: &[u16],
+    leader_epoch: LeaderEpoch,
+) {
+    let before = shard.image(|image| {
+        let topic = image.topic_by_id(id).unwrap();
+        topic.partition(index).unwrap().partition_epoch
+    });
+    let place = PartitionPlace {
+        leader_epoch,
+        partition_epoch: before + 1,
+        ..place_on(nodes)
+    };
+    absorb(shard, Change::PartitionChanged { id, index, place });
+}
+
+/// Creates a topic. These nodes lead its partitions. The core's node has a replica of each.
+pub(crate) fn create(shard: &Rc<Shard>, name: &str, leaders: &[u16]) -> TopicId {
+    let (id, created) = created(name, leaders);
+    absorb(shard, created);
+    id
+}
+
+fn created(name: &str, leaders: &[u16]) -> (TopicId, Change) {
+    let id = TopicId([u8::try_from(name.len()).unwrap(); 16]);
+    let place = |leader: &u16| PartitionPlace {
+        leader: NodeId(*leader),
+        in_sync: vec![NodeId(*leader)],
+        leader_epoch: LeaderEpoch(3),
+        ..place_on(&[0, 1])
+    };
+    let created = Change::TopicCreated {
+        name: name.to_owned(),
+        id,
+        partitions: leaders.iter().map(place).collect(),
+        configs: ConfigMap::new(),
+    };
+    (id, created)
+}
+
+pub(super) fn batch(values: &[&str]) -> Buf {
+    let mut builder = BatchBuilder::new(Codec::None);
+    for value in values {
+        builder.push(&NewRecord {
+            value: Some(value.as_bytes()),
+            ..NewRecord::default()
+        });
+    }
+    Buf::from(builder.build())
+}
+
+/// Remembers the calls to an observer.
+#[derive(Default)]
+struct ObserverCalls {
+    led: RefCell<Vec<LeaderLog>>,
+    resigned: RefCell<Vec<PartitionKey>>,
+}
+
+impl LeadershipObserver for ObserverCalls {
+    fn became_leader(&self, log: LeaderLog) {
+        self.led.borrow_mut().push(log);
+    }
+
+    fn resigned(&self, key: PartitionKey) {
+        self.resigned.borrow_mut().push(key);
+    }
+
+    fn handle(self: Rc<Self>, _: Box<CoordinatorRequest>) -> AnswerFuture {
+        unreachable!("no client asks")
+    }
+
+    fn absorbed(&self, _: &Delta, _: &[Rc<Topic>]) {}
+
+    fn transaction_ended(&self, _: PartitionKey, _: &TransactionEnd, _: Offset) {}
+}
+
+impl ObserverCalls {
+    fn led(&self) -> Vec<(i32, i32)> {
+        let led = self.led.borrow();
+        led.iter()
+            .map(|log| (log.key().index, log.epoch().0))
+            .collect()
+    }
+}
+
+async fn leadership(shard: Rc<Shard>) {
+    let heard = Rc::new(ObserverCalls::default());
+    let observer: Rc<dyn LeadershipObserver> = Rc::clone(&heard) as Rc<dyn LeadershipObserver>;
+    let id = create(&shard, INTERNAL, &[0, 1]);
+    shard.observe_leadership(INTERNAL, &observer);
+    assert_eq!(heard.led(), [(0, 3)], "of what it leads already");
+    create(&shard, "other", &[0]);
+    let place = PartitionPlace {
+        leader_epoch: LeaderEpoch(4),
+        ..place_on(&[0])
+    };
+    absorb(
+        &shard,
+        Change::PartitionsAdded {
+            id,
+            first: 2,
+            partitions: vec![place],
+        },
+    );
+    assert_eq!(heard.led(), [(0, 3), (2, 4)]);
+    assert_eq!(heard.resigned.borrow().len(), 0);
+    // After a later epoch begins, the log of the earlier one can't be used.
+    move_to(&shard, id, 0, &[0, 1], LeaderEpoch(5));
+    let key = |index| PartitionKey { topic: id, index };
+    assert_eq!(*heard.resigned.borrow(), [key(0)]);
+    assert_eq!(heard.led(), [(0, 3), (2, 4), (0, 5)]);
+    let [before, _, now] = &heard.led.take()[..] else {
+        panic!("three logs");
+    };
+    assert_eq!(before.ends(), Err(ErrorCode::NotLeaderOrFollower));
+    assert_eq!(now.ends(), Ok((Offset(0), Offset(0))));
+    move_to(&shard, id, 2, &[1], LeaderEpoch(5));
+    assert_eq!(
+        *heard.resigned.borrow(),
+        [key(0), key(2)],
+        "no copy is left here"
+    );
+    absorb(&shard, Change::TopicDeleted { id });
+    assert_eq!(*heard.resigned.borrow(), [key(0), key(2), key(0), key(1)]);
+    assert_eq!(now.ends(), Err(ErrorCode::NotLeaderOrFollower));
+}
+
+#[test]
+fn an_observer_hears_which_partitions_of_its_topic_are_led_here() {
+    // Proves the calls for existing partitions, new ones, later epochs and deletions, and that
+    // there are none for partitions that another node leads.
+    on_a_core(leadership);
+}
+
+/// The log of the one partition of an internal topic.
+pub(super) fn log(shard: &Rc<Shard>) -> LeaderLog {
+    let heard = Rc::new(ObserverCalls::default());
+    let observer: Rc<dyn LeadershipObserver> = Rc::clone(&heard) as Rc<dyn LeadershipObserver>;
+    create(shard, INTERNAL, &[0]);
+    shard.observe_leadership(INTERNAL, &observer);
+    heard.led.take().remove(0)
+}
+
+async fn coordinator(shard: Rc<Shard>) {
+    let log = log(&shard);
+    // The batches are in the order of the calls, even if the later one is awaited first.
+    let first = log.append(batch(&["a", "b"]));
+    let second = log.append(batch(&["c"]));
+    assert_eq!(second.await, Ok(Offset(3)));
+    assert_eq!(first.await, Ok(Offset(2)));
+    // The batch is not committed, so a read waits for it.
+    let mut read = Vec::new();
+    let mut from = log.ends().unwrap().0;
+    loop {
+        let batches = log.read(from, 1).await.unwrap();
+        if batches.bufs.is_empty() {
+            break;
+        }
+        for buf in &batches.bufs {
+            let view = BatchView::split_first(buf).unwrap().0;
+            read.push(view.record_count());
+        }
+        from = batches.next_offset;
+    }
+    assert_eq!(read, [2, 1]);
+    assert_eq!(from, Offset(3));
+    assert_eq!(log.committed(Offset(3)).await, Ok(()));
+    let mut damaged = batch(&["c"]).to_vec();
+    *damaged.last_mut().unwrap() ^= 1;
+    let refused = log.append(damaged.into()).await.unwrap_err();
+    assert_eq!(refused.code, ErrorCode::CorruptMessage);
+    // A wait for a commit ends when the core resigns.
+    let waiting = log.clone();
+    let waiting = streambus_shards::spawn(async move { waiting.committed(Offset(9)).await });
+    streambus_shards::yield_now().await;
+    let topic = log.key().topic;
+    absorb(&shard, Change::TopicDeleted { id: topic });
+    assert_eq!(waiting.await, Err(ErrorCode::NotLeaderOrFollower));
+    let gone = log.append(batch(&["c"])).await.unwrap_err();
+    assert_eq!(gone.code, ErrorCode::NotLeaderOrFollower);
+}
+
+#[test]
+fn a_coordinator_reads_writes_and_awaits_its_log() {
+    // Proves all functions of `LeaderLog`: the order of appends, reading the whole log, and waiting
+    // for commits. Also that they fail after the core has resigned.
+    on_a_core(coordinator);
+}
+
+async fn client(shard: Rc<Shard>) {
+    let log = log(&shard);
+    let topic = create(&shard, "data", &[0]);
+    let marker = EndTransactionMarker {
+        kind: ControlKind::Abort,
+        coordinator_epoch: 7,
+        decision: None,
+    };
+    let marker = Buf::from(marker.to_batch(ProducerId(4), ProducerEpoch(2), 99));
+    let data = PartitionKey { topic, index: 0 };
+    let cases = [
+        (
+            log.key(),
+            batch(&["a"]),
+            AppendOrigin::Client,
+            Some(ErrorCode::InvalidTopicException),
+        ),
+        (
+            data,
+            marker.clone(),
+            AppendOrigin::Client,
+            Some(ErrorCode::InvalidRecord),
+        ),
+        (
+            data,
+            marker,
+            AppendOrigin::Coordinator(LeaderEpoch(3)),
+            Some(ErrorCode::InvalidRecord),
+        ),
+        (
+            log.key(),
+            batch(&["a"]),
+            AppendOrigin::Coordinator(LeaderEpoch(3)),
+            None,
+        ),
+        (data, batch(&["a"]), AppendOrigin::Client, None),
+    ];
+    for (key, records, origin, refused) in cases {
+        let item = AppendItem {
+            key,
+            records,
+            acks: Acks::All { deadline: None },
+            awaited: None,
+            connection: ConnectionKey::default(),
+            origin,
+            writer: None,
+        };
+        let outcome = shard.append(vec![item]).await.committed().await;
+        let code = outcome[0]
+            .as_ref()
+            .err()
+            .map(|refusal: &AppendRefusal| refusal.code);
+        assert_eq!(code, refused, "{origin:?} to {key}");
+    }
+}
+
+#[test]
+fn only_coordinators_write_to_internal_topics() {
+    // Proves the rule for each origin, the offset of the batch, and that a marker can't be written
+    // like a batch of records.
+    on_a_core(client);
+}
+
+async fn two_lanes(_: Rc<Shard>) {
+    let mut lanes = Vec::new();
+    for number in 0..2 {
+        let directory = format!("/data/lane-{number}");
+        let (lane, _) = Lane::open(Path::new(&directory), LaneConfig::default())
+            .await
+            .unwrap();
+        lanes.push(OpenedLane {
+            number,
+            lane,
+            partitions: Vec::new(),
+        });
+    }
+    let shard = core_with(mesh_seeds(1).remove(0), lanes);
+    let (topic, mut change) = created("compacted", &[0; 4]);
+    if let Change::TopicCreated { configs, .. } = &mut change {
+        configs.insert("cleanup.policy".to_owned(), "compact".to_owned());
+    }
+    absorb(&shard, change);
+    let append = async |connection, index, records| {
+        let mut builder = BatchBuilder::new(Codec::Lz4);
+        for _ in 0..records {
+            builder.push(&NewRecord {
+                key: Some(b"key"),
+                // Too much for one step.
+                value: Some(&vec![0; 900_000]),
+                ..NewRecord::default()
+            });
+        }
+        let item = AppendItem {
+            key: PartitionKey { topic, index },
+            records: builder.build().into(),
+            acks: Acks::Leader,
+            awaited: None,
+            connection: ConnectionKey(connection),
+            origin: AppendOrigin::Client,
+            writer: None,
+        };
+        shard.append(vec![item]).await.committed().await[0].is_ok()
+    };
+    let of_other_lane = shard.lanes.get(1).unwrap().decompressions().join();
+    let second = Duration::from_secs(1);
+    let mut large = pin!(append(1, 0, 10));
+    assert!(timeout(second, &mut large).await.is_err());
+    assert!(append(2, 1, 1).await, "usual batches do not wait");
+    let mut own = pin!(append(1, 2, 1));
+    let waits = timeout(second, &mut own).await.is_err();
+    assert!(waits, "but those of the same connection do");
+    assert!(append(2, 3, 1).await, "and these delay nobody else");
+    drop(of_other_lane);
+    assert!(large.await && own.await);
+    assert_eq!(shard.lanes.scans.connections(), 0);
+}
+
+#[test]
+fn a_core_decompresses_one_large_batch_at_a_time_and_one_of_each_connection() {
+    on_a_core(two_lanes);
+}
+
+#[test]
+fn a_large_request_lets_others_run_and_is_not_overtaken() {
+    on_a_core(|shard| async move {
+        let topic = create(&shard, "many", &[0; 8]);
+        let item = |index, bytes| AppendItem {
+            key: PartitionKey { topic, index },
+            records: batch(&[&"a".repeat(bytes)]),
+            acks: Acks::Leader,
+            awaited: None,
+            connection: ConnectionKey::default(),
+            origin: AppendOrigin::Client,
+            writer: None,
+        };
+        let run = |items| Append(items).run(Rc::clone(&shard));
+        let mut large = pin!(run((0..8).map(|index| item(index, 900_000)).collect()));
+        let mut later = pin!(run(vec![item(7, 1)]));
+        let mut context = Context::from_waker(Waker::noop());
+        assert!(large.as_mut().poll(&mut context).is_pending());
+        assert!(later.as_mut().poll(&mut context).is_pending());
+        let last = PartitionKey { topic, index: 7 };
+        let end = shard.partitions.get(last).unwrap().partition.log_end();
+        assert_eq!(end, Offset(0), "neither has reached it yet");
+        assert_eq!(large.await[7].as_ref().unwrap().base_offset, Offset(0));
+        assert_eq!(later.await[0].as_ref().unwrap().base_offset, Offset(1));
+    });
+}
+
+async fn many_partitions(shard: Rc<Shard>) {
+    const PARTITIONS: usize = 3_000;
+    let topic = create(&shard, "many", &[0; PARTITIONS]);
+    let item = |index| AwaitItem {
+        copy: ReadFrom::Leader,
+        key: PartitionKey { topic, index },
+        seen: Offset(0),
+        isolation: Isolation::ReadUncommitted,
+        bytes_max: 1,
+    };
+    let items = (0..).take(PARTITIONS).map(item).collect();
+    let mut polls = 0;
+    {
+        let mut wait = pin!(shard.await_records(items, 1));
+        while shard.waiting() < PARTITIONS {
+            let polled = wait.as_mut().poll(&mut Context::from_waker(Waker::noop()));
+            assert!(polled.is_pending());
+            polls += 1;
+        }
+    }
+    assert!(polls >= 5, "{polls} steps");
+    assert_eq!(shard.waiting(), 0);
+}
+
+#[test]
+fn a_fetch_that_waits_for_many_partitions_lets_others_run() {
+    // Proves that looking up many partitions, and waiting for them, yields to other tasks.
+    on_a_core(many_partitions);
+}
+
+async fn one_ends_early(_: Rc<Shard>) {
+    let mut seeds = mesh_seeds(2).into_iter();
+    let mut next = || core_with(seeds.next().unwrap(), Vec::new());
+    let (early, late) = (next(), next());
+    let other = late.core();
+    let serving = spawn(Rc::clone(&early).serve_mesh());
+    // These are more messages than fit between simulated cores, and the late core does not receive
+    // any yet.
+    for _ in 0..20 {
+        let early = Rc::clone(&early);
+        spawn(async move { early.ask(other, AwaitStart).await }).detach();
+    }
+    let ending = spawn(async move {
+        early.all_closed().await;
+        early.close().await;
+        drop(serving);
+    });
+    let closed = Rc::clone(&late);
+    let closed = spawn(async move { closed.all_closed().await });
+    sleep(Duration::from_secs(1)).await;
+    spawn(Rc::clone(&late).serve_mesh()).detach();
+    let ended = timeout(Duration::from_secs(1), closed).await;
+    assert!(
+        ended.is_ok(),
+        "the late core knows that the other one has closed"
+    );
+    ending.await;
+}
+
+#[test]
+fn a_core_ends_when_the_others_know_that_it_has_closed() {
+    // Proves that a core with a full queue of messages, which it receives late, does not wait for a
+    // core that has ended.
+    on_a_core(one_ends_early);
+}
+
+/// Fails unless `test` passes, and fails with this planted bug.
+pub(crate) fn catches(bug: &'static str, test: fn()) {
+    test();
+    streambus_planted::plant(Some(bug));
+    let ended = std::panic::catch_unwind(test);
+    streambus_planted::plant(None);
+    assert!(ended.is_err(), "{bug} is not caught");
+}
+
+/// Lets node 0 lead a partition with three copies, of which these are in sync.
+pub(crate) fn lead(shard: &Rc<Shard>, key: PartitionKey, leader_epoch: i32, in_sync: &[u16]) {
+    let (id, index) = (key.topic, key.index);
+    let before = shard.image(|image| image.topic_by_id(id)?.partition(index).cloned());
+    let place = PartitionPlace {
+        leader_epoch: LeaderEpoch(leader_epoch),
+        partition_epoch: before.unwrap().partition_epoch + 1,
+        in_sync: in_sync.iter().copied().map(NodeId).collect(),
+        ..place_on(&[0, 1, 2])
+    };
+    absorb(shard, Change::PartitionChanged { id, index, place });
+}
+
+/// A partition with one record of leader epoch 3, which only this node has.
+pub(super) async fn uncommitted(shard: &Rc<Shard>) -> PartitionKey {
+    let log = log(shard);
+    lead(shard, log.key(), 3, &[0, 1, 2]);
+    log.append(batch(&["a"])).await.unwrap();
+    sleep(Duration::from_secs(1)).await;
+    log.key()
+}

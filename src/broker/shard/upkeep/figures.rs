@@ -1,0 +1,140 @@
+//! The metrics of one core. Some are counted as events happen, others are read regularly.
+
+use std::cell::Cell;
+use std::rc::Rc;
+use std::time::Duration;
+
+use streambus_storage::{CommitMeasurement, LaneStats};
+use streambus_telemetry::{CoreMetrics, DamageReport, Troubles};
+
+use crate::shard::Shard;
+
+/// The metrics of one core, and what was already counted.
+pub(in crate::shard) struct Figures {
+    metrics: Rc<CoreMetrics>,
+    last_commit: Cell<Option<CommitMeasurement>>,
+    /// The number of requests to other cores that the metrics already include.
+    hops_counted: Cell<u64>,
+    /// The number of delayed messages that the metrics already include.
+    full_counted: Cell<u64>,
+}
+
+impl Figures {
+    pub(in crate::shard) fn new(metrics: Rc<CoreMetrics>) -> Figures {
+        Figures {
+            metrics,
+            last_commit: Cell::new(None),
+            hops_counted: Cell::new(0),
+            full_counted: Cell::new(0),
+        }
+    }
+
+    /// Counts a commit.
+    pub(in crate::shard) fn committed(&self, commit: CommitMeasurement) {
+        let wal = &self.metrics.wal;
+        wal.sync_ns.record(nanos(commit.sync));
+        wal.commit_bytes.record(commit.bytes as u64);
+        self.last_commit.set(Some(commit));
+    }
+}
+
+impl Shard {
+    /// The metrics of this core.
+    pub fn metrics(&self) -> &Rc<CoreMetrics> {
+        &self.figures.metrics
+    }
+
+    /// Measurements of the last commit.
+    pub fn last_commit(&self) -> Option<CommitMeasurement> {
+        self.figures.last_commit.get()
+    }
+
+    /// Updates the metrics that are read and not counted.
+    pub fn report(&self) {
+        let hops = self.mesh.hops();
+        let figures = &self.figures;
+        let mesh = &figures.metrics.mesh;
+        mesh.hops
+            .increment(hops - figures.hops_counted.replace(hops));
+        let full = self.mesh.full();
+        mesh.full
+            .increment(full - figures.full_counted.replace(full));
+        let producer_bytes = gauge(self.producers.bytes() as u64);
+        figures.metrics.produce.producer_bytes.set(producer_bytes);
+        let lanes: Vec<LaneStats> = self.lanes.each().map(|lane| lane.stats()).collect();
+        let sum = |of: fn(&LaneStats) -> u64| lanes.iter().map(of).sum::<u64>();
+        let storage = &figures.metrics.storage;
+        storage
+            .memtable_bytes
+            .set(gauge(sum(|lane| lane.memtable_bytes)));
+        storage
+            .disk_bytes
+            .set(gauge(sum(|lane| lane.table_bytes + lane.wal_bytes)));
+        storage.cache_hits.absolute(sum(|lane| lane.cache_hits));
+        storage.cache_misses.absolute(sum(|lane| lane.cache_misses));
+        storage
+            .memtables_kept_bytes
+            .set(gauge(sum(|lane| lane.memtables_kept_bytes)));
+        storage.cache_bytes.set(gauge(sum(|lane| lane.cache_bytes)));
+        storage.tables.set(gauge(sum(|lane| lane.tables)));
+        storage.merges.absolute(sum(|lane| lane.merges));
+        storage
+            .scrubbed_bytes
+            .absolute(sum(|lane| lane.scrubbed_bytes));
+        storage.scrub_passes.absolute(sum(|lane| lane.scrub_passes));
+        storage.damage_found.absolute(sum(|lane| lane.damage_found));
+        storage
+            .damage_restored
+            .absolute(sum(|lane| lane.damage_restored));
+        storage.damaged.set(gauge(sum(|lane| lane.damaged)));
+        storage
+            .appended_bytes
+            .absolute(sum(|lane| lane.appended_bytes));
+        storage.cleanings.absolute(sum(|lane| lane.cleanings));
+        let cleaned_away = sum(|lane| lane.cleaned_away_bytes);
+        storage.cleaned_away_bytes.absolute(cleaned_away);
+        let written = &storage.written_bytes;
+        written.clean.absolute(sum(|lane| lane.cleaned_bytes));
+        written.wal.absolute(sum(|lane| lane.commit_bytes));
+        written.flush.absolute(sum(|lane| lane.flushed_bytes));
+        written.merge.absolute(sum(|lane| lane.merged_bytes));
+        written.rewrite.absolute(sum(|lane| lane.rewritten_bytes));
+        written.manifest.absolute(sum(|lane| lane.manifest_bytes));
+    }
+
+    /// Problems of this core for the health report.
+    pub fn troubles(&self) -> Troubles {
+        Troubles {
+            damage: self.damage(),
+            low_space: self.space.low(),
+        }
+    }
+
+    fn damage(&self) -> Option<DamageReport> {
+        let lanes = self.lanes.each().filter_map(|lane| lane.damage());
+        let mut report: Option<DamageReport> = None;
+        for (places, first) in lanes {
+            let report = report.get_or_insert_with(|| DamageReport {
+                places: 0,
+                file: first.file.display().to_string(),
+                position: first.position,
+            });
+            report.places += places;
+        }
+        report
+    }
+}
+
+/// A duration in nanoseconds, for histograms.
+pub(crate) fn nanos(duration: Duration) -> u64 {
+    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
+}
+
+/// A number as a gauge value.
+#[expect(
+    clippy::cast_precision_loss,
+    reason = "gauges are floats; past 2^53 bytes the last digits do not matter"
+)]
+pub(crate) fn gauge(value: u64) -> f64 {
+    value as f64
+}

@@ -1,0 +1,55 @@
+//! `streambus check`: whether the machine suits a node.
+
+use std::{path::Path, process::ExitCode};
+
+use argh::FromArgs;
+use serde_json::json;
+use streambus::{check, config};
+use streambus_cli::Format;
+
+use super::{outcome, printed, start::SettingFlags};
+
+/// Check whether this machine suits a node, and say what to change.
+#[derive(FromArgs)]
+#[argh(subcommand, name = "check")]
+pub(crate) struct Check {
+    /// the directory that the data would be in
+    #[argh(option)]
+    data_dir: Option<String>,
+    /// the settings file
+    #[argh(option)]
+    config: Option<String>,
+    /// text or json
+    #[argh(option, default = "Format::Text")]
+    format: Format,
+}
+
+pub(crate) fn run(check: &Check) -> ExitCode {
+    let flags = SettingFlags::of("--data-dir", "data.dir", check.data_dir.as_deref());
+    let config = match flags.load(check.config.as_deref()) {
+        Ok(loaded) => loaded.config,
+        Err(line) => return outcome(Err(line)),
+    };
+    let mut findings = check::run(Path::new(&config.data.dir), config::executor_count(&config));
+    findings.extend(check::listeners(&config));
+    let text = match check.format {
+        Format::Text => check::to_text(&findings),
+        Format::Json => {
+            let findings = findings.iter().map(|finding| {
+                json!({
+                    "name": finding.name,
+                    "verdict": finding.verdict.as_str(),
+                    "found": finding.found,
+                    "remedy": finding.remedy,
+                })
+            });
+            format!("{}\n", json!(findings.collect::<Vec<_>>()))
+        }
+    };
+    let code = printed(&text);
+    if check::passed(&findings) {
+        code
+    } else {
+        ExitCode::FAILURE
+    }
+}

@@ -1,0 +1,68 @@
+//! `streambus config`: the settings as a node would read them.
+
+use std::process::ExitCode;
+
+use argh::FromArgs;
+use serde_json::json;
+use streambus::config;
+use streambus_cli::Format;
+
+use super::{outcome, printed, start::SettingFlags};
+
+/// The settings.
+#[derive(FromArgs)]
+#[argh(subcommand, name = "config")]
+pub(crate) struct Config {
+    #[argh(subcommand)]
+    verb: ConfigVerb,
+}
+
+#[derive(FromArgs)]
+#[argh(subcommand)]
+enum ConfigVerb {
+    Show(ConfigShow),
+}
+
+/// Show every setting as it stands, as a settings file with comments.
+#[derive(FromArgs)]
+#[argh(subcommand, name = "show")]
+struct ConfigShow {
+    /// show where each value came from instead of what it means
+    #[argh(switch)]
+    origin: bool,
+    /// the settings file
+    #[argh(option)]
+    config: Option<String>,
+    /// a setting as SECTION.KEY=VALUE; may be repeated
+    #[argh(option)]
+    set: Vec<String>,
+    /// text or json
+    #[argh(option, default = "Format::Text")]
+    format: Format,
+}
+
+pub(crate) fn run(config: &Config) -> ExitCode {
+    match &config.verb {
+        ConfigVerb::Show(show) => show_config(show),
+    }
+}
+
+fn show_config(show: &ConfigShow) -> ExitCode {
+    let loaded = SettingFlags::default()
+        .with_settings(&show.set)
+        .and_then(|flags| flags.load(show.config.as_deref()));
+    let loaded = match loaded {
+        Ok(loaded) => loaded,
+        Err(line) => return outcome(Err(line)),
+    };
+    printed(&match (show.format, show.origin) {
+        (Format::Json, _) => {
+            let settings = loaded.shown().into_iter().map(|shown| {
+                json!({ "key": shown.path, "value": shown.value, "origin": shown.origin.to_string() })
+            });
+            format!("{}\n", json!(settings.collect::<Vec<_>>()))
+        }
+        (Format::Text, true) => loaded.to_text_with_origins(),
+        (Format::Text, false) => config::to_toml(&loaded.config),
+    })
+}

@@ -1,0 +1,722 @@
+//! `streambus storage`: lists, verifies and repairs a data directory that no broker uses.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use argh::FromArgs;
+use serde_json::{Value, json};
+use streambus::control::log::{LogError, MetadataLog};
+use streambus::node::{LANE_PREFIX, METADATA_DIR, mark_repaired, repair_lane};
+use streambus_cli::{Format, output::print, parse::EXIT_USAGE, progress::Progress};
+use streambus_metadata::{Identity, Image};
+use streambus_proto::ids::TopicId;
+use streambus_shards::{DirLock, DiskError, LockError, disk, run_alone};
+use streambus_storage::PartitionKey;
+use streambus_storage::offline::{self, Depth, Examination, Finding, LanePart, Remedy};
+
+use super::start::SettingFlags;
+
+/// The exit code if there is damage, or if its repair failed.
+const EXIT_DAMAGED: u8 = 1;
+/// The exit code if no damage was found, but not everything could be read or printed. The same as
+/// for wrong usage.
+const EXIT_UNREAD: u8 = EXIT_USAGE;
+/// `inspect` collects its lines, and prints them when they have this size.
+const PRINT_BYTES: usize = 64 << 10;
+
+/// List, verify or repair a data directory that no broker uses.
+#[derive(FromArgs)]
+#[argh(subcommand, name = "storage")]
+pub(crate) struct StorageCommand {
+    #[argh(subcommand)]
+    verb: Verb,
+}
+
+#[derive(FromArgs)]
+#[argh(subcommand)]
+enum Verb {
+    Inspect(Inspect),
+    Verify(Verify),
+    Repair(Repair),
+}
+
+/// List the manifest, the tables and the write-ahead log of each lane.
+#[derive(FromArgs)]
+#[argh(subcommand, name = "inspect")]
+struct Inspect {
+    /// the data directory (default: the one that start would use)
+    #[argh(option)]
+    data_dir: Option<String>,
+    /// the settings file
+    #[argh(option)]
+    config: Option<String>,
+    /// list each record of the write-ahead log too
+    #[argh(switch)]
+    records: bool,
+    /// text or json
+    #[argh(option, default = "Format::Text")]
+    format: Format,
+}
+
+/// Read everything and check every checksum. Exits with 1 if there is damage, with 2 if there is
+/// none but something could not be read.
+#[derive(FromArgs)]
+#[argh(subcommand, name = "verify")]
+struct Verify {
+    /// the data directory (default: the one that start would use)
+    #[argh(option)]
+    data_dir: Option<String>,
+    /// the settings file
+    #[argh(option)]
+    config: Option<String>,
+    /// text or json
+    #[argh(option, default = "Format::Text")]
+    format: Format,
+}
+
+/// Show what a repair would drop; with --yes, repair. Files that it replaces are moved to
+/// quarantine/, not deleted.
+#[derive(FromArgs)]
+#[argh(subcommand, name = "repair")]
+struct Repair {
+    /// the data directory (default: the one that start would use)
+    #[argh(option)]
+    data_dir: Option<String>,
+    /// the settings file
+    #[argh(option)]
+    config: Option<String>,
+    /// repair
+    #[argh(switch)]
+    yes: bool,
+    /// text or json
+    #[argh(option, default = "Format::Text")]
+    format: Format,
+}
+
+/// Why there is no report: a line for the user, and the exit code.
+struct CommandFailure(String, u8);
+
+impl StorageCommand {
+    /// Runs the command. Returns 0 if the data is sound, 1 if it is damaged, and 2 if no damage was
+    /// found but not everything could be read.
+    pub(crate) fn run(&self) -> ExitCode {
+        let code = match &self.verb {
+            Verb::Inspect(verb) => inspect(verb),
+            Verb::Verify(verb) => verify(verb),
+            Verb::Repair(verb) => repair(verb),
+        };
+        ExitCode::from(code.unwrap_or_else(|CommandFailure(line, code)| {
+            eprintln!("streambus: {line}");
+            code
+        }))
+    }
+}
+
+fn inspect(verb: &Inspect) -> Result<u8, CommandFailure> {
+    let directory = Directory::open(verb.data_dir.as_deref(), verb.config.as_deref(), false)?;
+    let mut lines = Lines {
+        text: String::new(),
+        format: verb.format,
+        records: verb.records,
+        topics: directory.topics(),
+    };
+    let mut report = directory.report();
+    for lane in &directory.lanes {
+        lines.lane(lane);
+        let examined = look(lane, Depth::Listing, &mut |seen| lines.seen(seen))?;
+        report.lanes.push(examined);
+    }
+    lines.flush();
+    if !report.is_sound() {
+        said(&match verb.format {
+            Format::Text => report.to_text(),
+            Format::Json => {
+                let mut last = report.to_json(None);
+                last["kind"] = json!("report");
+                format!("{last}\n")
+            }
+        })?;
+    }
+    Ok(report.exit_code())
+}
+
+fn verify(verb: &Verify) -> Result<u8, CommandFailure> {
+    let directory = Directory::open(verb.data_dir.as_deref(), verb.config.as_deref(), false)?;
+    let report = directory.examine("verifying")?;
+    said(&report.shown(verb.format, None))?;
+    Ok(report.exit_code())
+}
+
+fn repair(verb: &Repair) -> Result<u8, CommandFailure> {
+    let directory = Directory::open(verb.data_dir.as_deref(), verb.config.as_deref(), true)?;
+    let mut report = directory.examine("verifying")?;
+    if report.is_sound() || !verb.yes {
+        let note = (!report.is_sound()).then_some(
+            "nothing was changed; `streambus storage repair --yes` makes the repairs above",
+        );
+        said(&report.shown(verb.format, note))?;
+        return Ok(report.exit_code());
+    }
+    // Print the report first, because a repair removes what it is based on.
+    let note = "repairing; replaced files are moved to quarantine/";
+    said(&report.shown(verb.format, Some(note)))?;
+    let code = report.exit_code();
+    let marked = run_alone(mark_repaired(&directory.path)).map_err(|error| machine(&error))?;
+    marked.map_err(|error| CommandFailure(error, code))?;
+    for (lane, _) in std::mem::take(&mut report.missing) {
+        let begun = run_alone(offline::begin(&lane)).map_err(|error| machine(&error))?;
+        begun.map_err(|error| {
+            CommandFailure(format!("{error}; make it writable and try again"), code)
+        })?;
+    }
+    let lanes = std::mem::take(&mut report.lanes);
+    let mut left = report.beside_lanes();
+    let mut failed = false;
+    for lane in lanes {
+        let name = lane.dir.display().to_string();
+        match run_alone(repair_lane(lane)).map_err(|error| machine(&error))? {
+            Ok(findings) => left += findings.len(),
+            Err(error) => {
+                failed = true;
+                eprintln!(
+                    "streambus: {name} is not repaired: {error}; `streambus storage repair` shows the remaining damage"
+                );
+            }
+        }
+    }
+    if left > 0 {
+        eprintln!("streambus: {left} of the findings above can't be repaired by this command");
+    }
+    Ok(if failed || left > 0 { code } else { 0 })
+}
+
+/// A data directory, locked by this process.
+struct Directory {
+    path: PathBuf,
+    lanes: Vec<PathBuf>,
+    metadata: Result<Option<(Identity, Image)>, MetadataFault>,
+    _lock: Option<DirLock>,
+}
+
+impl Directory {
+    fn open(
+        data_dir: Option<&str>,
+        config: Option<&str>,
+        changes: bool,
+    ) -> Result<Self, CommandFailure> {
+        let usage = |line: String| CommandFailure(line, EXIT_USAGE);
+        let flags = SettingFlags::of("--data-dir", "data.dir", data_dir);
+        let config = flags.load(config).map_err(usage)?.config;
+        let path = PathBuf::from(&config.data.dir);
+        let lanes = lanes(&path).map_err(usage)?;
+        if lanes.is_empty() && !disk::exists(&path.join(METADATA_DIR)) {
+            return Err(usage(format!(
+                "{} has no StreamBus data; set the data directory with --data-dir",
+                path.display()
+            )));
+        }
+        let locked = if changes {
+            DirLock::acquire(&path).map(Some)
+        } else {
+            DirLock::acquire_to_look(&path)
+        };
+        let lock = match locked {
+            Ok(lock) => lock,
+            Err(LockError::Held { holder, .. }) => {
+                return Err(usage(format!(
+                    "a broker (process {holder}) uses {}; stop it first, or check it with `streambus health`",
+                    path.display()
+                )));
+            }
+            Err(error @ LockError::Io { .. }) => {
+                return Err(usage(format!(
+                    "{error}; the lock is needed to be sure that no broker uses the directory: run this command as the user of the broker"
+                )));
+            }
+        };
+        let metadata = match read_metadata(&path.join(METADATA_DIR))? {
+            Ok(None) if !lanes.iter().all(|lane| offline::is_empty(lane)) => Err(MetadataFault {
+                reason: "it is missing, but there are lanes, whose partitions only it can name"
+                    .to_owned(),
+                is_damage: true,
+            }),
+            found => found.map_err(|error| MetadataFault {
+                reason: error.to_string(),
+                is_damage: error.is_damage(),
+            }),
+        };
+        Ok(Self {
+            path,
+            lanes,
+            metadata,
+            _lock: lock,
+        })
+    }
+
+    /// The names of the topics by id. Empty if the metadata can't be read.
+    fn topics(&self) -> BTreeMap<TopicId, String> {
+        let image = self.metadata.iter().flatten();
+        image
+            .flat_map(|(_, image)| image.topics())
+            .map(|topic| (topic.id, topic.name.to_string()))
+            .collect()
+    }
+
+    fn report(&self) -> DirectoryReport {
+        let numbers = (0_u16..).zip(
+            self.metadata
+                .iter()
+                .flatten()
+                .flat_map(|(identity, image)| image.lane_partitions(identity.node).to_vec()),
+        );
+        let missing = numbers
+            .filter(|(_, partitions)| *partitions > 0)
+            .map(|(number, partitions)| {
+                (self.path.join(format!("{LANE_PREFIX}{number}")), partitions)
+            })
+            .filter(|(lane, _)| offline::is_empty(lane));
+        DirectoryReport {
+            metadata: match &self.metadata {
+                Ok(image) => Ok(image
+                    .as_ref()
+                    .map(|(_, image)| (image.topic_count(), image.partition_count()))),
+                Err(fault) => Err(fault.clone()),
+            },
+            missing: missing.collect(),
+            lanes: Vec::new(),
+            topics: self.topics(),
+        }
+    }
+
+    /// Reads and checks everything. Shows a progress bar on a terminal.
+    fn examine(&self, what: &str) -> Result<DirectoryReport, CommandFailure> {
+        let mut report = self.report();
+        for lane in &self.lanes {
+            let total = run_alone(offline::bytes_to_read(lane, Depth::Everything))
+                .map_err(|error| machine(&error))?;
+            let progress = Progress::bytes(format!("{what} {}", lane.display()), total);
+            let examined = look(lane, Depth::Everything, &mut |seen| {
+                if let LanePart::Read { bytes } = seen {
+                    progress.advance(bytes);
+                }
+            });
+            progress.finish();
+            report.lanes.push(examined?);
+        }
+        Ok(report)
+    }
+}
+
+/// Why the metadata can't be used.
+#[derive(Clone)]
+struct MetadataFault {
+    reason: String,
+    /// If not, the metadata could not be read, or has the format of another version.
+    is_damage: bool,
+}
+
+/// Reads the metadata. Tries a second time after an error of the disk, because a transient error is
+/// not damage.
+fn read_metadata(
+    dir: &Path,
+) -> Result<Result<Option<(Identity, Image)>, LogError>, CommandFailure> {
+    let read = || run_alone(MetadataLog::verify(dir.to_owned()));
+    let found = match read() {
+        Ok(Err(LogError::Disk(_))) => read(),
+        found => found,
+    };
+    found.map_err(|error| machine(&error))
+}
+
+/// The directories of the lanes. None if the data directory does not exist.
+fn lanes(path: &Path) -> Result<Vec<PathBuf>, String> {
+    let number = |name: &str| name.strip_prefix(LANE_PREFIX)?.parse::<u16>().ok();
+    let names = match disk::list(path) {
+        Err(DiskError::NotFound { .. }) => Vec::new(),
+        listed => listed.map_err(|error| error.to_string())?,
+    };
+    let mut numbers: Vec<u16> = names.iter().filter_map(|name| number(name)).collect();
+    numbers.sort_unstable();
+    let lane = |number: &u16| path.join(format!("{LANE_PREFIX}{number}"));
+    Ok(numbers.iter().map(lane).collect())
+}
+
+fn look(
+    lane: &Path,
+    depth: Depth,
+    see: &mut dyn FnMut(LanePart),
+) -> Result<Examination, CommandFailure> {
+    run_alone(offline::examine(lane, depth, see)).map_err(|error| machine(&error))
+}
+
+fn machine(error: &dyn std::error::Error) -> CommandFailure {
+    CommandFailure(
+        format!("{error}; run `streambus check` for details"),
+        EXIT_USAGE,
+    )
+}
+
+fn said(text: &str) -> Result<(), CommandFailure> {
+    print(text).map(drop).map_err(|error| {
+        let line = format!("cannot write to standard output: {error}");
+        CommandFailure(line, EXIT_UNREAD)
+    })
+}
+
+fn named(topics: &BTreeMap<TopicId, String>, key: PartitionKey) -> String {
+    match topics.get(&key.topic) {
+        Some(topic) => format!("{topic}-{}", key.index),
+        None => key.to_string(),
+    }
+}
+
+/// The result for the whole data directory.
+struct DirectoryReport {
+    /// The numbers of topics and partitions, `None` if there is no metadata yet, or why the
+    /// metadata can't be used.
+    metadata: Result<Option<(usize, usize)>, MetadataFault>,
+    /// Lanes without files that have partitions according to the metadata, with the number of those
+    /// partitions.
+    missing: Vec<(PathBuf, usize)>,
+    lanes: Vec<Examination>,
+    topics: BTreeMap<TopicId, String>,
+}
+
+impl DirectoryReport {
+    fn is_sound(&self) -> bool {
+        self.metadata.is_ok()
+            && self.missing.is_empty()
+            && self.lanes.iter().all(|lane| lane.findings.is_empty())
+    }
+
+    fn is_damaged(&self) -> bool {
+        self.metadata.as_ref().is_err_and(|fault| fault.is_damage)
+            || !self.missing.is_empty()
+            || self.lanes.iter().any(Examination::is_damaged)
+    }
+
+    fn exit_code(&self) -> u8 {
+        match (self.is_damaged(), self.is_sound()) {
+            (true, _) => EXIT_DAMAGED,
+            (false, false) => EXIT_UNREAD,
+            (false, true) => 0,
+        }
+    }
+
+    /// The number of findings outside the lanes. They can't be repaired here.
+    fn beside_lanes(&self) -> usize {
+        usize::from(self.metadata.is_err())
+    }
+
+    fn shown(&self, format: Format, note: Option<&str>) -> String {
+        match format {
+            Format::Text => {
+                let text = self.to_text();
+                note.map_or(text.clone(), |note| format!("{text}{note}\n"))
+            }
+            Format::Json => format!("{}\n", self.to_json(note)),
+        }
+    }
+
+    fn to_text(&self) -> String {
+        let mut lines = vec![match &self.metadata {
+            Ok(Some((topics, partitions))) => {
+                format!("metadata  sound: {topics} topics, {partitions} partitions")
+            }
+            Ok(None) => "metadata  none yet".to_owned(),
+            Err(MetadataFault { reason, is_damage }) => {
+                let (state, remedy) = if *is_damage {
+                    ("DAMAGED", "not possible; restore it from a backup")
+                } else {
+                    ("UNREADABLE", remedy_words(Remedy::Unread))
+                };
+                format!("metadata  {state}\n  {reason}\n    repair: {remedy}")
+            }
+        }];
+        for (lane, partitions) in &self.missing {
+            lines.push(format!(
+                "{}  MISSING, and {partitions} partitions are in it: mount it, or restore it from a backup\n    repair: create an empty lane; all records of the lane are lost",
+                lane.display()
+            ));
+        }
+        for lane in &self.lanes {
+            lines.push(lane_text(lane));
+            if lane.totals.torn_bytes > 0 {
+                lines.push(format!(
+                    "  the WAL ends with {} bytes of an incomplete commit, as after a crash; usually it was never acknowledged, and the next start removes it",
+                    lane.totals.torn_bytes
+                ));
+            }
+            if lane.is_unread() && lane.is_damaged() {
+                lines.push(
+                    "  this lane can't be repaired until all its files can be read: they may contain the batches that seem to be lost"
+                        .to_owned(),
+                );
+            }
+            lines.extend(lane.unknown.iter().map(|path| {
+                format!(
+                    "  {} does not belong to the lane; the next start moves it to quarantine/",
+                    path.display()
+                )
+            }));
+            lines.extend(
+                lane.findings
+                    .iter()
+                    .map(|finding| self.finding_text(finding)),
+            );
+        }
+        lines.join("\n") + "\n"
+    }
+
+    fn finding_text(&self, finding: &Finding) -> String {
+        let mut text = format!(
+            "  {} at byte {}: {}",
+            finding.file.display(),
+            finding.position,
+            finding.what
+        );
+        for lost in &finding.lost {
+            let partition = named(&self.topics, lost.key);
+            let (start, last) = (lost.start.0, lost.end.0 - 1);
+            // Writing to a string can't fail.
+            let _ = write!(text, "\n    lost: {partition} offsets {start} to {last}");
+        }
+        text + "\n    repair: " + remedy_words(finding.remedy)
+    }
+
+    fn to_json(&self, note: Option<&str>) -> Value {
+        let lanes = self.lanes.iter().map(|lane| {
+            let findings = lane.findings.iter().map(|finding| {
+                let lost = finding.lost.iter().map(|lost| {
+                    json!({
+                        "topic": self.topics.get(&lost.key.topic),
+                        "topic_id": lost.key.topic.to_string(),
+                        "partition": lost.key.index,
+                        "start_offset": lost.start.0,
+                        "end_offset": lost.end.0,
+                    })
+                });
+                json!({
+                    "file": finding.file.display().to_string(),
+                    "position": finding.position,
+                    "what": finding.what,
+                    "repair": remedy_words(finding.remedy),
+                    "lost": lost.collect::<Vec<_>>(),
+                })
+            });
+            let unknown = lane.unknown.iter().map(|path| path.display().to_string());
+            json!({
+                "lane": lane.dir.display().to_string(),
+                "tables": lane.totals.tables,
+                "table_bytes": lane.totals.table_bytes,
+                "commits": lane.totals.commits,
+                "records": lane.totals.records,
+                "torn_bytes": lane.totals.torn_bytes,
+                "unread": lane.is_unread(),
+                "unknown_files": unknown.collect::<Vec<_>>(),
+                "findings": findings.collect::<Vec<_>>(),
+            })
+        });
+        let missing = self
+            .missing
+            .iter()
+            .map(|(lane, _)| lane.display().to_string());
+        json!({
+            "sound": self.is_sound(),
+            "damaged": self.is_damaged(),
+            "metadata_error": self.metadata.as_ref().err().map(|fault| &fault.reason),
+            "missing_lanes": missing.collect::<Vec<_>>(),
+            "lanes": lanes.collect::<Vec<_>>(),
+            "note": note,
+        })
+    }
+}
+
+fn lane_text(lane: &Examination) -> String {
+    let state = match (lane.is_damaged(), lane.is_unread()) {
+        (true, _) => "DAMAGED",
+        (false, true) => "UNREADABLE",
+        (false, false) => "sound",
+    };
+    let totals = lane.totals;
+    let verified = match lane.depth {
+        Depth::Everything => format!("{} bytes verified", totals.table_bytes),
+        Depth::Listing => "whose data was not read".to_owned(),
+    };
+    format!(
+        "{}  {state}: {} tables, {verified}; {} commits, {} records in the WAL",
+        lane.dir.display(),
+        totals.tables,
+        totals.commits,
+        totals.records
+    )
+}
+
+fn remedy_words(remedy: Remedy) -> &'static str {
+    match remedy {
+        Remedy::RewriteTable { .. } => "rewrite the table without the lost batches",
+        Remedy::DropTable { .. } => "drop the table and all its batches",
+        Remedy::CutWal { .. } => {
+            "cut the WAL here; the damaged commit and all later ones are dropped"
+        }
+        Remedy::BlankWal { .. } => "rewrite the WAL file up to its last commit; later files stay",
+        Remedy::Quarantine => "move it to quarantine/, as the next start does",
+        Remedy::EmptyLane => {
+            "move all files of the lane to quarantine/ and create an empty lane; all its records are dropped"
+        }
+        Remedy::None => "not possible; keep a copy of the directory and ask for help",
+        Remedy::Unread => {
+            "not possible yet; run the command again as the user of the broker, with the version that wrote the data, and check the kernel log for disk errors"
+        }
+    }
+}
+
+/// Formats and prints the lines of `inspect`.
+struct Lines {
+    text: String,
+    format: Format,
+    records: bool,
+    topics: BTreeMap<TopicId, String>,
+}
+
+impl Lines {
+    fn lane(&mut self, path: &Path) {
+        let path = path.display().to_string();
+        self.push(&match self.format {
+            Format::Text => path,
+            Format::Json => json!({"kind": "lane", "path": path}).to_string(),
+        });
+    }
+
+    fn seen(&mut self, seen: LanePart) {
+        let is_record = matches!(seen, LanePart::Record { .. });
+        if matches!(seen, LanePart::Read { .. }) || (is_record && !self.records) {
+            return;
+        }
+        let line = match self.format {
+            Format::Text => self.line(seen),
+            Format::Json => self.value(seen).to_string(),
+        };
+        self.push(&line);
+    }
+
+    fn push(&mut self, line: &str) {
+        self.text += line;
+        self.text.push('\n');
+        if self.text.len() >= PRINT_BYTES {
+            self.flush();
+        }
+    }
+
+    /// Prints the collected lines. Exits without an error if the reader, for example `head`, has
+    /// closed the pipe.
+    fn flush(&mut self) {
+        match print(&std::mem::take(&mut self.text)) {
+            Ok(true) => {}
+            Ok(false) => std::process::exit(0),
+            Err(error) => {
+                eprintln!("streambus: cannot write to standard output: {error}");
+                std::process::exit(i32::from(EXIT_UNREAD));
+            }
+        }
+    }
+
+    fn line(&self, seen: LanePart) -> String {
+        match seen {
+            LanePart::Manifest {
+                generation,
+                wal_from: (epoch, byte),
+                tables,
+                partitions,
+            } => format!(
+                "  manifest {generation}: {tables} tables, {partitions} partitions, WAL from wal-{epoch:016x}.log byte {byte}"
+            ),
+            LanePart::Table { id, bytes, parts } => {
+                format!("  table-{id:016x}.tbl: {bytes} bytes, {parts} partitions")
+            }
+            LanePart::Part {
+                key,
+                offsets: (start, end),
+                bytes,
+            } => format!(
+                "    {} offsets {} to {}: {bytes} bytes",
+                named(&self.topics, key),
+                start.0,
+                end.0 - 1
+            ),
+            LanePart::Commit {
+                id,
+                epoch,
+                position,
+                bytes,
+                records,
+            } => format!(
+                "  commit {id} at wal-{epoch:016x}.log byte {position}: {bytes} bytes, {records} records"
+            ),
+            LanePart::Record {
+                sequence,
+                kind,
+                key,
+                offsets,
+                bytes,
+            } => {
+                let key = named(&self.topics, key);
+                let offsets = offsets.map_or(String::new(), |(start, end)| {
+                    format!(" offsets {} to {}", start.0, end.0.max(start.0 + 1) - 1)
+                });
+                format!("    record {sequence}: {kind} {key}{offsets}, {bytes} bytes")
+            }
+            LanePart::Read { .. } => String::new(),
+        }
+    }
+
+    fn value(&self, seen: LanePart) -> Value {
+        match seen {
+            LanePart::Manifest {
+                generation,
+                wal_from: (epoch, byte),
+                tables,
+                partitions,
+            } => json!({
+                "kind": "manifest", "generation": generation, "wal_epoch": epoch, "wal_position": byte,
+                "tables": tables, "partitions": partitions,
+            }),
+            LanePart::Table { id, bytes, parts } => {
+                json!({"kind": "table", "id": id, "bytes": bytes, "partitions": parts})
+            }
+            LanePart::Part {
+                key,
+                offsets: (start, end),
+                bytes,
+            } => json!({
+                "kind": "part", "topic": self.topics.get(&key.topic), "topic_id": key.topic.to_string(),
+                "partition": key.index, "start_offset": start.0, "end_offset": end.0, "bytes": bytes,
+            }),
+            LanePart::Commit {
+                id,
+                epoch,
+                position,
+                bytes,
+                records,
+            } => json!({
+                "kind": "commit", "id": id, "wal_epoch": epoch, "position": position, "bytes": bytes,
+                "records": records,
+            }),
+            LanePart::Record {
+                sequence,
+                kind,
+                key,
+                offsets,
+                bytes,
+            } => json!({
+                "kind": "record", "sequence": sequence, "record": kind,
+                "topic": self.topics.get(&key.topic), "topic_id": key.topic.to_string(),
+                "partition": key.index, "start_offset": offsets.map(|(start, _)| start.0),
+                "end_offset": offsets.map(|(_, end)| end.0), "bytes": bytes,
+            }),
+            LanePart::Read { .. } => Value::Null,
+        }
+    }
+}

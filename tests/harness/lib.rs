@@ -1,0 +1,12 @@
+//! Starts the broker as a process for tests, and talks to it.
+
+#![allow(
+    clippy::unwrap_used,
+    clippy::missing_errors_doc,
+    reason = "a test fails by panic"
+)]
+
+pub mod metrics;
+pub mod process;
+pub mod topics;
+pub mod wire;
