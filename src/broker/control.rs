@@ -12,7 +12,7 @@ pub mod joining;
 pub mod log;
 mod old_log;
 pub mod quorum;
-pub mod spare;
+pub mod repair_check;
 
 pub use controller::{Controller, Publish, Submit, stops};
 pub use quorum::{Leaseholder, QuorumState};

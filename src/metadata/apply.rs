@@ -17,7 +17,7 @@ use super::image::{ConfigScope, Image, PartitionPlace, Replica, Topic};
 use super::node::NodeId;
 use super::placement::Placement;
 use super::view::NodeFile;
-use super::{eligible, members, moves, standing, topic_name, versions};
+use super::{availability, eligible, members, reassignments, topic_name, versions};
 
 /// The limits on the size of the metadata.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq)]
@@ -79,21 +79,21 @@ pub fn apply(image: &Image, command: &Command, file: &NodeFile) -> Result<Delta,
             cluster::change_in_sync(image, *leader, changes)?
         }
         Command::Barrier => Vec::new(),
-        Command::BalanceLeaders => standing::balance(image, file)?,
-        Command::MovePartition {
+        Command::BalanceLeaders => availability::balance(image, file)?,
+        Command::ReassignPartition {
             id,
             index,
             destinations,
         } => match destinations {
-            Some(destinations) => moves::start(image, (*id, *index), destinations)?,
-            None => moves::cancel(image, *id, *index)?,
+            Some(destinations) => reassignments::start(image, (*id, *index), destinations)?,
+            None => reassignments::cancel(image, *id, *index)?,
         },
         Command::SpreadInternalTopics => spread_internal_topics(image, file)?,
         Command::ElectLeader {
             id,
             index,
             election,
-        } => moves::elect(image, (*id, *index), *election)?,
+        } => reassignments::elect(image, (*id, *index), *election)?,
         Command::Join(joining) => members::join(image, joining)?,
         Command::Promote { raft_id } => members::promote(image, *raft_id)?,
         Command::SetVote { node, votes } => members::set_vote(image, *node, *votes)?,
@@ -109,13 +109,13 @@ pub fn apply(image: &Image, command: &Command, file: &NodeFile) -> Result<Delta,
 
 fn spread_internal_topics(image: &Image, file: &NodeFile) -> Result<Vec<Change>, Refusal> {
     let settings = NodeSettings::resolve(&file.layers(image));
-    moves::spread(image, |topic| {
-        let copies = if topic.name.starts_with("__transaction") {
+    reassignments::spread(image, |topic| {
+        let replicas = if topic.name.starts_with("__transaction") {
             settings.transactions.state_log_replication_factor
         } else {
             settings.groups.offsets_topic_replication_factor
         };
-        usize::try_from(copies).unwrap_or(1)
+        usize::try_from(replicas).unwrap_or(1)
     })
 }
 
@@ -221,15 +221,15 @@ fn partition_count(defaults: &TopicsConfig, asked: i32) -> Result<usize, Refusal
         })
 }
 
-/// The number of copies for the partitions of a new topic.
+/// The number of replicas for the partitions of a new topic.
 fn replication_factor_of(defaults: &TopicsConfig, asked: i16) -> Result<usize, Refusal> {
     let factor = if asked == -1 {
         defaults.default_replication_factor
     } else {
         i32::from(asked)
     };
-    let copies = usize::try_from(factor).ok().filter(|factor| *factor > 0);
-    copies.ok_or_else(|| {
+    let replicas = usize::try_from(factor).ok().filter(|factor| *factor > 0);
+    replicas.ok_or_else(|| {
         let message = "Replication factor must be larger than 0, or -1 to use the default value.";
         Refusal::new(ErrorCode::InvalidReplicationFactor, message)
     })
@@ -268,7 +268,7 @@ fn check_growth(
     Ok(())
 }
 
-/// Places for new partitions. Each copy needs a node of its own, which may be out of service.
+/// Places for new partitions. Each replica needs a node of its own, which may be out of service.
 fn auto_places(
     image: &Image,
     count: usize,
@@ -289,11 +289,11 @@ fn auto_places(
     }
     let places = (0..count).map(|_| new_place(image, placement.replicas(replication_factor)));
     let places: Option<Vec<PartitionPlace>> = places.collect();
-    Ok(places.expect("the first copy is on a node in service"))
+    Ok(places.expect("the first replica is on a node in service"))
 }
 
-/// The place of a new partition. Only copies on nodes in service are in sync, so the partition can
-/// be used before the others return. `None` if there are no such copies.
+/// The place of a new partition. Only replicas on nodes in service are in sync, so the partition
+/// can be used before the others return. `None` if there are no such replicas.
 fn new_place(image: &Image, replicas: Vec<Replica>) -> Option<PartitionPlace> {
     let nodes = replicas.iter().map(|replica| replica.node);
     let in_sync: Vec<NodeId> = nodes.filter(|node| image.serves(*node)).collect();
@@ -380,9 +380,14 @@ fn delete_topic(image: &Image, id: TopicId, file: &NodeFile) -> Result<Change, R
             "Topic deletion is disabled: topics.delete_topic_enable is false",
         ));
     }
-    // If all copies of a partition are lost, only a new topic gives its groups a coordinator again.
-    let has_a_copy =
-        |place: &PartitionPlace| place.replicas.iter().any(|copy| image.serves(copy.node));
+    // If all replicas of a partition are lost, only a new topic gives its groups a coordinator
+    // again.
+    let has_a_copy = |place: &PartitionPlace| {
+        place
+            .replicas
+            .iter()
+            .any(|replica| image.serves(replica.node))
+    };
     match image.topic_by_id(id) {
         Some(topic) if topic.is_internal() && topic.partitions.iter().all(has_a_copy) => {
             let message = format!(

@@ -1,13 +1,13 @@
-//! The rules for nodes: which of them serve, who leads a partition, and whose copies are in sync.
+//! The rules for nodes: which of them serve, who leads a partition, and whose replicas are in sync.
 //!
 //! A node registers at each start and is fenced first. It is unfenced once it serves, and fenced
 //! again when the controller no longer hears from it. A node that is fenced for its silence leads
-//! nothing, unless it has the only copy that is in sync: then the partition waits for it.
+//! nothing, unless it has the only replica that is in sync: then the partition waits for it.
 //!
-//! A restart alone takes no copy out of an in-sync set: what the copy reported was durable. After a
+//! A restart alone takes no replica out of an ISR: what the replica reported was durable. After a
 //! power failure of all nodes, any of them can lead.
 //!
-//! Elections prefer the front of the in-sync set, and of the eligible copies. A copy whose log had
+//! Elections prefer the front of the ISR, and of the eligible replicas. A replica whose log had
 //! a torn tail goes to the back, because a damaged acknowledged commit looks the same as a torn
 //! tail.
 
@@ -21,9 +21,9 @@ use super::command::Refusal;
 use super::delta::Change;
 use super::image::{Image, PartitionPlace};
 use super::node::{CLUSTER_ENDPOINT, NodeId, Registration};
-use super::{moves, places};
+use super::{places, reassignments};
 
-/// A change of the in-sync set of a partition, requested by its leader.
+/// A change of the ISR of a partition, requested by its leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InSyncChange {
     /// The topic's id.
@@ -38,15 +38,15 @@ pub struct InSyncChange {
     /// The new set. Each node comes with its broker epoch as the leader knows it, because a node
     /// that has restarted since may have lost records (KIP-903).
     pub in_sync: Vec<(NodeId, u64)>,
-    /// Whether a move no longer needs the leader, and the leader has seen that every copy in the
-    /// set has all committed records. The controller then elects one of them.
+    /// Whether a reassignment no longer needs the leader, and the leader has seen that every
+    /// replica in the set has all committed records. The controller then elects one of them.
     pub hands_over: bool,
 }
 
 impl PartitionPlace {
-    /// The place without `node` in the in-sync set. If it was the leader, the best other copy leads
-    /// that is in sync. If it was alone in the set, an eligible copy in service leads. `None` if
-    /// the set stays as it is, because the node is not in it or there is no other copy.
+    /// The place without `node` in the ISR. If it was the leader, the best other replica leads
+    /// that is in sync. If it was alone in the set, an eligible replica in service leads. `None` if
+    /// the set stays as it is, because the node is not in it or there is no other replica.
     pub(super) fn without(&self, node: NodeId, image: &Image) -> Option<PartitionPlace> {
         if !self.in_sync.contains(&node) {
             return None;
@@ -57,8 +57,8 @@ impl PartitionPlace {
             return Some(self.with_in_sync(in_sync));
         }
         if planted::on("elect-outside-the-set") {
-            let mut copies = self.replicas.iter().map(|copy| copy.node);
-            if let Some(any) = copies.find(|copy| !self.in_sync.contains(copy)) {
+            let mut replicas = self.replicas.iter().map(|replica| replica.node);
+            if let Some(any) = replicas.find(|replica| !self.in_sync.contains(replica)) {
                 return Some(self.led_by(any));
             }
         }
@@ -73,7 +73,8 @@ impl PartitionPlace {
         })
     }
 
-    /// The place after a start of `node` that found a torn tail. `None` if its copy does not count.
+    /// The place after a start of `node` that found a torn tail. `None` if its replica does not
+    /// count.
     fn with_torn_tail(&self, node: NodeId) -> Option<PartitionPlace> {
         if !self.is_complete_on(node) {
             return None;
@@ -88,7 +89,7 @@ impl PartitionPlace {
         Some(place)
     }
 
-    /// The place with another leader. One that was not in the in-sync set is alone in it then.
+    /// The place with another leader. One that was not in the ISR is alone in it then.
     pub(super) fn led_by(&self, leader: NodeId) -> PartitionPlace {
         let mut place = if self.in_sync.contains(&leader) {
             self.with_in_sync(self.in_sync.clone())
@@ -96,7 +97,7 @@ impl PartitionPlace {
             self.with_in_sync(vec![leader])
         };
         if !self.is_complete_on(leader) {
-            // After an unclean election, no other copy is known to have what the leader has.
+            // After an unclean election, no other replica is known to have what the leader has.
             place.eligible_leaders.clear();
         }
         PartitionPlace {
@@ -106,8 +107,8 @@ impl PartitionPlace {
         }
     }
 
-    /// As [`PartitionPlace::without`], for a node whose copy may have lost records. The partition
-    /// rather waits for an eligible copy than lets this one lead.
+    /// As [`PartitionPlace::without`], for a node whose replica may have lost records. The
+    /// partition rather waits for an eligible replica than lets this one lead.
     pub(super) fn without_lost(&self, node: NodeId, image: &Image) -> Option<PartitionPlace> {
         let is_eligible = self.eligible_leaders.contains(&node);
         let place = self.without(node, image).or_else(|| {
@@ -121,7 +122,7 @@ impl PartitionPlace {
         })
     }
 
-    /// The place without any complete copy. Nobody leads it until an unclean election, which
+    /// The place without any complete replica. Nobody leads it until an unclean election, which
     /// prefers the node `best`.
     pub(super) fn offline(&self, best: NodeId) -> PartitionPlace {
         PartitionPlace {
@@ -130,7 +131,7 @@ impl PartitionPlace {
         }
     }
 
-    /// The place with another in-sync set. Copies that leave the set are eligible, unless records
+    /// The place with another ISR. Replicas that leave the set are eligible, unless records
     /// can be committed without them: see [`super::eligible`].
     fn with_in_sync(&self, in_sync: Vec<NodeId>) -> PartitionPlace {
         let before = self.eligible_leaders.iter().chain(&self.in_sync).copied();
@@ -143,10 +144,10 @@ impl PartitionPlace {
     }
 }
 
-/// The first of these nodes with the best standing.
+/// The first of these nodes with the best availability.
 fn best_of(nodes: &[NodeId], image: &Image) -> Option<NodeId> {
     let nodes = nodes.iter().copied();
-    nodes.min_by_key(|node| image.standing(*node))
+    nodes.min_by_key(|node| image.availability(*node))
 }
 
 fn next_epoch(epoch: LeaderEpoch) -> LeaderEpoch {
@@ -287,7 +288,7 @@ pub(super) fn set_fenced(
     Ok(changes)
 }
 
-/// Changes the in-sync sets of partitions that `leader` leads. Those that have changed otherwise
+/// Changes the ISRs of partitions that `leader` leads. Those that have changed otherwise
 /// meanwhile stay as they are. The others get a new partition epoch, even if no node can be added:
 /// only that tells the leader that it need not wait for such a node.
 pub(super) fn change_in_sync(
@@ -313,7 +314,7 @@ pub(super) fn change_in_sync(
             let key = (wanted.topic, wanted.index);
             let place = place.with_in_sync(in_sync);
             (is_current && is_sound)
-                .then(|| moves::with_in_sync(image, key, place, wanted.hands_over))
+                .then(|| reassignments::with_in_sync(image, key, place, wanted.hands_over))
         })
         .flatten()
         .collect();

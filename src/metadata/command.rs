@@ -11,8 +11,8 @@ use super::cluster::{DataDirectory, InSyncChange};
 use super::delta::Delta;
 use super::image::ConfigScope;
 use super::members::JoinRequest;
-use super::moves::{Destination, Election};
 use super::node::{NodeId, Registration};
+use super::reassignments::{Destination, Election};
 
 /// A requested change of the metadata. Random values, such as the id of a new topic, are part of
 /// it.
@@ -92,7 +92,7 @@ pub enum Command {
         /// Whether it goes out of service.
         is_fenced: bool,
     },
-    /// Change the in-sync sets of partitions.
+    /// Change the ISRs of partitions.
     ChangeInSync {
         /// The node that leads them.
         leader: NodeId,
@@ -101,18 +101,18 @@ pub enum Command {
     },
     /// Change nothing. Once this is answered, the node has all changes that were made before.
     Barrier,
-    /// Let the preferred copies lead again.
+    /// Let the preferred replicas lead again.
     BalanceLeaders,
     /// Move a partition to other nodes.
-    MovePartition {
+    ReassignPartition {
         /// The topic's id.
         id: TopicId,
         /// The partition's index.
         index: i32,
-        /// The places of its copies afterwards. `None` cancels the move.
+        /// The places of its replicas afterwards. `None` cancels the reassignment.
         destinations: Option<Vec<Destination>>,
     },
-    /// Give the broker's own topics more copies, if the cluster has grown.
+    /// Give the broker's own topics more replicas, if the cluster has grown.
     SpreadInternalTopics,
     /// Elect another leader for a partition.
     ElectLeader {
@@ -120,7 +120,7 @@ pub enum Command {
         id: TopicId,
         /// The partition's index.
         index: i32,
-        /// Which copy may lead.
+        /// Which replica may lead.
         election: Election,
     },
     /// Add a node to the cluster, as an observer.
@@ -142,7 +142,7 @@ pub enum Command {
         /// The new version.
         version: u8,
     },
-    /// Remove a node that has stopped and holds no copies.
+    /// Remove a node that has stopped and holds no replicas.
     RemoveNode {
         /// The node.
         node: NodeId,
@@ -173,7 +173,7 @@ pub enum Layout {
     Auto {
         /// The number of partitions. -1 means `num.partitions`.
         partitions: i32,
-        /// The number of copies. -1 means `default.replication.factor`.
+        /// The number of replicas. -1 means `default.replication.factor`.
         replication_factor: i16,
     },
     /// The client chose a place for each partition.
@@ -183,7 +183,7 @@ pub enum Layout {
 /// The place of one partition, chosen by a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ManualPartition {
-    /// The nodes of the copies. The first is the preferred leader.
+    /// The nodes of the replicas. The first is the preferred leader.
     pub replicas: Vec<NodeId>,
     /// The lane on the first node. `None` means the least loaded one.
     pub lane: Option<u16>,

@@ -5,8 +5,8 @@ use streambus_proto::ids::TopicId;
 use streambus_settings::layers::ConfigMap;
 
 use super::image::{ConfigScope, PartitionPlace};
-use super::moves::Move;
 use super::node::{Member, NodeId, Registration};
+use super::reassignments::Reassignment;
 
 /// The position of a delta in the metadata log. The first is 1, and none is skipped.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -128,13 +128,13 @@ pub enum Change {
         observers: Vec<Member>,
     },
     /// A partition begins or ends to move to other nodes.
-    MoveSet {
+    ReassignmentSet {
         /// The topic's id.
         id: TopicId,
         /// The partition's index.
         index: i32,
         /// Where it moves to. `None` if it stays where it is.
-        moving: Option<Move>,
+        reassignment: Option<Reassignment>,
     },
     /// The nodes write the formats of another version from now on.
     VersionFinalized {

@@ -33,7 +33,7 @@ impl Image {
             .filter(|topic| newer.topic_by_id(topic.id).is_none());
         changes.extend(deleted.map(|topic| Change::TopicDeleted { id: topic.id }));
         self.changed_topics(newer, &mut changes);
-        self.changed_moves(newer, &mut changes);
+        self.changed_reassignments(newer, &mut changes);
         // Only a node without partitions can be removed.
         let removed = self.nodes().map(|(node, _)| node);
         let removed = removed.filter(|node| newer.registration(*node).is_none());
@@ -85,18 +85,26 @@ impl Image {
         }
     }
 
-    fn changed_moves(&self, newer: &Image, changes: &mut Vec<Change>) {
+    fn changed_reassignments(&self, newer: &Image, changes: &mut Vec<Change>) {
         let is_over = |(id, index, _): &(TopicId, i32, _)| {
-            newer.topic_by_id(*id).is_some() && newer.moving(*id, *index).is_none()
+            newer.topic_by_id(*id).is_some() && newer.reassignment(*id, *index).is_none()
         };
-        changes.extend(self.moves().filter(is_over).map(|(id, index, _)| {
-            let moving = None;
-            Change::MoveSet { id, index, moving }
+        changes.extend(self.reassignments().filter(is_over).map(|(id, index, _)| {
+            let reassignment = None;
+            Change::ReassignmentSet {
+                id,
+                index,
+                reassignment,
+            }
         }));
-        for (id, index, moving) in newer.moves() {
-            if self.moving(id, index) != Some(moving) {
-                let moving = Some(moving.clone());
-                changes.push(Change::MoveSet { id, index, moving });
+        for (id, index, reassignment) in newer.reassignments() {
+            if self.reassignment(id, index) != Some(reassignment) {
+                let reassignment = Some(reassignment.clone());
+                changes.push(Change::ReassignmentSet {
+                    id,
+                    index,
+                    reassignment,
+                });
             }
         }
     }

@@ -1,8 +1,8 @@
-//! Decides which copies outside of an in-sync set may lead its partition (KIP-966).
+//! Decides which replicas outside of an ISR may lead its partition (KIP-966).
 //!
-//! While fewer copies are in sync than `min.insync.replicas` asks for, nothing is committed. So a
-//! copy that leaves the set at that time has all committed records. It may lead if no copy in the
-//! set is in service.
+//! While fewer replicas are in sync than `min.insync.replicas` asks for, nothing is committed. So a
+//! replica that leaves the set at that time has all committed records. It may lead if no replica in
+//! the set is in service.
 //!
 //! Only the topic's own setting counts here. Nodes may have different defaults in their files.
 
@@ -15,11 +15,11 @@ use super::delta::Change;
 use super::image::{Image, PartitionPlace};
 use super::places;
 
-/// The setting that says how many copies must be in sync.
+/// The setting that says how many replicas must be in sync.
 pub(super) const IN_SYNC_MIN: &str = "min.insync.replicas";
 
-/// Removes copies from the eligible ones of changed partitions if records may be committed without
-/// them from now on.
+/// Removes replicas from the eligible ones of changed partitions if records may be committed
+/// without them from now on.
 pub(super) fn bounded(image: &Image, mut changes: Vec<Change>) -> Vec<Change> {
     let mut touched = BTreeSet::new();
     let mut other_minimum = Vec::new();
@@ -58,13 +58,13 @@ pub(super) fn bounded(image: &Image, mut changes: Vec<Change>) -> Vec<Change> {
     changes
 }
 
-/// Whether nothing can be committed in the partition until more copies are in sync.
+/// Whether nothing can be committed in the partition until more replicas are in sync.
 fn waits(image: &Image, (id, index): (TopicId, i32), place: &PartitionPlace) -> bool {
     let Some(topic) = image.topic_by_id(id) else {
         return false;
     };
-    let least = minimum(&topic.configs).min(image.settled_copies(id, index));
-    // The number of copies bounds the minimum, and the end of a move may lower it.
+    let least = minimum(&topic.configs).min(image.settled_replicas(id, index));
+    // The number of replicas bounds the minimum, and the end of a reassignment may lower it.
     place.in_sync.len() < least.min(place.replicas.len())
 }
 

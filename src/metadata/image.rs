@@ -9,8 +9,8 @@ use streambus_proto::ids::{LeaderEpoch, TopicId};
 use streambus_settings::layers::ConfigMap;
 
 use super::delta::{Change, Delta, MetadataIndex};
-use super::moves::Move;
 use super::node::{Member, NodeId, Registration};
+use super::reassignments::Reassignment;
 use super::record::RecordError;
 use super::versions::FIRST_VERSION;
 use super::{racks, snapshot, topic_name};
@@ -24,35 +24,35 @@ pub enum ConfigScope {
     Node(NodeId),
 }
 
-/// A copy of a partition.
+/// A replica of a partition.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub struct Replica {
-    /// The node that holds the copy.
+    /// The node that holds the replica.
     pub node: NodeId,
-    /// The lane on this node. A copy never changes its lane.
+    /// The lane on this node. A replica never changes its lane.
     pub lane: u16,
 }
 
-/// Where the copies of a partition are, and which one leads.
+/// Where the replicas of a partition are, and which one leads.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionPlace {
-    /// All copies, at most one for each node. The first is the preferred leader. Never empty.
+    /// All replicas, at most one for each node. The first is the preferred leader. Never empty.
     pub replicas: Vec<Replica>,
-    /// The node of the leading copy.
+    /// The node of the leading replica.
     pub leader: NodeId,
-    /// Increases when the leader changes or restarts, and when a copy is removed.
+    /// Increases when the leader changes or restarts, and when a replica is removed.
     pub leader_epoch: LeaderEpoch,
     /// Increases with each change of this struct.
     pub partition_epoch: i32,
-    /// The nodes whose copies have all committed records. Empty if the last one has lost some. The
-    /// controller prefers the front when it chooses a leader by itself.
+    /// The nodes whose replicas have all committed records. Empty if the last one has lost some.
+    /// The controller prefers the front when it chooses a leader by itself.
     pub in_sync: Vec<NodeId>,
-    /// Nodes outside of the in-sync set whose copies still have all committed records (KIP-966).
+    /// Nodes outside of the ISR whose replicas still have all committed records (KIP-966).
     pub eligible_leaders: Vec<NodeId>,
 }
 
 impl PartitionPlace {
-    /// The place of a new partition. The first copy leads, and all copies are in sync.
+    /// The place of a new partition. The first replica leads, and all replicas are in sync.
     ///
     /// # Panics
     /// If `replicas` is empty.
@@ -67,33 +67,33 @@ impl PartitionPlace {
         }
     }
 
-    /// Whether the copy on `node` is known to have all committed records.
+    /// Whether the replica on `node` is known to have all committed records.
     pub fn is_complete_on(&self, node: NodeId) -> bool {
         self.in_sync.contains(&node) || self.eligible_leaders.contains(&node)
     }
 
-    /// The lane of the leading copy.
+    /// The lane of the leading replica.
     pub fn leader_lane(&self) -> u16 {
-        self.lane_on(self.leader).expect("the leader has a copy")
+        self.lane_on(self.leader).expect("the leader has a replica")
     }
 
-    /// Whether this can replace `before`: epochs never go back. After a snapshot, a copy may be on
-    /// another lane, because it has left its node and come back.
+    /// Whether this can replace `before`: epochs never go back. After a snapshot, a replica may be
+    /// on another lane, because it has left its node and come back.
     fn follows(&self, before: &PartitionPlace) -> bool {
         self.leader_epoch >= before.leader_epoch && self.partition_epoch > before.partition_epoch
     }
 
-    /// Whether each node has at most one copy, and the leader has one.
+    /// Whether each node has at most one replica, and the leader has one.
     fn is_sound(&self) -> bool {
-        let mut copies = self.replicas.iter().enumerate();
-        let is_first = |(at, copy): (usize, &Replica)| {
+        let mut replicas = self.replicas.iter().enumerate();
+        let is_first = |(at, replica): (usize, &Replica)| {
             let mut earlier = self.replicas.iter().take(at);
-            earlier.all(|other| other.node != copy.node)
+            earlier.all(|other| other.node != replica.node)
         };
-        copies.all(is_first) && self.lane_on(self.leader).is_some()
+        replicas.all(is_first) && self.lane_on(self.leader).is_some()
     }
 
-    /// The lane of the copy on `node`, or `None` if the node has no copy.
+    /// The lane of the replica on `node`, or `None` if the node has no replica.
     pub fn lane_on(&self, node: NodeId) -> Option<u16> {
         let mut replicas = self.replicas.iter();
         let found = replicas.find(|replica| replica.node == node);
@@ -112,7 +112,7 @@ pub struct Topic {
     pub partitions: Vec<PartitionPlace>,
     /// The settings of this topic.
     pub configs: ConfigMap,
-    /// A hash of the racks of each partition's copies; 0 if no node of them has a rack. It is
+    /// A hash of the racks of each partition's replicas; 0 if no node of them has a rack. It is
     /// derived from the rest of the image.
     pub racks_hash: u64,
 }
@@ -144,7 +144,7 @@ impl Topic {
 pub struct Image {
     index: MetadataIndex,
     nodes: BTreeMap<NodeId, Node>,
-    /// The only reference to each topic in an image, so a topic can be changed without a copy.
+    /// The only reference to each topic in an image, so a topic can be changed without a replica.
     topics: BTreeMap<TopicId, Rc<Topic>>,
     names: BTreeMap<Rc<str>, TopicId>,
     /// The topics with `.` or `_` in their names, by their unified names. See
@@ -157,7 +157,7 @@ pub struct Image {
     next_producer_id: i64,
     partition_count: usize,
     /// The partitions that move to other nodes.
-    moves: BTreeMap<(TopicId, i32), Move>,
+    reassignments: BTreeMap<(TopicId, i32), Reassignment>,
     voters: Vec<Member>,
     observers: Vec<Member>,
     finalized: Option<u8>,
@@ -170,8 +170,8 @@ struct Node {
     registration: Registration,
     /// The number of partitions on each lane.
     lane_partitions: Vec<usize>,
-    /// The number of those whose first copy is there.
-    lane_first_copies: Vec<usize>,
+    /// The number of those whose first replica is there.
+    lane_first_replicas: Vec<usize>,
     is_fenced: bool,
 }
 
@@ -278,26 +278,28 @@ impl Image {
     }
 
     /// The partitions that move to other nodes.
-    pub fn moves(&self) -> impl ExactSizeIterator<Item = (TopicId, i32, &Move)> {
-        let moves = self.moves.iter();
-        moves.map(|((id, index), moving)| (*id, *index, moving))
+    pub fn reassignments(&self) -> impl ExactSizeIterator<Item = (TopicId, i32, &Reassignment)> {
+        let reassignments = self.reassignments.iter();
+        reassignments.map(|((id, index), reassignment)| (*id, *index, reassignment))
     }
 
     /// Where a partition moves to. `None` if it stays where it is.
-    pub fn moving(&self, id: TopicId, index: i32) -> Option<&Move> {
-        self.moves.get(&(id, index))
+    pub fn reassignment(&self, id: TopicId, index: i32) -> Option<&Reassignment> {
+        self.reassignments.get(&(id, index))
     }
 
-    /// The number of copies that a partition has, without those that a move adds. The setting
-    /// `min.insync.replicas` never asks for more.
-    pub fn settled_copies(&self, id: TopicId, index: i32) -> usize {
+    /// The number of replicas that a partition has, without those that a reassignment adds. The
+    /// setting `min.insync.replicas` never asks for more.
+    pub fn settled_replicas(&self, id: TopicId, index: i32) -> usize {
         let place = self
             .topics
             .get(&id)
             .and_then(|topic| topic.partition(index));
-        let copies = place.map_or(0, |place| place.replicas.len());
-        let moving = self.moving(id, index);
-        moving.map_or(copies, |moving| moving.before.len().min(copies))
+        let replicas = place.map_or(0, |place| place.replicas.len());
+        let reassignment = self.reassignment(id, index);
+        reassignment.map_or(replicas, |reassignment| {
+            reassignment.before.len().min(replicas)
+        })
     }
 
     /// The nodes that vote on changes of the metadata. Empty if the node was never in a cluster.
@@ -321,10 +323,10 @@ impl Image {
         node.map_or(&[], |node| &node.lane_partitions)
     }
 
-    /// The same for the partitions whose first copy, the preferred leader, is on the lane.
-    pub(super) fn lane_first_copies(&self, node: NodeId) -> &[usize] {
+    /// The same for the partitions whose first replica, the preferred leader, is on the lane.
+    pub(super) fn lane_first_replicas(&self, node: NodeId) -> &[usize] {
         let node = self.nodes.get(&node);
-        node.map_or(&[], |node| &node.lane_first_copies)
+        node.map_or(&[], |node| &node.lane_first_replicas)
     }
 
     /// A checksum of the content. Images with the same index have the same checksum. This takes as
@@ -427,7 +429,7 @@ impl Image {
                 match known(id).and_then(|topic| topic.partition(*index)) {
                     None => Err("a partition changes that does not exist"),
                     Some(before) if !place.follows(before) => {
-                        Err("a partition's epoch goes back, or a copy changes its lane")
+                        Err("a partition's epoch goes back, or a replica changes its lane")
                     }
                     Some(_) => Ok(()),
                 }
@@ -453,7 +455,7 @@ impl Image {
             {
                 Err("a node has fewer lanes than before, or none")
             }
-            Change::MoveSet { id, index, .. }
+            Change::ReassignmentSet { id, index, .. }
                 if known(id).is_none_or(|topic| topic.partition(*index).is_none()) =>
             {
                 Err("a partition moves that does not exist")
@@ -473,8 +475,9 @@ impl Image {
     }
 
     fn has_room_for(&self, place: &PartitionPlace) -> bool {
-        let has_lane =
-            |copy: &Replica| usize::from(copy.lane) < self.lane_partitions(copy.node).len();
+        let has_lane = |replica: &Replica| {
+            usize::from(replica.lane) < self.lane_partitions(replica.node).len()
+        };
         place.is_sound() && place.replicas.iter().all(has_lane)
     }
 
@@ -528,12 +531,17 @@ impl Image {
             }
             Change::VotersSet { voters } => self.voters.clone_from(voters),
             Change::ObserversSet { observers } => self.observers.clone_from(observers),
-            Change::MoveSet { id, index, moving } => match moving {
-                Some(moving) => {
-                    self.moves.insert((*id, *index), moving.clone());
+            Change::ReassignmentSet {
+                id,
+                index,
+                reassignment,
+            } => match reassignment {
+                Some(reassignment) => {
+                    self.reassignments
+                        .insert((*id, *index), reassignment.clone());
                 }
                 None => {
-                    self.moves.remove(&(*id, *index));
+                    self.reassignments.remove(&(*id, *index));
                 }
             },
             Change::VersionFinalized { version } => self.finalized = Some(*version),
@@ -553,7 +561,7 @@ impl Image {
         let known = self.nodes.entry(node).or_default();
         let lanes = usize::from(registration.lanes);
         known.lane_partitions.resize(lanes, 0);
-        known.lane_first_copies.resize(lanes, 0);
+        known.lane_first_replicas.resize(lanes, 0);
         known.registration = registration.clone();
         if changes_rack {
             self.toggle_racks(node);
@@ -620,7 +628,7 @@ impl Image {
         self.unified.remove(&topic_name::unified(&topic.name));
         self.count(&topic.partitions, |lane| lane - 1);
         self.partition_count -= topic.partitions.len();
-        self.moves.retain(|(topic, _), _| *topic != id);
+        self.reassignments.retain(|(topic, _), _| *topic != id);
         self.deleted_topics.insert(id);
     }
 
@@ -641,14 +649,14 @@ impl Image {
 
     /// Updates the number of partitions on each lane.
     fn count(&mut self, partitions: &[PartitionPlace], change: impl Fn(usize) -> usize) {
-        let copies = partitions.iter();
-        for (rank, copy) in copies.flat_map(|place| place.replicas.iter().enumerate()) {
-            let node = self.nodes.get_mut(&copy.node);
+        let replicas = partitions.iter();
+        for (rank, replica) in replicas.flat_map(|place| place.replicas.iter().enumerate()) {
+            let node = self.nodes.get_mut(&replica.node);
             let node = node.expect("partitions are placed on lanes that exist");
-            let lane = usize::from(copy.lane);
+            let lane = usize::from(replica.lane);
             node.lane_partitions[lane] = change(node.lane_partitions[lane]);
             if rank == 0 {
-                node.lane_first_copies[lane] = change(node.lane_first_copies[lane]);
+                node.lane_first_replicas[lane] = change(node.lane_first_replicas[lane]);
             }
         }
     }

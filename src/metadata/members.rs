@@ -33,7 +33,7 @@ pub struct JoinRequest {
 }
 
 /// Adds a node as an observer. If it replaces a node that has lost its data directory, that one
-/// leaves the cluster, and its copies are no longer in sync.
+/// leaves the cluster, and its replicas are no longer in sync.
 pub(super) fn join(image: &Image, joining: &JoinRequest) -> Result<Vec<Change>, Refusal> {
     let JoinRequest {
         node,
@@ -77,7 +77,7 @@ pub(super) fn join(image: &Image, joining: &JoinRequest) -> Result<Vec<Change>, 
         node,
         advertised.iter().map(|(host, port)| (&**host, *port)),
     )?;
-    let mut changes = forget_copies(image, node)?;
+    let mut changes = forget_replicas(image, node)?;
     voters.retain(|member| member.node != node);
     observers.retain(|member| member.node != node);
     observers.push(Member {
@@ -119,13 +119,13 @@ fn free_number(image: &Image) -> Result<NodeId, Refusal> {
     })
 }
 
-/// Takes a node out of all in-sync sets, because its data directory is gone. Refused if it had the
-/// only copy with all committed records: an empty one must not take its place.
-fn forget_copies(image: &Image, node: NodeId) -> Result<Vec<Change>, Refusal> {
+/// Takes a node out of all ISRs, because its data directory is gone. Refused if it had the
+/// only replica with all committed records: an empty one must not take its place.
+fn forget_replicas(image: &Image, node: NodeId) -> Result<Vec<Change>, Refusal> {
     let without = |place: &PartitionPlace| {
         if place.in_sync.is_empty() && place.leader == node {
             // An unclean election prefers the last leader. It must not be the empty one.
-            let other = place.replicas.iter().find(|copy| copy.node != node)?;
+            let other = place.replicas.iter().find(|replica| replica.node != node)?;
             return Some(place.offline(other.node));
         }
         place.without_lost(node, image)
@@ -138,7 +138,7 @@ fn forget_copies(image: &Image, node: NodeId) -> Result<Vec<Change>, Refusal> {
         return Err(Refusal::new(
             ErrorCode::InvalidRegistration,
             format!(
-                "node {} had the only complete copy of {} partitions, such as {}-{index}, and this data directory does not have them; restore the directory, or leave node.id unset to join as another node, at another address",
+                "node {} had the only complete replica of {} partitions, such as {}-{index}, and this data directory does not have them; restore the directory, or leave node.id unset to join as another node, at another address",
                 node.0,
                 last.len(),
                 topic.name
@@ -226,7 +226,7 @@ fn check_majority(image: &Image, voters: &[Member], node: NodeId) -> Result<(), 
     Err(Refusal::new(ErrorCode::PolicyViolation, message))
 }
 
-/// Removes a node that has stopped and holds no copies.
+/// Removes a node that has stopped and holds no replicas.
 pub(super) fn remove(image: &Image, node: NodeId) -> Result<Vec<Change>, Refusal> {
     let number = node.0;
     let refused = |code, message: String| Err(Refusal::new(code, message));
@@ -239,12 +239,12 @@ pub(super) fn remove(image: &Image, node: NodeId) -> Result<Vec<Change>, Refusal
         let message = format!("node {number} runs; stop it first");
         return refused(ErrorCode::InvalidRequest, message);
     }
-    let copies: usize = image.lane_partitions(node).iter().sum();
-    if copies > 0 {
+    let replicas: usize = image.lane_partitions(node).iter().sum();
+    if replicas > 0 {
         return refused(
             ErrorCode::PolicyViolation,
             format!(
-                "node {number} has {copies} copies of partitions; move them away first, with `streambus cluster decommission {number}`"
+                "node {number} has {replicas} replicas of partitions; move them away first, with `streambus cluster decommission {number}`"
             ),
         );
     }
@@ -311,8 +311,8 @@ mod tests {
         }
     }
 
-    /// Nodes 0, 1 and 2 vote and serve. The topic `t` has a partition for each list of copies.
-    fn cluster(copies: &[&[u16]]) -> Image {
+    /// Nodes 0, 1 and 2 vote and serve. The topic `t` has a partition for each list of replicas.
+    fn cluster(replicas: &[&[u16]]) -> Image {
         let mut image = Image::default();
         let voters = [0, 1, 2].map(member).to_vec();
         let mut changes = vec![Change::VotersSet { voters }];
@@ -327,9 +327,9 @@ mod tests {
             node: NodeId(*node),
             lane: 0,
         };
-        let places = copies.iter();
+        let places = replicas.iter();
         let places = places.map(|nodes| PartitionPlace::new(nodes.iter().map(on).collect()));
-        if !copies.is_empty() {
+        if !replicas.is_empty() {
             changes.push(Change::TopicCreated {
                 name: "t".to_owned(),
                 id: TopicId([1; 16]),
@@ -402,8 +402,8 @@ mod tests {
 
     #[test]
     fn a_node_without_its_disk_replaces_itself() {
-        // Proves that the lost directory gives up its vote and its copies, and that an empty disk
-        // never takes the place of the last complete copy.
+        // Proves that the lost directory gives up its vote and its replicas, and that an empty disk
+        // never takes the place of the last complete replica.
         let mut image = cluster(&[&[1, 2], &[0, 1]]);
         fence(&mut image, 1, true);
         let joined = join(&image, &ask(None, 9, "10.0.0.1:1")).unwrap();
@@ -481,7 +481,7 @@ mod tests {
         assert!(refusal(&image, 0).contains("stop it first"));
         fence(&mut image, 0, true);
         fence(&mut image, 1, true);
-        assert!(refusal(&image, 1).contains("1 copies"));
+        assert!(refusal(&image, 1).contains("1 replicas"));
         assert!(refusal(&image, 0).contains("only 1 of 2 voters"));
         fence(&mut image, 1, false);
         let removed = remove(&image, NodeId(0)).unwrap();

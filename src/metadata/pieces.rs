@@ -8,7 +8,7 @@ use super::delta::{Change, Delta};
 
 impl Delta {
     /// Consecutive deltas with the same effect. Each has about `bytes_max` bytes of changes of
-    /// partitions. A delta that changes topics or moves stays whole.
+    /// partitions. A delta that changes topics or reassignments stays whole.
     pub fn into_pieces(self, bytes_max: usize) -> Vec<Delta> {
         let mut bytes = Vec::new();
         let mut size = |change: &Change| {
@@ -119,10 +119,10 @@ mod tests {
             node: NODE,
             is_fenced: true,
         };
-        let moved = || Change::MoveSet {
+        let moved = || Change::ReassignmentSet {
             id: ID,
             index: 0,
-            moving: None,
+            reassignment: None,
         };
         for (first, bytes_max, expected) in [
             (

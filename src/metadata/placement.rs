@@ -5,8 +5,8 @@
 //! older topics are spread unevenly. But the load of one topic should be spread over all nodes and
 //! cores.
 //!
-//! First copies lead, and second copies take over when a node fails. So the copies of each rank are
-//! spread by themselves.
+//! First replicas lead, and second replicas take over when a node fails. So the replicas of each
+//! rank are spread by themselves.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ pub(super) struct Placement<'a> {
     image: &'a Image,
     /// The nodes in service and their racks. Neighbours are in different racks if possible.
     ring: Vec<(NodeId, Option<&'a str>)>,
-    /// The nodes with a worse standing. They get copies only if there are not enough others.
+    /// The nodes with worse availability. They get replicas only if there are not enough others.
     absent: Vec<NodeId>,
     /// The position in the ring where the next partition starts.
     next: usize,
@@ -27,40 +27,40 @@ pub(super) struct Placement<'a> {
 
 /// Chooses one lane of a node after the other.
 struct Turn<'a> {
-    /// The copies that each lane had before, and the first copies among them.
-    copies: &'a [usize],
-    first_copies: &'a [usize],
-    /// The copies that each lane got from this command.
+    /// The replicas that each lane had before, and the first replicas among them.
+    replicas: &'a [usize],
+    first_replicas: &'a [usize],
+    /// The replicas that each lane got from this command.
     given: Vec<usize>,
     /// The same for each rank.
     given_by_rank: Vec<Vec<usize>>,
 }
 
 impl<'a> Turn<'a> {
-    fn of(copies: &'a [usize], first_copies: &'a [usize]) -> Turn<'a> {
+    fn of(replicas: &'a [usize], first_replicas: &'a [usize]) -> Turn<'a> {
         Turn {
-            copies,
-            first_copies,
-            given: vec![0; copies.len()],
+            replicas,
+            first_replicas,
+            given: vec![0; replicas.len()],
             given_by_rank: Vec::new(),
         }
     }
 
-    /// The lane for a copy with this place in the list of its partition.
+    /// The lane for a replica with this place in the list of its partition.
     fn take(&mut self, rank: usize) -> u16 {
-        let lanes = self.copies.len();
+        let lanes = self.replicas.len();
         if self.given_by_rank.len() <= rank {
             self.given_by_rank.resize(rank + 1, vec![0; lanes]);
         }
         let of_rank = &mut self.given_by_rank[rank];
         // The first one of equally loaded lanes, so that the result depends on the image only.
         let lane = (0..lanes).min_by_key(|&lane| {
-            let leader_count = (rank == 0).then(|| self.first_copies[lane]);
+            let leader_count = (rank == 0).then(|| self.first_replicas[lane]);
             (
                 of_rank[lane],
                 leader_count,
                 self.given[lane],
-                self.copies[lane],
+                self.replicas[lane],
             )
         });
         let lane = lane.expect("a node has at least one lane");
@@ -75,18 +75,21 @@ impl Placement<'_> {
     pub(super) fn new(image: &Image) -> Placement<'_> {
         let mut racks: BTreeMap<Option<&str>, Vec<NodeId>> = BTreeMap::new();
         let (mut lanes, mut absent) = (BTreeMap::new(), Vec::new());
-        let best = image.nodes().map(|(node, _)| image.standing(node)).min();
+        let best = image
+            .nodes()
+            .map(|(node, _)| image.availability(node))
+            .min();
         for (node, registration) in image.nodes() {
-            let turn = Turn::of(image.lane_partitions(node), image.lane_first_copies(node));
+            let turn = Turn::of(image.lane_partitions(node), image.lane_first_replicas(node));
             lanes.insert(node, turn);
-            if image.serves(node) && Some(image.standing(node)) == best {
+            if image.serves(node) && Some(image.availability(node)) == best {
                 let rack = registration.rack.as_deref();
                 racks.entry(rack).or_default().push(node);
             } else {
                 absent.push(node);
             }
         }
-        absent.sort_by_key(|node| image.standing(*node));
+        absent.sort_by_key(|node| image.availability(*node));
         // The first node of each rack, then the second of each, and so on.
         let mut ring: Vec<(usize, Option<&str>, NodeId)> = Vec::new();
         for (rack, nodes) in racks {
@@ -99,7 +102,10 @@ impl Placement<'_> {
             .map(|(_, rack, node)| (node, rack))
             .collect();
         let load = |(node, _): &(NodeId, _)| {
-            let counts = [image.lane_first_copies(*node), image.lane_partitions(*node)];
+            let counts = [
+                image.lane_first_replicas(*node),
+                image.lane_partitions(*node),
+            ];
             counts.map(|lanes| lanes.iter().sum::<usize>())
         };
         let next = (0..ring.len()).min_by_key(|&at| load(&ring[at]));
@@ -121,25 +127,25 @@ impl Placement<'_> {
         }
     }
 
-    /// The copies of the next partition, in different racks if possible. The first one is on a node
-    /// in service.
+    /// The replicas of the next partition, in different racks if possible. The first one is on a
+    /// node in service.
     ///
     /// # Panics
-    /// If there are more copies than [`Placement::nodes`].
+    /// If there are more replicas than [`Placement::nodes`].
     pub(super) fn replicas(&mut self, replication_factor: usize) -> Vec<Replica> {
         self.more_replicas(&[], replication_factor)
     }
 
-    /// As [`Placement::replicas`], for a partition that has some of its copies already.
+    /// As [`Placement::replicas`], for a partition that has some of its replicas already.
     pub(super) fn more_replicas(&mut self, present: &[Replica], count: usize) -> Vec<Replica> {
         assert!(
             count <= self.nodes(),
-            "{count} copies on {} nodes",
+            "{count} replicas on {} nodes",
             self.nodes()
         );
         let nodes = self.ring.len();
         let from_here = || (0..nodes).map(|step| self.ring[(self.next + step) % nodes]);
-        let with_rack = |copy: &Replica| (copy.node, self.image.rack(copy.node));
+        let with_rack = |replica: &Replica| (replica.node, self.image.rack(replica.node));
         let mut chosen: Vec<(NodeId, Option<&str>)> = present.iter().map(with_rack).collect();
         for (node, rack) in from_here() {
             if chosen.iter().all(|(_, other)| *other != rack) {
@@ -166,7 +172,7 @@ impl Placement<'_> {
         replicas
     }
 
-    /// The next lane of a node, for a copy with this place in the list of its partition.
+    /// The next lane of a node, for a replica with this place in the list of its partition.
     ///
     /// # Panics
     /// If the node is not registered.
@@ -222,8 +228,8 @@ mod tests {
     }
 
     #[test]
-    fn copies_are_on_different_nodes_and_racks() {
-        // Proves that each node leads in turn, and that copies are on different nodes, and in
+    fn replicas_are_on_different_nodes_and_racks() {
+        // Proves that each node leads in turn, and that replicas are on different nodes, and in
         // different racks if possible.
         let image = cluster(&[
             (1, Some("a")),
@@ -259,11 +265,11 @@ mod tests {
     #[test]
     fn each_lane_leads_as_many_partitions_as_the_others() {
         // Proves the spread of 36 partitions over 18 lanes, in topics of any size.
-        for (partitions, copies) in [(36, 3), (36, 2), (6, 3), (4, 3), (1, 3), (1, 1)] {
+        for (partitions, replicas) in [(36, 3), (36, 2), (6, 3), (4, 3), (1, 3), (1, 1)] {
             let mut image = cluster(&[(0, None), (1, None), (2, None)]);
             for topic in 0..36 / partitions {
                 let mut placement = Placement::new(&image);
-                let place = |_| PartitionPlace::new(placement.replicas(copies));
+                let place = |_| PartitionPlace::new(placement.replicas(replicas));
                 let created = Change::TopicCreated {
                     name: topic.to_string(),
                     id: TopicId([topic; 16]),
@@ -272,7 +278,7 @@ mod tests {
                 };
                 absorb(&mut image, created);
             }
-            let case = format!("topics of {partitions} partitions with {copies} copies");
+            let case = format!("topics of {partitions} partitions with {replicas} replicas");
             let mut leader_count: BTreeMap<(NodeId, u16), usize> = BTreeMap::new();
             for place in image.topics().flat_map(|topic| &topic.partitions) {
                 *leader_count
@@ -285,12 +291,12 @@ mod tests {
                 "{case}"
             );
             let mut held = (0..3).flat_map(|node| image.lane_partitions(NodeId(node)));
-            assert!(held.all(|held| held.abs_diff(2 * copies) <= 1), "{case}");
+            assert!(held.all(|held| held.abs_diff(2 * replicas) <= 1), "{case}");
         }
     }
 
     #[test]
-    fn further_copies_avoid_the_racks_of_the_present_ones() {
+    fn further_replicas_avoid_the_racks_of_the_present_ones() {
         let racks = ["a", "b", "c", "a"];
         let image = cluster(&[0, 1, 2, 3].map(|node| (node, Some(racks[usize::from(node)]))));
         let present = Replica {

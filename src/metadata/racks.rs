@@ -1,4 +1,4 @@
-//! The hash by which consumer groups notice that copies are in other racks (KIP-1101).
+//! The hash by which consumer groups notice that replicas are in other racks (KIP-1101).
 
 use super::image::{Image, PartitionPlace};
 
@@ -51,13 +51,13 @@ mod tests {
     }
 
     fn on(nodes: &[u16], partition_epoch: i32) -> PartitionPlace {
-        let copy = |node: &u16| Replica {
+        let replica = |node: &u16| Replica {
             node: NodeId(*node),
             lane: 0,
         };
         PartitionPlace {
             partition_epoch,
-            ..PartitionPlace::new(nodes.iter().map(copy).collect())
+            ..PartitionPlace::new(nodes.iter().map(replica).collect())
         }
     }
 

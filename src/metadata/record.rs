@@ -10,8 +10,8 @@ use super::codec::{
 };
 use super::delta::Change;
 use super::image::{ConfigScope, PartitionPlace, Replica};
-use super::moves::Move;
 use super::node::{Endpoint, NodeId, Registration};
+use super::reassignments::Reassignment;
 use super::versions::Versions;
 
 /// Types 1 and 3 are of builds for a single node. A place was a leader, its lane, and the nodes of
@@ -35,7 +35,7 @@ const NODE_FENCED: u16 = 14;
 const VOTERS_SET: u16 = 15;
 const OBSERVERS_SET: u16 = 16;
 const NODE_REMOVED: u16 = 17;
-const MOVE_SET: u16 = 18;
+const REASSIGNMENT_SET: u16 = 18;
 const NODE_REGISTERED: u16 = 19;
 const VERSION_FINALIZED: u16 = 20;
 
@@ -166,14 +166,18 @@ fn encode(change: &Change, out: &mut Vec<u8>) {
             put_members(out, observers);
             OBSERVERS_SET
         }
-        Change::MoveSet { id, index, moving } => {
+        Change::ReassignmentSet {
+            id,
+            index,
+            reassignment,
+        } => {
             out.extend_from_slice(&id.0);
             out.extend_from_slice(&index.to_le_bytes());
-            put_option(out, moving.as_ref(), |out, moving| {
-                put_nodes(out, &moving.target);
-                put_nodes(out, &moving.before);
+            put_option(out, reassignment.as_ref(), |out, reassignment| {
+                put_nodes(out, &reassignment.target);
+                put_nodes(out, &reassignment.before);
             });
-            MOVE_SET
+            REASSIGNMENT_SET
         }
         Change::VersionFinalized { version } => {
             out.push(*version);
@@ -279,7 +283,7 @@ fn decode(bytes: &mut Bytes<'_>) -> Result<Change, RecordError> {
         NODE_FENCED => node_fenced(&mut body),
         VOTERS_SET => { body.members() }.map(|voters| Change::VotersSet { voters }),
         OBSERVERS_SET => { body.members() }.map(|observers| Change::ObserversSet { observers }),
-        MOVE_SET => move_set(&mut body),
+        REASSIGNMENT_SET => reassignment_set(&mut body),
         NODE_REMOVED => body.node().map(|node| Change::NodeRemoved { node }),
         GROUP_CONFIGS_SET => group_configs_set(&mut body),
         unknown => return Err(RecordError::UnknownType(unknown)),
@@ -371,12 +375,12 @@ fn node_registered<'a>(
     })
 }
 
-fn move_set(body: &mut Bytes<'_>) -> Option<Change> {
-    Some(Change::MoveSet {
+fn reassignment_set(body: &mut Bytes<'_>) -> Option<Change> {
+    Some(Change::ReassignmentSet {
         id: body.topic_id()?,
         index: body.i32()?,
-        moving: body.option(|body| {
-            Some(Move {
+        reassignment: body.option(|body| {
+            Some(Reassignment {
                 target: body.few(Bytes::node)?,
                 before: body.few(Bytes::node)?,
             })
@@ -531,18 +535,18 @@ pub(super) mod tests {
                 index: 1,
                 place: moved,
             },
-            Change::MoveSet {
+            Change::ReassignmentSet {
                 id,
                 index: 1,
-                moving: Some(Move {
+                reassignment: Some(Reassignment {
                     target: vec![NodeId(1)],
                     before: vec![NodeId(0)],
                 }),
             },
-            Change::MoveSet {
+            Change::ReassignmentSet {
                 id,
                 index: 1,
-                moving: None,
+                reassignment: None,
             },
             Change::TopicConfigsSet {
                 id,

@@ -67,12 +67,15 @@ fn changes(image: &Image) -> impl Iterator<Item = Change> {
         partitions: topic.partitions.clone(),
         configs: topic.configs.clone(),
     });
-    let moves = image.moves().map(|(id, index, moving)| Change::MoveSet {
-        id,
-        index,
-        moving: Some(moving.clone()),
-    });
-    let rest = brokers.chain(groups).chain(topics).chain(moves);
+    let reassignments =
+        image
+            .reassignments()
+            .map(|(id, index, reassignment)| Change::ReassignmentSet {
+                id,
+                index,
+                reassignment: Some(reassignment.clone()),
+            });
+    let rest = brokers.chain(groups).chain(topics).chain(reassignments);
     let nodes = nodes.chain(fenced);
     let version = image.version();
     let version = (version > FIRST_VERSION).then_some(Change::VersionFinalized { version });

@@ -12,8 +12,8 @@ use super::cluster::{DataDirectory, InSyncChange};
 use super::codec::{Bytes, put_bytes, put_few, put_many, put_map, put_option, put_text};
 use super::command::{Command, Layout, ManualPartition, Refusal};
 use super::members::JoinRequest;
-use super::moves::{Destination, Election};
 use super::node::NodeId;
+use super::reassignments::{Destination, Election};
 use super::record::{put_registration, put_scope};
 use super::view::NodeFile;
 
@@ -38,7 +38,7 @@ numbers! {
     JOIN = 13;
     PROMOTE = 14;
     REMOVE_NODE = 15;
-    MOVE_PARTITION = 16;
+    REASSIGN_PARTITION = 16;
     SPREAD_INTERNAL_TOPICS = 17;
     ELECT_LEADER = 18;
     SET_VOTE = 19;
@@ -132,12 +132,12 @@ impl Command {
             }
             Command::Barrier => out.push(BARRIER),
             Command::BalanceLeaders => out.push(BALANCE_LEADERS),
-            Command::MovePartition {
+            Command::ReassignPartition {
                 id,
                 index,
                 destinations,
             } => {
-                out.push(MOVE_PARTITION);
+                out.push(REASSIGN_PARTITION);
                 out.extend_from_slice(&id.0);
                 out.extend_from_slice(&index.to_le_bytes());
                 put_option(out, destinations.as_ref(), |out, destinations| {
@@ -232,7 +232,7 @@ impl Command {
             },
             BARRIER => Command::Barrier,
             BALANCE_LEADERS => Command::BalanceLeaders,
-            MOVE_PARTITION => Command::MovePartition {
+            REASSIGN_PARTITION => Command::ReassignPartition {
                 id: bytes.topic_id()?,
                 index: bytes.i32()?,
                 destinations: bytes.option(|bytes| bytes.many(Bytes::destination))?,
@@ -577,7 +577,7 @@ mod tests {
                 address: "a:3".to_owned(),
             }),
             Command::Promote { raft_id: 4 },
-            Command::MovePartition {
+            Command::ReassignPartition {
                 id,
                 index: 6,
                 destinations: Some(vec![Destination {
@@ -585,7 +585,7 @@ mod tests {
                     lanes: vec![8],
                 }]),
             },
-            Command::MovePartition {
+            Command::ReassignPartition {
                 id,
                 index: 6,
                 destinations: None,

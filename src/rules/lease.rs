@@ -21,7 +21,7 @@ const WAITING_MAX: usize = 64;
 pub enum Certainty {
     /// Others have probably taken over. The node appends nothing.
     CutOff,
-    /// The node does only what other copies must confirm, and serves records that are committed.
+    /// The node does only what other replicas must confirm, and serves records that are committed.
     InDoubt,
     /// The node may also acknowledge records alone, and say where a log ends.
     Sure,

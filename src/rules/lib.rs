@@ -14,7 +14,7 @@
 //! | whether a node can be sure that it still leads its partitions | [`lease`] |
 //! | whose disk slows the cluster down | [`slow_disks`] |
 //! | when deleted topics can be forgotten | [`deletions`] |
-//! | how fast copies may catch up | [`throttle`] |
+//! | how fast replicas may catch up | [`throttle`] |
 //! | how transactions begin, and end in all partitions alike | [`transactions`] |
 
 #![forbid(unsafe_code)]

@@ -1,5 +1,5 @@
 //! Finds nodes whose disks are much slower than the others. Each record with `acks=all` waits for
-//! the slowest copy in sync, so one such disk slows the whole cluster.
+//! the slowest replica in sync, so one such disk slows the whole cluster.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -22,11 +22,11 @@ pub const NO_VOTE: &str = "node.no.vote";
 pub(crate) const STATES: &[Setting] = &[
     state(
         &[MAINTENANCE],
-        "Whether other nodes lead the partitions of this one, and get the copies of new partitions.",
+        "Whether other nodes lead the partitions of this one, and get the replicas of new partitions.",
     ),
     state(
         &[SLOW_DISK],
-        "Set by the controller while the disk of this node is full, or much slower than the others. Its copies leave the in-sync sets that can spare them.",
+        "Set by the controller while the disk of this node is full, or much slower than the others. Its replicas leave the ISRs that can spare them.",
     ),
     Setting {
         effect: Tested("an_operator_chooses_the_voters"),
@@ -84,13 +84,13 @@ section! {
         /// times this long. Raise it for slow links. Use the same value on all nodes.
         election_timeout_ms: u64 = 500, Between(200, 60_000), File,
             Tested("a_voter_waits_for_the_controller_as_long_as_is_set");
-        /// How long a copy may lag behind its leader before it leaves the in-sync set.
+        /// How long a replica may lag behind its leader before it leaves the ISR.
         replica_lag_max_ms: i64 = 10_000, AtLeast(1_000), Node(&["replica.lag.time.max.ms"]),
-            Tested("a_copy_that_lags_leaves_the_set");
-        /// How many bytes a second a node sends to copies that are not in sync: those of a move, or
-        /// of a node that was away.
+            Tested("a_replica_that_lags_leaves_the_set");
+        /// How many bytes a second a node sends to replicas that are not in sync: those of a
+        /// reassignment, or of a node that was away.
         catch_up_bytes_per_second: i64 = i64::MAX, AtLeast(0), Cluster(&["leader.replication.throttled.rate"]),
-            Tested("a_throttle_slows_a_move_and_no_producer");
+            Tested("a_throttle_slows_a_reassignment_and_no_producer");
         /// How long it may take to open a connection to another node, and again to greet it.
         connect_timeout_ms: i32 = 1_000, Between(1_000, 60_000), Cluster(&["cluster.connect.timeout.ms"]),
             Tested("a_node_that_does_not_greet_opens_the_breaker");

@@ -14,7 +14,7 @@ const QUORUM: &str = "the settings of [cluster] describe the quorum";
 const QUOTAS: &str = "there are no quotas";
 const REPLICATION: &str =
     "leaders send records as they come, and the settings of [cluster] do the rest";
-const THROTTLE: &str = "leader.replication.throttled.rate limits all copies that are not in sync";
+const THROTTLE: &str = "leader.replication.throttled.rate limits all replicas that are not in sync";
 const SECURITY: &str = "there is neither TLS, nor SASL, nor an authorizer";
 const DIRECTORIES: &str = "one data directory has logs and sorted tables, no segments";
 const SHARE: &str = "there are no share groups";

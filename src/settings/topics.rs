@@ -123,7 +123,7 @@ section! {
         /// How many in-sync replicas must hold a batch before acks=all is answered. A topic with
         /// fewer replicas needs all of them.
         min_insync_replicas: usize = 1, AtLeast(1), Topic("min.insync.replicas", &["min.insync.replicas"]),
-            Tested("too_few_copies_refuse_records");
+            Tested("too_few_replicas_refuse_records");
         /// What happens to old records: "delete" deletes them by retention.ms and retention.bytes,
         /// "compact" keeps the newest record of each key. Both may be set. An empty list keeps
         /// everything.
@@ -179,7 +179,7 @@ section! {
         /// replica is left.
         unclean_leader_election_enable: bool = false, Any,
             Topic("unclean.leader.election.enable", &["unclean.leader.election.enable"]),
-            Tested("an_incomplete_copy_leads_only_if_its_topic_allows_it");
+            Tested("an_incomplete_replica_leads_only_if_its_topic_allows_it");
     }
 }
 

@@ -55,7 +55,7 @@ pub struct LaneStats {
     pub scrub_passes: u64,
     /// Damaged places that were found in tables.
     pub damage_found: u64,
-    /// Damaged blocks that were restored from other copies.
+    /// Damaged blocks that were restored from other replicas.
     pub damage_restored: u64,
     /// Places that are currently known to be damaged.
     pub damaged: u64,

@@ -71,7 +71,7 @@ fn consumed(broker: &Broker) -> BTreeSet<String> {
 #[test]
 fn a_cluster_survives_each_of_its_nodes() {
     // Proves that three processes make one cluster by their host names, that records are written
-    // and read while any one of them is dead, and that the broker's own topics have copies too.
+    // and read while any one of them is dead, and that the broker's own topics have replicas too.
     let home = tempfile::tempdir().unwrap();
     let (data, ports) = (home.path(), free_ports());
     let mut nodes = start_all(data, ports).map(Some);
@@ -171,8 +171,8 @@ fn a_cluster_grows_and_shrinks() {
 }
 
 #[test]
-fn a_copy_returns_while_another_node_is_dead() {
-    // Proves that a restarted node gets into the in-sync sets again though nothing new is written,
+fn a_replica_returns_while_another_node_is_dead() {
+    // Proves that a restarted node gets into the ISRs again though nothing new is written,
     // and though another node had everything when it died.
     let home = tempfile::tempdir().unwrap();
     let (data, ports) = (home.path(), free_ports());
@@ -182,7 +182,7 @@ fn a_copy_returns_while_another_node_is_dead() {
     dead.kill();
     two.kill();
     let _two = start(data, 1, ports);
-    eventually("two copies are in sync", || {
+    eventually("two replicas are in sync", || {
         let places = good(one.core, &["partition", "list", "lines"], b"").out;
         let in_sync = places.lines().nth(1).unwrap().split_whitespace().nth(4);
         let mut in_sync: Vec<&str> = in_sync.unwrap().split(',').collect();
@@ -219,7 +219,7 @@ fn an_operator_takes_work_from_nodes() {
         roles[1] == "voter" && roles.iter().any(|role| role == "controller")
     });
     eventually("it is shown", || listed(&one, state)[1] == "maintenance");
-    eventually("it keeps its copies", || {
+    eventually("it keeps its replicas", || {
         run("node describe 1").contains("in-sync")
     });
     run("cluster recommission 1");
@@ -246,7 +246,7 @@ fn an_operator_takes_work_from_nodes() {
 
 #[test]
 fn a_lane_of_another_node_is_refused() {
-    // Proves that a disk which is mounted at the wrong node does not count as that node's copies.
+    // Proves that a disk which is mounted at the wrong node does not count as that node's replicas.
     let home = tempfile::tempdir().unwrap();
     let (data, ports) = (home.path(), free_ports());
     for node in start_all(data, ports) {
@@ -352,7 +352,7 @@ fn operate(broker: &Broker, line: &str) {
     good(broker.core, &line.split(' ').collect::<Vec<_>>(), b"");
 }
 
-/// The bytes of all copies that `DescribeLogDirs` reports.
+/// The bytes of all replicas that `DescribeLogDirs` reports.
 fn log_bytes(broker: &Broker) -> i64 {
     let request = DescribeLogDirsRequest { topics: None };
     Wire::connect(broker.node).ask(&request, 2, |answer| {
@@ -411,14 +411,14 @@ fn a_node_gets_damaged_and_lost_records_from_the_others() {
         }
     }
     operate(&other, "partition move lines 0 --to=0");
-    eventually("only the damaged node has a copy", || {
+    eventually("only the damaged node has a replica", || {
         log_bytes(&other) == 0
     });
     assert!(consumed(&own) == lines.into_iter().collect());
 }
 
 #[test]
-fn nothing_is_committed_while_too_few_copies_are_in_sync() {
+fn nothing_is_committed_while_too_few_replicas_are_in_sync() {
     // Proves row 11, and that a new leader names no end of the log before it is sure (KIP-207).
     let home = tempfile::tempdir().unwrap();
     let (data, ports) = (home.path(), free_ports());
@@ -432,7 +432,7 @@ fn nothing_is_committed_while_too_few_copies_are_in_sync() {
     good(other.core, &["topic", "produce", "lines"], b"a");
     dead.stop();
     let mut wire = Wire::connect(last.node);
-    eventually("one copy is in sync", || {
+    eventually("one replica is in sync", || {
         counter(
             &scrape(last.admin),
             "streambus_cluster_under_min_in_sync_partitions",

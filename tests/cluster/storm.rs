@@ -86,7 +86,7 @@ fn come_and_go(address: SocketAddr, commits: &Commits) {
 }
 
 #[test]
-fn row_26_no_old_generation_commits_in_a_storm_of_rebalances() {
+fn no_old_generation_commits_in_a_storm_of_rebalances() {
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(
         home.path(),

@@ -3,13 +3,13 @@
 
 pub mod commits;
 mod compacted;
-pub mod copies;
 pub mod disk;
 pub mod liveness;
 pub mod log_model;
 pub mod metadata;
 pub mod order;
 pub mod owners;
+pub mod replicas;
 pub mod transactions;
 pub mod watermarks;
 
@@ -72,7 +72,7 @@ pub enum Rule {
     LeaderEpoch,
     /// The first offset is not behind the high watermark.
     Bounds,
-    /// At rest, all copies of a partition have the same committed batches.
+    /// At rest, all replicas of a partition have the same committed batches.
     Copies,
     /// All cores have the same metadata at the same index.
     Metadata,

@@ -6,13 +6,13 @@
 //! [`Reader`](reader::Reader) do.
 
 mod admin;
-mod copies;
 mod group_member;
 mod group_reader;
 mod link;
 mod offsets;
 mod producer;
 mod reader;
+mod replicas;
 mod transactional;
 
 use std::cell::RefCell;
@@ -54,7 +54,7 @@ pub struct ClientConfig {
     pub request_timeout: Duration,
     /// Between two tries of a call.
     pub retry_pause: Duration,
-    /// How many copies a new topic has.
+    /// How many replicas a new topic has.
     pub replication_factor: i16,
     /// How many of them must be in sync.
     pub in_sync_min: usize,

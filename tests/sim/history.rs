@@ -286,7 +286,7 @@ pub struct History {
     pub topics: BTreeMap<TopicId, Topic>,
     /// The index and the checksum of every metadata image that a core had.
     pub images: BTreeSet<(u64, u32)>,
-    /// Whether partitions have copies on several nodes, so that their leaders may change.
+    /// Whether partitions have replicas on several nodes, so that their leaders may change.
     pub is_of_cluster: bool,
     /// When the last fault was over and everything ran again.
     pub healed: Option<Duration>,

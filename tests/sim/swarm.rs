@@ -17,14 +17,14 @@ pub const FIRST_CLUSTER_SEED: u64 = 1_000_000;
 pub(crate) struct ClusterMix {
     /// Its nodes. All of them vote.
     pub(crate) nodes: u8,
-    /// The copies of each partition.
-    pub(crate) copies: i16,
+    /// The replicas of each partition.
+    pub(crate) replicas: i16,
     /// `min.insync.replicas` of all topics.
     pub(crate) in_sync_min: usize,
-    /// How long a copy may lag before it leaves the in-sync set.
+    /// How long a replica may lag before it leaves the ISR.
     pub(crate) lag_max_ms: i64,
-    /// The longest pause between two moves of partitions; `None` for no moves.
-    pub(crate) moves_pause_max: Option<Duration>,
+    /// The longest pause between two reassignments of partitions; `None` for no reassignments.
+    pub(crate) reassignments_pause_max: Option<Duration>,
 }
 
 impl ClusterMix {
@@ -32,10 +32,10 @@ impl ClusterMix {
         let pause = work.time(200, 3_000);
         ClusterMix {
             nodes: *work.one_of(&[3, 3, 3, 5]),
-            copies: *work.one_of(&[2, 3, 3, 3]),
+            replicas: *work.one_of(&[2, 3, 3, 3]),
             in_sync_min: work.count(1, 2),
             lag_max_ms: *work.one_of(&[1_000, 10_000]),
-            moves_pause_max: work.percent(30).then_some(pause),
+            reassignments_pause_max: work.percent(30).then_some(pause),
         }
     }
 

@@ -3,7 +3,6 @@
 
 mod bounds;
 mod commits;
-mod copies;
 mod crowd;
 mod decay;
 mod delete_records;
@@ -12,6 +11,7 @@ mod fetch;
 mod finale;
 mod members;
 mod produce;
+mod replicas;
 mod sharers;
 mod topics;
 mod transactions;
@@ -91,7 +91,7 @@ impl Scene {
     fn connections_to(&self, port: u16) -> Rc<Client> {
         let mut config = ClientConfig::default();
         if let Some(cluster) = self.mix.cluster {
-            config.replication_factor = cluster.copies;
+            config.replication_factor = cluster.replicas;
             config.in_sync_min = cluster.in_sync_min;
             // Clients should find the next leader while the faults last.
             config.request_timeout /= 2;
@@ -213,8 +213,12 @@ async fn act(scene: &Rc<Scene>) -> Result<(), Breach> {
         return Err(Breach::liveness("a topic could not be made".to_owned()));
     }
     let mut tasks = begin(scene);
-    if let Some(pause) = scene.mix.cluster.and_then(|mix| mix.moves_pause_max) {
-        let moving = copies::keep_moving(Rc::clone(scene), pause);
+    if let Some(pause) = scene
+        .mix
+        .cluster
+        .and_then(|mix| mix.reassignments_pause_max)
+    {
+        let moving = replicas::keep_reassigning(Rc::clone(scene), pause);
         tasks.push(scene.world.spawn_on(scene.client().0, moving));
     }
     faults::run(scene).await;

@@ -48,7 +48,7 @@ struct ListNodes {
     format: Format,
 }
 
-/// Show a node and each partition that it has a copy of.
+/// Show a node and each partition that it has a replica of.
 #[derive(FromArgs, Debug)]
 #[argh(subcommand, name = "describe")]
 struct DescribeNode {
@@ -66,7 +66,7 @@ struct DescribeNode {
 const NODE_COLUMNS: [&str; 7] = [
     "node", "role", "state", "address", "rack", "leads", "copies",
 ];
-const COPY_COLUMNS: [&str; 3] = ["topic", "partition", "copy"];
+const REPLICA_COLUMNS: [&str; 3] = ["topic", "partition", "copy"];
 
 impl NodeCommand {
     /// Runs the command.
@@ -107,13 +107,13 @@ impl DescribeNode {
     fn run(&self) -> Result<String, CliError> {
         let mut client = connect(&self.bootstrap)?;
         let (node, topics) = (Node::find(&mut client, self.node)?, client.list_topics()?);
-        let (mut summary, copies) = (node.summary(&mut client, &topics)?, node.copies(&topics));
+        let (mut summary, replicas) = (node.summary(&mut client, &topics)?, node.replicas(&topics));
         Ok(match self.format {
             Format::Text => {
-                to_table(&NODE_COLUMNS, &[summary]) + "\n" + &to_table(&COPY_COLUMNS, &copies)
+                to_table(&NODE_COLUMNS, &[summary]) + "\n" + &to_table(&REPLICA_COLUMNS, &replicas)
             }
             Format::Json => {
-                summary["partitions"] = json!(copies);
+                summary["partitions"] = json!(replicas);
                 format!("{summary}\n")
             }
         })
@@ -220,15 +220,15 @@ impl Node {
     }
 
     fn summary(&self, client: &mut Client, topics: &[Topic]) -> Result<Value, CliError> {
-        let (first, copies) = (self.brokers.first(), self.copies(topics));
+        let (first, replicas) = (self.brokers.first(), self.replicas(topics));
         Ok(json!({
             "node": self.number,
             "role": self.role,
             "state": self.state(client)?,
             "address": first.map(|broker| format!("{}:{}", broker.host, broker.port)),
             "rack": first.and_then(|broker| broker.rack.clone()),
-            "leads": copies.iter().filter(|one| one["copy"] == "leader").count(),
-            "copies": copies.len(),
+            "leads": replicas.iter().filter(|one| one["copy"] == "leader").count(),
+            "copies": replicas.len(),
         }))
     }
 
@@ -237,24 +237,26 @@ impl Node {
         brokers.iter().any(|id| self.ids.contains(id))
     }
 
-    fn copies(&self, topics: &[Topic]) -> Vec<Value> {
-        let mut copies = Vec::new();
+    fn replicas(&self, topics: &[Topic]) -> Vec<Value> {
+        let mut replicas = Vec::new();
         for topic in topics {
             for one in topic
                 .partitions
                 .values()
                 .filter(|one| self.is_among(&one.replicas))
             {
-                let copy = if self.is_among(one.leader.as_slice()) {
+                let replica = if self.is_among(one.leader.as_slice()) {
                     "leader"
                 } else if self.is_among(&one.in_sync) {
                     "in-sync"
                 } else {
                     "behind"
                 };
-                copies.push(json!({ "topic": &*topic.name, "partition": one.index, "copy": copy }));
+                replicas.push(
+                    json!({ "topic": &*topic.name, "partition": one.index, "copy": replica }),
+                );
             }
         }
-        copies
+        replicas
     }
 }

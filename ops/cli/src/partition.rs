@@ -27,11 +27,11 @@ pub struct PartitionCommand {
 #[argh(subcommand)]
 enum PartitionVerb {
     List(ListPartitions),
-    Move(MovePartition),
+    Move(ReassignPartition),
     TransferLeader(TransferLeader),
 }
 
-/// List partitions with their leaders, replicas and moves.
+/// List partitions with their leaders, replicas and reassignments.
 #[derive(FromArgs, Debug)]
 #[argh(subcommand, name = "list")]
 struct ListPartitions {
@@ -46,7 +46,7 @@ struct ListPartitions {
 /// Move a partition to other brokers. Its old replicas stay until the new ones are complete.
 #[derive(FromArgs, Debug)]
 #[argh(subcommand, name = "move")]
-struct MovePartition {
+struct ReassignPartition {
     /// the topic's name
     #[argh(positional)]
     topic: String,
@@ -56,7 +56,7 @@ struct MovePartition {
     /// the brokers that get the replicas, with commas, the preferred leader first
     #[argh(option)]
     to: Option<String>,
-    /// cancel the move that is under way
+    /// cancel the reassignment that is under way
     #[argh(switch)]
     cancel: bool,
     /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
@@ -141,7 +141,7 @@ impl ListPartitions {
     }
 }
 
-impl MovePartition {
+impl ReassignPartition {
     fn run(&self) -> Result<(), CliError> {
         let to = match (&self.to, self.cancel) {
             (Some(text), false) => Some(brokers(text)?),

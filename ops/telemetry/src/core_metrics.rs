@@ -30,7 +30,7 @@ pub struct CoreMetrics {
     pub connections: ConnectionMetrics,
     /// Messages to other cores.
     pub mesh: MeshMetrics,
-    /// Other nodes, and the copies on them.
+    /// Other nodes, and the replicas on them.
     pub cluster: ClusterMetrics,
     /// Commits of the core's lanes.
     pub wal: WalMetrics,
@@ -149,13 +149,13 @@ pub struct MeshMetrics {
     pub full: Counter,
 }
 
-/// Other nodes, and the copies on them. All are 0 on a node that is alone.
+/// Other nodes, and the replicas on them. All are 0 on a node that is alone.
 pub struct ClusterMetrics {
     /// 1 while no controller answers.
     pub cut_off: Gauge,
-    /// Led partitions with copies that are not in sync.
+    /// Led partitions with replicas that are not in sync.
     pub under_replicated: Gauge,
-    /// Led partitions with too few copies in sync.
+    /// Led partitions with too few replicas in sync.
     pub under_minimum: Gauge,
     /// Messages to followers.
     pub sends: Counter,

@@ -91,9 +91,9 @@ families! {
     CLUSTER_CUT_OFF = "streambus_cluster_cut_off", Kind::Gauge,
         "1 while no controller answers this node, so that it refuses records, else 0.";
     CLUSTER_UNDER_REPLICATED = "streambus_cluster_under_replicated_partitions", Kind::Gauge,
-        "Partitions led here with copies that are not in sync.";
+        "Partitions led here with replicas that are not in sync.";
     CLUSTER_UNDER_MINIMUM = "streambus_cluster_under_min_in_sync_partitions", Kind::Gauge,
-        "Partitions led here with fewer copies in sync than min.insync.replicas.";
+        "Partitions led here with fewer replicas in sync than min.insync.replicas.";
     CLUSTER_SENDS = "streambus_cluster_sends_total", Kind::Counter,
         "Messages to cores that copy from this one. Each may have batches of many partitions.";
     WAL_SYNC = "streambus_wal_sync_seconds", LATENCY,

@@ -25,7 +25,7 @@ pub enum State {
     Ready = 2,
     /// Finishes requests that have begun, then stops.
     Draining = 3,
-    /// No controller answers, so it refuses records for partitions with other copies.
+    /// No controller answers, so it refuses records for partitions with other replicas.
     CutOff = 4,
 }
 

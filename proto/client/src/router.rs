@@ -35,9 +35,9 @@ pub struct Partition {
     pub leader: Option<BrokerId>,
     /// Grows with each change of leader.
     pub leader_epoch: LeaderEpoch,
-    /// The brokers that have a copy.
+    /// The brokers that have a replica.
     pub replicas: Vec<BrokerId>,
-    /// The brokers whose copies are in sync.
+    /// The brokers whose replicas are in sync.
     pub in_sync: Vec<BrokerId>,
 }
 

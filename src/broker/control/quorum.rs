@@ -5,10 +5,10 @@
 //! leadership. Other nodes send their commands to it. A delta is applied on every node when it is
 //! committed, and a command is answered when the node that received it has absorbed the delta.
 
+mod handle;
 mod heartbeats;
 mod leading;
 mod message;
-mod office;
 mod store;
 #[cfg(test)]
 mod tests;
@@ -22,8 +22,8 @@ use std::time::Duration;
 use raft::eraftpb::{ConfChange, ConfChangeType, Entry, Message, MessageType, Snapshot};
 use raft::{RawNode, ReadState, SnapshotStatus, StateRole, Storage as _};
 use streambus_metadata::{
-    Change, Command, Decision, Delta, Image, Member, MetadataIndex, NodeFile, NodeId, RecordError,
-    Refusal, Standing, apply, next_voter,
+    Change, Command, Decision, Delta, Image, Member, MetadataIndex, NodeAvailability, NodeFile,
+    NodeId, RecordError, Refusal, apply, next_voter,
 };
 use streambus_shards::sync::{Slot, either};
 use streambus_shards::{Instant, now, rng_u64, sleep};
@@ -32,9 +32,9 @@ use streambus_storage::journal::{EntryId, Journal};
 
 use super::controller::too_large;
 use super::log::LogError;
+pub use handle::{ClusterRules, OwnNode, QuorumHandle};
 pub use heartbeats::{Leaseholder, QuorumState};
 use leading::{BALANCE_EVERY, ControllerState};
-pub use office::{ClusterRules, Office, OwnNode};
 use store::Store;
 
 /// Raft counts time in ticks. A leader sends heartbeats with each.
@@ -65,7 +65,7 @@ struct PendingAnswer {
 /// One node's part in Raft.
 pub struct Quorum {
     raft: RawNode<Store>,
-    office: Rc<Office>,
+    handle: Rc<QuorumHandle>,
     /// As of the last applied entry.
     image: Rc<RefCell<Image>>,
     leading: Option<ControllerState>,
@@ -79,16 +79,16 @@ pub struct Quorum {
 }
 
 impl Quorum {
-    /// Continues from the journal. The office's image has all entries that were committed when it
+    /// Continues from the journal. The handle's image has all entries that were committed when it
     /// was last written.
-    pub fn new(office: Rc<Office>, journal: Journal) -> Quorum {
-        let image = office.image();
+    pub fn new(handle: Rc<QuorumHandle>, journal: Journal) -> Quorum {
+        let image = handle.image();
         let applied = image.borrow().index().0;
-        office.applied(journal.term(applied).unwrap_or(0));
+        handle.applied(journal.term(applied).unwrap_or(0));
         let store = Store::new(journal, Rc::clone(&image));
         let config = raft::Config {
-            id: office.own().raft_id,
-            election_tick: election_ticks(office.rules()),
+            id: handle.own().raft_id,
+            election_tick: election_ticks(handle.rules()),
             heartbeat_tick: 1,
             applied,
             max_size_per_msg: MESSAGE_BYTES_MAX,
@@ -103,7 +103,7 @@ impl Quorum {
         let raft = RawNode::new(&config, store, &log);
         let mut quorum = Quorum {
             raft: raft.expect("the settings are sound, and the journal was read"),
-            office,
+            handle,
             image,
             leading: None,
             answers: VecDeque::new(),
@@ -125,10 +125,10 @@ impl Quorum {
             let _ = self.raft.campaign();
         }
         loop {
-            let office = Rc::clone(&self.office);
-            let came = office.came();
+            let handle = Rc::clone(&self.handle);
+            let came = handle.came();
             self.tick();
-            if let Err(failed) = self.take_messages().and_then(|()| office.check_cores()) {
+            if let Err(failed) = self.take_messages().and_then(|()| handle.check_cores()) {
                 return failed;
             }
             self.look_after_nodes();
@@ -159,7 +159,7 @@ impl Quorum {
     /// Replaces Raft's random election timeout by one from this node's generator, which the
     /// simulator controls. Called after everything that may begin a term or a role.
     fn draw_timeout(&mut self) {
-        let ticks = election_ticks(self.office.rules()) as u64;
+        let ticks = election_ticks(self.handle.rules()) as u64;
         let drawn = usize::try_from(ticks + rng_u64() % ticks).expect("a few ticks");
         self.raft.raft.set_randomized_election_timeout(drawn);
     }
@@ -176,7 +176,7 @@ impl Quorum {
     }
 
     fn take_messages(&mut self) -> Result<(), String> {
-        for bytes in self.office.take_messages() {
+        for bytes in self.handle.take_messages() {
             let message = message::decode(&bytes);
             let Some(message) = message.filter(|message| message.to == self.id()) else {
                 tracing::warn!("dropped a malformed message of another node");
@@ -192,7 +192,7 @@ impl Quorum {
             }
             if message.msg_type == MessageType::MsgTimeoutNow && log.applied() != log.committed {
                 // See `tick`.
-                self.office.put_back_message(bytes);
+                self.handle.put_back_message(bytes);
                 continue;
             }
             // An error means that the message is of another configuration.
@@ -224,7 +224,7 @@ impl Quorum {
     /// controller then begins to count sessions after these heartbeats were sent.
     fn ask_for_confirmation(&mut self) {
         self.note_role();
-        let timeout = self.office.rules().session_timeout;
+        let timeout = self.handle.rules().session_timeout;
         let leading = self.leading.as_mut();
         if let Some(round) = leading.and_then(|leading| leading.begin_round(timeout)) {
             self.raft.read_index(round.to_le_bytes().to_vec());
@@ -244,12 +244,12 @@ impl Quorum {
                 ))
             };
             let state = QuorumState {
-                controller: self.office.own().node,
+                controller: self.handle.own().node,
                 term: raft.term,
                 log_ends: leading.image.members().filter_map(log_end).collect(),
             };
             for (node, grant) in leading.confirmed(u64::from_le_bytes(*round)) {
-                self.office.grant(node, grant, &state);
+                self.handle.grant(node, grant, &state);
             }
         }
     }
@@ -260,9 +260,9 @@ impl Quorum {
     fn notice_dead_controller(&mut self) {
         let leader = self.raft.raft.leader_id;
         let has_ended = self
-            .office
+            .handle
             .address(leader)
-            .is_some_and(|address| self.office.has_ended(&address));
+            .is_some_and(|address| self.handle.has_ended(&address));
         if leader != self.id() && has_ended {
             let term = self.raft.raft.term;
             self.raft.raft.become_follower(term, raft::INVALID_ID);
@@ -283,8 +283,8 @@ impl Quorum {
     fn note_role(&mut self) {
         let raft = &self.raft.raft;
         let is_controller = raft.state == StateRole::Leader;
-        let leader = self.office.address(raft.leader_id);
-        self.office.set_leader(leader.as_deref(), is_controller);
+        let leader = self.handle.address(raft.leader_id);
+        self.handle.set_leader(leader.as_deref(), is_controller);
         let term = raft.term;
         if self
             .leading
@@ -297,14 +297,14 @@ impl Quorum {
             tracing::info!(term, "this node is no longer the controller");
             // The next controller may or may not have these entries.
             for answer in self.answers.drain(..) {
-                self.office.publish_answer(answer.slot, Err(unknown()));
+                self.handle.publish_answer(answer.slot, Err(unknown()));
             }
         }
         let index = self.image.borrow().index().0;
         if is_controller && self.raft.store().term(index) == Ok(term) {
             tracing::info!(term, "this node is the controller now");
             let image = self.image.borrow().clone();
-            let timeout = self.office.rules().session_timeout;
+            let timeout = self.handle.rules().session_timeout;
             self.leading = Some(ControllerState::new(term, image, timeout));
         }
     }
@@ -312,18 +312,18 @@ impl Quorum {
     /// Does what the controller does unasked.
     fn look_after_nodes(&mut self) {
         self.note_role();
-        let heard = self.office.take_heartbeats();
+        let heard = self.handle.take_heartbeats();
         let Some(leading) = &mut self.leading else {
             return;
         };
         let is_due = leading.next_balance <= now();
         let disks = heard.iter().filter_map(|one| leading.judge_disk(one));
         let disks: Vec<Command> = disks.collect();
-        let file = self.office.file().clone();
-        let mut fences = leading.fences(self.office.own().node, heard, is_due);
-        let office = &self.office;
-        let has_ended = |member: &Member| office.has_ended(&member.address);
-        fences.extend(leading.ended(office.rules().heartbeat_every * 2, has_ended));
+        let file = self.handle.file().clone();
+        let mut fences = leading.fences(self.handle.own().node, heard, is_due);
+        let handle = &self.handle;
+        let has_ended = |member: &Member| handle.has_ended(&member.address);
+        fences.extend(leading.ended(handle.rules().heartbeat_every * 2, has_ended));
         for (node, broker_epoch, is_fenced) in fences {
             let command = Command::SetFenced {
                 node,
@@ -351,7 +351,7 @@ impl Quorum {
             }
         }
         // Nothing is decided during an attempt, so a node that goes on running tries seldom.
-        if is_due || self.office.resigns() {
+        if is_due || self.handle.resigns() {
             self.resign_if_asked();
         }
     }
@@ -365,14 +365,14 @@ impl Quorum {
         }
         let image = self.image.borrow();
         let others = image.voters().iter();
-        let own = match image.standing(self.office.own().node) {
-            _ if self.office.resigns() => Standing::OutOfService,
+        let own = match image.availability(self.handle.own().node) {
+            _ if self.handle.resigns() => NodeAvailability::OutOfService,
             // It has just started.
-            Standing::OutOfService => return,
-            standing => standing,
+            NodeAvailability::OutOfService => return,
+            availability => availability,
         };
         let others =
-            others.filter(|voter| voter.raft_id != raft.id && image.standing(voter.node) < own);
+            others.filter(|voter| voter.raft_id != raft.id && image.availability(voter.node) < own);
         let has = |id| raft.prs().get(id).map_or(0, |progress| progress.matched);
         let next = others.max_by_key(|voter| has(voter.raft_id));
         let next = next.map(|voter| voter.raft_id);
@@ -391,9 +391,9 @@ impl Quorum {
             let has = progress.map_or(0, |progress| progress.matched);
             has + ENTRIES_BEHIND_MAX >= raft.raft_log.committed
         };
-        let voters_max = self.office.rules().voters_max;
+        let voters_max = self.handle.rules().voters_max;
         if let Some(raft_id) = next_voter(&leading.image, voters_max, is_current) {
-            let file = self.office.file().clone();
+            let file = self.handle.file().clone();
             // The next look tries again.
             let _ = self.decide(&Command::Promote { raft_id }, &file);
         }
@@ -401,11 +401,11 @@ impl Quorum {
 
     /// Decides the commands of this node and of others, or sends them to the controller.
     fn serve_commands(&mut self) {
-        let office = Rc::clone(&self.office);
-        let controller = office.controller();
+        let handle = Rc::clone(&self.handle);
+        let controller = handle.controller();
         while let Some(next) = controller.next() {
             if self.leading.is_none() {
-                if let Some(next) = office.pass_on(next) {
+                if let Some(next) = handle.pass_on(next) {
                     controller.put_back(next);
                     return;
                 }
@@ -429,8 +429,8 @@ impl Quorum {
     fn expire_commands(&mut self) {
         if self.leading.is_none() {
             let voters = self.image.borrow().voters().len();
-            let limit = self.office.network().timeouts().command;
-            self.office.controller().expire(limit, || {
+            let limit = self.handle.network().timeouts().command;
+            self.handle.controller().expire(limit, || {
                 format!("the cluster has no controller: fewer than {} of its {voters} voters reach each other; start them, or check the network between them", voters / 2 + 1)
             });
         }
@@ -453,7 +453,7 @@ impl Quorum {
             return Err(());
         }
         let last = leading.image.index();
-        let node = self.office.own().node;
+        let node = self.handle.own().node;
         if *command == (Command::SetVote { node, votes: false }) {
             return Ok((last, Some(keeps_its_vote(node))));
         }
@@ -528,9 +528,9 @@ impl Quorum {
             if message.msg_type == MessageType::MsgSnapshot {
                 self.snapshots.push((message.to, now()));
             }
-            let to = self.office.address(message.to);
+            let to = self.handle.address(message.to);
             if let (Some(address), Some(bytes)) = (to, message::encode(&message)) {
-                self.office.send_message(&address, bytes);
+                self.handle.send_message(&address, bytes);
             }
         }
     }
@@ -546,7 +546,7 @@ impl Quorum {
             };
             assert_eq!(entry.index, delta.index.0, "Raft skips no entry");
             self.image.borrow_mut().absorb(&delta);
-            self.office.applied(entry.term);
+            self.handle.applied(entry.term);
             let changes_members = |change: &Change| {
                 matches!(
                     change,
@@ -558,7 +558,7 @@ impl Quorum {
             }
             let delta = Arc::new(delta);
             let answers = self.answers_to(&delta);
-            self.office.publish(delta, answers);
+            self.handle.publish(delta, answers);
         }
         Ok(())
     }
@@ -610,7 +610,7 @@ impl Quorum {
             let refusal = first
                 .refusal
                 .expect("a delta is answered when it is applied");
-            self.office.publish_answer(first.slot, Err(refusal));
+            self.handle.publish_answer(first.slot, Err(refusal));
         }
     }
 
@@ -627,13 +627,13 @@ impl Quorum {
         );
         *self.image.borrow_mut() = newer;
         let (term, index) = (at.term, at.index);
-        self.office.applied(term);
+        self.handle.applied(term);
         let store = self.raft.mut_store();
         store
             .install(EntryId { term, index })
             .await
             .map_err(failed)?;
-        self.office.publish(Arc::new(delta), Vec::new());
+        self.handle.publish(Arc::new(delta), Vec::new());
         Ok(())
     }
 }

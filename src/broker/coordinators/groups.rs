@@ -23,7 +23,7 @@ use streambus_storage::PartitionKey;
 
 use super::LISTED_BYTES_MAX;
 use super::requests::{self, Event, GroupRequest};
-use super::seat::{Effects, Place, Rules, Seat};
+use super::runtime::{CoordinatorRuntime, Effects, Place, Rules};
 use super::settings::{group_settings, own_settings};
 use super::topics::{ImageTopics, OFFSETS_TOPIC, partition_of};
 use crate::shard::asks::{Coordinate, CoordinatorRequest};
@@ -78,15 +78,15 @@ impl<'a> Client<'a> {
 /// The group coordinator of one core.
 pub struct GroupCoordinator {
     pub(super) shard: Rc<Shard>,
-    seats: RefCell<FxHashMap<PartitionKey, GroupSeat>>,
+    runtimes: RefCell<FxHashMap<PartitionKey, LedGroupPartition>>,
     /// The number of members that use the consumer protocol, in all groups of this core.
     members: Rc<Cell<usize>>,
     memory: CoreMemory,
 }
 
 /// A partition that this core leads, with the task that serves it.
-struct GroupSeat {
-    seat: Rc<Seat<GroupRules>>,
+struct LedGroupPartition {
+    runtime: Rc<CoordinatorRuntime<GroupRules>>,
     _serving: Task<()>,
 }
 
@@ -95,7 +95,7 @@ impl GroupCoordinator {
     pub fn start(shard: &Rc<Shard>) -> Rc<GroupCoordinator> {
         let coordinator = Rc::new(GroupCoordinator {
             shard: Rc::clone(shard),
-            seats: RefCell::default(),
+            runtimes: RefCell::default(),
             members: Rc::default(),
             memory: CoreMemory::default(),
         });
@@ -168,7 +168,7 @@ impl GroupCoordinator {
                 context,
             })
         };
-        handle(&self.seat_of(group)?, group, client, event).await
+        handle(&self.runtime_of(group)?, group, client, event).await
     }
 
     /// Lists the groups of these cores that match the request.
@@ -205,13 +205,13 @@ impl GroupCoordinator {
         request: &ListGroupsRequest<'_>,
     ) -> Result<Vec<ListedGroup<'static>>, ErrorCode> {
         let (mut groups, mut bytes) = (Vec::new(), 0);
-        for seat in self.seats_in_order() {
+        for runtime in self.runtimes_in_order() {
             let mut after = None;
             loop {
                 let list = |rules: &mut Groups, caller: &Caller<'_>, _: &Context<'_>| {
                     rules.list(caller, request, after.as_deref())
                 };
-                let Answer::Listed(mut part) = handle(&seat, "", client, list).await? else {
+                let Answer::Listed(mut part) = handle(&runtime, "", client, list).await? else {
                     unreachable!("the rules answer a request with its response");
                 };
                 for group in &part.groups {
@@ -240,8 +240,8 @@ impl GroupCoordinator {
         client: &Client<'_>,
         request: &TxnOffsetCommitRequest<'_>,
     ) -> Result<(), ErrorCode> {
-        let seat = self.seat_of(group)?;
-        let log = seat.log();
+        let runtime = self.runtime_of(group)?;
+        let log = runtime.log();
         let batch = BatchFacts {
             size_bytes: 0,
             record_count: 1,
@@ -268,31 +268,31 @@ impl GroupCoordinator {
         }
     }
 
-    /// All seats, in the order of their partitions.
-    pub(super) fn seats_in_order(&self) -> Vec<Rc<Seat<GroupRules>>> {
-        let led = self.seats.borrow();
-        let mut seats: Vec<_> = led.values().map(|led| Rc::clone(&led.seat)).collect();
-        seats.sort_unstable_by_key(|seat| seat.log().key());
-        seats
+    /// All runtimes, in the order of their partitions.
+    pub(super) fn runtimes_in_order(&self) -> Vec<Rc<CoordinatorRuntime<GroupRules>>> {
+        let led = self.runtimes.borrow();
+        let mut runtimes: Vec<_> = led.values().map(|led| Rc::clone(&led.runtime)).collect();
+        runtimes.sort_unstable_by_key(|runtime| runtime.log().key());
+        runtimes
     }
 
-    fn seat_of(&self, group: &str) -> Result<Rc<Seat<GroupRules>>, ErrorCode> {
+    fn runtime_of(&self, group: &str) -> Result<Rc<CoordinatorRuntime<GroupRules>>, ErrorCode> {
         let key = self.partition_of(group)?;
-        let seats = self.seats.borrow();
-        let led = seats.get(&key).ok_or(ErrorCode::NotCoordinator)?;
-        Ok(Rc::clone(&led.seat))
+        let runtimes = self.runtimes.borrow();
+        let led = runtimes.get(&key).ok_or(ErrorCode::NotCoordinator)?;
+        Ok(Rc::clone(&led.runtime))
     }
 }
 
 /// Passes a request to the groups of a partition, and waits for the answer.
 async fn handle(
-    seat: &Rc<Seat<GroupRules>>,
+    runtime: &Rc<CoordinatorRuntime<GroupRules>>,
     group: &str,
     client: &Client<'_>,
     event: impl FnOnce(&mut Groups, &Caller<'_>, &Context<'_>) -> Outcome,
 ) -> Result<Answer, ErrorCode> {
     let random = u128::from(rng_u64()) << 64 | u128::from(rng_u64());
-    let handled = seat.call(group, |rules, ticket| {
+    let handled = runtime.call(group, |rules, ticket| {
         let caller = Caller {
             ticket,
             version: client.version,
@@ -322,7 +322,7 @@ impl LeadershipObserver for GroupCoordinator {
 
     fn became_leader(&self, log: LeaderLog) {
         let key = log.key();
-        let seat = Seat::new(log);
+        let runtime = CoordinatorRuntime::new(log);
         let (shard, members) = (Rc::clone(&self.shard), Rc::clone(&self.members));
         let memory = self.memory.clone();
         let begin = move || GroupRules {
@@ -330,24 +330,24 @@ impl LeadershipObserver for GroupCoordinator {
             shard: Rc::clone(&shard),
             core_members: Rc::clone(&members),
         };
-        let serving = spawn(Rc::clone(&seat).run(begin));
-        let led = GroupSeat {
-            seat,
+        let serving = spawn(Rc::clone(&runtime).run(begin));
+        let led = LedGroupPartition {
+            runtime,
             _serving: serving,
         };
-        self.seats.borrow_mut().insert(key, led);
+        self.runtimes.borrow_mut().insert(key, led);
     }
 
     fn resigned(&self, key: PartitionKey) {
-        let led = self.seats.borrow_mut().remove(&key);
+        let led = self.runtimes.borrow_mut().remove(&key);
         if let Some(led) = led {
-            led.seat.give_up();
+            led.runtime.give_up();
         }
     }
 
     fn transaction_ended(&self, key: PartitionKey, end: &TransactionEnd, log_end: Offset) {
-        if let Some(led) = self.seats.borrow().get(&key) {
-            led.seat.transaction_ended(end, log_end);
+        if let Some(led) = self.runtimes.borrow().get(&key) {
+            led.runtime.transaction_ended(end, log_end);
         }
     }
 
@@ -366,8 +366,8 @@ impl LeadershipObserver for GroupCoordinator {
         if !has_moved && !delta.changes.iter().any(concerns) {
             return;
         }
-        for led in self.seats.borrow().values() {
-            led.seat.tell(|rules| {
+        for led in self.runtimes.borrow().values() {
+            led.runtime.tell(|rules| {
                 rules.learn(&delta.changes);
                 rules.turn(|groups, _| {
                     for topic in deleted {

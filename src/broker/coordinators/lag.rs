@@ -38,10 +38,10 @@ impl GroupCoordinator {
     async fn lags(&self, groups_max: usize) -> GroupLags {
         let mut lags = GroupLags::default();
         let mut groups_left = groups_max;
-        for seat in self.seats_in_order() {
+        for runtime in self.runtimes_in_order() {
             let mut last: Option<Rc<str>> = None;
             while groups_left > 0 {
-                let next = seat.look(|rules| {
+                let next = runtime.look(|rules| {
                     let (group, positions) = rules.groups.next_progress(last.as_deref())?;
                     Some((Rc::clone(group), existing(positions, &self.shard)))
                 });

@@ -8,7 +8,7 @@ use streambus_proto::records::{
 };
 use streambus_shards::yield_if_needed;
 
-use super::seat::{Place, Rules};
+use super::runtime::{Place, Rules};
 use crate::shard::LeaderLog;
 
 /// The bytes of one read. Replaying them takes about a millisecond, with yields between the

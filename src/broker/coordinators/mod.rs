@@ -6,7 +6,7 @@
 //!
 //! | To find out | Look in |
 //! |---|---|
-//! | how a request becomes an event, records and an answer | `seat.rs` |
+//! | how a request becomes an event, records and an answer | `runtime.rs` |
 //! | which core has a group | [`groups`] |
 //! | which requests a group handles, and how they reach its core | [`requests`] |
 //! | which core has a transaction, and how its markers are written | [`transactions`] |
@@ -19,7 +19,7 @@ mod lag;
 mod load;
 pub mod producer_ids;
 pub mod requests;
-mod seat;
+mod runtime;
 mod settings;
 pub mod topics;
 pub mod transactions;

@@ -109,8 +109,8 @@ async fn offsets_outlive(shard: Rc<Shard>) {
     assert_eq!(commit(&groups, "g", 9).await, Ok(0));
     assert_eq!(committed(&groups, "g").await, 9);
     // Java's hash of "b" is 98: partition 2 of 3, which another node leads.
-    let elsewhere = commit(&groups, "b", 1).await;
-    assert_eq!(elsewhere, Err(ErrorCode::NotCoordinator));
+    let remote = commit(&groups, "b", 1).await;
+    assert_eq!(remote, Err(ErrorCode::NotCoordinator));
     let asked = OffsetDeleteRequest {
         group_id: "g".into(),
         ..OffsetDeleteRequest::default()

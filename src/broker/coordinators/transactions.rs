@@ -25,7 +25,7 @@ use streambus_storage::PartitionKey;
 
 use super::LISTED_BYTES_MAX;
 use super::producer_ids::ProducerIds;
-use super::seat::{Effects, Place, Rules, Seat};
+use super::runtime::{CoordinatorRuntime, Effects, Place, Rules};
 use super::settings::transaction_settings;
 use super::topics::{TRANSACTIONS_TOPIC, partition_of};
 use crate::control::Submit;
@@ -33,21 +33,21 @@ use crate::shard::asks::{
     CoordinatorRequest, MarkerOutcome, MarkerPlace, PendingListings, TransactOutcome,
     TransactionService,
 };
-use crate::shard::elsewhere::Markers;
+use crate::shard::remote::Markers;
 use crate::shard::{AnswerFuture, LeaderLog, LeadershipObserver, Shard};
 
 /// The transaction coordinator of one core.
 pub struct TransactionCoordinator {
     shard: Rc<Shard>,
-    seats: RefCell<FxHashMap<PartitionKey, TransactionSeat>>,
+    runtimes: RefCell<FxHashMap<PartitionKey, LedTransactionPartition>>,
     producer_ids: Rc<ProducerIds>,
     memory: CoreMemory,
     own: Weak<TransactionCoordinator>,
 }
 
 /// A partition that this core leads, with the task that serves it.
-struct TransactionSeat {
-    seat: Rc<Seat<TransactionRules>>,
+struct LedTransactionPartition {
+    runtime: Rc<CoordinatorRuntime<TransactionRules>>,
     _serving: Task<()>,
 }
 
@@ -56,7 +56,7 @@ impl TransactionCoordinator {
     pub fn start(shard: &Rc<Shard>, producer_ids: Rc<ProducerIds>) -> Rc<TransactionCoordinator> {
         let coordinator = Rc::new_cyclic(|own| TransactionCoordinator {
             shard: Rc::clone(shard),
-            seats: RefCell::default(),
+            runtimes: RefCell::default(),
             producer_ids,
             memory: CoreMemory::default(),
             own: Weak::clone(own),
@@ -68,11 +68,14 @@ impl TransactionCoordinator {
         coordinator
     }
 
-    fn seat_of(&self, transactional_id: &str) -> Result<Rc<Seat<TransactionRules>>, ErrorCode> {
+    fn runtime_of(
+        &self,
+        transactional_id: &str,
+    ) -> Result<Rc<CoordinatorRuntime<TransactionRules>>, ErrorCode> {
         let key = self.partition_of(transactional_id)?;
-        let seats = self.seats.borrow();
-        let led = seats.get(&key).ok_or(ErrorCode::NotCoordinator)?;
-        Ok(Rc::clone(&led.seat))
+        let runtimes = self.runtimes.borrow();
+        let led = runtimes.get(&key).ok_or(ErrorCode::NotCoordinator)?;
+        Ok(Rc::clone(&led.runtime))
     }
 
     /// Tells the rules which markers were written, if this core still has the transactional id.
@@ -83,11 +86,11 @@ impl TransactionCoordinator {
         end: &TransactionEnd,
         results: &[(TopicPartition, MarkerResult)],
     ) {
-        let seats = self.seats.borrow();
-        let seat = seats.get(&keeper).map(|led| Rc::clone(&led.seat));
-        drop(seats);
-        if let Some(seat) = seat {
-            seat.tell(|rules| {
+        let runtimes = self.runtimes.borrow();
+        let runtime = runtimes.get(&keeper).map(|led| Rc::clone(&led.runtime));
+        drop(runtimes);
+        if let Some(runtime) = runtime {
+            runtime.tell(|rules| {
                 rules.turn(|transactions, moment| {
                     transactions.markers_written(transactional_id, end, results, moment)
                 })
@@ -201,8 +204,8 @@ impl TransactionService for TransactionCoordinator {
         Box::pin(async move {
             loop {
                 let asked = request.clone();
-                let seat = self.seat_of(&id)?;
-                let answer = seat.call(&id, |rules, ticket| {
+                let runtime = self.runtime_of(&id)?;
+                let answer = runtime.call(&id, |rules, ticket| {
                     rules.turn(|transactions, moment| transactions.ask(ticket, &id, asked, moment))
                 });
                 let answer = answer.await?;
@@ -218,8 +221,8 @@ impl TransactionService for TransactionCoordinator {
     }
 
     fn describe(&self, transactional_id: &str) -> Result<Option<TransactionView>, ErrorCode> {
-        let seat = self.seat_of(transactional_id)?;
-        seat.look(|rules| rules.transactions.describe(transactional_id))
+        let runtime = self.runtime_of(transactional_id)?;
+        runtime.look(|rules| rules.transactions.describe(transactional_id))
     }
 
     fn list(self: Rc<Self>, filter: Box<TransactionFilter>) -> PendingListings {
@@ -232,17 +235,20 @@ impl TransactionCoordinator {
         &self,
         filter: &TransactionFilter,
     ) -> Result<Vec<TransactionListing>, ErrorCode> {
-        let seats: Vec<Rc<Seat<TransactionRules>>> = {
-            let seats = self.seats.borrow();
-            seats.values().map(|led| Rc::clone(&led.seat)).collect()
+        let runtimes: Vec<Rc<CoordinatorRuntime<TransactionRules>>> = {
+            let runtimes = self.runtimes.borrow();
+            runtimes
+                .values()
+                .map(|led| Rc::clone(&led.runtime))
+                .collect()
         };
         let mut listings = Vec::new();
         let mut bytes = 0;
-        for seat in seats {
+        for runtime in runtimes {
             let mut after = None;
             loop {
-                let step =
-                    seat.look(|rules| rules.transactions.list(filter, after.as_deref(), wall_ms()));
+                let step = runtime
+                    .look(|rules| rules.transactions.list(filter, after.as_deref(), wall_ms()));
                 let (found, last) = step?;
                 for listing in &found {
                     bytes += size_of::<TransactionListing>() + listing.transactional_id.len();
@@ -270,7 +276,7 @@ impl LeadershipObserver for TransactionCoordinator {
 
     fn became_leader(&self, log: LeaderLog) {
         let (key, epoch) = (log.key(), log.epoch());
-        let seat = Seat::new(log);
+        let runtime = CoordinatorRuntime::new(log);
         let (shard, producer_ids) = (Rc::clone(&self.shard), Rc::clone(&self.producer_ids));
         let coordinator = Weak::clone(&self.own);
         let memory = self.memory.clone();
@@ -283,18 +289,18 @@ impl LeadershipObserver for TransactionCoordinator {
                 key,
             }
         };
-        let serving = spawn(Rc::clone(&seat).run(begin));
-        let led = TransactionSeat {
-            seat,
+        let serving = spawn(Rc::clone(&runtime).run(begin));
+        let led = LedTransactionPartition {
+            runtime,
             _serving: serving,
         };
-        self.seats.borrow_mut().insert(key, led);
+        self.runtimes.borrow_mut().insert(key, led);
     }
 
     fn resigned(&self, key: PartitionKey) {
-        let led = self.seats.borrow_mut().remove(&key);
+        let led = self.runtimes.borrow_mut().remove(&key);
         if let Some(led) = led {
-            led.seat.give_up();
+            led.runtime.give_up();
         }
     }
 
@@ -307,8 +313,8 @@ impl LeadershipObserver for TransactionCoordinator {
             return;
         }
         let settings = self.shard.image(transaction_settings);
-        for led in self.seats.borrow().values() {
-            led.seat.tell(|rules| {
+        for led in self.runtimes.borrow().values() {
+            led.runtime.tell(|rules| {
                 rules.turn(|transactions, _| {
                     transactions.set_settings(settings.clone());
                     TransactionOutcome::default()

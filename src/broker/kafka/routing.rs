@@ -48,10 +48,10 @@ pub(super) trait Routing {
     /// The brokers that hold a partition, the preferred leader first.
     fn replicas_of(&self, place: &PartitionPlace) -> Vec<BrokerId>;
 
-    /// Those of them whose copies are in sync.
+    /// Those of them whose replicas are in sync.
     fn in_sync_of(&self, place: &PartitionPlace) -> Vec<BrokerId>;
 
-    /// Those of them that may lead although their copies are not in the in-sync set.
+    /// Those of them that may lead although their replicas are not in the ISR.
     fn eligible_of(&self, place: &PartitionPlace) -> Vec<BrokerId>;
 
     /// Those of them whose node is out of service.

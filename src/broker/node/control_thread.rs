@@ -19,7 +19,7 @@ use super::control_link::{ControlAsk, ControlLink, CoresLink, LinkSeed, link_see
 use super::prepare::{Membership, Start, marks, open_metadata};
 use crate::control::founding::foreign_seed;
 use crate::control::log::OpenedLog;
-use crate::control::quorum::{ClusterRules, Office, Quorum};
+use crate::control::quorum::{ClusterRules, Quorum, QuorumHandle};
 use crate::control::{Controller, Leaseholder};
 use crate::shard::Shard;
 
@@ -60,7 +60,7 @@ pub(super) fn begin(
 /// What the thread has.
 struct ControlThread {
     start: Arc<Start>,
-    office: Rc<Office>,
+    handle: Rc<QuorumHandle>,
     /// The only task that writes the metadata log.
     quorum: Cell<Option<Task<()>>>,
 }
@@ -84,29 +84,29 @@ async fn run(start: Arc<Start>, file: NodeFile, link: LinkSeed) -> Result<(), St
         voters_max: config.cluster.voters,
     };
     let network = start.around.network(config, 0);
-    let office = Office::new(member.own.clone(), file, rules, Rc::clone(&network), image);
+    let handle = QuorumHandle::new(member.own.clone(), file, rules, Rc::clone(&network), image);
     let listener = member.taken.shared.listen();
     let listener = listener.map_err(|error| format!("{}: {error}", member.taken.address))?;
-    let serving = Rc::clone(&office);
+    let serving = Rc::clone(&handle);
     spawn(network.accept(listener, move |stream| Rc::clone(&serving).serve(stream))).detach();
-    let quorum = Quorum::new(Rc::clone(&office), log.into_journal());
+    let quorum = Quorum::new(Rc::clone(&handle), log.into_journal());
     let quorum = Cell::new(Some(spawn(async move { halt(&quorum.run().await).await })));
     let thread = Rc::new(ControlThread {
         start,
-        office,
+        handle,
         quorum,
     });
     let answering = Rc::clone(&thread);
     let cores = link.on_thread(move |cores, asked| Rc::clone(&answering).answer(cores, asked));
-    spawn(Rc::clone(&thread.office).keep_publishing(cores.clone())).detach();
+    spawn(Rc::clone(&thread.handle).keep_publishing(cores.clone())).detach();
     thread.stay_registered(&cores).await
 }
 
 impl ControlThread {
     async fn answer(self: Rc<Self>, cores: CoresLink, asked: ControlAsk) -> Option<Decision> {
         match asked {
-            ControlAsk::Submit(command) => return Some(self.office.submit(*command).await),
-            ControlAsk::HasDropped(index) => self.office.record_dropped(index),
+            ControlAsk::Submit(command) => return Some(self.handle.submit(*command).await),
+            ControlAsk::HasDropped(index) => self.handle.record_dropped(index),
             ControlAsk::HandOver => self.hand_over(&cores).await,
             ControlAsk::End => self.quorum.take()?.cancel().await?,
         }
@@ -117,12 +117,12 @@ impl ControlThread {
         let member = member(&self.start);
         let mut marks = marks(Path::new(&self.start.config.data.dir));
         // A late request of an earlier start may replace the registration. Then it is made again.
-        while !self.office.has_left() {
+        while !self.handle.has_left() {
             self.register(marks.is_empty()).await?;
             let removed = self.remove_marks(&std::mem::take(&mut marks)).await;
             removed
                 .map_err(|error| format!("{error}; check the disk, and start the node again"))?;
-            self.office
+            self.handle
                 .keep_beating(cores, member.registration.incarnation)
                 .await;
         }
@@ -145,15 +145,15 @@ impl ControlThread {
             },
             registration: registration.clone(),
         };
-        while let Err(refusal) = self.office.submit(command.clone()).await {
+        while let Err(refusal) = self.handle.submit(command.clone()).await {
             if !refusal.code.is_retriable() {
                 return Err(refusal.message);
             }
-            if self.office.was_removed().await {
+            if self.handle.was_removed().await {
                 return Err(REMOVED.to_owned());
             }
             let seeds = &member(&self.start).taken.seeds;
-            if let Some((seed, other)) = foreign_seed(self.office.network(), own, seeds).await {
+            if let Some((seed, other)) = foreign_seed(self.handle.network(), own, seeds).await {
                 return Err(format!(
                     "this data directory belongs to cluster {}, which does not answer, and seed {seed} to cluster {other}; choose an empty directory to join that one, or correct cluster.seeds",
                     own.cluster_id
@@ -165,7 +165,7 @@ impl ControlThread {
     }
 
     /// The marks must be gone for good before the node serves. At a later start, they would take
-    /// complete copies out of their in-sync sets.
+    /// complete replicas out of their ISRs.
     async fn remove_marks(&self, marks: &[PathBuf]) -> Result<(), DiskError> {
         for mark in marks {
             disk::remove_file(mark).await?;
@@ -176,16 +176,16 @@ impl ControlThread {
 
     /// Lets other nodes lead the partitions of this one and decide about the metadata.
     async fn hand_over(&self, cores: &CoresLink) {
-        let (office, member) = (&self.office, member(&self.start));
+        let (handle, member) = (&self.handle, member(&self.start));
         // A core that is stuck answers no client either.
-        let _ = timeout(HAND_OVER_WITHIN, office.end_session(cores)).await;
-        if let Some(broker_epoch) = office.broker_epoch(member.registration.incarnation) {
+        let _ = timeout(HAND_OVER_WITHIN, handle.end_session(cores)).await;
+        if let Some(broker_epoch) = handle.broker_epoch(member.registration.incarnation) {
             let command = Command::SetFenced {
                 node: member.own.node,
                 broker_epoch,
                 is_fenced: true,
             };
-            match timeout(HAND_OVER_WITHIN, office.submit(command)).await {
+            match timeout(HAND_OVER_WITHIN, handle.submit(command)).await {
                 Ok(Ok(_)) => {}
                 Ok(Err(refusal)) => tracing::warn!(%refusal, "stopping without a successor"),
                 Err(_) => {
@@ -194,7 +194,7 @@ impl ControlThread {
             }
         }
         // An error means that no other voter is there.
-        let _ = timeout(HAND_OVER_WITHIN, office.resign()).await;
+        let _ = timeout(HAND_OVER_WITHIN, handle.resign()).await;
         // Requests that still wait for other nodes get their errors.
         let _ = timeout(HAND_OVER_WITHIN, cores.renew(Lease::default(), None)).await;
     }

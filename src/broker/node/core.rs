@@ -22,13 +22,13 @@ use super::prepare::{LANE_PREFIX, METADATA_DIR, Membership, Start, open_metadata
 use super::repair::repair_at_start;
 use crate::config::lane_config;
 use crate::control::log::{MetadataLog, OpenedLog};
-use crate::control::spare::can_spare;
+use crate::control::repair_check::can_spare;
 use crate::control::{Controller, limits};
 use crate::kafka::Broker;
 use crate::replication;
 use crate::shard::asks::{AnyAnswer, AnyAsk};
-use crate::shard::copies::Holes;
-use crate::shard::elsewhere::OtherNodes;
+use crate::shard::remote::OtherNodes;
+use crate::shard::replicas::Holes;
 use crate::shard::{OpenedLane, Shard, Space, gauge, saved_producers};
 use streambus_metadata::{Image, NodeFile, NodeId, NodeView};
 
@@ -382,7 +382,7 @@ fn is_damage(error: &StorageError) -> bool {
 }
 
 /// Checks that a lane is the one that this node had at its last start. With another one, the node
-/// would lead its partitions without their records, and the other copies would remove theirs.
+/// would lead its partitions without their records, and the other replicas would remove theirs.
 async fn check_identity(
     directory: &Path,
     number: u16,
@@ -413,7 +413,7 @@ fn check_partition(
 ) -> Result<(), String> {
     let topic = image.topic_by_id(found.key.topic);
     let place = topic.and_then(|topic| topic.partition(found.key.index));
-    // A copy that does not count may have left the node and come back to another lane.
+    // A replica that does not count may have left the node and come back to another lane.
     let counts = place.filter(|place| place.is_complete_on(node));
     let belongs = counts.and_then(|place| place.lane_on(node));
     if let Some(other) = belongs.filter(|other| *other != lane) {

@@ -29,7 +29,7 @@ use streambus_metadata::{
 pub const LANE_PREFIX: &str = "lane-";
 /// The metadata's directory.
 pub const METADATA_DIR: &str = "metadata";
-/// A file that says that a repair may have dropped records. In a cluster, the copies on this node
+/// A file that says that a repair may have dropped records. In a cluster, the replicas on this node
 /// then have to catch up before they count.
 pub(super) const REPAIRED: &str = "REPAIRED";
 /// The same for a repair at a start. That never replaces a lane with a new one.
@@ -94,7 +94,7 @@ pub(super) struct Membership {
     pub(super) has_torn_tail: AtomicBool,
 }
 
-/// Files to remove once the cluster has accepted this start. If there are any, the copies on this
+/// Files to remove once the cluster has accepted this start. If there are any, the replicas on this
 /// node have to catch up before they count.
 pub(super) fn marks(directory: &Path) -> Vec<PathBuf> {
     let marks = [REPAIRED, REPAIRED_AT_START, JOINED].map(|name| directory.join(name));

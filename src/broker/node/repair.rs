@@ -6,7 +6,7 @@ use streambus_shards::{File, OpenOptions, disk};
 use streambus_storage::offline::{self, Examination, Finding, Remedy};
 
 use super::prepare::{REPAIRED, REPAIRED_AT_START};
-use crate::shard::copies::Holes;
+use crate::shard::replicas::Holes;
 
 /// Notes in a data directory that a repair may drop records. Call this before any repair.
 ///

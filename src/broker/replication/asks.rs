@@ -16,7 +16,7 @@ use super::follower::connect;
 use super::wire::{put_request, take_answer};
 use crate::peers::{ALIVE_EVERY, FrameReader, Frames, Network};
 use crate::shard::Shard;
-use crate::shard::elsewhere::{CoreElsewhere, OtherNodes, PartitionResults, Request};
+use crate::shard::remote::{OtherNodes, PartitionResults, RemoteCore, Request};
 
 /// How long to wait after a connection has ended.
 const RETRY_AFTER: Duration = Duration::from_millis(50);
@@ -25,7 +25,7 @@ const RETRY_AFTER: Duration = Duration::from_millis(50);
 pub(super) struct Asks {
     shard: Rc<Shard>,
     network: Rc<Network>,
-    lines: RefCell<BTreeMap<CoreElsewhere, Rc<Line>>>,
+    lines: RefCell<BTreeMap<RemoteCore, Rc<Line>>>,
 }
 
 /// The requests to one core.
@@ -47,7 +47,7 @@ impl Asks {
         })
     }
 
-    fn line(&self, core: CoreElsewhere) -> Rc<Line> {
+    fn line(&self, core: RemoteCore) -> Rc<Line> {
         let mut lines = self.lines.borrow_mut();
         let line = lines.entry(core).or_insert_with(|| {
             let line = Rc::new(Line::default());
@@ -67,7 +67,7 @@ impl Asks {
 impl OtherNodes for Asks {
     fn ask(
         &self,
-        core: CoreElsewhere,
+        core: RemoteCore,
         request: Request,
     ) -> Pin<Box<dyn Future<Output = PartitionResults>>> {
         let line = self.line(core);
@@ -87,12 +87,7 @@ impl OtherNodes for Asks {
     }
 }
 
-async fn keep_asking(
-    shard: Rc<Shard>,
-    network: Rc<Network>,
-    core: CoreElsewhere,
-    line: Weak<Line>,
-) {
+async fn keep_asking(shard: Rc<Shard>, network: Rc<Network>, core: RemoteCore, line: Weak<Line>) {
     while let Some(line) = line.upgrade() {
         while line.waiting.borrow().bytes() == 0 {
             line.came.notified().await;
@@ -110,7 +105,7 @@ async fn keep_asking(
 async fn ask_until_it_ends(
     shard: &Shard,
     network: &Rc<Network>,
-    core: CoreElsewhere,
+    core: RemoteCore,
     line: &Line,
 ) -> io::Result<()> {
     let stream = connect(shard, network, core).await?;

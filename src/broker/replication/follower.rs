@@ -9,25 +9,25 @@ use streambus_metadata::{CLUSTER_ENDPOINT, NodeView};
 use streambus_shards::sync::either;
 use streambus_shards::{sleep, timeout, yield_if_needed};
 
-use super::wire::{Hello, put_report, take_news};
+use super::wire::{Hello, put_ack, take_replicate};
 use crate::peers::{ALIVE_EVERY, FrameReader, Frames, Network, PeerStream};
 use crate::shard::Shard;
-use crate::shard::copies::Source;
-use crate::shard::elsewhere::CoreElsewhere;
+use crate::shard::remote::RemoteCore;
+use crate::shard::replicas::Source;
 
 /// How long to wait after a connection has ended.
 const RETRY_AFTER: Duration = Duration::from_millis(50);
 
 /// Copies partitions from one core of another node, for as long as this core runs.
-pub(super) async fn copy_from(shard: Rc<Shard>, network: Rc<Network>, source: Source) {
+pub(super) async fn replicate_from(shard: Rc<Shard>, network: Rc<Network>, source: Source) {
     loop {
         let came = source.outbox.came();
         if !shard.begin_again(&source).await {
             came.await;
             continue;
         }
-        if let Err(failed) = copy(&shard, &network, &source).await {
-            tracing::debug!(node = source.node.0, core = source.core, error = %failed, "can't copy from a node now");
+        if let Err(failed) = replicate(&shard, &network, &source).await {
+            tracing::debug!(node = source.node.0, core = source.core, error = %failed, "can't replicate from a node now");
         }
         sleep(RETRY_AFTER).await;
     }
@@ -42,7 +42,7 @@ fn own_broker_epoch(image: &NodeView) -> u64 {
 pub(super) async fn connect(
     shard: &Shard,
     network: &Rc<Network>,
-    (node, core): CoreElsewhere,
+    (node, core): RemoteCore,
 ) -> io::Result<PeerStream> {
     let (address, hello) = shard.image(|image| {
         let leader = image.registration(node);
@@ -69,13 +69,13 @@ pub(super) async fn connect(
 }
 
 /// Copies over one connection until it ends.
-async fn copy(shard: &Rc<Shard>, network: &Rc<Network>, source: &Source) -> io::Result<()> {
+async fn replicate(shard: &Rc<Shard>, network: &Rc<Network>, source: &Source) -> io::Result<()> {
     let broker_epoch = shard.image(own_broker_epoch);
     let stream = connect(shard, network, (source.node, source.core)).await?;
     let receiving = async {
         let mut reader = FrameReader::new(stream.clone());
         while let Ok(frame) = reader.next_of_living().await {
-            let Some(news) = take_news(&frame) else {
+            let Some(request) = take_replicate(&frame) else {
                 tracing::warn!(
                     node = source.node.0,
                     kind = frame.kind,
@@ -83,8 +83,8 @@ async fn copy(shard: &Rc<Shard>, network: &Rc<Network>, source: &Source) -> io::
                 );
                 return;
             };
-            let key = news.key;
-            if let Err(damaged) = shard.follow(source, news).await {
+            let key = request.key;
+            if let Err(damaged) = shard.follow(source, request).await {
                 tracing::warn!(node = source.node.0, partition = %key, error = %damaged, "a leader sent a damaged batch; connecting again");
                 return;
             }
@@ -92,7 +92,7 @@ async fn copy(shard: &Rc<Shard>, network: &Rc<Network>, source: &Source) -> io::
     };
     let sending = async {
         // A node registers again if the registration of an earlier start arrives late. The leader
-        // lets no copy into an in-sync set over a connection with the old broker epoch.
+        // lets no replica into an ISR over a connection with the old broker epoch.
         while shard.image(own_broker_epoch) == broker_epoch {
             let mut frames = Frames::default();
             let keys = timeout(ALIVE_EVERY, source.outbox.next()).await;
@@ -100,8 +100,8 @@ async fn copy(shard: &Rc<Shard>, network: &Rc<Network>, source: &Source) -> io::
                 frames.push_alive();
             }
             for key in keys.unwrap_or_default() {
-                if let Some(report) = shard.next_report(source, key) {
-                    put_report(&mut frames, &report);
+                if let Some(report) = shard.next_ack(source, key) {
+                    put_ack(&mut frames, &report);
                 }
                 yield_if_needed().await;
             }

@@ -9,10 +9,12 @@ use streambus_proto::partition::PartitionKey;
 use streambus_shards::sync::{Notify, either};
 use streambus_shards::{spawn, timeout, yield_if_needed};
 
-use super::wire::{Hello, put_answer, put_news, put_stored, take_read, take_report, take_request};
+use super::wire::{
+    Hello, put_answer, put_replicate, put_stored, take_ack, take_read, take_request,
+};
 use crate::peers::{ALIVE_EVERY, Frame, FrameReader, Frames, PeerStream};
 use crate::shard::Shard;
-use crate::shard::copies::{Comparison, FollowingNode, NextNews, Outbox, Report};
+use crate::shard::replicas::{Comparison, FollowingNode, NextRequest, Outbox, ReplicateAck};
 
 /// The batches of one partition before it is another one's turn. So one that is far behind does not
 /// delay the others.
@@ -107,19 +109,19 @@ impl FollowerLink {
             }
             let own = Rc::clone(self);
             spawn(async move {
-                let results = own.shard.answer_elsewhere(request).await;
+                let results = own.shard.answer_remote(request).await;
                 put_answer(&mut own.frames.borrow_mut(), number, &results);
                 own.outbox.wake();
             })
             .detach();
             return true;
         }
-        match take_report(frame) {
-            Some(Report::Compare(question)) => {
+        match take_ack(frame) {
+            Some(ReplicateAck::Compare(question)) => {
                 self.asked.borrow_mut().push(question);
                 self.outbox.wake();
             }
-            Some(Report::Durable(key, leader_epoch, ends)) => {
+            Some(ReplicateAck::Durable(key, leader_epoch, ends)) => {
                 self.shard.copied(&self.outbox, key, leader_epoch, ends);
             }
             None => {
@@ -161,8 +163,8 @@ impl FollowerLink {
         loop {
             let came = outbox.came();
             for question in self.asked.take() {
-                if let Some(news) = shard.compare(outbox, self.node, &question) {
-                    put_news(&mut self.frames.borrow_mut(), &news);
+                if let Some(request) = shard.compare(outbox, self.node, &question) {
+                    put_replicate(&mut self.frames.borrow_mut(), &request);
                 }
                 yield_if_needed().await;
             }
@@ -174,10 +176,12 @@ impl FollowerLink {
                 self.frames.borrow_mut().push_alive();
             }
             for key in keys {
-                match shard.next_news(outbox, key, PARTITION_BYTES_MAX) {
-                    Some(NextNews::Now(news)) => put_news(&mut self.frames.borrow_mut(), &news),
-                    Some(NextNews::CatchUp) => self.behind.push(key),
-                    Some(NextNews::Throttled) => self.throttled.push(key),
+                match shard.next_request(outbox, key, PARTITION_BYTES_MAX) {
+                    Some(NextRequest::Now(request)) => {
+                        put_replicate(&mut self.frames.borrow_mut(), &request);
+                    }
+                    Some(NextRequest::CatchUp) => self.behind.push(key),
+                    Some(NextRequest::Throttled) => self.throttled.push(key),
                     None => {}
                 }
                 if self.waiting_bytes() >= SEND_BYTES {
@@ -209,9 +213,9 @@ impl FollowerLink {
     async fn keep_catching_up(&self, queue: &Outbox) {
         loop {
             for key in queue.next().await {
-                let news = self.shard.catch_up(&self.outbox, key, PARTITION_BYTES_MAX);
-                if let Some(news) = news.await {
-                    put_news(&mut self.frames.borrow_mut(), &news);
+                let request = self.shard.catch_up(&self.outbox, key, PARTITION_BYTES_MAX);
+                if let Some(request) = request.await {
+                    put_replicate(&mut self.frames.borrow_mut(), &request);
                     self.outbox.wake();
                 }
                 self.room().await;

@@ -2,10 +2,10 @@
 //!
 //! Each core listens for other nodes at a port of its own. A core that follows partitions connects
 //! to each core that leads some of them. One connection serves all partitions of this pair of
-//! cores. `shard::copies` decides what is said; this module has the connections and the bytes.
+//! cores. `shard::replicas` decides what is said; this module has the connections and the bytes.
 //!
 //! Coordinators of transactions ask cores of other nodes over the same ports: see
-//! `shard::elsewhere`.
+//! `shard::remote`.
 
 mod asks;
 mod follower;
@@ -20,7 +20,7 @@ use streambus_shards::{Listener, Queue, sleep, spawn, spawn_in};
 
 use crate::peers::Network;
 use crate::shard::Shard;
-use crate::shard::elsewhere::OtherNodes;
+use crate::shard::remote::OtherNodes;
 
 /// How often a core's network gets the present settings.
 const CONFIGURE_EVERY: Duration = Duration::from_secs(1);
@@ -44,7 +44,7 @@ pub fn start(
     spawn(async move {
         loop {
             let source = following.next_source().await;
-            spawn(follower::copy_from(
+            spawn(follower::replicate_from(
                 Rc::clone(&following),
                 Rc::clone(&calling),
                 source,

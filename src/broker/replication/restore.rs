@@ -12,7 +12,7 @@ use super::follower::connect;
 use super::wire::{put_read, take_stored};
 use crate::peers::{FrameReader, Frames, Network};
 use crate::shard::Shard;
-use crate::shard::elsewhere::CoreElsewhere;
+use crate::shard::remote::RemoteCore;
 
 /// How often a core looks for damage.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -31,7 +31,7 @@ pub(super) async fn keep_restoring(shard: Rc<Shard>, network: Rc<Network>, lane:
     }
 }
 
-/// Each round begins with another copy, because one may have other batches at the same offsets.
+/// Each round begins with another replica, because one may have other batches at the same offsets.
 async fn restore(
     shard: &Shard,
     network: &Rc<Network>,
@@ -39,8 +39,8 @@ async fn restore(
     block: DamagedBlock,
     round: usize,
 ) -> bool {
-    let copy = async |key, from| {
-        let cores = shard.other_copies(key);
+    let replica = async |key, from| {
+        let cores = shard.other_replicas(key);
         let first = round.checked_rem(cores.len())?;
         for core in cores[first..].iter().chain(&cores[..first]) {
             let asked = read(shard, network, *core, key, from);
@@ -50,17 +50,17 @@ async fn restore(
         }
         None
     };
-    lane.restore(block, copy).await.unwrap_or_else(|error| {
+    lane.restore(block, replica).await.unwrap_or_else(|error| {
         tracing::warn!(%error, "a damaged block was not restored; trying again");
         false
     })
 }
 
-/// Some batches of the copy on another node. `None` if it does not answer, or can't read them.
+/// Some batches of the replica on another node. `None` if it does not answer, or can't read them.
 async fn read(
     shard: &Shard,
     network: &Rc<Network>,
-    core: CoreElsewhere,
+    core: RemoteCore,
     key: PartitionKey,
     from: Offset,
 ) -> Option<Buf> {

@@ -1,7 +1,7 @@
 //! The bytes of what a leader and a follower tell each other.
 //!
-//! The first frame of whoever connects is a [`Hello`]. A follower then sends [`Report`]s and gets
-//! [`News`]. Others send [`Request`]s and get answers, or read stored batches.
+//! The first frame of whoever connects is a [`Hello`]. A follower then sends [`ReplicateAck`]s and
+//! gets [`ReplicateRequest`]. Others send [`Request`]s and get answers, or read stored batches.
 
 use streambus_metadata::NodeId;
 use streambus_metadata::codec::{Bytes, put_bytes, put_key, put_many, put_option, put_text};
@@ -16,8 +16,10 @@ use streambus_shards::Buf;
 
 use crate::peers::{Frame, Frames};
 use crate::shard::asks::MarkerPlace;
-use crate::shard::copies::{Comparison, Content, FollowingNode, News, Positions, Report};
-use crate::shard::elsewhere::{Markers, ParticipationQuery, PartitionResults, Request};
+use crate::shard::remote::{Markers, ParticipationQuery, PartitionResults, Request};
+use crate::shard::replicas::{
+    Comparison, Content, FollowingNode, Positions, ReplicateAck, ReplicateRequest,
+};
 
 const HELLO: u8 = 0;
 const COMPARE: u8 = 1;
@@ -89,9 +91,9 @@ fn take_offset(bytes: &mut Bytes<'_>) -> Option<Offset> {
     bytes.i64().filter(|offset| *offset >= 0).map(Offset)
 }
 
-pub(super) fn put_report(frames: &mut Frames, report: &Report) {
+pub(super) fn put_ack(frames: &mut Frames, report: &ReplicateAck) {
     match *report {
-        Report::Compare(Comparison {
+        ReplicateAck::Compare(Comparison {
             key,
             leader_epoch,
             tail,
@@ -103,7 +105,7 @@ pub(super) fn put_report(frames: &mut Frames, report: &Report) {
             });
             frames.push(COMPARE, &head, &[]);
         }
-        Report::Durable(key, leader_epoch, (start, end)) => {
+        ReplicateAck::Durable(key, leader_epoch, (start, end)) => {
             let mut head = about(key, leader_epoch);
             put_offset(&mut head, end);
             put_offset(&mut head, start);
@@ -113,12 +115,12 @@ pub(super) fn put_report(frames: &mut Frames, report: &Report) {
 }
 
 /// `None` if the frame is malformed.
-pub(super) fn take_report(frame: &Frame) -> Option<Report> {
+pub(super) fn take_ack(frame: &Frame) -> Option<ReplicateAck> {
     let mut bytes = Bytes(&frame.body);
     let (key, leader_epoch) = take_about(&mut bytes)?;
     let end = take_offset(&mut bytes)?;
     let report = match frame.kind {
-        COMPARE => Report::Compare(Comparison {
+        COMPARE => ReplicateAck::Compare(Comparison {
             key,
             leader_epoch,
             tail: LogTail {
@@ -126,16 +128,16 @@ pub(super) fn take_report(frame: &Frame) -> Option<Report> {
                 epoch: bytes.option(|bytes| bytes.i32().map(LeaderEpoch))?,
             },
         }),
-        DURABLE => Report::Durable(key, leader_epoch, (take_offset(&mut bytes)?, end)),
+        DURABLE => ReplicateAck::Durable(key, leader_epoch, (take_offset(&mut bytes)?, end)),
         _ => return None,
     };
     bytes.end()?;
     Some(report)
 }
 
-pub(super) fn put_news(frames: &mut Frames, news: &News) {
-    let mut head = about(news.key, news.leader_epoch);
-    match &news.content {
+pub(super) fn put_replicate(frames: &mut Frames, request: &ReplicateRequest) {
+    let mut head = about(request.key, request.leader_epoch);
+    match &request.content {
         Content::Batches {
             from,
             positions,
@@ -162,7 +164,7 @@ pub(super) fn put_news(frames: &mut Frames, news: &News) {
 }
 
 /// `None` if the frame is malformed. The batches are not looked at.
-pub(super) fn take_news(frame: &Frame) -> Option<News> {
+pub(super) fn take_replicate(frame: &Frame) -> Option<ReplicateRequest> {
     let mut bytes = Bytes(&frame.body);
     let (key, leader_epoch) = take_about(&mut bytes)?;
     let content = match frame.kind {
@@ -190,14 +192,14 @@ pub(super) fn take_news(frame: &Frame) -> Option<News> {
         _ => return None,
     };
     bytes.end()?;
-    Some(News {
+    Some(ReplicateRequest {
         key,
         leader_epoch,
         content,
     })
 }
 
-/// Asks for the batches that a copy has from an offset on.
+/// Asks for the batches that a replica has from an offset on.
 pub(super) fn put_read(frames: &mut Frames, key: PartitionKey, from: Offset) {
     let mut head = Vec::new();
     put_key(&mut head, key);
@@ -378,9 +380,9 @@ mod tests {
         came.iter().collect()
     }
 
-    fn reports() -> Vec<Report> {
+    fn reports() -> Vec<ReplicateAck> {
         let question = |epoch| {
-            Report::Compare(Comparison {
+            ReplicateAck::Compare(Comparison {
                 key: KEY,
                 leader_epoch: LeaderEpoch(5),
                 tail: LogTail {
@@ -389,7 +391,7 @@ mod tests {
                 },
             })
         };
-        let durable = Report::Durable(KEY, LeaderEpoch(5), (Offset(2), Offset(11)));
+        let durable = ReplicateAck::Durable(KEY, LeaderEpoch(5), (Offset(2), Offset(11)));
         vec![question(None), question(Some(LeaderEpoch(4))), durable]
     }
 
@@ -444,7 +446,7 @@ mod tests {
         let (reports, requests) = (reports(), requests());
         let mut frames = Frames::default();
         for report in &reports {
-            put_report(&mut frames, report);
+            put_ack(&mut frames, report);
         }
         for (number, request) in (0..).zip(&requests) {
             put_request(&mut frames, number, request);
@@ -460,9 +462,9 @@ mod tests {
             positions: Positions::default(),
             batches: vec![Buf::from(vec![1, 2]), Buf::from(vec![3])],
         };
-        put_news(
+        put_replicate(
             &mut frames,
-            &News {
+            &ReplicateRequest {
                 key: KEY,
                 leader_epoch: LeaderEpoch(5),
                 content,
@@ -471,18 +473,18 @@ mod tests {
         let arrived = arrived(frames, reports.len() + requests.len() + 2);
         let mut next = arrived.iter();
         for report in reports {
-            assert_eq!(take_report(next.next().unwrap()), Some(report));
+            assert_eq!(take_ack(next.next().unwrap()), Some(report));
         }
         for (number, request) in (0..).zip(requests) {
             assert_eq!(take_request(next.next().unwrap()), Some((number, request)));
         }
         assert_eq!(take_answer(next.next().unwrap()), Some((6, results)));
-        let news = take_news(next.next().unwrap()).unwrap();
-        let Content::Batches { from, batches, .. } = news.content else {
-            panic!("{news:?}");
+        let request = take_replicate(next.next().unwrap()).unwrap();
+        let Content::Batches { from, batches, .. } = request.content else {
+            panic!("{request:?}");
         };
         assert_eq!(
-            (news.key, from, &*batches[0]),
+            (request.key, from, &*batches[0]),
             (KEY, Offset(1), &[1, 2, 3][..])
         );
     }
@@ -493,7 +495,7 @@ mod tests {
         let mut frames = Frames::default();
         let count = reports().len() + requests().len();
         for report in reports() {
-            put_report(&mut frames, &report);
+            put_ack(&mut frames, &report);
         }
         for request in requests() {
             put_request(&mut frames, 1, &request);
@@ -512,7 +514,11 @@ mod tests {
                 kind: *kind,
                 body: Buf::from(body.to_vec()),
             };
-            let _ = (take_report(&frame), take_news(&frame), take_request(&frame));
+            let _ = (
+                take_ack(&frame),
+                take_replicate(&frame),
+                take_request(&frame),
+            );
             let _ = (take_answer(&frame), Hello::take(&frame));
         });
     }

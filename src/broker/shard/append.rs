@@ -335,7 +335,7 @@ impl Shard {
             AppendOrigin::Coordinator(_) => self.coordinator_space_refusal(),
             AppendOrigin::Client | AppendOrigin::VerifiedClient(_) => self.space_refusal(),
         };
-        no_space.or_else(|| lacks_copies(led, item.acks))
+        no_space.or_else(|| lacks_replicas(led, item.acks))
     }
 
     /// The refusal of a batch whose sequence is not the next one.
@@ -368,16 +368,16 @@ impl Shard {
     ) -> Result<AppendState, Rc<Lane>> {
         let (key, facts, now_ms) = (item.key, &batch.facts, wall_ms());
         let stamps_time = led.settings.message_timestamp_type == TimestampSource::LogAppendTime;
-        let mut copy = Vec::new();
+        let mut replica = Vec::new();
         let mut records: &[u8] = &batch.records;
         if stamps_time {
-            copy.extend_from_slice(records);
-            records::set_log_append_time(&mut copy, now_ms);
-            records = &copy;
+            replica.extend_from_slice(records);
+            records::set_log_append_time(&mut replica, now_ms);
+            records = &replica;
         } else if let Some(max_timestamp) = batch.max_timestamp {
-            copy.extend_from_slice(records);
-            records::set_max_timestamp(&mut copy, max_timestamp);
-            records = &copy;
+            replica.extend_from_slice(records);
+            records::set_max_timestamp(&mut replica, max_timestamp);
+            records = &replica;
         }
         let leader_epoch = led.partition.leader_epoch();
         let stored = BatchView::whole(records).expect("it was looked at before");
@@ -425,7 +425,7 @@ impl Shard {
     }
 
     /// Waits until this node is sure that it leads a partition, or that it does not. Records that
-    /// no other copy has confirmed are acknowledged only then.
+    /// no other replica has confirmed are acknowledged only then.
     async fn sure_to_lead(&self, goal: Goal) -> Result<(), AppendRefusal> {
         let is_sure = || {
             let led = self
@@ -546,22 +546,22 @@ impl HostedPartition {
             offset,
             deadline: match item.acks {
                 // A node that is alone waits for its own disk, however long that takes.
-                Acks::All { deadline } if self.is_copied() => deadline,
+                Acks::All { deadline } if self.is_replicated() => deadline,
                 Acks::All { .. } | Acks::Leader => None,
             },
         }
     }
 }
 
-/// The refusal of a batch that too few copies would have.
-fn lacks_copies(led: &HostedPartition, acks: Acks) -> Option<AppendRefusal> {
-    let is_refused = matches!(acks, Acks::All { .. }) && !led.has_enough_copies();
+/// The refusal of a batch that too few replicas would have.
+fn lacks_replicas(led: &HostedPartition, acks: Acks) -> Option<AppendRefusal> {
+    let is_refused = matches!(acks, Acks::All { .. }) && !led.has_enough_replicas();
     is_refused.then(|| ErrorCode::NotEnoughReplicas.into())
 }
 
 /// The refusal of a batch that is in the log, while other nodes take too long to confirm it.
 fn late(led: &HostedPartition) -> AppendRefusal {
-    if led.has_enough_copies() {
+    if led.has_enough_replicas() {
         ErrorCode::RequestTimedOut.into()
     } else {
         ErrorCode::NotEnoughReplicasAfterAppend.into()

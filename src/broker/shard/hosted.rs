@@ -19,7 +19,7 @@ use streambus_telemetry::TopicMetrics;
 
 use super::Shard;
 use super::asks::ReadFrom;
-use super::copies::Copies;
+use super::replicas::ReplicaRole;
 use super::roles::{Role, RoleEvent};
 use super::waiters::{End, Waiters};
 use streambus_metadata::{Change, Delta, PartitionPlace, Topic};
@@ -35,8 +35,8 @@ pub(super) struct HostedPartition {
     pub(super) settings: Rc<TopicSettings>,
     /// Whether the topic is one of the broker's own.
     pub(super) is_internal: bool,
-    /// What is known of the copies on other nodes.
-    pub(super) copies: Copies,
+    /// What is known of the replicas on other nodes.
+    pub(super) replicas: ReplicaRole,
     /// Whether records are being removed that the leader does not have. Nobody uses the partition
     /// then.
     pub(super) is_being_cut: bool,
@@ -56,7 +56,7 @@ impl HostedPartition {
     }
 
     /// Whether this core has led ever since that epoch, so that its log still has all that it
-    /// appended then. The removal of a copy begins an epoch with the same leader.
+    /// appended then. The removal of a replica begins an epoch with the same leader.
     pub(super) fn is_led_since(&self, epoch: LeaderEpoch) -> bool {
         self.is_led() && self.led_since <= epoch
     }
@@ -115,10 +115,11 @@ impl Partitions {
     pub(super) fn readable(
         &self,
         key: PartitionKey,
-        copy: ReadFrom,
+        replica: ReadFrom,
     ) -> Option<Ref<'_, HostedPartition>> {
         let hosted = self.get(key)?;
-        (hosted.is_led() || (copy == ReadFrom::Here && hosted.is_copying())).then_some(hosted)
+        (hosted.is_led() || (replica == ReadFrom::Here && hosted.is_replicating()))
+            .then_some(hosted)
     }
 
     /// A partition that this core leads, mutable.
@@ -176,7 +177,7 @@ impl Shard {
                     self.refresh(*id, 0..i32::MAX);
                 }
                 Change::PartitionsAdded { id, first, .. } => self.refresh(*id, *first..i32::MAX),
-                Change::PartitionChanged { id, index, .. } | Change::MoveSet { id, index, .. } => {
+                Change::PartitionChanged { id, index, .. } | Change::ReassignmentSet { id, index, .. } => {
                     self.refresh(*id, *index..*index + 1);
                 }
                 // Also the defaults of topics: see `refresh_all`.
@@ -270,7 +271,7 @@ impl Shard {
                     role,
                     led_since: role.epoch(),
                     partition: partition(role, place, recovered.remove(&key)),
-                    copies: Copies::None,
+                    replicas: ReplicaRole::None,
                     is_being_cut: false,
                     hole: None,
                     lane: Rc::clone(lane),
@@ -297,7 +298,7 @@ impl Shard {
         events
     }
 
-    /// Gives a partition its current role and copies.
+    /// Gives a partition its current role and replicas.
     fn assume_role(
         &self,
         hosted: &mut HostedPartition,
@@ -316,20 +317,20 @@ impl Shard {
         if planted::on("count-positions-of-an-older-epoch") {
             is_same |= hosted.is_led();
         }
-        match &mut hosted.copies {
-            Copies::Led(led) if is_same && place.replicas.len() > 1 => {
-                led.decided(place, self.settled_copies(key));
+        match &mut hosted.replicas {
+            ReplicaRole::Led(led) if is_same && place.replicas.len() > 1 => {
+                led.decided(place, self.settled_replicas(key));
             }
-            Copies::Followed(_) if is_same => {}
-            // A partition may also have got its first copies, or lost its last.
-            copies => *copies = self.copies(key, role, place, &hosted.partition),
+            ReplicaRole::Followed(_) if is_same => {}
+            // A partition may also have got its first replicas, or lost its last.
+            replicas => *replicas = self.replicas(key, role, place, &hosted.partition),
         }
         if !hosted.is_being_cut {
-            hosted.look_at_copies(key);
-            hosted.tell_copies(key);
+            hosted.look_at_replicas(key);
+            hosted.tell_replicas(key);
         }
         if hosted.is_led() {
-            self.continue_move(key);
+            self.continue_reassignment(key);
         }
     }
 
@@ -419,7 +420,7 @@ fn partition(
         producers.replay_header(&batch.header, batch.marker, wall_ms());
     }
     let LogEnds { start, end, .. } = found.ends;
-    // Copies on other nodes may lack the last records.
+    // Replicas on other nodes may lack the last records.
     let committed = if place.replicas.len() > 1 { start } else { end };
     let mut partition = Partition::copy(role.epoch(), (start, end), committed, producers);
     partition.aborted_are_stored(found.flushed_end);

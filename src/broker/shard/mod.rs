@@ -8,8 +8,8 @@
 //! | what one core can ask another | `asks` |
 //! | how a batch gets into a log | `append`, `inspect`, `scans`, `verify` |
 //! | which partitions are here, and who leads them | `hosted`, `roles`, `lease` |
-//! | how a partition gets to other nodes | [`copies`] |
-//! | what other nodes are asked | [`elsewhere`] |
+//! | how a partition gets to other nodes | [`replicas`] |
+//! | what other nodes are asked | [`remote`] |
 //! | who waits for a commit or for records | `waiters` |
 //! | what a core does in the background | `upkeep` |
 //! | how long work lets other clients through | `long_work` |
@@ -17,9 +17,7 @@
 mod append;
 pub mod asks;
 mod contents;
-pub mod copies;
 mod departures;
-pub mod elsewhere;
 mod hosted;
 mod inspect;
 mod lanes;
@@ -29,6 +27,8 @@ mod lifecycle;
 mod long_work;
 mod producers;
 mod refused;
+pub mod remote;
+pub mod replicas;
 mod roles;
 mod scans;
 mod upkeep;
@@ -51,9 +51,7 @@ use streambus_telemetry::CoreMetrics;
 
 use crate::control::Controller;
 use asks::{AnyAnswer, AnyAsk, TransactionLink};
-use copies::{CopySources, Outbox};
 use departures::Departures;
-use elsewhere::NodeConnections;
 pub(crate) use hosted::saved_producers;
 use hosted::{Partitions, RecoveredPartitions};
 use lanes::Lanes;
@@ -63,10 +61,12 @@ use lease::NodeLease;
 use lifecycle::Lifecycle;
 pub(crate) use long_work::LongWork;
 use producers::KnownProducers;
+use remote::NodeConnections;
+use replicas::{Outbox, ReplicaSources};
 use roles::Observers;
 pub use roles::{AnswerFuture, LeadershipObserver};
 use streambus_metadata::{NodeView, Topic};
-use upkeep::Figures;
+use upkeep::ShardMetrics;
 pub use upkeep::Space;
 pub(crate) use upkeep::{gauge, nanos};
 use verify::Verifications;
@@ -85,20 +85,20 @@ pub struct Shard {
     /// Whether the disk has space for new batches.
     space: Space,
     lifecycle: Lifecycle,
-    figures: Figures,
+    metrics: ShardMetrics,
 }
 
 /// What a core knows of the other nodes.
 #[derive(Default)]
 struct Cluster {
     /// The cores of other nodes that this core copies from.
-    sources: CopySources,
-    /// Partitions whose in-sync set may have to change.
+    sources: ReplicaSources,
+    /// Partitions whose ISR may have to change.
     in_sync_due: Outbox,
     nodes: NodeConnections,
     departures: Departures,
     lease: NodeLease,
-    /// Limits what this core sends to copies that are not in sync.
+    /// Limits what this core sends to replicas that are not in sync.
     throttle: RefCell<Throttle>,
 }
 
@@ -166,7 +166,7 @@ impl Shard {
             producers: KnownProducers::default(),
             space,
             lifecycle: Lifecycle::default(),
-            figures: Figures::new(metrics),
+            metrics: ShardMetrics::new(metrics),
         });
         let topics: Vec<Rc<Topic>> = shard.image(|image| image.topics().cloned().collect());
         for topic in &topics {
@@ -245,7 +245,7 @@ impl LaneObserver for Shard {
             let hosted = self.partitions.get_mut(*key);
             if let Some(mut hosted) = hosted.filter(|hosted| !hosted.is_being_cut) {
                 hosted.durable(*key, ends.durable_end);
-                hosted.tell_copies(*key);
+                hosted.tell_replicas(*key);
             }
         }
     }
@@ -282,6 +282,6 @@ impl LaneObserver for Shard {
     }
 
     fn measured(&self, commit: CommitMeasurement) {
-        self.figures.committed(commit);
+        self.metrics.committed(commit);
     }
 }

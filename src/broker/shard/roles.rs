@@ -2,8 +2,8 @@
 //!
 //! A core hosts a partition whose log is on one of its lanes, as the leader or as a follower.
 //! Absorbing a delta of the metadata creates [`RoleEvent`]s. They start and stop the coordinators.
-//! Producers and copies are part of the hosted partition and change with its role. Retention reads
-//! the role at each pass.
+//! Producers and replicas are part of the hosted partition and change with its role. Retention
+//! reads the role at each pass.
 
 use std::cell::RefCell;
 use std::future::Future;
@@ -33,7 +33,7 @@ pub(super) enum Role {
 impl Role {
     /// The role of `node` for the partition at this place. `None` if the node has no replica of it.
     pub(super) fn of(node: NodeId, place: &PartitionPlace) -> Option<Role> {
-        // Without a copy in sync, the last leader waits for an election as the others do.
+        // Without a replica in sync, the last leader waits for an election as the others do.
         if place.leader == node && !place.in_sync.is_empty() {
             Some(Role::Leader(place.leader_epoch))
         } else if place.lane_on(node).is_some() {

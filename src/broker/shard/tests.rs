@@ -1,7 +1,7 @@
 //! Tests one core with one lane, in a simulation.
 
-mod copies;
 mod producers;
+mod replicas;
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -30,8 +30,8 @@ use super::asks::{
     Acks, AnyAnswer, AnyAsk, Append, AppendItem, AppendOrigin, AppendRefusal, Ask, AwaitItem,
     AwaitStart, ConnectionKey, CoordinatorRequest, MarkerPlace, ReadFrom, ReadItem,
 };
-use super::copies::{Comparison, FollowingNode};
-use super::elsewhere::Markers;
+use super::remote::Markers;
+use super::replicas::{Comparison, FollowingNode};
 use super::{AnswerFuture, LeaderLog, LeadershipObserver, OpenedLane, Shard, Space};
 use streambus_metadata::{
     Change, ConfigScope, Delta, Identity, Image, Limits, NodeFile, NodeId, NodeView,
@@ -276,7 +276,7 @@ async fn leadership(shard: Rc<Shard>) {
     assert_eq!(
         *heard.resigned.borrow(),
         [key(0), key(2)],
-        "no copy is left here"
+        "no replica is left here"
     );
     absorb(&shard, Change::TopicDeleted { id });
     assert_eq!(*heard.resigned.borrow(), [key(0), key(2), key(0), key(1)]);
@@ -498,7 +498,7 @@ async fn many_partitions(shard: Rc<Shard>) {
     const PARTITIONS: usize = 3_000;
     let topic = create(&shard, "many", &[0; PARTITIONS]);
     let item = |index| AwaitItem {
-        copy: ReadFrom::Leader,
+        replica: ReadFrom::Leader,
         key: PartitionKey { topic, index },
         seen: Offset(0),
         isolation: Isolation::ReadUncommitted,
@@ -569,7 +569,7 @@ pub(crate) fn catches(bug: &'static str, test: fn()) {
     assert!(ended.is_err(), "{bug} is not caught");
 }
 
-/// Lets node 0 lead a partition with three copies, of which these are in sync.
+/// Lets node 0 lead a partition with three replicas, of which these are in sync.
 pub(crate) fn lead(shard: &Rc<Shard>, key: PartitionKey, leader_epoch: i32, in_sync: &[u16]) {
     let (id, index) = (key.topic, key.index);
     let before = shard.image(|image| image.topic_by_id(id)?.partition(index).cloned());

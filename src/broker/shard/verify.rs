@@ -24,7 +24,7 @@ use streambus_storage::PartitionKey;
 use super::Shard;
 use super::append::{AppendProgress, AppendState, CheckedBatch};
 use super::asks::{AppendItem, AppendOrigin, AppendRefusal};
-use super::elsewhere::{ParticipationQuery, Request};
+use super::remote::{ParticipationQuery, Request};
 
 /// How often the coordinator is asked about a batch. Usually the first batch of a transaction
 /// arrives before the marker of the previous one. The coordinator answers after that marker, so its
@@ -197,11 +197,11 @@ impl Shard {
         };
         let service = self.transaction_service();
         let coordinator = service.and_then(|service| service.partition_of(transactional_id));
-        let elsewhere = coordinator.ok().and_then(|key| self.led_elsewhere(key));
-        let answer = match elsewhere {
+        let remote = coordinator.ok().and_then(|key| self.remote_leader(key));
+        let answer = match remote {
             Some(core) => {
                 let codes = self
-                    .ask_elsewhere(core, Request::ParticipationQuery(question))
+                    .ask_remote(core, Request::ParticipationQuery(question))
                     .await;
                 let answer = codes.first().map(|result| result.map(drop));
                 answer.unwrap_or_else(|| Err(Refusal::StillCompleting.code(asker)))

@@ -148,7 +148,7 @@ fn topics_of_the_broker_keep_their_partitions_and_are_compacted() {
         ErrorCode::InvalidTopicException,
         "lose their state",
     );
-    // It may be deleted if all copies of a partition are gone.
+    // It may be deleted if all replicas of a partition are gone.
     let (mut lost, node) = (image.clone(), image.nodes().next().unwrap().0);
     let broker_epoch = lost.registration(node).unwrap().broker_epoch;
     done(
@@ -727,7 +727,7 @@ fn a_delta_is_absorbed_once() {
 
 #[test]
 fn topics_are_created_while_a_node_is_down() {
-    // Proves that a node out of service gets copies that are not in sync, and that another one
+    // Proves that a node out of service gets replicas that are not in sync, and that another one
     // leads, for new topics, more partitions and the client's own places. There must be such a
     // node.
     let mut image = empty(1);

@@ -1,10 +1,10 @@
-//! Tests which copy leads and which copies are in sync while nodes come and go.
+//! Tests which replica leads and which replicas are in sync while nodes come and go.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::*;
 use crate::eligible::{IN_SYNC_MIN, bounded};
-use crate::{ConfigScope, Delta, Endpoint, Limits, Member, NodeFile, Replica, standing};
+use crate::{ConfigScope, Delta, Endpoint, Limits, Member, NodeFile, Replica, availability};
 use streambus_settings::cluster::{MAINTENANCE, SLOW_DISK};
 use streambus_settings::layers::ConfigMap;
 
@@ -36,7 +36,7 @@ fn whole(raft_id: u64) -> DataDirectory {
     }
 }
 
-/// Three nodes that serve, and a partition with a copy on each.
+/// Three nodes that serve, and a partition with a replica on each.
 fn cluster() -> Image {
     let mut image = Image::default();
     for node in [0, 1, 2].map(NodeId) {
@@ -60,7 +60,7 @@ fn cluster() -> Image {
     image
 }
 
-/// Leader, leader epoch, partition epoch and in-sync set.
+/// Leader, leader epoch, partition epoch and ISR.
 fn state(image: &Image) -> (u16, i32, i32, Vec<u16>) {
     let place = image.topic("t").unwrap().partition(0).unwrap();
     let in_sync = place.in_sync.iter().map(|node| node.0).collect();
@@ -82,8 +82,8 @@ fn fence(image: &mut Image, node: u16, is_fenced: bool) {
 }
 
 #[test]
-fn leadership_moves_within_the_in_sync_set() {
-    // Proves who leads while nodes fail one after the other: only a copy that is in sync, under
+fn leadership_moves_within_the_isr() {
+    // Proves who leads while nodes fail one after the other: only a replica that is in sync, under
     // a new epoch. The last one stays, though it does not serve, and leads under another epoch
     // after its restart.
     let mut image = cluster();
@@ -103,7 +103,7 @@ fn leadership_moves_within_the_in_sync_set() {
 
 #[test]
 fn a_restart_loses_nothing_but_a_repair_may() {
-    // Proves that a restarted node stays in the in-sync set, and leads on under another epoch,
+    // Proves that a restarted node stays in the ISR, and leads on under another epoch,
     // unless its data directory was repaired. If it never comes back into service, it leaves.
     let mut image = cluster();
     let restarted = register(&image, NodeId(0), whole(0), &registration()).unwrap();
@@ -123,7 +123,7 @@ fn a_restart_loses_nothing_but_a_repair_may() {
 }
 
 #[test]
-fn copies_with_a_torn_tail_stay_in_sync_and_lead_last() {
+fn replicas_with_a_torn_tail_stay_in_sync_and_lead_last() {
     // Each row: the nodes that start with a torn tail, the node that then fails, and the leader.
     for (torn, failed, leader) in [
         (&[0][..], None, 1),
@@ -152,7 +152,7 @@ fn copies_with_a_torn_tail_stay_in_sync_and_lead_last() {
 }
 
 #[test]
-fn a_partition_whose_last_copy_was_repaired_waits_for_an_unclean_election() {
+fn a_partition_whose_last_replica_was_repaired_waits_for_an_unclean_election() {
     let mut image = cluster();
     fence(&mut image, 0, true);
     fence(&mut image, 1, true);
@@ -169,7 +169,7 @@ fn a_partition_whose_last_copy_was_repaired_waits_for_an_unclean_election() {
         assert!(!is_led(&image));
     }
     fence(&mut image, 0, false);
-    // The repaired copy is elected, unless its disk is replaced first.
+    // The repaired replica is elected, unless its disk is replaced first.
     let mut replaced = image.clone();
     fence(&mut replaced, 2, true);
     let joining = crate::JoinRequest {
@@ -182,7 +182,8 @@ fn a_partition_whose_last_copy_was_repaired_waits_for_an_unclean_election() {
     absorb(&mut replaced, joined);
     fence(&mut replaced, 2, false);
     for (mut image, leader) in [(image, 2), (replaced, 0)] {
-        let elected = moves::elect(&image, (TOPIC, 0), moves::Election::Unclean).unwrap();
+        let elected =
+            reassignments::elect(&image, (TOPIC, 0), reassignments::Election::Unclean).unwrap();
         absorb(&mut image, elected);
         assert!(is_led(&image));
         assert_eq!(state(&image).3, [leader]);
@@ -191,7 +192,7 @@ fn a_partition_whose_last_copy_was_repaired_waits_for_an_unclean_election() {
 
 #[test]
 fn a_leader_changes_the_set_that_it_knows() {
-    // Proves what is checked before an in-sync set changes. Each row: leader, leader epoch,
+    // Proves what is checked before an ISR changes. Each row: leader, leader epoch,
     // partition epoch, wanted set, and the new one unless refused. Node 1 has restarted.
     let mut image = cluster();
     let before = epoch_of(&image, 1);
@@ -245,7 +246,7 @@ fn balance(image: &Image) -> Result<Vec<Change>, Refusal> {
         settings: ConfigMap::new().into(),
         limits: Limits::default(),
     };
-    standing::balance(image, &file)
+    availability::balance(image, &file)
 }
 
 /// Gives the topic one setting, and balances until nothing changes.
@@ -259,7 +260,7 @@ fn balance_with(image: &mut Image, name: &str, value: &str) {
 
 #[test]
 fn a_node_in_maintenance_or_with_a_slow_disk_leads_nothing() {
-    // Each row: what is set for node 0, `min.insync.replicas`, and the copy that can be spared.
+    // Each row: what is set for node 0, `min.insync.replicas`, and the replica that can be spared.
     for (name, least, spared) in [
         (MAINTENANCE, 1, None),
         (SLOW_DISK, 2, Some(NodeId(0))),
@@ -275,14 +276,14 @@ fn a_node_in_maintenance_or_with_a_slow_disk_leads_nothing() {
         balance_with(&mut image, IN_SYNC_MIN, &least.to_string());
         assert_eq!((state(&image).0, state(&image).3), (1, vec![0, 1, 2]));
         let place = &image.topic_by_id(TOPIC).unwrap().partitions[0];
-        assert_eq!(image.slow_copy(place, least), spared, "{name} {least}");
+        assert_eq!(image.slow_replica(place, least), spared, "{name} {least}");
         fence(&mut image, 1, true);
         assert_eq!(state(&image).0, 2, "{name}");
     }
 }
 
 #[test]
-fn an_incomplete_copy_leads_only_if_its_topic_allows_it() {
+fn an_incomplete_replica_leads_only_if_its_topic_allows_it() {
     let mut image = cluster();
     for node in 0..3 {
         fence(&mut image, node, true);
@@ -295,8 +296,8 @@ fn an_incomplete_copy_leads_only_if_its_topic_allows_it() {
 }
 
 #[test]
-fn preferred_copies_lead_again() {
-    // Proves that balancing returns leadership to the first copy, once it is in sync.
+fn preferred_replicas_lead_again() {
+    // Proves that balancing returns leadership to the first replica, once it is in sync.
     let mut image = cluster();
     fence(&mut image, 0, true);
     fence(&mut image, 0, false);
@@ -350,10 +351,10 @@ fn a_number_belongs_to_one_data_directory() {
 }
 
 #[test]
-fn the_last_copy_in_sync_can_be_replaced_if_it_committed_nothing_alone() {
+fn the_last_replica_in_sync_can_be_replaced_if_it_committed_nothing_alone() {
     // Proves who leads after the nodes have stopped one after the other, and all but the last
-    // one have come back. Each row: `min.insync.replicas`, the leader, the in-sync set, and the
-    // eligible copies.
+    // one have come back. Each row: `min.insync.replicas`, the leader, the ISR, and the
+    // eligible replicas.
     for (least, leader, in_sync, eligible) in [
         ("1", 2, &[2][..], &[][..]),
         ("2", 1, &[1], &[2]),
@@ -390,8 +391,8 @@ fn the_last_copy_in_sync_can_be_replaced_if_it_committed_nothing_alone() {
 }
 
 #[test]
-fn a_copy_is_eligible_only_while_nothing_is_committed_without_it() {
-    // Proves what ends that: a lost disk, another minimum, and enough copies in sync.
+fn a_replica_is_eligible_only_while_nothing_is_committed_without_it() {
+    // Proves what ends that: a lost disk, another minimum, and enough replicas in sync.
     let waiting = || {
         let mut image = cluster();
         let configs = ConfigMap::from([(IN_SYNC_MIN.to_owned(), "2".to_owned())]);

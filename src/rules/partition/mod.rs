@@ -132,7 +132,7 @@ pub struct Partition {
 }
 
 impl Partition {
-    /// Creates an empty or a recovered partition without copies on other nodes. All recovered
+    /// Creates an empty or a recovered partition without replicas on other nodes. All recovered
     /// records are durable, and so they are committed.
     pub fn new(
         leader_epoch: LeaderEpoch,
@@ -143,7 +143,7 @@ impl Partition {
         Partition::copy(leader_epoch, (log_start, log_end), log_end, producers)
     }
 
-    /// Creates a recovered partition with copies on other nodes. Only the records before
+    /// Creates a recovered partition with replicas on other nodes. Only the records before
     /// `high_watermark` are known to be committed.
     pub fn copy(
         leader_epoch: LeaderEpoch,
@@ -336,7 +336,7 @@ impl Partition {
         is_new
     }
 
-    /// Records that storage has appended a batch of the leader to this copy. The batch keeps its
+    /// Records that storage has appended a batch of the leader to this replica. The batch keeps its
     /// offset, and there may be a gap before it. Returns whether the producer is new in this
     /// partition.
     pub fn copied(

@@ -1,14 +1,14 @@
-//! Decides, for the leader of a partition, which copies are in sync and which records are
+//! Decides, for the leader of a partition, which replicas are in sync and which records are
 //! committed.
 //!
-//! A follower reports the end of what is durable in its log. Records are committed when each copy
-//! in the in-sync set has reported them. Only the controller changes this set. Copies that the
+//! A follower reports the end of what is durable in its log. Records are committed when each
+//! replica in the ISR has reported them. Only the controller changes this set. Replicas that the
 //! leader has asked for count too (KIP-497), because the controller may elect any of them. They
 //! count until the partition epoch changes: a late request may be accepted until then.
 //!
 //! An earlier leader may not know that it was replaced, and still have its lease. It would hide
-//! records that are committed without it. So a copy leaves the set only once it has joined in this
-//! leader epoch, or one session after the epoch began (see [`crate::lease`]).
+//! records that are committed without it. So a replica leaves the set only once it has joined in
+//! this leader epoch, or one session after the epoch began (see [`crate::lease`]).
 //!
 //! Everything here belongs to one leader epoch. A new leader begins without reports.
 
@@ -35,23 +35,23 @@ struct Follower {
 /// How long a leader waits for its followers.
 #[derive(Debug, Clone, Copy)]
 pub struct Waits {
-    /// How long a copy in the in-sync set may lag behind.
+    /// How long a replica in the ISR may lag behind.
     pub lag_max: Duration,
     /// How long a lease lasts.
     pub session: Duration,
 }
 
-/// The copies of a partition, as its leader sees them. `N` identifies a node.
+/// The replicas of a partition, as its leader sees them. `N` identifies a node.
 #[derive(Debug)]
 pub struct Replicas<N> {
     own: N,
     /// The node that should lead, if it can.
     preferred: N,
-    /// The copies that should leave the in-sync set although they have everything.
+    /// The replicas that should leave the ISR although they have everything.
     released: Vec<N>,
     in_sync: Vec<N>,
     partition_epoch: i32,
-    /// The copies that the leader has asked to add in this partition epoch.
+    /// The replicas that the leader has asked to add in this partition epoch.
     asked: BTreeSet<N>,
     awaits_answer: bool,
     /// Where the log ended when the leader epoch began.
@@ -64,7 +64,7 @@ pub struct Replicas<N> {
 }
 
 impl<N: Copy + Ord> Replicas<N> {
-    /// The copies at the begin of a leader epoch.
+    /// The replicas at the begin of a leader epoch.
     pub fn new(
         own: N,
         (in_sync, partition_epoch): (Vec<N>, i32),
@@ -92,12 +92,12 @@ impl<N: Copy + Ord> Replicas<N> {
         self.epoch_start
     }
 
-    /// The number of copies in the in-sync set.
+    /// The number of replicas in the ISR.
     pub fn in_sync_count(&self) -> usize {
         self.in_sync.len()
     }
 
-    /// Whether the high watermark waits for this copy.
+    /// Whether the high watermark waits for this replica.
     pub fn counts(&self, node: N) -> bool {
         self.in_sync.contains(&node) || self.asked.contains(&node)
     }
@@ -107,7 +107,7 @@ impl<N: Copy + Ord> Replicas<N> {
         self.preferred = node;
     }
 
-    /// Names the copies that are no longer needed. See [`Replicas::wanted`]. The leader may be
+    /// Names the replicas that are no longer needed. See [`Replicas::wanted`]. The leader may be
     /// among them only if it [may hand over](Replicas::may_hand_over).
     pub fn release(&mut self, nodes: Vec<N>) {
         self.released = nodes;
@@ -129,13 +129,13 @@ impl<N: Copy + Ord> Replicas<N> {
         })
     }
 
-    /// The other copies were removed.
+    /// The other replicas were removed.
     pub fn keep(&mut self, stays: impl Fn(N) -> bool) {
         self.followers.retain(|node, _| stays(*node));
         self.asked.retain(|node| stays(*node));
     }
 
-    /// The controller has decided the in-sync set of this partition epoch.
+    /// The controller has decided the ISR of this partition epoch.
     pub fn decided(&mut self, in_sync: Vec<N>, partition_epoch: i32) {
         assert!(
             partition_epoch >= self.partition_epoch,
@@ -169,7 +169,7 @@ impl<N: Copy + Ord> Replicas<N> {
     }
 
     /// A follower reports that everything before `end` is durable there. `log_end` is that of the
-    /// leader. Returns whether the follower may now get into the in-sync set: see
+    /// leader. Returns whether the follower may now get into the ISR: see
     /// [`Replicas::wanted`].
     pub fn reported(
         &mut self,
@@ -198,13 +198,13 @@ impl<N: Copy + Ord> Replicas<N> {
         follower.is_some_and(|one| std::mem::replace(&mut one.log_start, log_start) != log_start)
     }
 
-    /// Records before this offset were deleted. No copy that has them gets into the in-sync set.
+    /// Records before this offset were deleted. No replica that has them gets into the ISR.
     pub fn delete_before(&mut self, offset: Offset) {
         self.deleted = self.deleted.max(offset);
     }
 
-    /// The end of the records that every copy has that counts. `None` if that is unknown, or if
-    /// fewer than `in_sync_min` copies are in sync.
+    /// The end of the records that every replica has that counts. `None` if that is unknown, or if
+    /// fewer than `in_sync_min` replicas are in sync.
     pub fn committed(&self, own_end: Offset, in_sync_min: usize) -> Option<Offset> {
         if planted::on("commit-without-the-slowest") && self.in_sync.len() > 2 {
             let fastest = self
@@ -217,7 +217,7 @@ impl<N: Copy + Ord> Replicas<N> {
         self.lowest(own_end, in_sync_min, |follower| follower.durable_end)
     }
 
-    /// The lowest log start of the same copies (KIP-107).
+    /// The lowest log start of the same replicas (KIP-107).
     pub fn low_watermark(&self, own_start: Offset, in_sync_min: usize) -> Option<Offset> {
         self.lowest(own_start, in_sync_min, |follower| Some(follower.log_start))
     }
@@ -239,20 +239,20 @@ impl<N: Copy + Ord> Replicas<N> {
         Some(lowest)
     }
 
-    /// The in-sync set that the leader asks the controller for, if it should change. Each follower
+    /// The ISR that the leader asks the controller for, if it should change. Each follower
     /// that was not in it comes with its broker epoch. Call [`Replicas::answered`] afterwards.
     ///
-    /// A copy leaves the set if it did not have everything for `lag_max`. It gets into the set once
-    /// it has everything that is committed, and everything from before the leader epoch.
+    /// A replica leaves the set if it did not have everything for `lag_max`. It gets into the set
+    /// once it has everything that is committed, and everything from before the leader epoch.
     /// `is_running` tells whether a node is in service since the start with this broker epoch. The
     /// controller adds no other node.
     ///
-    /// The preferred copy goes to the front of the set once it has shown the same since its latest
-    /// start. Only then does the controller let it lead again.
+    /// The preferred replica goes to the front of the set once it has shown the same since its
+    /// latest start. Only then does the controller let it lead again.
     ///
-    /// Released copies leave together, and only if no other copy leaves. The leader asks even if it
-    /// is released itself, or if none of them is in the set. The controller then replaces the
-    /// leader, or removes the copies.
+    /// Released replicas leave together, and only if no other replica leaves. The leader asks even
+    /// if it is released itself, or if none of them is in the set. The controller then replaces the
+    /// leader, or removes the replicas.
     pub fn wanted(
         &mut self,
         (log_end, high_watermark): (Offset, Offset),
@@ -278,7 +278,7 @@ impl<N: Copy + Ord> Replicas<N> {
         let mut staying = self.in_sync.clone();
         staying.retain(|node| !lags(node) || may_lead(node));
         let is_released = |node: &N| self.released.contains(node);
-        // A released leader only hands over, so no copy leaves yet.
+        // A released leader only hands over, so no replica leaves yet.
         let is_ready = |node: &N| is_released(&self.own) || !(is_released(node) && may_lead(node));
         let is_release_due =
             !self.released.is_empty() && staying == self.in_sync && staying.iter().all(is_ready);
@@ -362,9 +362,10 @@ mod tests {
     }
 
     #[test]
-    fn records_are_committed_once_every_copy_in_sync_has_them() {
-        // Proves the high watermark: unknown until each copy in sync has reported, then the lowest
-        // of their ends, and unknown with too few copies. Copies outside of the set do not count.
+    fn records_are_committed_once_every_replica_in_sync_has_them() {
+        // Proves the high watermark: unknown until each replica in sync has reported, then the
+        // lowest of their ends, and unknown with too few replicas. Replicas outside of the set do
+        // not count.
         let mut replicas = replicas(&[0, 1, 2]);
         let committed = |replicas: &Replicas<u16>, min| {
             let end = replicas.committed(Offset(100), min);
@@ -384,8 +385,8 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_that_was_asked_for_counts_at_once() {
-        // Proves that the high watermark waits for a copy that may get into the set, also while
+    fn a_replica_that_was_asked_for_counts_at_once() {
+        // Proves that the high watermark waits for a replica that may get into the set, also while
         // nobody knows the answer, and no longer than that.
         let mut replicas = replicas(&[0]);
         assert!(
@@ -409,7 +410,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_that_lags_leaves_the_set() {
+    fn a_replica_that_lags_leaves_the_set() {
         // Proves who stays while time passes. Node 1 gets everything, always some seconds late.
         // Node 2 stands still. Node 3 has everything and nothing new comes for it to report.
         let mut replicas = replicas(&[0, 1, 2, 3]);
@@ -431,7 +432,7 @@ mod tests {
     }
 
     #[test]
-    fn the_preferred_copy_goes_to_the_front_once_it_has_everything() {
+    fn the_preferred_replica_goes_to_the_front_once_it_has_everything() {
         // Each row: its end, whether it reported that since its latest start, and the result.
         for (end, is_running, expected) in [
             (99, true, None),
@@ -448,7 +449,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_hands_over_only_to_copies_that_have_everything() {
+    fn a_leader_hands_over_only_to_replicas_that_have_everything() {
         // Each row: what node 1 reported under broker epoch 7, its broker epoch now, the result.
         for (end, registered, expected) in [
             (None, 7, false),
@@ -468,8 +469,8 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_that_may_still_lead_stays_in_the_set() {
-        // Each row: the released copies, whether node 2 has joined, the second, and the request.
+    fn a_replica_that_may_still_lead_stays_in_the_set() {
+        // Each row: the released replicas, whether node 2 has joined, the second, and the request.
         // Node 1 has joined, and node 3 has everything but is not in the set.
         let table = [
             (&[2, 3][..], false, 2, None::<&[u16]>),
@@ -501,7 +502,7 @@ mod tests {
     }
 
     #[test]
-    fn a_dead_copy_keeps_no_other_out() {
+    fn a_dead_replica_keeps_no_other_out() {
         // Proves that a node which had everything when it died is not asked for, so that the
         // controller accepts the others.
         let mut replicas = replicas(&[0]);
@@ -514,7 +515,7 @@ mod tests {
     }
 
     #[test]
-    fn deleted_records_are_on_no_copy_that_may_lead() {
+    fn deleted_records_are_on_no_replica_that_may_lead() {
         let mut replicas = replicas(&[0, 1]);
         join(&mut replicas, 1, 100);
         replicas.delete_before(Offset(40));
@@ -527,8 +528,8 @@ mod tests {
     }
 
     #[test]
-    fn a_removed_copy_no_longer_counts() {
-        // Proves that a follower whose copy was removed is neither asked for nor waited for.
+    fn a_removed_replica_no_longer_counts() {
+        // Proves that a follower whose replica was removed is neither asked for nor waited for.
         let mut replicas = replicas(&[0, 1]);
         join(&mut replicas, 1, 100);
         join(&mut replicas, 2, 100);

@@ -97,7 +97,7 @@ const DIFFERENT: &[(&str, &str)] = &[
     ("group.consumer.heartbeat.interval.ms", "1000"),
     ("consumer.heartbeat.interval.ms", "1000"),
     ("group.consumer.min.heartbeat.interval.ms", "200"),
-    // Producers wait this long for a copy that hangs.
+    // Producers wait this long for a replica that hangs.
     ("replica.lag.time.max.ms", "10000"),
     // There are no streams groups.
     ("group.coordinator.rebalance.protocols", "classic,consumer"),

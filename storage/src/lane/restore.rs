@@ -1,10 +1,10 @@
-//! Restores a damaged block of a table from other copies of its partitions.
+//! Restores a damaged block of a table from other replicas of its partitions.
 //!
-//! Copies have the same batches, byte for byte, and the index says where they belong. The block is
-//! written only if it then matches its checksum, so a copy that differs does no harm.
+//! Replicas have the same batches, byte for byte, and the index says where they belong. The block
+//! is written only if it then matches its checksum, so a replica that differs does no harm.
 //!
-//! Only batches can be restored, and only while another copy has them unchanged. Other damage needs
-//! a repair of the stopped lane.
+//! Only batches can be restored, and only while another replica has them unchanged. Other damage
+//! needs a repair of the stopped lane.
 
 use std::ops::Range;
 
@@ -49,8 +49,8 @@ impl Lane {
             .collect()
     }
 
-    /// Tries to restore a block. Returns whether it is sound now. `copy` returns some whole batches
-    /// of another copy of a partition, from an offset on.
+    /// Tries to restore a block. Returns whether it is sound now. `replica` returns some whole
+    /// batches of another replica of a partition, from an offset on.
     ///
     /// # Errors
     /// If the disk fails. The block still counts as damaged then.
@@ -122,7 +122,7 @@ fn strides_in(part: &TablePart, block: &Range<u64>) -> impl Iterator<Item = Stri
 
 impl Stride {
     /// The bytes of the stride that are in `block`, and their place there. `None` if the batches of
-    /// the copy have other offsets or sizes, for example because it was compacted.
+    /// the replica have other offsets or sizes, for example because it was compacted.
     async fn fetch(
         &self,
         block: &Range<u64>,

@@ -143,11 +143,17 @@ impl Client {
 
     /// Moves all partitions of a topic to these brokers, up to `tries` tries, and waits until they
     /// are there. Returns whether they are.
-    pub async fn move_topic(&self, name: &str, partitions: i32, to: &[i32], tries: u32) -> bool {
+    pub async fn reassign_topic(
+        &self,
+        name: &str,
+        partitions: i32,
+        to: &[i32],
+        tries: u32,
+    ) -> bool {
         let mut is_asked = false;
         for _ in 0..tries {
             if !is_asked {
-                is_asked = self.try_move(name, partitions, Some(to)).await.is_ok();
+                is_asked = self.try_reassign(name, partitions, Some(to)).await.is_ok();
             } else if matches!(self.moving().await, Ok(0)) {
                 return true;
             }
@@ -156,11 +162,11 @@ impl Client {
         false
     }
 
-    /// Begins to move all partitions of a topic, or cancels their moves.
+    /// Begins to move all partitions of a topic, or cancels their reassignments.
     ///
     /// # Errors
     /// [`CallError`]: the request may have had its effect or not.
-    pub async fn try_move(
+    pub async fn try_reassign(
         &self,
         name: &str,
         partitions: i32,

@@ -144,14 +144,14 @@ fn only_the_coordinator_answers_for_a_group_or_a_transaction() {
     });
 }
 
-async fn unfinished_move(rig: Rc<Rig>) {
+async fn unfinished_reassignment(rig: Rc<Rig>) {
     rig.move_to(&[0]).await;
     rig.others[1].kill(Kill::Power);
     sleep(Duration::from_secs(3)).await;
     let client = Rc::clone(&rig.client);
     let asking = async move {
         let to = Some(&[2_000][..]);
-        while client.try_move(TOPIC, PARTITIONS, to).await.is_err() {
+        while client.try_reassign(TOPIC, PARTITIONS, to).await.is_err() {
             sleep(Duration::from_millis(100)).await;
         }
         let list = ListPartitionReassignmentsRequest {
@@ -171,8 +171,8 @@ async fn unfinished_move(rig: Rc<Rig>) {
 }
 
 #[test]
-fn a_move_is_listed_with_the_copies_that_come_and_go() {
-    clustered(0, 1, unfinished_move);
+fn a_reassignment_is_listed_with_the_replicas_that_come_and_go() {
+    clustered(0, 1, unfinished_reassignment);
 }
 
 async fn eligible(rig: Rc<Rig>) {
@@ -203,12 +203,12 @@ fn two_in_sync() -> Vec<(&'static str, String)> {
 }
 
 #[test]
-fn a_copy_that_left_a_set_below_its_minimum_is_shown_as_eligible() {
+fn a_replica_that_left_a_set_below_its_minimum_is_shown_as_eligible() {
     clustered_with(0, 2, two_in_sync(), eligible);
 }
 
 #[test]
-fn the_minimum_of_copies_in_sync_is_at_most_their_number() {
+fn the_minimum_of_replicas_in_sync_is_at_most_their_number() {
     clustered_with(0, 1, two_in_sync(), |rig| async move {
         assert_eq!(rig.produce(3, 30_000).await, 3);
     });

@@ -70,8 +70,8 @@ async fn one_node_less(rig: Rc<Rig>) {
 
 #[test]
 fn records_survive_each_node_in_turn() {
-    // Proves that a partition with three copies takes and keeps records while any one node is down,
-    // though each of them loses its power once.
+    // Proves that a partition with three replicas takes and keeps records while any one node is
+    // down, though each of them loses its power once.
     for seed in 0..10 {
         clustered(seed, 3, one_node_less);
     }
@@ -230,7 +230,7 @@ async fn lose_a_disk(rig: Rc<Rig>) {
     assert_eq!(rig.produce(60, 30_000).await, 60);
     rig.all_serve().await;
     assert_eq!(rig.produce(60, 30_000).await, 60);
-    // Its copies are complete by now, and it has a vote again.
+    // Its replicas are complete by now, and it has a vote again.
     sleep(Duration::from_secs(10)).await;
     nodes[(lost + 1) % 3].kill(Kill::Power);
     assert_eq!(rig.produce(60, 30_000).await, 60);
@@ -268,7 +268,7 @@ impl Rig {
         waits[296]
     }
 
-    /// The size of the largest in-sync set.
+    /// The size of the largest ISR.
     async fn in_sync(&self) -> Option<usize> {
         let client = Rc::clone(&self.client);
         let topics = self
@@ -324,7 +324,7 @@ async fn throttled(rig: Rc<Rig>) {
     rig.all_serve().await;
     let began = now();
     rig.move_to(&[0, 1, 2]).await;
-    // Two more copies of 300 KB, of which the first 100 KB need not wait.
+    // Two more replicas of 300 KB, of which the first 100 KB need not wait.
     let took = began.elapsed();
     assert!((5..8).contains(&took.as_secs()), "{took:?}");
     assert!(rig.time_to_produce().await < usual * 3);
@@ -332,20 +332,20 @@ async fn throttled(rig: Rc<Rig>) {
 }
 
 #[test]
-fn a_throttle_slows_a_move_and_no_producer() {
+fn a_throttle_slows_a_reassignment_and_no_producer() {
     growing(0, throttled);
 }
 
-async fn cancelled_moves(rig: Rc<Rig>) {
+async fn cancelled_reassignments(rig: Rc<Rig>) {
     rig.move_to(&[0]).await;
     assert_eq!(rig.produce(300, 30_000).await, 300);
-    // No move to this node can end.
+    // No reassignment to this node can end.
     rig.others[1].kill(Kill::Power);
     sleep(Duration::from_secs(3)).await;
     let client = Rc::clone(&rig.client);
     let moving = async move {
         for to in [Some(&[1_000, 2_000][..]), None].repeat(3) {
-            while client.try_move(TOPIC, PARTITIONS, to).await.is_err() {
+            while client.try_reassign(TOPIC, PARTITIONS, to).await.is_err() {
                 sleep(Duration::from_millis(100)).await;
             }
             sleep(Duration::from_millis(draw(500))).await;
@@ -366,9 +366,9 @@ async fn cancelled_moves(rig: Rc<Rig>) {
 }
 
 #[test]
-fn a_move_that_was_cancelled_can_begin_again() {
+fn a_reassignment_that_was_cancelled_can_begin_again() {
     for seed in 0..4 {
-        clustered(seed, 1, cancelled_moves);
+        clustered(seed, 1, cancelled_reassignments);
     }
 }
 
@@ -407,7 +407,7 @@ fn after_an_unclean_election_the_old_leader_drops_what_only_it_had() {
 
 async fn racks(rig: Rc<Rig>) {
     rig.move_to(&[0, 1]).await;
-    // The first copies lead by then.
+    // The first replicas lead by then.
     sleep(Duration::from_secs(6)).await;
     assert_eq!(rig.produce(60, 30_000).await, 60);
     let client = Rc::clone(&rig.client);
@@ -427,16 +427,16 @@ async fn racks(rig: Rc<Rig>) {
             (follower, "", None),
         ] {
             assert_eq!(
-                client.closer_copy(broker, log, rack).await.ok(),
+                client.closer_replica(broker, log, rack).await.ok(),
                 expected,
                 "{broker} {rack}"
             );
         }
-        let copy = client
-            .read_copy(follower, log)
+        let replica = client
+            .read_replica(follower, log)
             .await
             .expect("it is in sync");
-        assert_eq!(copy.batches.last().map(|batch| batch.end.0), Some(20));
+        assert_eq!(replica.batches.last().map(|batch| batch.end.0), Some(20));
     };
     rig.on_client(reading).await;
 }
@@ -561,7 +561,7 @@ async fn stuck_core(rig: Rc<Rig>) {
 }
 
 #[test]
-fn row_40_partitions_leave_a_stuck_core_also_on_the_controller() {
+fn partitions_leave_a_stuck_core_also_on_the_controller() {
     for seed in 0..3 {
         clustered(seed, 3, stuck_core);
     }

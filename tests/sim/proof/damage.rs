@@ -49,7 +49,7 @@ impl Rig {
             .any(|file| file.path.contains(part))
     }
 
-    /// Reads everything from the first node, after the others have removed their copies.
+    /// Reads everything from the first node, after the others have removed their replicas.
     async fn verify_alone(&self) {
         assert_eq!(self.produce(30, 30_000).await, 30);
         self.move_to(&[0]).await;
@@ -90,7 +90,7 @@ async fn damaged_block(rig: Rc<Rig>, kind: u64, scrubs: bool) {
 }
 
 #[test]
-fn rows_6_and_9_a_damaged_block_is_restored_from_another_node() {
+fn a_damaged_block_is_restored_from_another_node() {
     for seed in 0..6 {
         clustered(seed, 3, move |rig| damaged_block(rig, seed % 3, seed < 3));
     }
@@ -110,7 +110,7 @@ async fn damaged_log(rig: Rc<Rig>, is_readable: bool) {
 }
 
 #[test]
-fn row_7_a_node_cuts_its_damaged_log_and_copies_the_records_again() {
+fn a_node_cuts_its_damaged_log_and_copies_the_records_again() {
     for seed in 0..SEEDS {
         clustered(seed, 3, move |rig| damaged_log(rig, seed % 2 == 0));
     }
@@ -126,7 +126,7 @@ fn compacted() -> Vec<(&'static str, String)> {
 }
 
 #[test]
-fn a_compacted_copy_that_loses_its_end_is_copied_again() {
+fn a_compacted_replica_that_loses_its_end_is_copied_again() {
     clustered_with(0, 3, compacted(), |rig| async move {
         rig.first_record_in("log").await;
         let (path, at) = rig.place_of_record(30, "log");
@@ -227,7 +227,7 @@ fn a_leader_whose_last_commit_is_damaged_gets_it_from_a_follower() {
     for seed in 0..SEEDS {
         clustered(seed, 3, |rig| async move {
             rig.move_to(&[0, 1, 2]).await;
-            // The first copies lead by then.
+            // The first replicas lead by then.
             sleep(Duration::from_secs(6)).await;
             assert_eq!(rig.produce(1, 30_000).await, 1);
             rig.nodes().for_each(|node| node.kill(Kill::Power));
@@ -260,7 +260,7 @@ fn a_repair_survives_power_failures() {
 }
 
 #[test]
-fn row_8_a_node_with_a_damaged_manifest_or_metadata_stays_down_and_the_others_go_on() {
+fn a_node_with_a_damaged_manifest_or_metadata_stays_down_and_the_others_go_on() {
     for name in ["MANIFEST", "metadata/"] {
         clustered(0, 3, move |rig| async move {
             rig.first_record_in("tbl").await;

@@ -83,7 +83,7 @@ impl Rig {
         self.on_client(asking).await
     }
 
-    /// Starts the nodes that are down, and waits until their copies are in sync and lead again.
+    /// Starts the nodes that are down, and waits until their replicas are in sync and lead again.
     async fn recover(&self) {
         self.all_serve().await;
         sleep(Duration::from_secs(20)).await;
@@ -274,7 +274,7 @@ async fn jumping_clocks(rig: Rc<Rig>) {
 }
 
 #[test]
-fn row_20_clocks_that_jump_cause_no_election() {
+fn clocks_that_jump_cause_no_election() {
     clustered(0, 3, jumping_clocks);
 }
 

@@ -61,19 +61,19 @@ fn killed_under_load(how: Kill) {
 }
 
 #[test]
-fn rows_1_and_2_a_killed_process_loses_nothing_it_acknowledged() {
+fn a_killed_process_loses_nothing_it_acknowledged() {
     // Proves that a kill at any poll during appends, rolls and flushes loses or duplicates nothing.
     killed_under_load(Kill::Process);
 }
 
 #[test]
-fn rows_3_to_5_a_power_loss_loses_nothing_it_acknowledged() {
+fn a_power_loss_loses_nothing_it_acknowledged() {
     // Proves the same when of all that was not synced an arbitrary part is on the disk.
     killed_under_load(Kill::Power);
 }
 
 #[test]
-fn row_7_a_flipped_bit_in_the_middle_of_the_log_is_reported_and_nothing_is_cut() {
+fn a_flipped_bit_in_the_middle_of_the_log_is_reported_and_nothing_is_cut() {
     // Proves that the node refuses to start if damage is followed by later commits. It names the
     // file and changes no file.
     for seed in 0..SEEDS {
@@ -99,7 +99,7 @@ fn row_7_a_flipped_bit_in_the_middle_of_the_log_is_reported_and_nothing_is_cut()
 }
 
 #[test]
-fn rows_8_and_36_damaged_metadata_or_manifest_keeps_the_node_down_and_deletes_nothing() {
+fn damaged_metadata_or_manifest_keeps_the_node_down_and_deletes_nothing() {
     // Proves that a node which can't know what it holds does not start, and moves no file.
     for seed in 0..SEEDS {
         for (below, file) in [(DATA_DIR, "metadata/"), (LANE, "manifest")] {
@@ -177,7 +177,7 @@ fn a_lane_or_the_metadata_that_is_not_there_keeps_the_node_down() {
 }
 
 #[test]
-fn row_9_a_misdirected_write_is_never_served_as_if_it_were_right() {
+fn a_misdirected_write_is_never_served_as_if_it_were_right() {
     // Proves that a misdirected block is distinguished from the one that belongs there. On one node
     // the record may be lost, but what is read is what was sent, at its offset.
     for seed in 0..SEEDS {
@@ -202,7 +202,7 @@ fn row_9_a_misdirected_write_is_never_served_as_if_it_were_right() {
 }
 
 #[test]
-fn row_12_a_failed_sync_ends_the_node_before_anything_it_covers_is_acknowledged() {
+fn a_failed_sync_ends_the_node_before_anything_it_covers_is_acknowledged() {
     // Proves that a sync which fails once and then succeeds is never trusted: the process ends, and
     // what it acknowledged before is there after a power loss.
     for seed in 0..SEEDS {
@@ -222,7 +222,7 @@ fn row_12_a_failed_sync_ends_the_node_before_anything_it_covers_is_acknowledged(
 }
 
 #[test]
-fn rows_13_and_14_a_full_disk_refuses_records_serves_readers_and_recovers_by_itself() {
+fn a_full_disk_refuses_records_serves_readers_and_recovers_by_itself() {
     // Proves that without space nothing is acknowledged or lost, reads and deletion of topics go
     // on, and records are taken again without a restart once there is space.
     for seed in 0..SEEDS {
@@ -246,7 +246,7 @@ fn rows_13_and_14_a_full_disk_refuses_records_serves_readers_and_recovers_by_its
 }
 
 #[test]
-fn row_15_short_and_interrupted_operations_change_nothing() {
+fn short_and_interrupted_operations_change_nothing() {
     // Proves that no part of an operation is taken for the whole.
     for seed in 0..SEEDS {
         rigged(seed, |rig| async move {
@@ -263,7 +263,7 @@ fn row_15_short_and_interrupted_operations_change_nothing() {
 }
 
 #[test]
-fn row_20_a_clock_that_jumps_deletes_nothing_early() {
+fn a_clock_that_jumps_deletes_nothing_early() {
     // Proves that records live for retention.ms of elapsed time, whatever the wall clock says
     // meanwhile, and are deleted once the clock is right.
     const MINUTE_MS: i64 = 60_000;
@@ -284,7 +284,7 @@ fn row_20_a_clock_that_jumps_deletes_nothing_early() {
 }
 
 #[test]
-fn row_39_a_panic_on_one_core_ends_the_process_and_loses_nothing() {
+fn a_panic_on_one_core_ends_the_process_and_loses_nothing() {
     // Proves that no core goes on half alive after a panic of another task.
     for seed in 0..SEEDS {
         rigged(seed, |rig| async move {

@@ -68,23 +68,23 @@ where
     run_rig(seed, nodes, 1, configs, body)
 }
 
-/// As [`rigged`], with a cluster of three nodes, and this many copies of each partition.
+/// As [`rigged`], with a cluster of three nodes, and this many replicas of each partition.
 pub(crate) fn clustered<T, F>(
     seed: u64,
-    copies: i16,
+    replicas: i16,
     body: impl FnOnce(Rc<Rig>) -> F + 'static,
 ) -> T
 where
     T: 'static,
     F: Future<Output = T> + 'static,
 {
-    clustered_with(seed, copies, Vec::new(), body)
+    clustered_with(seed, replicas, Vec::new(), body)
 }
 
 /// As [`clustered`], with settings of the topic.
 pub(crate) fn clustered_with<T, F>(
     seed: u64,
-    copies: i16,
+    replicas: i16,
     configs: Vec<(&'static str, String)>,
     body: impl FnOnce(Rc<Rig>) -> F + 'static,
 ) -> T
@@ -93,7 +93,7 @@ where
     F: Future<Output = T> + 'static,
 {
     let nodes = |world: &World| Node::cluster(world, one_lane, 3);
-    run_rig(seed, nodes, copies, configs, body)
+    run_rig(seed, nodes, replicas, configs, body)
 }
 
 /// As [`rigged`], with a node that is alone, and two others that do not run yet: see
@@ -107,7 +107,7 @@ where
     run_rig(seed, nodes, 1, Vec::new(), body)
 }
 
-/// As [`clustered`] with three copies, and two more nodes that do not run yet. They join as
+/// As [`clustered`] with three replicas, and two more nodes that do not run yet. They join as
 /// observers.
 pub(crate) fn with_observers<T, F>(seed: u64, body: impl FnOnce(Rc<Rig>) -> F + 'static) -> T
 where
@@ -127,7 +127,7 @@ where
 fn run_rig<T, F>(
     seed: u64,
     nodes: impl FnOnce(&World) -> Vec<Node> + 'static,
-    copies: i16,
+    replicas: i16,
     configs: Vec<(&'static str, String)>,
     body: impl FnOnce(Rc<Rig>) -> F + 'static,
 ) -> T
@@ -148,7 +148,7 @@ where
         }
         let bootstrap = nodes.iter().map(|node| node.bootstrap(CORE_PORT));
         let config = ClientConfig {
-            replication_factor: copies,
+            replication_factor: replicas,
             ..ClientConfig::default()
         };
         let client = Client::new(bootstrap.collect(), config);
@@ -182,7 +182,11 @@ impl Rig {
     pub(crate) async fn move_to(&self, nodes: &[i32]) {
         let client = Rc::clone(&self.client);
         let brokers: Vec<i32> = nodes.iter().map(|node| node * 1_000).collect();
-        let moved = async move { client.move_topic(TOPIC, PARTITIONS, &brokers, 300).await };
+        let moved = async move {
+            client
+                .reassign_topic(TOPIC, PARTITIONS, &brokers, 300)
+                .await
+        };
         assert!(self.on_client(moved).await, "the partitions move");
     }
 

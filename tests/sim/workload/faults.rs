@@ -177,7 +177,7 @@ async fn happen(scene: &Rc<Scene>, kind: FaultKind, passing: &TransientFaults) {
     }
 }
 
-/// The copies of a partition differ most if one disk has not written what the others have.
+/// The replicas of a partition differ most if one disk has not written what the others have.
 async fn blackout(scene: &Scene, lagging: &DiskFaults) {
     lagging.slow(DATA_DIR, 2_000);
     sleep(scene.trouble.time(0, 300)).await;

@@ -10,13 +10,13 @@ use crate::client::{Client, Reader};
 /// Partitions of one reader, at most.
 const PARTITIONS_MAX: usize = 4;
 /// How often of a hundred polls a reader goes elsewhere.
-const MOVES_PERCENT: u64 = 5;
+const REASSIGNMENTS_PERCENT: u64 = 5;
 
 pub(super) async fn run(scene: Rc<Scene>, client: Rc<Client>, number: u32) {
     let wait_ms = i32::try_from(scene.work.between(0, 500)).expect("a small number");
     let mut reader = Reader::new(client, number, wait_ms, scene.recorder.clone());
     while !scene.over.get() {
-        if reader.partitions().count() == 0 || scene.work.percent(MOVES_PERCENT) {
+        if reader.partitions().count() == 0 || scene.work.percent(REASSIGNMENTS_PERCENT) {
             let gone: Vec<_> = reader.partitions().cloned().collect();
             for partition in gone {
                 reader.unassign(&partition);

@@ -10,7 +10,7 @@ use streambus_proto::ids::Offset;
 use streambus_shards::sim::Kill;
 use streambus_shards::{Task, now, sleep, timeout};
 
-use super::{Scene, commits, copies, crowd, faults, members, transactions};
+use super::{Scene, commits, crowd, faults, members, replicas, transactions};
 use crate::checkers::{Breach, disk};
 use crate::client::{Client, Reader};
 use crate::cluster::Node;
@@ -81,7 +81,7 @@ pub(super) async fn read_everything(scene: &Rc<Scene>, tasks: Vec<Task<()>>) -> 
             transactions::read_all_progress(&shared, &client).await?;
         }
         if shared.mix.cluster.is_some() {
-            copies::at_rest(&shared, &client).await?;
+            replicas::at_rest(&shared, &client).await?;
         }
         Ok(())
     };

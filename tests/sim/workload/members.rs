@@ -161,7 +161,7 @@ pub(super) async fn take_over(scene: &Rc<Scene>, client: &Rc<Client>) -> Result<
             sleep(client.config().retry_pause).await;
         }
         member.leave().await;
-        // The coordinator may move right now, because its preferred copy leads again.
+        // The coordinator may move right now, because its preferred replica leads again.
         while let Err(why) = client.committed(group, &all, false, &scene.recorder).await {
             if now() >= end {
                 let group = group_name(group);

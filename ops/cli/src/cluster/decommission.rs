@@ -137,7 +137,7 @@ fn begin(client: &mut Client, moves: Vec<(TopicPartition, Vec<BrokerId>)>) -> Re
     Ok(())
 }
 
-/// The nodes that may get more copies.
+/// The nodes that may get more replicas.
 fn takers(client: &mut Client) -> Result<Vec<Node>, CliError> {
     let mut takers = Vec::new();
     for node in Node::all(client)? {
@@ -159,8 +159,8 @@ fn on_node(topics: &[Topic], node: &Node) -> Vec<TopicPartition> {
     held
 }
 
-/// Chooses another node for each of these partitions: the one with the fewest copies that has none
-/// of the partition, if possible in a rack that has none either.
+/// Chooses another node for each of these partitions: the one with the fewest replicas that has
+/// none of the partition, if possible in a rack that has none either.
 fn plan(
     takers: &[Node],
     topics: &[Topic],
@@ -257,8 +257,8 @@ mod tests {
 
     #[test]
     fn partitions_spread_over_the_nodes_that_stay() {
-        // Proves which partitions leave node 1, and that each gets a node without a copy of it,
-        // with few copies.
+        // Proves which partitions leave node 1, and that each gets a node without a replica of it,
+        // with few replicas.
         let cluster = [&[0, 1][..], &[1_000], &[2_000], &[3_000]].map(node);
         let topics = [topic(&[
             &[1_000, 0],
@@ -277,8 +277,8 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_needs_a_node_of_its_own() {
-        // Proves the refusal if each other node has a copy already.
+    fn a_replica_needs_a_node_of_its_own() {
+        // Proves the refusal if each other node has a replica already.
         let cluster = [0, 1_000, 2_000].map(|id| node(&[id]));
         let topics = [topic(&[&[0, 1_000, 2_000]])];
         let held = on_node(&topics, &cluster[1]);
@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_goes_to_a_rack_without_one() {
+    fn a_replica_goes_to_a_rack_without_one() {
         let cluster = [(0, "a"), (1_000, "b"), (2_000, "a"), (3_000, "b")].map(|(id, rack)| {
             let mut node = node(&[id]);
             node.brokers[0].rack = Some(rack.into());

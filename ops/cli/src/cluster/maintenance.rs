@@ -16,10 +16,10 @@ use crate::{
 };
 
 const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// How long other copies may take to lead. The controller looks every five seconds.
+/// How long other replicas may take to lead. The controller looks every five seconds.
 const HANDS_OVER_WITHIN: Duration = Duration::from_secs(15);
 
-/// Let other nodes lead the partitions of a node, also after its restart. It keeps its copies.
+/// Let other nodes lead the partitions of a node, also after its restart. It keeps its replicas.
 #[derive(FromArgs, Debug)]
 #[argh(subcommand, name = "maintenance")]
 pub(super) struct Maintenance {

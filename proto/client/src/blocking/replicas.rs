@@ -19,9 +19,9 @@ use crate::partition::TopicPartition;
 pub struct MovingPartition {
     /// The partition.
     pub partition: TopicPartition,
-    /// The brokers that get a copy.
+    /// The brokers that get a replica.
     pub adding: Vec<BrokerId>,
-    /// The brokers that lose theirs once the new copies are complete.
+    /// The brokers that lose theirs once the new replicas are complete.
     pub removing: Vec<BrokerId>,
 }
 
@@ -55,7 +55,7 @@ fn outcome(topic: &str, index: i32, refused: Option<Refusal>) -> Outcome {
 
 impl Client {
     /// Begins to move partitions to other brokers, the preferred leader first. `None` cancels a
-    /// move. Returns before the moves end.
+    /// move. Returns before the reassignments end.
     ///
     /// # Errors
     /// [`ClientError`] if the request as a whole failed.
@@ -106,7 +106,7 @@ impl Client {
         let reply = self.with_patience(|client| client.call(None, &request))?;
         let answer = reply.read()?;
         let message = answer.error_message.as_deref();
-        ClientError::check("list moves", answer.error_code, message)?;
+        ClientError::check("list reassignments", answer.error_code, message)?;
         let mut moving = Vec::new();
         for topic in &answer.topics {
             let moves = topic.partitions.iter().map(|one| MovingPartition {

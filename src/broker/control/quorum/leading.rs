@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use streambus_metadata::{
-    Alteration, Change, Command, ConfigEdit, ConfigOp, ConfigScope, Delta, Image, Member, NodeId,
-    Standing,
+    Alteration, Change, Command, ConfigEdit, ConfigOp, ConfigScope, Delta, Image, Member,
+    NodeAvailability, NodeId,
 };
 use streambus_proto::ids::TopicId;
 use streambus_rules::deletions::Deletions;
@@ -16,7 +16,7 @@ use streambus_shards::{Instant, now};
 
 use super::heartbeats::{Grant, Heartbeat};
 
-/// How often leadership returns to the preferred copies.
+/// How often leadership returns to the preferred replicas.
 pub(super) const BALANCE_EVERY: Duration = Duration::from_secs(5);
 
 /// See the module.
@@ -117,8 +117,8 @@ impl ControllerState {
         let is_slow = self
             .disks
             .reported(node, commit_time, now().since_start())?;
-        let (op, value) = match (is_slow, self.image.standing(node)) {
-            (true, Standing::Full | Standing::Maintenance) => {
+        let (op, value) = match (is_slow, self.image.availability(node)) {
+            (true, NodeAvailability::Full | NodeAvailability::Maintenance) => {
                 tracing::warn!(
                     node = node.0,
                     ?commit_time,
@@ -126,7 +126,7 @@ impl ControllerState {
                 );
                 (ConfigOp::Set, Some("true".to_owned()))
             }
-            (false, Standing::SlowDisk) => {
+            (false, NodeAvailability::SlowDisk) => {
                 tracing::info!(node = node.0, "the disk of a node is fast again");
                 (ConfigOp::Delete, None)
             }
@@ -152,14 +152,14 @@ impl ControllerState {
                 Change::NodeRegistered { node, .. } => {
                     self.sessions.heard(*node, now().since_start());
                 }
-                // The standing of a node may have changed.
+                // The availability of a node may have changed.
                 Change::BrokerConfigsSet { .. } => self.next_balance = now(),
                 Change::PartitionChanged { id, index, place } => {
                     let Some(topic) = self.image.topic_by_id(*id) else {
                         continue;
                     };
                     if place.in_sync.is_empty() {
-                        tracing::error!(topic = %topic.name, index, node = place.leader.0, "the last complete copy of a partition was repaired and may lack acknowledged records; the partition has no leader until an unclean election; that prefers this node, so stop it first if the other copies have more");
+                        tracing::error!(topic = %topic.name, index, node = place.leader.0, "the last complete replica of a partition was repaired and may lack acknowledged records; the partition has no leader until an unclean election; that prefers this node, so stop it first if the other replicas have more");
                     } else if let Some(before) = topic.partition(*index)
                         && !place
                             .in_sync

@@ -42,8 +42,8 @@ async fn start() -> Quorum {
         election_timeout: ELECTION_TIMEOUT,
         voters_max: 3,
     };
-    let office = Office::new(own, view().file().clone(), rules, network(), opened.image);
-    Quorum::new(office, opened.log.into_journal())
+    let handle = QuorumHandle::new(own, view().file().clone(), rules, network(), opened.image);
+    Quorum::new(handle, opened.log.into_journal())
 }
 
 async fn receive(quorum: &mut Quorum, message: Message) {
@@ -151,10 +151,10 @@ fn a_command_waits_for_a_controller_as_long_as_is_set() {
         let configs = [("cluster.command.timeout.ms".into(), "30000".into())].into();
         let scope = ConfigScope::Cluster;
         commit(&mut quorum, &[Change::BrokerConfigsSet { scope, configs }]).await;
-        let office = Rc::clone(&quorum.office);
+        let handle = Rc::clone(&quorum.handle);
         let _running = spawn(quorum.run());
         let began = now();
-        let refusal = office.submit(Command::BalanceLeaders).await.unwrap_err();
+        let refusal = handle.submit(Command::BalanceLeaders).await.unwrap_err();
         assert!(refusal.message.contains("no controller"), "{refusal}");
         assert_eq!(began.elapsed().as_secs(), 30);
     });
@@ -197,10 +197,10 @@ fn a_node_ends_if_a_core_absorbs_no_metadata() {
     on_a_host(async {
         let quorum = start().await;
         let answer = || (Rc::new(Slot::new()), Err(unknown()));
-        for _ in 0..office::PUBLISHED_MAX {
-            assert_eq!(quorum.office.check_cores(), Ok(()));
+        for _ in 0..handle::PUBLISHED_MAX {
+            assert_eq!(quorum.handle.check_cores(), Ok(()));
             let (slot, decision) = answer();
-            quorum.office.publish_answer(slot, decision);
+            quorum.handle.publish_answer(slot, decision);
         }
         assert!(quorum.run().await.contains("a core is stuck"));
     });

@@ -170,7 +170,7 @@ impl Rig {
 
     async fn read(&self, key: PartitionKey, isolation: Isolation) -> ReadOutcome {
         let item = ReadItem {
-            copy: ReadFrom::Leader,
+            replica: ReadFrom::Leader,
             key,
             from: 0,
             bytes_max: 1 << 20,
@@ -417,7 +417,7 @@ fn a_marker_wakes_a_reader_of_committed_records() {
         let key = partition(&shard, "data");
         let mut rig = Rig::new(Rc::clone(&shard)).await;
         let item = AwaitItem {
-            copy: ReadFrom::Leader,
+            replica: ReadFrom::Leader,
             key,
             seen: Offset(0),
             isolation: Isolation::ReadCommitted,

@@ -105,18 +105,18 @@ pub(super) async fn state_topic(
     key_type: i8,
 ) -> Result<Rc<Topic>, Refusal> {
     let settings = call.broker.image(|image| Rc::clone(image.settings()));
-    let (name, partitions, copies, compression) = match key_type {
+    let (name, partitions, replicas, compression) = match key_type {
         GROUP => {
             let groups = &settings.groups;
             let partitions = groups.offsets_topic_num_partitions;
-            let copies = groups.offsets_topic_replication_factor;
-            (OFFSETS_TOPIC, partitions, copies, "producer")
+            let replicas = groups.offsets_topic_replication_factor;
+            (OFFSETS_TOPIC, partitions, replicas, "producer")
         }
         TRANSACTION => {
             let transactions = &settings.transactions;
             let partitions = transactions.state_log_num_partitions;
-            let copies = transactions.state_log_replication_factor;
-            (TRANSACTIONS_TOPIC, partitions, copies, "uncompressed")
+            let replicas = transactions.state_log_replication_factor;
+            (TRANSACTIONS_TOPIC, partitions, replicas, "uncompressed")
         }
         other => {
             let message = format!(
@@ -135,9 +135,9 @@ pub(super) async fn state_topic(
         serving.count()
     });
     let set = |(name, value): (&str, &str)| (name.to_owned(), Some(value.to_owned()));
-    let copies = copies.min(i16::try_from(nodes).unwrap_or(i16::MAX));
-    // With three copies, a record survives the loss of any node as soon as it is acknowledged.
-    let in_sync_min = (copies > 2).then_some(("min.insync.replicas", "2"));
+    let replicas = replicas.min(i16::try_from(nodes).unwrap_or(i16::MAX));
+    // With three replicas, a record survives the loss of any node as soon as it is acknowledged.
+    let in_sync_min = (replicas > 2).then_some(("min.insync.replicas", "2"));
     let configs = [
         ("cleanup.policy", "compact"),
         ("compression.type", compression),
@@ -147,7 +147,7 @@ pub(super) async fn state_topic(
         id: draw_topic_id(&*call.broker),
         layout: Layout::Auto {
             partitions,
-            replication_factor: copies,
+            replication_factor: replicas,
         },
         configs: configs.into_iter().chain(in_sync_min).map(set).collect(),
     };

@@ -57,7 +57,7 @@ struct FetchOptions {
 }
 
 impl FetchOptions {
-    fn copy(&self, call: &Call, key: PartitionKey) -> ReadFrom {
+    fn replica(&self, call: &Call, key: PartitionKey) -> ReadFrom {
         call.broker
             .shard
             .image(|image| racks::closest(image, key, &self.rack))
@@ -268,7 +268,7 @@ async fn read_enough(
                 }),
                 isolation: asked.isolation,
                 bytes_max: found.bytes_left(),
-                copy: asked.copy(call, key.ok()?),
+                replica: asked.replica(call, key.ok()?),
             })
         });
         let waits = waits.collect();
@@ -289,7 +289,7 @@ async fn read_enough(
     }
 }
 
-/// Whether the client must get this result at once. A copy that is not sure where its log ends
+/// Whether the client must get this result at once. A replica that is not sure where its log ends
 /// usually knows it a moment later.
 fn ends_the_wait(outcome: &ReadOutcome) -> bool {
     let may_wait = matches!(
@@ -356,7 +356,7 @@ async fn reads(
                 bytes_max: usize::try_from(wanted.bytes_max).unwrap_or(0),
                 whole_first: true,
                 isolation: asked.isolation,
-                copy: asked.copy(call, key),
+                replica: asked.replica(call, key),
                 current_leader_epoch: wanted.current_leader_epoch,
             });
         }

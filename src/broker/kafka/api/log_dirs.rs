@@ -57,8 +57,8 @@ async fn asked(request: &DescribeLogDirsRequest<'_>) -> PartitionFilter {
     Some(asked)
 }
 
-/// `DescribeLogDirs`. A broker reports its own copies. With a core listener, clients must ask each
-/// core.
+/// `DescribeLogDirs`. A broker reports its own replicas. With a core listener, clients must ask
+/// each core.
 pub(crate) async fn describe_log_dirs(
     call: &Call,
     request: &DescribeLogDirsRequest<'_>,

@@ -35,7 +35,7 @@ const EMPTY_MEANS_NONE_FROM: i16 = 1;
 const MAY_FORBID_CREATION_FROM: i16 = 4;
 /// The first version that may omit the name of a topic.
 const NAME_MAY_BE_NULL_FROM: i16 = 12;
-/// About the size of a topic without its name, and of a partition with three copies.
+/// About the size of a topic without its name, and of a partition with three replicas.
 const ENTRY_BYTES: usize = 48;
 
 /// A topic that a request names.

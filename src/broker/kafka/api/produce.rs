@@ -57,7 +57,7 @@ enum PendingCommit {
     Here(PendingAppends),
     /// Some are on their way to other cores. They may wait there, and hold the request's memory,
     /// long after the client has disconnected.
-    Elsewhere(ChargedWork<Vec<AppendOutcome>>),
+    Remote(ChargedWork<Vec<AppendOutcome>>),
 }
 
 /// Appends the batches of the request in order. Responds when they are committed.
@@ -93,14 +93,14 @@ pub(super) async fn produce(
     let leaders = Leaders::new(call);
     let committing = if appending.leaves_core() {
         let committed = appending.committed();
-        PendingCommit::Elsewhere(broker.in_flight.see_through(frame.len(), committed))
+        PendingCommit::Remote(broker.in_flight.see_through(frame.len(), committed))
     } else {
         PendingCommit::Here(appending)
     };
     Ok(Answer::Later(Box::pin(async move {
         let outcomes = match committing {
             PendingCommit::Here(appending) => appending.committed().await,
-            PendingCommit::Elsewhere(committed) => committed.await,
+            PendingCommit::Remote(committed) => committed.await,
         };
         let durable = now();
         let figures = &shard.metrics().produce;
@@ -149,7 +149,7 @@ fn all_taken<'a>(
     Ok(())
 }
 
-/// Which copies must have the batches of a request.
+/// Which replicas must have the batches of a request.
 fn acks(request: &ProduceRequest<'_>) -> Acks {
     let patience = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     match request.acks {

@@ -34,7 +34,7 @@ use super::together::together;
 use super::topics::code_and_message;
 use crate::kafka::routing::Routing;
 use streambus_metadata::{
-    Command, Destination, Election, Move, NodeId, NodeView, PartitionPlace, Refusal, Topic,
+    Command, Destination, Election, NodeId, NodeView, PartitionPlace, Reassignment, Refusal, Topic,
 };
 
 /// Kafka's numbers for electing the preferred replica or any live one. Version 0 has only the
@@ -131,7 +131,9 @@ fn election_result(partition_id: i32, outcome: Result<(), Refusal>) -> Partition
 /// The partitions of a topic that such an election could help.
 fn in_need(image: &NodeView, topic: &Topic, election: Election) -> Vec<i32> {
     let needs = |place: &PartitionPlace| match election {
-        Election::Preferred => place.replicas.first().map(|copy| copy.node) != Some(place.leader),
+        Election::Preferred => {
+            place.replicas.first().map(|replica| replica.node) != Some(place.leader)
+        }
         Election::Unclean => !image.is_led(place),
     };
     let places = (0_i32..).zip(&topic.partitions);
@@ -190,15 +192,18 @@ pub(crate) async fn list_partition_reassignments(
         let asked = asked.as_ref();
         asked.is_none_or(|asked| asked.get(topic).is_some_and(|asked| asked.contains(&index)))
     };
-    let moves: Vec<(Rc<Topic>, i32, Move)> = call.broker.image(|image| {
-        let moves = image.moves().filter_map(|(id, index, moving)| {
-            let topic = image.topic_by_id(id)?;
-            is_asked(&topic.name, index).then(|| (Rc::clone(topic), index, moving.clone()))
-        });
-        moves.collect()
+    let reassignments: Vec<(Rc<Topic>, i32, Reassignment)> = call.broker.image(|image| {
+        let reassignments = image
+            .reassignments()
+            .filter_map(|(id, index, reassignment)| {
+                let topic = image.topic_by_id(id)?;
+                is_asked(&topic.name, index)
+                    .then(|| (Rc::clone(topic), index, reassignment.clone()))
+            });
+        reassignments.collect()
     });
     let mut topics: BTreeMap<String, Vec<OngoingPartitionReassignment>> = BTreeMap::new();
-    for (topic, partition_index, moving) in moves {
+    for (topic, partition_index, reassignment) in reassignments {
         steps.next().await;
         let Some(place) = topic.partition(partition_index) else {
             continue;
@@ -206,7 +211,7 @@ pub(crate) async fn list_partition_reassignments(
         let brokers = call.routing(|routing| routing.replicas_of(place));
         let on = |nodes: &[NodeId]| {
             let copies = place.replicas.iter().zip(&brokers);
-            let chosen = copies.filter(|(copy, _)| nodes.contains(&copy.node));
+            let chosen = copies.filter(|(replica, _)| nodes.contains(&replica.node));
             chosen.map(|(_, broker)| broker.0).collect()
         };
         topics
@@ -215,8 +220,8 @@ pub(crate) async fn list_partition_reassignments(
             .push(OngoingPartitionReassignment {
                 partition_index,
                 replicas: brokers.iter().map(|broker| broker.0).collect(),
-                adding_replicas: on(&moving.adding().collect::<Vec<_>>()),
-                removing_replicas: on(&moving.removing(place).collect::<Vec<_>>()),
+                adding_replicas: on(&reassignment.adding().collect::<Vec<_>>()),
+                removing_replicas: on(&reassignment.removing(place).collect::<Vec<_>>()),
             });
     }
     let encoding = (
@@ -239,8 +244,8 @@ pub(crate) async fn list_partition_reassignments(
     })
 }
 
-/// `AlterPartitionReassignments`: begins or cancels moves. The response does not wait for their
-/// ends.
+/// `AlterPartitionReassignments`: begins or cancels reassignments. The response does not wait for
+/// their ends.
 pub(crate) async fn alter_partition_reassignments<'a>(
     call: &Call<impl Host>,
     request: &AlterPartitionReassignmentsRequest<'a>,
@@ -304,7 +309,7 @@ async fn reassign(
     if let Some(brokers) = &asked.replicas {
         let before = call
             .broker
-            .image(|image| image.settled_copies(found.id, index));
+            .image(|image| image.settled_replicas(found.id, index));
         if !may_resize && before != brokers.len() {
             let message = format!(
                 "The replication factor is changed from {before} to {}",
@@ -325,7 +330,7 @@ async fn reassign(
             });
         }
     }
-    let command = Command::MovePartition {
+    let command = Command::ReassignPartition {
         id: found.id,
         index,
         destinations,

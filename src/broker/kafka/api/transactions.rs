@@ -51,7 +51,7 @@ use super::whole_topics::WholeTopics;
 use crate::coordinators::requests::GroupRequest;
 use crate::coordinators::topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, partition_of};
 use crate::shard::asks::MarkerPlace;
-use crate::shard::elsewhere::Markers;
+use crate::shard::remote::Markers;
 
 /// From this version on, `AddPartitionsToTxn` is sent by brokers, for many transactions at once.
 const BATCHED_FROM: i16 = 4;

@@ -10,7 +10,7 @@ pub(super) mod conn;
 pub(super) mod in_flight;
 pub(super) mod limits;
 pub(super) mod listener;
-mod patience;
+mod progress_deadline;
 mod sending;
 
 use std::cell::{Cell, RefCell};
@@ -33,7 +33,7 @@ use crate::kafka::broker::Broker;
 use crate::shard::LongWork;
 use conn::Conn;
 use in_flight::Charge;
-use patience::{Patience, READ_STEP_BYTES, WRITE_STEP_BYTES};
+use progress_deadline::{ProgressDeadline, READ_STEP_BYTES, WRITE_STEP_BYTES};
 use sending::{Answers, SendError, send};
 
 /// The buffer of an idle connection, which is all that it holds.
@@ -160,7 +160,7 @@ pub(super) async fn serve(broker: Rc<Broker>, stream: Stream, conn: Rc<Conn>) ->
         stream: stream.clone(),
         buf: None,
         grown: None,
-        patience: None,
+        progress_deadline: None,
         sends_much: false,
     };
     let ended = read(&broker, &mut reader, &conn, &shared).await;
@@ -287,7 +287,7 @@ struct RequestReader {
     /// The charge for the part of `buf` above [`READ_BYTES`].
     grown: Option<Charge>,
     /// The deadline for the next part of the frame. It starts with the frame's first byte.
-    patience: Option<Patience>,
+    progress_deadline: Option<ProgressDeadline>,
     /// Whether the client sends more at once than fits the buffer of an idle connection.
     sends_much: bool,
 }
@@ -306,7 +306,7 @@ impl RequestReader {
         loop {
             let filled = self.buf.as_ref().map(BufMut::as_slice).unwrap_or_default();
             if filled.is_empty() {
-                self.patience = None;
+                self.progress_deadline = None;
                 let came = self.first(broker, idle).await?;
                 // A client that waits for a response is not idle. If it does not read its
                 // responses, the deadline for writing closes the connection.
@@ -329,12 +329,12 @@ impl RequestReader {
             let began = now();
             self.make_room(broker, wanted).await;
             let roomy = now();
-            let patience = self
-                .patience
-                .get_or_insert_with(|| Patience::new(slow, READ_STEP_BYTES, came, began));
+            let progress_deadline = self
+                .progress_deadline
+                .get_or_insert_with(|| ProgressDeadline::new(slow, READ_STEP_BYTES, came, began));
             // Waiting for room on the core does not count against the client.
-            patience.excuse(roomy.since(began));
-            let left = patience.left(came, roomy);
+            progress_deadline.excuse(roomy.since(began));
+            let left = progress_deadline.left(came, roomy);
             if left.is_zero() {
                 return Err(ConnectionEnd::SlowRequest(slow));
             }
@@ -352,7 +352,7 @@ impl RequestReader {
     fn cut(&mut self, length: usize) -> Buf {
         let buf = self.buf.as_mut().expect("the frame is in it");
         let frame = buf.split_to(LENGTH_BYTES + length);
-        self.patience = None;
+        self.progress_deadline = None;
         // From now on the frame is counted as part of its request.
         self.grown = None;
         if buf.is_empty() {

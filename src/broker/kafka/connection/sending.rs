@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use streambus_shards::{Buf, Stream, WriteCursor, now, timeout, yield_if_needed};
 
-use super::patience::{Patience, WRITE_STEP_BYTES};
+use super::progress_deadline::{ProgressDeadline, WRITE_STEP_BYTES};
 use super::{ConnectionState, Slices};
 use crate::kafka::api::response::pinned_bytes_max;
 use crate::kafka::broker::Broker;
@@ -94,7 +94,7 @@ pub(super) async fn send(
 ) -> Result<(), SendError> {
     let mut written = WriteCursor::default();
     let mut sent = 0;
-    let mut patience: Option<Patience> = None;
+    let mut progress_deadline: Option<ProgressDeadline> = None;
     // Check once before the deadline passes.
     let (began, mut left) = (now(), limit / 2);
     let (mut waited, mut compact) = (Duration::ZERO, false);
@@ -121,9 +121,9 @@ pub(super) async fn send(
         // buffer may still hold bytes of earlier responses.
         let held = stream.unacknowledged()?;
         let moved = (KERNEL_BYTES_MAX + sent).saturating_sub(held);
-        let patience =
-            patience.get_or_insert_with(|| Patience::new(limit, WRITE_STEP_BYTES, moved, began));
-        left = patience.left(moved, now());
+        let progress_deadline = progress_deadline
+            .get_or_insert_with(|| ProgressDeadline::new(limit, WRITE_STEP_BYTES, moved, began));
+        left = progress_deadline.left(moved, now());
         if left.is_zero() {
             let sent = sent.saturating_sub(held);
             return Err(SendError::Slow { sent });

@@ -40,7 +40,7 @@ pub struct AppendItem {
     pub key: PartitionKey,
     /// The batch as produced.
     pub records: Buf,
-    /// Which copies must have it before it is acknowledged.
+    /// Which replicas must have it before it is acknowledged.
     pub acks: Acks,
     /// The lowest sequence of the batch's producer that this connection's core refused earlier, if
     /// any. It must be appended first.
@@ -57,7 +57,7 @@ pub struct AppendItem {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub struct ConnectionKey(pub u64);
 
-/// Which copies of a partition must have a batch durably before it is acknowledged.
+/// Which replicas of a partition must have a batch durably before it is acknowledged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Acks {
     /// The leader's (`acks=1`).
@@ -147,14 +147,14 @@ pub struct PendingAppends {
     shard: Rc<Shard>,
     count: usize,
     here: Option<(Vec<usize>, Vec<AppendState>)>,
-    elsewhere: Vec<(Vec<usize>, RemoteAnswer<Append>)>,
+    remote: Vec<(Vec<usize>, RemoteAnswer<Append>)>,
 }
 
 impl PendingAppends {
     /// Whether some batches went to other cores. Those that are not in a log yet are lost if this
     /// is dropped.
     pub fn leaves_core(&self) -> bool {
-        !self.elsewhere.is_empty()
+        !self.remote.is_empty()
     }
 
     /// Those of this core that were refused at once, by their places in the request.
@@ -190,7 +190,7 @@ impl PendingAppends {
         for (place, outcome) in places.into_iter().zip(self.shard.committed(pending).await) {
             outcomes[place] = outcome;
         }
-        for (places, call) in self.elsewhere {
+        for (places, call) in self.remote {
             for (place, outcome) in places.into_iter().zip(call.await.unwrap_or_default()) {
                 outcomes[place] = outcome;
             }
@@ -207,13 +207,13 @@ impl Shard {
             shard: Rc::clone(self),
             count: items.len(),
             here: None,
-            elsewhere: Vec::new(),
+            remote: Vec::new(),
         };
         let mut by_owner = self.by_owner(items).await;
         let own = by_owner.remove(&self.core());
         for (core, (places, items)) in by_owner {
             let asked = self.send(core, Append(items)).await;
-            appending.elsewhere.push((places, asked));
+            appending.remote.push((places, asked));
         }
         if let Some((places, items)) = own {
             appending.here = Some((places, self.append_counted(items, None).await));

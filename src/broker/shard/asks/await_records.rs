@@ -34,7 +34,7 @@ impl Ask for AwaitRecords {
         let mut work = LongWork::default();
         for (place, item) in self.items.iter().enumerate() {
             let_others_run(&mut work, place).await;
-            let Some(led) = shard.partitions.readable(item.key, item.copy) else {
+            let Some(led) = shard.partitions.readable(item.key, item.replica) else {
                 return;
             };
             let end = End::seen_by(item.isolation);
@@ -66,8 +66,8 @@ pub struct AwaitItem {
     pub isolation: Isolation,
     /// How many more bytes of this partition the fetch can use.
     pub bytes_max: usize,
-    /// Which copy serves the client.
-    pub copy: ReadFrom,
+    /// Which replica serves the client.
+    pub replica: ReadFrom,
 }
 
 impl AboutPartition for AwaitItem {

@@ -21,7 +21,7 @@ pub struct DeleteRecords {
     pub key: PartitionKey,
     /// The first offset to keep, or -1 for the high watermark.
     pub before: i64,
-    /// When to give up waiting for the other copies.
+    /// When to give up waiting for the other replicas.
     pub deadline: Instant,
 }
 
@@ -32,14 +32,16 @@ impl AboutPartition for DeleteRecords {
 }
 
 impl Question for DeleteRecords {
-    /// The new log start. It is durable on all copies in sync before the client is answered, so it
-    /// holds after a power failure and under the next leader.
+    /// The new log start. It is durable on all replicas in sync before the client is answered, so
+    /// it holds after a power failure and under the next leader.
     type Answer = Offset;
 
     async fn answer(self, shard: &Rc<Shard>) -> Result<Offset, ErrorCode> {
         let start = self.delete_here(shard).await?;
         let is_everywhere = || match shard.partitions.led_mut(self.key) {
-            Some(mut led) => led.delete_from_copies(self.key, start).then_some(Ok(start)),
+            Some(mut led) => led
+                .delete_from_replicas(self.key, start)
+                .then_some(Ok(start)),
             None => Some(Err(ErrorCode::NotLeaderOrFollower)),
         };
         let everywhere = shard.lifecycle.watch_cluster(is_everywhere);
@@ -76,7 +78,7 @@ impl DeleteRecords {
         let shard = Rc::clone(shard);
         // This runs to its end even if the client disconnects, because the lane and the partition
         // must agree on the log start.
-        let moving = spawn(async move {
+        let reassignment = spawn(async move {
             let moved = lane.set_log_start(key, to).await;
             moved.map_err(|failed| error::of_storage(&failed))?;
             let led = shard.partitions.get_mut(key);
@@ -86,6 +88,6 @@ impl DeleteRecords {
             led.tell_positions(key);
             Ok(led.partition.log_start())
         });
-        moving.lasting().await
+        reassignment.lasting().await
     }
 }

@@ -54,16 +54,16 @@ pub struct ReadItem {
     pub isolation: Isolation,
     /// The leader epoch that the client knows, or -1.
     pub current_leader_epoch: i32,
-    /// Which copy serves the client.
-    pub copy: ReadFrom,
+    /// Which replica serves the client.
+    pub replica: ReadFrom,
 }
 
-/// Which copy of a partition serves a consumer. One that names its rack reads there (KIP-392).
+/// Which replica of a partition serves a consumer. One that names its rack reads there (KIP-392).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ReadFrom {
     /// The leader.
     Leader,
-    /// The copy on this node, which is in sync and in the consumer's rack.
+    /// The replica on this node, which is in sync and in the consumer's rack.
     Here,
     /// This follower. The leader only names it.
     Follower(Replica),
@@ -184,7 +184,7 @@ impl Shard {
     /// The result of a read without its records. Also where they are and where they end, if the
     /// client may see any.
     fn bounds(&self, item: &ReadItem) -> (ReadOutcome, Option<(Rc<Lane>, Offset)>) {
-        let hosted = self.partitions.readable(item.key, item.copy);
+        let hosted = self.partitions.readable(item.key, item.replica);
         let hosted = match in_epoch(hosted, item.current_leader_epoch) {
             Ok(hosted) => hosted,
             Err(code) => return (ReadOutcome::failed(code), None),
@@ -203,9 +203,9 @@ impl Shard {
             outcome.error = ErrorCode::OffsetNotAvailable;
             return (outcome, None);
         }
-        match (partition.readable_until(from, item.isolation), item.copy) {
+        match (partition.readable_until(from, item.isolation), item.replica) {
             (Err(_), _) => outcome.error = ErrorCode::OffsetOutOfRange,
-            (Ok(_), ReadFrom::Follower(copy)) => outcome.closer = Some(copy),
+            (Ok(_), ReadFrom::Follower(replica)) => outcome.closer = Some(replica),
             (Ok(until), _) if from < until => {
                 return (outcome, Some((Rc::clone(&hosted.lane), until)));
             }

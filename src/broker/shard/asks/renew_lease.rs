@@ -66,9 +66,9 @@ impl Shard {
         self.cluster.lease.certainty()
     }
 
-    /// How sure this node is of its role for a partition. Nobody can take over the only copy.
+    /// How sure this node is of its role for a partition. Nobody can take over the only replica.
     pub(in crate::shard) fn certainty(&self, hosted: &HostedPartition) -> Certainty {
-        if hosted.is_copied() {
+        if hosted.is_replicated() {
             self.node_certainty()
         } else {
             Certainty::Sure

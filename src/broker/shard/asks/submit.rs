@@ -19,7 +19,7 @@ pub struct SubmitCommand(Box<(Command, NodeFile)>);
 impl Ask for SubmitCommand {
     type Answer = Decision;
 
-    /// Produce requests may wait for commands that shrink in-sync sets or delete topics. So
+    /// Produce requests may wait for commands that shrink ISRs or delete topics. So
     /// commands must not wait behind them.
     const TRAFFIC: Traffic = Traffic::Control;
 

@@ -14,7 +14,7 @@ use super::Ask;
 use super::owners::{AboutPartition, CORE_ENDED};
 use crate::error;
 use crate::shard::append::Goal;
-use crate::shard::elsewhere::Markers;
+use crate::shard::remote::Markers;
 use crate::shard::waiters::End;
 use crate::shard::{LongWork, Shard};
 
@@ -136,8 +136,10 @@ impl Shard {
         };
         let leader_epoch = led.partition.leader_epoch();
         // The coordinator repeats its request. Without a deadline, these requests would pile up
-        // while too few copies of the partition are in sync.
-        let deadline = led.is_copied().then(|| now() + self.request_timeout() / 2);
+        // while too few replicas of the partition are in sync.
+        let deadline = led
+            .is_replicated()
+            .then(|| now() + self.request_timeout() / 2);
         let goal = |offset| Goal {
             key,
             leader_epoch,

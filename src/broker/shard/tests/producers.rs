@@ -3,7 +3,7 @@
 use streambus_proto::records::{set_base_offset, set_partition_leader_epoch};
 
 use super::*;
-use crate::shard::copies::{Content, News, Positions};
+use crate::shard::replicas::{Content, Positions, ReplicateRequest};
 
 /// Appends records to a partition until another memtable is flushed.
 async fn flush(shard: &Rc<Shard>, key: PartitionKey) {
@@ -80,7 +80,7 @@ async fn aborted(shard: &Rc<Shard>, key: PartitionKey) -> Vec<(i64, i64)> {
     let (mut from, mut found) = (0, BTreeSet::new());
     loop {
         let item = ReadItem {
-            copy: ReadFrom::Leader,
+            replica: ReadFrom::Leader,
             key,
             from,
             bytes_max: 20_000,
@@ -173,7 +173,7 @@ async fn too_many_copied_producers(shard: Rc<Shard>) {
     shard.producers.limit_to(1);
     let (key, leader_epoch) = (PartitionKey { topic, index: 0 }, LeaderEpoch(3));
     let source = shard.next_source().await;
-    assert!(shard.next_report(&source, key).is_some(), "it compares");
+    assert!(shard.next_ack(&source, key).is_some(), "it compares");
     let batches = (0..3).map(|number| {
         let mut builder = BatchBuilder::new(Codec::None);
         builder.set_producer(ProducerId(number), ProducerEpoch(0), 0);
@@ -192,14 +192,14 @@ async fn too_many_copied_producers(shard: Rc<Shard>) {
         },
         batches: batches.collect(),
     };
-    let news = News {
+    let request = ReplicateRequest {
         key,
         leader_epoch,
         content,
     };
-    shard.follow(&source, news).await.unwrap();
-    let copy = shard.partitions.get(key).unwrap();
-    let known = [0, 1, 2].map(|id| copy.partition.producers().knows(ProducerId(id)));
+    shard.follow(&source, request).await.unwrap();
+    let replica = shard.partitions.get(key).unwrap();
+    let known = [0, 1, 2].map(|id| replica.partition.producers().knows(ProducerId(id)));
     assert_eq!(known, [false, false, true]);
 }
 

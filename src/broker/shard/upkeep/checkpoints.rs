@@ -1,6 +1,6 @@
-//! Checkpoints of the high watermarks of partitions with other copies, one file for each lane.
+//! Checkpoints of the high watermarks of partitions with other replicas, one file for each lane.
 //!
-//! Without one, a node that has restarted shows no records until enough copies are in sync again.
+//! Without one, a node that has restarted shows no records until enough replicas are in sync again.
 //! Nothing else depends on it, so a file that is missing or damaged is ignored.
 //!
 //! ```text
@@ -79,7 +79,7 @@ impl Shard {
                 if let Some(hosted) = self
                     .partitions
                     .get(key)
-                    .filter(|one| one.is_copied() && !one.is_being_cut)
+                    .filter(|one| one.is_replicated() && !one.is_being_cut)
                 {
                     present.extend(Checkpoint::of(lane, key, hosted.partition.high_watermark()));
                 }

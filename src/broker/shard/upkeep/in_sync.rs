@@ -1,5 +1,5 @@
-//! Asks the controller to change in-sync sets. Copies that have everything get into them. Copies
-//! leave them if they lag behind, if their disk is slow, or if a move no longer needs them.
+//! Asks the controller to change ISRs. Replicas that have everything get into them. Replicas
+//! leave them if they lag behind, if their disk is slow, or if a reassignment no longer needs them.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -11,28 +11,30 @@ use streambus_shards::sync::either;
 use streambus_shards::{Instant, now, sleep, yield_if_needed};
 
 use crate::control::Submit;
-use crate::shard::copies::Copies;
+use crate::shard::replicas::ReplicaRole;
 use crate::shard::{Shard, gauge};
-use streambus_metadata::{Command, Image, InSyncChange, NodeId, NodeView, Standing};
+use streambus_metadata::{Command, Image, InSyncChange, NodeAvailability, NodeId, NodeView};
 
-/// How often each partition is looked at. Copies that may get into a set are not waited for.
+/// How often each partition is looked at. Replicas that may get into a set are not waited for.
 const EVERY: Duration = Duration::from_secs(1);
 /// How long to wait if the controller gave no clear answer.
 const RETRY_AFTER: Duration = Duration::from_millis(100);
 /// The most partitions in one request to the controller.
 const CHANGES_MAX: usize = 1_000;
 
-/// The copies of a partition that its move no longer needs.
+/// The replicas of a partition that its reassignment no longer needs.
 fn unneeded(image: &Image, key: PartitionKey) -> Vec<NodeId> {
-    let unneeded = image.moving(key.topic, key.index).and_then(|moving| {
-        let topic = image.topic_by_id(key.topic)?;
-        Some(moving.unneeded(topic, topic.partition(key.index)?))
-    });
+    let unneeded = image
+        .reassignment(key.topic, key.index)
+        .and_then(|reassignment| {
+            let topic = image.topic_by_id(key.topic)?;
+            Some(reassignment.unneeded(topic, topic.partition(key.index)?))
+        });
     unneeded.unwrap_or_default()
 }
 
 impl Shard {
-    /// Keeps the in-sync sets of the partitions that this core leads, for as long as it runs.
+    /// Keeps the ISRs of the partitions that this core leads, for as long as it runs.
     /// `session` is how long a lease lasts.
     pub async fn keep_in_sync(self: Rc<Self>, session: Duration) {
         let mut looked = now();
@@ -52,8 +54,8 @@ impl Shard {
         }
     }
 
-    /// Has a partition looked at soon if its move waits for the leader.
-    pub(in crate::shard) fn continue_move(&self, key: PartitionKey) {
+    /// Has a partition looked at soon if its reassignment waits for the leader.
+    pub(in crate::shard) fn continue_reassignment(&self, key: PartitionKey) {
         if self.image(|image| !unneeded(image, key).is_empty()) {
             self.cluster.in_sync_due.push(key);
         }
@@ -64,8 +66,8 @@ impl Shard {
         let (mut incomplete, mut refusing) = (0, 0);
         for key in keys {
             if let Some(led) = self.partitions.led(*key) {
-                incomplete += u64::from(!led.all_copies_are_in_sync());
-                refusing += u64::from(!led.has_enough_copies());
+                incomplete += u64::from(!led.all_replicas_are_in_sync());
+                refusing += u64::from(!led.has_enough_replicas());
             }
             yield_if_needed().await;
         }
@@ -95,36 +97,36 @@ impl Shard {
         led.tell_positions(key);
         let ends = (led.partition.log_end(), led.partition.high_watermark());
         let leader_epoch = led.partition.leader_epoch();
-        let can_spare = led.has_enough_copies();
+        let can_spare = led.has_enough_replicas();
         let in_sync_min = led.settings.min_insync_replicas;
-        let Copies::Led(copies) = &mut led.copies else {
+        let ReplicaRole::Led(replicas) = &mut led.replicas else {
             return None;
         };
         self.image(|image| {
             let is_running = |node, broker_epoch| {
                 let registration = image.registration(node);
                 let is_same = registration.is_some_and(|now| now.broker_epoch == broker_epoch);
-                let is_spared = can_spare && image.standing(node) == Standing::SlowDisk;
+                let is_spared = can_spare && image.availability(node) == NodeAvailability::SlowDisk;
                 is_same && image.serves(node) && !is_spared
             };
             let place = image.topic_by_id(key.topic)?.partition(key.index)?;
-            copies.replicas.prefer(place.replicas.first()?.node);
+            replicas.replicas.prefer(place.replicas.first()?.node);
             let mut released = unneeded(image, key);
             if released.is_empty() {
-                released.extend(image.slow_copy(place, in_sync_min));
+                released.extend(image.slow_replica(place, in_sync_min));
             }
             let registered = |node: NodeId| Some(image.registration(node)?.broker_epoch);
             if released.contains(&place.leader)
-                && !copies.replicas.may_hand_over(ends.1, registered)
+                && !replicas.replicas.may_hand_over(ends.1, registered)
             {
                 released.clear();
             }
             let hands_over = released.contains(&place.leader);
-            copies.replicas.release(released);
-            let wanted = copies
+            replicas.replicas.release(released);
+            let wanted = replicas
                 .replicas
                 .wanted(ends, at.since_start(), waits, is_running)?;
-            copies.hurry(key);
+            replicas.hurry(key);
             let in_sync = wanted
                 .into_iter()
                 .map(|(node, broker_epoch)| (node, broker_epoch.or(registered(node)).unwrap_or(0)));
@@ -158,9 +160,9 @@ impl Shard {
             };
             if let Some(mut led) = self.partitions.led_mut(key)
                 && led.partition.leader_epoch() == change.leader_epoch
-                && let Copies::Led(copies) = &mut led.copies
+                && let ReplicaRole::Led(replicas) = &mut led.replicas
             {
-                copies.replicas.answered();
+                replicas.replicas.answered();
             }
         }
         if is_unknown {

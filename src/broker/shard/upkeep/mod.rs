@@ -1,13 +1,13 @@
-//! What a core does in the background: retention, free space, deleted topics, in-sync sets,
+//! What a core does in the background: retention, free space, deleted topics, ISRs,
 //! checkpoints, metrics.
 
 mod checkpoints;
 mod deleted_topics;
-mod figures;
 mod in_sync;
+mod metrics;
 mod retention;
 mod space;
 
-pub(super) use figures::Figures;
-pub(crate) use figures::{gauge, nanos};
+pub(super) use metrics::ShardMetrics;
+pub(crate) use metrics::{gauge, nanos};
 pub use space::Space;

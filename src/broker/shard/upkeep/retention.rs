@@ -107,7 +107,7 @@ impl Shard {
     }
 }
 
-/// Removes records whose key has a newer one, if the topic wants that. Each copy does this by
+/// Removes records whose key has a newer one, if the topic wants that. Each replica does this by
 /// itself.
 fn clean(hosted: &HostedPartition, key: PartitionKey, now_ms: i64) {
     let settings = &hosted.settings;
@@ -119,7 +119,7 @@ fn clean(hosted: &HostedPartition, key: PartitionKey, now_ms: i64) {
         max_compaction_lag_ms: settings.max_compaction_lag_ms,
         min_cleanable_dirty_ppm: settings.min_cleanable_dirty_ratio.0,
         delete_retention_ms: settings.delete_retention_ms,
-        keeps_tombstones: !hosted.all_copies_are_in_sync(),
+        keeps_tombstones: !hosted.all_replicas_are_in_sync(),
     };
     let decided = hosted.partition.last_stable_offset();
     hosted.lane.clean(key, policy, decided, now_ms);

@@ -18,7 +18,7 @@ use crate::shard::asks::{
     Acks, ConnectionKey, MarkerPlace, PendingListings, TransactOutcome, TransactionService,
     TransactionalWriter,
 };
-use crate::shard::elsewhere::Markers;
+use crate::shard::remote::Markers;
 use crate::shard::tests::{create, on_a_core};
 
 const PRODUCER: ProducerId = ProducerId(7);

@@ -23,7 +23,7 @@ use super::not_controller;
 use crate::control::controller::{Controller, Publish, Submission};
 use crate::control::founding::{self, KnownCluster, answer_if_asked};
 use crate::control::joining::{JOIN, JoinSnapshot, encode_answer, number_in};
-use crate::control::spare::{self, SPARE};
+use crate::control::repair_check::{self, SPARE};
 use crate::peers::{FrameReader, Network, PeerStream, Peers, send_frame, show_life};
 
 /// The most nodes whose addresses are kept besides those in the metadata.
@@ -103,7 +103,7 @@ struct Publication {
 type IndexedDecision = (MetadataIndex, Decision);
 
 /// See the module.
-pub struct Office {
+pub struct QuorumHandle {
     own: OwnNode,
     file: NodeFile,
     rules: ClusterRules,
@@ -132,7 +132,7 @@ pub struct Office {
     last_ticket: Cell<u64>,
 }
 
-impl Office {
+impl QuorumHandle {
     /// Begins with an image that all cores have.
     pub fn new(
         own: OwnNode,
@@ -140,13 +140,13 @@ impl Office {
         rules: ClusterRules,
         network: Rc<Network>,
         image: Image,
-    ) -> Rc<Office> {
+    ) -> Rc<QuorumHandle> {
         network.configure(&file.layers(&image).resolve());
         let mut hello = Vec::new();
         put_text(&mut hello, &own.cluster_id);
         hello.extend_from_slice(&own.raft_id.to_le_bytes());
         put_text(&mut hello, &own.address);
-        Rc::new(Office {
+        Rc::new(QuorumHandle {
             peers: Peers::new(network, hello),
             callers: RefCell::default(),
             own,
@@ -386,7 +386,7 @@ impl Office {
             let is_cut_off = lease.certainty(now().since_start()) == Certainty::CutOff;
             if !std::mem::replace(&mut was_cut_off, is_cut_off) && is_cut_off {
                 tracing::warn!(
-                    "no controller answers, so this node refuses records for partitions with other copies; check the network, and that most voters run"
+                    "no controller answers, so this node refuses records for partitions with other replicas; check the network, and that most voters run"
                 );
             }
             let quorum = session.quorum.borrow().clone();
@@ -397,7 +397,7 @@ impl Office {
         }
     }
 
-    /// Whether [`Office::end_session`] was called.
+    /// Whether [`QuorumHandle::end_session`] was called.
     pub fn has_left(&self) -> bool {
         self.session.has_ended.get()
     }
@@ -534,11 +534,12 @@ impl Office {
         }
         if hello.kind == SPARE {
             let judge = || {
-                spare::judge(&hello.body, &self.own.cluster_id, &self.image.borrow()) == Some(true)
+                repair_check::judge(&hello.body, &self.own.cluster_id, &self.image.borrow())
+                    == Some(true)
             };
             // Without a controller, the metadata here may be old too.
             let is_spare = judge() && self.submit(Command::Barrier).await.is_ok() && judge();
-            return spare::answer(&stream, is_spare).await;
+            return repair_check::answer(&stream, is_spare).await;
         }
         if hello.kind == JOIN {
             return self.admit(&stream, &hello.body).await;
@@ -675,7 +676,7 @@ fn may_repeat(command: &Command) -> bool {
         | Command::Barrier
         | Command::BalanceLeaders
         | Command::SpreadInternalTopics
-        | Command::MovePartition { .. }
+        | Command::ReassignPartition { .. }
         | Command::Join(_)
         | Command::FinalizeVersion { .. }
         | Command::Promote { .. } => true,

@@ -1,21 +1,23 @@
 //! The rules for moving partitions to other nodes, and for electing other leaders on request.
 //!
-//! A move has these steps:
+//! A reassignment has these steps:
 //!
-//! 1. The controller adds the new copies. The old ones keep everything, so the move can be
-//!    cancelled.
-//! 2. Once all new copies are in sync, a leader that does not stay asks to hand over. It first
+//! 1. The controller adds the new replicas. The old ones keep everything, so the reassignment can
+//!    be cancelled.
+//! 2. Once all new replicas are in sync, a leader that does not stay asks to hand over. It first
 //!    waits until the others have all records, because one of them may have started with a torn
 //!    tail.
-//! 3. The leader asks for an in-sync set without the old copies. Only it knows when that is safe:
+//! 3. The leader asks for an ISR without the old replicas. Only it knows when that is safe:
 //!    one of them may still believe that it leads.
-//! 4. In the same change, the controller removes the old copies.
+//! 4. In the same change, the controller removes the old replicas.
 //!
-//! If a move is cancelled or changed, the copies that it has added leave by the same steps.
+//! If a reassignment is cancelled or changed, the replicas that it has added leave by the same
+//! steps.
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{LeaderEpoch, TopicId};
 
+use super::availability::NodeAvailability;
 use super::command::Refusal;
 use super::delta::Change;
 use super::eligible::{IN_SYNC_MIN, minimum};
@@ -23,44 +25,43 @@ use super::image::{Image, PartitionPlace, Replica, Topic};
 use super::node::NodeId;
 use super::placement::Placement;
 use super::places;
-use super::standing::Standing;
 
 /// A partition that moves.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Move {
-    /// The nodes that hold the copies afterwards. The first is the preferred leader.
+pub struct Reassignment {
+    /// The nodes that hold the replicas afterwards. The first is the preferred leader.
     pub target: Vec<NodeId>,
     /// The nodes that held them before.
     pub before: Vec<NodeId>,
 }
 
-impl Move {
-    /// The nodes that get a copy.
+impl Reassignment {
+    /// The nodes that get a replica.
     pub fn adding(&self) -> impl Iterator<Item = NodeId> {
         let new = self.target.iter().copied();
         new.filter(|node| !self.before.contains(node))
     }
 
-    /// The nodes that lose theirs, also those that a cancelled move has added.
+    /// The nodes that lose theirs, also those that a cancelled reassignment has added.
     pub fn removing(&self, place: &PartitionPlace) -> impl Iterator<Item = NodeId> {
-        let copies = place.replicas.iter().map(|copy| copy.node);
-        copies.filter(|node| !self.target.contains(node))
+        let replicas = place.replicas.iter().map(|replica| replica.node);
+        replicas.filter(|node| !self.target.contains(node))
     }
 
-    /// The copies that can be removed now. Some other copy is in sync.
+    /// The replicas that can be removed now. Some other replica is in sync.
     pub fn unneeded(&self, topic: &Topic, place: &PartitionPlace) -> Vec<NodeId> {
         if self.target.iter().all(|node| place.in_sync.contains(node)) {
             return self.removing(place).collect();
         }
-        if !self.has_enough_copies(topic, place) {
+        if !self.has_enough_replicas(topic, place) {
             return Vec::new();
         }
         let added_earlier = |node: &NodeId| !self.before.contains(node);
         self.removing(place).filter(added_earlier).collect()
     }
 
-    /// Whether the partition can spare the copies that only an earlier move has added.
-    fn has_enough_copies(&self, topic: &Topic, place: &PartitionPlace) -> bool {
+    /// Whether the partition can spare the replicas that only an earlier reassignment has added.
+    fn has_enough_replicas(&self, topic: &Topic, place: &PartitionPlace) -> bool {
         let stays = |node: &&NodeId| self.target.contains(node) || self.before.contains(node);
         let complete = || place.in_sync.iter().chain(&place.eligible_leaders);
         let least = minimum(&topic.configs).min(self.before.len());
@@ -68,13 +69,13 @@ impl Move {
             && complete().filter(stays).count() >= least.min(complete().count())
     }
 
-    /// Whether the target is in sync. A cancelled move does not wait for that.
+    /// Whether the target is in sync. A cancelled reassignment does not wait for that.
     fn has_arrived(&self, place: &PartitionPlace) -> bool {
         self.target == self.before || self.target.iter().all(|node| place.in_sync.contains(node))
     }
 }
 
-/// A place for a copy, chosen by a client.
+/// A place for a replica, chosen by a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Destination {
     /// The node.
@@ -83,9 +84,9 @@ pub struct Destination {
     pub lanes: Vec<u16>,
 }
 
-/// An internal topic with at least this many copies gets `min.insync.replicas=2`, unless it has its
-/// own value.
-const COPIES_FOR_TWO_IN_SYNC: usize = 3;
+/// An internal topic with at least this many replicas gets `min.insync.replicas=2`, unless it has
+/// its own value.
+const REPLICAS_FOR_TWO_IN_SYNC: usize = 3;
 /// The most partitions that one command spreads. Further ones follow with the next command.
 const SPREAD_MAX: usize = 100;
 
@@ -106,11 +107,11 @@ pub(super) fn start(
 ) -> Result<Vec<Change>, Refusal> {
     let place = find(image, id, index)?;
     check(image, place, destinations)?;
-    let moving = Move {
+    let reassignment = Reassignment {
         target: destinations.iter().map(|one| one.node).collect(),
-        before: match image.moving(id, index) {
+        before: match image.reassignment(id, index) {
             Some(current) => current.before.clone(),
-            None => place.replicas.iter().map(|copy| copy.node).collect(),
+            None => place.replicas.iter().map(|replica| replica.node).collect(),
         },
     };
     let lane_of = |destination: &Destination| Replica {
@@ -120,7 +121,7 @@ pub(super) fn start(
             .unwrap_or_else(|| free_lane(image, destination)),
     };
     let target = destinations.iter().map(lane_of).collect();
-    with_copies(image, (id, index), place, (target, moving))
+    with_replicas(image, (id, index), place, (target, reassignment))
 }
 
 fn check(
@@ -167,120 +168,130 @@ fn free_lane(image: &Image, destination: &Destination) -> u16 {
     least.map_or(0, |(lane, _)| lane)
 }
 
-/// Cancels a move: the partition stays where it was before.
+/// Cancels a reassignment: the partition stays where it was before.
 pub(super) fn cancel(image: &Image, id: TopicId, index: i32) -> Result<Vec<Change>, Refusal> {
     let place = find(image, id, index)?;
-    let Some(moving) = image.moving(id, index) else {
+    let Some(reassignment) = image.reassignment(id, index) else {
         // Kafka sends no message.
         return Err(Refusal::new(ErrorCode::NoReassignmentInProgress, ""));
     };
-    let before = moving.before.iter();
-    let copy = |node: &NodeId| {
+    let before = reassignment.before.iter();
+    let replica = |node: &NodeId| {
         let lane = place.lane_on(*node)?;
         Some(Replica { node: *node, lane })
     };
-    let back = Move {
-        target: moving.before.clone(),
-        before: moving.before.clone(),
+    let back = Reassignment {
+        target: reassignment.before.clone(),
+        before: reassignment.before.clone(),
     };
-    let target = before.filter_map(copy).collect();
-    with_copies(image, (id, index), place, (target, back))
+    let target = before.filter_map(replica).collect();
+    with_replicas(image, (id, index), place, (target, back))
 }
 
-/// The changes that begin a move. `target` has the copies of its target.
-fn with_copies(
+/// The changes that begin a reassignment. `target` has the replicas of its target.
+fn with_replicas(
     image: &Image,
     (id, index): (TopicId, i32),
     place: &PartitionPlace,
-    (mut target, moving): (Vec<Replica>, Move),
+    (mut target, reassignment): (Vec<Replica>, Reassignment),
 ) -> Result<Vec<Change>, Refusal> {
     let topic = image.topic_by_id(id).expect("it has the partition");
-    if !moving.has_enough_copies(topic, place) {
-        let message = "too few of the copies that would remain are in sync; try again later";
+    if !reassignment.has_enough_replicas(topic, place) {
+        let message = "too few of the replicas that would remain are in sync; try again later";
         let code = ErrorCode::EligibleLeadersNotAvailable;
         return Err(Refusal::new(code, message));
     }
     let others = place.replicas.iter();
-    target.extend(others.filter(|copy| !moving.target.contains(&copy.node)));
+    target.extend(others.filter(|replica| !reassignment.target.contains(&replica.node)));
     let placed = PartitionPlace {
         replicas: target,
         ..place.clone()
     };
-    let (placed, moving) = advanced(topic, placed, moving);
-    let is_other_move = image.moving(id, index) != moving.as_ref();
+    let (placed, reassignment) = advanced(topic, placed, reassignment);
+    let is_other_reassignment = image.reassignment(id, index) != reassignment.as_ref();
     let mut changes = Vec::new();
-    // Another move needs another epoch too, because the leader may have asked to end the old one.
-    if placed != *place || is_other_move {
+    // Another reassignment needs another epoch too, because the leader may have asked to end the
+    // old one.
+    if placed != *place || is_other_reassignment {
         let place = PartitionPlace {
             partition_epoch: place.partition_epoch + 1,
             ..placed
         };
         changes.push(Change::PartitionChanged { id, index, place });
     }
-    if is_other_move {
-        changes.push(Change::MoveSet { id, index, moving });
+    if is_other_reassignment {
+        changes.push(Change::ReassignmentSet {
+            id,
+            index,
+            reassignment,
+        });
     }
     Ok(changes)
 }
 
-/// The changes for a new in-sync set of a partition, with the next step of its move.
+/// The changes for a new ISR of a partition, with the next step of its reassignment.
 pub(super) fn with_in_sync(
     image: &Image,
     (id, index): (TopicId, i32),
     mut place: PartitionPlace,
     hands_over: bool,
 ) -> Vec<Change> {
-    let Some(moving) = image.moving(id, index) else {
+    let Some(reassignment) = image.reassignment(id, index) else {
         return vec![Change::PartitionChanged { id, index, place }];
     };
     let topic = image.topic_by_id(id).expect("it has the partition");
-    let unneeded = moving.unneeded(topic, &place);
+    let unneeded = reassignment.unneeded(topic, &place);
     if hands_over && unneeded.contains(&place.leader) {
         let set = place.in_sync.iter().copied();
         let may_lead = set.filter(|node| !unneeded.contains(node));
         let leader = may_lead.min_by_key(|node| !image.serves(*node));
-        place.leader = leader.expect("a copy that stays is in sync");
+        place.leader = leader.expect("a replica that stays is in sync");
         place.leader_epoch = LeaderEpoch(place.leader_epoch.0 + 1);
     }
-    let (place, left) = advanced(topic, place, moving.clone());
+    let (place, left) = advanced(topic, place, reassignment.clone());
     let mut changes = vec![Change::PartitionChanged { id, index, place }];
     if left.is_none() {
-        let moving = None;
-        changes.push(Change::MoveSet { id, index, moving });
+        let reassignment = None;
+        changes.push(Change::ReassignmentSet {
+            id,
+            index,
+            reassignment,
+        });
     }
     changes
 }
 
-/// Removes the unneeded copies once none of them is in sync. Returns the move if it goes on. The
-/// partition epoch stays as it is.
+/// Removes the unneeded replicas once none of them is in sync. Returns the reassignment if it goes
+/// on. The partition epoch stays as it is.
 fn advanced(
     topic: &Topic,
     mut place: PartitionPlace,
-    moving: Move,
-) -> (PartitionPlace, Option<Move>) {
-    let unneeded = moving.unneeded(topic, &place);
+    reassignment: Reassignment,
+) -> (PartitionPlace, Option<Reassignment>) {
+    let unneeded = reassignment.unneeded(topic, &place);
     let stays = |node: &NodeId| !unneeded.contains(node);
     if !unneeded.is_empty() && stays(&place.leader) && place.in_sync.iter().all(stays) {
-        place.replicas.retain(|copy| stays(&copy.node));
+        place.replicas.retain(|replica| stays(&replica.node));
         place.eligible_leaders.retain(stays);
-        // A removed copy may be added again before its node knows of either. The node would then
+        // A removed replica may be added again before its node knows of either. The node would then
         // drop a log that counts as in sync. With a new epoch, the leader refuses it until it
         // knows.
         place.leader_epoch = LeaderEpoch(place.leader_epoch.0 + 1);
     }
-    let is_over = moving.has_arrived(&place) && place.replicas.len() == moving.target.len();
-    (place, (!is_over).then_some(moving))
+    let is_over =
+        reassignment.has_arrived(&place) && place.replicas.len() == reassignment.target.len();
+    (place, (!is_over).then_some(reassignment))
 }
 
-/// Gives the broker's own topics more copies after nodes have joined. `copies_of` is the wanted
+/// Gives the broker's own topics more replicas after nodes have joined. `replicas_of` is the wanted
 /// number for a topic.
 pub(super) fn spread(
     image: &Image,
-    copies_of: impl Fn(&Topic) -> usize,
+    replicas_of: impl Fn(&Topic) -> usize,
 ) -> Result<Vec<Change>, Refusal> {
     let serving = image
         .nodes()
-        .filter(|(node, _)| image.standing(*node) == Standing::Full);
+        .filter(|(node, _)| image.availability(*node) == NodeAvailability::Full);
     let nodes = serving.count();
     let mut placement = Placement::new(image);
     let mut changes = Vec::new();
@@ -288,20 +299,20 @@ pub(super) fn spread(
     let few = internal
         .flat_map(|topic| places::of(topic))
         .filter(|(topic, index, place)| {
-            place.replicas.len() < copies_of(topic).min(nodes)
-                && image.moving(topic.id, *index).is_none()
+            place.replicas.len() < replicas_of(topic).min(nodes)
+                && image.reassignment(topic.id, *index).is_none()
         });
     for (topic, index, place) in few.take(SPREAD_MAX) {
-        let wanted = copies_of(topic).min(nodes);
+        let wanted = replicas_of(topic).min(nodes);
         let replicas = placement.more_replicas(&place.replicas, wanted);
-        let nodes = |copies: &[Replica]| copies.iter().map(|copy| copy.node).collect();
-        let moving = Move {
+        let nodes = |copies: &[Replica]| copies.iter().map(|replica| replica.node).collect();
+        let reassignment = Reassignment {
             target: nodes(&replicas),
             before: nodes(&place.replicas),
         };
-        let moved = (replicas, moving);
-        changes.extend(with_copies(image, (topic.id, index), place, moved)?);
-        if wanted >= COPIES_FOR_TWO_IN_SYNC && !topic.configs.contains_key(IN_SYNC_MIN) {
+        let moved = (replicas, reassignment);
+        changes.extend(with_replicas(image, (topic.id, index), place, moved)?);
+        if wanted >= REPLICAS_FOR_TWO_IN_SYNC && !topic.configs.contains_key(IN_SYNC_MIN) {
             let id = topic.id;
             let mut configs = topic.configs.clone();
             configs.insert(IN_SYNC_MIN.to_owned(), "2".to_owned());
@@ -312,19 +323,19 @@ pub(super) fn spread(
         }
     }
     if changes.is_empty() {
-        let message = "each topic of the broker has enough copies";
+        let message = "each topic of the broker has enough replicas";
         return Err(Refusal::new(ErrorCode::ElectionNotNeeded, message));
     }
     Ok(changes)
 }
 
-/// Which copy may lead after an election that a client asked for.
+/// Which replica may lead after an election that a client asked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Election {
-    /// The first copy, if it is anywhere in the in-sync set, as in Kafka.
+    /// The first replica, if it is anywhere in the ISR, as in Kafka.
     Preferred,
-    /// Any copy on a node in service, if the partition has no leader. Committed records are lost if
-    /// the copy lacks them.
+    /// Any replica on a node in service, if the partition has no leader. Committed records are lost
+    /// if the replica lacks them.
     Unclean,
 }
 
@@ -336,11 +347,11 @@ pub(super) fn elect(
 ) -> Result<Vec<Change>, Refusal> {
     let place = find(image, id, index)?;
     let serves = |node: &NodeId| image.serves(*node);
-    let copies = || place.replicas.iter().map(|copy| copy.node);
+    let replicas = || place.replicas.iter().map(|replica| replica.node);
     let refused = |code, message| Err(Refusal::new(code, message));
     let (is_needed, leader) = match election {
         Election::Preferred => {
-            let preferred = copies().next().filter(|node| *node != place.leader);
+            let preferred = replicas().next().filter(|node| *node != place.leader);
             let may_lead = |node: &NodeId| serves(node) && place.in_sync.contains(node);
             (preferred.is_some(), preferred.filter(may_lead))
         }
@@ -366,10 +377,10 @@ pub(super) fn elect(
     Ok(vec![Change::PartitionChanged { id, index, place }])
 }
 
-/// A copy in service, preferably one with all committed records.
+/// A replica in service, preferably one with all committed records.
 pub(super) fn any_leader(image: &Image, place: &PartitionPlace) -> Option<NodeId> {
-    let copies = place.replicas.iter().map(|copy| copy.node);
-    let serving = copies.filter(|node| image.serves(*node));
+    let replicas = place.replicas.iter().map(|replica| replica.node);
+    let serving = replicas.filter(|node| image.serves(*node));
     serving.min_by_key(|node| {
         let mut complete = place.in_sync.iter().chain(&place.eligible_leaders);
         (
@@ -400,8 +411,8 @@ mod tests {
         });
     }
 
-    /// Four nodes with two lanes each, and a partition with copies on these.
-    fn cluster(name: &str, copies: &[u16]) -> Image {
+    /// Four nodes with two lanes each, and a partition with replicas on these.
+    fn cluster(name: &str, replicas: &[u16]) -> Image {
         let mut image = Image::default();
         let nodes = (0..4).map(|node| Change::NodeRegistered {
             node: NodeId(node),
@@ -415,7 +426,7 @@ mod tests {
             node: NodeId(*node),
             lane: 1,
         };
-        let place = PartitionPlace::new(copies.iter().map(on).collect());
+        let place = PartitionPlace::new(replicas.iter().map(on).collect());
         let created = Change::TopicCreated {
             name: name.to_owned(),
             id: TOPIC,
@@ -434,24 +445,24 @@ mod tests {
         nodes.iter().map(destination).collect()
     }
 
-    /// The copies, the in-sync set, the leader and its epoch, and whether the partition moves.
+    /// The replicas, the ISR, the leader and its epoch, and whether the partition moves.
     fn state(image: &Image) -> (Vec<u16>, Vec<u16>, (u16, i32), bool) {
         let place = find(image, TOPIC, 0).unwrap();
         let numbers = |nodes: &mut dyn Iterator<Item = NodeId>| nodes.map(|node| node.0).collect();
         (
-            numbers(&mut place.replicas.iter().map(|copy| copy.node)),
+            numbers(&mut place.replicas.iter().map(|replica| replica.node)),
             numbers(&mut place.in_sync.iter().copied()),
             (place.leader.0, place.leader_epoch.0),
-            image.moving(TOPIC, 0).is_some(),
+            image.reassignment(TOPIC, 0).is_some(),
         )
     }
 
-    /// The leader reports this in-sync set.
+    /// The leader reports this ISR.
     fn in_sync(image: &mut Image, nodes: &[u16]) {
         request(image, nodes, false);
     }
 
-    /// The leader reports this in-sync set, and that all copies in it have all records.
+    /// The leader reports this ISR, and that all replicas in it have all records.
     fn hand_over(image: &mut Image, nodes: &[u16]) {
         request(image, nodes, true);
     }
@@ -468,15 +479,17 @@ mod tests {
     }
 
     #[test]
-    fn old_copies_stay_until_the_new_ones_are_in_sync() {
-        // Proves each step of a move to other nodes, with its end and the new leader.
+    fn old_replicas_stay_until_the_new_ones_are_in_sync() {
+        // Proves each step of a reassignment to other nodes, with its end and the new leader.
         let mut image = cluster("t", &[0, 1]);
         let started = start(&image, PLACE, &to(&[2, 1])).unwrap();
         absorb(&mut image, started);
         assert_eq!(state(&image), (vec![2, 1, 0], vec![0, 1], (0, 0), true));
-        let moving = image.moving(TOPIC, 0).unwrap();
-        let adding: Vec<NodeId> = moving.adding().collect();
-        let removing: Vec<NodeId> = moving.removing(find(&image, TOPIC, 0).unwrap()).collect();
+        let reassignment = image.reassignment(TOPIC, 0).unwrap();
+        let adding: Vec<NodeId> = reassignment.adding().collect();
+        let removing: Vec<NodeId> = reassignment
+            .removing(find(&image, TOPIC, 0).unwrap())
+            .collect();
         assert_eq!((adding, removing), (vec![NodeId(2)], vec![NodeId(0)]));
         in_sync(&mut image, &[0]);
         assert_eq!(state(&image), (vec![2, 1, 0], vec![0], (0, 0), true));
@@ -486,7 +499,7 @@ mod tests {
         assert_eq!(state(&image), (vec![2, 1, 0], vec![2, 0, 1], (2, 1), true));
         in_sync(&mut image, &[1, 2]);
         assert_eq!(state(&image), (vec![2, 1], vec![1, 2], (2, 2), false));
-        // Another order of the same copies needs no record to be moved.
+        // Another order of the same replicas needs no record to be moved.
         let swapped = start(&image, PLACE, &to(&[1, 2])).unwrap();
         absorb(&mut image, swapped);
         assert_eq!(state(&image), (vec![1, 2], vec![1, 2], (2, 2), false));
@@ -494,15 +507,15 @@ mod tests {
     }
 
     #[test]
-    fn a_move_can_change_or_be_cancelled() {
-        // Proves that what was begun is taken back, and that a partition never loses the copies
-        // that it had before. Each removed copy begins a leader epoch.
+    fn a_reassignment_can_change_or_be_cancelled() {
+        // Proves that what was begun is taken back, and that a partition never loses the replicas
+        // that it had before. Each removed replica begins a leader epoch.
         let mut image = cluster("t", &[0]);
         assert!(cancel(&image, TOPIC, 0).is_err());
-        for (target, copies, epoch) in [(2, vec![2, 0], 0), (3, vec![3, 0], 1)] {
+        for (target, replicas, epoch) in [(2, vec![2, 0], 0), (3, vec![3, 0], 1)] {
             let started = start(&image, PLACE, &to(&[target])).unwrap();
             absorb(&mut image, started);
-            assert_eq!(state(&image), (copies, vec![0], (0, epoch), true));
+            assert_eq!(state(&image), (replicas, vec![0], (0, epoch), true));
         }
         let cancelled = cancel(&image, TOPIC, 0).unwrap();
         absorb(&mut image, cancelled);
@@ -510,13 +523,13 @@ mod tests {
         let started = start(&image, PLACE, &to(&[3])).unwrap();
         absorb(&mut image, started);
         absorb(&mut image, vec![Change::TopicDeleted { id: TOPIC }]);
-        assert_eq!(image.moving(TOPIC, 0), None);
+        assert_eq!(image.reassignment(TOPIC, 0), None);
     }
 
     #[test]
-    fn only_the_leader_takes_a_copy_out_of_the_in_sync_set() {
-        // Proves it for a move that only removes the leader, and for the copy that a cancelled move
-        // has added. The cancellation does not wait for node 1.
+    fn only_the_leader_takes_a_replica_out_of_the_isr() {
+        // Proves it for a reassignment that only removes the leader, and for the replica that a
+        // cancelled reassignment has added. The cancellation does not wait for node 1.
         let mut image = cluster("t", &[0, 1]);
         let started = start(&image, PLACE, &to(&[1])).unwrap();
         absorb(&mut image, started);
@@ -541,7 +554,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cancellation_elects_from_the_front_of_the_in_sync_set() {
+    fn a_cancellation_elects_from_the_front_of_the_isr() {
         // Node 0 is at the back, as after a start with a torn tail.
         let mut image = cluster("t", &[0, 1]);
         let started = start(&image, PLACE, &to(&[2, 3])).unwrap();
@@ -551,7 +564,7 @@ mod tests {
         absorb(&mut image, elected);
         let cancelled = cancel(&image, TOPIC, 0).unwrap();
         absorb(&mut image, cancelled);
-        // The set also stays the same if the controller refuses a copy that wants to join.
+        // The set also stays the same if the controller refuses a replica that wants to join.
         in_sync(&mut image, &[2, 1, 0]);
         assert_eq!(state(&image).2, (2, 1), "the leader has not handed over");
         hand_over(&mut image, &[2, 1, 0]);
@@ -559,7 +572,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cancelled_move_keeps_a_copy_that_the_minimum_needs() {
+    fn a_cancelled_reassignment_keeps_a_replica_that_the_minimum_needs() {
         // Node 1 fails after the cancellation, so records are committed on nodes 0 and 2.
         let mut image = cluster("t", &[0, 1]);
         let configs = ConfigMap::from([(IN_SYNC_MIN.to_owned(), "2".to_owned())]);
@@ -575,14 +588,14 @@ mod tests {
         for (set, expected) in [(&[0, 2][..], &[][..]), (&[0, 1, 2], &[2, 3])] {
             in_sync(&mut image, set);
             let topic = image.topic_by_id(TOPIC).unwrap();
-            let moving = image.moving(TOPIC, 0).unwrap();
-            let unneeded = moving.unneeded(topic, &topic.partitions[0]);
+            let reassignment = image.reassignment(TOPIC, 0).unwrap();
+            let unneeded = reassignment.unneeded(topic, &topic.partitions[0]);
             assert!(unneeded.iter().map(|node| &node.0).eq(expected), "{set:?}");
         }
     }
 
     #[test]
-    fn balancing_does_not_undo_a_move() {
+    fn balancing_does_not_undo_a_reassignment() {
         // Node 1 is in maintenance, and the partition moves there anyway.
         let mut image = cluster("t", &[0, 1]);
         let scope = crate::ConfigScope::Node(NodeId(1));
@@ -598,7 +611,7 @@ mod tests {
             settings: ConfigMap::new().into(),
             limits: crate::Limits::default(),
         };
-        assert!(crate::standing::balance(&image, &file).is_err());
+        assert!(crate::availability::balance(&image, &file).is_err());
     }
 
     #[test]
@@ -624,8 +637,8 @@ mod tests {
 
     #[test]
     fn the_brokers_own_topics_grow_with_the_cluster() {
-        // Proves that only they get more copies, as many as wanted or as there are nodes.
-        for (name, wanted, copies) in [
+        // Proves that only they get more replicas, as many as wanted or as there are nodes.
+        for (name, wanted, replicas) in [
             ("t", 3, None),
             ("__consumer_offsets", 3, Some(3)),
             ("__consumer_offsets", 9, Some(4)),
@@ -633,20 +646,20 @@ mod tests {
         ] {
             let mut image = cluster(name, &[2]);
             let spread = spread(&image, |_| wanted);
-            assert_eq!(spread.is_ok(), copies.is_some(), "{name} {wanted}");
+            assert_eq!(spread.is_ok(), replicas.is_some(), "{name} {wanted}");
             if let Ok(changes) = spread {
                 absorb(&mut image, changes);
                 let in_sync_min = image.topic(name).unwrap().configs.get(IN_SYNC_MIN);
                 assert_eq!(in_sync_min.map(String::as_str), Some("2"));
-                let (now, in_sync, leader, moves) = state(&image);
-                assert_eq!((Some(now.len()), now[0]), (copies, 2));
-                assert_eq!((in_sync, leader, moves), (vec![2], (2, 0), true));
+                let (now, in_sync, leader, reassignments) = state(&image);
+                assert_eq!((Some(now.len()), now[0]), (replicas, 2));
+                assert_eq!((in_sync, leader, reassignments), (vec![2], (2, 0), true));
             }
         }
     }
 
     #[test]
-    fn an_unclean_election_prefers_the_front_of_the_in_sync_set() {
+    fn an_unclean_election_prefers_the_front_of_the_isr() {
         // Node 1 is at the back, as after a start with a torn tail.
         let mut image = cluster("t", &[0, 1, 2]);
         in_sync(&mut image, &[0, 2, 1]);

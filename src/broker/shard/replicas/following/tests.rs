@@ -15,7 +15,7 @@ struct Follower {
 }
 
 impl Follower {
-    /// An empty copy that has asked its leader to compare the logs.
+    /// An empty replica that has asked its leader to compare the logs.
     async fn new(shard: Rc<Shard>) -> Follower {
         let key = log(&shard).key();
         move_to(&shard, key.topic, 0, &[1, 0], EPOCH);
@@ -30,8 +30,8 @@ impl Follower {
         let asked = async {
             loop {
                 self.source.outbox.next().await;
-                let report = self.shard.next_report(&self.source, self.key);
-                if let Some(Report::Compare(comparison)) = report {
+                let report = self.shard.next_ack(&self.source, self.key);
+                if let Some(ReplicateAck::Compare(comparison)) = report {
                     return comparison.tail.end.0;
                 }
             }
@@ -45,12 +45,12 @@ impl Follower {
     }
 
     async fn receive(&self, content: Content) {
-        let news = News {
+        let request = ReplicateRequest {
             key: self.key,
             leader_epoch: EPOCH,
             content,
         };
-        self.shard.follow(&self.source, news).await.unwrap();
+        self.shard.follow(&self.source, request).await.unwrap();
     }
 }
 
@@ -68,7 +68,7 @@ fn read_at(from: i64, (base, end): (i64, i64), epoch: i32) -> Content {
 }
 
 #[test]
-fn an_empty_copy_that_starts_within_a_batch_goes_back_to_its_base() {
+fn an_empty_replica_that_starts_within_a_batch_goes_back_to_its_base() {
     on_a_core(|shard| async move {
         let follower = Follower::new(shard).await;
         let emptied = Content::Differs(Overlap::Nothing(Offset(2)));
@@ -80,7 +80,7 @@ fn an_empty_copy_that_starts_within_a_batch_goes_back_to_its_base() {
 }
 
 #[test]
-fn a_copy_that_ends_within_a_batch_is_cut_at_its_base() {
+fn a_replica_that_ends_within_a_batch_is_cut_at_its_base() {
     on_a_core(|shard| async move {
         let follower = Follower::new(shard).await;
         follower.receive(read_at(0, (0, 1), 0)).await;
@@ -95,7 +95,7 @@ fn a_copy_that_ends_within_a_batch_is_cut_at_its_base() {
 }
 
 #[test]
-fn an_empty_copy_forgets_the_epoch_of_its_deleted_records() {
+fn an_empty_replica_forgets_the_epoch_of_its_deleted_records() {
     on_a_core(|shard| async move {
         let follower = Follower::new(shard).await;
         follower.receive(read_at(0, (0, 1), 3)).await;

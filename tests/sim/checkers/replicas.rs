@@ -1,4 +1,4 @@
-//! At rest, all copies of a partition have the same committed batches.
+//! At rest, all replicas of a partition have the same committed batches.
 
 use std::ops::Range;
 
@@ -20,7 +20,7 @@ pub struct StoredBatch {
     pub is_whole: bool,
 }
 
-/// One copy of a partition.
+/// One replica of a partition.
 #[derive(Debug, Clone)]
 pub struct Replica {
     /// Where it is.
@@ -31,13 +31,13 @@ pub struct Replica {
     pub batches: Vec<StoredBatch>,
 }
 
-/// Compares the copies of a log. Each copy of a compacted log removes records at its own pace. So
-/// only the batches that two such copies both have are compared, and their bytes only while both
-/// are whole.
-pub fn check(log: Log, copies: &[Replica], is_compacted: bool) -> Option<Breach> {
-    let start = copies.iter().map(|copy| copy.offsets.start).max()?;
-    let compared = |copy: &Replica, other: &Replica| -> Vec<StoredBatch> {
-        let batches = copy.batches.iter().filter(|batch| batch.end > start);
+/// Compares the replicas of a log. Each replica of a compacted log removes records at its own pace.
+/// So only the batches that two such replicas both have are compared, and their bytes only while
+/// both are whole.
+pub fn check(log: Log, replicas: &[Replica], is_compacted: bool) -> Option<Breach> {
+    let start = replicas.iter().map(|replica| replica.offsets.start).max()?;
+    let compared = |replica: &Replica, other: &Replica| -> Vec<StoredBatch> {
+        let batches = replica.batches.iter().filter(|batch| batch.end > start);
         let comparable = |batch: &StoredBatch| {
             if !is_compacted {
                 return Some(*batch);
@@ -52,15 +52,15 @@ pub fn check(log: Log, copies: &[Replica], is_compacted: bool) -> Option<Breach>
         };
         batches.filter_map(comparable).collect()
     };
-    let (first, others) = copies.split_first()?;
+    let (first, others) = replicas.split_first()?;
     others.iter().find_map(|other| {
         let (one, two) = (compared(first, other), compared(other, first));
         let same = one.iter().zip(&two).take_while(|(a, b)| a == b).count();
         (one != two || first.offsets.end != other.offsets.end).then(|| {
-            let show = |copy: &Replica, batch: Option<&StoredBatch>| {
+            let show = |replica: &Replica, batch: Option<&StoredBatch>| {
                 format!(
                     "broker {} has {:?} with {batch:?}",
-                    copy.broker, copy.offsets
+                    replica.broker, replica.offsets
                 )
             };
             let (one, two) = (show(first, one.get(same)), show(other, two.get(same)));

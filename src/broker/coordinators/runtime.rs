@@ -42,7 +42,7 @@ pub(super) struct Effects<A> {
     pub(super) answers: A,
     /// The answers may be sent after this batch and all earlier ones are committed.
     pub(super) after: BatchNumber,
-    /// Called at the same moment. It must not use the seat before it returns.
+    /// Called at the same moment. It must not use the runtime before it returns.
     pub(super) then: Option<Box<dyn FnOnce()>>,
 }
 
@@ -57,7 +57,7 @@ pub(super) struct Place {
     pub(super) producer: Option<ProducerId>,
 }
 
-/// The rules of one kind of coordinator. A seat calls them.
+/// The rules of one kind of coordinator. A runtime calls them.
 pub(super) trait Rules: 'static {
     /// The answer to a request.
     type Answer: 'static;
@@ -116,7 +116,7 @@ struct LoadedCoordinator<R: Rules> {
 }
 
 /// Runs a coordinator. See the module.
-pub(super) struct Seat<R: Rules> {
+pub(super) struct CoordinatorRuntime<R: Rules> {
     log: LeaderLog,
     /// `None` while the log is read.
     serving: RefCell<Option<LoadedCoordinator<R>>>,
@@ -130,10 +130,10 @@ pub(super) struct Seat<R: Rules> {
     alarm_moved: Notify,
 }
 
-impl<R: Rules> Seat<R> {
-    /// Creates a coordinator. It serves after [`Seat::run`] is called.
-    pub(super) fn new(log: LeaderLog) -> Rc<Seat<R>> {
-        Rc::new(Seat {
+impl<R: Rules> CoordinatorRuntime<R> {
+    /// Creates a coordinator. It serves after [`CoordinatorRuntime::run`] is called.
+    pub(super) fn new(log: LeaderLog) -> Rc<CoordinatorRuntime<R>> {
+        Rc::new(CoordinatorRuntime {
             log,
             serving: RefCell::new(None),
             last_ticket: Cell::new(0),
@@ -215,7 +215,7 @@ impl<R: Rules> Seat<R> {
             (ticket, answered)
         };
         let _waiting = OpenRequest {
-            seat: self,
+            runtime: self,
             subject,
             ticket,
         };
@@ -398,14 +398,14 @@ impl<R: Rules> LoadedCoordinator<R> {
 
 /// A request that waits for its answer. When it is dropped, the rules forget the request.
 struct OpenRequest<'a, R: Rules> {
-    seat: &'a Seat<R>,
+    runtime: &'a CoordinatorRuntime<R>,
     subject: &'a str,
     ticket: Ticket,
 }
 
 impl<R: Rules> Drop for OpenRequest<'_, R> {
     fn drop(&mut self) {
-        let mut serving = self.seat.serving.borrow_mut();
+        let mut serving = self.runtime.serving.borrow_mut();
         let Some(serving) = serving.as_mut() else {
             return;
         };

@@ -1,4 +1,4 @@
-//! How much work a node should get, and which copies lead because of that.
+//! How much work a node should get, and which replicas lead because of that.
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_settings::cluster::{MAINTENANCE, SLOW_DISK};
@@ -9,16 +9,17 @@ use super::delta::Change;
 use super::image::{ConfigScope, Image, PartitionPlace};
 use super::node::NodeId;
 use super::view::NodeFile;
-use super::{moves, places};
+use super::{places, reassignments};
 
-/// How much work a node should get. Of two copies in sync, that with the lower standing leads.
+/// How much work a node should get. Of two replicas in sync, that with the lower availability
+/// leads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Standing {
+pub enum NodeAvailability {
     /// All work.
     Full,
-    /// An operator wants it to lead nothing, and to get no new copies.
+    /// An operator wants it to lead nothing, and to get no new replicas.
     Maintenance,
-    /// Its disk is slow. Producers should not wait for its copies either.
+    /// Its disk is slow. Producers should not wait for its replicas either.
     SlowDisk,
     /// It is fenced.
     OutOfService,
@@ -33,23 +34,23 @@ impl Image {
     }
 
     /// How much work a node should get.
-    pub fn standing(&self, node: NodeId) -> Standing {
+    pub fn availability(&self, node: NodeId) -> NodeAvailability {
         if !self.serves(node) {
-            Standing::OutOfService
+            NodeAvailability::OutOfService
         } else if self.is_set(node, SLOW_DISK) {
-            Standing::SlowDisk
+            NodeAvailability::SlowDisk
         } else if self.is_set(node, MAINTENANCE) {
-            Standing::Maintenance
+            NodeAvailability::Maintenance
         } else {
-            Standing::Full
+            NodeAvailability::Full
         }
     }
 
-    /// A follower with a slow disk that the in-sync set can spare. The leader asks to remove it.
-    pub fn slow_copy(&self, place: &PartitionPlace, in_sync_min: usize) -> Option<NodeId> {
-        let is_slow = |node: &NodeId| self.standing(*node) == Standing::SlowDisk;
-        let copies = place.in_sync.iter().copied();
-        let slow = copies.filter(|node| *node != place.leader).find(is_slow);
+    /// A follower with a slow disk that the ISR can spare. The leader asks to remove it.
+    pub fn slow_replica(&self, place: &PartitionPlace, in_sync_min: usize) -> Option<NodeId> {
+        let is_slow = |node: &NodeId| self.availability(*node) == NodeAvailability::SlowDisk;
+        let replicas = place.in_sync.iter().copied();
+        let slow = replicas.filter(|node| *node != place.leader).find(is_slow);
         slow.filter(|_| place.in_sync.len() > in_sync_min)
     }
 }
@@ -60,11 +61,12 @@ pub(super) fn balance(image: &Image, file: &NodeFile) -> Result<Vec<Change>, Ref
     for topic in image.topics() {
         let settings = || TopicSettings::resolve(&file.layers(image), &topic.configs);
         for (_, index, place) in places::of(topic) {
-            let moving = image.moving(topic.id, index);
-            let unneeded = moving.map_or_else(Vec::new, |moving| moving.unneeded(topic, place));
+            let reassignment = image.reassignment(topic.id, index);
+            let unneeded = reassignment
+                .map_or_else(Vec::new, |reassignment| reassignment.unneeded(topic, place));
             let better = better_leader(image, place, &unneeded).or_else(|| {
                 let is_wanted = !image.is_led(place) && settings().unclean_leader_election_enable;
-                let leader = is_wanted.then(|| moves::any_leader(image, place))??;
+                let leader = is_wanted.then(|| reassignments::any_leader(image, place))??;
                 Some(place.led_by(leader))
             });
             let id = topic.id;
@@ -78,8 +80,8 @@ pub(super) fn balance(image: &Image, file: &NodeFile) -> Result<Vec<Change>, Ref
     Ok(changes)
 }
 
-/// The place with a leader of a better standing, or with the first copy as its leader. Copies that
-/// are `unneeded` after a move do not lead again.
+/// The place with a leader of better availability, or with the first replica as its leader.
+/// Replicas that are `unneeded` after a reassignment do not lead again.
 fn better_leader(
     image: &Image,
     place: &PartitionPlace,
@@ -90,14 +92,14 @@ fn better_leader(
     if !image.is_led(place) || unneeded.contains(&place.leader) {
         return None;
     }
-    // A first copy further back in the set may have had a torn tail. Its leader moves it to the
+    // A first replica further back in the set may have had a torn tail. Its leader moves it to the
     // front when it has all records.
     let first = place.replicas.first()?.node;
     let is_preferred = |node: NodeId| node == first && place.in_sync.first() == Some(&first);
     let rank = |node: &NodeId| {
         (
             unneeded.contains(node),
-            image.standing(*node),
+            image.availability(*node),
             !is_preferred(*node),
             *node != place.leader,
         )

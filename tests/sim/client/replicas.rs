@@ -1,4 +1,4 @@
-//! Reads each copy of a partition by itself, as consumers in the racks of the copies do.
+//! Reads each replica of a partition by itself, as consumers in the racks of the replicas do.
 
 use streambus_client::router::Topic;
 use streambus_proto::ids::{BrokerId, Offset};
@@ -7,7 +7,7 @@ use streambus_proto::messages::fetch_request::{FetchPartition, FetchTopic};
 use streambus_proto::records::Batches;
 
 use super::{CallError, Client};
-use crate::checkers::copies::{Replica, StoredBatch};
+use crate::checkers::replicas::{Replica, StoredBatch};
 use crate::history::Log;
 
 const FETCH_BYTES_MAX: i32 = 1 << 20;
@@ -25,7 +25,7 @@ impl Client {
     ///
     /// # Errors
     /// [`CallError`].
-    pub async fn closer_copy(
+    pub async fn closer_replica(
         &self,
         broker: BrokerId,
         log: Log,
@@ -44,11 +44,11 @@ impl Client {
         Ok(closer)
     }
 
-    /// The committed batches of the copy on a broker.
+    /// The committed batches of the replica on a broker.
     ///
     /// # Errors
     /// [`CallError`].
-    pub async fn read_copy(&self, broker: BrokerId, log: Log) -> Result<Replica, CallError> {
+    pub async fn read_replica(&self, broker: BrokerId, log: Log) -> Result<Replica, CallError> {
         let rack = self
             .router
             .borrow()

@@ -1,4 +1,4 @@
-//! The copies of this core's partitions on other nodes.
+//! The replicas of this core's partitions on other nodes.
 //!
 //! The core that leads a partition sends each batch to the cores that follow it, while it writes
 //! the batch itself. They report what is durable there, and that decides what is committed: see
@@ -25,20 +25,20 @@ use super::hosted::HostedPartition;
 use super::roles::Role;
 use super::waiters::End;
 pub use following::Source;
-pub(super) use following::{CopySources, FollowerCopy};
+pub(super) use following::{FollowerReplica, ReplicaSources};
 pub use holes::Holes;
-pub(super) use leading::LeaderCopies;
-pub use leading::{FollowingNode, NextNews};
+pub(super) use leading::LeaderReplicas;
+pub use leading::{FollowingNode, NextRequest};
 use streambus_metadata::PartitionPlace;
 
-/// What this core knows of a partition's copies on other nodes.
-pub(super) enum Copies {
+/// What this core knows of a partition's replicas on other nodes.
+pub(super) enum ReplicaRole {
     /// There are none.
     None,
     /// This core leads the partition.
-    Led(LeaderCopies),
+    Led(LeaderReplicas),
     /// Another node leads it.
-    Followed(FollowerCopy),
+    Followed(FollowerReplica),
 }
 
 /// Partitions about which there is something to tell the other end of a connection.
@@ -96,7 +96,7 @@ pub struct Comparison {
 
 /// What a follower tells its leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Report {
+pub enum ReplicateAck {
     /// It wants to copy the partition.
     Compare(Comparison),
     /// Its log is durable from the first of these offsets to the second.
@@ -110,13 +110,13 @@ pub struct Positions {
     pub log_start: Offset,
     /// The leader's high watermark.
     pub high_watermark: Offset,
-    /// Whether every copy is in the in-sync set.
+    /// Whether every replica is in the ISR.
     pub all_are_in_sync: bool,
 }
 
 /// What a leader tells a follower about a partition.
 #[derive(Debug, Clone)]
-pub struct News {
+pub struct ReplicateRequest {
     /// The partition.
     pub key: PartitionKey,
     /// The leader epoch.
@@ -125,7 +125,7 @@ pub struct News {
     pub content: Content,
 }
 
-/// See [`News`].
+/// See [`ReplicateRequest`].
 #[derive(Debug, Clone)]
 pub enum Content {
     /// The next batches, in order. There may be none.
@@ -144,21 +144,21 @@ pub enum Content {
 }
 
 impl Shard {
-    /// What is known of the copies when a role begins: nothing that was known before.
-    pub(super) fn copies(
+    /// What is known of the replicas when a role begins: nothing that was known before.
+    pub(super) fn replicas(
         &self,
         key: PartitionKey,
         role: Role,
         place: &PartitionPlace,
         partition: &Partition,
-    ) -> Copies {
+    ) -> ReplicaRole {
         if place.replicas.len() < 2 {
-            return Copies::None;
+            return ReplicaRole::None;
         }
         match role {
             Role::Leader(_) => {
-                let count = self.settled_copies(key);
-                Copies::Led(LeaderCopies::new(
+                let count = self.settled_replicas(key);
+                ReplicaRole::Led(LeaderReplicas::new(
                     place,
                     count,
                     partition,
@@ -168,14 +168,14 @@ impl Shard {
             Role::Follower(_, leader) => {
                 let cores = self.image(|image| image.registration(leader).map(|one| one.cores));
                 let core = place.leader_lane() % cores.unwrap_or(1).max(1);
-                Copies::Followed(FollowerCopy::new(self.cluster.sources.of(leader, core)))
+                ReplicaRole::Followed(FollowerReplica::new(self.cluster.sources.of(leader, core)))
             }
         }
     }
 
-    /// The number of copies of a partition, without those that a move adds.
-    pub(super) fn settled_copies(&self, key: PartitionKey) -> usize {
-        self.image(|image| image.settled_copies(key.topic, key.index))
+    /// The number of replicas of a partition, without those that a reassignment adds.
+    pub(super) fn settled_replicas(&self, key: PartitionKey) -> usize {
+        self.image(|image| image.settled_replicas(key.topic, key.index))
     }
 }
 
@@ -191,34 +191,34 @@ impl HostedPartition {
         epochs
     }
 
-    /// Whether the in-sync set is large enough to accept records that all of it must have. As in
-    /// Kafka, `min.insync.replicas` asks for no more copies than there are.
-    pub(super) fn has_enough_copies(&self) -> bool {
-        match &self.copies {
-            Copies::Led(led) => led.replicas.in_sync_count() >= self.in_sync_min(led),
-            Copies::None | Copies::Followed(_) => true,
+    /// Whether the ISR is large enough to accept records that all of it must have. As in
+    /// Kafka, `min.insync.replicas` asks for no more replicas than there are.
+    pub(super) fn has_enough_replicas(&self) -> bool {
+        match &self.replicas {
+            ReplicaRole::Led(led) => led.replicas.in_sync_count() >= self.in_sync_min(led),
+            ReplicaRole::None | ReplicaRole::Followed(_) => true,
         }
     }
 
-    fn in_sync_min(&self, led: &LeaderCopies) -> usize {
+    fn in_sync_min(&self, led: &LeaderReplicas) -> usize {
         self.settings.min_insync_replicas.min(led.count)
     }
 
     /// Whether this is a follower whose log continues its leader's.
-    pub(super) fn is_copying(&self) -> bool {
-        matches!(&self.copies, Copies::Followed(followed) if followed.is_copying())
+    pub(super) fn is_replicating(&self) -> bool {
+        matches!(&self.replicas, ReplicaRole::Followed(followed) if followed.is_replicating())
             && !self.is_being_cut
     }
 
-    /// Whether other nodes have copies.
-    pub(super) fn is_copied(&self) -> bool {
-        !matches!(self.copies, Copies::None)
+    /// Whether other nodes have replicas.
+    pub(super) fn is_replicated(&self) -> bool {
+        !matches!(self.replicas, ReplicaRole::None)
     }
 
     /// The end that a record must be before to be acknowledged.
     pub(super) fn acknowledged_by(&self, acks: Acks) -> End {
         match acks {
-            Acks::Leader if self.is_copied() => End::Durable,
+            Acks::Leader if self.is_replicated() => End::Durable,
             Acks::Leader | Acks::All { .. } => End::HighWatermark,
         }
     }
@@ -226,20 +226,20 @@ impl HostedPartition {
     /// Whether consumers may have seen more than is known to be committed here, because another
     /// node led the partition before (KIP-207).
     pub(super) fn may_lag_behind_consumers(&self) -> bool {
-        match &self.copies {
-            Copies::Led(led) => self.partition.high_watermark() < led.replicas.epoch_start(),
-            Copies::None | Copies::Followed(_) => false,
+        match &self.replicas {
+            ReplicaRole::Led(led) => self.partition.high_watermark() < led.replicas.epoch_start(),
+            ReplicaRole::None | ReplicaRole::Followed(_) => false,
         }
     }
 
     /// Everything before `end` is durable on this node. Moves the high watermark as far as the
-    /// other copies allow.
+    /// other replicas allow.
     pub(super) fn durable(&mut self, key: PartitionKey, end: Offset) {
         let end = end.max(self.partition.durable_end());
-        let committed = match &self.copies {
-            Copies::None => Some(end),
-            Copies::Led(led) => led.replicas.committed(end, self.in_sync_min(led)),
-            Copies::Followed(followed) => Some(followed.leader.high_watermark.min(end)),
+        let committed = match &self.replicas {
+            ReplicaRole::None => Some(end),
+            ReplicaRole::Led(led) => led.replicas.committed(end, self.in_sync_min(led)),
+            ReplicaRole::Followed(followed) => Some(followed.leader.high_watermark.min(end)),
         };
         self.advance(key, |partition| {
             partition.durable(end);
@@ -247,22 +247,22 @@ impl HostedPartition {
                 partition.advance_high_watermark(committed);
             }
         });
-        if matches!(&self.copies, Copies::Led(led) if led.followers_serve) {
+        if matches!(&self.replicas, ReplicaRole::Led(led) if led.followers_serve) {
             self.tell_positions(key);
         }
     }
 
-    /// Looks again at what is committed, because something is new about the other copies.
-    pub(super) fn look_at_copies(&mut self, key: PartitionKey) {
+    /// Looks again at what is committed, because something is new about the other replicas.
+    pub(super) fn look_at_replicas(&mut self, key: PartitionKey) {
         self.durable(key, self.partition.durable_end());
     }
 
-    /// Whether every copy has all committed records.
-    pub(super) fn all_copies_are_in_sync(&self) -> bool {
-        match &self.copies {
-            Copies::None => true,
-            Copies::Led(led) => led.all_are_in_sync,
-            Copies::Followed(followed) => followed.leader.all_are_in_sync,
+    /// Whether every replica has all committed records.
+    pub(super) fn all_replicas_are_in_sync(&self) -> bool {
+        match &self.replicas {
+            ReplicaRole::None => true,
+            ReplicaRole::Led(led) => led.all_are_in_sync,
+            ReplicaRole::Followed(followed) => followed.leader.all_are_in_sync,
         }
     }
 
@@ -270,7 +270,7 @@ impl HostedPartition {
         Positions {
             log_start: self.partition.log_start(),
             high_watermark: self.partition.high_watermark(),
-            all_are_in_sync: self.all_copies_are_in_sync(),
+            all_are_in_sync: self.all_replicas_are_in_sync(),
         }
     }
 
@@ -278,39 +278,39 @@ impl HostedPartition {
     /// there may be none.
     pub(super) fn tell_positions(&mut self, key: PartitionKey) {
         let positions = self.positions();
-        if let Copies::Led(led) = &mut self.copies {
+        if let ReplicaRole::Led(led) = &mut self.replicas {
             led.tell_positions(key, positions);
         }
     }
 
-    /// Keeps copies out of the in-sync set that have records before `start`. Returns whether no
-    /// copy that may lead has any.
-    pub(super) fn delete_from_copies(&mut self, key: PartitionKey, start: Offset) -> bool {
+    /// Keeps replicas out of the ISR that have records before `start`. Returns whether no
+    /// replica that may lead has any.
+    pub(super) fn delete_from_replicas(&mut self, key: PartitionKey, start: Offset) -> bool {
         self.tell_positions(key);
-        if let Copies::Led(led) = &mut self.copies {
+        if let ReplicaRole::Led(led) = &mut self.replicas {
             led.replicas.delete_before(start);
         }
-        match &self.copies {
-            Copies::Led(led) => {
+        match &self.replicas {
+            ReplicaRole::Led(led) => {
                 led.replicas.low_watermark(start, self.in_sync_min(led)) == Some(start)
             }
-            Copies::None | Copies::Followed(_) => true,
+            ReplicaRole::None | ReplicaRole::Followed(_) => true,
         }
     }
 
     /// Has the batches before `end` sent to the followers.
     pub(super) fn send_up_to(&mut self, key: PartitionKey, end: Offset) {
-        if let Copies::Led(led) = &mut self.copies {
+        if let ReplicaRole::Led(led) = &mut self.replicas {
             led.send_up_to(key, end);
         }
     }
 
     /// Has everything sent to other nodes that they do not know about the partition.
-    pub(super) fn tell_copies(&mut self, key: PartitionKey) {
-        match &mut self.copies {
-            Copies::None => {}
-            Copies::Led(led) => led.send_up_to(key, self.partition.durable_end()),
-            Copies::Followed(followed) => followed.tell(key),
+    pub(super) fn tell_replicas(&mut self, key: PartitionKey) {
+        match &mut self.replicas {
+            ReplicaRole::None => {}
+            ReplicaRole::Led(led) => led.send_up_to(key, self.partition.durable_end()),
+            ReplicaRole::Followed(followed) => followed.tell(key),
         }
     }
 }

@@ -15,7 +15,7 @@ use streambus_shards::sync::Notify;
 use streambus_shards::{sleep, spawn, wall_ms, yield_if_needed};
 use streambus_storage::{AppendError, Lane, ProducerReplay, StorageError};
 
-use super::{Comparison, Content, Copies, News, Outbox, Positions, Report};
+use super::{Comparison, Content, Outbox, Positions, ReplicaRole, ReplicateAck, ReplicateRequest};
 use crate::shard::Shard;
 use crate::shard::hosted::HostedPartition;
 use crate::shard::roles::{Role, RoleEvent};
@@ -43,7 +43,7 @@ enum Step {
 }
 
 /// A partition that this core copies from another node.
-pub(in crate::shard) struct FollowerCopy {
+pub(in crate::shard) struct FollowerReplica {
     source: Rc<Outbox>,
     step: Step,
     /// Whether the partition is in the outbox.
@@ -54,9 +54,9 @@ pub(in crate::shard) struct FollowerCopy {
     is_moving_start: bool,
 }
 
-impl FollowerCopy {
-    pub(super) fn new(source: Rc<Outbox>) -> FollowerCopy {
-        FollowerCopy {
+impl FollowerReplica {
+    pub(super) fn new(source: Rc<Outbox>) -> FollowerReplica {
+        FollowerReplica {
             source,
             step: Step::Compare,
             is_listed: false,
@@ -66,14 +66,14 @@ impl FollowerCopy {
     }
 
     pub(super) fn tell(&mut self, key: PartitionKey) {
-        let has_news = matches!(self.step, Step::Compare | Step::Copy);
-        if has_news && !self.is_listed {
+        let has_request = matches!(self.step, Step::Compare | Step::Copy);
+        if has_request && !self.is_listed {
             self.is_listed = true;
             self.source.push(key);
         }
     }
 
-    pub(super) fn is_copying(&self) -> bool {
+    pub(super) fn is_replicating(&self) -> bool {
         self.step == Step::Copy
     }
 
@@ -96,13 +96,13 @@ pub struct Source {
 
 /// The sources of one core.
 #[derive(Default)]
-pub(in crate::shard) struct CopySources {
+pub(in crate::shard) struct ReplicaSources {
     by_core: RefCell<BTreeMap<(NodeId, u16), Rc<Outbox>>>,
     new: RefCell<Vec<Source>>,
     came: Notify,
 }
 
-impl CopySources {
+impl ReplicaSources {
     pub(super) fn of(&self, node: NodeId, core: u16) -> Rc<Outbox> {
         let mut by_core = self.by_core.borrow_mut();
         let outbox = by_core.entry((node, core)).or_insert_with(|| {
@@ -124,10 +124,10 @@ fn followed<'a>(
     hosted: &'a mut HostedPartition,
     source: &Rc<Outbox>,
     leader_epoch: LeaderEpoch,
-) -> Option<&'a mut FollowerCopy> {
+) -> Option<&'a mut FollowerReplica> {
     let is_current = hosted.partition.leader_epoch() == leader_epoch && !hosted.is_being_cut;
-    match &mut hosted.copies {
-        Copies::Followed(followed) if is_current && Rc::ptr_eq(&followed.source, source) => {
+    match &mut hosted.replicas {
+        ReplicaRole::Followed(followed) if is_current && Rc::ptr_eq(&followed.source, source) => {
             Some(followed)
         }
         _ => None,
@@ -135,7 +135,7 @@ fn followed<'a>(
 }
 
 /// The result of an attempt to append a batch of the leader.
-enum CopyOutcome {
+enum ReplicateOutcome {
     Appended,
     /// The partition is no longer copied from there.
     NoMore,
@@ -163,7 +163,7 @@ impl Shard {
         let mut any = false;
         for key in self.partitions.keys() {
             if let Some(mut hosted) = self.partitions.get_mut(key)
-                && let Copies::Followed(followed) = &mut hosted.copies
+                && let ReplicaRole::Followed(followed) = &mut hosted.replicas
                 && Rc::ptr_eq(&followed.source, &source.outbox)
             {
                 any = true;
@@ -188,7 +188,7 @@ impl Shard {
     }
 
     /// What to tell the source about a partition in its outbox.
-    pub fn next_report(self: &Rc<Self>, source: &Source, key: PartitionKey) -> Option<Report> {
+    pub fn next_ack(self: &Rc<Self>, source: &Source, key: PartitionKey) -> Option<ReplicateAck> {
         let mut hosted = self.partitions.get_mut(key)?;
         self.follow_log_start(&mut hosted, key);
         let leader_epoch = hosted.partition.leader_epoch();
@@ -202,27 +202,35 @@ impl Shard {
                 followed.step = Step::Asked;
                 let newest = lane.leader_epochs(key).pop().filter(|_| start < end);
                 let epoch = newest.map(|(epoch, _)| epoch);
-                Some(Report::Compare(Comparison {
+                Some(ReplicateAck::Compare(Comparison {
                     key,
                     leader_epoch,
                     tail: LogTail { end, epoch },
                 }))
             }
             Step::Asked | Step::Later => None,
-            Step::Copy => Some(Report::Durable(key, leader_epoch, (start, durable_end))),
+            Step::Copy => Some(ReplicateAck::Durable(
+                key,
+                leader_epoch,
+                (start, durable_end),
+            )),
         }
     }
 
-    /// Does what a leader's news ask for. Waits while the lane is full.
+    /// Does what a leader's requests ask for. Waits while the lane is full.
     ///
     /// # Errors
     /// If a batch is damaged. The connection must be closed then.
-    pub async fn follow(self: &Rc<Self>, source: &Source, news: News) -> Result<(), RecordsError> {
-        let News {
+    pub async fn follow(
+        self: &Rc<Self>,
+        source: &Source,
+        request: ReplicateRequest,
+    ) -> Result<(), RecordsError> {
+        let ReplicateRequest {
             key,
             leader_epoch,
             content,
-        } = news;
+        } = request;
         match content {
             Content::Batches {
                 from,
@@ -232,7 +240,12 @@ impl Shard {
                 // A log may start within a batch.
                 let first = batches.first().and_then(|bytes| BatchHeader::read(bytes));
                 let base = first.map_or(from, |header| header.base_offset.min(from));
-                if !self.begin_copy(source, key, leader_epoch, (from, base, positions.log_start)) {
+                if !self.begin_replicating(
+                    source,
+                    key,
+                    leader_epoch,
+                    (from, base, positions.log_start),
+                ) {
                     return Ok(());
                 }
                 // Before the batches: if the disk is full, only a new log start frees space.
@@ -240,7 +253,7 @@ impl Shard {
                     && let Some(followed) = followed(&mut hosted, &source.outbox, leader_epoch)
                 {
                     followed.leader = positions;
-                    hosted.look_at_copies(key);
+                    hosted.look_at_replicas(key);
                     self.follow_log_start(&mut hosted, key);
                 }
                 for bytes in &batches {
@@ -248,7 +261,10 @@ impl Shard {
                     while !rest.is_empty() {
                         let (batch, behind) = BatchView::split_first(rest)?;
                         batch.verify()?;
-                        if !self.copy_batch(source, key, leader_epoch, &batch).await? {
+                        if !self
+                            .replicate_batch(source, key, leader_epoch, &batch)
+                            .await?
+                        {
                             return Ok(());
                         }
                         rest = behind;
@@ -264,7 +280,7 @@ impl Shard {
 
     /// Whether batches continue the log. The leader has read them at `from`, and they begin at
     /// `base`. The first ones show that the leader has compared the logs.
-    fn begin_copy(
+    fn begin_replicating(
         self: &Rc<Self>,
         source: &Source,
         key: PartitionKey,
@@ -276,7 +292,7 @@ impl Shard {
         };
         let end = hosted.partition.log_end();
         let continues = end == base;
-        // The leader has none of this copy's records any more.
+        // The leader has none of this replica's records any more.
         let begins_anew = !continues && base.max(end) <= leaders_start;
         let mut hole = self.hole(&mut hosted, key);
         if planted::on("keep-the-holes") {
@@ -291,10 +307,10 @@ impl Shard {
                 self.remove_foreign(source, key, leader_epoch, Overlap::Nothing(base));
                 false
             }
-            // A repair has emptied this copy at its log start, or has replaced several batches of
-            // either log with one.
+            // A repair has emptied this replica at its log start, or has replaced several batches
+            // of either log with one.
             Step::Asked if from == end && !continues => {
-                tracing::info!(partition = %key, from = base.0, log_end = end.0, "a copy ends within a batch of the leader; copying that batch again");
+                tracing::info!(partition = %key, from = base.0, log_end = end.0, "a replica ends within a batch of the leader; copying that batch again");
                 self.begin_cut(&mut hosted, key, Cut::From(base));
                 false
             }
@@ -348,7 +364,7 @@ impl Shard {
     }
 
     /// Appends a batch. Returns whether the next one can follow.
-    async fn copy_batch(
+    async fn replicate_batch(
         self: &Rc<Self>,
         source: &Source,
         key: PartitionKey,
@@ -359,10 +375,10 @@ impl Shard {
         let marker = is_control.then(|| EndTransactionMarker::of_batch(batch));
         let marker = marker.transpose()?.flatten();
         loop {
-            match self.try_copy(source, key, leader_epoch, (batch, marker)) {
-                CopyOutcome::Appended => return Ok(true),
-                CopyOutcome::NoMore => return Ok(false),
-                CopyOutcome::Full(lane) => lane.writable().await,
+            match self.try_replicate(source, key, leader_epoch, (batch, marker)) {
+                ReplicateOutcome::Appended => return Ok(true),
+                ReplicateOutcome::NoMore => return Ok(false),
+                ReplicateOutcome::Full(lane) => lane.writable().await,
             }
         }
     }
@@ -376,20 +392,20 @@ impl Shard {
         })
     }
 
-    fn try_copy(
+    fn try_replicate(
         self: &Rc<Self>,
         source: &Source,
         key: PartitionKey,
         leader_epoch: LeaderEpoch,
         (batch, marker): (&BatchView<'_>, Option<EndTransactionMarker>),
-    ) -> CopyOutcome {
+    ) -> ReplicateOutcome {
         let Some(mut hosted) = self.partitions.get_mut(key) else {
-            return CopyOutcome::NoMore;
+            return ReplicateOutcome::NoMore;
         };
         if followed(&mut hosted, &source.outbox, leader_epoch).is_none() {
-            return CopyOutcome::NoMore;
+            return ReplicateOutcome::NoMore;
         }
-        // Nobody waits for a copy that is not in sync, so it leaves the last free space alone.
+        // Nobody waits for a replica that is not in sync, so it leaves the last free space alone.
         let appended = if self.space_refusal().is_some() && !self.is_in_sync(key) {
             Err(AppendError::NoSpace)
         } else {
@@ -402,9 +418,9 @@ impl Shard {
             // remembers that of its last record.
             Err(AppendError::EpochGoesBack { .. }) if start == end => {
                 self.begin_cut(&mut hosted, key, Cut::All(start));
-                return CopyOutcome::NoMore;
+                return ReplicateOutcome::NoMore;
             }
-            Err(AppendError::Full) => return CopyOutcome::Full(Rc::clone(&hosted.lane)),
+            Err(AppendError::Full) => return ReplicateOutcome::Full(Rc::clone(&hosted.lane)),
             Err(refused) => {
                 // A full disk is logged where it is found.
                 if !matches!(refused, AppendError::NoSpace) {
@@ -412,27 +428,28 @@ impl Shard {
                 }
                 drop(hosted);
                 self.ask_later(source, key, leader_epoch);
-                return CopyOutcome::NoMore;
+                return ReplicateOutcome::NoMore;
             }
         }
         let now_ms = wall_ms();
         let is_new = hosted.partition.copied(&batch.header(), marker, now_ms);
         if planted::on("report-before-durable") {
             hosted.durable(key, batch.next_offset());
-            hosted.tell_copies(key);
+            hosted.tell_replicas(key);
         }
         if let Some(producer) = batch.producer_id().filter(|_| is_new) {
             self.producers.entered(key, producer, now_ms);
             drop(hosted);
             self.bound_producers();
         }
-        CopyOutcome::Appended
+        ReplicateOutcome::Appended
     }
 
     /// Begins to move the log start to the leader's, if the records before it are committed here.
     /// Batches are copied meanwhile.
     fn follow_log_start(self: &Rc<Self>, hosted: &mut HostedPartition, key: PartitionKey) {
-        let (Copies::Followed(followed), partition) = (&mut hosted.copies, &hosted.partition)
+        let (ReplicaRole::Followed(followed), partition) =
+            (&mut hosted.replicas, &hosted.partition)
         else {
             return;
         };
@@ -460,7 +477,7 @@ impl Shard {
         if let Some(mut hosted) = self.partitions.get_mut(key) {
             // The log may have been cut meanwhile. Then the leader tells its log start again.
             let _ = hosted.partition.advance_log_start(to);
-            if let Copies::Followed(followed) = &mut hosted.copies {
+            if let ReplicaRole::Followed(followed) = &mut hosted.replicas {
                 followed.is_moving_start = false;
                 followed.tell(key);
             }
@@ -516,7 +533,7 @@ impl Shard {
                     _ if !is_here(&shard) => return,
                     Ok((ends, producers)) => return shard.cut(key, ends, high_watermark, producers),
                     Err(failed) => {
-                        tracing::error!(partition = %key, error = %failed, "a copy can't be made the same as the leader's, and is out of service; trying again");
+                        tracing::error!(partition = %key, error = %failed, "a replica can't be made the same as the leader's, and is out of service; trying again");
                         sleep(CUT_AGAIN_AFTER).await;
                     }
                 }
@@ -556,11 +573,11 @@ impl Shard {
         }
         hosted.is_being_cut = false;
         let role = hosted.role();
-        hosted.copies = self.copies(key, role, place, &hosted.partition);
-        hosted.look_at_copies(key);
-        hosted.tell_copies(key);
+        hosted.replicas = self.replicas(key, role, place, &hosted.partition);
+        hosted.look_at_replicas(key);
+        hosted.tell_replicas(key);
         drop(hosted);
-        // The controller may have elected this copy meanwhile.
+        // The controller may have elected this replica meanwhile.
         if let Role::Leader(epoch) = role {
             self.tell_observers(&topic.name, &[RoleEvent::BecameLeader(key, epoch)]);
         }

@@ -10,15 +10,15 @@ use streambus_rules::partition::{Overlap, Partition, compare};
 use streambus_shards::{now, sleep};
 use streambus_storage::{Batches, Lane, ReadPlan, StorageError};
 
-use super::{Comparison, Content, Copies, News, Outbox, Positions};
+use super::{Comparison, Content, Outbox, Positions, ReplicaRole, ReplicateRequest};
 use crate::shard::Shard;
 use crate::shard::hosted::HostedPartition;
 use streambus_metadata::{NodeId, PartitionPlace};
 
-/// The copies of a partition that this core leads.
-pub(in crate::shard) struct LeaderCopies {
+/// The replicas of a partition that this core leads.
+pub(in crate::shard) struct LeaderReplicas {
     pub(in crate::shard) replicas: Replicas<NodeId>,
-    /// The number of copies, without those that a move adds.
+    /// The number of replicas, without those that a reassignment adds.
     pub(super) count: usize,
     pub(super) all_are_in_sync: bool,
     /// Whether consumers may read from followers. These then need each new high watermark at once.
@@ -50,12 +50,12 @@ impl Reader {
 }
 
 /// What a follower gets next.
-pub enum NextNews {
+pub enum NextRequest {
     /// This, from memory.
-    Now(News),
+    Now(ReplicateRequest),
     /// What [`Shard::catch_up`] returns. That takes time, so other partitions go first.
     CatchUp,
-    /// The same for a copy that is throttled. Copies that producers wait for go first.
+    /// The same for a replica that is throttled. Replicas that producers wait for go first.
     Throttled,
 }
 
@@ -92,18 +92,18 @@ pub struct FollowingNode {
     pub broker_epoch: u64,
 }
 
-impl LeaderCopies {
-    /// `count` is the number of copies without those that a move adds.
+impl LeaderReplicas {
+    /// `count` is the number of replicas without those that a reassignment adds.
     pub(super) fn new(
         place: &PartitionPlace,
         count: usize,
         log: &Partition,
         now: Duration,
-    ) -> LeaderCopies {
+    ) -> LeaderReplicas {
         let in_sync = (place.in_sync.clone(), place.partition_epoch);
         let mut replicas = Replicas::new(place.leader, in_sync, log.log_end(), now);
         replicas.delete_before(log.log_start());
-        LeaderCopies {
+        LeaderReplicas {
             replicas,
             count,
             all_are_in_sync: place.in_sync.len() == place.replicas.len(),
@@ -131,7 +131,7 @@ impl LeaderCopies {
         }
     }
 
-    /// Copies may have begun to count. Their batches must not wait for the throttle any longer.
+    /// Replicas may have begun to count. Their batches must not wait for the throttle any longer.
     pub(in crate::shard) fn hurry(&self, key: PartitionKey) {
         for reader in &self.readers {
             if reader.is_listed && self.replicas.counts(reader.node) {
@@ -154,11 +154,11 @@ impl LeaderCopies {
     }
 }
 
-/// The copies of a partition, if this core leads it under this epoch.
-fn led(hosted: &mut HostedPartition, leader_epoch: LeaderEpoch) -> Option<&mut LeaderCopies> {
+/// The replicas of a partition, if this core leads it under this epoch.
+fn led(hosted: &mut HostedPartition, leader_epoch: LeaderEpoch) -> Option<&mut LeaderReplicas> {
     let is_current = hosted.partition.leader_epoch() == leader_epoch;
-    match &mut hosted.copies {
-        Copies::Led(led) if is_current => Some(led),
+    match &mut hosted.replicas {
+        ReplicaRole::Led(led) if is_current => Some(led),
         _ => None,
     }
 }
@@ -171,25 +171,25 @@ impl Shard {
         outbox: &Rc<Outbox>,
         follower: FollowingNode,
         question: &Comparison,
-    ) -> Option<News> {
+    ) -> Option<ReplicateRequest> {
         let Comparison {
             key,
             leader_epoch,
             tail,
         } = *question;
         let answer = |content| {
-            Some(News {
+            Some(ReplicateRequest {
                 key,
                 leader_epoch,
                 content,
             })
         };
-        let has_copy = self.image(|image| {
+        let has_replica = self.image(|image| {
             let place = image.topic_by_id(key.topic)?.partition(key.index)?;
             place.lane_on(follower.node)
         });
         let hosted = self.partitions.led_mut(key);
-        let Some(mut hosted) = hosted.filter(|_| has_copy.is_some()) else {
+        let Some(mut hosted) = hosted.filter(|_| has_replica.is_some()) else {
             return answer(Content::NotLed);
         };
         let (log_start, log_end) = (hosted.partition.log_start(), hosted.partition.log_end());
@@ -214,7 +214,7 @@ impl Shard {
             last_sent: None,
         });
         outbox.push(key);
-        self.continue_move(key);
+        self.continue_reassignment(key);
         None
     }
 
@@ -245,7 +245,7 @@ impl Shard {
             self.lifecycle.cluster_changed();
         }
         let may_join = led.replicas.reported(node, end, ends, now().since_start());
-        hosted.look_at_copies(key);
+        hosted.look_at_replicas(key);
         if may_join {
             self.cluster.in_sync_due.push(key);
         }
@@ -253,31 +253,32 @@ impl Shard {
 
     /// The next batches of a partition in the outbox, about `bytes_max` bytes. If there are more,
     /// the partition gets into the outbox again. `None` if there is nothing to tell any more.
-    pub fn next_news(
+    pub fn next_request(
         &self,
         outbox: &Rc<Outbox>,
         key: PartitionKey,
         bytes_max: usize,
-    ) -> Option<NextNews> {
+    ) -> Option<NextRequest> {
         let (stretch, lane) = self.next_stretch(outbox, key)?;
         if self.throttle(stretch).is_some() {
-            return Some(NextNews::Throttled);
+            return Some(NextRequest::Throttled);
         }
         let read = match stretch.read(&lane, bytes_max) {
-            Ok(ReadPlan::Cold(_)) => return Some(NextNews::CatchUp),
+            Ok(ReadPlan::Cold(_)) => return Some(NextRequest::CatchUp),
             Ok(ReadPlan::Ready(batches)) => Ok(batches),
             Err(failed) => Err(failed),
         };
-        self.news_of(outbox, stretch, read).map(NextNews::Now)
+        self.request_for(outbox, stretch, read)
+            .map(NextRequest::Now)
     }
 
-    /// As [`Shard::next_news`], but waits for the disk and for the throttle.
+    /// As [`Shard::next_request`], but waits for the disk and for the throttle.
     pub async fn catch_up(
         &self,
         outbox: &Rc<Outbox>,
         key: PartitionKey,
         bytes_max: usize,
-    ) -> Option<News> {
+    ) -> Option<ReplicateRequest> {
         let (stretch, lane) = self.next_stretch(outbox, key)?;
         let read = match stretch.read(&lane, bytes_max) {
             Ok(ReadPlan::Ready(batches)) => Ok(batches),
@@ -294,10 +295,10 @@ impl Shard {
             let Err(pause) = taken else { break };
             sleep(pause).await;
         }
-        self.news_of(outbox, stretch, read)
+        self.request_for(outbox, stretch, read)
     }
 
-    /// This core's share of the bytes per second for copies that catch up, if that limits a read.
+    /// This core's share of the bytes per second for replicas that catch up, if that limits a read.
     fn throttle(&self, stretch: Stretch) -> Option<u64> {
         if stretch.is_awaited || stretch.from >= stretch.until {
             return None;
@@ -324,12 +325,12 @@ impl Shard {
     }
 
     /// Moves a follower behind what was read for it. The result must be sent before any later one.
-    fn news_of(
+    fn request_for(
         &self,
         outbox: &Rc<Outbox>,
         stretch: Stretch,
         read: Result<Batches, StorageError>,
-    ) -> Option<News> {
+    ) -> Option<ReplicateRequest> {
         let Stretch {
             key,
             leader_epoch,
@@ -370,7 +371,7 @@ impl Shard {
                 Content::NotLed
             }
         };
-        Some(News {
+        Some(ReplicateRequest {
             key,
             leader_epoch,
             content,

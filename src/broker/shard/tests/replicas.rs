@@ -2,7 +2,7 @@
 
 use super::*;
 
-async fn too_few_copies(shard: Rc<Shard>) {
+async fn too_few_replicas(shard: Rc<Shard>) {
     let (id, mut change) = created("strict", &[0]);
     if let Change::TopicCreated { configs, .. } = &mut change {
         configs.insert("min.insync.replicas".to_owned(), "2".to_owned());
@@ -79,7 +79,7 @@ async fn refused_in_order(shard: Rc<Shard>) {
         topic: id,
         index: 0,
     };
-    let min_copies = |count: &str| {
+    let min_replicas = |count: &str| {
         let mut configs = ConfigMap::new();
         configs.insert("min.insync.replicas".to_owned(), count.to_owned());
         absorb(&shard, Change::TopicConfigsSet { id, configs });
@@ -101,11 +101,11 @@ async fn refused_in_order(shard: Rc<Shard>) {
         outcome[0].as_ref().err().map(|refusal| refusal.code)
     };
     assert_eq!(send(0).await, None);
-    min_copies("2");
+    min_replicas("2");
     for sequence in [1, 2] {
         assert_eq!(send(sequence).await, Some(ErrorCode::NotEnoughReplicas));
     }
-    min_copies("1");
+    min_replicas("1");
     assert_eq!(send(2).await, Some(ErrorCode::NotLeaderOrFollower));
     for sequence in [1, 2] {
         assert_eq!(send(sequence).await, None);
@@ -122,10 +122,10 @@ fn batches_behind_a_refused_one_may_be_sent_again() {
 }
 
 #[test]
-fn too_few_copies_refuse_records() {
-    // Proves that a partition with two copies, one of them in sync, refuses records that both must
-    // have if `min.insync.replicas` is 2, and accepts those that the leader alone must have.
-    on_a_core(too_few_copies);
+fn too_few_replicas_refuse_records() {
+    // Proves that a partition with two replicas, one of them in sync, refuses records that both
+    // must have if `min.insync.replicas` is 2, and accepts those that the leader alone must have.
+    on_a_core(too_few_replicas);
 }
 
 async fn older_positions(shard: Rc<Shard>) {

@@ -1,6 +1,6 @@
 //! Asks the cluster whether it can spare a damaged lane, before its node repairs the lane.
 //!
-//! The node's own metadata can't tell. It may have become the last complete copy of a partition
+//! The node's own metadata can't tell. It may have become the last complete replica of a partition
 //! while it was down, or the other nodes may be damaged too.
 
 use std::io;
@@ -60,7 +60,7 @@ pub(super) async fn answer(stream: &PeerStream, is_spare: bool) {
 }
 
 /// Whether other nodes have taken over all that a repair of the lane puts at risk. After a repair,
-/// the copies on the node's other lanes do not count as complete either.
+/// the replicas on the node's other lanes do not count as complete either.
 fn others_lead(image: &Image, node: NodeId, lane: u16) -> bool {
     let mut places = image
         .topics()

@@ -22,7 +22,7 @@ use super::asks::{FindOffset, LATEST, MarkerOutcome, MarkerPlace};
 use streambus_metadata::{NodeId, Replica};
 
 /// A core of another node.
-pub type CoreElsewhere = (NodeId, u16);
+pub type RemoteCore = (NodeId, u16);
 
 /// A question to a core of another node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -69,7 +69,7 @@ pub trait OtherNodes {
     /// Sends a request to a core.
     fn ask(
         &self,
-        core: CoreElsewhere,
+        core: RemoteCore,
         request: Request,
     ) -> Pin<Box<dyn Future<Output = PartitionResults>>>;
 }
@@ -98,35 +98,36 @@ impl Shard {
     }
 
     /// The core that leads a partition, if it is on another node.
-    pub(super) fn led_elsewhere(&self, key: PartitionKey) -> Option<CoreElsewhere> {
+    pub(super) fn remote_leader(&self, key: PartitionKey) -> Option<RemoteCore> {
         self.image(|image| {
             let place = image.topic_by_id(key.topic)?.partition(key.index)?;
             let cores = image.registration(place.leader)?.cores.max(1);
-            let is_elsewhere = place.leader != image.node();
-            is_elsewhere.then(|| (place.leader, place.leader_lane() % cores))
+            let is_remote = place.leader != image.node();
+            is_remote.then(|| (place.leader, place.leader_lane() % cores))
         })
     }
 
-    /// The cores of other nodes in service that have a copy of a partition.
-    pub fn other_copies(&self, key: PartitionKey) -> Vec<CoreElsewhere> {
+    /// The cores of other nodes in service that have a replica of a partition.
+    pub fn other_replicas(&self, key: PartitionKey) -> Vec<RemoteCore> {
         self.image(|image| {
             let place = image
                 .topic_by_id(key.topic)
                 .and_then(|topic| topic.partition(key.index));
-            let copies = place.into_iter().flat_map(|place| &place.replicas);
-            let others = copies.filter(|copy| copy.node != image.node() && image.serves(copy.node));
-            let core = |copy: &Replica| {
+            let replicas = place.into_iter().flat_map(|place| &place.replicas);
+            let others = replicas
+                .filter(|replica| replica.node != image.node() && image.serves(replica.node));
+            let core = |replica: &Replica| {
                 Some((
-                    copy.node,
-                    copy.lane % image.registration(copy.node)?.cores.max(1),
+                    replica.node,
+                    replica.lane % image.registration(replica.node)?.cores.max(1),
                 ))
             };
             others.filter_map(core).collect()
         })
     }
 
-    /// About `bytes_max` bytes of this core's copy of a partition, committed or not. `None` if they
-    /// can't be read.
+    /// About `bytes_max` bytes of this core's replica of a partition, committed or not. `None` if
+    /// they can't be read.
     pub async fn stored(
         &self,
         key: PartitionKey,
@@ -147,11 +148,7 @@ impl Shard {
     }
 
     /// Asks a core of another node. The result is empty if it did not answer.
-    pub(super) async fn ask_elsewhere(
-        &self,
-        core: CoreElsewhere,
-        request: Request,
-    ) -> PartitionResults {
+    pub(super) async fn ask_remote(&self, core: RemoteCore, request: Request) -> PartitionResults {
         let nodes = self
             .cluster
             .nodes
@@ -167,7 +164,7 @@ impl Shard {
 
     /// Answers another node. Never asks a further one, so that two nodes that disagree on the
     /// leader do not ask each other forever.
-    pub async fn answer_elsewhere(self: &Rc<Self>, request: Request) -> PartitionResults {
+    pub async fn answer_remote(self: &Rc<Self>, request: Request) -> PartitionResults {
         let results = match request {
             Request::ParticipationQuery(question) => vec![self.takes_part_here(question).await],
             Request::WriteMarkers(markers) => self.write_markers_here(markers).await,
@@ -201,7 +198,7 @@ impl Shard {
     /// Writes markers to partitions on any node. The results are in the order of the partitions.
     pub async fn write_markers(self: &Rc<Self>, markers: Markers) -> Vec<MarkerOutcome> {
         let mut places = markers.places.iter();
-        if places.all(|place| self.led_elsewhere(place.key).is_none()) {
+        if places.all(|place| self.remote_leader(place.key).is_none()) {
             return self.write_markers_here(markers).await;
         }
         let Markers {
@@ -228,9 +225,9 @@ impl Shard {
         request: impl Fn(Vec<T>) -> Request,
     ) -> PartitionResults {
         let mut outcomes = vec![Err(ErrorCode::NotLeaderOrFollower); items.len()];
-        let mut by_core: BTreeMap<Option<CoreElsewhere>, Vec<usize>> = BTreeMap::new();
+        let mut by_core: BTreeMap<Option<RemoteCore>, Vec<usize>> = BTreeMap::new();
         for (nth, item) in items.iter().enumerate() {
-            let core = self.led_elsewhere(key(item));
+            let core = self.remote_leader(key(item));
             by_core.entry(core).or_default().push(nth);
         }
         let mut asked = Vec::with_capacity(by_core.len());
@@ -239,8 +236,8 @@ impl Shard {
             let shard = Rc::clone(self);
             let answer = spawn(async move {
                 match core {
-                    Some(core) => shard.ask_elsewhere(core, request).await,
-                    None => shard.answer_elsewhere(request).await,
+                    Some(core) => shard.ask_remote(core, request).await,
+                    None => shard.answer_remote(request).await,
                 }
             });
             asked.push((numbers, answer));

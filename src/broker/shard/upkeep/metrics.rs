@@ -10,7 +10,7 @@ use streambus_telemetry::{CoreMetrics, DamageReport, Troubles};
 use crate::shard::Shard;
 
 /// The metrics of one core, and what was already counted.
-pub(in crate::shard) struct Figures {
+pub(in crate::shard) struct ShardMetrics {
     metrics: Rc<CoreMetrics>,
     last_commit: Cell<Option<CommitMeasurement>>,
     /// The number of requests to other cores that the metrics already include.
@@ -19,9 +19,9 @@ pub(in crate::shard) struct Figures {
     full_counted: Cell<u64>,
 }
 
-impl Figures {
-    pub(in crate::shard) fn new(metrics: Rc<CoreMetrics>) -> Figures {
-        Figures {
+impl ShardMetrics {
+    pub(in crate::shard) fn new(metrics: Rc<CoreMetrics>) -> ShardMetrics {
+        ShardMetrics {
             metrics,
             last_commit: Cell::new(None),
             hops_counted: Cell::new(0),
@@ -41,18 +41,18 @@ impl Figures {
 impl Shard {
     /// The metrics of this core.
     pub fn metrics(&self) -> &Rc<CoreMetrics> {
-        &self.figures.metrics
+        &self.metrics.metrics
     }
 
     /// Measurements of the last commit.
     pub fn last_commit(&self) -> Option<CommitMeasurement> {
-        self.figures.last_commit.get()
+        self.metrics.last_commit.get()
     }
 
     /// Updates the metrics that are read and not counted.
     pub fn report(&self) {
         let hops = self.mesh.hops();
-        let figures = &self.figures;
+        let figures = &self.metrics;
         let mesh = &figures.metrics.mesh;
         mesh.hops
             .increment(hops - figures.hops_counted.replace(hops));

@@ -1,13 +1,14 @@
-//! Holes that a repair has left in copies.
+//! Holes that a repair has left in replicas.
 //!
 //! A repair replaces lost records with empty batches. Comparing leader epochs does not show that,
-//! so such a copy could get into the in-sync set, and lead without acknowledged records. Therefore
+//! so such a replica could get into the ISR, and lead without acknowledged records. Therefore
 //! the repair notes its holes, and the follower cuts its log at the first once a leader answers.
 //!
 //! A compacted log is copied again from its start, also if it lost only its end. The leader may
 //! have cleaned away the tombstones and markers that belong to the records before the hole.
 //!
-//! A copy that counts as complete keeps its holes: it is the only one, or won an unclean election.
+//! A replica that counts as complete keeps its holes: it is the only one, or won an unclean
+//! election.
 //!
 //! ```text
 //! count u32, each: topic id, index i32, offset i64; CRC-32 of all this
@@ -103,7 +104,7 @@ impl Shard {
         spawn_in(Queue::Background, removing).detach();
     }
 
-    /// Where a log must be cut before it may get into the in-sync set. Forgets a hole that is gone,
+    /// Where a log must be cut before it may get into the ISR. Forgets a hole that is gone,
     /// or that stays.
     pub(super) fn hole(&self, hosted: &mut HostedPartition, key: PartitionKey) -> Option<Offset> {
         let (hole, log_start) = (hosted.hole?, hosted.partition.log_start());
@@ -175,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_compacted_copy_is_cut_at_its_start() {
+    fn a_compacted_replica_is_cut_at_its_start() {
         on_a_core(|shard| async move {
             let log = log(&shard);
             for value in ["a", "b"] {

@@ -1,4 +1,4 @@
-//! The copies of partitions in a cluster: they move between nodes, and in the end they are equal.
+//! The replicas of partitions in a cluster: they move between nodes, and in the end they are equal.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -6,17 +6,17 @@ use std::time::Duration;
 use streambus_shards::{now, sleep};
 
 use super::Scene;
-use crate::checkers::{Breach, copies};
+use crate::checkers::{Breach, replicas};
 use crate::client::{CallError, Client};
 use crate::cluster::NODE_PORT;
 use crate::history::Log;
 
-/// How long copies may take to get into their in-sync sets. A node whose disk was slow waits for a
+/// How long replicas may take to get into their ISRs. A node whose disk was slow waits for a
 /// minute.
 const AT_REST_LIMIT: Duration = Duration::from_secs(90);
 
 /// Moves topics to other nodes until the faults end, also while they are still moving.
-pub(super) async fn keep_moving(scene: Rc<Scene>, pause: Duration) {
+pub(super) async fn keep_reassigning(scene: Rc<Scene>, pause: Duration) {
     let client = scene.connections_to(NODE_PORT);
     while !scene.healed.get() {
         scene.pause(pause).await;
@@ -30,11 +30,11 @@ pub(super) async fn keep_moving(scene: Rc<Scene>, pause: Duration) {
         let to: Vec<i32> = (0..scene.work.count(2, 3)).map(draw).collect();
         scene.world.note(format!("{} moves to {to:?}", topic.name));
         let partitions = i32::try_from(topic.partitions.len()).expect("a few");
-        client.move_topic(&topic.name, partitions, &to, 1).await;
+        client.reassign_topic(&topic.name, partitions, &to, 1).await;
     }
 }
 
-/// Waits until all copies are in sync and equal.
+/// Waits until all replicas are in sync and equal.
 pub(super) async fn at_rest(scene: &Scene, client: &Client) -> Result<(), Breach> {
     let end = now() + AT_REST_LIMIT;
     loop {
@@ -47,11 +47,11 @@ pub(super) async fn at_rest(scene: &Scene, client: &Client) -> Result<(), Breach
 }
 
 async fn compare(scene: &Scene, client: &Client) -> Result<(), Breach> {
-    let failed = |error: CallError| Breach::liveness(format!("a copy can't be read: {error}"));
+    let failed = |error: CallError| Breach::liveness(format!("a replica can't be read: {error}"));
     for topic in client.all_topics().await.map_err(failed)? {
         for partition in topic.partitions.values() {
             if partition.in_sync.len() < partition.replicas.len() {
-                let what = format!("copies of {} are not in sync: {partition:?}", topic.name);
+                let what = format!("replicas of {} are not in sync: {partition:?}", topic.name);
                 return Err(Breach::liveness(what));
             }
             let log = Log {
@@ -60,10 +60,10 @@ async fn compare(scene: &Scene, client: &Client) -> Result<(), Breach> {
             };
             let mut read = Vec::new();
             for broker in &partition.replicas {
-                read.push(client.read_copy(*broker, log).await.map_err(failed)?);
+                read.push(client.read_replica(*broker, log).await.map_err(failed)?);
             }
             let is_compacted = scene.recorder.with(|history| history.is_compacted(log));
-            copies::check(log, &read, is_compacted || topic.is_internal).map_or(Ok(()), Err)?;
+            replicas::check(log, &read, is_compacted || topic.is_internal).map_or(Ok(()), Err)?;
         }
     }
     Ok(())

@@ -19,7 +19,7 @@ pub(super) const READ_STEP_BYTES: usize = 4 << 20;
 /// A deadline that starts again after each step. It only decides; the caller measures time and
 /// waits.
 #[derive(Debug)]
-pub(super) struct Patience {
+pub(super) struct ProgressDeadline {
     limit: Duration,
     step_bytes: usize,
     /// When the current step began.
@@ -28,10 +28,15 @@ pub(super) struct Patience {
     moved: usize,
 }
 
-impl Patience {
+impl ProgressDeadline {
     /// Starts the first step now. `moved` bytes have already moved.
-    pub(super) fn new(limit: Duration, step_bytes: usize, moved: usize, now: Instant) -> Patience {
-        Patience {
+    pub(super) fn new(
+        limit: Duration,
+        step_bytes: usize,
+        moved: usize,
+        now: Instant,
+    ) -> ProgressDeadline {
+        ProgressDeadline {
             limit,
             step_bytes,
             since: now,
@@ -74,11 +79,11 @@ mod tests {
         let late = [(step, 31, 30)];
         for moments in [&steady[..], &in_one_go, &drips, &nothing, &late] {
             let start = now();
-            let mut patience = Patience::new(LIMIT, step, 0, start);
+            let mut progress_deadline = ProgressDeadline::new(LIMIT, step, 0, start);
             for (moved, at, left) in moments {
                 let at = start + Duration::from_secs(*at);
                 let left = Duration::from_secs(*left);
-                assert_eq!(patience.left(*moved, at), left, "{moments:?}");
+                assert_eq!(progress_deadline.left(*moved, at), left, "{moments:?}");
             }
         }
     }
@@ -86,9 +91,9 @@ mod tests {
     #[test]
     fn a_wait_that_is_not_the_clients_does_not_count() {
         let start = now();
-        let mut patience = Patience::new(LIMIT, 1_000, 7, start);
-        patience.excuse(Duration::from_secs(100));
+        let mut progress_deadline = ProgressDeadline::new(LIMIT, 1_000, 7, start);
+        progress_deadline.excuse(Duration::from_secs(100));
         let at = start + Duration::from_secs(110);
-        assert_eq!(patience.left(7, at), Duration::from_secs(20));
+        assert_eq!(progress_deadline.left(7, at), Duration::from_secs(20));
     }
 }
