@@ -132,7 +132,7 @@ fn run_on(sound: fn() -> History, check: impl Fn(&History) -> Vec<Breach>, cases
 #[test]
 fn copies_of_a_compacted_log_may_differ_only_by_what_compaction_removed() {
     use streambus_proto::ids::{BrokerId, LeaderEpoch, Offset, TopicId};
-    use streambus_tests::checkers::copies::{self, Replica, StoredBatch};
+    use streambus_tests::checkers::replicas::{self, Replica, StoredBatch};
 
     let copy = |batches: &[(i64, i32, u32, bool)]| Replica {
         broker: BrokerId(0),
@@ -159,7 +159,7 @@ fn copies_of_a_compacted_log_may_differ_only_by_what_compaction_removed() {
         (&[(2, 2, 21, false), (4, 1, 40, true)], false),
         (&[(4, 1, 41, true)], false),
     ] {
-        let breach = copies::check(log, &[copy(&whole), copy(other)], true);
+        let breach = replicas::check(log, &[copy(&whole), copy(other)], true);
         assert_eq!(breach.is_none(), is_sound, "{other:?}");
     }
 }
