@@ -5,17 +5,21 @@ use crate::{assert_none, sources};
 /// The modules of one folder.
 struct Layers {
     folder: &'static str,
+    /// The path of the folder's module.
+    path: &'static str,
     /// Lowest first. A module may use those of lower rows, and not those of its own row.
     rows: &'static [&'static [&'static str]],
     /// Uses that are allowed although they go up: from, to, reason.
     exceptions: &'static [(&'static str, &'static str, &'static str)],
 }
 
-/// From any module.
+/// In an exception: from any module. In a row: all modules that no row names, which may use each
+/// other.
 const ANY: &str = "*";
 
 const BROKER: Layers = Layers {
     folder: "src/broker",
+    path: "crate::",
     rows: &[
         &["config", "error"],
         &["peers"],
@@ -30,8 +34,40 @@ const BROKER: Layers = Layers {
     exceptions: &[],
 };
 
+const KAFKA: Layers = Layers {
+    folder: "src/broker/kafka",
+    path: "crate::kafka::",
+    rows: &[
+        &["fetch_sessions", "host", "in_flight", "limits"],
+        &["request_memory", "response", "routing"],
+        &["close_reason", "listener"],
+        &["answer", "broker", "conn"],
+        &["call"],
+        &["api"],
+        &["dispatch"],
+        &["connection"],
+        &["mod"],
+    ],
+    exceptions: &[],
+};
+
+const HANDLERS: Layers = Layers {
+    folder: "src/broker/kafka/api",
+    path: "crate::kafka::api::",
+    rows: &[
+        &["leaders", "response_room", "whole_topics"],
+        &["together"],
+        &["admin"],
+        &[ANY],
+        &["table"],
+        &["mod", "test_host"],
+    ],
+    exceptions: &[],
+};
+
 const STORAGE: Layers = Layers {
     folder: "storage/src",
+    path: "crate::",
     rows: &[
         &["codec", "damage", "error", "key", "merge", "names"],
         &["observer", "retention", "samples", "scrub", "stats"],
@@ -54,6 +90,7 @@ const STORAGE: Layers = Layers {
 
 const SHARDS: Layers = Layers {
     folder: "shards/src",
+    path: "crate::",
     rows: &[
         &["atomics", "memory", "probe", "rng", "sync"],
         &["polls", "ring"],
@@ -84,7 +121,7 @@ const SHARDS: Layers = Layers {
 fn modules_use_only_those_below_them() {
     // Proves that no module reaches up or sideways, and that each exception is still needed.
     let mut breaches = Vec::new();
-    for layers in [BROKER, STORAGE, SHARDS] {
+    for layers in [BROKER, KAFKA, HANDLERS, STORAGE, SHARDS] {
         layers.check(&mut breaches);
     }
     assert_none("a module may use only those below it", &breaches);
@@ -104,14 +141,22 @@ impl Layers {
             if source.is_test() {
                 continue;
             }
-            let Some(own) = self.row(module) else {
+            let Some(own) = self.row(module).or(self.row(ANY)) else {
                 let path = &source.path;
                 breaches.push(format!("{path}: add `{module}` to tests/tidy/layers.rs"));
                 continue;
             };
             let code: Vec<&str> = source.code().map(|(_, code)| code).collect();
-            for used in modules_used(&code.join("\n")) {
-                let goes_up = self.row(used).is_some_and(|other| other >= own);
+            // This many `super` lead from this file to the folder.
+            let depth = inside.trim_end_matches("/mod.rs").split('/').count();
+            let code = code
+                .join("\n")
+                .replace(&format!(" {}", "super::".repeat(depth)), self.path);
+            for used in modules_used(&code, self.path) {
+                let goes_up = match self.row(used) {
+                    Some(other) => other >= own,
+                    None => self.row(ANY).is_some_and(|other| other > own),
+                };
                 if used == module || !goes_up {
                     continue;
                 }
@@ -130,14 +175,14 @@ impl Layers {
     }
 }
 
-/// The names after `crate::`, also those in braces.
-fn modules_used(code: &str) -> impl Iterator<Item = &str> {
+/// The names after `path`, also those in braces.
+fn modules_used<'a>(code: &'a str, path: &'a str) -> impl Iterator<Item = &'a str> {
     let first_word = |text| {
         let text = str::trim_start(text);
         let end = text.find(|c: char| !c.is_alphanumeric() && c != '_');
         &text[..end.unwrap_or(text.len())]
     };
-    code.split("crate::").skip(1).flat_map(move |rest| {
+    code.split(path).skip(1).flat_map(move |rest| {
         let (names, many) = match rest.strip_prefix('{') {
             Some(group) => (group.split(';').next().unwrap_or(group), usize::MAX),
             None => (rest, 1),

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use streambus_shards::{give_memory_back, rng_u64, sleep, spawn, wall_ms};
 
-use super::api::admin::Host;
-use super::api::fetch::session::FetchSessions;
-use super::connection::in_flight::InFlight;
-use super::connection::limits::ConnectionLimits;
+use super::fetch_sessions::FetchSessions;
+use super::host::Host;
+use super::in_flight::InFlight;
+use super::limits::ConnectionLimits;
 use crate::control::{QuorumState, Submit};
 use crate::coordinators::groups::GroupCoordinator;
 use crate::coordinators::producer_ids::ProducerIds;

@@ -1,12 +1,35 @@
 //! The Kafka protocol: connections and the handlers of all APIs. Only this module knows request
 //! versions. `api::table` lists the APIs.
+//!
+//! A module uses only those of later rows. `tests/tidy/layers.rs` checks this.
+//!
+//! | Module | What it does |
+//! |---|---|
+//! | `connection` | reads requests and sends responses in their order |
+//! | `dispatch` | charges a request and starts its handler |
+//! | `api` | the table of APIs, and their handlers |
+//! | `call` | a request as its handler sees it |
+//! | `broker`, `conn` | what a core and a connection know |
+//! | the others | responses, limits, listeners, fetch sessions |
 
+mod answer;
 mod api;
 mod broker;
+mod call;
+mod close_reason;
+mod conn;
 mod connection;
+mod dispatch;
+mod fetch_sessions;
+mod host;
+mod in_flight;
+mod limits;
+mod listener;
+mod request_memory;
+mod response;
 mod routing;
 
 pub use broker::Broker;
 pub use connection::accept::accept;
-pub use connection::limits::ConnectionLimits;
-pub use connection::listener::{CorePort, ListenerPlan};
+pub use limits::ConnectionLimits;
+pub use listener::{CorePort, ListenerPlan};

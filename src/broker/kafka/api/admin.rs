@@ -1,55 +1,16 @@
-//! What admin handlers need from the core that serves the request.
+//! What admin handlers share: submitting commands, finding repeats, placing partitions.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
-use streambus_proto::ids::{BrokerId, TopicId};
+use streambus_proto::ids::BrokerId;
 
-use super::request_memory::Steps;
 use super::together::together;
-use crate::control::{QuorumState, Submit};
-use crate::coordinators::producer_ids::ProducerIds;
-use crate::kafka::connection::listener::View;
+use crate::kafka::host::Host;
+use crate::kafka::listener::View;
+use crate::kafka::request_memory::Steps;
 use crate::kafka::routing::Routing;
 use streambus_metadata::{Command, Decision, ManualPartition, NodeView, Refusal};
 use streambus_proto::error_code::ErrorCode;
-use streambus_settings::Config;
-
-/// The core that serves a request.
-pub(crate) trait Host: Submit {
-    /// Reads the core's view of the metadata. Nothing of it may be held across an `.await`.
-    fn image<T>(&self, look: impl FnOnce(&NodeView) -> T) -> T;
-
-    /// A random number.
-    fn random(&self) -> u64;
-
-    /// The wall clock, in milliseconds since 1970.
-    fn now_ms(&self) -> i64;
-
-    /// Whether the metadata may be outdated, because no controller answers.
-    fn is_cut_off(&self) -> bool {
-        false
-    }
-
-    /// What the controller of the cluster last said of its voters, if one answers.
-    fn quorum(&self) -> Option<Arc<QuorumState>> {
-        None
-    }
-
-    /// The settings that the node was started with.
-    fn config(&self) -> &Config;
-
-    /// The core's producer ids.
-    fn producer_ids(&self) -> &ProducerIds;
-}
-
-/// Draws a random topic id. Never one of Kafka's reserved ids, which are all zeros except for the
-/// last bits.
-pub(crate) fn draw_topic_id(host: &impl Host) -> TopicId {
-    // A bit that is always set keeps the id from being a reserved one.
-    let high = host.random() | (1 << 63);
-    TopicId((u128::from(high) << 64 | u128::from(host.random())).to_be_bytes())
-}
 
 /// The cost of validating a command or returning its result, in entries of a request.
 pub(super) const STEPS_OF_A_COMMAND: usize = 16;

@@ -9,10 +9,10 @@ use streambus_proto::messages::describe_cluster_response::{
 use streambus_proto::messages::unregister_broker_request::UnregisterBrokerRequest;
 use streambus_proto::messages::unregister_broker_response::UnregisterBrokerResponse;
 
-use super::admin::Host;
-use super::call::Call;
-use super::dispatch::CloseReason;
 use super::topics::code_and_message;
+use crate::kafka::call::Call;
+use crate::kafka::close_reason::CloseReason;
+use crate::kafka::host::Host;
 use crate::kafka::routing::{BrokerPlace, Routing};
 use streambus_metadata::{Command, NodeId, Refusal};
 

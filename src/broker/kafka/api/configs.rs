@@ -30,12 +30,13 @@ use streambus_proto::messages::list_config_resources_response::{
 };
 use streambus_proto::wire::ArrayBuilder;
 
-use super::admin::{Host, STEPS_OF_A_COMMAND, carry_out, check_settings, duplicates, shown};
-use super::call::Call;
-use super::dispatch::CloseReason;
-use super::request_memory::Steps;
-use super::resolve::Operation;
+use super::admin::{STEPS_OF_A_COMMAND, carry_out, check_settings, duplicates, shown};
 use super::topics::code_and_message;
+use crate::kafka::call::Call;
+use crate::kafka::call::topics::Operation;
+use crate::kafka::close_reason::CloseReason;
+use crate::kafka::host::Host;
+use crate::kafka::request_memory::Steps;
 use crate::kafka::routing::{BrokerAddress, Routing};
 use streambus_metadata::{
     Alteration, Command, ConfigEdit, ConfigOp, ConfigScope, NodeView, Refusal, topic_name,

@@ -9,13 +9,13 @@ use streambus_proto::messages::find_coordinator_response::{Coordinator, FindCoor
 use streambus_proto::messages::init_producer_id_response::InitProducerIdResponse;
 use streambus_proto::wire::ArrayBuilder;
 
-use super::admin::{Host, draw_topic_id};
-use super::call::Call;
-use super::dispatch::CloseReason;
-use super::request_memory::Steps;
-use super::resolve::Operation;
 use super::topics::code_and_message;
 use crate::coordinators::topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, partition_of};
+use crate::kafka::call::Call;
+use crate::kafka::call::topics::Operation;
+use crate::kafka::close_reason::CloseReason;
+use crate::kafka::host::{Host, draw_topic_id};
+use crate::kafka::request_memory::Steps;
 use crate::kafka::routing::{BrokerAddress, Routing};
 use streambus_metadata::{Command, Layout, Refusal, Topic};
 
@@ -24,7 +24,7 @@ pub(super) const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
 
 /// The cost of finding one coordinator, in entries of a request (see
-/// [`Steps`](super::request_memory::Steps)).
+/// [`Steps`](crate::kafka::request_memory::Steps)).
 const STEPS_OF_A_KEY: usize = 4;
 
 /// The first version that asks for several keys at once.

@@ -11,12 +11,13 @@ use streambus_proto::messages::api_versions_response::{
 use streambus_proto::messages::update_features_request::FeatureUpdateKey;
 use streambus_proto::messages::update_features_response::UpdateFeaturesResponse;
 use streambus_proto::messages::{ApiVersionsRequest, UpdateFeaturesRequest};
+use streambus_proto::wire::Array;
 
-use super::admin::{Host, shown};
-use super::call::Call;
-use super::dispatch::CloseReason;
-use super::table::TABLE;
+use super::admin::shown;
 use super::topics::code_and_message;
+use crate::kafka::call::Call;
+use crate::kafka::close_reason::CloseReason;
+use crate::kafka::host::Host;
 use streambus_metadata::{Command, NodeView, Refusal};
 
 /// The features and their versions.
@@ -32,6 +33,7 @@ const NAMED_FROM: i16 = 3;
 pub(crate) async fn api_versions(
     call: &Call<impl Host>,
     request: &ApiVersionsRequest<'_>,
+    served: Array<'static, ApiVersion>,
 ) -> Result<ApiVersionsResponse<'static>, CloseReason> {
     if call.version >= NAMED_FROM {
         let (name, version) = (
@@ -46,7 +48,9 @@ pub(crate) async fn api_versions(
         }
         call.conn.set_software(name, version);
     }
-    Ok(call.broker.image(|image| versions(ErrorCode::None, image)))
+    Ok(call
+        .broker
+        .image(|image| versions(ErrorCode::None, served, image)))
 }
 
 /// Letters and digits, with `-` and `.` allowed in between (KIP-511).
@@ -60,7 +64,11 @@ fn is_software_name(name: &str) -> bool {
 }
 
 /// The served versions, with an error if the client's version of `ApiVersions` is not served.
-pub(crate) fn versions(code: ErrorCode, image: &NodeView) -> ApiVersionsResponse<'static> {
+pub(crate) fn versions(
+    code: ErrorCode,
+    served: Array<'static, ApiVersion>,
+    image: &NodeView,
+) -> ApiVersionsResponse<'static> {
     let own = image
         .registration(image.node())
         .map(|own| own.versions)
@@ -73,14 +81,9 @@ pub(crate) fn versions(code: ErrorCode, image: &NodeView) -> ApiVersionsResponse
         CLUSTER_VERSION,
         [own.oldest, image.version(), own.newest].map(i16::from),
     ));
-    let keys = TABLE.iter().map(|row| ApiVersion {
-        api_key: row.api as i16,
-        min_version: row.first,
-        max_version: row.last,
-    });
     ApiVersionsResponse {
         error_code: code.into(),
-        api_keys: keys.collect(),
+        api_keys: served,
         supported_features: { features.iter() }
             .map(|(name, [oldest, _, newest])| SupportedFeatureKey {
                 name: (*name).into(),
@@ -168,6 +171,7 @@ fn refused(update: &FeatureUpdateKey<'_>, version: i16) -> Refusal {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::kafka::api::table::{TABLE, served};
     use crate::kafka::api::test_host::{TestHost, answered};
 
     #[test]
@@ -175,7 +179,7 @@ mod tests {
         // Proves that each supported feature is finalized, and that a request of an unsupported
         // version still gets the list of supported versions.
         for code in [ErrorCode::None, ErrorCode::UnsupportedVersion] {
-            let answer = versions(code, &crate::shard::tests::view());
+            let answer = versions(code, served(), &crate::shard::tests::view());
             assert_eq!(answer.error_code, i16::from(code));
             assert_eq!(answer.api_keys.len(), TABLE.len());
             let finalized = answer.finalized_features.iter();
@@ -214,7 +218,7 @@ mod tests {
                 client_software_version: "4.0.1".into(),
             };
             let call = host.call(version);
-            let answer = answered(api_versions(&call, &request));
+            let answer = answered(api_versions(&call, &request, served()));
             assert_eq!(answer.error_code, code, "{name} in version {version}");
             let kept = call.conn.to_string().ends_with(&format!(" {name} 4.0.1"));
             assert_eq!(kept, code == 0 && version >= 3, "{name}");

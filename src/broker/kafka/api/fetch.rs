@@ -1,7 +1,6 @@
 //! `Fetch`.
 
 mod racks;
-pub(crate) mod session;
 mod wait;
 
 use std::cell::Cell;
@@ -21,16 +20,16 @@ use streambus_shards::sync::either;
 use streambus_shards::{Buf, now, timeout};
 use streambus_storage::PartitionKey;
 
-use super::call::Call;
-use super::dispatch::CloseReason;
 use super::leaders::Leaders;
-use super::request_memory::Steps;
-use super::resolve::{Operation, partition};
-use super::response::{ReplyTo, Slices, pinned_bytes_max};
 use crate::kafka::broker::Broker;
+use crate::kafka::call::Call;
+use crate::kafka::call::topics::{Operation, partition};
+use crate::kafka::close_reason::CloseReason;
+use crate::kafka::fetch_sessions::{LastResponse, Plan, ReadPosition, SessionRequest};
+use crate::kafka::request_memory::Steps;
+use crate::kafka::response::{ReplyTo, Slices, pinned_bytes_max};
 use crate::shard::asks::{AwaitItem, ReadFrom, ReadItem, ReadOutcome};
 use crate::shard::nanos;
-use session::{LastResponse, Plan, ReadPosition, SessionRequest};
 use streambus_rules::partition::Isolation;
 use streambus_rules::partition::refusals::TopicRef;
 use wait::{PartitionRead, Readiness, judge};
@@ -65,14 +64,14 @@ impl FetchOptions {
 }
 
 /// A decoded fetch request that no longer refers to its frame.
-pub(super) struct OwnedFetch {
+pub(crate) struct OwnedFetch {
     asked: FetchOptions,
     session: SessionRequest,
 }
 
 impl OwnedFetch {
     /// Copies the request out of its frame, with the broker's limits applied.
-    pub(super) async fn new(call: &Call, request: &FetchRequest<'_>) -> OwnedFetch {
+    pub(crate) async fn new(call: &Call, request: &FetchRequest<'_>) -> OwnedFetch {
         let limits = call.broker.limits_config();
         let number = |value: i32| usize::try_from(value).unwrap_or(0);
         let wait_ms = u64::try_from(request.max_wait_ms)
@@ -94,7 +93,7 @@ impl OwnedFetch {
 }
 
 /// Reads, waits if there is not enough to return, and responds.
-pub(super) async fn fetch(
+pub(crate) async fn fetch(
     call: &Call,
     wish: OwnedFetch,
     reply_to: ReplyTo,

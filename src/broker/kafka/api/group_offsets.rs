@@ -21,14 +21,14 @@ use streambus_proto::messages::{
 };
 use streambus_proto::wire::{Array, ArrayBuilder, Element, EncodeError};
 
-use super::call::Call;
-use super::dispatch::CloseReason;
 use super::groups::{GROUPS_AT_ONCE, part};
-use super::request_memory::Steps;
 use super::response_room::ResponseRoom;
 use super::together::together;
 use super::whole_topics::WholeTopics;
 use crate::coordinators::requests::GroupRequest;
+use crate::kafka::call::Call;
+use crate::kafka::close_reason::CloseReason;
+use crate::kafka::request_memory::Steps;
 
 /// The most topics and partitions that a group handles in one event, about 200 µs of work. Larger
 /// requests are split, so that other requests run in between. Each partition has its own result, so

@@ -18,13 +18,13 @@ use streambus_proto::messages::{
 use streambus_rules::groups::Answer;
 use streambus_shards::sync::either;
 
-use super::call::Call;
-use super::dispatch::CloseReason;
-use super::request_memory::Steps;
 use super::response_room::{LISTING_BYTES, ResponseRoom};
 use super::together::{describe_each, together, without_repeats};
 use crate::coordinators::groups::Client;
 use crate::coordinators::requests::GroupRequest;
+use crate::kafka::call::Call;
+use crate::kafka::close_reason::CloseReason;
+use crate::kafka::request_memory::Steps;
 
 /// Read, delete, describe, and describe and alter configs. Clients are allowed every operation,
 /// because there are no ACLs.

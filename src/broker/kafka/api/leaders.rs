@@ -7,11 +7,11 @@ use std::rc::Rc;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::BrokerId;
 
-use super::admin::Host;
-use super::call::Call;
-use super::resolve::TopicName;
 use crate::kafka::broker::Broker;
-use crate::kafka::connection::conn::Conn;
+use crate::kafka::call::Call;
+use crate::kafka::call::topics::TopicName;
+use crate::kafka::conn::Conn;
+use crate::kafka::host::Host;
 use crate::kafka::routing::{BrokerAddress, NO_BROKER, Routing};
 
 /// The leaders that one response names.

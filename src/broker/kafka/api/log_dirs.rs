@@ -13,10 +13,10 @@ use streambus_proto::messages::describe_log_dirs_response::{
 use streambus_proto::wire::ArrayBuilder;
 use streambus_shards::{CoreId, disk};
 
-use super::call::Call;
-use super::dispatch::CloseReason;
-use super::request_memory::Steps;
 use super::response_room::ResponseRoom;
+use crate::kafka::call::Call;
+use crate::kafka::close_reason::CloseReason;
+use crate::kafka::request_memory::Steps;
 use crate::shard::asks::PartitionSizes;
 use streambus_metadata::Topic;
 

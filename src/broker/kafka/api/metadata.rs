@@ -15,16 +15,16 @@ use streambus_proto::messages::metadata_response::{
 use streambus_proto::messages::Message;
 use streambus_proto::wire::{Array, ArrayBuilder};
 
-use super::admin::draw_topic_id;
-use super::call::Call;
 use super::cluster::CLUSTER_OPERATIONS;
-use super::dispatch::CloseReason;
-use super::request_memory::Steps;
-use super::resolve::Operation;
 use super::response_room::ResponseRoom;
 use super::topic_partitions::TOPIC_OPERATIONS;
 use crate::control::Submit;
 use crate::kafka::broker::Broker;
+use crate::kafka::call::Call;
+use crate::kafka::call::topics::Operation;
+use crate::kafka::close_reason::CloseReason;
+use crate::kafka::host::draw_topic_id;
+use crate::kafka::request_memory::Steps;
 use crate::kafka::routing::{NO_BROKER, Routing};
 use crate::shard::Shard;
 use streambus_metadata::{Command, Layout, PartitionPlace, Topic, topic_name};

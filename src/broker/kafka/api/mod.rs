@@ -6,13 +6,11 @@
     reason = "all handlers have one signature, and some never wait"
 )]
 
-pub(super) mod admin;
-pub(super) mod call;
+mod admin;
 mod cluster;
 mod configs;
-pub(super) mod coordinators;
-pub(super) mod dispatch;
-mod features;
+mod coordinators;
+pub(super) mod features;
 pub(super) mod fetch;
 mod group_offsets;
 mod groups;
@@ -20,12 +18,9 @@ mod leaders;
 mod log_dirs;
 mod metadata;
 mod offsets;
-mod produce;
+pub(super) mod produce;
 mod quorum;
 mod replicas;
-pub(super) mod request_memory;
-mod resolve;
-pub(super) mod response;
 mod response_room;
 mod security;
 pub(super) mod table;

@@ -26,12 +26,12 @@ use streambus_proto::wire::{Array, ArrayBuilder, Element};
 use streambus_shards::now;
 use streambus_storage::PartitionKey;
 
-use super::call::Call;
-use super::dispatch::CloseReason;
-use super::request_memory::Steps;
-use super::resolve::{self, Operation};
-use super::response::ResponseError;
 use super::response_room::ResponseRoom;
+use crate::kafka::call::Call;
+use crate::kafka::call::topics::{self as resolve, Operation};
+use crate::kafka::close_reason::CloseReason;
+use crate::kafka::request_memory::Steps;
+use crate::kafka::response::ResponseError;
 use crate::shard::asks::{DeleteRecords, FindEpochEnd, FindOffset, FoundOffset, ListProducers};
 use streambus_rules::partition::Isolation;
 use streambus_rules::partition::producers::ProducerView;

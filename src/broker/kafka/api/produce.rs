@@ -18,14 +18,15 @@ use streambus_proto::wire::ArrayBuilder;
 use streambus_shards::{Buf, Instant, now};
 use streambus_storage::PartitionKey;
 
-use super::call::Call;
-use super::dispatch::{Answer, CloseReason};
 use super::leaders::Leaders;
-use super::request_memory::{RequestTooLarge, Steps};
-use super::resolve::{self, Operation, TopicName};
-use super::response::{ReplyTo, ResponseError};
+use crate::kafka::answer::Answer;
 use crate::kafka::broker::Broker;
-use crate::kafka::connection::in_flight::{Charge, ChargedWork};
+use crate::kafka::call::Call;
+use crate::kafka::call::topics::{self as resolve, Operation, TopicName};
+use crate::kafka::close_reason::CloseReason;
+use crate::kafka::in_flight::{Charge, ChargedWork};
+use crate::kafka::request_memory::{RequestTooLarge, Steps};
+use crate::kafka::response::{ReplyTo, ResponseError};
 use crate::shard::asks::{
     Acks, AppendItem, AppendOrigin, AppendOutcome, AppendRefusal, PendingAppends,
     TransactionalWriter,
@@ -61,7 +62,7 @@ enum PendingCommit {
 }
 
 /// Appends the batches of the request in order. Responds when they are committed.
-pub(super) async fn produce(
+pub(crate) async fn produce(
     call: &Call,
     frame: &Buf,
     request: &ProduceRequest<'_>,

@@ -11,13 +11,14 @@ use streambus_proto::messages::{
     RemoveRaftVoterResponse,
 };
 
-use super::admin::{Host, shown};
-use super::call::Call;
+use super::admin::shown;
 use super::cluster::node_of;
-use super::dispatch::CloseReason;
-use super::request_memory::Steps;
 use super::topics::code_and_message;
 use crate::control::QuorumState;
+use crate::kafka::call::Call;
+use crate::kafka::close_reason::CloseReason;
+use crate::kafka::host::Host;
+use crate::kafka::request_memory::Steps;
 use crate::kafka::routing::Routing;
 use streambus_metadata::{Command, Member, MetadataIndex, NodeId, NodeView, Refusal, topic_name};
 

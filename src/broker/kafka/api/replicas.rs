@@ -25,13 +25,14 @@ use streambus_proto::messages::{
 };
 use streambus_proto::wire::{Array, ArrayBuilder};
 
-use super::admin::{self, Host, shown};
-use super::call::Call;
-use super::dispatch::CloseReason;
-use super::request_memory::Steps;
-use super::resolve::{Operation, partition};
+use super::admin::{self, shown};
 use super::together::together;
 use super::topics::code_and_message;
+use crate::kafka::call::Call;
+use crate::kafka::call::topics::{Operation, partition};
+use crate::kafka::close_reason::CloseReason;
+use crate::kafka::host::Host;
+use crate::kafka::request_memory::Steps;
 use crate::kafka::routing::Routing;
 use streambus_metadata::{
     Command, Destination, Election, NodeId, NodeView, PartitionPlace, Reassignment, Refusal, Topic,

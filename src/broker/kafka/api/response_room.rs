@@ -4,8 +4,8 @@ use std::cell::Cell;
 
 use streambus_proto::error_code::ErrorCode;
 
-use super::call::Call;
-use super::dispatch::CloseReason;
+use crate::kafka::call::Call;
+use crate::kafka::close_reason::CloseReason;
 
 /// A response may reach this size even if its core is full.
 const ALWAYS_BYTES: usize = 256 << 10;

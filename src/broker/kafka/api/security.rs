@@ -8,9 +8,9 @@ use streambus_proto::messages::{
     SaslHandshakeRequest, SaslHandshakeResponse,
 };
 
-use super::admin::Host;
-use super::call::Call;
-use super::dispatch::CloseReason;
+use crate::kafka::call::Call;
+use crate::kafka::close_reason::CloseReason;
+use crate::kafka::host::Host;
 
 /// The message for a client that wants to authenticate.
 const NO_SASL: &str = "This listener takes no SASL: set security.protocol=PLAINTEXT in the client";

@@ -5,15 +5,19 @@
 //! the largest requests.
 
 use streambus_proto::api::ApiKey;
+use streambus_proto::messages::api_versions_response::ApiVersion;
+use streambus_proto::messages::{ApiVersionsRequest, ApiVersionsResponse};
+use streambus_proto::wire::Array;
 
-use super::call::{Body, Call};
-use super::dispatch::ResponseFuture;
-use super::request_memory::Steps;
-use super::response::ReplyTo;
 use super::{
     cluster, configs, coordinators, features, group_offsets, groups, log_dirs, metadata, offsets,
     quorum, replicas, security, topic_partitions, topics, transactions,
 };
+use crate::kafka::answer::ResponseFuture;
+use crate::kafka::call::{Body, Call};
+use crate::kafka::close_reason::CloseReason;
+use crate::kafka::request_memory::{RequestMemory, RequestTooLarge, Steps};
+use crate::kafka::response::ReplyTo;
 
 /// An API that is served.
 #[derive(Debug, Clone, Copy)]
@@ -101,7 +105,7 @@ pub(crate) const TABLE: &[Row] = table! {
     DescribeGroups               0-6   STRUCTS  InTurn groups::describe_groups;
     ListGroups                   0-5   STRUCTS  InTurn groups::list_groups;
     SaslHandshake                0-1   STRUCTS  AtOnce security::sasl_handshake;
-    ApiVersions                  0-4   STRUCTS  AtOnce features::api_versions;
+    ApiVersions                  0-4   STRUCTS  AtOnce api_versions;
     CreateTopics                 2-7   STRUCTS  InTurn topics::create_topics;
     DeleteTopics                 1-6   NAMED    InTurn topics::delete_topics;
     DeleteRecords                0-2   PLACE    InTurn offsets::delete_records;
@@ -142,7 +146,37 @@ pub(crate) const TABLE: &[Row] = table! {
     RemoveRaftVoter              0-0   STRUCTS  InTurn quorum::remove_raft_voter;
 };
 
+/// The rows as `ApiVersions` lists them.
+pub(crate) fn served() -> Array<'static, ApiVersion> {
+    let keys = TABLE.iter().map(|row| ApiVersion {
+        api_key: row.api as i16,
+        min_version: row.first,
+        max_version: row.last,
+    });
+    keys.collect()
+}
+
+/// The only handler that needs the table.
+async fn api_versions(
+    call: &Call,
+    request: &ApiVersionsRequest<'_>,
+) -> Result<ApiVersionsResponse<'static>, CloseReason> {
+    features::api_versions(call, request, served()).await
+}
+
 impl Row {
+    /// The memory limit for a request of this API with `body_bytes` bytes.
+    ///
+    /// # Errors
+    /// [`RequestTooLarge`] if its text alone would take too much.
+    pub(crate) fn memory(
+        &self,
+        body_bytes: usize,
+        bytes_max: usize,
+    ) -> Result<RequestMemory, RequestTooLarge> {
+        RequestMemory::new(self.api, self.entry_bytes, body_bytes, bytes_max)
+    }
+
     /// The row of an API key from a request, if the API is served.
     pub(crate) fn of(api_key: i16) -> Option<&'static Row> {
         TABLE.iter().find(|row| row.api as i16 == api_key)

@@ -12,21 +12,21 @@ use streambus_proto::wire::Writer;
 use streambus_settings::Config;
 use streambus_settings::node::Advertise;
 
-use super::admin::Host;
-use super::call::Call;
-use super::dispatch::CloseReason;
-use super::request_memory::RequestMemory;
 use super::table::Row;
 use crate::control::Submit;
 use crate::coordinators::producer_ids::ProducerIds;
-use crate::kafka::connection::conn::Conn;
-use crate::kafka::connection::listener::{CorePort, ListenerPlan, View};
+use crate::kafka::call::Call;
+use crate::kafka::close_reason::CloseReason;
+use crate::kafka::conn::Conn;
+use crate::kafka::host::Host;
+use crate::kafka::listener::{CorePort, ListenerPlan, View};
+use crate::kafka::request_memory::RequestMemory;
 use streambus_metadata::{
     Change, Command, Decision, Delta, Identity, Image, Layout, Limits, NodeFile, NodeId, NodeView,
     Registration,
 };
 
-pub(super) const LIMITS: Limits = Limits {
+pub(crate) const LIMITS: Limits = Limits {
     topics_max: 5_000,
     partitions_max: 20_000,
     partitions_per_topic_max: 10_000,
@@ -34,10 +34,10 @@ pub(super) const LIMITS: Limits = Limits {
 };
 
 /// The time of the host's clock.
-pub(super) const NOW_MS: i64 = 77;
+pub(crate) const NOW_MS: i64 = 77;
 
 /// A topic's id in tests, made of its name.
-pub(super) fn topic_id(name: &str) -> TopicId {
+pub(crate) fn topic_id(name: &str) -> TopicId {
     let mut id = [b'_'; 16];
     for (place, byte) in id.iter_mut().zip(name.bytes()) {
         *place = byte;
@@ -109,13 +109,13 @@ pub(crate) fn conn() -> Conn {
 }
 
 /// The limit of a request that may use `bytes_max`.
-pub(super) fn memory(bytes_max: usize) -> RequestMemory {
+pub(crate) fn memory(bytes_max: usize) -> RequestMemory {
     let row = Row::of(ApiKey::Metadata as i16).expect("it is served");
-    RequestMemory::new(row, 0, bytes_max).expect("it is empty")
+    row.memory(0, bytes_max).expect("it is empty")
 }
 
 /// The result of a handler that yields and pauses, but waits for nothing else.
-pub(super) fn answered<T>(answer: impl Future<Output = Result<T, CloseReason>>) -> T {
+pub(crate) fn answered<T>(answer: impl Future<Output = Result<T, CloseReason>>) -> T {
     let mut context = std::task::Context::from_waker(std::task::Waker::noop());
     let mut answer = std::pin::pin!(answer);
     let began = streambus_shards::now();
@@ -128,7 +128,7 @@ pub(super) fn answered<T>(answer: impl Future<Output = Result<T, CloseReason>>) 
 }
 
 /// The bytes of a response as a client gets them.
-pub(super) fn sent<'a>(response: &impl Message<'a>, version: i16) -> Vec<u8> {
+pub(crate) fn sent<'a>(response: &impl Message<'a>, version: i16) -> Vec<u8> {
     let mut writer = Writer::new();
     response.write(&mut writer, version).expect("a response");
     let (bytes, splices) = writer.into_parts();
@@ -144,7 +144,7 @@ pub(super) fn sent<'a>(response: &impl Message<'a>, version: i16) -> Vec<u8> {
 }
 
 /// A core with a controller of its own.
-pub(super) struct TestHost {
+pub(crate) struct TestHost {
     image: RefCell<NodeView>,
     submitted: Cell<usize>,
     chance: Cell<u64>,
@@ -153,7 +153,7 @@ pub(super) struct TestHost {
 }
 
 impl TestHost {
-    pub(super) fn new(topics: &[(&str, i32)]) -> Rc<TestHost> {
+    pub(crate) fn new(topics: &[(&str, i32)]) -> Rc<TestHost> {
         Rc::new(TestHost {
             image: RefCell::new(image(topics)),
             submitted: Cell::new(0),
@@ -164,7 +164,7 @@ impl TestHost {
     }
 
     /// A request of `version` with the highest memory limit.
-    pub(super) fn call(self: &Rc<Self>, version: i16) -> Call<TestHost> {
+    pub(crate) fn call(self: &Rc<Self>, version: i16) -> Call<TestHost> {
         Call {
             broker: Rc::clone(self),
             conn: Rc::new(conn()),
@@ -174,7 +174,7 @@ impl TestHost {
     }
 
     /// The number of submitted commands.
-    pub(super) fn submitted(&self) -> usize {
+    pub(crate) fn submitted(&self) -> usize {
         self.submitted.get()
     }
 }

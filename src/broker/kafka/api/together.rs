@@ -12,10 +12,10 @@ use std::task::Poll;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::wire::{Array, ArrayBuilder, Element};
 
-use super::call::Call;
-use super::dispatch::CloseReason;
-use super::request_memory::Steps;
 use super::response_room::ResponseRoom;
+use crate::kafka::call::Call;
+use crate::kafka::close_reason::CloseReason;
+use crate::kafka::request_memory::Steps;
 
 /// The most names of one request that are described at the same time.
 const DESCRIBED_AT_ONCE: usize = 32;

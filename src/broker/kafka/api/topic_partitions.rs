@@ -12,11 +12,11 @@ use streambus_proto::messages::describe_topic_partitions_response::{
 };
 use streambus_proto::wire::Array;
 
-use super::admin::Host;
-use super::call::Call;
-use super::dispatch::CloseReason;
-use super::request_memory::Steps;
-use super::resolve::Operation;
+use crate::kafka::call::Call;
+use crate::kafka::call::topics::Operation;
+use crate::kafka::close_reason::CloseReason;
+use crate::kafka::host::Host;
+use crate::kafka::request_memory::Steps;
 use crate::kafka::routing::{NO_BROKER, Routing};
 use streambus_metadata::{Refusal, Topic};
 

@@ -22,14 +22,14 @@ use streambus_proto::messages::delete_topics_response::{
 use streambus_proto::wire::ArrayBuilder;
 
 use super::admin::{
-    self, Host, STEPS_OF_A_COMMAND, carry_out, check_settings, duplicates, repeats, shown,
-    submit_all,
+    self, STEPS_OF_A_COMMAND, carry_out, check_settings, duplicates, repeats, shown, submit_all,
 };
-use super::call::Call;
-use super::dispatch::CloseReason;
-use super::request_memory::Steps;
-use super::resolve::Operation;
-use crate::kafka::connection::listener::View;
+use crate::kafka::call::Call;
+use crate::kafka::call::topics::Operation;
+use crate::kafka::close_reason::CloseReason;
+use crate::kafka::host::Host;
+use crate::kafka::listener::View;
+use crate::kafka::request_memory::Steps;
 use streambus_metadata::{
     Change, Command, Delta, Layout, ManualPartition, NodeView, Refusal, topic_name,
 };
@@ -170,7 +170,7 @@ async fn creation(
     });
     Ok(Command::CreateTopic {
         name: topic.name.clone().into_owned(),
-        id: admin::draw_topic_id(host),
+        id: crate::kafka::host::draw_topic_id(host),
         layout,
         configs: configs.collect(),
     })

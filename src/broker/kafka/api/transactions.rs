@@ -38,18 +38,18 @@ use streambus_rules::transactions::{
 };
 use streambus_shards::wall_ms;
 
-use super::call::Call;
 use super::coordinators::{GROUP, idempotent_producer_id, state_topic};
-use super::dispatch::CloseReason;
 use super::group_offsets::{A_TURN, turns};
 use super::groups::part;
-use super::request_memory::Steps;
-use super::resolve::{Operation, partition};
 use super::response_room::{LISTING_BYTES, ResponseRoom};
 use super::together::describe_each;
 use super::whole_topics::WholeTopics;
 use crate::coordinators::requests::GroupRequest;
 use crate::coordinators::topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, partition_of};
+use crate::kafka::call::Call;
+use crate::kafka::call::topics::{Operation, partition};
+use crate::kafka::close_reason::CloseReason;
+use crate::kafka::request_memory::Steps;
 use crate::shard::asks::MarkerPlace;
 use crate::shard::remote::Markers;
 

@@ -6,12 +6,12 @@ use std::time::Duration;
 use streambus_shards::{Listener, Stream, sleep, spawn};
 use streambus_telemetry::RefusalReason;
 
-use super::conn::Conn;
-use super::limits::ConnectionRefusal;
-use super::listener::{ListenerPlan, View};
 use super::{ConnectionEnd, serve};
-use crate::kafka::api::dispatch::CloseReason::Unanswered;
 use crate::kafka::broker::Broker;
+use crate::kafka::close_reason::CloseReason::Unanswered;
+use crate::kafka::conn::Conn;
+use crate::kafka::limits::ConnectionRefusal;
+use crate::kafka::listener::{ListenerPlan, View};
 
 /// How long to wait if the process has no file descriptor left for a connection.
 const OUT_OF_DESCRIPTORS_PAUSE: Duration = Duration::from_millis(100);

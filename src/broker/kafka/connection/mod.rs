@@ -6,10 +6,6 @@
 //! If a client does not read its responses, the queue fills up and the client is not read either.
 
 pub(super) mod accept;
-pub(super) mod conn;
-pub(super) mod in_flight;
-pub(super) mod limits;
-pub(super) mod listener;
 mod progress_deadline;
 mod sending;
 
@@ -27,12 +23,14 @@ use streambus_shards::sync::{Notify, either};
 use streambus_shards::{Buf, BufMut, Stream, now, spawn, timeout};
 use streambus_telemetry::RefusalReason;
 
-use crate::kafka::api::dispatch::{Answer, CloseReason, ResponseFuture, check_announced, dispatch};
-use crate::kafka::api::response::Slices;
+use crate::kafka::answer::{Answer, ResponseFuture};
 use crate::kafka::broker::Broker;
+use crate::kafka::close_reason::CloseReason;
+use crate::kafka::conn::Conn;
+use crate::kafka::dispatch::{check_announced, dispatch};
+use crate::kafka::in_flight::Charge;
+use crate::kafka::response::Slices;
 use crate::shard::LongWork;
-use conn::Conn;
-use in_flight::Charge;
 use progress_deadline::{ProgressDeadline, READ_STEP_BYTES, WRITE_STEP_BYTES};
 use sending::{Answers, SendError, send};
 

@@ -7,8 +7,8 @@ use streambus_shards::{Buf, Stream, WriteCursor, now, timeout, yield_if_needed};
 
 use super::progress_deadline::{ProgressDeadline, WRITE_STEP_BYTES};
 use super::{ConnectionState, Slices};
-use crate::kafka::api::response::pinned_bytes_max;
 use crate::kafka::broker::Broker;
+use crate::kafka::response::pinned_bytes_max;
 use crate::shard::LongWork;
 
 /// After this time, small slices of a response are copied. Each slice keeps a larger piece of log

@@ -20,7 +20,6 @@ use streambus_telemetry::{CoreMetrics, Registry};
 
 use super::*;
 use crate::config::lane_config;
-use crate::kafka::api::request_memory::RequestMemory;
 use crate::kafka::api::table::Row;
 use crate::kafka::{ConnectionLimits, ListenerPlan, accept};
 use crate::shard::asks::{AnyAnswer, AnyAsk};
@@ -342,7 +341,7 @@ async fn for_another_core(_: DiskFaults, address: SocketAddr) {
     }
     // Each with its topic and its partition.
     let row = Row::of(ApiKey::Produce as i16).unwrap();
-    let memory = RequestMemory::new(row, request_bytes, usize::MAX).unwrap();
+    let memory = row.memory(request_bytes, usize::MAX).unwrap();
     let each = request_bytes + memory.cost_bytes(2);
     let all_count = || broker.in_flight.bytes() == UNANSWERED * each;
     until("all are counted", all_count).await;

@@ -226,8 +226,8 @@ fn assignments_name_brokers_of_the_listener() {
 fn ids_are_never_reserved_ones() {
     // Proves that ids differ and keep clear of those that Kafka gives a meaning.
     let host = TestHost::new(&[]);
-    let one = admin::draw_topic_id(&*host);
-    assert_ne!(one, admin::draw_topic_id(&*host));
+    let one = crate::kafka::host::draw_topic_id(&*host);
+    assert_ne!(one, crate::kafka::host::draw_topic_id(&*host));
     assert_eq!(one.0[0] & 0x80, 0x80);
 }
 

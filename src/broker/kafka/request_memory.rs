@@ -9,7 +9,6 @@
 use streambus_proto::api::ApiKey;
 use streambus_proto::wire::{Array, ArrayBuilder, Element, EncodeError};
 
-use super::table::Row;
 use crate::shard::LongWork;
 
 /// Entries that a handler processes before other tasks of its core run: about 100 µs.
@@ -47,7 +46,8 @@ pub(crate) struct RequestTooLarge {
 /// The memory limit of one request.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct RequestMemory {
-    row: &'static Row,
+    api: ApiKey,
+    entry_bytes: usize,
     body_bytes: usize,
     bytes_max: usize,
     /// Bytes of the request that may be copied.
@@ -57,29 +57,32 @@ pub(crate) struct RequestMemory {
 }
 
 impl RequestMemory {
-    /// The limit for a request of this API with `body_bytes` bytes.
+    /// The limit for a request of this API with `body_bytes` bytes, whose entries cost
+    /// `entry_bytes` each.
     ///
     /// # Errors
     /// [`RequestTooLarge`] if its text alone would take too much.
     pub(crate) fn new(
-        row: &'static Row,
+        api: ApiKey,
+        entry_bytes: usize,
         body_bytes: usize,
         bytes_max: usize,
     ) -> Result<RequestMemory, RequestTooLarge> {
         // The records of a produce request are not copied.
-        let copied_bytes = match row.api {
+        let copied_bytes = match api {
             ApiKey::Produce => 0,
             _ => body_bytes * COPIES,
         };
         let mut memory = RequestMemory {
-            row,
+            api,
+            entry_bytes,
             body_bytes,
             bytes_max,
             copied_bytes,
             entries_max: 0,
         };
         let left = bytes_max.checked_sub(copied_bytes);
-        let fitting = left.ok_or_else(|| memory.too_large())? / row.entry_bytes;
+        let fitting = left.ok_or_else(|| memory.too_large())? / entry_bytes;
         memory.entries_max = fitting.min(bytes_max / LIMIT_BYTES_PER_ENTRY);
         Ok(memory)
     }
@@ -105,7 +108,7 @@ impl RequestMemory {
     /// request.
     pub(crate) fn cost_bytes(&self, entries: usize) -> usize {
         let entries = entries.min(self.entries_max).min(self.body_bytes);
-        self.copied_bytes + entries * self.row.entry_bytes
+        self.copied_bytes + entries * self.entry_bytes
     }
 
     /// The size at which a response ends whose length does not depend on the request's entries.
@@ -121,9 +124,9 @@ impl RequestMemory {
     /// The refusal of the request.
     pub(crate) fn too_large(&self) -> RequestTooLarge {
         RequestTooLarge {
-            name: self.row.api.info().name,
+            name: self.api.info().name,
             body_bytes: self.body_bytes,
-            entry_bytes: self.row.entry_bytes.max(LIMIT_BYTES_PER_ENTRY),
+            entry_bytes: self.entry_bytes.max(LIMIT_BYTES_PER_ENTRY),
             bytes_max: self.bytes_max,
         }
     }
@@ -182,6 +185,7 @@ impl Steps {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::kafka::api::table::Row;
 
     fn row(api: ApiKey) -> &'static Row {
         Row::of(api as i16).expect("it is served")
@@ -192,7 +196,7 @@ mod tests {
         // Proves that the request's bytes reduce the memory left for its entries, and that a
         // request is refused if its bytes alone exceed the limit. In a produce request, only the
         // names count, not the records.
-        let bound = |api, body| RequestMemory::new(row(api), body, 48 << 20);
+        let bound = |api, body| row(api).memory(body, 48 << 20);
         let entries = |api, body| bound(api, body).map(|memory| memory.entries_max).ok();
         assert_eq!(entries(ApiKey::Metadata, 0), Some(65_536));
         assert_eq!(entries(ApiKey::Metadata, 8 << 20), Some(32_768));
@@ -210,7 +214,7 @@ mod tests {
     fn no_request_costs_more_than_its_bytes_could_name() {
         // Proves that a small request is charged little before it is read, because each entry takes
         // at least one byte.
-        let memory = RequestMemory::new(row(ApiKey::Metadata), 40, 48 << 20).unwrap();
+        let memory = row(ApiKey::Metadata).memory(40, 48 << 20).unwrap();
         assert_eq!(memory.cost_bytes(usize::MAX), 3 * 40 + 40 * 768);
     }
 
@@ -221,14 +225,14 @@ mod tests {
         // session.
         let limits = streambus_settings::limits::LimitsConfig::default();
         let entries = |api, body| {
-            let memory = RequestMemory::new(row(api), body, limits.request_memory_bytes_max);
+            let memory = row(api).memory(body, limits.request_memory_bytes_max);
             memory.unwrap().entries_max
         };
         let partitions = limits.partitions_max;
         assert!(entries(ApiKey::ListOffsets, partitions * 24) > partitions + limits.topics_max);
         assert!(entries(ApiKey::Fetch, 3 << 20) > limits.fetch_session_partitions_max);
         assert!(entries(ApiKey::Metadata, limits.topics_max * 24) > limits.topics_max);
-        let memory = RequestMemory::new(row(ApiKey::Fetch), 0, limits.request_memory_bytes_max);
+        let memory = row(ApiKey::Fetch).memory(0, limits.request_memory_bytes_max);
         assert!(memory.unwrap().strings_max() > limits.topics_max);
     }
 }

@@ -8,8 +8,8 @@ use streambus_proto::ids::TopicId;
 use streambus_rules::partition::refusals::TopicRef;
 use streambus_storage::PartitionKey;
 
-use super::admin::Host;
-use super::call::Call;
+use crate::kafka::call::Call;
+use crate::kafka::host::Host;
 use streambus_metadata::{Topic, topic_name};
 
 /// What a request wants to do with a topic.

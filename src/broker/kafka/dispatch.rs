@@ -1,86 +1,23 @@
 //! From a frame to the handler of its API.
 
-use std::future::Future;
-use std::pin::Pin;
 use std::rc::Rc;
 
 use streambus_proto::api::ApiKey;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::frame::RequestHeader;
 use streambus_proto::messages::{JoinGroupRequest, Request, SyncGroupRequest};
-use streambus_proto::wire::{DecodeError, EncodeError, Reader};
+use streambus_proto::wire::Reader;
 use streambus_shards::{Buf, now};
 
+use super::answer::Answer;
+use super::api::table::{Handler, Row, served};
+use super::api::{features, fetch, produce};
+use super::broker::Broker;
 use super::call::{Body, Call};
-use super::request_memory::{RequestMemory, RequestTooLarge};
-use super::response::{ReplyTo, ResponseError, Slices};
-use super::table::{Handler, Row};
-use super::{features, fetch, produce};
-use crate::kafka::broker::Broker;
-use crate::kafka::connection::conn::Conn;
-use crate::kafka::connection::in_flight::Charge;
-
-/// Why a connection is closed without a response.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum CloseReason {
-    /// The frame does not hold the message that its header announces.
-    #[error("malformed request: {0}")]
-    Malformed(#[from] DecodeError),
-    /// The request's entries would take more memory than one request may use.
-    #[error(transparent)]
-    RequestTooLarge(#[from] RequestTooLarge),
-    /// The broker does not serve this API or version.
-    #[error("API {api_key} version {version} is not served")]
-    NotServed { api_key: i16, version: i16 },
-    /// The response could not be written.
-    #[error(transparent)]
-    Response(#[from] ResponseError),
-    /// A batch sent with `acks=0` was refused. There is no response that could say so. So the
-    /// connection is closed, as in Kafka; the client notices and refreshes its metadata.
-    #[error(
-        "a batch that was sent with acks=0 for {topic}-{index} was refused: {code}; the client learns of it by the end of the connection"
-    )]
-    Unanswered {
-        topic: String,
-        index: i32,
-        code: ErrorCode,
-    },
-    /// Clients ask the same broker for leaders again and again, until its connection ends.
-    #[error("no controller answers, so this node does not know who leads; the client asks another")]
-    CutOff,
-    /// Other responses have filled the core, and this one is long too.
-    #[error(
-        "a response of more than {bytes} bytes was not built, because unsent responses have reached limits.fetch_bytes_per_core_max={bytes_max}; the client asks again; look for clients that do not read, or raise the setting"
-    )]
-    CoreFull { bytes: usize, bytes_max: usize },
-    /// The client broke the protocol's order of requests.
-    #[error("{0}")]
-    Protocol(String),
-}
-
-impl From<EncodeError> for CloseReason {
-    fn from(error: EncodeError) -> CloseReason {
-        ResponseError::from(error).into()
-    }
-}
-
-/// A response that is not ready yet.
-pub(crate) type ResponseFuture = Pin<Box<dyn Future<Output = Result<Slices, CloseReason>>>>;
-
-/// The result of a request. Responses are sent in the order of their requests.
-pub(crate) enum Answer {
-    /// No response, and nothing left to do.
-    Nothing,
-    /// No response, but work that must finish even if the client disconnects. An error closes the
-    /// connection.
-    Quiet(Pin<Box<dyn Future<Output = Result<(), CloseReason>>>>),
-    /// The response is ready.
-    Now(Slices),
-    /// The response will be ready later.
-    Later(ResponseFuture),
-    /// The response waits for other members of a group, which may take minutes.
-    AfterMembers(ResponseFuture),
-}
+use super::close_reason::CloseReason;
+use super::conn::Conn;
+use super::in_flight::Charge;
+use super::response::{ReplyTo, Slices};
 
 /// The most tagged fields in a request's header. Kafka's clients send none.
 const HEADER_ENTRIES_MAX: usize = 100;
@@ -167,7 +104,7 @@ pub(crate) fn check_announced(
     let row = Row::of(api_key).ok_or(CloseReason::NotServed { api_key, version })?;
     let message_bytes = length.saturating_sub(HEADER_BYTES_MAX);
     let bytes_max = broker.limits_config().request_memory_bytes_max;
-    RequestMemory::new(row, message_bytes, bytes_max)?;
+    row.memory(message_bytes, bytes_max)?;
     Ok(())
 }
 
@@ -206,7 +143,7 @@ pub(crate) async fn dispatch(
         reply_to.version = 0;
         let versions = broker
             .shard
-            .image(|image| features::versions(ErrorCode::UnsupportedVersion, image));
+            .image(|image| features::versions(ErrorCode::UnsupportedVersion, served(), image));
         return Ok(Answer::Now(reply_to.with(&versions)?));
     }
     let message_bytes = reader.rest().len();
@@ -215,7 +152,7 @@ pub(crate) async fn dispatch(
         broker: Rc::clone(broker),
         conn: Rc::clone(conn),
         version,
-        memory: RequestMemory::new(row, message_bytes, bytes_max)?,
+        memory: row.memory(message_bytes, bytes_max)?,
     };
     let body = Body {
         start: frame.len() - message_bytes,

@@ -1,5 +1,7 @@
 //! A request as its handler sees it.
 
+pub(crate) mod topics;
+
 use std::rc::Rc;
 
 use streambus_proto::error_code::ErrorCode;
@@ -7,15 +9,15 @@ use streambus_proto::messages::{Message, Request};
 use streambus_proto::wire::{DecodeError, Reader};
 use streambus_shards::Buf;
 
-use super::admin::Host;
-use super::dispatch::CloseReason;
-use super::request_memory::{RequestMemory, Steps};
 use crate::kafka::broker::Broker;
-use crate::kafka::connection::conn::Conn;
-use crate::kafka::connection::listener::ClusterView;
+use crate::kafka::close_reason::CloseReason;
+use crate::kafka::conn::Conn;
+use crate::kafka::host::Host;
+use crate::kafka::listener::ClusterView;
+use crate::kafka::request_memory::{RequestMemory, Steps};
 
 /// The context of a request. Handlers that need no more of the core than
-/// [`Host`](super::admin::Host) are generic over it, so that their tests can use a simple host.
+/// [`Host`](crate::kafka::host::Host) are generic over it, so that their tests can use a simple host.
 #[derive(Debug, Clone)]
 pub(crate) struct Call<H = Broker> {
     /// The core that serves it.

@@ -1,0 +1,24 @@
+//! What a request gives its connection: a response now, later or never.
+
+use std::pin::Pin;
+
+use super::close_reason::CloseReason;
+use super::response::Slices;
+
+/// A response that is not ready yet.
+pub(crate) type ResponseFuture = Pin<Box<dyn Future<Output = Result<Slices, CloseReason>>>>;
+
+/// The result of a request. Responses are sent in the order of their requests.
+pub(crate) enum Answer {
+    /// No response, and nothing left to do.
+    Nothing,
+    /// No response, but work that must finish even if the client disconnects. An error closes the
+    /// connection.
+    Quiet(Pin<Box<dyn Future<Output = Result<(), CloseReason>>>>),
+    /// The response is ready.
+    Now(Slices),
+    /// The response will be ready later.
+    Later(ResponseFuture),
+    /// The response waits for other members of a group, which may take minutes.
+    AfterMembers(ResponseFuture),
+}
