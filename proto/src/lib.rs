@@ -12,5 +12,6 @@ pub mod frame;
 pub mod ids;
 pub mod messages;
 pub mod partition;
+pub mod principal;
 pub mod records;
 pub mod wire;

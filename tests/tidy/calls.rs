@@ -88,6 +88,22 @@ fn rules_neither_wait_nor_look_at_a_clock() {
 }
 
 #[test]
+fn handlers_make_no_key_of_their_own() {
+    // Proves what privacy cannot: these types have public fields, because other crates and cores
+    // build them. A handler that built one from a request would bypass the resolver.
+    const RESOLVED: [&str; 2] = ["PartitionKey {", "TransactionalWriter {"];
+    let mut breaches = Vec::new();
+    for source in sources("src/broker/kafka/api") {
+        for (line, code) in source.code().filter(|_| !source.is_test()) {
+            for built in RESOLVED.iter().filter(|built| code.contains(*built)) {
+                breaches.push(format!("{}:{line}: {built}", source.path));
+            }
+        }
+    }
+    assert_none("get it from `kafka::call`", &breaches);
+}
+
+#[test]
 fn unsafe_code_stays_in_shards() {
     // Proves that every crate but `shards` forbids unsafe code.
     let crates = [

@@ -38,7 +38,7 @@ const KAFKA: Layers = Layers {
     folder: "src/broker/kafka",
     path: "crate::kafka::",
     rows: &[
-        &["fetch_sessions", "host", "in_flight", "limits"],
+        &["access", "fetch_sessions", "host", "in_flight", "limits"],
         &["request_memory", "response", "routing"],
         &["close_reason", "listener"],
         &["answer", "broker", "conn"],

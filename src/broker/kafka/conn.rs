@@ -7,7 +7,9 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 
 use rustc_hash::FxBuildHasher;
+use streambus_proto::principal::Principal;
 
+use super::access::Access;
 use super::listener::View;
 use crate::shard::asks::ConnectionKey;
 
@@ -22,6 +24,10 @@ pub(crate) struct Conn {
     pub(crate) view: View,
     /// The client's address.
     pub(crate) peer: SocketAddr,
+    /// On whose behalf its requests run.
+    pub(crate) principal: Principal,
+    /// What the principal may do. `None` allows everything, and costs requests nothing.
+    pub(crate) access: Option<Box<dyn Access>>,
     client_id: RefCell<Rc<str>>,
     software: RefCell<Option<Software>>,
 }
@@ -35,10 +41,12 @@ pub(crate) struct Software {
 
 impl Conn {
     /// A new connection without requests.
-    pub(crate) fn new(view: View, peer: SocketAddr) -> Conn {
+    pub(crate) fn new(view: View, peer: SocketAddr, principal: Principal) -> Conn {
         Conn {
             view,
             peer,
+            principal,
+            access: None,
             client_id: RefCell::new("".into()),
             software: RefCell::new(None),
         }

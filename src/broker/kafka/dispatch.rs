@@ -13,7 +13,7 @@ use super::answer::Answer;
 use super::api::table::{Handler, Row, served};
 use super::api::{features, fetch, produce};
 use super::broker::Broker;
-use super::call::{Body, Call};
+use super::call::{Body, Call, ClusterFacts};
 use super::close_reason::CloseReason;
 use super::conn::Conn;
 use super::in_flight::Charge;
@@ -38,6 +38,7 @@ async fn charge_entries(broker: &Rc<Broker>, charge: &mut Charge, bytes: usize) 
 
 /// Charges a request that its handler decodes. Returns its response if it is refused.
 async fn charge_unread(
+    broker: &Rc<Broker>,
     call: &Call,
     body: &Body,
     reply_to: &ReplyTo,
@@ -46,20 +47,20 @@ async fn charge_unread(
     match reply_to.api {
         ApiKey::JoinGroup => {
             Box::pin(charge_waiting::<JoinGroupRequest<'_>>(
-                call, body, reply_to, charge,
+                broker, call, body, reply_to, charge,
             ))
             .await
         }
         ApiKey::SyncGroup => {
             Box::pin(charge_waiting::<SyncGroupRequest<'_>>(
-                call, body, reply_to, charge,
+                broker, call, body, reply_to, charge,
             ))
             .await
         }
         _ => {
             // The number of entries is not known yet, so charge for the maximum.
             let cost_bytes = call.memory.cost_bytes(call.memory.entries_max);
-            charge_entries(&call.broker, charge, cost_bytes).await;
+            charge_entries(broker, charge, cost_bytes).await;
             Ok(None)
         }
     }
@@ -68,13 +69,14 @@ async fn charge_unread(
 /// Charges a request that may wait for other members for minutes. It pays only for the entries that
 /// it has. It may not wait above the core's limit, because other requests would wait for it.
 async fn charge_waiting<'a, R: Request<'a>>(
+    broker: &Rc<Broker>,
     call: &Call,
     body: &'a Body,
     reply_to: &ReplyTo,
     charge: &mut Charge,
 ) -> Result<Option<Slices>, CloseReason> {
     let (request, entries): (R, usize) = body.read(call)?;
-    charge_entries(&call.broker, charge, call.memory.cost_bytes(entries)).await;
+    charge_entries(broker, charge, call.memory.cost_bytes(entries)).await;
     if !charge.is_above_the_limit() {
         return Ok(None);
     }
@@ -141,19 +143,16 @@ pub(crate) async fn dispatch(
         }
         // Respond in version 0, so that the client learns which versions are served (KIP-511).
         reply_to.version = 0;
-        let versions = broker
-            .shard
-            .image(|image| features::versions(ErrorCode::UnsupportedVersion, served(), image));
+        let versions = broker.shard.image(|image| {
+            let cluster = ClusterFacts::new(image, &conn.view);
+            features::versions(ErrorCode::UnsupportedVersion, served(), cluster)
+        });
         return Ok(Answer::Now(reply_to.with(&versions)?));
     }
     let message_bytes = reader.rest().len();
     let bytes_max = broker.limits_config().request_memory_bytes_max;
-    let call = Call {
-        broker: Rc::clone(broker),
-        conn: Rc::clone(conn),
-        version,
-        memory: row.memory(message_bytes, bytes_max)?,
-    };
+    let memory = row.memory(message_bytes, bytes_max)?;
+    let call = Call::new(Rc::clone(broker), Rc::clone(conn), version, memory);
     let body = Body {
         start: frame.len() - message_bytes,
         frame,
@@ -172,7 +171,7 @@ pub(crate) async fn dispatch(
             Ok(Answer::Later(Box::pin(fetched)))
         }
         Handler::AtOnce(respond) | Handler::InTurn(respond) => {
-            if let Some(refused) = charge_unread(&call, &body, &reply_to, charge).await? {
+            if let Some(refused) = charge_unread(broker, &call, &body, &reply_to, charge).await? {
                 return Ok(Answer::Now(refused));
             }
             let answer = respond(call, body, reply_to);

@@ -8,10 +8,11 @@
 //! | `connection` | reads requests and sends responses in their order |
 //! | `dispatch` | charges a request and starts its handler |
 //! | `api` | the table of APIs, and their handlers |
-//! | `call` | a request as its handler sees it |
+//! | `call` | a request as its handler sees it, and the resolver of topics, groups and transactional ids |
 //! | `broker`, `conn` | what a core and a connection know |
 //! | the others | responses, limits, listeners, fetch sessions |
 
+mod access;
 mod answer;
 mod api;
 mod broker;

@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use streambus_proto::ids::BrokerId;
 
 use super::together::together;
+use crate::kafka::call::{Call, ClusterFacts};
 use crate::kafka::host::Host;
-use crate::kafka::listener::View;
 use crate::kafka::request_memory::Steps;
 use crate::kafka::routing::Routing;
-use streambus_metadata::{Command, Decision, ManualPartition, NodeView, Refusal};
+use streambus_metadata::{Command, Decision, ManualPartition, Refusal};
 use streambus_proto::error_code::ErrorCode;
 
 /// The cost of validating a command or returning its result, in entries of a request.
@@ -19,31 +19,18 @@ pub(super) const STEPS_OF_A_COMMAND: usize = 16;
 /// that one client does not fill the controller's queue.
 const SUBMITTED_MAX: usize = 256;
 
-/// Waits until this node has all changes so far. A handler that looks up the topics of its commands
-/// calls this first, or it would deny a topic that another node has just created.
-///
-/// # Errors
-/// The code to refuse the request with, together with [`NO_CONTROLLER`].
-pub(super) async fn catch_up(host: &impl Host) -> Result<(), ErrorCode> {
-    if host.image(|image| image.voters().is_empty()) {
-        return Ok(());
-    }
-    let decision = host.submit(Command::Barrier).await;
-    decision.map(drop).map_err(|refusal| refusal.code)
-}
-
-/// See [`catch_up`].
+/// The message for a request that [`Call::catch_up`] refuses.
 pub(super) const NO_CONTROLLER: &str = "no controller answered, so nothing was changed; check `streambus cluster health`, and try again";
 
 /// Submits all commands. Returns the decisions in the order of the commands.
-pub(super) async fn submit_all(host: &impl Host, commands: Vec<Command>) -> Vec<Decision> {
-    together(SUBMITTED_MAX, commands, |command| host.submit(command)).await
+pub(super) async fn submit_all(call: &Call<impl Host>, commands: Vec<Command>) -> Vec<Decision> {
+    together(SUBMITTED_MAX, commands, |command| call.submit(command)).await
 }
 
 /// Submits the commands of a request's entries. Some entries need none, and some are already
 /// refused. Returns the entries with their results, in order.
 pub(super) async fn carry_out<T>(
-    host: &impl Host,
+    call: &Call<impl Host>,
     entries: Vec<(T, Result<Option<Command>, Refusal>)>,
 ) -> Vec<(T, Result<(), Refusal>)> {
     let mut steps = Steps::default();
@@ -58,7 +45,7 @@ pub(super) async fn carry_out<T>(
         });
         judged.push((entry, is_submitted));
     }
-    let mut decisions = submit_all(host, commands).await.into_iter();
+    let mut decisions = submit_all(call, commands).await.into_iter();
     let mut results = Vec::with_capacity(judged.len());
     for (entry, is_submitted) in judged {
         steps.next().await;
@@ -122,15 +109,14 @@ pub(super) fn shown(text: &str) -> String {
 /// # Errors
 /// If no broker has one of the ids.
 pub(super) fn manual_partition(
-    image: &NodeView,
-    view: &View,
+    cluster: ClusterFacts<'_>,
     brokers: impl Iterator<Item = i32>,
     turn: usize,
 ) -> Result<ManualPartition, Refusal> {
     let mut replicas = Vec::new();
     let mut lane = None;
     for broker in brokers {
-        let place = view.of(image).place_of(BrokerId(broker)).ok_or_else(|| {
+        let place = cluster.routing().place_of(BrokerId(broker)).ok_or_else(|| {
             Refusal::new(
                 ErrorCode::InvalidReplicaAssignment,
                 format!(
@@ -139,7 +125,7 @@ pub(super) fn manual_partition(
             )
         })?;
         if replicas.is_empty() {
-            lane = lane_of(image.lane_partitions(place.node), &place.lanes, turn);
+            lane = lane_of(cluster.lane_partitions(place.node), &place.lanes, turn);
         }
         replicas.push(place.node);
     }

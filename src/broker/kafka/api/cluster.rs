@@ -78,7 +78,7 @@ pub(crate) async fn describe_cluster(
         is_fenced,
     });
     let wants_operations = request.include_cluster_authorized_operations;
-    let cluster_id = call.broker.image(|image| image.cluster_id().to_owned());
+    let cluster_id = call.cluster(|cluster| cluster.cluster_id().to_owned());
     Ok(DescribeClusterResponse {
         error_message: None,
         endpoint_type,
@@ -98,9 +98,9 @@ pub(crate) async fn describe_cluster(
 pub(super) fn node_of(call: &Call<impl Host>, broker: BrokerId) -> Result<NodeId, Refusal> {
     let place = call.routing(|routing| routing.place_of(broker));
     // A node that has joined and was then refused is a member without a registration.
-    let member = call.broker.image(|image| {
-        let mut members = image.members().map(|member| member.node);
-        members.find(|node| call.conn.view.of(image).broker_of(*node, 0) == broker)
+    let member = call.cluster(|cluster| {
+        let mut members = cluster.members().map(|member| member.node);
+        members.find(|node| cluster.routing().broker_of(*node, 0) == broker)
     });
     place
         .map(|BrokerPlace { node, .. }| node)
@@ -117,11 +117,7 @@ pub(crate) async fn unregister_broker(
     request: &UnregisterBrokerRequest,
 ) -> Result<UnregisterBrokerResponse<'static>, CloseReason> {
     let removed = match node_of(call, BrokerId(request.broker_id)) {
-        Ok(node) => call
-            .broker
-            .submit(Command::RemoveNode { node })
-            .await
-            .map(drop),
+        Ok(node) => call.submit(Command::RemoveNode { node }).await.map(drop),
         Err(unknown) => Err(unknown),
     };
     let (error_code, error_message) = code_and_message(removed);

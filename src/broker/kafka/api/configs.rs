@@ -32,14 +32,14 @@ use streambus_proto::wire::ArrayBuilder;
 
 use super::admin::{STEPS_OF_A_COMMAND, carry_out, check_settings, duplicates, shown};
 use super::topics::code_and_message;
-use crate::kafka::call::Call;
-use crate::kafka::call::topics::Operation;
+use crate::kafka::access::Operation;
+use crate::kafka::call::{Call, ClusterFacts};
 use crate::kafka::close_reason::CloseReason;
 use crate::kafka::host::Host;
 use crate::kafka::request_memory::Steps;
 use crate::kafka::routing::{BrokerAddress, Routing};
 use streambus_metadata::{
-    Alteration, Command, ConfigEdit, ConfigOp, ConfigScope, NodeView, Refusal, topic_name,
+    Alteration, Command, ConfigEdit, ConfigOp, ConfigScope, Refusal, topic_name,
 };
 use streambus_settings::layers::{Candidate, ConfigMap, ConfigSource, Layers};
 use streambus_settings::value::Kind;
@@ -80,8 +80,7 @@ pub(crate) async fn describe_configs(
         }
         let described = if results.written_bytes() < answer_bytes_max {
             let asked = |name: &str| keys.is_empty() || keys.contains(name);
-            call.broker
-                .image(|image| describe(image, call, &resource, &asked, with))
+            call.cluster(|cluster| describe(cluster, call, &resource, &asked, with))
         } else {
             Err(too_many_resources(answer_bytes_max))
         };
@@ -124,7 +123,7 @@ struct Details {
 }
 
 fn describe(
-    image: &NodeView,
+    cluster: ClusterFacts<'_>,
     call: &Call<impl Host>,
     resource: &DescribeConfigsResource<'_>,
     asked: &dyn Fn(&str) -> bool,
@@ -133,22 +132,24 @@ fn describe(
     let name = &*resource.resource_name;
     match resource.resource_type {
         TOPIC => {
-            let topic = call.resolve(Operation::Describe, name).map_err(|code| {
-                let missing = || format!("The topic '{}' does not exist.", shown(name));
-                Refusal::new(code, topic_name::check(name).err().unwrap_or_else(missing))
-            })?;
+            let topic = call
+                .resolve(Operation::DescribeConfigs, name)
+                .map_err(|code| {
+                    let missing = || format!("The topic '{}' does not exist.", shown(name));
+                    Refusal::new(code, topic_name::check(name).err().unwrap_or_else(missing))
+                })?;
             Ok(own_entries(
-                image,
+                cluster,
                 table::topics(),
                 &topic.configs,
                 asked,
                 with,
             ))
         }
-        BROKER => broker_entries(image, &call.conn.view.of(image), name, asked, with),
+        BROKER => broker_entries(cluster, &cluster.routing(), name, asked, with),
         BROKER_LOGGER => {
-            scope(&call.conn.view.of(image), name)?;
-            let root = logger_entry(&call.broker.config().log.level);
+            scope(&cluster.routing(), name)?;
+            let root = logger_entry(&call.config().log.level);
             Ok(if asked(&root.name) {
                 vec![root]
             } else {
@@ -160,9 +161,10 @@ fn describe(
                 let message = "Group name must not be empty";
                 return Err(Refusal::new(ErrorCode::InvalidRequest, message));
             }
-            let none = ConfigMap::new();
-            let own = image.group_configs(name).unwrap_or(&none);
-            Ok(own_entries(image, table::groups(), own, asked, with))
+            let own = call
+                .group_configs(name)
+                .map_err(|code| Refusal::new(code, code.name()))?;
+            Ok(own_entries(cluster, table::groups(), &own, asked, with))
         }
         // Client metrics are not supported, so they have no settings.
         CLIENT_METRICS => Ok(Vec::new()),
@@ -236,7 +238,7 @@ fn identity(broker: &BrokerAddress) -> ConfigMap {
 
 /// The requested settings of the cluster or of a broker.
 fn broker_entries(
-    image: &NodeView,
+    cluster: ClusterFacts<'_>,
     routing: &impl Routing,
     name: &str,
     asked: &dyn Fn(&str) -> bool,
@@ -245,7 +247,7 @@ fn broker_entries(
     match scope(routing, name)? {
         ConfigScope::Cluster => {
             // For the cluster: only the values that were set for it, not a node's own.
-            let given = image
+            let given = cluster
                 .broker_configs(ConfigScope::Cluster)
                 .cloned()
                 .unwrap_or_default();
@@ -261,15 +263,15 @@ fn broker_entries(
                 .collect())
         }
         ConfigScope::Node(node) => {
-            let mut file = ConfigMap::clone(&image.file().settings);
+            let mut file = ConfigMap::clone(&cluster.file().settings);
             let brokers = routing.brokers();
             let broker = brokers
                 .iter()
                 .find(|broker| broker.id.0.to_string() == name);
             file.extend(broker.map(identity).unwrap_or_default());
             let layers = Layers {
-                node: image.broker_configs(ConfigScope::Node(node)),
-                cluster: image.broker_configs(ConfigScope::Cluster),
+                node: cluster.broker_configs(ConfigScope::Node(node)),
+                cluster: cluster.broker_configs(ConfigScope::Cluster),
                 file: &file,
             };
             let sources = [layers.node, layers.cluster, Some(layers.file)];
@@ -285,7 +287,7 @@ fn broker_entries(
 
 /// The requested settings of a topic or a group. `own` holds the values that were set for it.
 fn own_entries(
-    image: &NodeView,
+    cluster: ClusterFacts<'_>,
     settings: impl Iterator<Item = &'static Setting>,
     own: &ConfigMap,
     asked: &dyn Fn(&str) -> bool,
@@ -293,7 +295,7 @@ fn own_entries(
 ) -> Vec<DescribeConfigsResourceResult<'static>> {
     settings
         .filter(|setting| setting.own_name().is_some_and(asked))
-        .map(|setting| own_entry(&image.layers(), own, setting, with))
+        .map(|setting| own_entry(&cluster.layers(), own, setting, with))
         .collect()
 }
 
@@ -472,7 +474,6 @@ async fn alter(
     wishes: Vec<ResourceChange>,
     validate_only: bool,
 ) -> Vec<(Resource, Result<(), Refusal>)> {
-    let host = &*call.broker;
     let twice = duplicates(wishes.iter().map(|(resource, _)| resource)).await;
     let twice: BTreeSet<Resource> = twice.into_iter().cloned().collect();
     let judge = |resource: &Resource, alteration| {
@@ -482,7 +483,7 @@ async fn alter(
         }
         let command = call.routing(|routing| alteration_of(routing, resource, alteration?))?;
         if validate_only {
-            host.image(|image| image.judge(&command))?;
+            call.judge(&command)?;
             return Ok(None);
         }
         Ok(Some(command))
@@ -494,7 +495,7 @@ async fn alter(
         let command = judge(&resource, alteration);
         judged.push((resource, command));
     }
-    carry_out(host, judged).await
+    carry_out(call, judged).await
 }
 
 fn alteration_of(
@@ -545,19 +546,15 @@ pub(crate) async fn list_config_resources(
     // The response lists each type once, in this order, whatever the order of the request.
     for resource_type in ALL.into_iter().filter(|known| asked.contains(known)) {
         let names: Vec<Rc<str>> = match resource_type {
-            TOPIC => call.broker.image(|image| {
-                let topics = image.topics();
-                topics.map(|topic| Rc::clone(&topic.name)).collect()
-            }),
+            TOPIC => { call.topics().into_iter() }
+                .map(|topic| Rc::clone(&topic.name))
+                .collect(),
             BROKER | BROKER_LOGGER => call
                 .routing(|routing| routing.brokers())
                 .iter()
                 .map(|broker| broker.id.0.to_string().into())
                 .collect(),
-            GROUP => call.broker.image(|image| {
-                let groups = image.groups_with_configs();
-                groups.map(|(group, _)| group.as_str().into()).collect()
-            }),
+            GROUP => call.groups_with_configs(),
             _ => Vec::new(),
         };
         for name in names {

@@ -1,7 +1,5 @@
 //! `FindCoordinator`, and ids for idempotent producers.
 
-use std::rc::Rc;
-
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::messages::Message;
 use streambus_proto::messages::find_coordinator_request::FindCoordinatorRequest;
@@ -10,18 +8,14 @@ use streambus_proto::messages::init_producer_id_response::InitProducerIdResponse
 use streambus_proto::wire::ArrayBuilder;
 
 use super::topics::code_and_message;
-use crate::coordinators::topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, partition_of};
+use crate::kafka::access::Operation;
 use crate::kafka::call::Call;
-use crate::kafka::call::topics::Operation;
+use crate::kafka::call::coordinators::{GROUP, StatePartitions};
 use crate::kafka::close_reason::CloseReason;
-use crate::kafka::host::{Host, draw_topic_id};
+use crate::kafka::host::Host;
 use crate::kafka::request_memory::Steps;
 use crate::kafka::routing::{BrokerAddress, Routing};
-use streambus_metadata::{Command, Layout, Refusal, Topic};
-
-/// What a key stands for, by Kafka's numbers.
-pub(super) const GROUP: i8 = 0;
-const TRANSACTION: i8 = 1;
+use streambus_metadata::Refusal;
 
 /// The cost of finding one coordinator, in entries of a request (see
 /// [`Steps`](crate::kafka::request_memory::Steps)).
@@ -35,7 +29,7 @@ pub(crate) async fn find_coordinator(
     call: &Call<impl Host>,
     request: &FindCoordinatorRequest<'_>,
 ) -> Result<FindCoordinatorResponse<'static>, CloseReason> {
-    if call.broker.is_cut_off() {
+    if call.is_cut_off() {
         return Err(CloseReason::CutOff);
     }
     // Version 0 always asks for a group.
@@ -44,13 +38,12 @@ pub(crate) async fn find_coordinator(
     } else {
         request.key_type
     };
-    let topic = state_topic(call, key_type).await;
+    let partitions = call.state_partitions(key_type).await;
     let find = |key: &str| {
-        Lookup::new(
-            topic
-                .clone()
-                .and_then(|topic| coordinator(call, &topic, key)),
-        )
+        Lookup::new(match &partitions {
+            Ok(partitions) => coordinator(call, partitions, key),
+            Err(refusal) => Err(refusal.clone()),
+        })
     };
     if call.version >= BATCHED_VERSION {
         let mut steps = Steps::default();
@@ -98,83 +91,14 @@ pub(crate) async fn find_coordinator(
     })
 }
 
-/// The topic where coordinators of this type keep their state. Created when a client first asks for
-/// such a coordinator.
-pub(super) async fn state_topic(
-    call: &Call<impl Host>,
-    key_type: i8,
-) -> Result<Rc<Topic>, Refusal> {
-    let settings = call.broker.image(|image| Rc::clone(image.settings()));
-    let (name, partitions, replicas, compression) = match key_type {
-        GROUP => {
-            let groups = &settings.groups;
-            let partitions = groups.offsets_topic_num_partitions;
-            let replicas = groups.offsets_topic_replication_factor;
-            (OFFSETS_TOPIC, partitions, replicas, "producer")
-        }
-        TRANSACTION => {
-            let transactions = &settings.transactions;
-            let partitions = transactions.state_log_num_partitions;
-            let replicas = transactions.state_log_replication_factor;
-            (TRANSACTIONS_TOPIC, partitions, replicas, "uncompressed")
-        }
-        other => {
-            let message = format!(
-                "no coordinator for key type {other}; 0 asks for groups, 1 for transactions"
-            );
-            return Err(Refusal::new(ErrorCode::InvalidRequest, message));
-        }
-    };
-    let find = || call.resolve(Operation::Describe, name);
-    if let Ok(topic) = find() {
-        return Ok(topic);
-    }
-    // A small cluster has fewer nodes than the default asks for.
-    let nodes = call.broker.image(|image| {
-        let serving = image.nodes().filter(|(node, _)| image.serves(*node));
-        serving.count()
-    });
-    let set = |(name, value): (&str, &str)| (name.to_owned(), Some(value.to_owned()));
-    let replicas = replicas.min(i16::try_from(nodes).unwrap_or(i16::MAX));
-    // With three replicas, a record survives the loss of any node as soon as it is acknowledged.
-    let in_sync_min = (replicas > 2).then_some(("min.insync.replicas", "2"));
-    let configs = [
-        ("cleanup.policy", "compact"),
-        ("compression.type", compression),
-    ];
-    let command = Command::CreateTopic {
-        name: name.to_owned(),
-        id: draw_topic_id(&*call.broker),
-        layout: Layout::Auto {
-            partitions,
-            replication_factor: replicas,
-        },
-        configs: configs.into_iter().chain(in_sync_min).map(set).collect(),
-    };
-    let made = call.broker.submit(command).await;
-    // Another request may have created the topic first.
-    find().map_err(|_| match made {
-        Err(refusal) => {
-            tracing::warn!(topic = name, %refusal, "the topic of a coordinator was not created");
-            let message = format!(
-                "{name} does not exist and can't be created: {}",
-                refusal.message
-            );
-            Refusal::new(ErrorCode::CoordinatorNotAvailable, message)
-        }
-        Ok(_) => Refusal::new(
-            ErrorCode::CoordinatorNotAvailable,
-            "its topic is being created",
-        ),
-    })
-}
-
 /// The broker that leads the partition with the state of `key`.
-fn coordinator(call: &Call<impl Host>, topic: &Topic, key: &str) -> Result<BrokerAddress, Refusal> {
-    let index = partition_of(key, topic.partition_count());
-    let place = topic
-        .partition(index)
-        .expect("a remainder is less than the count");
+fn coordinator<H: Host>(
+    call: &Call<H>,
+    partitions: &StatePartitions<'_, H>,
+    key: &str,
+) -> Result<BrokerAddress, Refusal> {
+    let found = partitions.of(Operation::Describe, key);
+    let (_, place) = found.map_err(|code| Refusal::new(code, code.name()))?;
     let broker = call.routing(|routing| {
         let leader = routing.leader_of(place);
         { routing.brokers().into_iter() }.find(|broker| broker.id == leader)
@@ -217,7 +141,7 @@ impl Lookup {
 pub(super) async fn idempotent_producer_id(
     call: &Call<impl Host>,
 ) -> Result<InitProducerIdResponse, CloseReason> {
-    let drawn = call.broker.producer_ids().draw(&*call.broker).await;
+    let drawn = call.draw_producer_id().await;
     Ok(match drawn {
         Ok(producer_id) => InitProducerIdResponse {
             producer_id: producer_id.0,

@@ -15,10 +15,10 @@ use streambus_proto::wire::Array;
 
 use super::admin::shown;
 use super::topics::code_and_message;
-use crate::kafka::call::Call;
+use crate::kafka::call::{Call, ClusterFacts};
 use crate::kafka::close_reason::CloseReason;
 use crate::kafka::host::Host;
-use streambus_metadata::{Command, NodeView, Refusal};
+use streambus_metadata::{Command, Refusal};
 
 /// The features and their versions.
 const FEATURES: [(&str, i16); 2] = [("group.version", 1), ("transaction.version", 2)];
@@ -48,9 +48,7 @@ pub(crate) async fn api_versions(
         }
         call.conn.set_software(name, version);
     }
-    Ok(call
-        .broker
-        .image(|image| versions(ErrorCode::None, served, image)))
+    Ok(call.cluster(|cluster| versions(ErrorCode::None, served, cluster)))
 }
 
 /// Letters and digits, with `-` and `.` allowed in between (KIP-511).
@@ -67,10 +65,10 @@ fn is_software_name(name: &str) -> bool {
 pub(crate) fn versions(
     code: ErrorCode,
     served: Array<'static, ApiVersion>,
-    image: &NodeView,
+    cluster: ClusterFacts<'_>,
 ) -> ApiVersionsResponse<'static> {
-    let own = image
-        .registration(image.node())
+    let own = cluster
+        .registration(cluster.node())
         .map(|own| own.versions)
         .unwrap_or_default();
     // Each feature with its oldest, its finalized and its newest version.
@@ -79,7 +77,7 @@ pub(crate) fn versions(
         .to_vec();
     features.push((
         CLUSTER_VERSION,
-        [own.oldest, image.version(), own.newest].map(i16::from),
+        [own.oldest, cluster.version(), own.newest].map(i16::from),
     ));
     ApiVersionsResponse {
         error_code: code.into(),
@@ -94,7 +92,7 @@ pub(crate) fn versions(
             })
             .collect(),
         // Clients keep the features with the highest epoch.
-        finalized_features_epoch: i64::try_from(image.index().0).unwrap_or(i64::MAX),
+        finalized_features_epoch: i64::try_from(cluster.index().0).unwrap_or(i64::MAX),
         finalized_features: { features.iter() }
             .map(|(name, [_, version, _])| FinalizedFeatureKey {
                 name: (*name).into(),
@@ -132,10 +130,8 @@ async fn update(
         }
     }
     match command {
-        Some(command) if request.validate_only => {
-            call.broker.image(|image| image.judge(&command)).map(drop)
-        }
-        Some(command) => call.broker.submit(command).await.map(drop),
+        Some(command) if request.validate_only => call.judge(&command).map(drop),
+        Some(command) => call.submit(command).await.map(drop),
         None => Ok(()),
     }
 }
@@ -172,14 +168,15 @@ fn refused(update: &FeatureUpdateKey<'_>, version: i16) -> Refusal {
 mod tests {
     use super::*;
     use crate::kafka::api::table::{TABLE, served};
-    use crate::kafka::api::test_host::{TestHost, answered};
+    use crate::kafka::api::test_host::{TestHost, answered, conn};
 
     #[test]
     fn what_is_served_is_promised() {
         // Proves that each supported feature is finalized, and that a request of an unsupported
         // version still gets the list of supported versions.
         for code in [ErrorCode::None, ErrorCode::UnsupportedVersion] {
-            let answer = versions(code, served(), &crate::shard::tests::view());
+            let (image, conn) = (crate::shard::tests::view(), conn());
+            let answer = versions(code, served(), ClusterFacts::new(&image, &conn.view));
             assert_eq!(answer.error_code, i16::from(code));
             assert_eq!(answer.api_keys.len(), TABLE.len());
             let finalized = answer.finalized_features.iter();

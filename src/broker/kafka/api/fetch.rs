@@ -1,6 +1,5 @@
 //! `Fetch`.
 
-mod racks;
 mod wait;
 
 use std::cell::Cell;
@@ -21,14 +20,15 @@ use streambus_shards::{Buf, now, timeout};
 use streambus_storage::PartitionKey;
 
 use super::leaders::Leaders;
-use crate::kafka::broker::Broker;
+use crate::kafka::access::Operation;
 use crate::kafka::call::Call;
-use crate::kafka::call::topics::{Operation, partition};
+use crate::kafka::call::topics::partition;
 use crate::kafka::close_reason::CloseReason;
 use crate::kafka::fetch_sessions::{LastResponse, Plan, ReadPosition, SessionRequest};
+use crate::kafka::host::Host;
 use crate::kafka::request_memory::Steps;
 use crate::kafka::response::{ReplyTo, Slices, pinned_bytes_max};
-use crate::shard::asks::{AwaitItem, ReadFrom, ReadItem, ReadOutcome};
+use crate::shard::asks::{AwaitItem, ReadItem, ReadOutcome};
 use crate::shard::nanos;
 use streambus_rules::partition::Isolation;
 use streambus_rules::partition::refusals::TopicRef;
@@ -55,14 +55,6 @@ struct FetchOptions {
     rack: Box<str>,
 }
 
-impl FetchOptions {
-    fn replica(&self, call: &Call, key: PartitionKey) -> ReadFrom {
-        call.broker
-            .shard
-            .image(|image| racks::closest(image, key, &self.rack))
-    }
-}
-
 /// A decoded fetch request that no longer refers to its frame.
 pub(crate) struct OwnedFetch {
     asked: FetchOptions,
@@ -72,7 +64,7 @@ pub(crate) struct OwnedFetch {
 impl OwnedFetch {
     /// Copies the request out of its frame, with the broker's limits applied.
     pub(crate) async fn new(call: &Call, request: &FetchRequest<'_>) -> OwnedFetch {
-        let limits = call.broker.limits_config();
+        let limits = &call.config().limits;
         let number = |value: i32| usize::try_from(value).unwrap_or(0);
         let wait_ms = u64::try_from(request.max_wait_ms)
             .unwrap_or(0)
@@ -99,9 +91,8 @@ pub(crate) async fn fetch(
     reply_to: ReplyTo,
 ) -> Result<Slices, CloseReason> {
     let began = now();
-    let broker = &call.broker;
     let OwnedFetch { asked, session } = wish;
-    let planned = broker.sessions.borrow_mut().plan(session, began);
+    let planned = call.sessions().borrow_mut().plan(session, began);
     let plan = match planned {
         Ok(plan) => plan,
         Err(code) => {
@@ -112,7 +103,7 @@ pub(crate) async fn fetch(
             return Ok(reply_to.with(&refused)?);
         }
     };
-    let figures = &broker.shard.metrics().fetch;
+    let figures = &call.metrics().fetch;
     figures.parse_ns.record(nanos(began.elapsed()));
     let mut outcomes = read_enough(call, &plan.wanted, &asked).await;
     for outcome in &mut outcomes {
@@ -126,7 +117,7 @@ pub(crate) async fn fetch(
     figures.bytes.increment(bytes as u64);
     // From here the response goes to the socket without another wait. The socket's side counts it
     // from then on.
-    let _held = Tally::new(&broker.fetch_bytes, pinned_bytes_max(bytes));
+    let _held = Tally::new(call.fetch_bytes(), pinned_bytes_max(bytes));
     count_by_topic(call, &plan.wanted, &outcomes).await;
     let slices = answer(call, &plan, outcomes, asked.isolation, reply_to).await;
     figures.respond_ns.record(nanos(found.elapsed()));
@@ -136,7 +127,7 @@ pub(crate) async fn fetch(
 
 /// Counts the bytes and records sent for each topic.
 async fn count_by_topic(call: &Call, wanted: &[ReadPosition], outcomes: &[ReadOutcome]) {
-    let figures = &call.broker.shard.metrics().topics;
+    let figures = &call.metrics().topics;
     let mut steps = Steps::default();
     for (wanted, outcome) in wanted.iter().zip(outcomes) {
         // Not always the number of records: the first batch may begin before the requested offset,
@@ -220,20 +211,19 @@ async fn read_enough(
     wanted: &[ReadPosition],
     asked: &FetchOptions,
 ) -> Vec<ReadOutcome> {
-    let broker = &call.broker;
     let deadline = now() + asked.wait;
-    let limits = broker.limits_config();
-    let figures = &broker.shard.metrics().fetch;
+    let limits = &call.config().limits;
+    let figures = &call.metrics().fetch;
     loop {
-        let crowded = broker.in_flight.crowded();
+        let crowded = call.in_flight().crowded();
         let (keys, items) = reads(call, wanted, asked).await;
-        let bytes_max = asked.bytes_max.min(answer_bytes_max(broker));
+        let bytes_max = asked.bytes_max.min(answer_bytes_max(call));
         let reading = now();
         let read = {
             // Reserve the room before reading, so that concurrent reads do not count on the same
             // room.
-            let _held = Tally::new(&broker.fetch_bytes, pinned_bytes_max(bytes_max));
-            broker.shard.read(items, bytes_max).await
+            let _held = Tally::new(call.fetch_bytes(), pinned_bytes_max(bytes_max));
+            call.read(items, bytes_max).await
         };
         figures.read_ns.record(nanos(reading.elapsed()));
         let mut read = read.into_iter();
@@ -247,9 +237,9 @@ async fn read_enough(
         let failed = outcomes.iter().any(ends_the_wait);
         let left = deadline.since(now());
         let full =
-            broker.parked.get() + wanted.len() > limits.parked_fetches_max * PARKED_PARTITIONS_EACH;
+            call.parked().get() + wanted.len() > limits.parked_fetches_max * PARKED_PARTITIONS_EACH;
         // Later requests of this connection hold room that other connections are waiting for.
-        let stops = broker.draining.get() || broker.in_flight.is_crowded();
+        let stops = call.is_draining() || call.in_flight().is_crowded();
         if failed || wanted.is_empty() || left.is_zero() || full || stops {
             return outcomes;
         }
@@ -267,19 +257,19 @@ async fn read_enough(
                 }),
                 isolation: asked.isolation,
                 bytes_max: found.bytes_left(),
-                replica: asked.replica(call, key.ok()?),
+                replica: call.closest_replica(key.ok()?, &asked.rack),
             })
         });
         let waits = waits.collect();
         // A waiting fetch holds no records.
         drop(outcomes);
-        let _parked = Tally::new(&broker.parked, wanted.len());
+        let _parked = Tally::new(call.parked(), wanted.len());
         let waiting = now();
-        let more = broker.shard.await_records(waits, missing);
+        let more = call.await_records(waits, missing);
         // The result does not matter: the loop reads again either way.
         let _ = timeout(left, either(more, crowded)).await;
         figures.wait_ns.record(nanos(waiting.elapsed()));
-        if broker.draining.get() {
+        if call.is_draining() {
             return wanted
                 .iter()
                 .map(|_| ReadOutcome::failed(ErrorCode::NotLeaderOrFollower))
@@ -300,9 +290,9 @@ fn ends_the_wait(outcome: &ReadOutcome) -> bool {
 
 /// The size limit of the next response: a fraction of the room that is left, so that a few slow
 /// readers leave room for everybody else.
-fn answer_bytes_max(broker: &Broker) -> usize {
-    let all = broker.limits_config().fetch_bytes_per_core_max;
-    all.saturating_sub(broker.fetch_bytes.get()) / ROOM_SHARES
+fn answer_bytes_max(call: &Call) -> usize {
+    let all = call.config().limits.fetch_bytes_per_core_max;
+    all.saturating_sub(call.fetch_bytes().get()) / ROOM_SHARES
 }
 
 fn found((wanted, outcome): (&ReadPosition, &ReadOutcome)) -> PartitionRead {
@@ -355,7 +345,7 @@ async fn reads(
                 bytes_max: usize::try_from(wanted.bytes_max).unwrap_or(0),
                 whole_first: true,
                 isolation: asked.isolation,
-                replica: asked.replica(call, key),
+                replica: call.closest_replica(key, &asked.rack),
                 current_leader_epoch: wanted.current_leader_epoch,
             });
         }
@@ -389,7 +379,7 @@ type TopicPart<'a> = (&'a TopicRef, Vec<PartitionData<'static>>, Vec<Vec<Buf>>);
 
 /// The leader of a partition that is led elsewhere (KIP-951).
 fn leader(
-    leaders: &mut Leaders,
+    leaders: &mut Leaders<'_, impl Host>,
     version: i16,
     error: ErrorCode,
     (topic, index): (&TopicRef, i32),
@@ -404,7 +394,7 @@ fn leader(
 }
 
 /// Where these leaders are.
-fn endpoints(leaders: &Leaders) -> Array<'static, NodeEndpoint<'static>> {
+fn endpoints(leaders: &Leaders<'_, impl Host>) -> Array<'static, NodeEndpoint<'static>> {
     let addresses = leaders.addresses().into_iter();
     let endpoints = addresses.map(|broker| NodeEndpoint {
         node_id: broker.id.0,
@@ -435,7 +425,7 @@ async fn answer(
             log_start: outcome.log_start,
             failed: ends_the_wait(&outcome),
         };
-        let mut sessions = call.broker.sessions.borrow_mut();
+        let mut sessions = call.sessions().borrow_mut();
         let changed = sessions.changed(plan, wanted, last_sent, bytes > 0);
         drop(sessions);
         if !changed {

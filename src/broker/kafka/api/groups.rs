@@ -20,7 +20,6 @@ use streambus_shards::sync::either;
 
 use super::response_room::{LISTING_BYTES, ResponseRoom};
 use super::together::{describe_each, together, without_repeats};
-use crate::coordinators::groups::Client;
 use crate::coordinators::requests::GroupRequest;
 use crate::kafka::call::Call;
 use crate::kafka::close_reason::CloseReason;
@@ -124,7 +123,7 @@ where
 {
     let mut outcome = Err(ErrorCode::NotCoordinator);
     let answered = async { outcome = part(call, group, asked).await };
-    either(answered, call.broker.drain_began()).await;
+    either(answered, call.drain_began()).await;
     match outcome {
         Ok(response) => Ok(response),
         Err(code) => call.refuse(request, code, None).await,
@@ -137,22 +136,8 @@ pub(super) async fn part<T: TryFrom<Answer, Error = Answer>>(
     group: &str,
     asked: GroupRequest<'_>,
 ) -> Result<T, ErrorCode> {
-    let answer = with_client(call, async |client| {
-        call.broker.groups.call(group, client, asked).await
-    });
+    let answer = call.ask_group(group, asked);
     Ok(T::try_from(answer.await?).expect("the rules answer a request with its response"))
-}
-
-/// Calls `ask` with the client's id, address and software.
-async fn with_client<T>(call: &Call, ask: impl AsyncFnOnce(&Client<'_>) -> T) -> T {
-    let host = format!("/{}", call.conn.peer.ip().to_canonical());
-    let client = Client {
-        version: call.version,
-        id: &call.conn.client_id(),
-        host: &host,
-        software: &call.conn.software(),
-    };
-    ask(&client).await
 }
 
 /// `ListGroups`.
@@ -160,13 +145,7 @@ pub(crate) async fn list_groups(
     call: &Call,
     request: &ListGroupsRequest<'_>,
 ) -> Result<ListGroupsResponse<'static>, CloseReason> {
-    let shard = &call.broker.shard;
-    let shown = call.conn.view.shown_core();
-    // With a core listener, clients ask each broker for its own groups.
-    let cores = { shard.all_cores() }.filter(|core| shown.is_none_or(|shown| core.0 == shown));
-    let listed = with_client(call, async |client| {
-        call.broker.groups.list(cores, client, request).await
-    });
+    let listed = call.list_groups(request);
     let encoding = (call.version, ListGroupsResponse::FLEXIBLE_FROM);
     Ok(match listed.await {
         Ok(groups) => {

@@ -2,22 +2,19 @@
 //! metadata before they continue (KIP-951).
 
 use std::collections::BTreeSet;
-use std::rc::Rc;
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::BrokerId;
 
-use crate::kafka::broker::Broker;
+use crate::kafka::access::Operation;
 use crate::kafka::call::Call;
 use crate::kafka::call::topics::TopicName;
-use crate::kafka::conn::Conn;
 use crate::kafka::host::Host;
 use crate::kafka::routing::{BrokerAddress, NO_BROKER, Routing};
 
 /// The leaders that one response names.
-pub(super) struct Leaders<H = Broker> {
-    host: Rc<H>,
-    conn: Rc<Conn>,
+pub(super) struct Leaders<'a, H> {
+    call: &'a Call<H>,
     named: BTreeSet<BrokerId>,
 }
 
@@ -28,12 +25,11 @@ pub(super) struct Leader {
     pub(super) epoch: i32,
 }
 
-impl<H: Host> Leaders<H> {
+impl<'a, H: Host> Leaders<'a, H> {
     /// The response to this request. It names nobody yet.
-    pub(super) fn new(call: &Call<H>) -> Leaders<H> {
+    pub(super) fn new(call: &'a Call<H>) -> Leaders<'a, H> {
         Leaders {
-            host: Rc::clone(&call.broker),
-            conn: Rc::clone(&call.conn),
+            call,
             named: BTreeSet::new(),
         }
     }
@@ -50,19 +46,16 @@ impl<H: Host> Leaders<H> {
         if !matches!(code, NotLeaderOrFollower | FencedLeaderEpoch) {
             return None;
         }
-        let (id, epoch) = self.host.image(|image| {
-            let topic = match topic {
-                TopicName::Name(name) => image.topic(name),
-                TopicName::Id(id) => image.topic_by_id(id),
-            };
-            let place = topic?.partition(index)?;
-            let leader = self.conn.view.of(image).leader_of(place);
-            (leader != NO_BROKER).then_some((leader, place.leader_epoch))
-        })?;
+        let topic = self.call.resolve(Operation::Describe, topic).ok()?;
+        let place = topic.partition(index)?;
+        let id = self.call.routing(|routing| routing.leader_of(place));
+        if id == NO_BROKER {
+            return None;
+        }
         self.named.insert(id);
         Some(Leader {
             id: id.0,
-            epoch: epoch.0,
+            epoch: place.leader_epoch.0,
         })
     }
 
@@ -71,10 +64,9 @@ impl<H: Host> Leaders<H> {
         if self.named.is_empty() {
             return Vec::new();
         }
-        let brokers = self
-            .host
-            .image(|image| self.conn.view.of(image).brokers().into_iter());
+        let brokers = self.call.routing(|routing| routing.brokers());
         brokers
+            .into_iter()
             .filter(|broker| self.named.contains(&broker.id))
             .collect()
     }

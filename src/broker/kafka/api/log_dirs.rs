@@ -11,13 +11,13 @@ use streambus_proto::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResponse, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
 use streambus_proto::wire::ArrayBuilder;
-use streambus_shards::{CoreId, disk};
+use streambus_shards::disk;
 
 use super::response_room::ResponseRoom;
+use crate::kafka::access::Operation;
 use crate::kafka::call::Call;
 use crate::kafka::close_reason::CloseReason;
 use crate::kafka::request_memory::Steps;
-use crate::shard::asks::PartitionSizes;
 use streambus_metadata::Topic;
 
 /// The memory for a partition: its size, its struct in the response, and the encoded struct.
@@ -66,30 +66,22 @@ pub(crate) async fn describe_log_dirs(
     let asked = asked(request).await;
     let room = ResponseRoom::new(call);
     let dirs = [data_dir(call, &room).await?];
-    let shard = &call.broker.shard;
-    let find = |id| shard.image(|image| image.topic_by_id(id).cloned());
+    let find = |id| call.resolve(Operation::Describe, id).ok();
     describe(call.version, find, &asked, &dirs).await
 }
 
 /// The data directory, with the logs of this broker as the listener shows it.
 async fn data_dir(call: &Call, room: &ResponseRoom<'_>) -> Result<LogDir, CloseReason> {
-    let shard = &call.broker.shard;
-    let cores: Vec<CoreId> = match call.conn.view.shown_core() {
-        Some(core) => vec![CoreId(core)],
-        None => shard.all_cores().collect(),
-    };
     let mut sizes = Vec::new();
-    for core in cores {
-        // A core that has stopped has no logs to report.
-        let own = shard.ask(core, PartitionSizes).await;
-        let own = own.unwrap_or_default();
+    for core in call.cores() {
+        let own = call.partition_sizes(core).await;
         room.take(own.len() * PARTITION_BYTES)?;
         sizes.extend(
             own.iter()
                 .map(|size| (size.key.topic, size.key.index, size.size_bytes)),
         );
     }
-    let path = call.broker.config.data.dir.clone();
+    let path = call.config().data.dir.clone();
     let space = disk::space(Path::new(&path));
     let (total_bytes, usable_bytes) = space.unwrap_or((0, 0));
     Ok(LogDir {

@@ -18,15 +18,11 @@ use streambus_proto::wire::{Array, ArrayBuilder};
 use super::cluster::CLUSTER_OPERATIONS;
 use super::response_room::ResponseRoom;
 use super::topic_partitions::TOPIC_OPERATIONS;
-use crate::control::Submit;
-use crate::kafka::broker::Broker;
+use crate::kafka::access::Operation;
 use crate::kafka::call::Call;
-use crate::kafka::call::topics::Operation;
 use crate::kafka::close_reason::CloseReason;
-use crate::kafka::host::draw_topic_id;
 use crate::kafka::request_memory::Steps;
 use crate::kafka::routing::{NO_BROKER, Routing};
-use crate::shard::Shard;
 use streambus_metadata::{Command, Layout, PartitionPlace, Topic, topic_name};
 
 /// From this version on, an empty list means no topics. Before, it means all.
@@ -50,10 +46,10 @@ pub(super) async fn metadata(
     call: &Call,
     request: &MetadataRequest<'_>,
 ) -> Result<MetadataResponse<'static>, CloseReason> {
-    let (broker, version) = (&call.broker, call.version);
+    let version = call.version;
     let asked = request.topics.as_ref();
     let asked = asked.filter(|asked| !asked.is_empty() || version >= EMPTY_MEANS_NONE_FROM);
-    if broker.shard.is_cut_off() && asked.is_none_or(|topics| !topics.is_empty()) {
+    if call.is_cut_off() && asked.is_none_or(|topics| !topics.is_empty()) {
         return Err(CloseReason::CutOff);
     }
     let may_create = version < MAY_FORBID_CREATION_FROM || request.allow_auto_topic_creation;
@@ -65,10 +61,7 @@ pub(super) async fn metadata(
     };
     match asked {
         None => {
-            let all: Vec<Rc<Topic>> = broker
-                .shard
-                .image(|image| image.topics().cloned().collect());
-            for topic in all {
+            for topic in call.topics() {
                 let topic = describe_topic(call, &answer.room, &topic).await?;
                 answer.push(topic).await?;
             }
@@ -97,10 +90,10 @@ pub(super) async fn metadata(
         i32::MIN
     };
     let topics = answer.written.finish();
-    let cluster_id = broker.shard.image(|image| image.cluster_id().to_owned());
+    let cluster_id = call.cluster(|cluster| cluster.cluster_id().to_owned());
     Ok(call.routing(|routing| MetadataResponse {
         cluster_authorized_operations,
-        brokers: brokers(&broker.shard, routing),
+        brokers: brokers(call, routing),
         cluster_id: Some(cluster_id.into()),
         controller_id: routing.controller().0,
         topics,
@@ -127,15 +120,12 @@ impl Topics<'_> {
     }
 }
 
-/// The brokers in service, and those of nodes that left lately: see [`Shard::left_lately`].
-fn brokers(
-    shard: &Shard,
-    routing: &impl Routing,
-) -> Array<'static, MetadataResponseBroker<'static>> {
+/// The brokers in service, and those of nodes that left lately.
+fn brokers(call: &Call, routing: &impl Routing) -> Array<'static, MetadataResponseBroker<'static>> {
     let mut brokers = routing.brokers();
     brokers.extend(routing.fenced_brokers().into_iter().filter(|broker| {
         let place = routing.place_of(broker.id);
-        place.is_some_and(|place| shard.left_lately(place.node))
+        place.is_some_and(|place| call.left_lately(place.node))
     }));
     brokers.sort_by_key(|broker| broker.id);
     let brokers = brokers.into_iter().map(|broker| MetadataResponseBroker {
@@ -180,7 +170,7 @@ async fn named(call: &Call, name: &str, may_create: bool) -> Result<Rc<Topic>, E
     let find = || call.resolve(Operation::Describe, name);
     match find() {
         Err(ErrorCode::UnknownTopicOrPartition) if may_create && !topic_name::is_reserved(name) => {
-            create(&call.broker, name).await?;
+            create(call, name).await?;
             find()
         }
         found => found,
@@ -191,21 +181,21 @@ async fn named(call: &Call, name: &str, may_create: bool) -> Result<Rc<Topic>, E
 ///
 /// # Errors
 /// The error code of the topic in the response.
-async fn create(broker: &Broker, name: &str) -> Result<(), ErrorCode> {
-    let settings = broker.shard.image(|image| Rc::clone(image.settings()));
+async fn create(call: &Call, name: &str) -> Result<(), ErrorCode> {
+    let settings = call.cluster(|cluster| Rc::clone(cluster.settings()));
     if !settings.topics.auto_create_topics_enable {
         return Err(ErrorCode::UnknownTopicOrPartition);
     }
     let command = Command::CreateTopic {
         name: name.to_owned(),
-        id: draw_topic_id(broker),
+        id: call.draw_topic_id(),
         layout: Layout::Auto {
             partitions: -1,
             replication_factor: -1,
         },
         configs: Vec::new(),
     };
-    match broker.submit(command).await {
+    match call.submit(command).await {
         Ok(_) => Ok(()),
         // Another request created it first. The caller finds it now.
         Err(refusal) if refusal.code == ErrorCode::TopicAlreadyExists => Ok(()),

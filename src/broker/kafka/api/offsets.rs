@@ -4,7 +4,7 @@ use rustc_hash::FxHashSet;
 use std::time::Duration;
 
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::ids::{LeaderEpoch, Offset, TopicId};
+use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::messages::Message;
 use streambus_proto::messages::delete_records_request::DeleteRecordsRequest;
 use streambus_proto::messages::delete_records_response::{
@@ -27,8 +27,9 @@ use streambus_shards::now;
 use streambus_storage::PartitionKey;
 
 use super::response_room::ResponseRoom;
+use crate::kafka::access::Operation;
 use crate::kafka::call::Call;
-use crate::kafka::call::topics::{self as resolve, Operation};
+use crate::kafka::call::topics::{self as resolve, NOWHERE};
 use crate::kafka::close_reason::CloseReason;
 use crate::kafka::request_memory::Steps;
 use crate::kafka::response::ResponseError;
@@ -234,11 +235,6 @@ async fn repeated(call: &Call, request: &ListOffsetsRequest<'_>) -> FxHashSet<Pa
     repeated
 }
 
-const NOWHERE: PartitionKey = PartitionKey {
-    topic: TopicId::ZERO,
-    index: -1,
-};
-
 /// Timestamps that stand for an offset, each with the first version that supports it.
 const SPECIAL_TIMESTAMPS: [(i64, i16); 4] = [(-3, 7), (-4, 8), (-5, 9), (-6, 11)];
 
@@ -265,7 +261,7 @@ pub(super) async fn list_offsets(
         _ => Isolation::ReadCommitted,
     };
     let ask = async |items| {
-        let mut found = call.broker.shard.ask_each(items).await;
+        let mut found = call.ask_each(items).await;
         if call.version < NOT_AVAILABLE_FROM {
             let later = { found.iter_mut() }
                 .filter(|found| matches!(found, Err(ErrorCode::OffsetNotAvailable)));
@@ -321,7 +317,7 @@ pub(super) async fn offset_for_leader_epoch(
     call: &Call,
     request: &OffsetForLeaderEpochRequest<'_>,
 ) -> Result<OffsetForLeaderEpochResponse<'static>, CloseReason> {
-    let ask = async |items| call.broker.shard.ask_each(items).await;
+    let ask = async |items| call.ask_each(items).await;
     let mut answer = ResponseBuilder::new::<OffsetForLeaderEpochResponse<'_>>(
         call,
         Operation::Read,
@@ -366,7 +362,7 @@ pub(super) async fn delete_records(
     call: &Call,
     request: &DeleteRecordsRequest<'_>,
 ) -> Result<DeleteRecordsResponse<'static>, CloseReason> {
-    let ask = async |items| call.broker.shard.ask_each(items).await;
+    let ask = async |items| call.ask_each(items).await;
     let deadline = now() + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     let mut answer = ResponseBuilder::new::<DeleteRecordsResponse<'_>>(
         call,
@@ -437,7 +433,7 @@ pub(super) async fn describe_producers(
     let room = ResponseRoom::new(call);
     let ask = async |items| {
         let mut listed = Vec::new();
-        for views in call.broker.shard.ask_each(items).await {
+        for views in call.ask_each(items).await {
             listed.push(match views {
                 Ok(views) => producer_states(call, &room, views).await,
                 Err(code) => Err(code),

@@ -1,8 +1,6 @@
 //! `Produce`.
 
 use std::borrow::Cow;
-use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Duration;
 
 use rustc_hash::FxHashSet;
@@ -19,21 +17,19 @@ use streambus_shards::{Buf, Instant, now};
 use streambus_storage::PartitionKey;
 
 use super::leaders::Leaders;
+use crate::kafka::access::Operation;
 use crate::kafka::answer::Answer;
-use crate::kafka::broker::Broker;
 use crate::kafka::call::Call;
-use crate::kafka::call::topics::{self as resolve, Operation, TopicName};
+use crate::kafka::call::topics::{self as resolve, TopicName};
 use crate::kafka::close_reason::CloseReason;
+use crate::kafka::host::Host;
 use crate::kafka::in_flight::{Charge, ChargedWork};
 use crate::kafka::request_memory::{RequestTooLarge, Steps};
 use crate::kafka::response::{ReplyTo, ResponseError};
 use crate::shard::asks::{
     Acks, AppendItem, AppendOrigin, AppendOutcome, AppendRefusal, PendingAppends,
-    TransactionalWriter,
 };
 use crate::shard::nanos;
-use streambus_metadata::topic_name;
-use streambus_rules::partition::refusals::TopicRef;
 
 /// The first version that names topics by id.
 const TOPIC_IDS_FROM: i16 = 13;
@@ -70,13 +66,12 @@ pub(crate) async fn produce(
     began: Instant,
     charge: &mut Charge,
 ) -> Result<Answer, CloseReason> {
-    let broker = &call.broker;
     let acks = request.acks;
     let (topics, items) = places(call, frame, request).await?;
-    let appending = broker.shard.append(items).await;
-    charge.merge(broker.in_flight.charge(appending.refusal_bytes()));
+    let appending = call.append(items).await;
+    charge.merge(call.in_flight().charge(appending.refusal_bytes()));
     let appended = now();
-    let figures = &broker.shard.metrics().produce;
+    let figures = &call.metrics().produce;
     figures.parse_ns.record(nanos(appended.since(began)));
     if acks == 0 {
         // The client gets no response, but the batches are still committed.
@@ -90,11 +85,10 @@ pub(crate) async fn produce(
         all_taken(&topics, |item| refusals.get(&item).copied())?;
         return Ok(Answer::Nothing);
     }
-    let shard = Rc::clone(&broker.shard);
-    let leaders = Leaders::new(call);
+    let call = call.clone();
     let committing = if appending.leaves_core() {
         let committed = appending.committed();
-        PendingCommit::Remote(broker.in_flight.see_through(frame.len(), committed))
+        PendingCommit::Remote(call.in_flight().see_through(frame.len(), committed))
     } else {
         PendingCommit::Here(appending)
     };
@@ -104,15 +98,15 @@ pub(crate) async fn produce(
             PendingCommit::Remote(committed) => committed.await,
         };
         let durable = now();
-        let figures = &shard.metrics().produce;
+        let figures = &call.metrics().produce;
         // The time since the append is the wait for the sync to start, plus the sync.
         let waited = durable.since(appended);
-        let sync = shard
+        let sync = call
             .last_commit()
             .map_or(waited, |commit| commit.sync.min(waited));
         figures.sync_ns.record(nanos(sync));
         figures.queue_ns.record(nanos(waited.saturating_sub(sync)));
-        let response = response(topics, &outcomes, reply_to.version, leaders).await?;
+        let response = response(topics, &outcomes, reply_to.version, Leaders::new(&call)).await?;
         let slices = reply_to.with(&response)?;
         figures.respond_ns.record(nanos(now().since(durable)));
         figures.total_ns.record(nanos(now().since(began)));
@@ -167,15 +161,11 @@ async fn places(
     frame: &Buf,
     request: &ProduceRequest<'_>,
 ) -> Result<(Vec<TopicPlaces>, Vec<AppendItem>), RequestTooLarge> {
-    let (broker, mut memory) = (&call.broker, call.memory);
+    let mut memory = call.memory;
     let valid_acks = matches!(request.acks, -1..=1);
     let (acks, connection) = (acks(request), call.conn.key());
-    let writer = request.transactional_id.as_deref().map(|id| {
-        Arc::new(TransactionalWriter {
-            transactional_id: id.into(),
-            produce_version: call.version,
-        })
-    });
+    let writer = request.transactional_id.as_deref();
+    let writer = writer.map(|id| call.transactional_writer(id)).transpose();
     let mut topics = Vec::with_capacity(request.topic_data.len());
     let mut items = Vec::new();
     // As in Kafka, a request may have one batch per partition. A second one could be reordered.
@@ -184,11 +174,7 @@ async fn places(
     let mut steps = Steps::default();
     for data in &request.topic_data {
         memory.copy(data.name.len())?;
-        let named = if call.version >= TOPIC_IDS_FROM {
-            TopicName::Id(data.topic_id)
-        } else {
-            TopicName::Name(&data.name)
-        };
+        let named = named(call.version, &data.name, data.topic_id);
         let found = call.resolve(Operation::Write, named);
         let mut partitions = Vec::with_capacity(data.partition_data.len());
         steps.next().await;
@@ -198,22 +184,28 @@ async fn places(
                 Ok(topic) => resolve::partition(topic, partition.index),
                 Err(code) => Err(*code),
             };
-            let place = match (key, partition.records.bytes()) {
+            let place = match (&writer, key, partition.records.bytes()) {
                 _ if !valid_acks => PartitionResult::Refused(ErrorCode::InvalidRequiredAcks),
-                (Err(code), records) => {
+                (Err(code), ..) => PartitionResult::Refused(*code),
+                (_, Err(code), records) => {
                     if remembered < REMEMBERED_MAX {
-                        remember_refused(broker, named, partition.index, records);
+                        call.remember_refused(
+                            code,
+                            named,
+                            partition.index,
+                            records.unwrap_or_default(),
+                        );
                         remembered += 1;
                     }
                     PartitionResult::Refused(code)
                 }
-                (Ok(_), None) => PartitionResult::Refused(ErrorCode::InvalidRecord),
-                (Ok(key), Some(records)) => {
+                (_, Ok(_), None) => PartitionResult::Refused(ErrorCode::InvalidRecord),
+                (Ok(writer), Ok(key), Some(records)) => {
                     if seen.insert(key) {
                         let records = within(frame, records);
                         items.push(AppendItem {
                             key,
-                            awaited: broker.shard.awaited(key, &records),
+                            awaited: call.awaited(key, &records),
                             records,
                             acks,
                             origin: AppendOrigin::Client,
@@ -241,18 +233,13 @@ async fn places(
 /// partitions that are not here. Remembering one takes about a microsecond.
 const REMEMBERED_MAX: usize = 200;
 
-/// Remembers a refused batch, so that no later batch of its producer is appended first. Ignores
-/// names that no topic can have.
-fn remember_refused(broker: &Broker, topic: TopicName<'_>, index: i32, records: Option<&[u8]>) {
-    let Some(records) = records else {
-        return;
-    };
-    let topic = match topic {
-        TopicName::Id(id) => TopicRef::Id(id),
-        TopicName::Name(name) if topic_name::check(name).is_ok() => TopicRef::Name(name.into()),
-        TopicName::Name(_) => return,
-    };
-    broker.shard.remember_refused(topic, index, records);
+/// A topic as this version names it.
+fn named(version: i16, name: &str, id: TopicId) -> TopicName<'_> {
+    if version >= TOPIC_IDS_FROM {
+        TopicName::Id(id)
+    } else {
+        TopicName::Name(name)
+    }
 }
 
 /// The slice of the frame that `part` borrows from.
@@ -270,18 +257,14 @@ async fn response(
     topics: Vec<TopicPlaces>,
     outcomes: &[AppendOutcome],
     version: i16,
-    mut leaders: Leaders,
+    mut leaders: Leaders<'_, impl Host>,
 ) -> Result<ProduceResponse<'static>, ResponseError> {
     let mut room = RECORD_ERRORS_MAX;
     let mut refused = |topic: &TopicPlaces, index, refusal: &AppendRefusal| {
         let listed = refusal.records.len().min(room);
         room -= listed;
         let mut refused = refused(index, refusal, listed);
-        let name = if version >= TOPIC_IDS_FROM {
-            TopicName::Id(topic.id)
-        } else {
-            TopicName::Name(&topic.name)
-        };
+        let name = named(version, &topic.name, topic.id);
         if version >= LEADERS_FROM
             && let Some(leader) = leaders.after(refusal.code, name, index)
         {

@@ -15,12 +15,12 @@ use super::admin::shown;
 use super::cluster::node_of;
 use super::topics::code_and_message;
 use crate::control::QuorumState;
-use crate::kafka::call::Call;
+use crate::kafka::call::{Call, ClusterFacts};
 use crate::kafka::close_reason::CloseReason;
 use crate::kafka::host::Host;
 use crate::kafka::request_memory::Steps;
 use crate::kafka::routing::Routing;
-use streambus_metadata::{Command, Member, MetadataIndex, NodeId, NodeView, Refusal, topic_name};
+use streambus_metadata::{Command, Member, MetadataIndex, NodeId, Refusal, topic_name};
 
 /// The controller of a single node never changes, so its first term is its only one.
 const ONLY_TERM: u64 = 1;
@@ -34,7 +34,7 @@ pub(crate) async fn describe_quorum(
     if !is_metadata_log(request) {
         return Ok(unknown(request).await);
     }
-    let partition = call.broker.image(|image| describe(call, image));
+    let partition = call.cluster(|cluster| describe(call, cluster));
     let voters: Vec<i32> = partition
         .current_voters
         .iter()
@@ -99,7 +99,7 @@ async fn set_vote(
     broker: i32,
     votes: bool,
 ) -> Result<(), Refusal> {
-    let own = call.broker.image(|image| image.cluster_id().to_owned());
+    let own = call.cluster(|cluster| cluster.cluster_id().to_owned());
     if let Some(other) = cluster_id.filter(|id| *id != own) {
         let message = format!(
             "the request is for cluster {}, and this is {own}",
@@ -108,27 +108,26 @@ async fn set_vote(
         return Err(Refusal::new(ErrorCode::InconsistentClusterId, message));
     }
     let node = node_of(call, BrokerId(broker))?;
-    call.broker
-        .submit(Command::SetVote { node, votes })
+    call.submit(Command::SetVote { node, votes })
         .await
         .map(drop)
 }
 
 /// The metadata log. A node has the id of its first broker, and -1 means unknown.
-fn describe(call: &Call<impl Host>, image: &NodeView) -> PartitionData<'static> {
+fn describe(call: &Call<impl Host>, cluster: ClusterFacts<'_>) -> PartitionData<'static> {
     let nodes =
         |members: &[Member]| -> Vec<NodeId> { members.iter().map(|one| one.node).collect() };
-    let (mut voters, mut state) = (nodes(image.voters()), call.broker.quorum());
+    let (mut voters, mut state) = (nodes(cluster.voters()), call.quorum());
     if voters.is_empty() {
-        voters.push(image.node());
+        voters.push(cluster.node());
         let alone = QuorumState {
-            controller: image.node(),
+            controller: cluster.node(),
             term: ONLY_TERM,
-            log_ends: vec![(image.node(), image.index())],
+            log_ends: vec![(cluster.node(), cluster.index())],
         };
         state = Some(alone.into());
     }
-    let id = |node| call.conn.view.of(image).broker_of(node, 0).0;
+    let id = |node| cluster.routing().broker_of(node, 0).0;
     let offset = |index: MetadataIndex| i64::try_from(index.0).unwrap_or(i64::MAX);
     let end_of = |node: NodeId| {
         let mut ends = state.iter().flat_map(|state| &state.log_ends);
@@ -139,8 +138,8 @@ fn describe(call: &Call<impl Host>, image: &NodeView) -> PartitionData<'static> 
     let replica = |node: NodeId| {
         let end = end_of(node);
         // The controller keeps no times. It has heard from a node that serves within one session.
-        let heard_ms = if image.serves(node) {
-            call.broker.now_ms()
+        let heard_ms = if cluster.serves(node) {
+            call.now_ms()
         } else {
             -1
         };
@@ -159,9 +158,12 @@ fn describe(call: &Call<impl Host>, image: &NodeView) -> PartitionData<'static> 
             .as_ref()
             .and_then(|state| i32::try_from(state.term).ok())
             .unwrap_or(-1),
-        high_watermark: offset(image.index()),
+        high_watermark: offset(cluster.index()),
         current_voters: voters.into_iter().map(replica).collect(),
-        observers: nodes(image.observers()).into_iter().map(replica).collect(),
+        observers: nodes(cluster.observers())
+            .into_iter()
+            .map(replica)
+            .collect(),
         ..PartitionData::default()
     }
 }

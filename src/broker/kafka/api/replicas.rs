@@ -2,7 +2,6 @@
 //! `ListPartitionReassignments`, `AlterReplicaLogDirs`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::rc::Rc;
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::BrokerId;
@@ -28,15 +27,14 @@ use streambus_proto::wire::{Array, ArrayBuilder};
 use super::admin::{self, shown};
 use super::together::together;
 use super::topics::code_and_message;
-use crate::kafka::call::Call;
-use crate::kafka::call::topics::{Operation, partition};
+use crate::kafka::access::Operation;
+use crate::kafka::call::topics::partition;
+use crate::kafka::call::{Call, ClusterFacts};
 use crate::kafka::close_reason::CloseReason;
 use crate::kafka::host::Host;
 use crate::kafka::request_memory::Steps;
 use crate::kafka::routing::Routing;
-use streambus_metadata::{
-    Command, Destination, Election, NodeId, NodeView, PartitionPlace, Reassignment, Refusal, Topic,
-};
+use streambus_metadata::{Command, Destination, Election, NodeId, PartitionPlace, Refusal, Topic};
 
 /// Kafka's numbers for electing the preferred replica or any live one. Version 0 has only the
 /// first.
@@ -51,7 +49,7 @@ pub(crate) async fn elect_leaders<'a>(
     call: &Call<impl Host>,
     request: &ElectLeadersRequest<'a>,
 ) -> Result<ElectLeadersResponse<'a>, CloseReason> {
-    if let Err(code) = admin::catch_up(&*call.broker).await {
+    if let Err(code) = call.catch_up().await {
         return call.refuse(request, code, admin::NO_CONTROLLER).await;
     }
     let election = match request.election_type {
@@ -93,9 +91,8 @@ pub(crate) async fn elect_leaders<'a>(
         }
         // No list means all partitions. Kafka then returns only those that need an election.
         (None, Some(election)) => {
-            let all: Vec<_> = call.broker.image(|image| image.topics().cloned().collect());
-            for found in all {
-                let indexes = call.broker.image(|image| in_need(image, &found, election));
+            for found in call.topics() {
+                let indexes = call.cluster(|cluster| in_need(cluster, &found, election));
                 steps.take(1 + found.partitions.len()).await;
                 let topic = found.name.to_string();
                 let elected = together(AT_ONCE, indexes, async |index| {
@@ -130,12 +127,12 @@ fn election_result(partition_id: i32, outcome: Result<(), Refusal>) -> Partition
 }
 
 /// The partitions of a topic that such an election could help.
-fn in_need(image: &NodeView, topic: &Topic, election: Election) -> Vec<i32> {
+fn in_need(cluster: ClusterFacts<'_>, topic: &Topic, election: Election) -> Vec<i32> {
     let needs = |place: &PartitionPlace| match election {
         Election::Preferred => {
             place.replicas.first().map(|replica| replica.node) != Some(place.leader)
         }
-        Election::Unclean => !image.is_led(place),
+        Election::Unclean => !cluster.is_led(place),
     };
     let places = (0_i32..).zip(&topic.partitions);
     let found = places.filter(|(_, place)| needs(place));
@@ -168,7 +165,7 @@ async fn elect(
             "a client asks for an unclean election; committed records may be lost"
         );
     }
-    call.broker.submit(command).await.map(drop)
+    call.submit(command).await.map(drop)
 }
 
 /// `ListPartitionReassignments`.
@@ -193,16 +190,7 @@ pub(crate) async fn list_partition_reassignments(
         let asked = asked.as_ref();
         asked.is_none_or(|asked| asked.get(topic).is_some_and(|asked| asked.contains(&index)))
     };
-    let reassignments: Vec<(Rc<Topic>, i32, Reassignment)> = call.broker.image(|image| {
-        let reassignments = image
-            .reassignments()
-            .filter_map(|(id, index, reassignment)| {
-                let topic = image.topic_by_id(id)?;
-                is_asked(&topic.name, index)
-                    .then(|| (Rc::clone(topic), index, reassignment.clone()))
-            });
-        reassignments.collect()
-    });
+    let reassignments = call.reassignments(is_asked);
     let mut topics: BTreeMap<String, Vec<OngoingPartitionReassignment>> = BTreeMap::new();
     for (topic, partition_index, reassignment) in reassignments {
         steps.next().await;
@@ -251,7 +239,7 @@ pub(crate) async fn alter_partition_reassignments<'a>(
     call: &Call<impl Host>,
     request: &AlterPartitionReassignmentsRequest<'a>,
 ) -> Result<AlterPartitionReassignmentsResponse<'a>, CloseReason> {
-    if let Err(code) = admin::catch_up(&*call.broker).await {
+    if let Err(code) = call.catch_up().await {
         return call.refuse(request, code, admin::NO_CONTROLLER).await;
     }
     let may_resize = request.allow_replication_factor_change;
@@ -308,9 +296,7 @@ async fn reassign(
     }
     let mut destinations = None;
     if let Some(brokers) = &asked.replicas {
-        let before = call
-            .broker
-            .image(|image| image.settled_replicas(found.id, index));
+        let before = call.cluster(|cluster| cluster.settled_replicas(&found, index));
         if !may_resize && before != brokers.len() {
             let message = format!(
                 "The replication factor is changed from {before} to {}",
@@ -336,7 +322,7 @@ async fn reassign(
         index,
         destinations,
     };
-    call.broker.submit(command).await.map(drop)
+    call.submit(command).await.map(drop)
 }
 
 /// `AlterReplicaLogDirs`: there is one data directory, and every partition is in it.
@@ -348,7 +334,7 @@ pub(crate) async fn alter_replica_log_dirs(
     let mut results = ArrayBuilder::new(call.version, AlterReplicaLogDirsResponse::FLEXIBLE_FROM);
     for dir in &request.dirs {
         steps.next().await;
-        let known_dir = dir.path == call.broker.config().data.dir;
+        let known_dir = dir.path == call.config().data.dir;
         for topic in &dir.topics {
             steps.next().await;
             let name = topic.name.into_owned();

@@ -31,9 +31,9 @@ impl<'a> ResponseRoom<'a> {
     /// # Errors
     /// The code for its remaining entries. Clients ask for these again.
     pub(super) fn check(&self) -> Result<(), ErrorCode> {
-        let (broker, bytes) = (&self.call.broker, self.bytes.get());
+        let (call, bytes) = (self.call, self.bytes.get());
         let is_full = bytes >= self.call.memory.described_bytes_max()
-            || broker.fetch_bytes.get() >= broker.limits_config().fetch_bytes_per_core_max;
+            || call.fetch_bytes().get() >= call.config().limits.fetch_bytes_per_core_max;
         if is_full && bytes >= ALWAYS_BYTES {
             return Err(ErrorCode::CoordinatorLoadInProgress);
         }
@@ -47,9 +47,9 @@ impl<'a> ResponseRoom<'a> {
     /// [`CloseReason::CoreFull`] if the other responses have filled the core.
     pub(super) fn take(&self, bytes: usize) -> Result<(), CloseReason> {
         self.add(bytes);
-        let (broker, bytes) = (&self.call.broker, self.bytes.get());
-        let bytes_max = broker.limits_config().fetch_bytes_per_core_max;
-        if bytes >= ALWAYS_BYTES && broker.fetch_bytes.get() - bytes >= bytes_max {
+        let (call, bytes) = (self.call, self.bytes.get());
+        let bytes_max = call.config().limits.fetch_bytes_per_core_max;
+        if bytes >= ALWAYS_BYTES && call.fetch_bytes().get() - bytes >= bytes_max {
             return Err(CloseReason::CoreFull { bytes, bytes_max });
         }
         Ok(())
@@ -58,15 +58,12 @@ impl<'a> ResponseRoom<'a> {
     /// The response has grown by this many bytes.
     pub(super) fn add(&self, bytes: usize) {
         self.bytes.update(|own| own + bytes);
-        self.call.broker.fetch_bytes.update(|all| all + bytes);
+        self.call.fetch_bytes().update(|all| all + bytes);
     }
 }
 
 impl Drop for ResponseRoom<'_> {
     fn drop(&mut self) {
-        self.call
-            .broker
-            .fetch_bytes
-            .update(|all| all - self.bytes.get());
+        self.call.fetch_bytes().update(|all| all - self.bytes.get());
     }
 }

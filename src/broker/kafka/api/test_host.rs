@@ -8,6 +8,7 @@ use std::task::Poll;
 use streambus_proto::api::ApiKey;
 use streambus_proto::ids::TopicId;
 use streambus_proto::messages::Message;
+use streambus_proto::principal::Principal;
 use streambus_proto::wire::Writer;
 use streambus_settings::Config;
 use streambus_settings::node::Advertise;
@@ -15,6 +16,7 @@ use streambus_settings::node::Advertise;
 use super::table::Row;
 use crate::control::Submit;
 use crate::coordinators::producer_ids::ProducerIds;
+use crate::kafka::access::{Access, Operation, ResourceName};
 use crate::kafka::call::Call;
 use crate::kafka::close_reason::CloseReason;
 use crate::kafka::conn::Conn;
@@ -105,7 +107,34 @@ pub(crate) fn conn() -> Conn {
     };
     let local = [127, 0, 0, 1];
     let view = View::new(&Rc::new(plan), local.into(), 0);
-    Conn::new(view, (local, 40_000).into())
+    Conn::new(view, (local, 40_000).into(), Principal::anonymous())
+}
+
+/// Denies everything about resources whose names begin with `secret`, and about the cluster.
+#[derive(Debug)]
+struct NoSecrets;
+
+impl Access for NoSecrets {
+    fn allows(
+        &self,
+        _: &NodeView,
+        _: &Principal,
+        _: Operation,
+        resource: ResourceName<'_>,
+    ) -> bool {
+        use ResourceName::{Cluster, Group, Topic, TransactionalId};
+        match resource {
+            Topic(name) | Group(name) | TransactionalId(name) => !name.starts_with("secret"),
+            Cluster => false,
+        }
+    }
+}
+
+/// As [`conn`], with the rights of [`NoSecrets`].
+pub(crate) fn restricted_conn() -> Rc<Conn> {
+    let mut conn = conn();
+    conn.access = Some(Box::new(NoSecrets));
+    Rc::new(conn)
 }
 
 /// The limit of a request that may use `bytes_max`.
@@ -165,12 +194,12 @@ impl TestHost {
 
     /// A request of `version` with the highest memory limit.
     pub(crate) fn call(self: &Rc<Self>, version: i16) -> Call<TestHost> {
-        Call {
-            broker: Rc::clone(self),
-            conn: Rc::new(conn()),
+        Call::new(
+            Rc::clone(self),
+            Rc::new(conn()),
             version,
-            memory: memory(usize::MAX),
-        }
+            memory(usize::MAX),
+        )
     }
 
     /// The number of submitted commands.

@@ -12,8 +12,8 @@ use streambus_proto::messages::describe_topic_partitions_response::{
 };
 use streambus_proto::wire::Array;
 
+use crate::kafka::access::Operation;
 use crate::kafka::call::Call;
-use crate::kafka::call::topics::Operation;
 use crate::kafka::close_reason::CloseReason;
 use crate::kafka::host::Host;
 use crate::kafka::request_memory::Steps;
@@ -86,13 +86,7 @@ fn describe<H: Host>(
         }
     };
     if names.is_empty() {
-        call.broker.image(|image| {
-            for topic in image.topics_from(&first_topic) {
-                if !page.topic(topic, skip(&topic.name)) {
-                    break;
-                }
-            }
-        });
+        call.visit_topics(&first_topic, |topic| page.topic(topic, skip(&topic.name)));
     } else {
         for name in names.range(first_topic.clone()..) {
             let more = match call.resolve(Operation::Describe, name.as_str()) {

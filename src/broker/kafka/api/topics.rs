@@ -24,15 +24,12 @@ use streambus_proto::wire::ArrayBuilder;
 use super::admin::{
     self, STEPS_OF_A_COMMAND, carry_out, check_settings, duplicates, repeats, shown, submit_all,
 };
-use crate::kafka::call::Call;
-use crate::kafka::call::topics::Operation;
+use crate::kafka::access::Operation;
+use crate::kafka::call::{Call, ClusterFacts};
 use crate::kafka::close_reason::CloseReason;
 use crate::kafka::host::Host;
-use crate::kafka::listener::View;
 use crate::kafka::request_memory::Steps;
-use streambus_metadata::{
-    Change, Command, Delta, Layout, ManualPartition, NodeView, Refusal, topic_name,
-};
+use streambus_metadata::{Change, Command, Delta, Layout, ManualPartition, Refusal, topic_name};
 use streambus_settings::layers::ConfigMap;
 use streambus_settings::{Setting, table};
 
@@ -46,7 +43,6 @@ pub(crate) async fn create_topics(
     call: &Call<impl Host>,
     request: &CreateTopicsRequest<'_>,
 ) -> Result<CreateTopicsResponse<'static>, CloseReason> {
-    let (host, view) = (&*call.broker, &call.conn.view);
     let twice: BTreeSet<String> =
         duplicates(request.topics.iter().map(|topic| topic.name.into_owned())).await;
     let mut steps = Steps::default();
@@ -66,7 +62,7 @@ pub(crate) async fn create_topics(
         } else if topic_name::is_reserved(&topic.name) {
             Err(reserved(&topic.name))
         } else {
-            creation(host, view, &topic).await
+            creation(call, &topic).await
         };
         match command {
             Ok(command) => {
@@ -81,12 +77,12 @@ pub(crate) async fn create_topics(
         let mut decisions = Vec::with_capacity(commands.len());
         for command in commands {
             steps.take(STEPS_OF_A_COMMAND).await;
-            let decision = host.image(|image| image.judge(&command));
+            let decision = call.judge(&command);
             decisions.push(decision.map(std::sync::Arc::new));
         }
         decisions
     } else {
-        submit_all(host, commands).await
+        submit_all(call, commands).await
     };
     let mut with_configs = 0;
     for (place, decision) in places.into_iter().zip(decisions) {
@@ -96,7 +92,7 @@ pub(crate) async fn create_topics(
             Ok(delta) => {
                 with_configs += 1;
                 let with_configs = with_configs <= CONFIGS_ANSWERED_MAX;
-                created(host, result, &delta, request.validate_only, with_configs)
+                created(call, result, &delta, request.validate_only, with_configs)
             }
             Err(refusal) => refused_topic(result, refusal),
         };
@@ -135,11 +131,7 @@ fn refused_topic(
 }
 
 /// The command that creates a topic. First checks Kafka's rules on which fields exclude each other.
-async fn creation(
-    host: &impl Host,
-    view: &View,
-    topic: &CreatableTopic<'_>,
-) -> Result<Command, Refusal> {
+async fn creation(call: &Call<impl Host>, topic: &CreatableTopic<'_>) -> Result<Command, Refusal> {
     check_settings(topic.configs.len())?;
     let layout = if topic.assignments.is_empty() {
         Layout::Auto {
@@ -159,7 +151,7 @@ async fn creation(
         if topic.num_partitions != -1 {
             return excluded("numPartitions");
         }
-        Layout::Manual(assigned(host, view, topic).await?)
+        Layout::Manual(assigned(call, topic).await?)
     };
     let configs = topic.configs.iter();
     let configs = configs.map(|config| {
@@ -170,7 +162,7 @@ async fn creation(
     });
     Ok(Command::CreateTopic {
         name: topic.name.clone().into_owned(),
-        id: crate::kafka::host::draw_topic_id(host),
+        id: call.draw_topic_id(),
         layout,
         configs: configs.collect(),
     })
@@ -179,8 +171,7 @@ async fn creation(
 /// The manual assignments of a new topic, by partition index. The indexes must run from 0 without
 /// gaps.
 async fn assigned(
-    host: &impl Host,
-    view: &View,
+    call: &Call<impl Host>,
     topic: &CreatableTopic<'_>,
 ) -> Result<Vec<ManualPartition>, Refusal> {
     let wrong = |message: String| Refusal::new(ErrorCode::InvalidReplicaAssignment, message);
@@ -203,15 +194,15 @@ async fn assigned(
             ));
         }
         let brokers = assignment.broker_ids.iter();
-        let place = |image: &_| admin::manual_partition(image, view, brokers, turn);
-        partitions.push(host.image(place)?);
+        let place = |cluster: ClusterFacts<'_>| admin::manual_partition(cluster, brokers, turn);
+        partitions.push(call.cluster(place)?);
     }
     Ok(partitions)
 }
 
 /// The details of a created topic, which version 5 and later return.
 fn created(
-    host: &impl Host,
+    call: &Call<impl Host>,
     result: CreatableTopicResult<'static>,
     delta: &Delta,
     validate_only: bool,
@@ -227,7 +218,7 @@ fn created(
         return result;
     };
     let configs = if with_configs {
-        host.image(|image| topic_configs(image, configs))
+        call.cluster(|cluster| topic_configs(cluster, configs))
     } else {
         Vec::new()
     };
@@ -241,9 +232,12 @@ fn created(
     }
 }
 
-fn topic_configs(image: &NodeView, configs: &ConfigMap) -> Vec<CreatableTopicConfigs<'static>> {
+fn topic_configs(
+    cluster: ClusterFacts<'_>,
+    configs: &ConfigMap,
+) -> Vec<CreatableTopicConfigs<'static>> {
     let entry = |setting: &'static Setting| {
-        let (value, source) = image.layers().effective(setting, Some(configs));
+        let (value, source) = cluster.layers().effective(setting, Some(configs));
         CreatableTopicConfigs {
             name: setting.own_name().unwrap_or_default().into(),
             value: Some(value.into()),
@@ -269,10 +263,10 @@ pub(crate) async fn delete_topics<'a>(
     call: &Call<impl Host>,
     request: &DeleteTopicsRequest<'a>,
 ) -> Result<DeleteTopicsResponse<'a>, CloseReason> {
-    if let Err(code) = admin::catch_up(&*call.broker).await {
+    if let Err(code) = call.catch_up().await {
         return call.refuse(request, code, admin::NO_CONTROLLER).await;
     }
-    let (host, version) = (&*call.broker, call.version);
+    let version = call.version;
     let mut steps = Steps::default();
     let mut wanted: Vec<(Option<String>, TopicId)> = Vec::new();
     if version >= 6 {
@@ -288,7 +282,7 @@ pub(crate) async fn delete_topics<'a>(
     }
     let found = identified(call, &wanted).await;
     let mut responses = ArrayBuilder::new(version, DeleteTopicsResponse::FLEXIBLE_FROM);
-    for (result, outcome) in carry_out(host, found).await {
+    for (result, outcome) in carry_out(call, found).await {
         steps.next().await;
         responses.push(match outcome {
             Ok(()) => result,
@@ -390,7 +384,6 @@ pub(crate) async fn create_partitions(
     call: &Call<impl Host>,
     request: &CreatePartitionsRequest<'_>,
 ) -> Result<CreatePartitionsResponse<'static>, CloseReason> {
-    let (host, view) = (&*call.broker, &call.conn.view);
     let twice: BTreeSet<String> =
         duplicates(request.topics.iter().map(|topic| topic.name.into_owned())).await;
     let growth = async |topic: &CreatePartitionsTopic<'_>| {
@@ -400,9 +393,9 @@ pub(crate) async fn create_partitions(
                 "Duplicate topic in request.",
             ));
         }
-        let command = growth(host, view, topic).await?;
+        let command = growth(call, topic).await?;
         if request.validate_only {
-            host.image(|image| image.judge(&command))?;
+            call.judge(&command)?;
             return Ok(None);
         }
         Ok(Some(command))
@@ -419,7 +412,7 @@ pub(crate) async fn create_partitions(
     }
     let flexible_from = CreatePartitionsResponse::FLEXIBLE_FROM;
     let mut results = ArrayBuilder::new(call.version, flexible_from);
-    for (name, outcome) in carry_out(host, judged).await {
+    for (name, outcome) in carry_out(call, judged).await {
         steps.next().await;
         let (error_code, error_message) = code_and_message(outcome);
         results.push(CreatePartitionsTopicResult {
@@ -443,8 +436,7 @@ pub(super) fn code_and_message(outcome: Result<(), Refusal>) -> (i16, Option<Str
 }
 
 async fn growth(
-    host: &impl Host,
-    view: &View,
+    call: &Call<impl Host>,
     topic: &CreatePartitionsTopic<'_>,
 ) -> Result<Command, Refusal> {
     let mut manual = None;
@@ -454,8 +446,8 @@ async fn growth(
         for (turn, assignment) in assignments.iter().enumerate() {
             steps.take(1 + assignment.broker_ids.len()).await;
             let brokers = assignment.broker_ids.iter();
-            let place = |image: &_| admin::manual_partition(image, view, brokers, turn);
-            partitions.push(host.image(place)?);
+            let place = |cluster: ClusterFacts<'_>| admin::manual_partition(cluster, brokers, turn);
+            partitions.push(call.cluster(place)?);
         }
         manual = Some(partitions);
     }

@@ -38,16 +38,18 @@ use streambus_rules::transactions::{
 };
 use streambus_shards::wall_ms;
 
-use super::coordinators::{GROUP, idempotent_producer_id, state_topic};
+use super::coordinators::idempotent_producer_id;
 use super::group_offsets::{A_TURN, turns};
 use super::groups::part;
 use super::response_room::{LISTING_BYTES, ResponseRoom};
 use super::together::describe_each;
 use super::whole_topics::WholeTopics;
 use crate::coordinators::requests::GroupRequest;
-use crate::coordinators::topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, partition_of};
+use crate::coordinators::topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use crate::kafka::access::Operation;
 use crate::kafka::call::Call;
-use crate::kafka::call::topics::{Operation, partition};
+use crate::kafka::call::coordinators::GROUP;
+use crate::kafka::call::topics::partition;
 use crate::kafka::close_reason::CloseReason;
 use crate::kafka::request_memory::Steps;
 use crate::shard::asks::MarkerPlace;
@@ -63,12 +65,7 @@ async fn ask(
     request: TransactionRequest,
     asker: Asker,
 ) -> Result<TransactionAnswer, ErrorCode> {
-    match call
-        .broker
-        .shard
-        .transact(transactional_id, request)
-        .await?
-    {
+    match call.transact(transactional_id, request).await? {
         TransactionAnswer::Refused(refusal) => Err(refusal.code(asker)),
         answer => Ok(answer),
     }
@@ -292,8 +289,9 @@ pub(crate) async fn add_offsets_to_txn(
 ) -> Result<AddOffsetsToTxnResponse, CloseReason> {
     let added = async {
         // The group may not have a coordinator yet, and its topic may not exist.
-        let topic = state_topic(call, GROUP).await;
-        let topic = topic.map_err(|refusal| refusal.code)?;
+        let partitions = call.state_partitions(GROUP).await;
+        let partitions = partitions.map_err(|refusal| refusal.code)?;
+        let (index, _) = partitions.of(Operation::Read, &request.group_id)?;
         let add = TransactionRequest::AddPartitions {
             producer: ProducerIdAndEpoch {
                 id: ProducerId(request.producer_id),
@@ -301,7 +299,7 @@ pub(crate) async fn add_offsets_to_txn(
             },
             partitions: vec![TopicPartition {
                 topic: OFFSETS_TOPIC.into(),
-                index: partition_of(&request.group_id, topic.partition_count()),
+                index,
             }],
             version: TransactionVersion::V1,
         };
@@ -415,7 +413,7 @@ async fn write_marker(
         epoch_is_new: false,
         places,
     };
-    let written = call.broker.shard.write_markers_here(markers).await;
+    let written = call.write_markers(markers).await;
     // One result for each partition that exists, in the order of the partitions.
     let mut written = written.into_iter();
     let mut keys = keys.into_iter();
@@ -451,7 +449,7 @@ pub(crate) async fn describe_transactions<'a>(
     call: &Call,
     request: &DescribeTransactionsRequest<'a>,
 ) -> Result<DescribeTransactionsResponse<'a>, CloseReason> {
-    let view = async |id: &str| match call.broker.shard.describe_transaction(id).await {
+    let view = async |id: &str| match call.describe_transaction(id).await {
         _ if id.is_empty() => Err(ErrorCode::InvalidRequest),
         Ok(Some(view)) => Ok(described(view)),
         Ok(None) => Err(ErrorCode::TransactionalIdNotFound),
@@ -537,10 +535,7 @@ pub(crate) async fn list_transactions(
     let listed = if nothing_known {
         Ok(Vec::new())
     } else {
-        let shard = &call.broker.shard;
-        let shown = call.conn.view.shown_core();
-        let cores = { shard.all_cores() }.filter(|core| shown.is_none_or(|shown| core.0 == shown));
-        shard.list_transactions(cores, filter).await
+        call.list_transactions(filter).await
     };
     let listed = match listed {
         Ok(listed) => listed,

@@ -1,6 +1,31 @@
-//! A request as its handler sees it.
+//! A request as its handler sees it, and the resolver.
+//!
+//! A handler has only its [`Call`]. The core behind it is private to this module, and with it the
+//! image, the shard and the coordinators. Each method here that takes or returns the name of a
+//! topic, a group or a transactional id first asks [`Call::authorize`]. So a handler cannot forget
+//! the check. Keep it so: never return the core, the shard or the image from here.
+//!
+//! | A handler needs | Look in |
+//! |---|---|
+//! | a topic, or a list of topics | `topics.rs` |
+//! | the records or offsets of a partition of such a topic | `partitions.rs` |
+//! | a group | `groups.rs`, and `group_topics.rs` for the topics that it names |
+//! | a transactional id | `transactions.rs` |
+//! | the coordinator of either | `coordinators.rs` |
+//! | to change the metadata | `commands.rs` |
+//! | nodes and their settings | `cluster.rs` |
+//! | the limits, counts and metrics of its core | `this_core.rs` |
 
+mod cluster;
+mod commands;
+pub(crate) mod coordinators;
+mod group_topics;
+mod groups;
+mod partitions;
+mod racks;
+mod this_core;
 pub(crate) mod topics;
+mod transactions;
 
 use std::rc::Rc;
 
@@ -9,19 +34,21 @@ use streambus_proto::messages::{Message, Request};
 use streambus_proto::wire::{DecodeError, Reader};
 use streambus_shards::Buf;
 
-use crate::kafka::broker::Broker;
-use crate::kafka::close_reason::CloseReason;
-use crate::kafka::conn::Conn;
-use crate::kafka::host::Host;
-use crate::kafka::listener::ClusterView;
-use crate::kafka::request_memory::{RequestMemory, Steps};
+use super::access::{Operation, ResourceName};
+use super::broker::Broker;
+use super::close_reason::CloseReason;
+use super::conn::Conn;
+use super::host::Host;
+use super::request_memory::{RequestMemory, Steps};
 
-/// The context of a request. Handlers that need no more of the core than
-/// [`Host`](crate::kafka::host::Host) are generic over it, so that their tests can use a simple host.
-#[derive(Debug, Clone)]
+pub(crate) use cluster::ClusterFacts;
+
+/// The context of a request. Handlers that need no more of the core than [`Host`] are generic over
+/// it, so that their tests can use a simple host.
+#[derive(Debug)]
 pub(crate) struct Call<H = Broker> {
     /// The core that serves it.
-    pub(crate) broker: Rc<H>,
+    broker: Rc<H>,
     /// The connection that it came from.
     pub(crate) conn: Rc<Conn>,
     /// The version of the request and of its answer.
@@ -30,7 +57,29 @@ pub(crate) struct Call<H = Broker> {
     pub(crate) memory: RequestMemory,
 }
 
+impl<H> Clone for Call<H> {
+    fn clone(&self) -> Call<H> {
+        let (broker, conn) = (Rc::clone(&self.broker), Rc::clone(&self.conn));
+        Call::new(broker, conn, self.version, self.memory)
+    }
+}
+
 impl<H> Call<H> {
+    /// The context of a request that `conn` sent to the core `broker`.
+    pub(crate) fn new(
+        broker: Rc<H>,
+        conn: Rc<Conn>,
+        version: i16,
+        memory: RequestMemory,
+    ) -> Call<H> {
+        Call {
+            broker,
+            conn,
+            version,
+            memory,
+        }
+    }
+
     /// A response that refuses the whole request: the response and each of its entries carry the
     /// code.
     pub(crate) async fn refuse<'a, R: Request<'a>>(
@@ -47,10 +96,48 @@ impl<H> Call<H> {
 }
 
 impl<H: Host> Call<H> {
-    /// Reads the brokers as the client's listener advertises them.
-    pub(crate) fn routing<T>(&self, look: impl FnOnce(&ClusterView<'_>) -> T) -> T {
-        let view = &self.conn.view;
-        self.broker.image(|image| look(&view.of(image)))
+    /// Decides whether the connection may do this.
+    ///
+    /// # Errors
+    /// The code for a client that may not. It does not tell whether the resource exists.
+    #[inline]
+    fn authorize(&self, operation: Operation, resource: ResourceName<'_>) -> Result<(), ErrorCode> {
+        let Some(access) = &self.conn.access else {
+            return Ok(());
+        };
+        let principal = &self.conn.principal;
+        if self
+            .broker
+            .image(|image| access.allows(image, principal, operation, resource))
+        {
+            return Ok(());
+        }
+        Err(resource.denied())
+    }
+
+    /// Whether a list may show the resource to this connection.
+    fn may_see(&self, resource: ResourceName<'_>) -> bool {
+        self.authorize(Operation::Describe, resource).is_ok()
+    }
+
+    /// The entries of a long list that the connection may see.
+    async fn visible<T>(&self, all: Vec<T>, resource: fn(&T) -> ResourceName<'_>) -> Vec<T> {
+        if !self.is_restricted() {
+            return all;
+        }
+        let (mut seen, mut steps) = (Vec::new(), Steps::default());
+        for one in all {
+            steps.next().await;
+            if self.may_see(resource(&one)) {
+                seen.push(one);
+            }
+        }
+        seen
+    }
+
+    /// Whether anything may be denied. If not, nobody needs to search a message for names.
+    fn is_restricted(&self) -> bool {
+        self.conn.access.is_some()
     }
 }
 

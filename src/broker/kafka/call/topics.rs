@@ -3,31 +3,21 @@
 
 use std::rc::Rc;
 
+use streambus_metadata::{Reassignment, Topic, topic_name};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
 use streambus_rules::partition::refusals::TopicRef;
 use streambus_storage::PartitionKey;
 
-use crate::kafka::call::Call;
+use super::Call;
+use crate::kafka::access::{Operation, ResourceName};
 use crate::kafka::host::Host;
-use streambus_metadata::{Topic, topic_name};
 
-/// What a request wants to do with a topic.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Operation {
-    /// Read its description.
-    Describe,
-    /// Read its records or their offsets.
-    Read,
-    /// Append records.
-    Write,
-    /// Delete its oldest records.
-    DeleteRecords,
-    /// Change its partitions or where they are.
-    Alter,
-    /// Delete the topic.
-    Delete,
-}
+/// The key of no partition. A question has it until its partition is resolved.
+pub(crate) const NOWHERE: PartitionKey = PartitionKey {
+    topic: TopicId::ZERO,
+    index: -1,
+};
 
 /// A topic's name or id in a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -68,11 +58,18 @@ impl<H: Host> Call<H> {
         topic: impl Into<TopicName<'a>>,
     ) -> Result<Rc<Topic>, ErrorCode> {
         let topic = topic.into();
+        // Before the look-up, so that a denied client does not learn whether the topic exists.
+        if let TopicName::Name(name) = topic {
+            self.authorize(operation, ResourceName::Topic(name))?;
+        }
         let found = self.broker.image(|image| match topic {
             TopicName::Name(name) => image.topic(name).cloned(),
             TopicName::Id(id) => image.topic_by_id(id).cloned(),
         });
         let found = found.ok_or_else(|| unknown(operation, topic))?;
+        if let TopicName::Id(_) = topic {
+            self.authorize(operation, ResourceName::Topic(&found.name))?;
+        }
         // Clients may not change the broker's own topics.
         let changes = matches!(operation, Operation::Write | Operation::DeleteRecords);
         if changes && found.is_internal() {
@@ -89,6 +86,43 @@ impl<H: Host> Call<H> {
         }
         Ok(found)
     }
+
+    /// All topics that the connection may see, sorted by name.
+    pub(crate) fn topics(&self) -> Vec<Rc<Topic>> {
+        self.broker.image(|image| {
+            let seen = image
+                .topics()
+                .filter(|topic| self.may_see(ResourceName::Topic(&topic.name)));
+            seen.cloned().collect()
+        })
+    }
+
+    /// Visits these topics from the name `first` on, until `visit` returns `false`.
+    pub(crate) fn visit_topics(&self, first: &str, mut visit: impl FnMut(&Topic) -> bool) {
+        self.broker.image(|image| {
+            for topic in image.topics_from(first) {
+                if self.may_see(ResourceName::Topic(&topic.name)) && !visit(topic) {
+                    break;
+                }
+            }
+        });
+    }
+
+    /// The reassignments in progress that `is_asked` selects by topic and partition.
+    pub(crate) fn reassignments(
+        &self,
+        is_asked: impl Fn(&str, i32) -> bool,
+    ) -> Vec<(Rc<Topic>, i32, Reassignment)> {
+        self.broker.image(|image| {
+            let asked = image
+                .reassignments()
+                .filter_map(|(id, index, reassignment)| {
+                    let topic = self.resolve(Operation::Describe, id).ok()?;
+                    is_asked(&topic.name, index).then(|| (topic, index, reassignment.clone()))
+                });
+            asked.collect()
+        })
+    }
 }
 
 /// The error code for an unknown topic.
@@ -97,7 +131,8 @@ fn unknown(operation: Operation, topic: TopicName<'_>) -> ErrorCode {
         TopicName::Id(_) => ErrorCode::UnknownTopicId,
         // A request that describes topics learns that the name is invalid.
         TopicName::Name(name)
-            if operation == Operation::Describe && topic_name::check(name).is_err() =>
+            if matches!(operation, Operation::Describe | Operation::DescribeConfigs)
+                && topic_name::check(name).is_err() =>
         {
             ErrorCode::InvalidTopicException
         }
@@ -121,9 +156,9 @@ pub(crate) fn partition(topic: &Topic, index: i32) -> Result<PartitionKey, Error
 
 #[cfg(test)]
 mod tests {
-    use super::Operation::{Alter, Delete, DeleteRecords, Describe, Read, Write};
     use super::*;
     use crate::control::Submit;
+    use crate::kafka::access::Operation::{Alter, Delete, DeleteRecords, Describe, Read, Write};
     use crate::kafka::api::test_host::{TestHost, answered, topic_id};
     use streambus_metadata::{Command, Layout};
 

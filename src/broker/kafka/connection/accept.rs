@@ -3,6 +3,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_proto::principal::Principal;
 use streambus_shards::{Listener, Stream, sleep, spawn};
 use streambus_telemetry::RefusalReason;
 
@@ -47,7 +48,7 @@ fn admit(broker: &Rc<Broker>, stream: Stream, plan: &Rc<ListenerPlan>) {
         }
     };
     let view = View::new(plan, local.ip(), broker.shard.core().0);
-    let conn = Rc::new(Conn::new(view, peer));
+    let conn = Rc::new(Conn::new(view, peer, Principal::anonymous()));
     let broker = Rc::clone(broker);
     spawn(async move {
         broker.opened();

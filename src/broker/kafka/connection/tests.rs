@@ -1,5 +1,7 @@
 //! Connections to a core whose disk is slow, and then full.
 
+mod access;
+
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::sync::Arc;

@@ -58,8 +58,9 @@ fn no_election_is_needed() {
 #[test]
 fn a_partition_of_the_only_node_stays_where_it_is() {
     // Proves each refusal with its sentence, and that the present place is accepted.
-    let call = TestHost::new(&[("a", 2)]).call(1);
-    let here = call.broker.image(|image| {
+    let host = TestHost::new(&[("a", 2)]);
+    let call = host.call(1);
+    let here = host.image(|image| {
         let place = image.topic("a").and_then(|topic| topic.partition(0));
         let view = call.conn.view.of(image);
         view.leader_of(place.expect("it is there")).0
@@ -115,7 +116,7 @@ fn a_partition_of_the_only_node_stays_where_it_is() {
 fn replicas_stay_in_the_data_directory() {
     // Proves that the data directory takes what it has, and that no other directory is known.
     let call = TestHost::new(&[("a", 1)]).call(2);
-    let data_dir = call.broker.config().data.dir.as_str();
+    let data_dir = call.config().data.dir.as_str();
     for (path, codes) in [(data_dir, [0, 3]), ("/other", [57, 57])] {
         let topic = AlterReplicaLogDirTopic {
             name: "a".into(),

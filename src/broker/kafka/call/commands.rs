@@ -1,0 +1,74 @@
+//! Changes of the metadata on behalf of a client.
+
+use streambus_metadata::{Command, Decision, Delta, Refusal};
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::ids::{ProducerId, TopicId};
+
+use super::Call;
+use crate::kafka::access::{Operation, ResourceName};
+use crate::kafka::host::{Host, draw_topic_id};
+
+impl<H: Host> Call<H> {
+    /// Has the controller decide a command. Returns once every core has the change.
+    pub(crate) async fn submit(&self, command: Command) -> Decision {
+        self.authorize_command(&command)?;
+        self.broker.submit(command).await
+    }
+
+    /// Decides a command like the controller, without changing anything.
+    ///
+    /// # Errors
+    /// The refusal that [`Call::submit`] would return.
+    pub(crate) fn judge(&self, command: &Command) -> Result<Delta, Refusal> {
+        self.authorize_command(command)?;
+        self.broker.image(|image| image.judge(command))
+    }
+
+    /// Waits until this node has all changes so far. A handler that looks up the topics of its
+    /// commands calls this first, or it would deny a topic that another node has just created.
+    ///
+    /// # Errors
+    /// The code to refuse the request with: no controller answered.
+    pub(crate) async fn catch_up(&self) -> Result<(), ErrorCode> {
+        if self.broker.image(|image| image.voters().is_empty()) {
+            return Ok(());
+        }
+        let decision = self.broker.submit(Command::Barrier).await;
+        decision.map(drop).map_err(|refusal| refusal.code)
+    }
+
+    /// The id for a new topic.
+    pub(crate) fn draw_topic_id(&self) -> TopicId {
+        draw_topic_id(&*self.broker)
+    }
+
+    /// An id that no other producer ever gets.
+    ///
+    /// # Errors
+    /// The controller's refusal of a new block of ids.
+    pub(crate) async fn draw_producer_id(&self) -> Result<ProducerId, Refusal> {
+        self.broker.producer_ids().draw(&*self.broker).await
+    }
+
+    /// A command that is not listed here needs the right to change the cluster.
+    fn authorize_command(&self, command: &Command) -> Result<(), Refusal> {
+        use Operation::{Alter, AlterConfigs, Create, Delete};
+        use ResourceName::{Cluster, Group, Topic};
+        if !self.is_restricted() {
+            return Ok(());
+        }
+        let allowed = match command {
+            Command::CreateTopic { name, .. } => self.authorize(Create, Topic(name)),
+            Command::DeleteTopic { id } => self.resolve(Delete, *id).map(drop),
+            Command::CreatePartitions { topic, .. } => self.authorize(Alter, Topic(topic)),
+            Command::AlterTopicConfig { topic, .. } => self.authorize(AlterConfigs, Topic(topic)),
+            Command::AlterGroupConfig { group, .. } => self.authorize(AlterConfigs, Group(group)),
+            Command::AlterBrokerConfig { .. } => self.authorize(AlterConfigs, Cluster),
+            _ => self.authorize(Alter, Cluster),
+        };
+        allowed.map_err(|code| {
+            let message = format!("{} may not make this change", self.conn.principal);
+            Refusal::new(code, message)
+        })
+    }
+}

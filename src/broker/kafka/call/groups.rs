@@ -1,0 +1,111 @@
+//! Groups.
+
+use std::rc::Rc;
+
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::messages::ListGroupsRequest;
+use streambus_proto::messages::list_groups_response::ListedGroup;
+use streambus_rules::groups::Answer;
+use streambus_settings::layers::ConfigMap;
+
+use super::Call;
+use crate::coordinators::groups::Client;
+use crate::coordinators::requests::GroupRequest;
+use crate::kafka::access::Operation;
+use crate::kafka::access::ResourceName::{Group, TransactionalId};
+use crate::kafka::host::Host;
+
+impl Call {
+    /// Passes a request to the coordinator of its group.
+    ///
+    /// # Errors
+    /// The code for the client.
+    pub(crate) async fn ask_group(
+        &self,
+        group: &str,
+        request: GroupRequest<'_>,
+    ) -> Result<Answer, ErrorCode> {
+        let ask = async |request: GroupRequest<'_>| {
+            let ask =
+                async |client: &Client<'_>| self.broker.groups.call(group, client, request).await;
+            with_client(self, ask).await
+        };
+        if !self.is_restricted() {
+            return ask(request).await;
+        }
+        if let GroupRequest::TxnOffsetCommit(commit) = request {
+            self.authorize(Operation::Write, TransactionalId(&commit.transactional_id))?;
+        }
+        self.authorize(operation(request), Group(group))?;
+        // Boxed, so that a request of an unrestricted connection does not pay for its size.
+        Box::pin(self.ask_about_allowed_topics(request, ask)).await
+    }
+
+    /// The groups of this broker that match a request, and that the connection may see.
+    ///
+    /// # Errors
+    /// The code for the client.
+    pub(crate) async fn list_groups(
+        &self,
+        request: &ListGroupsRequest<'_>,
+    ) -> Result<Vec<ListedGroup<'static>>, ErrorCode> {
+        let listed = with_client(self, async |client| {
+            self.broker.groups.list(self.cores(), client, request).await
+        });
+        Ok(self
+            .visible(listed.await?, |one| Group(&one.group_id))
+            .await)
+    }
+}
+
+impl<H: Host> Call<H> {
+    /// The values that were set for a group.
+    ///
+    /// # Errors
+    /// The code for the client.
+    pub(crate) fn group_configs(&self, group: &str) -> Result<ConfigMap, ErrorCode> {
+        self.authorize(Operation::DescribeConfigs, Group(group))?;
+        let own = self
+            .broker
+            .image(|image| image.group_configs(group).cloned());
+        Ok(own.unwrap_or_default())
+    }
+
+    /// The groups with such values that the connection may see.
+    pub(crate) fn groups_with_configs(&self) -> Vec<Rc<str>> {
+        self.broker.image(|image| {
+            let groups = image.groups_with_configs().map(|(group, _)| group.as_str());
+            let seen = groups.filter(|group| self.may_see(Group(group)));
+            seen.map(Rc::from).collect()
+        })
+    }
+}
+
+/// What a request does with its group.
+fn operation(request: GroupRequest<'_>) -> Operation {
+    match request {
+        GroupRequest::OffsetCommit(_)
+        | GroupRequest::TxnOffsetCommit(_)
+        | GroupRequest::JoinGroup(_)
+        | GroupRequest::Heartbeat(_)
+        | GroupRequest::LeaveGroup(_)
+        | GroupRequest::SyncGroup(_)
+        | GroupRequest::ConsumerGroupHeartbeat(_) => Operation::Read,
+        GroupRequest::OffsetFetch(_)
+        | GroupRequest::DescribeGroups(_)
+        | GroupRequest::ConsumerGroupDescribe(_) => Operation::Describe,
+        GroupRequest::DeleteGroups(_) | GroupRequest::OffsetDelete(_) => Operation::Delete,
+    }
+}
+
+/// Calls `ask` with the client's id, address and software.
+async fn with_client<T>(call: &Call, ask: impl AsyncFnOnce(&Client<'_>) -> T) -> T {
+    let host = format!("/{}", call.conn.peer.ip().to_canonical());
+    let client = Client {
+        version: call.version,
+        id: &call.conn.client_id(),
+        host: &host,
+        software: &call.conn.software(),
+    };
+    ask(&client).await
+}

@@ -1,0 +1,94 @@
+//! Work on partitions, on whichever core they are. A partition's key comes from
+//! [`topics::partition`](super::topics::partition), and so from a topic that was resolved.
+
+use streambus_metadata::topic_name;
+use streambus_proto::error_code::ErrorCode;
+use streambus_rules::partition::refusals::TopicRef;
+use streambus_shards::CoreId;
+use streambus_storage::PartitionKey;
+
+use super::topics::TopicName;
+use super::{Call, racks};
+use crate::shard::asks::{
+    AppendItem, Ask, AwaitItem, MarkerOutcome, MeshAsk, PartitionSize, PartitionSizes,
+    PendingAppends, Question, ReadFrom, ReadItem, ReadOutcome,
+};
+use crate::shard::remote::Markers;
+
+impl Call {
+    /// Appends batches in their order.
+    pub(crate) fn append(&self, items: Vec<AppendItem>) -> impl Future<Output = PendingAppends> {
+        self.broker.shard.append(items)
+    }
+
+    /// The sequence of an earlier batch of this producer that was refused and must come first.
+    pub(crate) fn awaited(&self, key: PartitionKey, records: &[u8]) -> Option<i32> {
+        self.broker.shard.awaited(key, records)
+    }
+
+    /// Remembers a batch that was refused with `code`, so that no later batch of its producer is
+    /// appended first. Ignores names that no topic can have, and clients that may not write.
+    pub(crate) fn remember_refused(
+        &self,
+        code: ErrorCode,
+        topic: TopicName<'_>,
+        index: i32,
+        records: &[u8],
+    ) {
+        let topic = match topic {
+            _ if code == ErrorCode::TopicAuthorizationFailed => return,
+            TopicName::Id(id) => TopicRef::Id(id),
+            TopicName::Name(name) if topic_name::check(name).is_ok() => TopicRef::Name(name.into()),
+            TopicName::Name(_) => return,
+        };
+        self.broker.shard.remember_refused(topic, index, records);
+    }
+
+    /// Reads about `bytes_max` in total. The results are in the order of the items.
+    pub(crate) fn read(
+        &self,
+        items: Vec<ReadItem>,
+        bytes_max: usize,
+    ) -> impl Future<Output = Vec<ReadOutcome>> {
+        self.broker.shard.read(items, bytes_max)
+    }
+
+    /// Waits until about `missing` more bytes can be read.
+    pub(crate) fn await_records(
+        &self,
+        items: Vec<AwaitItem>,
+        missing: usize,
+    ) -> impl Future<Output = ()> {
+        self.broker.shard.await_records(items, missing)
+    }
+
+    /// The replica that serves a consumer in this rack.
+    pub(crate) fn closest_replica(&self, key: PartitionKey, rack: &str) -> ReadFrom {
+        self.broker
+            .shard
+            .image(|image| racks::closest(image, key, rack))
+    }
+
+    /// Asks a question about each partition. The answers are in the order of the questions.
+    pub(crate) async fn ask_each<Q: Question>(
+        &self,
+        questions: Vec<Q>,
+    ) -> Vec<Result<Q::Answer, ErrorCode>>
+    where
+        Vec<Q>: MeshAsk + Ask<Answer = Vec<Result<Q::Answer, ErrorCode>>>,
+    {
+        self.broker.shard.ask_each(questions).await
+    }
+
+    /// Ends a transaction in partitions that this node leads.
+    pub(crate) async fn write_markers(&self, markers: Markers) -> Vec<MarkerOutcome> {
+        self.broker.shard.write_markers_here(markers).await
+    }
+
+    /// The sizes of a core's logs. To name their topics, the handler resolves the ids. A core that
+    /// has stopped has no logs to report.
+    pub(crate) async fn partition_sizes(&self, core: CoreId) -> Vec<PartitionSize> {
+        let sizes = self.broker.shard.ask(core, PartitionSizes).await;
+        sizes.unwrap_or_default()
+    }
+}

@@ -1,0 +1,92 @@
+//! The settings, counts and metrics of the core that serves a request.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::sync::Arc;
+
+use streambus_metadata::NodeId;
+use streambus_settings::Config;
+use streambus_shards::CoreId;
+use streambus_storage::CommitMeasurement;
+use streambus_telemetry::CoreMetrics;
+
+use super::Call;
+use crate::control::QuorumState;
+use crate::kafka::fetch_sessions::FetchSessions;
+use crate::kafka::host::Host;
+use crate::kafka::in_flight::InFlight;
+
+impl<H: Host> Call<H> {
+    /// The settings that the node was started with.
+    pub(crate) fn config(&self) -> &Config {
+        self.broker.config()
+    }
+
+    /// The wall clock, in milliseconds since 1970.
+    pub(crate) fn now_ms(&self) -> i64 {
+        self.broker.now_ms()
+    }
+
+    /// Whether the metadata may be outdated, because no controller answers.
+    pub(crate) fn is_cut_off(&self) -> bool {
+        self.broker.is_cut_off()
+    }
+
+    /// What the controller last said of its voters, if one answers.
+    pub(crate) fn quorum(&self) -> Option<Arc<QuorumState>> {
+        self.broker.quorum()
+    }
+}
+
+impl Call {
+    pub(crate) fn metrics(&self) -> &Rc<CoreMetrics> {
+        self.broker.shard.metrics()
+    }
+
+    /// Measurements of the last commit of this core.
+    pub(crate) fn last_commit(&self) -> Option<CommitMeasurement> {
+        self.broker.shard.last_commit()
+    }
+
+    /// Whether a node went out of service a moment ago.
+    pub(crate) fn left_lately(&self, node: NodeId) -> bool {
+        self.broker.shard.left_lately(node)
+    }
+
+    /// The cores behind the broker that the client talks to. With a core listener, that is one.
+    pub(crate) fn cores(&self) -> impl Iterator<Item = CoreId> + use<> {
+        let shown = self.conn.view.shown_core();
+        let all = self.broker.shard.all_cores();
+        all.filter(move |core| shown.is_none_or(|shown| core.0 == shown))
+    }
+
+    /// Requests of this core that are read but not answered.
+    pub(crate) fn in_flight(&self) -> &Rc<InFlight> {
+        &self.broker.in_flight
+    }
+
+    /// Bytes that the unsent responses of this core hold.
+    pub(crate) fn fetch_bytes(&self) -> &Cell<usize> {
+        &self.broker.fetch_bytes
+    }
+
+    /// The number of partitions that waiting fetches of this core watch.
+    pub(crate) fn parked(&self) -> &Cell<usize> {
+        &self.broker.parked
+    }
+
+    /// The fetch sessions. They hold names, which each fetch resolves again.
+    pub(crate) fn sessions(&self) -> &RefCell<FetchSessions> {
+        &self.broker.sessions
+    }
+
+    /// Whether the node stops.
+    pub(crate) fn is_draining(&self) -> bool {
+        self.broker.draining.get()
+    }
+
+    /// Waits until the node stops.
+    pub(crate) fn drain_began(&self) -> impl Future<Output = ()> {
+        self.broker.drain_began()
+    }
+}
