@@ -12,7 +12,7 @@
 //! | [`Listener`], [`Stream`] | TCP |
 //! | [`Mesh`], [`CoreId`] | requests and replies between cores |
 //! | [`run_node`], [`run_alone`], [`spawn_thread`] | starting executors |
-//! | [`probe`], [`try_ring_memory`], [`memory_bytes`] | what the machine allows |
+//! | [`probe`], [`try_ring_memory`], [`resources()`] | what the machine allows |
 //! | `sim` | the simulated world, with the feature `sim` |
 //!
 //! Each of these is real, or simulated if the thread runs a simulation. The calling code cannot
@@ -32,7 +32,6 @@ pub mod buffer;
 mod dir_lock;
 pub mod disk;
 mod heartbeat;
-mod memory;
 mod mesh;
 mod net;
 mod node;
@@ -40,6 +39,7 @@ mod node;
 pub mod polls;
 pub mod probe;
 mod real_task;
+mod resources;
 mod ring;
 mod ring_memory;
 #[cfg(test)]
@@ -64,13 +64,13 @@ pub use buffer::{
 };
 pub use dir_lock::{DirLock, LockError};
 pub use disk::{DiskError, File, OpenOptions};
-pub use memory::memory_bytes;
 pub use mesh::{CoreId, CoreStopped, Mesh, MeshSeed, Reply, Traffic, mesh_seeds};
 pub use net::{BoundAddress, Listener, Stream, WriteCursor, check_free};
 pub use node::{
     CoreContext, NodePlan, StartFailed, abort_on_panic, give_memory_back, halt,
     keep_large_allocations, online_cpus, run_alone, run_node, spawn_thread,
 };
+pub use resources::{Resources, memory_bytes, resources};
 pub use ring_memory::try_ring_memory;
 pub use rng::rng_u64;
 pub use spin::look_for_work;

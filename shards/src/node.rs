@@ -1,7 +1,7 @@
 //! Starts and stops the cores of a node.
 
 use std::future::Future;
-use std::io;
+use std::io::{self, Write};
 use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
@@ -287,7 +287,8 @@ pub async fn halt<T>(reason: &str) -> T {
 }
 
 fn exit(reason: &str) -> ! {
-    eprintln!("streambus: {reason}");
+    // `eprintln!` would panic if standard error is closed.
+    let _ = writeln!(io::stderr(), "streambus: {reason}");
     std::process::exit(1)
 }
 

@@ -4,7 +4,7 @@
 //! stop. A core could not do this, because it may be the one that is stuck.
 
 use std::future::poll_fn;
-use std::io;
+use std::io::{self, Write};
 use std::process;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -93,7 +93,8 @@ pub fn watch_stop(
         loop {
             thread::sleep(LOOK_EVERY);
             if let Some(reason) = look(asked.elapsed()) {
-                eprintln!("streambus: {reason}");
+                // `eprintln!` would panic if standard error is closed.
+                let _ = writeln!(io::stderr(), "streambus: {reason}");
                 process::exit(1);
             }
         }

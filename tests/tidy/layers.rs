@@ -92,7 +92,7 @@ const SHARDS: Layers = Layers {
     folder: "shards/src",
     path: "crate::",
     rows: &[
-        &["atomics", "memory", "probe", "rng", "sync"],
+        &["atomics", "probe", "resources", "rng", "sync"],
         &["polls", "ring"],
         &["real_task"],
         &["task"],
