@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_settings::layers::ConfigMap;
+use streambus_settings::units;
 use streambus_settings::value::{Kind, list_items};
 
 use super::command::Refusal;
@@ -114,8 +115,8 @@ pub(super) fn replaced(
     let mut after = ConfigMap::new();
     for (name, value) in pairs {
         let value = present(name, value.as_ref(), rules)?;
-        check(name, value, rules)?;
-        if after.insert(name.clone(), value.clone()).is_some() {
+        let value = checked(name, value, rules)?;
+        if after.insert(name.clone(), value).is_some() {
             return Err(duplicate(name));
         }
     }
@@ -156,8 +157,7 @@ fn edited(
                 changed_list(&current, items, edit.op)
             }
         };
-        check(name, &value, rules)?;
-        after.insert(name.clone(), value);
+        after.insert(name.clone(), checked(name, &value, rules)?);
     }
     Ok(after)
 }
@@ -174,13 +174,16 @@ fn changed_list(current: &str, items: &str, op: ConfigOp) -> String {
     list.join(",")
 }
 
-fn check(name: &str, value: &str, rules: &Rules<'_>) -> Result<(), Refusal> {
+/// Checks a value, and returns it as it is stored: without a unit.
+fn checked(name: &str, value: &str, rules: &Rules<'_>) -> Result<String, Refusal> {
     if value.len() > VALUE_BYTES_MAX {
         return Err(invalid(format!(
             "The configuration value cannot be added because it exceeds the maximum value size of {VALUE_BYTES_MAX} bytes."
         )));
     }
-    (rules.check)(name, value).map_err(invalid)
+    let value = units::plain(name, (rules.kind)(name).map_err(invalid)?, value);
+    (rules.check)(name, &value).map_err(invalid)?;
+    Ok(value)
 }
 
 fn present<'a>(

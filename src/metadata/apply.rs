@@ -28,7 +28,8 @@ pub struct Limits {
     pub partitions_max: usize,
     /// The maximum number of partitions of one topic.
     pub partitions_per_topic_max: usize,
-    /// The largest batch that fits into a log file.
+    /// The largest batch that fits into a log file. Only a controller of an older release reads
+    /// it, and refuses a larger `max.message.bytes`.
     pub message_bytes_max: usize,
 }
 
@@ -141,7 +142,6 @@ fn create_topic(
     let configs = alteration::replaced(configs, &topic_rules(&current))?;
     topics::check_together(&configs)
         .map_err(|message| Refusal::new(ErrorCode::InvalidConfig, message))?;
-    check_message_bytes(&configs, "max.message.bytes", file)?;
     let partitions = match layout {
         Layout::Auto {
             partitions,
@@ -497,7 +497,6 @@ fn alter_topic_config(
     check_internal(topic, &configs)?;
     topics::check_together(&configs)
         .map_err(|message| Refusal::new(ErrorCode::InvalidConfig, message))?;
-    check_message_bytes(&configs, "max.message.bytes", file)?;
     Ok(Change::TopicConfigsSet {
         id: topic.id,
         configs,
@@ -516,25 +515,6 @@ fn check_internal(topic: &Topic, configs: &ConfigMap) -> Result<(), Refusal> {
         topic.name
     );
     Err(Refusal::new(ErrorCode::InvalidConfig, message))
-}
-
-/// A batch is never split over two log files.
-fn check_message_bytes(configs: &ConfigMap, name: &str, file: &NodeFile) -> Result<(), Refusal> {
-    let most = file.limits.message_bytes_max;
-    let value = configs
-        .get(name)
-        .and_then(|value| value.trim().parse::<usize>().ok());
-    match value {
-        Some(value) if value > most => {
-            let message = format!(
-                "Invalid value {value} for configuration {name}: Value must be no more than {most}, \
-                 the largest batch that a log file takes; raise storage.wal_file_bytes in \
-                 streambus.toml and restart"
-            );
-            Err(Refusal::new(ErrorCode::InvalidConfig, message))
-        }
-        _ => Ok(()),
-    }
 }
 
 fn existing<'a>(image: &'a Image, name: &str) -> Result<&'a Topic, Refusal> {
@@ -603,7 +583,6 @@ fn alter_broker_config(
         current: &current,
     };
     let configs = alteration::altered(before, alteration, &rules)?;
-    check_message_bytes(&configs, "message.max.bytes", file)?;
     Ok(Change::BrokerConfigsSet { scope, configs })
 }
 

@@ -54,14 +54,8 @@ pub(crate) const SHOWN: &[Setting] = &[
 pub(crate) const ABSENT: &[Setting] = &[
     kept(Scope::Cluster(&["follower.replication.throttled.rate"]), Kind::Long, Bound::AtLeast(0), "9223372036854775807", THROTTLE),
     kept(Scope::Cluster(&["replica.alter.log.dirs.io.max.bytes.per.second"]), Kind::Long, Bound::AtLeast(0), "9223372036854775807", DIRECTORIES),
-    Setting {
-        effect: Effect::Refused {
-            reason: "compression.lz4.level must be 9: this broker has only the fast LZ4 compressor, which Kafka uses for 9. For smaller batches, set compression.type=zstd.",
-            test: "what_does_not_exist_here_is_refused",
-        },
-        description: "Only 9 is accepted: LZ4 compresses at one level here.",
-        ..kept(Scope::Topic("compression.lz4.level", &["compression.lz4.level"]), Kind::Int, Bound::Between(1, 17), "9", "")
-    },
+    kept(Scope::Topic("compression.lz4.level", &["compression.lz4.level"]), Kind::Int, Bound::Between(1, 17), "9",
+        "LZ4 compresses at one level here; compression.type=zstd makes smaller batches"),
     kept(Scope::Topic("file.delete.delay.ms", &["log.segment.delete.delay.ms"]), Kind::Long, Bound::AtLeast(0), "60000",
         "space is freed as soon as nobody reads it"),
     kept(Scope::Topic("flush.messages", &["log.flush.interval.messages"]), Kind::Long, Bound::AtLeast(1), "9223372036854775807", COMMITTED),
@@ -349,6 +343,12 @@ pub(crate) const ABSENT: &[Setting] = &[
     absent(&["transaction.state.log.segment.bytes"], Kind::Int, Preset::Text("104857600"), COORDINATORS),
     absent(&["transaction.two.phase.commit.enable"], Kind::Boolean, Preset::Text("false"), COORDINATORS),
 ];
+
+/// Kafka accepts this setting of a topic, but does not list it among the others.
+pub(crate) const INTERNAL_SEGMENT_BYTES: &Setting = &Setting {
+    scope: Scope::Topic("internal.segment.bytes", &[]),
+    ..absent(&[], Kind::Int, Preset::Unset, SEGMENTS)
+};
 
 const fn shown(
     names: &'static [&'static str],

@@ -12,6 +12,7 @@
 //! |---|---|
 //! | what a row consists of | [`Setting`] |
 //! | which values are allowed | [`value`] |
+//! | how `7d` and `10GiB` become numbers | [`units`] |
 //! | how to find a row by name | [`table`] |
 //! | which of several values wins | [`layers`] |
 //!
@@ -33,6 +34,7 @@ pub mod storage;
 pub mod table;
 pub mod topics;
 pub mod transactions;
+pub mod units;
 pub mod value;
 
 pub use config::{Config, DEFAULT_LISTENER, LISTENERS, NodeSettings};

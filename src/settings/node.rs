@@ -25,16 +25,19 @@ section! {
         /// directory.
         cluster_id: Option<String> = None, TextBytes(LABEL_BYTES_MAX), File,
             Tested("a_node_shows_what_its_file_says_of_it");
-        /// How many cores serve data; 0 uses all CPUs that the process may use.
+        /// How many cores serve data. 0 uses all CPUs that the process may use, but no more than
+        /// its CPU quota, and at most one for each 256 MiB of its memory.
         cores: usize = 0, Between(0, 256), File,
             Tested("three_and_eight_cores_serve_on_any_machine");
-        /// Whether each core's thread stays on one CPU. Ignored if there are fewer CPUs than cores.
-        pin: bool = true, Any, File,
+        /// Whether each core's thread stays on one CPU. When unset, it does if the cores use all
+        /// CPUs that the process may run on, within its quota. Ignored if there are fewer CPUs than
+        /// cores.
+        pin: Option<bool> = None, Any, File,
             Tested("a_node_shows_what_its_file_says_of_it");
         /// How long an idle core looks for work before it sleeps, because waking it takes tens of
         /// microseconds. It looks only after work from a client, another core or the disk, and only
         /// while that has paid off recently and no other thread waits for its CPU. 0 sleeps at
-        /// once. Ignored without `pin`, and if there are fewer CPUs than cores.
+        /// once. Ignored unless the cores are pinned.
         spin_us: u64 = 200, Between(0, 10_000), File,
             Tested("a_core_does_not_look_for_work_after_a_timer_or_a_heartbeat");
         /// The rack of this node, shown to clients. Replicas of a partition are placed in different
@@ -48,6 +51,7 @@ section! {
     /// The data directory.
     pub struct DataConfig in "data" {
         /// The directory that holds all data of this node. It is created at the first start.
+        /// `~` at its start is the home directory.
         dir: String = "./streambus-data".to_owned(), TextBytes(PATH_BYTES_MAX), File,
             Tested("second_broker_on_one_directory_is_refused_with_the_first_ones_process");
         /// The number of lanes (one log with its tables each) in the data directory. 0 creates one

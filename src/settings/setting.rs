@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use crate::units::Unit;
 use crate::value::{Bound, Kind, judge};
 
 /// One setting.
@@ -165,8 +166,13 @@ impl Setting {
     /// Kafka's sentence about the problem.
     pub fn check(&self, name: &str, value: &str) -> Result<(), String> {
         let value = value.trim();
-        judge(name, self.kind, self.bound, value)
-            .map_err(|why| format!("Invalid value {value} for configuration {name}: {why}"))?;
+        judge(self.kind, self.bound, value).map_err(|why| {
+            let is_number = value.parse::<i128>().is_ok();
+            let unit = Unit::of(name).filter(|_| self.kind.is_whole_number() && !is_number);
+            let hint = unit.map(|unit| format!(", or {}", unit.example()));
+            let hint = hint.unwrap_or_default();
+            format!("Invalid value {value} for configuration {name}: {why}{hint}")
+        })?;
         match self.effect {
             Effect::Refused { reason, .. }
                 if self
@@ -181,7 +187,7 @@ impl Setting {
 
     /// Whether the settings file may give it this value.
     pub fn accepts(&self, value: &str) -> bool {
-        judge("", self.kind, self.bound, value).is_ok()
+        judge(self.kind, self.bound, value).is_ok()
     }
 
     /// The allowed values, as a noun phrase for an error.
@@ -195,6 +201,10 @@ impl Setting {
             (Kind::List, _) => "a list with commas",
         };
         let bound = self.bound.words(self.kind);
-        format!("{noun} {bound}").trim().to_owned()
+        let wanted = format!("{noun} {bound}").trim().to_owned();
+        match self.file.and_then(|file| Unit::of(file.key)) {
+            Some(unit) => format!("{wanted}; it may be written as {}", unit.example()),
+            None => wanted,
+        }
     }
 }

@@ -7,6 +7,8 @@ use crate::{Effect::Tested, Scope::File};
 
 const MIB: u64 = 1 << 20;
 const GIB: i64 = 1 << 30;
+const MEMTABLE_BYTES: usize = 64 << 20;
+const CACHE_BYTES: usize = 64 << 20;
 
 choice! {
     /// How a commit is made durable.
@@ -28,8 +30,9 @@ section! {
         /// How many write-ahead log files may exist before their batches must be in tables.
         wal_files_max: usize = 8, Between(3, 1_024), File,
             Tested("memory_and_wal_stay_bounded_however_much_is_written");
-        /// The size at which a memtable is frozen and flushed.
-        memtable_bytes: usize = 64 << 20, Between(1 << 20, 4 * GIB), File,
+        /// The size at which a memtable is frozen and flushed. The default is lowered if the lanes
+        /// would need more than half of the memory.
+        memtable_bytes: usize = MEMTABLE_BYTES, Between(1 << 20, 4 * GIB), File,
             Tested("memory_and_wal_stay_bounded_however_much_is_written");
         /// How many frozen memtables may wait for their flush before produce requests wait.
         memtables_frozen_max: usize = 2, Between(1, 64), File,
@@ -48,8 +51,9 @@ section! {
         /// The size of one block of a table, the unit of its index and checksums.
         block_bytes: usize = 64 << 10, Between(4 << 10, 1 << 20), File,
             Tested("settings_may_change_between_openings");
-        /// Memory for table data that was read recently or is read ahead; 0 for none.
-        cache_bytes: usize = 64 << 20, Between(0, 1 << 40), File,
+        /// Memory for table data that was read recently or is read ahead; 0 for none. The default
+        /// is lowered as that of `memtable_bytes` is.
+        cache_bytes: usize = CACHE_BYTES, Between(0, 1 << 40), File,
             Tested("a_reader_of_a_long_backlog_evicts_nobody");
         /// How a commit is made durable: "dsync" (one write) or "fdatasync" (a write and a sync).
         sync: CommitSync = CommitSync::Dsync, OneOf(CommitSync::NAMES), File,
@@ -73,6 +77,12 @@ section! {
 const KEPT_SHARE: u64 = 8;
 const KEPT_BYTES_MAX: u64 = 4 << 30;
 
+/// By default, memtables that are not flushed and caches use at most one part in this many of the
+/// memory.
+const UNFLUSHED_SHARE: u64 = 2;
+/// Their defaults are halved at most this often, to 4 MiB: the size of a commit.
+const HALVINGS_MAX: u32 = 4;
+
 /// By default, tables use at most one part in this many of the file descriptors. Connections use
 /// three quarters. The rest is for log files and for files being written.
 const TABLE_FILES_SHARE: u64 = 8;
@@ -84,12 +94,14 @@ const TABLE_FILES_MAX: usize = 4_096;
 
 impl StorageConfig {
     /// Sets values that depend on the machine's memory and file descriptors, if they are unset.
+    /// Lowers the sizes that have their defaults, until the lanes fit into the memory.
     pub fn settle(
         &mut self,
         lanes: u16,
-        memory_bytes: impl FnOnce() -> u64,
+        memory_bytes: impl Fn() -> u64,
         open_files: impl FnOnce() -> u64,
     ) {
+        self.fit(lanes, &memory_bytes);
         self.table_files_max.get_or_insert_with(|| {
             let share = open_files() / TABLE_FILES_SHARE / u64::from(lanes.max(1));
             let share = usize::try_from(share).unwrap_or(TABLE_FILES_MAX);
@@ -99,6 +111,29 @@ impl StorageConfig {
             let share = memory_bytes() / KEPT_SHARE / u64::from(lanes.max(1));
             usize::try_from(share.min(KEPT_BYTES_MAX)).unwrap_or(0)
         });
+    }
+
+    fn fit(&mut self, lanes: u16, memory_bytes: impl Fn() -> u64) {
+        let memtable_is_default = self.memtable_bytes == MEMTABLE_BYTES;
+        let cache_is_default = self.cache_bytes == CACHE_BYTES;
+        if !memtable_is_default && !cache_is_default {
+            return;
+        }
+        let share = memory_bytes() / UNFLUSHED_SHARE / u64::from(lanes.max(1));
+        for _ in 0..HALVINGS_MAX {
+            let kept = self.memtables_kept_bytes.unwrap_or(0);
+            let needed = self.lane_memory_bytes().saturating_sub(kept);
+            // A share of 0 means that the system does not say how much memory there is.
+            if share == 0 || needed as u64 <= share {
+                return;
+            }
+            if memtable_is_default {
+                self.memtable_bytes /= 2;
+            }
+            if cache_is_default {
+                self.cache_bytes /= 2;
+            }
+        }
     }
 
     /// The most memory that a lane uses for records: memtables that are not flushed, flushed ones
@@ -116,6 +151,28 @@ impl StorageConfig {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn default_sizes_shrink_until_the_lanes_fit_the_memory() {
+        // Lanes, GiB of memory, MiB of `memtable_bytes`; then MiB of the memtable and the cache.
+        for (lanes, memory, set, expected) in [
+            (2, 4, 64, (64, 64)),
+            (2, 1, 64, (32, 32)),
+            (16, 4, 64, (16, 16)),
+            (64, 4, 64, (4, 4)),
+            (256, 1, 64, (4, 4)),
+            (64, 0, 64, (64, 64)),
+            (16, 4, 20, (20, 16)),
+        ] {
+            let mut storage = StorageConfig {
+                memtable_bytes: set << 20,
+                ..StorageConfig::default()
+            };
+            storage.settle(lanes, || memory << 30, || 1_024);
+            let found = (storage.memtable_bytes >> 20, storage.cache_bytes >> 20);
+            assert_eq!(found, expected, "{lanes} lanes in {memory} GiB");
+        }
+    }
 
     #[test]
     fn lanes_share_a_part_of_the_descriptors() {

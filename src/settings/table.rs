@@ -113,7 +113,8 @@ pub fn broker(name: &str) -> Option<&'static Setting> {
 
 /// Finds one of Kafka's topic settings.
 pub fn topic(name: &str) -> Option<&'static Setting> {
-    find(&TOPICS, name)
+    let internal = kafka::INTERNAL_SEGMENT_BYTES;
+    find(&TOPICS, name).or((internal.own_name() == Some(name)).then_some(internal))
 }
 
 /// Finds one of Kafka's group settings.

@@ -103,7 +103,8 @@ impl Field for CleanupPolicy {
 section! {
     /// Settings of single topics. In the file: their defaults.
     pub struct TopicSettings in "topics" {
-        /// The largest batch after compression, including its header.
+        /// The largest batch after compression, including its header. Whatever the value, a batch
+        /// must also fit a file of the write-ahead log.
         message_max_bytes: usize = 1_048_588, AtLeast(0), Topic("max.message.bytes", &["message.max.bytes"]),
             Tested("settings_of_a_topic_have_their_effect");
         /// How long records are kept if cleanup.policy contains delete; -1 for no limit.

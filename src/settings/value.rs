@@ -1,7 +1,5 @@
 //! Checks the values of settings, with Kafka's types and error texts.
 
-use std::collections::BTreeSet;
-
 /// The type of a setting. The numbers are those of `DescribeConfigs`.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 pub enum Kind {
@@ -102,7 +100,7 @@ impl Bound {
 ///
 /// # Errors
 /// Kafka's sentence about the problem.
-pub(crate) fn judge(name: &str, kind: Kind, bound: Bound, value: &str) -> Result<(), String> {
+pub(crate) fn judge(kind: Kind, bound: Bound, value: &str) -> Result<(), String> {
     let number = match kind {
         Kind::Boolean => {
             return match value.to_ascii_lowercase().as_str() {
@@ -111,7 +109,7 @@ pub(crate) fn judge(name: &str, kind: Kind, bound: Bound, value: &str) -> Result
             };
         }
         Kind::Double => return real(value, bound),
-        Kind::List => return list(name, bound, value),
+        Kind::List => return list(bound, value),
         Kind::String | Kind::Class | Kind::Password => return text(bound, value),
         Kind::Int => value.parse::<i32>().map(i64::from).ok(),
         Kind::Short => value.parse::<i16>().map(i64::from).ok(),
@@ -166,9 +164,9 @@ fn text(bound: Bound, value: &str) -> Result<(), String> {
     }
 }
 
-fn list(name: &str, bound: Bound, value: &str) -> Result<(), String> {
+/// Items may repeat, as in Kafka.
+fn list(bound: Bound, value: &str) -> Result<(), String> {
     let items = list_items(value);
-    let mut seen = BTreeSet::new();
     for item in &items {
         match bound {
             Bound::OneOf(names) if !names.contains(item) => {
@@ -183,19 +181,14 @@ fn list(name: &str, bound: Bound, value: &str) -> Result<(), String> {
             }
             _ => {}
         }
-        if !seen.insert(item) {
-            return Err(format!(
-                "Configuration '{name}' values must not be duplicated."
-            ));
-        }
     }
     Ok(())
 }
 
 fn is_throttled_replica(item: &str) -> bool {
-    item.split_once(':').is_some_and(|(partition, broker)| {
-        partition.parse::<u32>().is_ok() && broker.parse::<u32>().is_ok()
-    })
+    let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+    item.split_once(':')
+        .is_some_and(|(partition, broker)| is_number(partition) && is_number(broker))
 }
 
 /// The items of a list. Empty if the text is empty.
@@ -265,13 +258,13 @@ mod tests {
             (Kind::List, POLICIES, "compact, delete", ""),
             (Kind::List, POLICIES, "", ""),
             (Kind::List, POLICIES, "shred", "one of: compact, delete"),
-            (Kind::List, POLICIES, "delete,delete", "not be duplicated"),
+            (Kind::List, POLICIES, "delete,delete", ""),
             (Kind::List, Bound::ThrottledReplicas, "*", ""),
             (Kind::List, Bound::ThrottledReplicas, "0:1,1:1", ""),
             (Kind::List, Bound::ThrottledReplicas, "0-1", "the literal"),
         ];
         for (kind, bound, value, expected) in cases {
-            match judge("x.y", *kind, *bound, value) {
+            match judge(*kind, *bound, value) {
                 Ok(()) => assert_eq!(*expected, "", "{value:?} as {kind:?} {bound:?}"),
                 Err(why) => assert!(
                     !expected.is_empty() && why.contains(expected),

@@ -198,6 +198,11 @@ impl Lane {
         }
     }
 
+    /// The largest batch that the lane accepts.
+    pub fn batch_bytes_max(&self) -> usize {
+        self.state.borrow().config.batch_bytes_max()
+    }
+
     /// The queue for appends that were refused with [`AppendError::Full`]. It prevents later
     /// batches from overtaking them.
     pub fn line(&self) -> &Rc<Line> {

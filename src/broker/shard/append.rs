@@ -198,7 +198,8 @@ impl Shard {
                 return Err(ErrorCode::InvalidTopicException.into());
             }
             AppendOrigin::Client | AppendOrigin::VerifiedClient(_) => {
-                inspect(&item.records, &led.settings, wall_ms(), scans_left)?
+                let fits = led.lane.batch_bytes_max();
+                inspect(&item.records, &led.settings, fits, wall_ms(), scans_left)?
             }
             AppendOrigin::Coordinator(_) => InspectionOutcome::Sound(coordinated(&item.records)?),
         };

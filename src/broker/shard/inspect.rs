@@ -64,16 +64,20 @@ pub(super) struct Inspection {
     /// The codec that the topic requires, if the batch has another one.
     codec: Option<Codec>,
     settings: Rc<TopicSettings>,
+    /// The largest batch that fits a log file.
+    file_bytes_max: usize,
 }
 
 /// Checks everything about a batch that needs no state of the partition, unless it takes too long.
-/// Decompresses at most `scans_left` batches, and counts them down.
+/// Decompresses at most `scans_left` batches, and counts them down. `file_bytes_max` is the largest
+/// batch that fits a log file, which may be less than the topic allows.
 ///
 /// # Errors
 /// With Kafka's code; nothing of the batch may be appended.
 pub(super) fn inspect(
     records: &Buf,
     settings: &Rc<TopicSettings>,
+    file_bytes_max: usize,
     now_ms: i64,
     scans_left: &mut usize,
 ) -> Result<InspectionOutcome, AppendRefusal> {
@@ -81,6 +85,9 @@ pub(super) fn inspect(
     // Check the size before anything is decompressed.
     if records.len() > settings.message_max_bytes {
         return Err(too_large(records.len(), settings.message_max_bytes));
+    }
+    if records.len() > file_bytes_max {
+        return Err(fits_no_file(records.len(), file_bytes_max));
     }
     let rules = RecordRules::new(settings, now_ms);
     let own = batch.codec().map_err(|error| broken(&error))?;
@@ -115,6 +122,7 @@ pub(super) fn inspect(
         own_codec: own,
         codec,
         settings: Rc::clone(settings),
+        file_bytes_max,
     };
     if records.len() <= bytes_max && *scans_left > 0 {
         *scans_left -= 1;
@@ -251,8 +259,11 @@ impl Inspection {
     /// Checks the size of the batch as it will be stored. As in Kafka, the limit applies to it too.
     fn check_size(&self, bytes: usize) -> Result<(), AppendRefusal> {
         let bytes_max = self.settings.message_max_bytes;
-        if bytes <= bytes_max {
+        if bytes <= bytes_max.min(self.file_bytes_max) {
             return Ok(());
+        }
+        if bytes <= bytes_max {
+            return Err(fits_no_file(bytes, self.file_bytes_max));
         }
         let message = format!(
             "a batch of {} bytes becomes {bytes} or more with compression.type of the topic, above its max.message.bytes={bytes_max}; send smaller batches or raise it",
@@ -302,6 +313,14 @@ pub(super) fn too_large(bytes: usize, bytes_max: usize) -> AppendRefusal {
     AppendRefusal::new(ErrorCode::MessageTooLarge, message)
 }
 
+/// The refusal of a batch that the topic allows. A batch is never split over two log files.
+fn fits_no_file(bytes: usize, bytes_max: usize) -> AppendRefusal {
+    let message = format!(
+        "a batch of {bytes} bytes is above the {bytes_max} that a log file takes; send smaller batches, or raise storage.wal_file_bytes on all nodes"
+    );
+    AppendRefusal::new(ErrorCode::MessageTooLarge, message)
+}
+
 #[cfg(test)]
 mod tests {
     use std::task::{Context, Poll, Waker};
@@ -313,6 +332,7 @@ mod tests {
     use streambus_settings::layers::{ConfigMap, Layers};
 
     const NOW: i64 = 1_700_000_000_000;
+    const FILE_BYTES_MAX: usize = 2 << 20;
 
     fn settings(configs: &[(&str, &str)]) -> Rc<TopicSettings> {
         let none = ConfigMap::new();
@@ -361,7 +381,7 @@ mod tests {
         settings: &Rc<TopicSettings>,
     ) -> (bool, Result<SoundBatch, ErrorCode>) {
         let records = Buf::from(bytes.to_vec());
-        match inspect(&records, settings, NOW, &mut 1) {
+        match inspect(&records, settings, FILE_BYTES_MAX, NOW, &mut 1) {
             Ok(InspectionOutcome::Sound(batch)) => (true, Ok(batch)),
             Ok(InspectionOutcome::Unseen(inspection)) => {
                 (false, in_steps(&inspection).map_err(|refusal| refusal.code))
@@ -501,6 +521,20 @@ mod tests {
     }
 
     #[test]
+    fn a_batch_must_fit_a_log_file_whatever_the_topic_allows() {
+        // Proves it for a batch as it comes, and for one that grows when it is decompressed.
+        let plain = settings(&[
+            ("max.message.bytes", "104857600"),
+            ("compression.type", "uncompressed"),
+        ]);
+        for codec in [Codec::None, Codec::Zstd] {
+            assert!(inspected(&batch(codec, 2, 1_000_000), &plain).1.is_ok());
+            let refused = inspected(&batch(codec, 3, 1_000_000), &plain).1;
+            assert_eq!(refused.err(), Some(ErrorCode::MessageTooLarge));
+        }
+    }
+
+    #[test]
     fn batches_of_a_request_are_scanned_at_once_up_to_a_bound() {
         // Proves that a request of many compressed batches does not hold the core: those beyond the
         // bound are put off.
@@ -508,7 +542,7 @@ mod tests {
         let records = Buf::from(batch(Codec::Gzip, 3, 10));
         let mut left = 2;
         let mut seen = || {
-            let inspected = inspect(&records, &compacted, NOW, &mut left);
+            let inspected = inspect(&records, &compacted, FILE_BYTES_MAX, NOW, &mut left);
             matches!(inspected, Ok(InspectionOutcome::Sound(_)))
         };
         assert_eq!([seen(), seen(), seen(), seen()], [true, true, false, false]);

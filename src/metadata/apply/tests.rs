@@ -661,42 +661,28 @@ fn broker_settings_reach_every_topic_without_its_own() {
 }
 
 #[test]
-fn a_batch_may_be_as_large_as_a_log_file_takes() {
-    // Proves the bound on `max.message.bytes` when a topic is created or altered, and on the
-    // broker's default.
-    let limits = Limits {
-        message_bytes_max: 1_000,
-        ..LIMITS
-    };
-    let mut image = with_file(1, &[], limits);
-    done(&mut image, &create("t", 1, auto(1, 1), &[]));
+fn a_batch_limit_above_a_log_file_is_stored_as_a_plain_number() {
+    // Proves it for a topic that is created or altered, and for the broker's default.
+    let mut image = with_file(1, &[], LIMITS);
+    let given = [("max.message.bytes", Some("100MiB"))];
+    done(&mut image, &create("t", 1, auto(1, 1), &given));
+    let stored = |image: &NodeView| image.topic("t").unwrap().configs["max.message.bytes"].clone();
+    assert_eq!(stored(&image), "104857600");
     let set =
         |name: &str, value| Alteration::Replace(vec![(name.into(), Some(String::from(value)))]);
-    for (value, good) in [("1000", true), ("1001", false)] {
-        let commands = [
-            create("u", 2, auto(1, 1), &[("max.message.bytes", Some(value))]),
-            Command::AlterTopicConfig {
-                topic: "t".into(),
-                alteration: set("max.message.bytes", value),
-            },
-            Command::AlterBrokerConfig {
-                scope: ConfigScope::Cluster,
-                alteration: set("message.max.bytes", value),
-            },
-        ];
-        for command in commands {
-            match image.judge(&command) {
-                Ok(_) => assert!(good, "{command:?}"),
-                Err(refusal) => {
-                    let message = refusal.to_string();
-                    assert!(
-                        !good && message.contains("raise storage.wal_file_bytes"),
-                        "{message}"
-                    );
-                }
-            }
-        }
-    }
+    let alter = Command::AlterTopicConfig {
+        topic: "t".into(),
+        alteration: set("max.message.bytes", "2147483647"),
+    };
+    done(&mut image, &alter);
+    assert_eq!(stored(&image), "2147483647");
+    let default = Command::AlterBrokerConfig {
+        scope: ConfigScope::Cluster,
+        alteration: set("message.max.bytes", "1GB"),
+    };
+    done(&mut image, &default);
+    let cluster = image.broker_configs(ConfigScope::Cluster).unwrap();
+    assert_eq!(cluster["message.max.bytes"], "1000000000");
 }
 
 #[test]

@@ -133,21 +133,62 @@ fn every_setting_of_kafka_is_there() {
     }
 }
 
+/// The ends of what Kafka 4.3.1 accepts for each setting of a topic, and a value beyond them.
+#[rustfmt::skip]
+const KAFKA_ACCEPTS: &[(&str, &[&str], &str)] = &[
+    ("cleanup.policy", &["", "compact, delete", "delete,delete"], "Delete"),
+    ("compression.gzip.level", &["-1", "1", "9"], "0"),
+    ("compression.lz4.level", &["1", "12", "17"], "18"),
+    ("compression.type", &["uncompressed", "zstd", "lz4", "snappy", "gzip"], "none"),
+    ("compression.zstd.level", &["-131072", "22"], "23"),
+    ("delete.retention.ms", &["0", LONG_MAX], "-1"),
+    ("file.delete.delay.ms", &["0", LONG_MAX], "-1"),
+    ("flush.messages", &["1", LONG_MAX], "0"),
+    ("flush.ms", &["0", LONG_MAX], "-1"),
+    ("follower.replication.throttled.replicas", &["*", "0:1,0:1", "0:99999999999,"], "0"),
+    ("index.interval.bytes", &["0", INT_MAX], "-1"),
+    ("internal.segment.bytes", &["100", INT_MAX], LONG_MAX),
+    ("leader.replication.throttled.replicas", &["*", "0:1,0:1", "0:99999999999,"], "*,0:1"),
+    ("local.retention.bytes", &["-2", LONG_MAX], "-3"),
+    ("local.retention.ms", &["-2", LONG_MAX], "-3"),
+    ("max.compaction.lag.ms", &["1", LONG_MAX], "0"),
+    ("max.message.bytes", &["0", "104857600", INT_MAX], LONG_MAX),
+    ("message.timestamp.after.max.ms", &["0", LONG_MAX], "-1"),
+    ("message.timestamp.before.max.ms", &["0", LONG_MAX], "-1"),
+    ("message.timestamp.type", &["LogAppendTime"], "createtime"),
+    ("min.cleanable.dirty.ratio", &["0", "1.0", ".5", "1.0E-4"], "1.1"),
+    ("min.compaction.lag.ms", &["0", LONG_MAX], "-1"),
+    ("min.insync.replicas", &["1", "+2", INT_MAX], "0"),
+    ("preallocate", &["TRUE"], "1"),
+    ("remote.log.copy.disable", &["true"], "1"),
+    ("remote.log.delete.on.disable", &["true"], "1"),
+    // Without tiered storage, Kafka refuses `true` too.
+    ("remote.storage.enable", &["false"], "true"),
+    ("retention.bytes", &["-9223372036854775808", LONG_MAX], "1.5"),
+    ("retention.ms", &["-1", " 0 ", LONG_MAX], "-2"),
+    ("segment.bytes", &["1048576", INT_MAX], "1048575"),
+    ("segment.index.bytes", &["4", INT_MAX], "3"),
+    ("segment.jitter.ms", &["0", LONG_MAX], "-1"),
+    ("segment.ms", &["1", LONG_MAX], "0"),
+    ("unclean.leader.election.enable", &["True"], "yes"),
+];
+const INT_MAX: &str = "2147483647";
+const LONG_MAX: &str = "9223372036854775807";
+
 #[test]
-fn a_setting_has_one_unit_under_all_its_names() {
-    // Proves that a value means the same in the file and to Kafka's tools: names say their unit.
-    const UNITS: [&str; 7] = ["us", "ms", "seconds", "minutes", "hours", "bytes", "ratio"];
-    let unit = |name: &str| {
-        // Kafka does not name the unit of its throttles.
-        let name = name.replace("throttled.rate", "bytes.per.second");
-        let words = name.split(['.', '_']).collect::<Vec<_>>();
-        UNITS.into_iter().find(|unit| words.contains(unit))
-    };
-    for setting in all() {
-        let Some(file) = setting.file else { continue };
-        for name in setting.own_name().into_iter().chain(setting.broker_name()) {
-            assert_eq!(unit(file.key), unit(name), "{} {name}", file.key);
+fn a_topic_accepts_what_kafka_accepts() {
+    // `MirrorMaker` drops all settings of a topic if one is refused.
+    for kafka in kafka_settings("topic") {
+        let has_row = KAFKA_ACCEPTS.iter().any(|row| row.0 == kafka.name);
+        assert!(has_row, "{}", kafka.name);
+        let default = kafka.default.expect("each has one");
+        assert_eq!(crate::topics::check(kafka.name, default), Ok(()));
+    }
+    for (name, accepted, refused) in KAFKA_ACCEPTS {
+        for value in *accepted {
+            assert_eq!(crate::topics::check(name, value), Ok(()), "{name}={value}");
         }
+        assert!(crate::topics::check(name, refused).is_err(), "{name}");
     }
 }
 
@@ -211,11 +252,7 @@ fn what_does_not_exist_here_is_refused() {
     // Proves the settings of which only the default is accepted: the reason names the feature.
     let refused = all().filter(|setting| matches!(setting.effect, Effect::Refused { .. }));
     let names: Vec<_> = refused.filter_map(Setting::own_name).collect();
-    assert_eq!(names, ["compression.lz4.level", "remote.storage.enable"]);
-    let level = known_topic("compression.lz4.level").expect("it is in the table");
-    let check = |value| level.check("compression.lz4.level", value);
-    assert!(check("12").is_err_and(|reason| reason.contains("only the fast LZ4 compressor")));
-    check("9").expect("the default");
+    assert_eq!(names, ["remote.storage.enable"]);
     let setting = known_topic("remote.storage.enable").expect("it is in the table");
     let check = |value| setting.check("remote.storage.enable", value);
     let reason = check("true").expect_err("no tiered storage");
