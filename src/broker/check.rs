@@ -12,6 +12,8 @@ use streambus_shards::{
 use streambus_settings::Config;
 use streambus_settings::node::{Advertise, ListenerConfig};
 
+use crate::config::{CorePlan, LoadedConfig};
+
 /// Older kernels lack what the rings need.
 const KERNEL_MIN: (u32, u32) = (5, 15);
 /// The default limits allow 10,000 connections, and tables are open files too.
@@ -95,6 +97,37 @@ pub fn run(data_dir: &Path, executors: usize) -> Vec<Finding> {
         findings.extend(disk(&holder));
     }
     findings
+}
+
+/// What limits the CPUs and the memory of a node, and whether its cores fit into that.
+pub fn resources(plan: &CorePlan) -> [Finding; 2] {
+    let throttled = (
+        Verdict::Warn,
+        "cores wait for each other's CPU time: lower node.cores, or set it to 0",
+    );
+    let short = (
+        Verdict::Warn,
+        "give the node 256 MiB for each core, or lower node.cores",
+    );
+    let is_throttled = plan.cores > plan.usable_cpus();
+    let is_short = plan.cores > plan.cores_in_memory();
+    [
+        Finding::new(
+            "CPUs",
+            plan.cpus_in_words(),
+            is_throttled.then_some(throttled),
+        ),
+        Finding::new("memory", plan.memory_in_words(), is_short.then_some(short)),
+    ]
+}
+
+/// The warnings about the settings.
+pub fn settings(loaded: &LoadedConfig) -> Vec<Finding> {
+    let judged = Some((Verdict::Warn, "correct it, or remove it"));
+    let warnings = loaded.warnings.iter();
+    warnings
+        .map(|warning| Finding::new("settings", warning, judged))
+        .collect()
 }
 
 /// Whether clients can reach each core at its advertised address.
@@ -397,6 +430,22 @@ mod tests {
                 wanted != Verdict::Ok,
                 "{finding:?}"
             );
+        }
+    }
+
+    #[test]
+    fn more_cores_than_the_limits_allow_are_noticed() {
+        let container = streambus_shards::Resources {
+            quota_millicpus: Some(2_000),
+            memory_bytes: 1 << 30,
+            memory_is_limited: true,
+        };
+        let (ok, warn) = (Verdict::Ok, Verdict::Warn);
+        for (cores, expected) in [(0, [ok, ok]), (3, [warn, ok]), (5, [warn, warn])] {
+            let mut node = Config::default().node;
+            node.cores = cores;
+            let findings = resources(&CorePlan::new(&node, 64, container));
+            assert_eq!(findings.map(|finding| finding.verdict), expected);
         }
     }
 

@@ -4,33 +4,26 @@
 //! Which settings there are stands in `src/settings`.
 
 use streambus_settings::Config;
-use streambus_settings::node::NodeConfig;
 use streambus_settings::storage::{CommitSync, StorageConfig};
-use streambus_shards::online_cpus;
 use streambus_storage::{LaneConfig, SyncMode};
 
 mod check;
+mod cores;
 mod load;
 mod show;
 mod source;
 #[cfg(test)]
 mod tests;
+mod variables;
 
+pub use cores::CorePlan;
 pub use load::{LoadedConfig, load};
 pub use show::{SettingView, to_toml};
 pub use source::{FlagSetting, Origin, SettingsFile, Sources};
 
-/// How many cores serve data.
-pub fn core_count(node: &NodeConfig) -> usize {
-    match node.cores {
-        0 => online_cpus().len(),
-        cores => cores,
-    }
-}
-
 /// The number of threads with an executor: the cores, and in a cluster the control thread.
 pub fn executor_count(config: &Config) -> usize {
-    core_count(&config.node) + usize::from(config.cluster.address.is_some())
+    CorePlan::here(&config.node).cores + usize::from(config.cluster.address.is_some())
 }
 
 /// What each lane is opened with.

@@ -28,7 +28,7 @@ pub use self::listeners::{TakenAddresses, take_listeners};
 use self::prepare::refuse_in_use;
 pub use self::prepare::{LANE_PREFIX, METADATA_DIR, PreparedNode, Start, Surroundings, prepare};
 pub use self::repair::{mark_repaired, repair_lane};
-use crate::config::{core_count, executor_count};
+use crate::config::{CorePlan, executor_count};
 use streambus_metadata::{Image, Versions};
 use streambus_settings::Config;
 use streambus_settings::limits::LimitsConfig;
@@ -142,7 +142,7 @@ pub fn run(
     probe::io_uring().map_err(|refused| NodeError::Machine(refused.to_string()))?;
     config.limits.connections_max = connections_within(probe::raise_open_files(), &config.limits)?;
     catch_stop_signals().map_err(|failed| NodeError::Machine(failed.to_string()))?;
-    let cores = core_count(&config.node);
+    let CorePlan { cores, pin, .. } = CorePlan::here(&config.node);
     try_ring_memory(executor_count(&config))
         .map_err(|refused| NodeError::Machine(refused.to_string()))?;
     // If the same broker is started twice, its ports are in use too. The error should name the
@@ -170,7 +170,7 @@ pub fn run(
     };
     let plan = NodePlan {
         cores,
-        pin: config.node.pin,
+        pin,
         spin: Duration::from_micros(config.node.spin_us),
     };
     let prepared = run_alone(prepare(config, cores, listeners, around))

@@ -250,13 +250,14 @@ fn a_node_shows_what_its_file_says_of_it() {
     };
     let (shown, pinned) = reported(&[
         ("STREAMBUS_NODE__CORES", "1"),
+        ("STREAMBUS_NODE__PIN", "true"),
         ("STREAMBUS_NODE__CLUSTER_ID", "blue"),
         ("STREAMBUS_NODE__RACK", "r7"),
         ("STREAMBUS_LISTENERS__CORE__ADVERTISED_HOST", "localhost"),
     ]);
     let expected = ("blue".to_owned(), "r7".to_owned(), "localhost".to_owned());
     assert_eq!(shown, (Some(expected.0), Some(expected.1), expected.2));
-    let one_cpu = std::thread::available_parallelism().unwrap().get() == 1;
+    let one_cpu = streambus_shards::online_cpus().len() == 1;
     assert!(pinned);
     let (shown, pinned) = reported(&[
         ("STREAMBUS_NODE__CORES", "1"),
@@ -264,6 +265,8 @@ fn a_node_shows_what_its_file_says_of_it() {
     ]);
     assert_eq!((shown.1.as_deref(), &*shown.2), (None, "127.0.0.1"));
     assert_eq!(pinned, one_cpu);
+    // By default one core is pinned only if there is no other CPU.
+    assert_eq!(reported(&[("STREAMBUS_NODE__CORES", "1")]).1, one_cpu);
 }
 
 #[test]

@@ -6,7 +6,7 @@ use streambus_settings::node::ListenerConfig;
 use streambus_settings::{Config, DEFAULT_LISTENER, LISTENERS, Section, Setting, table};
 
 use super::source::{self, Assignment, Raw};
-use super::{ConfigError, Origin, Sources};
+use super::{ConfigError, Origin, Sources, variables};
 
 /// More listeners than anyone needs; each costs sockets on every core.
 const LISTENERS_MAX: usize = 16;
@@ -20,6 +20,8 @@ const LIKENESS_MIN: f64 = 0.75;
 pub struct LoadedConfig {
     /// The settings, every one within its bound.
     pub config: Config,
+    /// What has no effect, or another one than it seems to have. One line each.
+    pub warnings: Vec<String>,
     origins: BTreeMap<String, Origin>,
 }
 
@@ -27,6 +29,13 @@ impl LoadedConfig {
     /// Where the value at a dotted path came from.
     pub fn origin(&self, path: &str) -> Origin {
         self.origins.get(path).cloned().unwrap_or_default()
+    }
+
+    /// Writes the warnings to the log.
+    pub fn log_warnings(&self) {
+        for warning in &self.warnings {
+            tracing::warn!("{warning}");
+        }
     }
 }
 
@@ -50,7 +59,12 @@ pub fn load(sources: &Sources) -> Result<LoadedConfig, ConfigError> {
             .listeners
             .insert(DEFAULT_LISTENER.to_owned(), ListenerConfig::default());
     }
-    let loaded = LoadedConfig { config, origins };
+    let near_miss = |(name, value): &(String, String)| variables::near_miss(&config, name, value);
+    let loaded = LoadedConfig {
+        warnings: sources.variables.iter().filter_map(near_miss).collect(),
+        config,
+        origins,
+    };
     loaded.check()?;
     Ok(loaded)
 }
@@ -89,7 +103,8 @@ fn judge<'a>(
     assignment: &Assignment,
 ) -> Result<(&'a Setting, String), ConfigError> {
     let setting = setting.ok_or_else(|| unknown(assignment))?;
-    let text = assignment.raw.as_text(setting.kind);
+    let key = setting.file.map_or("", |file| file.key);
+    let text = assignment.raw.as_text(key, setting.kind);
     match text.filter(|text| setting.accepts(text)) {
         Some(text) => Ok((setting, text)),
         None => Err(ConfigError::Value {

@@ -7,15 +7,9 @@ use toml::{
     de::{DeTable, DeValue},
 };
 
-use super::ConfigError;
+use super::{ConfigError, variables};
+use streambus_settings::units::{self, Unit};
 use streambus_settings::value::Kind;
-
-/// The start of every variable that is a setting. What Kubernetes injects for a service named
-/// `streambus` (`STREAMBUS_PORT`, …) has the same start, so only names that also hold
-/// [`SEPARATOR`] are read.
-const VARIABLE_PREFIX: &str = "STREAMBUS_";
-/// Parts the section from the key in a variable's name.
-const SEPARATOR: &str = "__";
 
 /// Everything that settings are read from. The caller does the reading: this module does no I/O.
 #[derive(Clone, Debug, Default)]
@@ -83,8 +77,11 @@ impl Display for Origin {
 pub(super) enum Raw {
     /// A variable's or a flag's text: it may stand for any type.
     Text(String),
-    /// A TOML string: refused where a number or a boolean is wanted, so a quoted port is noticed.
+    /// A TOML string: refused where a boolean or a number without a unit is wanted, so a quoted
+    /// port is noticed.
     String(String),
+    /// A TOML array of strings.
+    List(Vec<String>),
     /// A TOML integer.
     Integer(i64),
     /// A TOML float, as it is written.
@@ -99,11 +96,21 @@ impl Raw {
     /// A table that sets nothing.
     pub(super) const EMPTY_TABLE: Raw = Raw::Other("table");
 
-    /// The value as text, or `None` if it is not of this type.
-    pub(super) fn as_text(&self, kind: Kind) -> Option<String> {
+    /// The value of the setting `key` as text without a unit, or `None` if it is not of this type.
+    pub(super) fn as_text(&self, key: &str, kind: Kind) -> Option<String> {
+        // TOML lets digits be grouped by `_`; so may variables and flags.
+        let number = |text: &str| units::plain(key, kind, &text.trim().replace('_', ""));
         match self {
-            // TOML lets digits be grouped by `_`; so may variables and flags.
-            Raw::Text(text) if kind.is_whole_number() => Some(text.trim().replace('_', "")),
+            Raw::Text(text) if kind.is_whole_number() => Some(number(text)),
+            Raw::String(text) if kind.is_whole_number() => Unit::of(key).map(|_| number(text)),
+            // A variable or a flag may hold an array as the file does.
+            Raw::Text(text) if kind == Kind::List => {
+                match DeValue::parse(text.trim()).as_ref().map(read_value) {
+                    Ok(Raw::List(items)) => Some(items.join(",")),
+                    _ => Some(text.clone()),
+                }
+            }
+            Raw::List(items) => (kind == Kind::List).then(|| items.join(",")),
             Raw::Text(text) if kind == Kind::Boolean => Some(text.trim().to_owned()),
             Raw::Text(text) => Some(text.clone()),
             Raw::String(text) => {
@@ -126,6 +133,7 @@ impl Display for Raw {
         match self {
             Self::Text(text) => write!(out, "{text}"),
             Self::String(text) => write!(out, "{text:?}"),
+            Self::List(items) => write!(out, "{items:?}"),
             Self::Integer(number) => write!(out, "{number}"),
             Self::Float(_) => write!(out, "of type float"),
             Self::Boolean(truth) => write!(out, "{truth}"),
@@ -158,16 +166,35 @@ pub(super) fn assignments(sources: &Sources) -> Result<Vec<Assignment>, ConfigEr
 }
 
 fn read_file(file: &SettingsFile, all: &mut Vec<Assignment>) -> Result<(), ConfigError> {
-    let table = DeTable::parse(&file.text).map_err(|error| ConfigError::Syntax {
-        origin: file.origin(error.span().map_or(0, |span| span.start)),
+    let table = DeTable::parse(&file.text).map_err(|error| {
+        let position = error.span().map_or(0, |span| span.start);
         // The parser's message may span lines; an error of ours is one line.
-        reason: error.message().replace('\n', ", "),
+        let mut reason = error.message().replace('\n', ", ");
+        if let Some(line) = file.quoted_line(position) {
+            reason = format!("{reason}; write {line}");
+        }
+        let origin = file.origin(position);
+        ConfigError::Syntax { origin, reason }
     })?;
     read_table(file, "", table.get_ref(), all);
     Ok(())
 }
 
 impl SettingsFile {
+    /// The line at `position` with quotes around its value, if the value is a duration or a size.
+    fn quoted_line(&self, position: usize) -> Option<String> {
+        let start = self
+            .text
+            .get(..position)?
+            .rfind('\n')
+            .map_or(0, |at| at + 1);
+        let line = self.text[start..].split(['\n', '#']).next()?;
+        let (key, value) = line.split_once('=')?;
+        let (key, value) = (key.trim(), value.trim());
+        let has_unit = units::plain(key, Kind::Long, value) != value;
+        has_unit.then(|| format!("{} = {value:?}", key.escape_default()))
+    }
+
     fn origin(&self, position: usize) -> Origin {
         let before = self.text.get(..position).unwrap_or(&self.text);
         let line = before.matches('\n').count() + 1;
@@ -206,17 +233,18 @@ fn read_value(value: &Spanned<DeValue<'_>>) -> Raw {
         DeValue::Integer(number) => i64::from_str_radix(number.as_str(), number.radix())
             .map_or(Raw::Other("integer beyond 64 bits"), Raw::Integer),
         DeValue::Float(number) => Raw::Float(number.as_str().to_owned()),
+        DeValue::Array(items) => {
+            let texts = items.iter().map(|item| item.get_ref().as_str());
+            let texts: Option<_> = texts.map(|text| text.map(str::to_owned)).collect();
+            texts.map_or(Raw::Other("array with items that are not text"), Raw::List)
+        }
         other => Raw::Other(other.type_str()),
     }
 }
 
 fn read_variable((name, value): &(String, String)) -> Option<Assignment> {
-    let rest = name.strip_prefix(VARIABLE_PREFIX)?;
-    if !rest.contains(SEPARATOR) {
-        return None;
-    }
     Some(Assignment {
-        path: rest.to_lowercase().replace(SEPARATOR, "."),
+        path: variables::path_of(name)?,
         raw: Raw::Text(value.clone()),
         origin: Origin::Variable(name.clone()),
     })

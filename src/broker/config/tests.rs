@@ -162,6 +162,54 @@ fn a_section_that_sets_nothing_is_refused_if_nothing_knows_it() {
 }
 
 #[test]
+fn units_and_arrays_are_read_from_every_source() {
+    let mut sources = file(
+        "\u{feff}[cluster]\r\naddress = \"a:1\"\r\nseeds = [\r\n  \"a:1\",\r\n  \"[::1]:2\",\r\n]\r\n\
+         [storage]\r\nmin_free_bytes = \"10GiB\"\r\n[topics]\r\nretention_ms = \"7d\"\r\n",
+    );
+    sources.variables = vec![
+        variable("STREAMBUS_GROUPS__OFFSETS_RETENTION_MINUTES", "2 days"),
+        variable("STREAMBUS_TOPICS__CLEANUP_POLICY", "[\"compact\"]"),
+    ];
+    sources.flags = vec![flag("--set", "storage.scrub_bytes_per_second", "1MB/s")];
+    let config = load(&sources).unwrap().config;
+    assert_eq!(config.cluster.seeds.0, ["a:1", "[::1]:2"]);
+    assert_eq!(config.storage.min_free_bytes, 10 << 30);
+    assert_eq!(config.storage.scrub_bytes_per_second, 1_000_000);
+    assert_eq!(config.topic_defaults.retention_ms, 604_800_000);
+    assert!(config.topic_defaults.cleanup_policy.compact);
+    assert_eq!(config.groups.offsets_retention_minutes, 2_880);
+}
+
+#[test]
+fn a_wrong_unit_or_array_is_refused_with_the_remedy() {
+    for (text, remedy) in [
+        ("[topics]\nretention_bytes = \"10G\"", "512MiB or 10GB"),
+        ("[topics]\nretention_ms = \"1GiB\"", "1h30m or 7d"),
+        ("[topics]\nretention_ms = 7d # x", "retention_ms = \"7d\""),
+        ("[storage]\nblock_bytes = \"1GiB\"", "from 4096 to 1048576"),
+        ("[cluster]\nseeds = [1]", "items that are not text"),
+        ("[data]\ndir = [\"a\"]", "it must be a text"),
+    ] {
+        let error = error_of(&file(text));
+        assert!(error.contains(remedy), "{error}");
+    }
+}
+
+#[test]
+fn no_bytes_of_a_file_make_the_settings_panic() {
+    // Proves that whatever is accepted is shown as a file that means the same.
+    let sample = "[cluster]\naddress = \"a:1\"\nseeds = [\"a:1\", \"b:1\"]\n\
+                  [topics]\nretention_ms = \"1h30m\"\nretention_bytes = \"1.5GiB\"\n";
+    streambus_shards::sim::mutated(&[sample.into()], |bytes| {
+        if let Ok(loaded) = load(&file(&String::from_utf8_lossy(bytes))) {
+            let again = load(&file(&to_toml(&loaded.config)));
+            assert_eq!(again.unwrap().config, loaded.config);
+        }
+    });
+}
+
+#[test]
 fn broken_toml_is_refused_with_its_line() {
     // Proves: a syntax error names file and line and stays on one line.
     let error = error_of(&file("[node]\nid = = 1\n"));
