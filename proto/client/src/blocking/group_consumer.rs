@@ -64,6 +64,8 @@ pub struct GroupConsumer<'c> {
     unplaced: BTreeSet<TopicPartition>,
     /// Where to begin in partitions of which the group has committed nothing.
     start: Start,
+    /// The same for single partitions.
+    starts: BTreeMap<TopicPartition, Start>,
     /// At most `COMMITS_MAX`, the oldest first.
     committing: VecDeque<AsyncCommit<'c>>,
 }
@@ -107,6 +109,7 @@ impl Client {
             listener: None,
             unplaced: BTreeSet::new(),
             start,
+            starts: BTreeMap::new(),
             committing: VecDeque::new(),
         })
     }
@@ -117,6 +120,16 @@ impl<'c> GroupConsumer<'c> {
     #[must_use]
     pub fn with_listener(mut self, listener: impl RebalanceListener + 'c) -> Self {
         self.listener = Some(Box::new(listener));
+        self
+    }
+
+    /// Says where to begin in single partitions, if the group has committed nothing of them.
+    #[must_use]
+    pub fn with_starts(
+        mut self,
+        starts: impl IntoIterator<Item = (TopicPartition, Start)>,
+    ) -> Self {
+        self.starts = starts.into_iter().collect();
         self
     }
 
@@ -232,7 +245,8 @@ impl<'c> GroupConsumer<'c> {
         let committed = client.fetch_offsets(self.linked.member.group(), true)?;
         for partition in std::mem::take(&mut self.unplaced) {
             let offset = committed.get(&partition).copied();
-            let start = offset.map_or(self.start, Start::Offset);
+            let first = self.starts.get(&partition).copied();
+            let start = offset.map_or(first.unwrap_or(self.start), Start::Offset);
             self.consumer.assign(partition, start);
         }
         Ok(())
