@@ -1,11 +1,15 @@
 //! The one binary: broker and command line.
 #![forbid(unsafe_code)]
 
+// Its `eprintln!` replaces the standard one, which panics if standard error is closed.
+#[macro_use]
+extern crate streambus_cli;
+
 mod commands;
 
 use std::process::ExitCode;
 
-use argh::FromArgs;
+use argh::{ArgsInfo, FromArgs};
 use streambus_cli::{
     as_called,
     cluster::ClusterCommand,
@@ -29,13 +33,13 @@ use commands::{
 };
 
 /// StreamBus: a durable streaming broker that speaks the Kafka protocol.
-#[derive(FromArgs)]
+#[derive(FromArgs, ArgsInfo)]
 struct Arguments {
     #[argh(subcommand)]
     command: Command,
 }
 
-#[derive(FromArgs)]
+#[derive(FromArgs, ArgsInfo)]
 #[argh(subcommand)]
 enum Command {
     Start(StartCommand),
@@ -54,7 +58,7 @@ enum Command {
 }
 
 /// Show the version.
-#[derive(FromArgs)]
+#[derive(FromArgs, ArgsInfo)]
 #[argh(subcommand, name = "version")]
 struct Version {}
 

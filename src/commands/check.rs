@@ -2,15 +2,15 @@
 
 use std::{path::Path, process::ExitCode};
 
-use argh::FromArgs;
+use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
 use streambus::{check, config};
 use streambus_cli::Format;
 
-use super::{outcome, printed, start::SettingFlags};
+use super::{outcome, printed, settings::SettingFlags};
 
 /// Check whether this machine suits a node, and say what to change.
-#[derive(FromArgs)]
+#[derive(FromArgs, ArgsInfo)]
 #[argh(subcommand, name = "check")]
 pub(crate) struct Check {
     /// the directory that the data would be in
@@ -26,12 +26,15 @@ pub(crate) struct Check {
 
 pub(crate) fn run(check: &Check) -> ExitCode {
     let flags = SettingFlags::of("--data-dir", "data.dir", check.data_dir.as_deref());
-    let config = match flags.load(check.config.as_deref()) {
-        Ok(loaded) => loaded.config,
+    let loaded = match flags.read(check.config.as_deref()) {
+        Ok(loaded) => loaded,
         Err(line) => return outcome(Err(line)),
     };
-    let mut findings = check::run(Path::new(&config.data.dir), config::executor_count(&config));
-    findings.extend(check::listeners(&config));
+    let config = &loaded.config;
+    let mut findings = check::run(Path::new(&config.data.dir), config::executor_count(config));
+    findings.extend(check::resources(&config::CorePlan::here(&config.node)));
+    findings.extend(check::listeners(config));
+    findings.extend(check::settings(&loaded));
     let text = match check.format {
         Format::Text => check::to_text(&findings),
         Format::Json => {

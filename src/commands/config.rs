@@ -2,29 +2,29 @@
 
 use std::process::ExitCode;
 
-use argh::FromArgs;
+use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
 use streambus::config;
 use streambus_cli::Format;
 
-use super::{outcome, printed, start::SettingFlags};
+use super::{outcome, printed, settings::SettingFlags};
 
 /// The settings.
-#[derive(FromArgs)]
+#[derive(FromArgs, ArgsInfo)]
 #[argh(subcommand, name = "config")]
 pub(crate) struct Config {
     #[argh(subcommand)]
     verb: ConfigVerb,
 }
 
-#[derive(FromArgs)]
+#[derive(FromArgs, ArgsInfo)]
 #[argh(subcommand)]
 enum ConfigVerb {
     Show(ConfigShow),
 }
 
 /// Show every setting as it stands, as a settings file with comments.
-#[derive(FromArgs)]
+#[derive(FromArgs, ArgsInfo)]
 #[argh(subcommand, name = "show")]
 struct ConfigShow {
     /// show where each value came from instead of what it means

@@ -12,8 +12,8 @@ use std::{
     thread,
 };
 
-use argh::FromArgs;
-use streambus_cli::{output::count, program};
+use argh::{ArgsInfo, FromArgs};
+use streambus_cli::{files::expand_home, output::count, program};
 use streambus_shards::{ask_to_stop, catch_stop_signals, wait_for_stop_signal};
 
 /// The distance between the ports of two nodes.
@@ -29,7 +29,7 @@ const KEPT_BYTES: usize = 64 << 20;
 const NODES_MAX: u16 = 9;
 
 /// Start a cluster of several nodes on this machine, for trying things out; Ctrl-C stops all.
-#[derive(FromArgs)]
+#[derive(FromArgs, ArgsInfo)]
 #[argh(subcommand, name = "dev")]
 pub(crate) struct Dev {
     /// how many nodes (default: 3)
@@ -39,8 +39,16 @@ pub(crate) struct Dev {
     #[argh(option, default = "9092")]
     port: u16,
     /// the directory that holds the data of all nodes (default: ./streambus-dev)
-    #[argh(option, default = "PathBuf::from(\"streambus-dev\")")]
+    #[argh(
+        option,
+        default = "PathBuf::from(\"streambus-dev\")",
+        from_str_fn(directory)
+    )]
     data_dir: PathBuf,
+}
+
+fn directory(path: &str) -> Result<PathBuf, String> {
+    expand_home(path).map(PathBuf::from)
 }
 
 enum NodeEvent {

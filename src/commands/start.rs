@@ -2,9 +2,9 @@
 
 use std::{fmt::Write, net::SocketAddr};
 
-use argh::FromArgs;
+use argh::{ArgsInfo, FromArgs};
 use streambus::{
-    config::{self, FlagSetting, LoadedConfig, SettingsFile, Sources},
+    config::CorePlan,
     node::{self, NodeHandles, Ready, Services},
 };
 use streambus_admin::{Handles, OpsConfig};
@@ -16,15 +16,13 @@ use streambus_settings::node::{Advertise, LogFormat};
 use streambus_shards::catch_stop_signals;
 use streambus_telemetry::logs;
 
-/// The settings file that is read when none is named and it is there.
-const SETTINGS_FILE: &str = "streambus.toml";
-/// The variable that names a settings file.
-const SETTINGS_FILE_VARIABLE: &str = "STREAMBUS_CONFIG";
+use super::settings::SettingFlags;
+
 /// Cores listed in the banner; a longer list ends in dots.
 const PORTS_SHOWN_MAX: usize = 4;
 
 /// Start the broker.
-#[derive(FromArgs)]
+#[derive(FromArgs, ArgsInfo)]
 #[argh(subcommand, name = "start")]
 pub(crate) struct StartCommand {
     /// the settings file (default: ./streambus.toml if it is there)
@@ -39,7 +37,7 @@ pub(crate) struct StartCommand {
     /// the port to listen on
     #[argh(option)]
     port: Option<String>,
-    /// how many cores serve data; 0 for all
+    /// how many cores serve data; 0 for as many as the CPUs, their quota and the memory allow
     #[argh(option)]
     cores: Option<String>,
     /// this node's number
@@ -57,65 +55,6 @@ pub(crate) struct StartCommand {
     /// any setting as SECTION.KEY=VALUE; may be repeated
     #[argh(option)]
     set: Vec<String>,
-}
-
-/// Settings given as flags.
-#[derive(Default)]
-pub(crate) struct SettingFlags(Vec<FlagSetting>);
-
-impl SettingFlags {
-    pub(crate) fn of(flag: &str, path: &str, value: Option<&str>) -> Self {
-        Self::default().with(flag, path, value)
-    }
-
-    fn with(mut self, flag: &str, path: &str, value: Option<&str>) -> Self {
-        self.0.extend(value.map(|value| FlagSetting {
-            flag: flag.to_owned(),
-            path: path.to_owned(),
-            value: value.to_owned(),
-        }));
-        self
-    }
-
-    /// Adds what `--set` was given.
-    pub(crate) fn with_settings(mut self, settings: &[String]) -> Result<Self, String> {
-        for setting in settings {
-            let Some((path, value)) = setting.split_once('=') else {
-                return Err(format!(
-                    "--set {setting} is refused: it must be SECTION.KEY=VALUE, for instance node.id=1"
-                ));
-            };
-            self = self.with("--set", path, Some(value));
-        }
-        Ok(self)
-    }
-
-    /// Reads the settings file and the environment below these flags.
-    pub(crate) fn load(self, file: Option<&str>) -> Result<LoadedConfig, String> {
-        let named = file
-            .map(str::to_owned)
-            .or_else(|| std::env::var(SETTINGS_FILE_VARIABLE).ok());
-        let path = named.clone().unwrap_or_else(|| SETTINGS_FILE.to_owned());
-        let file = match std::fs::read_to_string(&path) {
-            Ok(text) => Some(SettingsFile { path, text }),
-            Err(error) if named.is_none() && error.kind() == std::io::ErrorKind::NotFound => None,
-            Err(error) => {
-                return Err(format!(
-                    "settings file {path} can't be read: {error}; name one with --config, or leave it out for the defaults"
-                ));
-            }
-        };
-        // A variable that isn't text can't be a setting of ours.
-        let variables = std::env::vars_os()
-            .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
-            .collect();
-        let sources = Sources {
-            file,
-            variables,
-            flags: self.0,
-        };
-        config::load(&sources).map_err(|error| error.to_string())
-    }
 }
 
 impl StartCommand {
@@ -137,7 +76,8 @@ impl StartCommand {
 
     /// Runs the broker until it is asked to stop.
     pub(crate) fn run(&self) -> Result<(), String> {
-        let config = self.flags()?.load(self.config.as_deref())?.config;
+        let loaded = self.flags()?.read(self.config.as_deref())?;
+        let config = loaded.config.clone();
         let format = match config.log.format {
             LogFormat::Auto => logs::Format::Auto,
             LogFormat::Text => logs::Format::Text,
@@ -146,9 +86,11 @@ impl StartCommand {
         // Before the log's thread, which would otherwise let a signal end the process.
         catch_stop_signals().map_err(|error| format!("signals can't be caught: {error}"))?;
         let log = logs::start(&config.log.level, format).map_err(|error| error.to_string())?;
-        let ready = Box::new(|ready| {
+        loaded.log_warnings();
+        let plan = CorePlan::here(&config.node);
+        let ready = Box::new(move |ready| {
             // Nobody reads standard output: no reason to stop serving.
-            let _ = print(&banner(&ready, &program()));
+            let _ = print(&banner(&ready, &plan, &program()));
         });
         let ran = node::run(config, &|node| start_services(node, log.dropped()), ready);
         // Lines still queued come before the last one, which `main` prints.
@@ -180,7 +122,7 @@ fn start_services(
 /// What a node that serves says to whoever started it.
 ///
 /// `program` is what it was called by.
-fn banner(ready: &Ready, program: &str) -> String {
+fn banner(ready: &Ready, plan: &CorePlan, program: &str) -> String {
     let mut out = format!(
         "StreamBus {} is ready after {} ms: {}, {}, cluster {}\n",
         env!("CARGO_PKG_VERSION"),
@@ -189,6 +131,8 @@ fn banner(ready: &Ready, program: &str) -> String {
         count(ready.lanes.into(), "lane"),
         ready.cluster_id,
     );
+    let _ = writeln!(out, "  cpus      {}", plan.cpus_in_words());
+    let _ = writeln!(out, "  ram       {}", plan.memory_in_words());
     let _ = writeln!(out, "  data      {}", ready.data_dir.display());
     let _ = writeln!(
         out,
@@ -256,6 +200,8 @@ mod tests {
     use std::time::Duration;
 
     use streambus::node::ReadyListener;
+    use streambus_settings::node::NodeConfig;
+    use streambus_shards::Resources;
 
     use super::*;
 
@@ -288,6 +234,8 @@ mod tests {
         };
         let wanted = format!(
             "StreamBus {} is ready after 12 ms: 5 cores, 5 lanes, cluster c1\n  \
+             cpus      64 CPUs with a quota of 5; 5 cores, not pinned\n  \
+             ram       8192 MiB, the limit of the control group\n  \
              data      ./streambus-data\n  \
              memory    up to 3.5 GiB for records under load, 100 MiB of it for what tables have (storage.memtables_kept_bytes, for each lane)\n  \
              kafka     0.0.0.0:9092 (main, cores at 10092, 10093, 10094, 10095, ...)\n  \
@@ -296,25 +244,18 @@ mod tests {
              try       ./streambus topic create hello --partitions=6 --bootstrap=127.0.0.1:9092\n",
             env!("CARGO_PKG_VERSION")
         );
-        assert_eq!(banner(&ready, "./streambus"), wanted);
+        let container = Resources {
+            quota_millicpus: Some(5_000),
+            memory_bytes: 8 << 30,
+            memory_is_limited: true,
+        };
+        let plan = CorePlan::new(&NodeConfig::default(), 64, container);
+        assert_eq!(banner(&ready, &plan, "./streambus"), wanted);
         let alone = Ready {
             cores: 1,
             lanes: 1,
             ..ready
         };
-        assert!(banner(&alone, "./streambus").contains(": 1 core, 1 lane, cluster"));
-    }
-
-    #[test]
-    fn a_setting_needs_its_equals_sign() {
-        // Proves: a `--set` without a value is refused with an example, in one line.
-        let error = SettingFlags::default()
-            .with_settings(&["node.id".to_owned()])
-            .err();
-        let error = error.expect("no value is given");
-        assert!(
-            error.starts_with("--set node.id is refused") && !error.contains('\n'),
-            "{error}"
-        );
+        assert!(banner(&alone, &plan, "./streambus").contains(": 1 core, 1 lane, cluster"));
     }
 }

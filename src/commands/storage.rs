@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use argh::FromArgs;
+use argh::{ArgsInfo, FromArgs};
 use serde_json::{Value, json};
 use streambus::control::log::{LogError, MetadataLog};
 use streambus::node::{LANE_PREFIX, METADATA_DIR, mark_repaired, repair_lane};
@@ -16,7 +16,7 @@ use streambus_shards::{DirLock, DiskError, LockError, disk, run_alone};
 use streambus_storage::PartitionKey;
 use streambus_storage::offline::{self, Depth, Examination, Finding, LanePart, Remedy};
 
-use super::start::SettingFlags;
+use super::settings::SettingFlags;
 
 /// The exit code if there is damage, or if its repair failed.
 const EXIT_DAMAGED: u8 = 1;
@@ -27,14 +27,14 @@ const EXIT_UNREAD: u8 = EXIT_USAGE;
 const PRINT_BYTES: usize = 64 << 10;
 
 /// List, verify or repair a data directory that no broker uses.
-#[derive(FromArgs)]
+#[derive(FromArgs, ArgsInfo)]
 #[argh(subcommand, name = "storage")]
 pub(crate) struct StorageCommand {
     #[argh(subcommand)]
     verb: Verb,
 }
 
-#[derive(FromArgs)]
+#[derive(FromArgs, ArgsInfo)]
 #[argh(subcommand)]
 enum Verb {
     Inspect(Inspect),
@@ -43,7 +43,7 @@ enum Verb {
 }
 
 /// List the manifest, the tables and the write-ahead log of each lane.
-#[derive(FromArgs)]
+#[derive(FromArgs, ArgsInfo)]
 #[argh(subcommand, name = "inspect")]
 struct Inspect {
     /// the data directory (default: the one that start would use)
@@ -62,7 +62,7 @@ struct Inspect {
 
 /// Read everything and check every checksum. Exits with 1 if there is damage, with 2 if there is
 /// none but something could not be read.
-#[derive(FromArgs)]
+#[derive(FromArgs, ArgsInfo)]
 #[argh(subcommand, name = "verify")]
 struct Verify {
     /// the data directory (default: the one that start would use)
@@ -78,7 +78,7 @@ struct Verify {
 
 /// Show what a repair would drop; with --yes, repair. Files that it replaces are moved to
 /// quarantine/, not deleted.
-#[derive(FromArgs)]
+#[derive(FromArgs, ArgsInfo)]
 #[argh(subcommand, name = "repair")]
 struct Repair {
     /// the data directory (default: the one that start would use)

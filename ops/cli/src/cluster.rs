@@ -7,19 +7,19 @@ mod maintenance;
 mod upgrade;
 mod voters;
 
-use argh::FromArgs;
+use argh::{ArgsInfo, FromArgs};
 
 use crate::CliError;
 
 /// The cluster and its nodes.
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "cluster")]
 pub struct ClusterCommand {
     #[argh(subcommand)]
     verb: ClusterVerb,
 }
 
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand)]
 enum ClusterVerb {
     Info(info::Info),

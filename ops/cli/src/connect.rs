@@ -11,12 +11,20 @@ use crate::CliError;
 
 /// The default address of a broker.
 pub(crate) const BOOTSTRAP: &str = "127.0.0.1:9092";
+/// The variable that replaces it.
+pub(crate) const BOOTSTRAP_VARIABLE: &str = "STREAMBUS_BOOTSTRAP";
 /// How long to wait for a broker. Shorter than a service would wait, because a person is watching.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// The default of `--bootstrap`.
 pub(crate) fn local_broker() -> String {
-    BOOTSTRAP.to_owned()
+    from_variable().unwrap_or_else(|| BOOTSTRAP.to_owned())
+}
+
+/// An empty variable counts as unset. One that is not text is refused as an address.
+fn from_variable() -> Option<String> {
+    let value = std::env::var_os(BOOTSTRAP_VARIABLE).filter(|value| !value.is_empty())?;
+    Some(value.to_string_lossy().into_owned())
 }
 
 pub(crate) fn connect(bootstrap: &str) -> Result<Client, CliError> {
@@ -36,10 +44,16 @@ fn check_addresses(bootstrap: &str) -> Result<(), CliError> {
         let parts = address.trim().rsplit_once(':');
         parts.is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok())
     };
+    let is_from_variable = from_variable().is_some_and(|value| value == bootstrap);
+    let source = if is_from_variable {
+        BOOTSTRAP_VARIABLE
+    } else {
+        "--bootstrap"
+    };
     match bootstrap.split(',').find(|address| !is_address(address)) {
         None => Ok(()),
         Some(wrong) => Err(CliError::Refused(format!(
-            "--bootstrap {wrong} is refused: it must be HOST:PORT, for instance {BOOTSTRAP}"
+            "{source} {wrong} is refused: it must be HOST:PORT, for instance {BOOTSTRAP}"
         ))),
     }
 }

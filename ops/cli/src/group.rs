@@ -7,7 +7,7 @@ mod target;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use argh::FromArgs;
+use argh::{ArgsInfo, FromArgs};
 use streambus_client::{
     blocking::{Client, OffsetSpec},
     consumer::Isolation,
@@ -19,14 +19,14 @@ use streambus_proto::{error_code::ErrorCode, ids::Offset};
 use crate::CliError;
 
 /// Consumer groups and their offsets.
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "group")]
 pub struct GroupCommand {
     #[argh(subcommand)]
     verb: GroupVerb,
 }
 
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand)]
 enum GroupVerb {
     List(admin::ListGroups),

@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use argh::FromArgs;
+use argh::{ArgsInfo, FromArgs};
 use serde_json::Value;
 
 use crate::{
@@ -23,7 +23,7 @@ const PATIENCE: Duration = Duration::from_secs(10);
 const ANSWER_BYTES_MAX: u64 = 64 << 10;
 
 /// Ask a running node whether it serves clients, accepts produce, and has sound data.
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "health")]
 pub struct HealthCommand {
     /// the node's admin address as HOST:PORT (default: 127.0.0.1:9644)

@@ -6,10 +6,16 @@
 //! not.
 #![forbid(unsafe_code)]
 
+// First, so that all modules use its macros.
+#[macro_use]
+mod stderr;
+
+mod arguments;
 pub mod cluster;
 mod confirm;
 mod connect;
 mod error;
+pub mod files;
 pub mod group;
 pub mod health;
 mod input;

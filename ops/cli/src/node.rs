@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use argh::FromArgs;
+use argh::{ArgsInfo, FromArgs};
 use serde_json::{Value, json};
 use streambus_client::{
     blocking::{Client, ConfigResource},
@@ -22,14 +22,14 @@ const CORES_PER_NODE_MAX: i32 = 1_000;
 pub(crate) const MAINTENANCE: &str = "node.maintenance";
 
 /// The nodes of the cluster.
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "node")]
 pub struct NodeCommand {
     #[argh(subcommand)]
     verb: NodeVerb,
 }
 
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand)]
 enum NodeVerb {
     List(ListNodes),
@@ -37,7 +37,7 @@ enum NodeVerb {
 }
 
 /// Show each node with its role, its state and the number of its partitions.
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "list")]
 struct ListNodes {
     /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
@@ -49,7 +49,7 @@ struct ListNodes {
 }
 
 /// Show a node and each partition that it has a replica of.
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "describe")]
 struct DescribeNode {
     /// the node's number

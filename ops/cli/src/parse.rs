@@ -1,10 +1,13 @@
 //! Parses the arguments of a command, and suggests corrections for misspelt ones.
 //!
-//! argh does the parsing. This file adds `--flag=value`, suggestions and exit codes.
+//! argh does the parsing, after `arguments` has split flags from their values. This file adds
+//! suggestions and exit codes.
 
 use std::ffi::OsString;
 
-use argh::{EarlyExit, FromArgs, TopLevelCommand};
+use argh::{ArgsInfo, EarlyExit, TopLevelCommand};
+
+use crate::{arguments::CommandLine, connect::BOOTSTRAP_VARIABLE};
 
 /// The exit code of a wrong command line.
 pub const EXIT_USAGE: u8 = 2;
@@ -28,7 +31,7 @@ pub enum Stop {
 ///
 /// # Errors
 /// [`Stop`].
-pub fn parse<T: TopLevelCommand>(
+pub fn parse<T: TopLevelCommand + ArgsInfo>(
     name: &str,
     arguments: impl IntoIterator<Item = OsString>,
 ) -> Result<T, Stop> {
@@ -40,44 +43,28 @@ pub fn parse<T: TopLevelCommand>(
             })
         })
         .collect::<Result<Vec<String>, Stop>>()?;
-    let arguments = split_values(arguments);
-    let borrowed: Vec<&str> = arguments.iter().map(String::as_str).collect();
-    T::from_args(&[name], &borrowed).map_err(|exit| stop::<T>(name, &borrowed, &exit))
+    let top = T::get_args_info();
+    let line = CommandLine::new(&top, &arguments);
+    let borrowed: Vec<&str> = line.arguments.iter().map(String::as_str).collect();
+    T::from_args(&[name], &borrowed).map_err(|exit| stop(name, &line, &exit))
 }
 
-/// Whether this is a short flag such as `-f`.
-fn is_short(flag: &str) -> bool {
-    matches!(flag.as_bytes(), [b'-', letter] if letter.is_ascii_alphabetic())
-}
-
-/// Splits `--flag=value` and `-f=value` into two arguments, and replaces `-h` by the name that argh
-/// knows. Everything after `--` stays as it is.
-fn split_values(arguments: Vec<String>) -> Vec<String> {
-    let mut literal = false;
-    let mut split = Vec::with_capacity(arguments.len());
-    for argument in arguments {
-        literal |= argument == "--";
-        match argument.split_once('=') {
-            Some((flag, value)) if !literal && (flag.starts_with("--") || is_short(flag)) => {
-                split.extend([flag.to_owned(), value.to_owned()]);
-            }
-            _ if !literal && argument == "-h" => split.push("--help".to_owned()),
-            _ => split.push(argument),
-        }
-    }
-    split
-}
-
-fn stop<T: FromArgs>(name: &str, arguments: &[&str], exit: &EarlyExit) -> Stop {
+fn stop(name: &str, line: &CommandLine<'_>, exit: &EarlyExit) -> Stop {
+    let flags = line.command.flags.iter().filter(|flag| !flag.hidden);
+    let mut known: Vec<String> = flags.map(|flag| flag.long.to_owned()).collect();
     if exit.status.is_ok() {
-        return Stop::Help(exit.output.clone());
+        let note =
+            format!("\n{BOOTSTRAP_VARIABLE} in the environment replaces the default of -b.\n");
+        let connects = known.iter().any(|flag| flag == "--bootstrap");
+        return Stop::Help(exit.output.clone() + if connects { &note } else { "" });
     }
-    let words = arguments
-        .iter()
-        .take_while(|argument| !argument.starts_with('-'))
-        .copied();
-    let path = command_path::<T>(name, words);
-    let command = [&[name], path.as_slice()].concat().join(" ");
+    known.extend(
+        line.command
+            .commands
+            .iter()
+            .map(|verb| verb.name.to_owned()),
+    );
+    let command = [&[name], line.path.as_slice()].concat().join(" ");
     let said = exit.output.trim_end();
     let Some(wrong) = said.strip_prefix(UNRECOGNIZED) else {
         // argh prints lists over several lines. Our errors have one line.
@@ -90,56 +77,12 @@ fn stop<T: FromArgs>(name: &str, arguments: &[&str], exit: &EarlyExit) -> Stop {
     } else {
         "argument"
     };
-    let remedy = match closest(wrong, &known_words(&help::<T>(name, &path))) {
+    let word = wrong.split_once('=').map_or(wrong, |(flag, _)| flag);
+    let remedy = match closest(word, &known) {
         Some(known) => format!("did you mean {known}?"),
         None => format!("see `{command} --help`"),
     };
     Stop::Usage(format!("{command}: unknown {kind} {wrong}; {remedy}"))
-}
-
-/// The longest start of the arguments that names a command.
-fn command_path<'a, T: FromArgs>(name: &str, words: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
-    let mut path = Vec::new();
-    for word in words {
-        // Each word must be listed in the help of the command before it.
-        if !known_words(&help::<T>(name, &path))
-            .iter()
-            .any(|known| known == word)
-        {
-            break;
-        }
-        path.push(word);
-    }
-    path
-}
-
-fn help<T: FromArgs>(name: &str, path: &[&str]) -> String {
-    let arguments = [path, &["--help"]].concat();
-    match T::from_args(&[name], &arguments) {
-        Err(EarlyExit {
-            output,
-            status: Ok(()),
-        }) => output,
-        _ => String::new(),
-    }
-}
-
-/// The flags and commands in a help text: the first word of each indented line.
-fn known_words(help: &str) -> Vec<String> {
-    let listed = help
-        .lines()
-        .filter(|line| line.starts_with("  ") && !line.starts_with("   "));
-    let words = listed.flat_map(|line| {
-        line.trim_start()
-            .split("  ")
-            .next()
-            .unwrap_or_default()
-            .split(", ")
-            .filter(|word| !word.contains(' ') && word.len() > 2)
-            .map(str::to_owned)
-            .collect::<Vec<_>>()
-    });
-    words.collect()
 }
 
 /// The known word that is most similar to `word`, if any is similar enough.
@@ -159,16 +102,18 @@ pub fn closest(word: &str, known: &[String]) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use argh::FromArgs;
+
     use super::*;
 
     /// a test
-    #[derive(FromArgs, Debug, PartialEq)]
+    #[derive(FromArgs, ArgsInfo, Debug, PartialEq)]
     struct Top {
         #[argh(subcommand)]
         noun: Noun,
     }
 
-    #[derive(FromArgs, Debug, PartialEq)]
+    #[derive(FromArgs, ArgsInfo, Debug, PartialEq)]
     #[argh(subcommand)]
     enum Noun {
         Topic(Topic),
@@ -176,21 +121,21 @@ mod tests {
     }
 
     /// topics
-    #[derive(FromArgs, Debug, PartialEq)]
+    #[derive(FromArgs, ArgsInfo, Debug, PartialEq)]
     #[argh(subcommand, name = "topic")]
     struct Topic {
         #[argh(subcommand)]
         verb: Verb,
     }
 
-    #[derive(FromArgs, Debug, PartialEq)]
+    #[derive(FromArgs, ArgsInfo, Debug, PartialEq)]
     #[argh(subcommand)]
     enum Verb {
         Create(Create),
     }
 
     /// create one
-    #[derive(FromArgs, Debug, PartialEq)]
+    #[derive(FromArgs, ArgsInfo, Debug, PartialEq)]
     #[argh(subcommand, name = "create")]
     struct Create {
         /// its name
@@ -205,7 +150,7 @@ mod tests {
     }
 
     /// the version
-    #[derive(FromArgs, Debug, PartialEq)]
+    #[derive(FromArgs, ArgsInfo, Debug, PartialEq)]
     #[argh(subcommand, name = "version")]
     struct Version {}
 
@@ -223,6 +168,7 @@ mod tests {
             wanted
         );
         assert_eq!(parsed("topic create t -p=3 --config=a=b=c"), wanted);
+        assert_eq!(parsed("topic create t -p3 --config=a=b=c"), wanted);
     }
 
     #[test]
@@ -253,6 +199,10 @@ mod tests {
             (
                 "topic create t --partition 3",
                 "streambus topic create: unknown flag --partition; did you mean --partitions?",
+            ),
+            (
+                "topic create t -partitions=3",
+                "streambus topic create: unknown flag -partitions=3; did you mean --partitions?",
             ),
             (
                 "topic create t --zzz",

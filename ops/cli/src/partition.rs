@@ -1,6 +1,6 @@
 //! `streambus partition`: where partitions are, and who leads them.
 
-use argh::FromArgs;
+use argh::{ArgsInfo, FromArgs};
 use streambus_client::{
     blocking::{Client, Election, Outcome},
     error::ClientError,
@@ -16,14 +16,14 @@ use crate::{
 };
 
 /// Where partitions are, and who leads them.
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "partition")]
 pub struct PartitionCommand {
     #[argh(subcommand)]
     verb: PartitionVerb,
 }
 
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand)]
 enum PartitionVerb {
     List(ListPartitions),
@@ -32,7 +32,7 @@ enum PartitionVerb {
 }
 
 /// List partitions with their leaders, replicas and reassignments.
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "list")]
 struct ListPartitions {
     /// only these topics
@@ -44,7 +44,7 @@ struct ListPartitions {
 }
 
 /// Move a partition to other brokers. Its old replicas stay until the new ones are complete.
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "move")]
 struct ReassignPartition {
     /// the topic's name
@@ -65,7 +65,7 @@ struct ReassignPartition {
 }
 
 /// Let another replica lead a partition, now and in future.
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "transfer-leader")]
 struct TransferLeader {
     /// the topic's name

@@ -9,19 +9,19 @@ mod describe;
 mod layout;
 mod produce;
 
-use argh::FromArgs;
+use argh::{ArgsInfo, FromArgs};
 
 use crate::CliError;
 
 /// Topics and their records.
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "topic")]
 pub struct TopicCommand {
     #[argh(subcommand)]
     verb: TopicVerb,
 }
 
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand)]
 enum TopicVerb {
     Create(admin::Create),

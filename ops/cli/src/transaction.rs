@@ -3,19 +3,19 @@
 mod hanging;
 mod list;
 
-use argh::FromArgs;
+use argh::{ArgsInfo, FromArgs};
 
 use crate::CliError;
 
 /// Transactions, including those that hang.
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "transaction")]
 pub struct TransactionCommand {
     #[argh(subcommand)]
     verb: TransactionVerb,
 }
 
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand)]
 enum TransactionVerb {
     List(list::ListTransactions),

@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use argh::FromArgs;
+use argh::{ArgsInfo, FromArgs};
 use streambus_client::{
     blocking::Client, error::ClientError, partition::TopicPartition, router::Topic,
 };
@@ -28,7 +28,7 @@ const STOPS_WITHIN: Duration = Duration::from_secs(5);
 const MOVING_MAX: usize = 50;
 
 /// Move all partitions of a node to other nodes, so that it can be removed. It may be down.
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "decommission")]
 pub(super) struct Decommission {
     /// the node's number
@@ -40,7 +40,7 @@ pub(super) struct Decommission {
 }
 
 /// Remove a node that has stopped and holds no partitions.
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "remove")]
 pub(super) struct Remove {
     /// the node's number

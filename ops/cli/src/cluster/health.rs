@@ -2,7 +2,7 @@
 
 use std::{thread::sleep, time::Duration};
 
-use argh::FromArgs;
+use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
 use streambus_client::{blocking::Client, router::Topic};
 
@@ -18,7 +18,7 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 /// Show whether all nodes run, and every partition has a leader and all its copies;
 /// the exit code is 0 if so, else 1.
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "health")]
 pub(super) struct Health {
     /// show it again each second, and wait for a broker that does not answer

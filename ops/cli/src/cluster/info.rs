@@ -1,6 +1,6 @@
 //! Shows the cluster's brokers.
 
-use argh::FromArgs;
+use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
 use streambus_client::blocking::ClusterDescription;
 
@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// Show the cluster's id, its brokers and its controller.
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "info")]
 pub(super) struct Info {
     /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use argh::FromArgs;
+use argh::{ArgsInfo, FromArgs};
 use streambus_client::blocking::{Client, ConfigChange, ConfigOperation, ConfigResource};
 
 use crate::{
@@ -20,7 +20,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 const HANDS_OVER_WITHIN: Duration = Duration::from_secs(15);
 
 /// Let other nodes lead the partitions of a node, also after its restart. It keeps its replicas.
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "maintenance")]
 pub(super) struct Maintenance {
     /// the node's number
@@ -32,7 +32,7 @@ pub(super) struct Maintenance {
 }
 
 /// Give a node work again after maintenance or decommission.
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "recommission")]
 pub(super) struct Recommission {
     /// the node's number

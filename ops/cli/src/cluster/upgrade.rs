@@ -1,6 +1,6 @@
 //! Shows how far a rolling upgrade is, and ends it.
 
-use argh::FromArgs;
+use argh::{ArgsInfo, FromArgs};
 use streambus_client::blocking::{Client, Feature};
 
 use crate::{
@@ -14,14 +14,14 @@ use crate::{
 const VERSION: &str = "streambus.version";
 
 /// The version of the cluster, during and after a rolling upgrade.
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "upgrade")]
 pub(super) struct Upgrade {
     #[argh(subcommand)]
     verb: UpgradeVerb,
 }
 
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand)]
 enum UpgradeVerb {
     Status(UpgradeStatus),
@@ -29,7 +29,7 @@ enum UpgradeVerb {
 }
 
 /// Show the version that each node uses, and those that its release knows.
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "status")]
 struct UpgradeStatus {
     /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
@@ -38,7 +38,7 @@ struct UpgradeStatus {
 }
 
 /// Use the newest version, once all nodes know it. Afterwards no node can go back.
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "finalize")]
 struct Finalize {
     /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)

@@ -1,6 +1,6 @@
 //! Chooses the nodes that vote on the metadata.
 
-use argh::FromArgs;
+use argh::{ArgsInfo, FromArgs};
 
 use crate::{
     CliError,
@@ -9,7 +9,7 @@ use crate::{
 };
 
 /// Give a running observer a vote.
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "add-voter")]
 pub(super) struct AddVoter {
     /// the node's number
@@ -21,7 +21,7 @@ pub(super) struct AddVoter {
 }
 
 /// Make a voter an observer, also a dead one. Another observer gets the vote if one is needed.
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "remove-voter")]
 pub(super) struct RemoveVoter {
     /// the node's number

@@ -1,6 +1,6 @@
 //! Lists and deletes groups.
 
-use argh::FromArgs;
+use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
 use streambus_client::{blocking::ListedGroup, error::ClientError};
 use streambus_proto::error_code::ErrorCode;
@@ -14,7 +14,7 @@ use crate::{
 };
 
 /// Show all groups.
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "list")]
 pub(super) struct ListGroups {
     /// text or json
@@ -57,7 +57,7 @@ fn listed(groups: &[ListedGroup], format: Format) -> String {
 }
 
 /// Delete groups that have no members, with their committed offsets.
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "delete")]
 pub(super) struct DeleteGroups {
     /// the groups' ids

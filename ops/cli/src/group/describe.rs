@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use argh::FromArgs;
+use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
 use streambus_client::{
     blocking::{Client, GroupDescription, OffsetSpec},
@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// Show members, committed offsets, and lag: how many records are not consumed yet.
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "describe")]
 pub(super) struct DescribeGroups {
     /// the groups' ids

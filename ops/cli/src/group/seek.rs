@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, fs};
 
-use argh::FromArgs;
+use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
 use streambus_client::{
     blocking::{Client, OffsetSpec},
@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// Set the offsets from which a group without members continues, and show them before and after.
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "seek")]
 pub(super) struct Seek {
     /// the group's id; a group that does not exist is created

@@ -1,6 +1,6 @@
 //! Creates, changes and deletes topics.
 
-use argh::FromArgs;
+use argh::{ArgsInfo, FromArgs};
 use streambus_client::{
     blocking::{ConfigChange, ConfigOperation, ConfigResource, NewTopic, Outcome},
     error::ClientError,
@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// Create a topic.
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "create")]
 pub(super) struct Create {
     /// the topic's name
@@ -72,7 +72,7 @@ impl Create {
 }
 
 /// Change a topic: add partitions, change settings.
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "alter")]
 pub(super) struct Alter {
     /// the topic's name
@@ -127,7 +127,7 @@ impl Alter {
 }
 
 /// Delete topics and all their records.
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "delete")]
 pub(super) struct DeleteTopics {
     /// the topics' names

@@ -5,7 +5,7 @@ use std::{
     io::{self, BufWriter, IsTerminal, Write, stdout},
 };
 
-use argh::{FromArgValue, FromArgs};
+use argh::{ArgsInfo, FromArgValue, FromArgs};
 use serde_json::{Value, json};
 use streambus_client::{
     blocking::{Client, OffsetSpec},
@@ -46,7 +46,7 @@ impl FromArgValue for From {
 }
 
 /// Read records up to the current end. With --count or --follow, continue with new records.
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "consume")]
 pub(super) struct Consume {
     /// the topic's name

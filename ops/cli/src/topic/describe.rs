@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use argh::FromArgs;
+use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
 use streambus_client::{
     blocking::{Client, ConfigEntry, ConfigResource, ListedOffset, OffsetSpec},
@@ -23,7 +23,7 @@ use crate::{
 const SOURCE_DEFAULT: i8 = 5;
 
 /// Show all topics.
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "list")]
 pub(super) struct ListTopics {
     /// show the broker's own topics too
@@ -88,7 +88,7 @@ fn listed(topics: &[Topic], format: Format) -> String {
 }
 
 /// Show partitions, offsets, sizes, and the settings that are not the default.
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "describe")]
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub(super) struct DescribeTopics {

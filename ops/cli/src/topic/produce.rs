@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use argh::{FromArgValue, FromArgs};
+use argh::{ArgsInfo, FromArgValue, FromArgs};
 use streambus_client::{
     blocking::{Acks, Client, ConfigResource},
     error::ClientError,
@@ -67,7 +67,7 @@ impl FromArgValue for AcksName {
 }
 
 /// Write each line of standard input as a record.
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "produce")]
 pub(super) struct Produce {
     /// the topic's name

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use argh::FromArgs;
+use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
 use streambus_client::{
     blocking::{Client, OpenTransaction, TransactionDescription, TransactionFilter},
@@ -24,7 +24,7 @@ use crate::{
 const LONGEST: Age = Age { ms: 15 * 60_000 };
 
 /// Show transactions that are open in a partition but that no coordinator will end.
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "find-hanging")]
 pub(super) struct FindHanging {
     /// the topics to search (default: all)
@@ -163,7 +163,7 @@ fn shown(hanging: &[OpenTransaction], now_ms: i64, format: Format) -> String {
 }
 
 /// Abort a transaction that hangs in a partition. Its records there are never committed.
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "abort")]
 pub(super) struct Abort {
     /// the topic

@@ -1,6 +1,6 @@
 //! Lists and describes transactions, as their coordinators know them.
 
-use argh::FromArgs;
+use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
 use streambus_client::{
     blocking::{ListedTransaction, TransactionDescription, TransactionFilter},
@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// Show all transactional ids with the state of their current or last transaction.
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "list")]
 pub(super) struct ListTransactions {
     /// only those in this state, such as Ongoing; may be repeated
@@ -90,7 +90,7 @@ fn to_list(transactions: &[ListedTransaction], format: Format) -> String {
 }
 
 /// Show the producer of a transaction, how long it has been open, and its partitions.
-#[derive(FromArgs, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "describe")]
 pub(super) struct DescribeTransactions {
     /// the transactional ids

@@ -1,0 +1,121 @@
+//! Paths and text files as people write them.
+
+use std::{fs, io, path::Path};
+
+/// How people write the home directory. No shell expands these in a file, or after `--flag=`.
+const HOME_NAMES: [&str; 3] = ["~", "$HOME", "${HOME}"];
+
+/// Replaces `~` or `$HOME` at the start of a path by the home directory. A path that exists as it
+/// is written stays, with `./` in front: it may hold a node's data.
+///
+/// # Errors
+/// Why the path can't be expanded, and the remedy.
+pub fn expand_home(path: &str) -> Result<String, String> {
+    let home = std::env::var("HOME").ok();
+    expanded(path, home.as_deref(), Path::new(path).exists())
+}
+
+fn expanded(path: &str, home: Option<&str>, exists: bool) -> Result<String, String> {
+    if !path.starts_with(['~', '$']) {
+        return Ok(path.to_owned());
+    }
+    if exists {
+        return Ok(format!("./{path}"));
+    }
+    let (first, rest) = path.split_at(path.find('/').unwrap_or(path.len()));
+    match home.filter(|home| !home.is_empty()) {
+        _ if !HOME_NAMES.contains(&first) => Err(format!(
+            "{first:?} is not expanded, only ~ and $HOME are; write the whole path"
+        )),
+        Some(home) if rest.is_empty() => Ok(home.to_owned()),
+        Some(home) => Ok(format!("{}{rest}", home.trim_end_matches('/'))),
+        None => Err("the variable HOME is not set; write the whole path".to_owned()),
+    }
+}
+
+/// Reads a text file without its byte order mark. It may be UTF-8, or UTF-16 as PowerShell writes
+/// it. Every line of the result ends in `\n`, if it has an end.
+///
+/// # Errors
+/// If it can't be read, or has another encoding.
+pub fn read_text(path: &str) -> io::Result<String> {
+    let path = expand_home(path).map_err(io::Error::other)?;
+    decode(&fs::read(path)?).map_err(io::Error::other)
+}
+
+/// Whether these bytes begin with a byte order mark of UTF-16.
+pub(crate) fn is_utf16(bytes: &[u8]) -> bool {
+    matches!(bytes, [0xff, 0xfe, ..] | [0xfe, 0xff, ..])
+}
+
+fn decode(bytes: &[u8]) -> Result<String, String> {
+    let text = if is_utf16(bytes) {
+        let unit = match bytes[0] {
+            0xff => u16::from_le_bytes,
+            _ => u16::from_be_bytes,
+        };
+        let (pairs, rest) = bytes.as_chunks::<2>();
+        let units: Vec<u16> = pairs.iter().copied().map(unit).collect();
+        let text = String::from_utf16(&units).ok().filter(|_| rest.is_empty());
+        text.ok_or("it is damaged UTF-16; save it as UTF-8")?
+    } else {
+        String::from_utf8(bytes.to_vec()).map_err(|error| {
+            let before = &bytes[..error.utf8_error().valid_up_to()];
+            let line = before.split(|byte| *byte == b'\n').count();
+            format!("line {line} is not UTF-8; save the file as UTF-8")
+        })?
+    };
+    let text = text.trim_start_matches('\u{feff}');
+    Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
+}
+
+#[cfg(test)]
+mod tests {
+    use streambus_shards::sim::mutated;
+
+    use super::*;
+
+    #[test]
+    fn the_home_directory_is_expanded_unless_the_path_exists_as_written() {
+        for (path, exists, expected) in [
+            ("~/data", false, "/home/a/data"),
+            ("~", false, "/home/a"),
+            ("$HOME/data", false, "/home/a/data"),
+            ("${HOME}/data", false, "/home/a/data"),
+            ("~/data", true, "./~/data"),
+            ("data/~", false, "data/~"),
+        ] {
+            assert_eq!(expanded(path, Some("/home/a"), exists).unwrap(), expected);
+        }
+        assert_eq!(expanded("~/data", Some("/"), false).unwrap(), "/data");
+        for (path, home) in [("~bob/a", Some("/")), ("$DATA", Some("/")), ("~", None)] {
+            let error = expanded(path, home, false).unwrap_err();
+            assert!(error.ends_with("write the whole path"), "{error}");
+        }
+    }
+
+    #[test]
+    fn another_encoding_is_refused_with_its_line() {
+        let error = decode(b"a\nb\xe4\n").unwrap_err();
+        assert!(error.starts_with("line 2 is not UTF-8"), "{error}");
+        assert!(decode(b"\xff\xfea").is_err());
+    }
+
+    #[test]
+    fn any_bytes_of_a_text_mean_the_same_however_they_are_saved() {
+        mutated(&["a,1\nü😀\n".into()], |bytes| {
+            let Ok(text) = decode(bytes) else { return };
+            let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+            let wide = |unit: fn(u16) -> [u8; 2]| windows.encode_utf16().flat_map(unit).collect();
+            let saved: [Vec<u8>; 4] = [
+                wide(u16::to_le_bytes),
+                wide(u16::to_be_bytes),
+                text.replace('\n', "\r").into(),
+                windows.clone().into(),
+            ];
+            for bytes in saved {
+                assert_eq!(decode(&bytes).unwrap(), text);
+            }
+        });
+    }
+}

@@ -1,0 +1,21 @@
+//! Replaces the standard macros for standard error, which panic if the reader has gone. A command
+//! finishes its work also after `2>&1 | head -1`.
+
+/// As `std::eprint!`, but ignores a failed write: there is nowhere left to report it.
+#[macro_export]
+macro_rules! eprint {
+    ($($arguments:tt)*) => {{
+        let _ = ::std::io::Write::write_fmt(&mut ::std::io::stderr(), format_args!($($arguments)*));
+    }};
+}
+
+/// As `std::eprintln!`, but ignores a failed write.
+#[macro_export]
+macro_rules! eprintln {
+    () => {
+        $crate::eprint!("\n")
+    };
+    ($($arguments:tt)*) => {
+        $crate::eprint!("{}\n", format_args!($($arguments)*))
+    };
+}

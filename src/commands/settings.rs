@@ -1,0 +1,110 @@
+//! Reads the settings of a node for a command: its file, the environment and the flags.
+
+use streambus::config::{self, FlagSetting, LoadedConfig, SettingsFile, Sources};
+use streambus_cli::files::{expand_home, read_text};
+
+/// The settings file that is read when none is named and it is there.
+const SETTINGS_FILE: &str = "streambus.toml";
+/// The variable that names a settings file.
+const SETTINGS_FILE_VARIABLE: &str = "STREAMBUS_CONFIG";
+
+/// Settings given as flags.
+#[derive(Default)]
+pub(crate) struct SettingFlags(Vec<FlagSetting>);
+
+impl SettingFlags {
+    pub(crate) fn of(flag: &str, path: &str, value: Option<&str>) -> Self {
+        Self::default().with(flag, path, value)
+    }
+
+    pub(crate) fn with(mut self, flag: &str, path: &str, value: Option<&str>) -> Self {
+        self.0.extend(value.map(|value| FlagSetting {
+            flag: flag.to_owned(),
+            path: path.to_owned(),
+            value: value.to_owned(),
+        }));
+        self
+    }
+
+    /// Adds what `--set` was given.
+    pub(crate) fn with_settings(mut self, settings: &[String]) -> Result<Self, String> {
+        for setting in settings {
+            let Some((path, value)) = setting.split_once('=') else {
+                return Err(format!(
+                    "--set {setting} is refused: it must be SECTION.KEY=VALUE, for instance node.id=1"
+                ));
+            };
+            self = self.with("--set", path.trim(), Some(value));
+        }
+        Ok(self)
+    }
+
+    /// Reads the settings as [`SettingFlags::read`] does, and prints their warnings.
+    pub(crate) fn load(self, file: Option<&str>) -> Result<LoadedConfig, String> {
+        let loaded = self.read(file)?;
+        for warning in &loaded.warnings {
+            eprintln!("streambus: {warning}");
+        }
+        Ok(loaded)
+    }
+
+    /// Reads the settings file and the environment below these flags.
+    pub(crate) fn read(self, file: Option<&str>) -> Result<LoadedConfig, String> {
+        let named = file
+            .map(str::to_owned)
+            .or_else(|| std::env::var(SETTINGS_FILE_VARIABLE).ok());
+        let path = named.clone().unwrap_or_else(|| SETTINGS_FILE.to_owned());
+        let file = match read_text(&path) {
+            Ok(text) => Some(SettingsFile { path, text }),
+            Err(error) if named.is_none() && error.kind() == std::io::ErrorKind::NotFound => None,
+            Err(error) => {
+                return Err(format!(
+                    "settings file {path} can't be read: {error}; name one with --config, or leave it out for the defaults"
+                ));
+            }
+        };
+        // A variable that isn't text can't be a setting of ours.
+        let variables = std::env::vars_os()
+            .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
+            .collect();
+        let sources = Sources {
+            file,
+            variables,
+            flags: self.0,
+        };
+        let mut loaded = config::load(&sources).map_err(|error| error.to_string())?;
+        expand_data_dir(&mut loaded)?;
+        Ok(loaded)
+    }
+}
+
+fn expand_data_dir(loaded: &mut LoadedConfig) -> Result<(), String> {
+    let written = &loaded.config.data.dir;
+    let given = format!("data.dir = {written:?} ({})", loaded.origin("data.dir"));
+    let dir = expand_home(written).map_err(|why| format!("{given} is refused: {why}"))?;
+    if dir == format!("./{written}") {
+        loaded.warnings.push(format!(
+            "{given} is not expanded, because the directory {dir:?} exists and may hold the data; stop the node and move that directory, or write data.dir = {dir:?}"
+        ));
+    }
+    loaded.config.data.dir = dir;
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_setting_needs_its_equals_sign() {
+        // Proves: a `--set` without a value is refused with an example, in one line.
+        let error = SettingFlags::default()
+            .with_settings(&["node.id".to_owned()])
+            .err();
+        let error = error.expect("no value is given");
+        assert!(
+            error.starts_with("--set node.id is refused") && !error.contains('\n'),
+            "{error}"
+        );
+    }
+}
