@@ -16,6 +16,7 @@ use super::delta::{Change, Delta};
 use super::image::{ConfigScope, Image, PartitionPlace, Replica, Topic};
 use super::node::NodeId;
 use super::placement::Placement;
+use super::tables::GroupConfigs;
 use super::view::NodeFile;
 use super::{availability, eligible, members, reassignments, topic_name, versions};
 
@@ -39,7 +40,18 @@ pub struct Limits {
 /// # Errors
 /// The refusal to send to the client.
 pub fn apply(image: &Image, command: &Command, file: &NodeFile) -> Result<Delta, Refusal> {
-    let changes = match command {
+    image.require_version(command.version())?;
+    let mut changes = decide(image, command, file)?;
+    changes.extend(image.tables().orphans(&changes));
+    Ok(Delta {
+        after: image.index(),
+        index: image.index().next(),
+        changes: eligible::bounded(image, versions::written(image, changes)?),
+    })
+}
+
+fn decide(image: &Image, command: &Command, file: &NodeFile) -> Result<Vec<Change>, Refusal> {
+    Ok(match command {
         Command::CreateTopic {
             name,
             id,
@@ -100,11 +112,7 @@ pub fn apply(image: &Image, command: &Command, file: &NodeFile) -> Result<Delta,
         Command::SetVote { node, votes } => members::set_vote(image, *node, *votes)?,
         Command::FinalizeVersion { version } => versions::finalize(image, *version)?,
         Command::RemoveNode { node } => members::remove(image, *node)?,
-    };
-    Ok(Delta {
-        after: image.index(),
-        index: image.index().next(),
-        changes: eligible::bounded(image, changes),
+        Command::Derived(command) => command.decide(image, file)?,
     })
 }
 
@@ -633,10 +641,7 @@ fn alter_group_config(
             ),
         ));
     }
-    Ok(Change::GroupConfigsSet {
-        group: group.to_owned(),
-        configs,
-    })
+    Ok(Change::Record(GroupConfigs::set(group, configs).into()))
 }
 
 /// The largest block of producer ids.

@@ -8,11 +8,15 @@ use streambus_proto::ids::TopicId;
 
 use super::alteration::Alteration;
 use super::cluster::{DataDirectory, InSyncChange};
-use super::delta::Delta;
-use super::image::ConfigScope;
+use super::commands::DerivedCommand;
+use super::delta::{Change, Delta};
+use super::derived::Numbered;
+use super::image::{ConfigScope, Image};
 use super::members::JoinRequest;
 use super::node::{NodeId, Registration};
 use super::reassignments::{Destination, Election};
+use super::versions::FIRST_VERSION;
+use super::view::NodeFile;
 
 /// A requested change of the metadata. Random values, such as the id of a new topic, are part of
 /// it.
@@ -147,12 +151,17 @@ pub enum Command {
         /// The node.
         node: NodeId,
     },
+    /// One of [`crate::commands`]. Every new command goes there.
+    Derived(DerivedCommand),
 }
 
 impl Command {
     /// Whether the command changes who stores the metadata log. The controller decides the next one
     /// only after the last one is applied.
     pub fn changes_members(&self) -> bool {
+        if let Command::Derived(command) = self {
+            return command.changes_members();
+        }
         matches!(
             self,
             Command::Join(_)
@@ -161,7 +170,86 @@ impl Command {
                 | Command::RemoveNode { .. }
         )
     }
+
+    /// The first cluster version in which nodes may send the command.
+    pub fn version(&self) -> u8 {
+        match self {
+            Command::Derived(command) => command.version(),
+            _ => FIRST_VERSION,
+        }
+    }
 }
+
+/// The rule of a command in [`crate::commands`].
+pub trait Decide {
+    /// Whether the command may be carried out twice. A node then sends it again if the answer is
+    /// late.
+    const MAY_REPEAT: bool;
+
+    /// See [`Command::changes_members`].
+    const CHANGES_MEMBERS: bool = false;
+
+    /// The changes that carry out the command. `file` has the settings of the node that received
+    /// it.
+    ///
+    /// # Errors
+    /// The refusal to send to the client.
+    fn decide(&self, image: &Image, file: &NodeFile) -> Result<Vec<Change>, Refusal>;
+}
+
+/// Declares all that exists once for each command with a derived encoding.
+macro_rules! commands {
+    ($($(#[$when:meta])* $number:literal => $module:ident::$name:ident since $version:literal;)*) => {
+        $(
+            $(#[$when])*
+            pub use $module::$name;
+
+            $(#[$when])*
+            impl From<$name> for $crate::Command {
+                fn from(command: $name) -> $crate::Command {
+                    $crate::Command::Derived(command.into())
+                }
+            }
+        )*
+
+        $crate::derived_enum! {
+            /// Any command with a derived encoding.
+            pub enum DerivedCommand {
+                $($(#[$when])* $number => $name($name) since $version;)*
+            }
+        }
+
+        #[allow(unused_variables, reason = "the list may be empty")]
+        impl DerivedCommand {
+            /// See [`crate::Decide::MAY_REPEAT`].
+            pub fn may_repeat(&self) -> bool {
+                match *self {
+                    $($(#[$when])* Self::$name(_) => <$name as $crate::Decide>::MAY_REPEAT,)*
+                }
+            }
+
+            pub(crate) fn changes_members(&self) -> bool {
+                match *self {
+                    $($(#[$when])* Self::$name(_) => <$name as $crate::Decide>::CHANGES_MEMBERS,)*
+                }
+            }
+
+            pub(crate) fn decide(
+                &self,
+                image: &$crate::Image,
+                file: &$crate::NodeFile,
+            ) -> Result<Vec<$crate::Change>, $crate::Refusal> {
+                match *self {
+                    $($(#[$when])* Self::$name(ref command) => {
+                        <$name as $crate::Decide>::decide(command, image, file)
+                    })*
+                }
+            }
+        }
+    };
+}
+
+pub(super) use commands;
 
 /// The result of a command.
 pub type Decision = Result<Arc<Delta>, Refusal>;

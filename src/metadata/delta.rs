@@ -1,15 +1,19 @@
 //! Deltas: the decided changes of the metadata. The metadata log stores them, and every core
 //! absorbs them.
 
+use rkyv::{Archive, Deserialize, Serialize};
 use streambus_proto::ids::TopicId;
 use streambus_settings::layers::ConfigMap;
 
 use super::image::{ConfigScope, PartitionPlace};
 use super::node::{Member, NodeId, Registration};
 use super::reassignments::Reassignment;
+use super::tables::AnyEdit;
 
 /// The position of a delta in the metadata log. The first is 1, and none is skipped.
-#[derive(Copy, Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(
+    Copy, Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Archive, Serialize, Deserialize,
+)]
 pub struct MetadataIndex(pub u64);
 
 impl MetadataIndex {
@@ -84,7 +88,8 @@ pub enum Change {
         /// All settings of the scope.
         configs: ConfigMap,
     },
-    /// The settings of a consumer group were replaced. The group need not exist.
+    /// The settings of a consumer group were replaced, in cluster version 1. Later versions put a
+    /// [`crate::tables::GroupConfigs`].
     GroupConfigsSet {
         /// The group's id.
         group: String,
@@ -146,4 +151,6 @@ pub enum Change {
         /// The node.
         node: NodeId,
     },
+    /// A record was put into its table, or removed. Every new kind of fact changes this way.
+    Record(AnyEdit),
 }

@@ -27,6 +27,8 @@ impl Image {
         }
         self.changed_nodes(newer, &mut changes);
         self.changed_configs(newer, &mut changes);
+        let records = newer.tables().since(Some(self.tables()));
+        changes.extend(records.map(|change| change.in_version(newer.version())));
         // Deletions come first: a new topic may have the name of a deleted one.
         let deleted = self
             .topics()
@@ -120,20 +122,6 @@ impl Image {
             if self.broker_configs(scope) != Some(configs) {
                 let configs = configs.clone();
                 changes.push(Change::BrokerConfigsSet { scope, configs });
-            }
-        }
-        let groups = self.groups_with_configs().map(|(group, _)| group);
-        let gone = groups.filter(|group| newer.group_configs(group).is_none());
-        changes.extend(gone.map(|group| Change::GroupConfigsSet {
-            group: group.clone(),
-            configs: ConfigMap::new(),
-        }));
-        for (group, configs) in newer.groups_with_configs() {
-            if self.group_configs(group) != Some(configs) {
-                changes.push(Change::GroupConfigsSet {
-                    group: group.clone(),
-                    configs: configs.clone(),
-                });
             }
         }
     }

@@ -12,6 +12,7 @@ use super::delta::{Change, Delta, MetadataIndex};
 use super::node::{Member, NodeId, Registration};
 use super::reassignments::Reassignment;
 use super::record::RecordError;
+use super::tables::{GroupConfigs, Tables};
 use super::versions::FIRST_VERSION;
 use super::{racks, snapshot, topic_name};
 
@@ -153,7 +154,7 @@ pub struct Image {
     /// Deleted topics whose data may still be in a lane.
     deleted_topics: BTreeSet<TopicId>,
     broker_configs: BTreeMap<ConfigScope, ConfigMap>,
-    group_configs: BTreeMap<String, ConfigMap>,
+    tables: Tables,
     next_producer_id: i64,
     partition_count: usize,
     /// The partitions that move to other nodes.
@@ -349,14 +350,9 @@ impl Image {
             .map(|(scope, configs)| (*scope, configs))
     }
 
-    /// The settings of a consumer group.
-    pub fn group_configs(&self, group: &str) -> Option<&ConfigMap> {
-        self.group_configs.get(group)
-    }
-
-    /// All consumer groups with settings of their own, by id.
-    pub fn groups_with_configs(&self) -> impl ExactSizeIterator<Item = (&String, &ConfigMap)> {
-        self.group_configs.iter()
+    /// The tables of all kinds of records.
+    pub(super) fn tables(&self) -> &Tables {
+        &self.tables
     }
 
     /// The first unused producer id.
@@ -408,6 +404,9 @@ impl Image {
         let fits = |places: &[PartitionPlace]| places.iter().all(|place| self.has_room_for(place));
         let known = |id: &TopicId| self.topics.get(id);
         match change {
+            _ if change.version() > self.version() => {
+                Err("a record is written before its cluster version is finalized")
+            }
             Change::TopicCreated { name, id, .. }
                 if self.names.contains_key(name.as_str()) || known(id).is_some() =>
             {
@@ -508,12 +507,10 @@ impl Image {
                 }
             }
             Change::GroupConfigsSet { group, configs } => {
-                if configs.is_empty() {
-                    self.group_configs.remove(group);
-                } else {
-                    self.group_configs.insert(group.clone(), configs.clone());
-                }
+                let edit = GroupConfigs::set(group, configs.clone());
+                self.tables.absorb(&edit.into());
             }
+            Change::Record(edit) => self.tables.absorb(edit),
             Change::DeletedTopicsSet { ids } => self.deleted_topics = ids.iter().copied().collect(),
             Change::ProducerIdsAllocated { first, count } => {
                 assert!(

@@ -1,10 +1,14 @@
 //! The nodes of the cluster.
 
+use rkyv::{Archive, Deserialize, Serialize};
+
 use super::versions::Versions;
 
 /// The id of a node, from the setting `node.id`. It differs from a broker id, because a node can
 /// show each of its cores as a broker.
-#[derive(Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Archive, Serialize, Deserialize,
+)]
 pub struct NodeId(pub u16);
 
 /// What a node announced at its latest start.

@@ -3,6 +3,9 @@
 //! A node that fails or starts changes all its partitions, and no limit may refuse that. If the
 //! controller fails, only the first pieces may be committed. Each change of a partition is safe
 //! alone. The change of the node is in the last piece, so the command is repeated without it.
+//!
+//! A record that follows the change of a partition stays in the piece of that change. Other records
+//! are in the last piece.
 
 use super::delta::{Change, Delta};
 
@@ -21,12 +24,18 @@ impl Delta {
         if fits.is_some() || !self.changes.iter().all(may_be_split) {
             return vec![self];
         }
-        let is_of_partition = |change: &Change| matches!(change, Change::PartitionChanged { .. });
+        let mut follows_partition = false;
+        let is_of_partition = |change: &Change| {
+            if !matches!(change, Change::Record(_)) {
+                follows_partition = matches!(change, Change::PartitionChanged { .. });
+            }
+            follows_partition
+        };
         let (of_partitions, of_nodes): (Vec<_>, Vec<_>) =
             self.changes.into_iter().partition(is_of_partition);
         let (mut pieces, mut piece, mut used) = (Vec::new(), earlier_start(&of_nodes), 0);
         for change in of_partitions {
-            if used >= bytes_max {
+            if used >= bytes_max && !matches!(change, Change::Record(_)) {
                 pieces.push(std::mem::take(&mut piece));
                 used = 0;
             }
@@ -57,6 +66,7 @@ fn may_be_split(change: &Change) -> bool {
             | Change::NodeFenced { .. }
             | Change::VotersSet { .. }
             | Change::ObserversSet { .. }
+            | Change::Record(_)
     )
 }
 
@@ -111,6 +121,22 @@ mod tests {
             node: NODE,
             registration,
         }
+    }
+
+    #[test]
+    fn a_record_stays_with_the_change_before_it() {
+        let noted = |index| Change::put((ID, index), crate::tables::tests::note(""));
+        let delta = Delta {
+            after: MetadataIndex(0),
+            index: MetadataIndex(1),
+            changes: vec![noted(9), changed(0), noted(0), changed(1), noted(1)],
+        };
+        let pieces = delta.into_pieces(1).into_iter().map(|piece| piece.changes);
+        let expected = [
+            vec![changed(0), noted(0)],
+            vec![changed(1), noted(1), noted(9)],
+        ];
+        assert_eq!(pieces.collect::<Vec<_>>(), expected);
     }
 
     #[test]

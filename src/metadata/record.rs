@@ -1,7 +1,8 @@
 //! The bytes of changes. Numbers are little-endian. Each change begins with its type and length, so
 //! an unknown type is detected before its bytes are decoded.
 //!
-//! The layout of a type never changes after a release. A new layout gets a new type.
+//! The layout of a type never changes after a release. A new fact derives its encoding: see
+//! [`super::tables`].
 
 use streambus_proto::ids::{LeaderEpoch, TopicId};
 
@@ -9,9 +10,11 @@ use super::codec::{
     Bytes, put_few, put_length, put_many, put_map, put_members, put_option, put_text,
 };
 use super::delta::Change;
+use super::derived::Numbered;
 use super::image::{ConfigScope, PartitionPlace, Replica};
 use super::node::{Endpoint, NodeId, Registration};
 use super::reassignments::Reassignment;
+use super::tables::AnyEdit;
 use super::versions::Versions;
 
 /// Types 1 and 3 are of builds for a single node. A place was a leader, its lane, and the nodes of
@@ -38,6 +41,8 @@ const NODE_REMOVED: u16 = 17;
 const REASSIGNMENT_SET: u16 = 18;
 const NODE_REGISTERED: u16 = 19;
 const VERSION_FINALIZED: u16 = 20;
+/// The types from here on are the kinds of records.
+pub(super) const FIRST_TABLE_TYPE: u16 = 100;
 
 const SCOPE_CLUSTER: u8 = 0;
 const SCOPE_NODE: u8 = 1;
@@ -187,6 +192,10 @@ fn encode(change: &Change, out: &mut Vec<u8>) {
             out.extend_from_slice(&node.0.to_le_bytes());
             NODE_REMOVED
         }
+        Change::Record(edit) => {
+            out.extend_from_slice(&edit.body());
+            edit.number()
+        }
     };
     let bytes = u32::try_from(out.len() - start - CHANGE_HEADER_BYTES);
     let bytes = bytes.expect("a request that is larger never got here");
@@ -286,6 +295,9 @@ fn decode(bytes: &mut Bytes<'_>) -> Result<Change, RecordError> {
         REASSIGNMENT_SET => reassignment_set(&mut body),
         NODE_REMOVED => body.node().map(|node| Change::NodeRemoved { node }),
         GROUP_CONFIGS_SET => group_configs_set(&mut body),
+        _ if AnyEdit::NUMBERS.contains(&kind) => {
+            AnyEdit::from_body(kind, std::mem::take(&mut body.0)).map(Change::Record)
+        }
         unknown => return Err(RecordError::UnknownType(unknown)),
     };
     let change = change.ok_or(malformed("a field is cut short or not text"))?;
@@ -468,6 +480,7 @@ pub(super) mod tests {
 
     use super::*;
     use crate::Member;
+    use crate::tables::GroupConfigs;
 
     /// At least one change of each type.
     #[expect(clippy::too_many_lines, reason = "one table")]
@@ -490,7 +503,7 @@ pub(super) mod tests {
             eligible_leaders: vec![NodeId(1)],
         };
         let configs = ConfigMap::from([("retention.ms".to_owned(), "5".to_owned())]);
-        vec![
+        let mut changes = vec![
             Change::NodeRegistered {
                 node: NodeId(0),
                 registration: Registration {
@@ -590,7 +603,10 @@ pub(super) mod tests {
             },
             Change::NodeRemoved { node: NodeId(1) },
             Change::VersionFinalized { version: 2 },
-        ]
+        ];
+        changes.extend(AnyEdit::samples().into_iter().map(Change::Record));
+        changes.push(Change::remove::<GroupConfigs>("readers".to_owned()));
+        changes
     }
 
     #[test]

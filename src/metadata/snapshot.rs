@@ -56,11 +56,8 @@ fn changes(image: &Image) -> impl Iterator<Item = Change> {
         scope,
         configs: configs.clone(),
     });
-    let groups = image.groups_with_configs();
-    let groups = groups.map(|(group, configs)| Change::GroupConfigsSet {
-        group: group.clone(),
-        configs: configs.clone(),
-    });
+    let records = image.tables().since(None);
+    let records = records.map(|change| change.in_version(image.version()));
     let topics = image.topics().map(|topic| Change::TopicCreated {
         name: topic.name.to_string(),
         id: topic.id,
@@ -75,7 +72,7 @@ fn changes(image: &Image) -> impl Iterator<Item = Change> {
                 index,
                 reassignment: Some(reassignment.clone()),
             });
-    let rest = brokers.chain(groups).chain(topics).chain(reassignments);
+    let rest = brokers.chain(records).chain(topics).chain(reassignments);
     let nodes = nodes.chain(fenced);
     let version = image.version();
     let version = (version > FIRST_VERSION).then_some(Change::VersionFinalized { version });

@@ -14,6 +14,8 @@ use super::image::Image;
 
 /// The version of a cluster that has never finalized one.
 pub const FIRST_VERSION: u8 = 1;
+/// The version with tables of records, derived encodings, and one port between nodes.
+pub const SECOND_VERSION: u8 = 2;
 
 /// The versions of a cluster that a release can take part in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,8 +39,8 @@ impl Default for Versions {
 impl Versions {
     /// Those of this release. A release with a new format raises `newest`.
     pub const OWN: Versions = Versions {
-        oldest: 1,
-        newest: 1,
+        oldest: FIRST_VERSION,
+        newest: SECOND_VERSION,
     };
 
     /// Whether `version` is one of them.
@@ -88,6 +90,31 @@ impl fmt::Display for Versions {
     }
 }
 
+impl Image {
+    /// Checks that the cluster has finalized this version. Every feature with a new format asks.
+    ///
+    /// # Errors
+    /// The refusal to send to the client.
+    pub fn require_version(&self, version: u8) -> Result<(), Refusal> {
+        if self.version() >= version {
+            return Ok(());
+        }
+        let message = format!(
+            "this needs cluster version {version}: run streambus cluster upgrade finalize once all nodes are upgraded"
+        );
+        Err(Refusal::new(ErrorCode::UnsupportedVersion, message))
+    }
+}
+
+/// The changes in the formats of the cluster's version. Refused if it has no format for one.
+pub(super) fn written(image: &Image, changes: Vec<Change>) -> Result<Vec<Change>, Refusal> {
+    let checked = |change: Change| {
+        let change = change.in_version(image.version());
+        image.require_version(change.version()).map(|()| change)
+    };
+    changes.into_iter().map(checked).collect()
+}
+
 /// Raises the cluster's version, if every node knew the new one at its latest start.
 pub(super) fn finalize(image: &Image, version: u8) -> Result<Vec<Change>, Refusal> {
     let refused = |message: String| Err(Refusal::new(ErrorCode::InvalidUpdateVersion, message));
@@ -101,6 +128,15 @@ pub(super) fn finalize(image: &Image, version: u8) -> Result<Vec<Change>, Refusa
         return refused(format!(
             "node {} knows {}, not {version}; upgrade it, or remove it",
             node.0, old.versions
+        ));
+    }
+    // A founder that has not started yet may have an earlier release.
+    let mut voters = image.voters().iter();
+    let unknown = voters.find(|voter| image.registration(voter.node).is_none());
+    if let Some(voter) = unknown.filter(|_| version > present) {
+        return refused(format!(
+            "node {} has never registered, so its release is unknown; start it, or remove it",
+            voter.node.0
         ));
     }
     Ok(Vec::from_iter(

@@ -1,5 +1,5 @@
-//! The bytes of commands and refusals, as nodes send them to the controller and back. Another
-//! layout needs a new version: see [`super::versions`].
+//! The bytes of commands and refusals, as nodes send them to the controller and back. These
+//! layouts never change. A new command derives its encoding: see [`super::commands`].
 
 use std::sync::Arc;
 
@@ -11,6 +11,8 @@ use super::apply::Limits;
 use super::cluster::{DataDirectory, InSyncChange};
 use super::codec::{Bytes, put_bytes, put_few, put_many, put_map, put_option, put_text};
 use super::command::{Command, Layout, ManualPartition, Refusal};
+use super::commands::DerivedCommand;
+use super::derived::Numbered;
 use super::members::JoinRequest;
 use super::node::NodeId;
 use super::reassignments::{Destination, Election};
@@ -44,6 +46,7 @@ numbers! {
     SET_VOTE = 19;
     FINALIZE_VERSION = 20;
     BARRIER = 21;
+    DERIVED = 22;
 }
 
 impl Command {
@@ -173,6 +176,10 @@ impl Command {
                 out.push(REMOVE_NODE);
                 put_node(out, *node);
             }
+            Command::Derived(command) => {
+                out.push(DERIVED);
+                command.encode(out);
+            }
         }
     }
 
@@ -261,6 +268,7 @@ impl Command {
             REMOVE_NODE => Command::RemoveNode {
                 node: bytes.node()?,
             },
+            DERIVED => return DerivedCommand::take(bytes).map(Command::Derived),
             _ => return None,
         })
     }
@@ -473,6 +481,8 @@ mod tests {
     use streambus_settings::layers::ConfigMap;
 
     use super::*;
+    use crate::commands::WriteNote;
+    use crate::derived::Golden;
     use crate::{ConfigScope, Registration};
 
     /// At least one of each command.
@@ -597,6 +607,7 @@ mod tests {
                 election: Election::Unclean,
             },
             Command::RemoveNode { node: NodeId(5) },
+            WriteNote::sample().into(),
         ]
     }
 

@@ -15,7 +15,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use streambus_metadata::codec::{Bytes, put_members, put_text};
-use streambus_metadata::{FIRST_VERSION, JoinRequest, Member, MetadataIndex, NodeId};
+use streambus_metadata::{JoinRequest, Member, MetadataIndex, NodeId};
 use streambus_shards::{
     Buf, DiskError, File, Listener, OpenOptions, disk, now, rng_u64, sleep, spawn,
 };
@@ -168,7 +168,7 @@ pub async fn find(
             Conclusion::Found(voters) => {
                 return Ok(KnownCluster {
                     cluster_id: new_cluster_id(),
-                    version: FIRST_VERSION,
+                    version: network.newest_of_all(seeds),
                     index: MetadataIndex::default(),
                     voters,
                     observers: Vec::new(),

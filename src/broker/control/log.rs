@@ -165,17 +165,19 @@ impl MetadataLog {
         })
     }
 
-    /// Creates a log for a node of a new cluster. All its voters begin with the same metadata.
+    /// Creates a log for a node of a new cluster. All its voters begin with the same metadata:
+    /// the cluster's version and its voters.
     ///
     /// # Errors
     /// If the disk fails.
     pub async fn found(
         dir: &Path,
         identity: &Identity,
-        voters: Vec<Member>,
+        (version, voters): (u8, Vec<Member>),
         file_bytes: usize,
     ) -> Result<(), LogError> {
         let mut bytes = Vec::new();
+        Change::VersionFinalized { version }.encode(&mut bytes);
         Change::VotersSet { voters }.encode(&mut bytes);
         let mut image = Image::default();
         let restored = image.restore(MetadataIndex(0), &bytes);
@@ -250,7 +252,7 @@ impl MetadataLog {
     }
 
     /// Makes the registration of a starting node durable. `image` is the content of the log. Sets
-    /// the broker epoch.
+    /// the broker epoch. The node is alone, so it also finalizes the newest version that it knows.
     ///
     /// # Errors
     /// The node must not start.
@@ -262,10 +264,15 @@ impl MetadataLog {
     ) -> Result<(), LogError> {
         let index = image.index().next();
         registration.broker_epoch = index.0;
+        let version = registration.versions.newest;
+        let mut changes = vec![Change::NodeRegistered { node, registration }];
+        if version > image.version() {
+            changes.push(Change::VersionFinalized { version });
+        }
         let delta = Delta {
             after: image.index(),
             index,
-            changes: vec![Change::NodeRegistered { node, registration }],
+            changes,
         };
         if self.stage(&delta) != Room::Fits {
             self.roll(image).await?;

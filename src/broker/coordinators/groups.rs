@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use rustc_hash::FxHashMap;
+use streambus_metadata::tables::GroupConfigs;
 use streambus_metadata::{Change, Delta, Topic};
 use streambus_proto::api::ApiKey;
 use streambus_proto::error_code::ErrorCode;
@@ -359,8 +360,7 @@ impl LeadershipObserver for GroupCoordinator {
                     | Change::TopicDeleted { .. }
                     | Change::PartitionsAdded { .. }
                     | Change::BrokerConfigsSet { .. }
-                    | Change::GroupConfigsSet { .. }
-            )
+            ) || GroupConfigs::changed_by(change).is_some()
         };
         let has_moved = self.shard.image(|image| image.racks_have_changed());
         if !has_moved && !delta.changes.iter().any(concerns) {
@@ -393,14 +393,12 @@ impl GroupRules {
     /// Applies the settings in these changes.
     fn learn(&mut self, changes: &[Change]) {
         for change in changes {
-            match change {
+            if let Change::BrokerConfigsSet { .. } = change {
                 // They limit the settings of single groups, so those change too.
-                Change::BrokerConfigsSet { .. } => self.learn_all(),
-                Change::GroupConfigsSet { group, .. } => {
-                    let settings = self.shard.image(|image| own_settings(image, group));
-                    self.groups.configure(group, settings);
-                }
-                _ => {}
+                self.learn_all();
+            } else if let Some(group) = GroupConfigs::changed_by(change) {
+                let settings = self.shard.image(|image| own_settings(image, group));
+                self.groups.configure(group, settings);
             }
         }
     }

@@ -313,7 +313,7 @@ mod tests {
             (4_002, 3),
         ];
         assert_eq!(ids, expected);
-        assert_eq!(cores.brokers()[1].listens, ([0, 0, 0, 0], 10_093).into());
+        assert_eq!(cores.brokers()[1].listens.to_string(), "0.0.0.0:10093");
         assert_eq!(cores.leader_of(&place), BrokerId(3_001));
         assert_eq!(cores.replicas_of(&place), [3_001, 4_000].map(BrokerId));
         let lanes = |broker| cores.place_of(BrokerId(broker)).map(|place| place.lanes);

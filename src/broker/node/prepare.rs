@@ -338,7 +338,8 @@ async fn join(
         cluster_id: known.cluster_id.clone(),
         node: own.node,
     };
-    let founded = MetadataLog::found(&metadata, &identity, known.voters, bytes).await;
+    let first = (known.version, known.voters);
+    let founded = MetadataLog::found(&metadata, &identity, first, bytes).await;
     founded.map_err(|error| text_of(&error))
 }
 

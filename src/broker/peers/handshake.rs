@@ -13,10 +13,11 @@ use super::{FrameReader, PeerStream, send_frame};
 /// The kind of the first frame in each direction.
 const GREETING: u8 = 252;
 
-/// The part of the node that has connected.
-pub(super) async fn call(stream: &PeerStream, own: Versions) -> io::Result<()> {
+/// The part of the node that has connected. Returns the versions of the other node.
+pub(super) async fn call(stream: &PeerStream, own: Versions) -> io::Result<Versions> {
     greet(stream, own).await?;
-    agree(own, greeting(stream).await?)
+    let other = greeting(stream).await?;
+    agree(own, other).map(|()| other)
 }
 
 /// The part of the node that has accepted. It also greets a node that it refuses, so that this one

@@ -63,6 +63,8 @@ pub struct Network {
     versions: Versions,
     timeouts: Cell<Timeouts>,
     failures: RefCell<BTreeMap<String, Failure>>,
+    /// The newest version that the node at each address knew when it was last called, and when.
+    greetings: RefCell<BTreeMap<String, (u8, Instant)>>,
     metrics: BreakerMetrics,
 }
 
@@ -103,6 +105,7 @@ impl Network {
             versions,
             timeouts: Cell::new(Timeouts::of(config)),
             failures: RefCell::default(),
+            greetings: RefCell::default(),
             metrics,
         })
     }
@@ -135,12 +138,22 @@ impl Network {
         let connected = async {
             let stream = self.peer(Stream::connect_to(to, connect).await?);
             let greeted = timeout(connect, handshake::call(&stream, self.versions)).await;
-            greeted.map_err(|_| io::ErrorKind::TimedOut)??;
+            let other = greeted.map_err(|_| io::ErrorKind::TimedOut)??;
+            let mut greetings = self.greetings.borrow_mut();
+            greetings.insert(to.to_owned(), (other.newest, now()));
             Ok(stream)
         };
         let connected = connected.await;
         self.record(to, connected.as_ref().err());
         connected
+    }
+
+    /// The newest version that this node and those at these addresses know. A node that was not
+    /// called in the last minute counts as one of the oldest release.
+    pub fn newest_of_all(&self, addresses: &[String]) -> u8 {
+        let (own, greetings) = (self.versions, self.greetings.borrow());
+        let newest = |to| greetings.get(to).map_or(own.oldest, |(newest, _)| *newest);
+        addresses.iter().map(newest).fold(own.newest, u8::min)
     }
 
     /// Accepts connections forever, and serves each in its own task.
@@ -185,6 +198,8 @@ impl Network {
 
     /// Drops the breakers of addresses that are no longer called.
     pub fn forget_unused(&self) {
+        let mut greetings = self.greetings.borrow_mut();
+        greetings.retain(|_, (_, at)| at.elapsed() < FORGOTTEN_AFTER);
         let mut failures = self.failures.borrow_mut();
         for (_, mut failure) in
             failures.extract_if(.., |_, one| one.at.elapsed() >= FORGOTTEN_AFTER)

@@ -10,13 +10,14 @@ use std::time::Duration;
 
 use rustc_hash::FxHashMap;
 use streambus_shards::sync::{Notify, Slot, either};
-use streambus_shards::{sleep, spawn, timeout};
+use streambus_shards::{Buf, sleep, spawn, timeout};
 
 use super::follower::connect;
-use super::wire::{put_request, take_answer};
-use crate::peers::{ALIVE_EVERY, FrameReader, Frames, Network};
+use super::wire::{put_derived_ask, put_request, take_answer, take_derived_answer};
+use crate::peers::{ALIVE_EVERY, Frame, FrameReader, Frames, Network};
 use crate::shard::Shard;
 use crate::shard::remote::{OtherNodes, PartitionResults, RemoteCore, Request};
+use crate::shard::remote_asks::AnyRemoteAsk;
 
 /// How long to wait after a connection has ended.
 const RETRY_AFTER: Duration = Duration::from_millis(50);
@@ -34,8 +35,24 @@ struct Line {
     waiting: RefCell<Frames>,
     came: Notify,
     /// Those that were not answered yet, by their numbers.
-    open: RefCell<FxHashMap<u64, Rc<Slot<PartitionResults>>>>,
+    open: RefCell<FxHashMap<u64, Rc<Slot<Option<RemoteReply>>>>>,
     last: Cell<u64>,
+}
+
+/// What another core answers.
+enum RemoteReply {
+    Partitions(PartitionResults),
+    Derived(Buf),
+}
+
+/// Resolves to `None` if there is no answer.
+type ReplyFuture = Pin<Box<dyn Future<Output = Option<RemoteReply>>>>;
+
+fn take_reply(frame: &Frame) -> Option<(u64, RemoteReply)> {
+    if let Some((number, answer)) = take_derived_answer(frame) {
+        return Some((number, RemoteReply::Derived(answer)));
+    }
+    take_answer(frame).map(|(number, results)| (number, RemoteReply::Partitions(results)))
 }
 
 impl Asks {
@@ -62,6 +79,24 @@ impl Asks {
         });
         Rc::clone(line)
     }
+
+    /// Sends the frame that `put` adds with the number of its request.
+    fn send<F: FnOnce(&mut Frames, u64)>(&self, core: RemoteCore, put: F) -> ReplyFuture {
+        let line = self.line(core);
+        let number = line.last.get() + 1;
+        line.last.set(number);
+        let slot = Rc::new(Slot::new());
+        line.open.borrow_mut().insert(number, Rc::clone(&slot));
+        put(&mut line.waiting.borrow_mut(), number);
+        line.came.notify_one();
+        // After this time the caller asks again, or has its client ask again.
+        let within = self.network.timeouts().request;
+        Box::pin(async move {
+            let reply = timeout(within, slot.take()).await;
+            line.open.borrow_mut().remove(&number);
+            reply.ok().flatten()
+        })
+    }
 }
 
 impl OtherNodes for Asks {
@@ -70,19 +105,26 @@ impl OtherNodes for Asks {
         core: RemoteCore,
         request: Request,
     ) -> Pin<Box<dyn Future<Output = PartitionResults>>> {
-        let line = self.line(core);
-        let number = line.last.get() + 1;
-        line.last.set(number);
-        let slot = Rc::new(Slot::new());
-        line.open.borrow_mut().insert(number, Rc::clone(&slot));
-        put_request(&mut line.waiting.borrow_mut(), number, &request);
-        line.came.notify_one();
-        // After this time the caller asks again, or has its client ask again.
-        let within = self.network.timeouts().request;
+        let reply = self.send(core, |frames, number| put_request(frames, number, &request));
         Box::pin(async move {
-            let answer = timeout(within, slot.take()).await;
-            line.open.borrow_mut().remove(&number);
-            answer.unwrap_or_default()
+            match reply.await {
+                Some(RemoteReply::Partitions(results)) => results,
+                _ => PartitionResults::new(),
+            }
+        })
+    }
+
+    fn ask_derived(
+        &self,
+        core: RemoteCore,
+        ask: &AnyRemoteAsk,
+    ) -> Pin<Box<dyn Future<Output = Option<Buf>>>> {
+        let reply = self.send(core, |frames, number| put_derived_ask(frames, number, ask));
+        Box::pin(async move {
+            match reply.await? {
+                RemoteReply::Derived(answer) => Some(answer),
+                RemoteReply::Partitions(_) => None,
+            }
         })
     }
 }
@@ -96,7 +138,7 @@ async fn keep_asking(shard: Rc<Shard>, network: Rc<Network>, core: RemoteCore, l
         let _ = ask_until_it_ends(&shard, &network, core, &line).await;
         line.waiting.take();
         for slot in line.open.take().into_values() {
-            slot.fill(PartitionResults::new());
+            slot.fill(None);
         }
         sleep(RETRY_AFTER).await;
     }
@@ -112,7 +154,7 @@ async fn ask_until_it_ends(
     let receiving = async {
         let mut reader = FrameReader::new(stream.clone());
         while let Ok(frame) = reader.next_of_living().await {
-            let Some((number, results)) = take_answer(&frame) else {
+            let Some((number, reply)) = take_reply(&frame) else {
                 tracing::warn!(
                     node = core.0.0,
                     kind = frame.kind,
@@ -122,7 +164,7 @@ async fn ask_until_it_ends(
             };
             // If it is gone, the answer was late.
             if let Some(slot) = line.open.borrow_mut().remove(&number) {
-                slot.fill(results);
+                slot.fill(Some(reply));
             }
         }
     };
@@ -149,17 +191,19 @@ async fn ask_until_it_ends(
 #[cfg(test)]
 mod tests {
     use streambus_metadata::{CLUSTER_ENDPOINT, Change, Endpoint, NodeId, Registration};
+    use streambus_proto::error_code::ErrorCode;
+    use streambus_proto::ids::TopicId;
     use streambus_settings::cluster::ClusterConfig;
     use streambus_shards::{Listener, now};
 
     use super::*;
     use crate::peers::show_life;
     use crate::peers::tests::network;
+    use crate::shard::remote_asks::CountPartitions;
     use crate::shard::tests::{absorb, on_a_core};
 
-    async fn stuck(shard: Rc<Shard>) {
-        let listener = Listener::bind(([10, 0, 0, 1], 7).into(), false).unwrap();
-        let _stuck = spawn(network().accept(listener, async |stream| show_life(&stream).await));
+    /// Registers a node with one core, and listens in its place.
+    fn other_node(shard: &Rc<Shard>) -> (NodeId, Listener) {
         let endpoint = Endpoint {
             name: CLUSTER_ENDPOINT.to_owned(),
             host: "10.0.0.1".to_owned(),
@@ -172,7 +216,30 @@ mod tests {
             ..Registration::default()
         };
         let node = NodeId(1);
-        absorb(&shard, Change::NodeRegistered { node, registration });
+        absorb(shard, Change::NodeRegistered { node, registration });
+        let listener = Listener::bind(([10, 0, 0, 1], 7).into(), false).unwrap();
+        (node, listener)
+    }
+
+    #[test]
+    fn a_derived_ask_is_sent_only_once_its_version_is_finalized() {
+        on_a_core(|shard| async move {
+            let ((node, listener), own) = (other_node(&shard), Rc::clone(&shard));
+            let serve = move |stream| super::super::leader::serve(Rc::clone(&own), stream);
+            let _serving = spawn(network().accept(listener, serve));
+            let nodes: Rc<dyn OtherNodes> = Asks::new(Rc::clone(&shard), network());
+            shard.connect_nodes(&nodes);
+            let ask = || shard.ask_core((node, 0), CountPartitions(TopicId([99; 16])));
+            assert_eq!(ask().await, None);
+            absorb(&shard, Change::VersionFinalized { version: 2 });
+            let answer = ask().await.unwrap();
+            assert_eq!(answer.0, Err(ErrorCode::UnknownTopicId));
+        });
+    }
+
+    async fn stuck(shard: Rc<Shard>) {
+        let (node, listener) = other_node(&shard);
+        let _stuck = spawn(network().accept(listener, async |stream| show_life(&stream).await));
         let asks = Asks::new(shard, network());
         for (request_timeout_ms, seconds) in [(8_000, 8), (1_000, 1)] {
             asks.network.configure(&ClusterConfig {

@@ -10,7 +10,8 @@ use streambus_shards::sync::{Notify, either};
 use streambus_shards::{spawn, timeout, yield_if_needed};
 
 use super::wire::{
-    Hello, put_answer, put_replicate, put_stored, take_ack, take_read, take_request,
+    Hello, put_answer, put_derived_answer, put_replicate, put_stored, take_ack, take_derived_ask,
+    take_read, take_request,
 };
 use crate::peers::{ALIVE_EVERY, Frame, FrameReader, Frames, PeerStream};
 use crate::shard::Shard;
@@ -100,21 +101,16 @@ impl FollowerLink {
     fn take(self: &Rc<Self>, frame: &Frame) -> bool {
         let node = self.node.node.0;
         if let Some((number, request)) = take_request(frame) {
-            if Rc::strong_count(self) > REQUESTS_MAX {
-                tracing::warn!(
-                    node,
-                    "a node has {REQUESTS_MAX} open requests; closing its connection"
-                );
-                return false;
-            }
-            let own = Rc::clone(self);
-            spawn(async move {
+            return self.begin_answer(async move |own| {
                 let results = own.shard.answer_remote(request).await;
                 put_answer(&mut own.frames.borrow_mut(), number, &results);
-                own.outbox.wake();
-            })
-            .detach();
-            return true;
+            });
+        }
+        if let Some(asked) = take_derived_ask(frame).map(Box::new) {
+            return self.begin_answer(async move |own| {
+                let answer = Box::pin(asked.1.answer(Rc::clone(&own.shard))).await;
+                put_derived_answer(&mut own.frames.borrow_mut(), asked.0, &answer);
+            });
         }
         match take_ack(frame) {
             Some(ReplicateAck::Compare(question)) => {
@@ -134,6 +130,24 @@ impl FollowerLink {
                 return false;
             }
         }
+        true
+    }
+
+    /// Answers a request in a task of its own. Returns `false` if too many are open.
+    fn begin_answer(self: &Rc<Self>, answer: impl AsyncFnOnce(&FollowerLink) + 'static) -> bool {
+        if Rc::strong_count(self) > REQUESTS_MAX {
+            tracing::warn!(
+                node = self.node.node.0,
+                "a node has {REQUESTS_MAX} open requests; closing its connection"
+            );
+            return false;
+        }
+        let own = Rc::clone(self);
+        spawn(async move {
+            answer(&own).await;
+            own.outbox.wake();
+        })
+        .detach();
         true
     }
 

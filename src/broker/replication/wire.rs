@@ -5,6 +5,7 @@
 
 use streambus_metadata::NodeId;
 use streambus_metadata::codec::{Bytes, put_bytes, put_key, put_many, put_option, put_text};
+use streambus_metadata::derived::Numbered;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 use streambus_proto::partition::PartitionKey;
@@ -17,6 +18,7 @@ use streambus_shards::Buf;
 use crate::peers::{Frame, Frames};
 use crate::shard::asks::MarkerPlace;
 use crate::shard::remote::{Markers, ParticipationQuery, PartitionResults, Request};
+use crate::shard::remote_asks::AnyRemoteAsk;
 use crate::shard::replicas::{
     Comparison, Content, FollowingNode, Positions, ReplicateAck, ReplicateRequest,
 };
@@ -34,6 +36,8 @@ const ANSWER: u8 = 9;
 const HIGH_WATERMARKS: u8 = 10;
 const READ: u8 = 11;
 const STORED: u8 = 12;
+const DERIVED_ASK: u8 = 13;
+const DERIVED_ANSWER: u8 = 14;
 
 /// Who connects.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -344,6 +348,33 @@ pub(super) fn take_answer(frame: &Frame) -> Option<(u64, PartitionResults)> {
     Some((number, results))
 }
 
+pub(super) fn put_derived_ask(frames: &mut Frames, number: u64, ask: &AnyRemoteAsk) {
+    let mut head = number.to_le_bytes().to_vec();
+    ask.encode(&mut head);
+    frames.push(DERIVED_ASK, &head, &[]);
+}
+
+/// An ask with its number. `None` if the frame is not one, or is malformed.
+pub(super) fn take_derived_ask(frame: &Frame) -> Option<(u64, AnyRemoteAsk)> {
+    let (number, ask) = numbered(frame, DERIVED_ASK)?;
+    AnyRemoteAsk::take(&mut Bytes(&ask)).map(|ask| (number, ask))
+}
+
+pub(super) fn put_derived_answer(frames: &mut Frames, number: u64, answer: &[u8]) {
+    let head = [&number.to_le_bytes(), answer].concat();
+    frames.push(DERIVED_ANSWER, &head, &[]);
+}
+
+/// `None` if the frame is not from [`put_derived_answer`].
+pub(super) fn take_derived_answer(frame: &Frame) -> Option<(u64, Buf)> {
+    numbered(frame, DERIVED_ANSWER)
+}
+
+fn numbered(frame: &Frame, kind: u8) -> Option<(u64, Buf)> {
+    let number = (frame.kind == kind).then(|| Bytes(&frame.body))?.u64()?;
+    Some((number, frame.body.slice(size_of::<u64>()..frame.body.len())))
+}
+
 #[cfg(test)]
 mod tests {
     use streambus_proto::ids::TopicId;
@@ -520,6 +551,7 @@ mod tests {
                 take_request(&frame),
             );
             let _ = (take_answer(&frame), Hello::take(&frame));
+            let _ = (take_derived_ask(&frame), take_derived_answer(&frame));
         });
     }
 }

@@ -184,6 +184,7 @@ impl Shard {
                 Change::BrokerConfigsSet { .. }
                 | Change::TopicDeleted { .. }
                 | Change::GroupConfigsSet { .. }
+                | Change::Record(_)
                 | Change::DeletedTopicsSet { .. }
                 | Change::ProducerIdsAllocated { .. }
                 | Change::VersionFinalized { .. }

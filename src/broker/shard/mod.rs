@@ -28,6 +28,7 @@ mod long_work;
 mod producers;
 mod refused;
 pub mod remote;
+pub mod remote_asks;
 pub mod replicas;
 mod roles;
 mod scans;

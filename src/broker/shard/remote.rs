@@ -19,6 +19,7 @@ use streambus_storage::ReadPlan;
 
 use super::Shard;
 use super::asks::{FindOffset, LATEST, MarkerOutcome, MarkerPlace};
+use super::remote_asks::AnyRemoteAsk;
 use streambus_metadata::{NodeId, Replica};
 
 /// A core of another node.
@@ -72,6 +73,13 @@ pub trait OtherNodes {
         core: RemoteCore,
         request: Request,
     ) -> Pin<Box<dyn Future<Output = PartitionResults>>>;
+
+    /// Sends an ask to a core, and returns the bytes of its answer. `None` if there is none.
+    fn ask_derived(
+        &self,
+        core: RemoteCore,
+        ask: &AnyRemoteAsk,
+    ) -> Pin<Box<dyn Future<Output = Option<Buf>>>>;
 }
 
 /// The connections to other nodes, once they are registered.
@@ -82,6 +90,11 @@ impl NodeConnections {
     /// Whether none were ever registered, as on a node without a cluster.
     pub(super) fn is_alone(&self) -> bool {
         self.0.borrow().is_none()
+    }
+
+    /// The connections, while this core has them.
+    pub(super) fn get(&self) -> Option<Rc<dyn OtherNodes>> {
+        self.0.borrow().as_ref().and_then(Weak::upgrade)
     }
 }
 
@@ -149,14 +162,7 @@ impl Shard {
 
     /// Asks a core of another node. The result is empty if it did not answer.
     pub(super) async fn ask_remote(&self, core: RemoteCore, request: Request) -> PartitionResults {
-        let nodes = self
-            .cluster
-            .nodes
-            .0
-            .borrow()
-            .as_ref()
-            .and_then(Weak::upgrade);
-        match nodes {
+        match self.cluster.nodes.get() {
             Some(nodes) => nodes.ask(core, request).await,
             None => PartitionResults::new(),
         }

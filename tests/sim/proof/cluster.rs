@@ -13,7 +13,7 @@ use streambus_tests::client::{Client, ClientConfig};
 use streambus_tests::cluster::{CORE_PORT, Node};
 use streambus_tests::history::{ReadValue, Recorder};
 
-use crate::rig::{PARTITIONS, Rig, TOPIC, clustered, clustered_with, growing};
+use crate::rig::{PARTITIONS, Rig, TOPIC, clustered, clustered_with, growing, of_releases};
 
 const RESTART_LIMIT: Duration = Duration::from_secs(30);
 
@@ -448,7 +448,7 @@ fn consumers_read_in_their_own_rack() {
 
 impl Rig {
     /// Restarts a node with a release that knows these versions.
-    async fn install(&self, node: &Node, oldest: u8, newest: u8) -> Result<(), String> {
+    pub(crate) async fn install(&self, node: &Node, oldest: u8, newest: u8) -> Result<(), String> {
         if node.is_alive() {
             assert!(node.stop().await);
         }
@@ -459,7 +459,7 @@ impl Rig {
         started.expect("it serves or ends")
     }
 
-    async fn finalize(&self, version: i16) -> Option<String> {
+    pub(crate) async fn finalize(&self, version: i16) -> Option<String> {
         let client = Rc::clone(&self.client);
         self.on_client(async move { client.finalize(version).await })
             .await
@@ -497,7 +497,7 @@ async fn upgrade(rig: Rc<Rig>) {
 #[test]
 fn nodes_of_two_releases_work_together_until_the_upgrade_is_finalized() {
     for seed in 0..3 {
-        clustered(seed, 3, upgrade);
+        of_releases(seed, [1; 3], upgrade);
     }
 }
 

@@ -12,3 +12,4 @@ mod large_topic;
 mod node;
 mod rig;
 mod seeds;
+mod versions;

@@ -96,6 +96,27 @@ where
     run_rig(seed, nodes, replicas, configs, body)
 }
 
+/// As [`clustered`] with three replicas. The nodes begin with releases that know the versions from
+/// 1 to these.
+pub(crate) fn of_releases<T, F>(
+    seed: u64,
+    newest: [u8; 3],
+    body: impl FnOnce(Rc<Rig>) -> F + 'static,
+) -> T
+where
+    T: 'static,
+    F: Future<Output = T> + 'static,
+{
+    let nodes = move |world: &World| {
+        let nodes = Node::cluster(world, one_lane, 3);
+        for (node, newest) in nodes.iter().zip(newest) {
+            node.install(1, newest);
+        }
+        nodes
+    };
+    run_rig(seed, nodes, 3, Vec::new(), body)
+}
+
 /// As [`rigged`], with a node that is alone, and two others that do not run yet: see
 /// [`Node::growing`].
 pub(crate) fn growing<T, F>(seed: u64, body: impl FnOnce(Rc<Rig>) -> F + 'static) -> T

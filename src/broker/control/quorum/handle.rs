@@ -454,6 +454,11 @@ impl QuorumHandle {
 
     /// Sends a command to the controller on another node. Returns it if none can be reached.
     pub(super) fn pass_on(self: &Rc<Self>, next: Submission) -> Option<Submission> {
+        // A controller of an earlier release would close the connection.
+        if let Err(refusal) = self.image.borrow().require_version(next.command.version()) {
+            next.answer.fill(Err(refusal));
+            return None;
+        }
         let (Some(leader), false) = self.leader() else {
             return Some(next);
         };
@@ -689,6 +694,7 @@ fn may_repeat(command: &Command) -> bool {
         | Command::ElectLeader { .. }
         | Command::SetVote { .. }
         | Command::RemoveNode { .. } => false,
+        Command::Derived(command) => command.may_repeat(),
     }
 }
 

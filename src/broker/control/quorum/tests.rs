@@ -31,7 +31,7 @@ async fn start() -> Quorum {
         node: own.node,
     };
     if !MetadataLog::is_in(dir).unwrap() {
-        MetadataLog::found(dir, &identity, voters.collect(), bytes)
+        MetadataLog::found(dir, &identity, (1, voters.collect()), bytes)
             .await
             .unwrap();
     }

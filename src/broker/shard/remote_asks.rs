@@ -1,0 +1,87 @@
+//! Asks to cores of other nodes, with a derived encoding. CONTRIBUTING.md has the steps to add one.
+
+#[cfg(test)]
+pub mod tests;
+
+use std::rc::Rc;
+
+use streambus_metadata::derived::{Derived, Numbered};
+
+use super::Shard;
+use super::remote::RemoteCore;
+
+/// A message to a core of another node, which answers it.
+pub trait RemoteAsk: Into<AnyRemoteAsk> {
+    /// What the other core sends back.
+    type Answer: Derived;
+
+    /// Runs on the other core.
+    fn answer(self, shard: Rc<Shard>) -> impl Future<Output = Self::Answer>;
+}
+
+impl Shard {
+    /// Asks a core of another node. `None` if it does not answer in time, or if the cluster's
+    /// version does not have this ask yet.
+    #[allow(unused_variables, reason = "the list may be empty")]
+    pub async fn ask_core<A: RemoteAsk>(&self, core: RemoteCore, ask: A) -> Option<A::Answer> {
+        let ask: AnyRemoteAsk = ask.into();
+        if self.image(|image| image.version()) < ask.version() {
+            return None;
+        }
+        let answer = self.cluster.nodes.get()?.ask_derived(core, &ask).await?;
+        A::Answer::from_archive(&answer)
+    }
+}
+
+/// Declares all that exists once for each ask.
+macro_rules! remote_asks {
+    ($($(#[$when:meta])* $number:literal => $module:ident::$name:ident since $version:literal;)*) => {
+        $($(#[$when])* pub use $module::$name;)*
+
+        streambus_metadata::derived_enum! {
+            /// Any [`RemoteAsk`].
+            pub enum AnyRemoteAsk {
+                $($(#[$when])* $number => $name($name) since $version;)*
+            }
+        }
+
+        impl AnyRemoteAsk {
+            /// The bytes of this core's answer.
+            #[allow(unused_variables, clippy::unused_async, reason = "the list may be empty")]
+            pub async fn answer(self, shard: Rc<Shard>) -> Vec<u8> {
+                match self {
+                    $($(#[$when])* Self::$name(ask) => (*ask).answer(shard).await.to_archive(),)*
+                }
+            }
+        }
+
+        #[cfg(test)]
+        #[allow(non_snake_case, reason = "a test has the name of its ask")]
+        mod golden_answers {
+            use streambus_metadata::derived::{Golden, assert_golden};
+
+            use super::*;
+
+            $(
+                $(#[$when])*
+                #[test]
+                fn $name() {
+                    type Answer = <super::$name as RemoteAsk>::Answer;
+                    let bytes = <Answer as Golden>::sample().to_archive();
+                    assert_golden("the answer", &bytes, <Answer as Golden>::BYTES);
+                    assert!(Answer::from_archive(&bytes).is_some());
+                    streambus_shards::sim::mutated(&[bytes], |bytes| {
+                        let _ = Answer::from_archive(bytes);
+                    });
+                }
+            )*
+        }
+    };
+}
+
+// A line has the ask's number between nodes, and the first cluster version that sends it. A number
+// is never used again.
+remote_asks! {
+    #[cfg(test)]
+    65_535 => tests::CountPartitions since 2;
+}

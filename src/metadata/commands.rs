@@ -1,0 +1,12 @@
+//! The commands with a derived encoding. CONTRIBUTING.md has the steps to add one.
+//!
+//! A line has the command's number between nodes, and the first cluster version that sends it. A
+//! number is never used again.
+
+#[cfg(test)]
+use crate::tables::tests;
+
+crate::command::commands! {
+    #[cfg(test)]
+    65_535 => tests::WriteNote since 2;
+}

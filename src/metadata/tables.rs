@@ -1,0 +1,14 @@
+//! All kinds of records. See [`crate::Record`], and CONTRIBUTING.md for the steps to add one.
+//!
+//! A line has the kind's type in the metadata log, and the first cluster version that writes it. A
+//! number is never used again.
+
+pub mod group_configs;
+#[cfg(test)]
+pub mod tests;
+
+crate::table::tables! {
+    100 => group_configs::GroupConfigs since 2;
+    #[cfg(test)]
+    65_535 => tests::Note since 2;
+}
