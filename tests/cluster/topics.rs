@@ -201,7 +201,7 @@ fn looked_up(wire: &mut Wire, name: &'static str) -> (i16, bool, usize) {
 #[test]
 fn clients_never_create_a_topic_of_the_broker() {
     // Proves that neither Metadata nor CreateTopics creates one, and that any other name that
-    // Metadata is asked for is created and answered at once, as ops/README.md says.
+    // Metadata is asked for is created and answered at once, as the manual says.
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(home.path(), &[]);
     let mut wire = Wire::connect(broker.core);

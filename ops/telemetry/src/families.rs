@@ -1,5 +1,5 @@
-//! All metrics: name, kind and help text. `README.md` lists them too, and a test compares the two
-//! lists.
+//! All metrics: name, kind and help text. `ops/manual/metrics.md` lists them too, and a test
+//! compares the two lists.
 
 use crate::histogram::Scale;
 
@@ -27,7 +27,7 @@ pub fn metric_names() -> impl Iterator<Item = &'static str> {
 macro_rules! families {
     ($($id:ident = $name:literal, $kind:expr, $help:literal;)+) => {
         $(pub(crate) const $id: Family = Family { name: $name, kind: $kind, help: $help };)+
-        /// All of them, in the order of the table in `README.md`.
+        /// All of them, in the order of the table in the manual.
         pub(crate) const ALL: &[Family] = &[$($id),+];
     };
 }
@@ -157,10 +157,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_readme_lists_every_metric() {
+    fn the_manual_lists_every_metric() {
         // Proves: nobody adds or removes a metric without telling the people who read the table.
-        let readme = include_str!("../../README.md");
-        let rows = readme.lines().filter_map(|line| {
+        let page = include_str!("../../manual/metrics.md");
+        let (_, table) = page.split_once("## All metrics").expect("the heading");
+        let rows = table.lines().filter_map(|line| {
             let name = line.strip_prefix("| `streambus_")?.split('`').next()?;
             Some(format!("streambus_{name}"))
         });

@@ -1,6 +1,6 @@
 """The error that each client hands to the application in `group_failures.py`, as a regular expression.
 
-../README.md explains the missing entries.
+../../manual/client-suites.md explains the missing entries.
 """
 
 ERRORS = {

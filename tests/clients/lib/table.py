@@ -1,4 +1,4 @@
-"""The tables of README.md: what passes, by client and by test of librdkafka's suite. `write` makes them
+"""The tables of results.md: what passes, by client and by test of librdkafka's suite. `write` makes them
 from a run; `check` fails when a run came out otherwise, so that they cannot grow old."""
 
 import re
@@ -6,7 +6,7 @@ import re
 from lib import librdkafka, tools
 from lib.outcome import Outcome
 
-README = tools.HERE / "README.md"
+README = tools.HERE / "results.md"
 CLIENT = re.compile(r"^(\S+) (\S+) \((records|groups|transactions), (core|node)\)$")
 COLUMNS = [(part, mode) for part in ("records", "groups", "transactions") for mode in ("core", "node")]
 MARKS = {"clients": "client table", "librdkafka": "librdkafka table"}
@@ -53,7 +53,7 @@ def between(text, mark):
 
 
 def write(outcomes):
-    """Puts a run's results into README.md."""
+    """Puts a run's results into results.md."""
     text = README.read_text()
     for mark, lines in ((MARKS["clients"], clients_table(outcomes)), (MARKS["librdkafka"], librdkafka_table(outcomes))):
         at, end = between(text, mark)
@@ -62,7 +62,7 @@ def write(outcomes):
 
 
 def check(outcomes):
-    """Whether README.md says what this run saw. What was skipped here proves nothing either way."""
+    """Whether results.md says what this run saw. What was skipped here proves nothing either way."""
     text, stale = README.read_text(), []
     for mark, lines in ((MARKS["clients"], clients_table(outcomes)), (MARKS["librdkafka"], librdkafka_table(outcomes))):
         at, end = between(text, mark)
@@ -70,5 +70,5 @@ def check(outcomes):
         # A reason may name a time or an address: only rows that did not fail are compared to the letter.
         stale += [line for line in lines if line not in written and "FAIL" not in line and "| |" not in line]
     if stale:
-        return Outcome("README table", "FAIL", f"{len(stale)} rows differ (--write-table), first: {stale[0]}")
-    return Outcome("README table", "PASS")
+        return Outcome("results table", "FAIL", f"{len(stale)} rows differ (--write-table), first: {stale[0]}")
+    return Outcome("results table", "PASS")

@@ -168,7 +168,7 @@ fn records_that_a_repair_drops_are_copied_again() {
 
 #[test]
 #[should_panic(expected = "LogStart")]
-fn a_copy_that_keeps_the_holes_of_a_repair_is_found() {
+fn a_replica_that_keeps_the_holes_of_a_repair_is_found() {
     streambus_planted::plant(Some("keep-the-holes"));
     clustered(0, 3, lost_table);
 }

@@ -10,7 +10,7 @@ use streambus_tests::run::hide_all_panics;
 /// The seed of a bug in the table of the guide. It is the last cell of the bug's row.
 fn last_caught_by(bug: &str) -> Option<u64> {
     let begin = format!("| `{bug}` |");
-    let mut rows = include_str!("../../README.md").lines();
+    let mut rows = include_str!("../../manual/planted-bugs.md").lines();
     let row = rows.find(|row| row.starts_with(&begin))?;
     row.rsplit('|').nth(1)?.trim().parse().ok()
 }
