@@ -157,8 +157,8 @@ mod tests {
 
     #[test]
     fn lengths_that_no_frame_has_are_refused() {
-        // Proves fault row 27: zero, negative, too short, too long, and what HTTP or TLS looks
-        // like.
+        // Proves that these lengths are refused: zero, negative, too short, too long, and what HTTP
+        // or TLS looks like.
         let length = |value: i32| frame_length(&value.to_be_bytes(), 1_000);
         assert_eq!(length(8), Ok(Some(8)));
         assert_eq!(length(1_000), Ok(Some(1_000)));

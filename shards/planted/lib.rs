@@ -2,8 +2,8 @@
 //!
 //! A planted bug is one line of code behind [`on`]. It is active only if the feature `planted` is
 //! enabled and the thread has selected the bug with [`plant`]. Only tests enable the feature;
-//! `tests/README.md` lists the bugs. In a release [`on`] is the constant `false`, and the compiler
-//! removes the bug.
+//! `tests/manual/planted-bugs.md` lists the bugs. In a release [`on`] is the constant `false`, and
+//! the compiler removes the bug.
 
 #![forbid(unsafe_code)]
 

@@ -10,7 +10,8 @@ use crate::buffer::{BLOCK_BYTES, Buf, BufMut};
 use crate::sim::{disk as simulated, world};
 
 /// The largest single read, unless the caller asks for smaller ones. A commit waits behind it in
-/// the disk's queue.
+/// the disk's queue: reads of this size get 1,220 MB/s, and make the p99 of commits five times as
+/// long.
 pub const READ_PIECE_BYTES: usize = 512 << 10;
 
 /// Errors of file operations, by the caller's reaction.

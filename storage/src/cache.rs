@@ -8,8 +8,8 @@
 //! the next run is read in advance.
 //!
 //! Only one run is read at a time, and in small pieces while the lane commits, because a commit
-//! waits for the reads that the disk has already queued. With two runs at a time, commits would
-//! take more than twice as long, for hardly more throughput (perf/README.md).
+//! waits for the reads that the disk has already queued. With two runs at a time, the p99 of
+//! commits is 8 times that without readers instead of 5, for 4 % more throughput.
 //!
 //! The size of the cache is limited. [`Policy`] decides which runs stay, so that a consumer with a
 //! long backlog does not evict the runs that others read repeatedly.
@@ -36,8 +36,8 @@ const READS_REMEMBERED_MAX: usize = 256;
 /// The least that is read ahead: the default size of a consumer's fetch.
 const READ_AHEAD_BYTES_MIN: u64 = 1 << 20;
 /// The bytes of one request to the disk while the lane commits. A commit may have to wait for one
-/// such request. Smaller ones would reduce the throughput of reads more than they help commits
-/// (perf/README.md).
+/// such request. At this size, readers double the p99 of commits and get 950 MB/s. 256 KiB gives
+/// 3.3 times and 1,110 MB/s, and 64 KiB 1.5 times and 610 MB/s (`--bench interference`).
 pub(crate) const BESIDE_COMMITS_BYTES: usize = 128 << 10;
 /// How long after a commit the lane is expected to commit again.
 pub(crate) const COMMITS_EXPECTED: Duration = Duration::from_secs(1);

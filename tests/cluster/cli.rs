@@ -1,4 +1,4 @@
-//! The command line against a broker: what a person meets who types the README's commands.
+//! The command line against a broker: what a person meets who types its commands.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::SocketAddr;

@@ -128,9 +128,8 @@ fn check_files(home: &Path) {
 
 #[test]
 fn acknowledged_records_survive_kills_under_load() {
-    // Proves the first promise and fault rows 1 and 41. Across kills at random moments nothing
-    // acknowledged is lost, an idempotent producer stores nothing twice, starts do not get slower,
-    // and no files are left over.
+    // Proves that across kills at random moments nothing acknowledged is lost, an idempotent
+    // producer stores nothing twice, starts do not get slower, and no files are left over.
     let home = tempfile::tempdir().unwrap();
     let kills = std::env::var("STREAMBUS_KILLS")
         .ok()

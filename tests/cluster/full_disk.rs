@@ -1,5 +1,5 @@
-//! A disk that fills up (fault rows 13 and 14). The broker refuses writes before it is full, stays
-//! alive when it is, and recovers without a restart when there is space.
+//! A disk that fills up. The broker refuses writes before it is full, stays alive when it is, and
+//! recovers without a restart when there is space.
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -137,9 +137,9 @@ fn produce_is_refused_before_the_disk_is_full_and_taken_again_after() {
 
 #[test]
 fn a_full_disk_costs_no_acknowledged_record_and_no_restart() {
-    // Proves rows 13 and 14 on tmpfs, where another program takes the last byte. Acknowledged
-    // records are read and produce is refused with 56. Topics are deleted and their space comes
-    // back, although the disk is full. All of this works in the same process and in the next one.
+    // Proves a full disk on tmpfs, where another program takes the last byte. Acknowledged records
+    // are read and produce is refused with 56. Topics are deleted and their space comes back,
+    // although the disk is full. All of this works in the same process and in the next one.
     let name = "a_full_disk_costs_no_acknowledged_record_and_no_restart";
     let Some(volume) = or_skip(name, Volume::tmpfs(VOLUME_BYTES)) else {
         return;

@@ -1,4 +1,4 @@
-//! Hostile or broken clients (fault rows 27 to 35) are refused, and everybody else is served.
+//! Hostile or broken clients are refused, and everybody else is served.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -33,7 +33,7 @@ fn frame(body: &[u8]) -> Vec<u8> {
 
 #[test]
 fn frames_that_no_client_sends_close_the_connection() {
-    // Proves rows 27 and 28: lengths, other protocols, unknown APIs and versions, counts of 2^31.
+    // Proves refusals: bad lengths, other protocols, unknown APIs and versions, counts of 2^31.
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(home.path(), &[]);
     let before = resident_at_rest(broker.id());
@@ -123,8 +123,8 @@ fn version_that_is_too_new_is_answered_with_those_there_are() {
 
 #[test]
 fn slow_and_silent_clients_are_closed_and_limits_hold() {
-    // Proves rows 30 and 31: deadlines for idle connections and unfinished requests, and the limit
-    // for one address; a place comes back when a connection ends.
+    // Proves the deadlines for idle connections and unfinished requests, and the limit for one
+    // address; a place comes back when a connection ends.
     let home = tempfile::tempdir().unwrap();
     let settings = [
         ("STREAMBUS_LIMITS__IDLE_TIMEOUT_MS", "1500"),

@@ -1,8 +1,8 @@
 //! A data directory that an earlier build left behind. Every later build must open it.
 //!
-//! `kept/data-2026-12-18.tar.gz` comes from the build of that day: manifest version 3, table
-//! version 2, WAL version 1, two lanes, log files of 4 MiB, memtables of 1 MiB. Its broker was
-//! killed three times. It holds:
+//! `kept/manifest-v3-table-v2-wal-v1.tar.gz` has manifest version 3, table version 2, WAL version
+//! 1, two lanes, log files of 4 MiB, memtables of 1 MiB. Its broker was killed three times. It
+//! holds:
 //!
 //! * `orders`, partition 0: the lines "order 0" to "order 2099", each command's by an idempotent
 //!   producer of its own, in tables and in a WAL that was not flushed;
@@ -76,8 +76,8 @@ fn a_data_directory_of_an_earlier_build_opens() {
     // Proves that everything is there as its build left it, that a retry from before the upgrade is
     // known, that the log goes on, and that all of this still holds after a crash of the new build.
     let home = tempfile::tempdir().unwrap();
-    let packed =
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/cluster/kept/data-2026-12-18.tar.gz");
+    let packed = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("tests/cluster/kept/manifest-v3-table-v2-wal-v1.tar.gz");
     let unpacked = Command::new("tar")
         .arg("-xzf")
         .arg(packed)

@@ -372,7 +372,7 @@ fn log_bytes(broker: &Broker) -> i64 {
 
 #[test]
 fn a_node_gets_damaged_and_lost_records_from_the_others() {
-    // Proves rows 6 and 7 on a real disk, and the same after `storage repair`.
+    // Proves that damage is healed on a real disk, and the same after `storage repair`.
     let home = tempfile::tempdir().unwrap();
     let (data, ports) = (home.path(), free_ports());
     let [mut own, other, _third] = start_all(data, ports);
@@ -419,7 +419,8 @@ fn a_node_gets_damaged_and_lost_records_from_the_others() {
 
 #[test]
 fn nothing_is_committed_while_too_few_replicas_are_in_sync() {
-    // Proves row 11, and that a new leader names no end of the log before it is sure (KIP-207).
+    // Proves that too small an ISR commits nothing, and that a new leader names no end of the log
+    // before it is sure (KIP-207).
     let home = tempfile::tempdir().unwrap();
     let (data, ports) = (home.path(), free_ports());
     let [last, dead, other] = start_all(data, ports);

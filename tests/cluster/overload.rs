@@ -1,5 +1,5 @@
-//! Clients that take more than their share (fault rows 30, 31 and 34): memory and descriptors stay
-//! within bounds, and everybody else is served.
+//! Clients that take more than their share: memory and descriptors stay within bounds, and
+//! everybody else is served.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -78,9 +78,9 @@ fn p99(wire: &mut Wire) -> Duration {
 
 #[test]
 fn unfinished_requests_cost_little_and_end_by_their_deadline() {
-    // Proves fault row 30: a thousand clients announce 90 MiB and send a byte now and then. They
-    // hold no more memory than they sent, do not slow others down, and are closed at the deadline
-    // that began with their first byte.
+    // A thousand clients announce 90 MiB and send a byte now and then. They hold no more memory
+    // than they sent, do not slow others down, and are closed at the deadline that began with their
+    // first byte.
     probe::raise_open_files();
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(
@@ -120,8 +120,8 @@ fn unfinished_requests_cost_little_and_end_by_their_deadline() {
 
 #[test]
 fn flood_of_connections_leaves_memory_and_descriptors_flat() {
-    // Proves fault row 31: connections beyond limits.connections_max are closed at once, whatever
-    // their number. The admin address is separate and still answers.
+    // Proves that connections beyond limits.connections_max are closed at once, whatever their
+    // number. The admin address is separate and still answers.
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(
         home.path(),
@@ -162,9 +162,9 @@ fn flood_of_connections_leaves_memory_and_descriptors_flat() {
 
 #[test]
 fn clients_that_never_read_are_bounded_and_closed() {
-    // Proves the bound on responses (fault row 30): 40 clients pipeline fetches of everything and
-    // read nothing. They hold only what limits.fetch_bytes_per_core_max allows, others are served,
-    // and the write deadline closes them.
+    // Proves the bound on responses: 40 clients pipeline fetches of everything and read nothing.
+    // They hold only what limits.fetch_bytes_per_core_max allows, others are served, and the write
+    // deadline closes them.
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(
         home.path(),
@@ -246,7 +246,7 @@ fn long_answers_to_short_requests_are_bounded() {
 
 #[test]
 fn parked_fetches_cost_little_and_nothing_once_their_clients_are_gone() {
-    // Proves fault row 34 with ten thousand fetches that wait for minutes, each on its own
+    // Proves the bound on memory with ten thousand fetches that wait for minutes, each on its own
     // connection. Their memory is freed when they close. This is done twice.
     let home = tempfile::tempdir().unwrap();
     // This process needs as many descriptors as the broker.
@@ -320,8 +320,8 @@ fn fetches_that_wait_at_another_core_hold_up_nobody() {
 
 #[test]
 fn greedy_fetches_get_what_the_limits_allow() {
-    // Proves fault row 34: a fetch asks for 2 GiB from each of 10,000 partitions and a wait of 24
-    // days. It gets one bounded response after limits.fetch_wait_max_ms.
+    // A fetch asks for 2 GiB from each of 10,000 partitions and a wait of 24 days. It gets one
+    // bounded response after limits.fetch_wait_max_ms.
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(
         home.path(),

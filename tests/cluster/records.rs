@@ -1,4 +1,4 @@
-//! Record batches that no broker may accept (fault rows 32 and 33), and the errors returned.
+//! Record batches that no broker may accept, and the errors returned.
 
 use std::time::{Duration, Instant};
 
@@ -173,8 +173,8 @@ fn lie(mut batch: Vec<u8>, place: usize, bytes: &[u8]) -> Vec<u8> {
 )]
 #[test]
 fn batches_that_lie_are_refused_whole_and_nothing_is_appended() {
-    // Proves fault row 32 over TCP: each malformed batch gets its error code, and the connection
-    // and the log are unaffected.
+    // Proves over TCP that each malformed batch gets its error code, and the connection and the log
+    // are unaffected.
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(home.path(), &[]);
     let mut wire = Wire::connect(broker.core);
@@ -342,8 +342,8 @@ fn records_without_keys_are_named_and_kept_out_of_compacted_topics() {
 
 #[test]
 fn bombs_are_refused_where_they_are_opened_and_stored_where_they_are_not() {
-    // Proves fault row 33 over TCP: a compacted topic refuses a batch that decompresses to
-    // gigabytes, and memory stays flat. Another topic stores it without looking inside.
+    // Proves over TCP that a compacted topic refuses a batch that decompresses to gigabytes, and
+    // memory stays flat. Another topic stores it without looking inside.
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(home.path(), &[]);
     let mut wire = Wire::connect(broker.core);

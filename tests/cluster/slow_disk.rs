@@ -1,4 +1,4 @@
-//! A disk that has become slow (the one-node part of fault row 16): only who waits for it waits.
+//! A disk that has become slow: only who waits for it waits.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -86,9 +86,8 @@ fn produce(bootstrap: &str) -> Duration {
 
 #[test]
 fn slow_disk_delays_its_producers_and_nobody_else() {
-    // Proves the one-node part of row 16: at 1 MiB/s batches are acknowledged late and none fails,
-    // while metadata and health answer at once, no core counts as stalled, and all is fast again
-    // afterwards.
+    // Proves that at 1 MiB/s batches are acknowledged late and none fails, while metadata and
+    // health answer at once, no core counts as stalled, and all is fast again afterwards.
     let name = "slow_disk_delays_its_producers_and_nobody_else";
     let Some(volume) = or_skip(name, Volume::ext4(384 << 20)) else {
         return;

@@ -63,7 +63,7 @@ fn second_broker_on_one_directory_is_refused_with_the_first_ones_process() {
 
 #[test]
 fn directory_of_another_node_is_refused_with_the_remedy() {
-    // Proves fault row 42 for the node id.
+    // Proves a refused start for the node id.
     let home = tempfile::tempdir().unwrap();
     Broker::start(home.path(), &[]).kill();
     let (output, errors) = refused(home.path(), &[("STREAMBUS_NODE__ID", "7")]);
@@ -94,7 +94,7 @@ fn directory_of_another_version_is_refused_and_left_as_it_was() {
 
 #[test]
 fn too_few_descriptors_are_named_with_the_remedy_and_nothing_is_written() {
-    // Proves fault row 42 for a limit of 64 open files, which cannot be raised.
+    // Proves a refused start for a limit of 64 open files, which cannot be raised.
     let home = tempfile::tempdir().unwrap();
     let data = home.path().join("data");
     let (output, errors) = refused_under("ulimit -n 64", &data);
@@ -115,10 +115,10 @@ fn memlock(kib: u32) -> String {
 
 #[test]
 fn locked_memory_that_does_not_suffice_is_named_with_the_remedy_and_nothing_is_written() {
-    // Proves fault row 42 for locked memory, with limits that are: below what any core needs; below
-    // what these two need; enough, but used up by another process of the same user; and barely
-    // enough, where whatever passed the check must also fit when the cores start. The cases run in
-    // turn, because the kernel sums the locked memory of all of a user's processes.
+    // Proves refused starts for locked memory, with limits that are: below what any core needs;
+    // below what these two need; enough, but used up by another process of the same user; and
+    // barely enough, where whatever passed the check must also fit when the cores start. The cases
+    // run in turn, because the kernel sums the locked memory of all of a user's processes.
     let alone = [(64, false), (512, false)];
     let beside = [624, 640, 656].map(|kib| (kib, true));
     let mut refusals = [&alone[..], &beside].concat();
@@ -155,7 +155,7 @@ fn locked_memory_that_does_not_suffice_is_named_with_the_remedy_and_nothing_is_w
 
 #[test]
 fn directory_that_cannot_be_written_is_named() {
-    // Proves fault row 42 for the data directory: below a file, and on a kernel file system where
+    // Proves refused starts for the data directory: below a file, and on a kernel file system where
     // even root cannot create files.
     let home = tempfile::tempdir().unwrap();
     let file = home.path().join("file");

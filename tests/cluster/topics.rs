@@ -1,4 +1,4 @@
-//! Names and numbers that no topic may have (fault row 35).
+//! Names and numbers that no topic may have.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -68,9 +68,9 @@ fn names(wire: &mut Wire) -> Vec<String> {
 
 #[test]
 fn hostile_names_and_numbers_make_no_topic_and_no_file() {
-    // Proves fault row 35: each name and number gets its error code, invalid text closes the
-    // connection, and the data directory keeps the same files. The requests cost no memory: the
-    // broker allocates only once for its first requests and for later commits.
+    // Proves that each name and number gets its error code, invalid text closes the connection, and
+    // the data directory keeps the same files. The requests cost no memory: the broker allocates
+    // only once for its first requests and for later commits.
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(home.path(), &[]);
     let mut wire = Wire::connect(broker.core);

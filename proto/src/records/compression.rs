@@ -187,7 +187,7 @@ mod tests {
 
     #[test]
     fn ten_kilobytes_never_become_gigabytes() {
-        // The bomb of row 33: zstd of a gigabyte of zeros stops at the ratio, in bounded memory.
+        // A bomb: zstd of a gigabyte of zeros stops at the ratio, in bounded memory.
         let mut compressed = vec![];
         let zeros = std::io::repeat(0).take(1 << 30);
         zstd::stream::copy_encode(zeros, &mut compressed, 1).unwrap();

@@ -66,7 +66,7 @@ fn changed(change: &Change) -> Vec<u8> {
 #[test]
 #[allow(clippy::too_many_lines, reason = "one table")]
 fn what_a_producer_may_not_send_is_refused_by_name() {
-    // Row 32 of the fault list: each lie of a header gets the error that its Kafka code needs.
+    // Proves that each lie of a header gets the error that its Kafka code needs.
     let (corrupt, invalid) = (RecordsError::Corrupt, RecordsError::Invalid);
     let length = batch(Codec::None).len();
     let minus_one = &[0xff; 8];
@@ -258,7 +258,7 @@ fn a_look_inside_finds_what_the_header_hides() {
 
 #[test]
 fn a_bomb_in_a_batch_is_refused_before_it_is_whole() {
-    // Row 33: passes the gate untouched, and is stopped at the limit by whoever looks inside.
+    // A bomb passes the gate untouched, and is stopped at the limit by whoever looks inside.
     let zeros = vec![0; 2 << 20];
     for codec in [Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd] {
         let mut bomb = BatchBuilder::new(codec);
@@ -370,7 +370,7 @@ fn any_bytes_are_survived() {
 
 #[test]
 fn sequences_wrap_to_zero() {
-    // Row 23: the number after i32::MAX is 0, in the batch's last and in the builder's next.
+    // Proves that the number after i32::MAX is 0, in the batch's last and in the builder's next.
     let mut builder = BatchBuilder::new(Codec::None);
     builder.set_producer(ProducerId(1), ProducerEpoch(0), i32::MAX - 1);
     for _ in 0..4 {

@@ -5,7 +5,7 @@ use crate::messages::fetch_response::{FetchResponse, FetchableTopicResponse, Par
 
 #[test]
 fn counts_above_what_is_left_are_refused_before_anything_is_made() {
-    // Proves fault row 28 for arrays, strings and bytes, in both encodings.
+    // Proves that false lengths are refused for arrays, strings and bytes, in both encodings.
     let mut reader = Reader::new(&[0x7f, 0xff, 0xff, 0xff]);
     assert!(matches!(
         reader.array::<i32>(0),

@@ -31,8 +31,9 @@ fn reading_allocates_nothing() {
 
 #[test]
 fn counts_that_lie_are_refused_without_memory() {
-    // Proves fault row 28 at every count and length of every message, nested ones too: 2^31 - 1, a
-    // compact 2^32 - 2, negative lengths other than null, and varints of six and ten bytes.
+    // Proves that a false number is refused at every count and length of every message, nested ones
+    // too: 2^31 - 1, a compact 2^32 - 2, negative lengths other than null, and varints of six and
+    // ten bytes.
     each_version(|message, subject, version| {
         let full = sample(message, version, Make::Full, 1);
         for place in &full.lengths {

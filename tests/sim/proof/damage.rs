@@ -1,4 +1,4 @@
-//! Damaged files on a node of a cluster: rows 6 to 9 of the fault table.
+//! Damaged files on a node of a cluster.
 
 use std::path::PathBuf;
 use std::rc::Rc;

@@ -386,7 +386,7 @@ fn administrators_see_who_has_what() {
 
 #[test]
 fn a_late_commit_is_refused_while_its_partition_has_no_owner() {
-    // Found by seed 49897. The first member stays in its epoch, because it must give up more.
+    // The first member stays in its epoch, because it must give up more.
     let mut stage = stage();
     stage.accepted(Beat::joining("one", &["a"]));
     stage.accepted(Beat::joining("two", &["a"]));

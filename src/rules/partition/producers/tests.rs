@@ -162,7 +162,7 @@ fn window_holds_five_batches() {
 
 #[test]
 fn sequences_wrap_to_zero() {
-    // Proves fault row 23: after i32::MAX comes 0, within a batch and between batches.
+    // Proves that after i32::MAX comes 0, within a batch and between batches.
     let (mut producers, mut end) = (Producers::default(), 0);
     assert_eq!(
         offer(&mut producers, &mut end, batch(1, 0, i32::MAX - 1, 4)),

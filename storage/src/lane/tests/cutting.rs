@@ -330,7 +330,6 @@ fn nothing_is_appended_while_a_log_is_cut() {
 #[test]
 fn a_log_that_was_cut_in_a_gap_keeps_its_end() {
     // Proves that the end reaches a manifest although the replay skips all batches of the log.
-    // Found by history 1498.
     let dir = tempfile::tempdir().unwrap();
     run_alone(async {
         let lane = truncating(dir.path()).await;
@@ -357,7 +356,7 @@ fn a_log_that_was_cut_in_a_gap_keeps_its_end() {
 
 #[test]
 fn producers_are_replayed_up_to_the_log_end() {
-    // Proves that a batch counts before its commit is sealed. Found by history 1586.
+    // Proves that a batch counts before its commit is sealed.
     let dir = tempfile::tempdir().unwrap();
     run_alone(async {
         let lane = truncating(dir.path()).await;
