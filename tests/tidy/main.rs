@@ -1,5 +1,5 @@
 //! Checks the rules of this repository that the compiler does not know: its layout, its imports,
-//! banned calls, names and comments.
+//! banned calls, names, comments, and the links of its pages.
 //!
 //! A failed check names the file, the line and the rule.
 
@@ -10,6 +10,7 @@ mod calls;
 mod comments;
 mod imports;
 mod layers;
+mod links;
 mod names;
 mod shape;
 
