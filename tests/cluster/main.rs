@@ -18,6 +18,7 @@ mod idle;
 mod inside;
 mod kept;
 mod listeners;
+mod manual;
 mod members;
 mod metrics;
 mod nodes;
