@@ -5,10 +5,15 @@
 //! leadership. Other nodes send their commands to it. A delta is applied on every node when it is
 //! committed, and a command is answered when the node that received it has absorbed the delta.
 
+mod forwarding;
 mod handle;
 mod heartbeats;
+mod inbox;
 mod leading;
 mod message;
+mod publisher;
+mod serving;
+mod session;
 mod store;
 #[cfg(test)]
 mod tests;

@@ -197,7 +197,7 @@ fn a_node_ends_if_a_core_absorbs_no_metadata() {
     on_a_host(async {
         let quorum = start().await;
         let answer = || (Rc::new(Slot::new()), Err(unknown()));
-        for _ in 0..handle::PUBLISHED_MAX {
+        for _ in 0..publisher::PUBLISHED_MAX {
             assert_eq!(quorum.handle.check_cores(), Ok(()));
             let (slot, decision) = answer();
             quorum.handle.publish_answer(slot, decision);

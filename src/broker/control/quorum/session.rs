@@ -1,0 +1,144 @@
+//! This node's session with the controller: it sends heartbeats, and gets its lease in return.
+
+use std::cell::{Cell, RefCell};
+use std::sync::Arc;
+use std::time::Duration;
+
+use streambus_metadata::{MetadataIndex, NodeId};
+use streambus_rules::lease::{Certainty, Grants, Lease};
+use streambus_shards::sync::{Notify, either};
+use streambus_shards::{Instant, now, sleep};
+
+use super::QuorumHandle;
+use super::heartbeats::{Grant, Heartbeat, Leaseholder, QuorumState};
+use super::serving::{GRANT, HEARTBEAT};
+
+/// The heartbeats of this node, and what it got for them.
+#[derive(Default)]
+pub(super) struct NodeSession {
+    /// That of the last heartbeat.
+    broker_epoch: Cell<u64>,
+    /// This node has no data of topics that were deleted before this index.
+    dropped_before: Cell<MetadataIndex>,
+    grants: RefCell<Grants>,
+    was_granted: Notify,
+    quorum: RefCell<Option<Arc<QuorumState>>>,
+    /// When Raft last took a message of another node.
+    reached: Cell<Option<Instant>>,
+    /// Since when the cores have not taken the lease.
+    renewing: Cell<Option<Instant>>,
+    /// Whether the node stops.
+    has_ended: Cell<bool>,
+}
+
+impl NodeSession {
+    /// Raft has taken a message of another node.
+    pub(super) fn record_reached(&self) {
+        self.reached.set(Some(now()));
+    }
+
+    /// Whether the cores have not taken the lease for this long.
+    pub(super) fn is_stuck(&self, least: Duration) -> bool {
+        let renewing = self.renewing.get();
+        renewing.is_some_and(|since| since.elapsed() >= least)
+    }
+
+    /// The controller has answered a heartbeat.
+    pub(super) fn granted(&self, grant: Grant, quorum: QuorumState) {
+        if grant.broker_epoch == self.broker_epoch.get() {
+            let mut grants = self.grants.borrow_mut();
+            grants.granted(grant.index.0, Lease::until(grant.until));
+            self.quorum.replace(Some(Arc::new(quorum)));
+            self.was_granted.notify_all();
+        }
+    }
+}
+
+impl QuorumHandle {
+    /// Sends heartbeats and renews the lease, for as long as this start of the node is the
+    /// registered one. A core that is stuck holds up the heartbeats, so that others take over.
+    pub async fn keep_beating(&self, cores: &impl Leaseholder, incarnation: u64) {
+        let (session, every) = (&self.session, self.rules.heartbeat_every);
+        let (mut was_cut_off, mut commit_time) = (true, Duration::ZERO);
+        while let Some(broker_epoch) = self.broker_epoch(incarnation)
+            && !self.has_left()
+        {
+            self.network().forget_unused();
+            let (sent, granted) = (now(), session.was_granted.notified());
+            session.broker_epoch.set(broker_epoch);
+            let heartbeat = Heartbeat {
+                node: self.own.node,
+                broker_epoch,
+                dropped_before: session.dropped_before.get(),
+                sent: sent.since_start(),
+                commit_time,
+            };
+            // A node that gets no metadata must lose its partitions, even if it reaches the others.
+            let is_reached = session
+                .reached
+                .get()
+                .is_some_and(|at| sent.since(at) < self.rules.session_timeout);
+            match self.leader() {
+                (_, true) => self.hear(heartbeat),
+                (Some(leader), false) if is_reached => {
+                    self.peers.send(&leader, HEARTBEAT, heartbeat.encode());
+                }
+                (_, false) => {}
+            }
+            either(granted, sleep(every)).await;
+            if session.has_ended.get() {
+                return;
+            }
+            let lease = session
+                .grants
+                .borrow_mut()
+                .lease(self.publisher.absorbed().0);
+            let is_cut_off = lease.certainty(now().since_start()) == Certainty::CutOff;
+            if !std::mem::replace(&mut was_cut_off, is_cut_off) && is_cut_off {
+                tracing::warn!(
+                    "no controller answers, so this node refuses records for partitions with other replicas; check the network, and that most voters run"
+                );
+            }
+            let quorum = session.quorum.borrow().clone();
+            session.renewing.set(Some(now()));
+            commit_time = cores.renew(lease, quorum).await;
+            session.renewing.set(None);
+            sleep((sent + every).since(now())).await;
+        }
+    }
+
+    /// Whether [`QuorumHandle::end_session`] was called.
+    pub fn has_left(&self) -> bool {
+        self.session.has_ended.get()
+    }
+
+    /// Ends the heartbeats and the lease, so that other nodes may take over at once.
+    pub async fn end_session(&self, cores: &impl Leaseholder) {
+        self.session.has_ended.set(true);
+        let lease = self
+            .session
+            .grants
+            .borrow_mut()
+            .lease(self.publisher.absorbed().0);
+        cores
+            .renew(lease.min(Lease::until(now().since_start())), None)
+            .await;
+    }
+
+    /// Answers the heartbeat of a node, which may be this one.
+    pub(super) fn grant(&self, node: NodeId, grant: Grant, quorum: &QuorumState) {
+        if node == self.own.node {
+            return self.session.granted(grant, quorum.clone());
+        }
+        if let Some(member) = self.image.borrow().members().find(|one| one.node == node) {
+            let mut body = grant.encode();
+            quorum.encode(&mut body);
+            self.peers.send(&member.address, GRANT, body);
+        }
+    }
+
+    /// This node has no data of topics that were deleted before this index.
+    pub fn record_dropped(&self, index: MetadataIndex) {
+        self.session.dropped_before.set(index);
+    }
+}
