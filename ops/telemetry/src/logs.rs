@@ -3,22 +3,25 @@
 //! A core formats its line and puts it into a bounded queue. The `log` thread writes it. That
 //! thread does nothing else, because a full pipe blocks it, and the health report must still work
 //! then. If the queue is full, the line is dropped and counted. The count is logged and is a
-//! metric.
+//! metric. Lines that repeat are summed up: see `repeats`.
+
+mod repeats;
 
 use std::{
     io::{self, IsTerminal, Write},
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering::Relaxed},
-        mpsc::{Receiver, SyncSender, sync_channel},
+        mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel},
     },
     thread,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use tracing_subscriber::{EnvFilter, fmt::MakeWriter, layer::SubscriberExt};
 
 use crate::LogError;
+use repeats::{PERIOD, Repeats, Sameness};
 
 /// The most lines in the queue. With [`LINE_BYTES_MAX`] the queue holds at most 64 MiB, and in
 /// practice 1 MiB.
@@ -40,7 +43,7 @@ pub enum Format {
 }
 
 enum Message {
-    Line(Vec<u8>),
+    Line(Vec<u8>, Sameness),
     Flush(SyncSender<()>),
 }
 
@@ -197,6 +200,8 @@ fn subscriber(
 struct Queue {
     lines: SyncSender<Message>,
     dropped: Arc<AtomicU64>,
+    /// That of the line which is written next.
+    sameness: Sameness,
 }
 
 impl Queue {
@@ -206,6 +211,7 @@ impl Queue {
             Self {
                 lines,
                 dropped: Arc::default(),
+                sameness: Sameness::Never,
             },
             receiver,
         )
@@ -224,7 +230,11 @@ impl Write for Queue {
                 start
             },
         );
-        if self.lines.try_send(Message::Line(kept)).is_err() {
+        if self
+            .lines
+            .try_send(Message::Line(kept, self.sameness))
+            .is_err()
+        {
             self.dropped.fetch_add(1, Relaxed);
         }
         Ok(line.len())
@@ -241,21 +251,42 @@ impl<'a> MakeWriter<'a> for Queue {
     fn make_writer(&'a self) -> Self {
         self.clone()
     }
+
+    fn make_writer_for(&'a self, event: &tracing::Metadata<'_>) -> Self {
+        Self {
+            sameness: Sameness::of(event),
+            ..self.clone()
+        }
+    }
 }
 
 /// The `log` thread. Ends when the last sender is dropped.
 fn write_lines(lines: &Receiver<Message>, dropped: &AtomicU64, out: &mut impl Write, text: bool) {
     let mut reported = 0;
-    while let Ok(message) = lines.recv() {
+    let (mut repeats, mut period_began) = (Repeats::default(), Instant::now());
+    loop {
+        let message = if repeats.is_empty() {
+            let first = lines.recv().map_err(RecvTimeoutError::from);
+            period_began = Instant::now();
+            first
+        } else {
+            lines.recv_timeout(PERIOD.saturating_sub(period_began.elapsed()))
+        };
+        // If standard error fails, there is nowhere to report it.
+        if !matches!(message, Ok(Message::Line(..))) || period_began.elapsed() >= PERIOD {
+            let _ = out.write_all(&repeats.end_period(text));
+            period_began = Instant::now();
+        }
         match message {
-            Message::Line(line) => {
-                // If standard error fails, there is nowhere to report it.
-                let _ = out.write_all(&line);
+            Ok(Message::Line(line, sameness)) => {
+                let _ = out.write_all(&repeats.admit(line, sameness).unwrap_or_default());
             }
-            Message::Flush(done) => {
+            Ok(Message::Flush(done)) => {
                 let _ = out.flush();
                 let _ = done.send(());
             }
+            Err(RecvTimeoutError::Timeout) => {}
+            Err(RecvTimeoutError::Disconnected) => return,
         }
         let now = dropped.load(Relaxed);
         if now != reported {
@@ -335,11 +366,30 @@ mod tests {
     }
 
     #[test]
+    fn lines_that_repeat_are_summed_up() {
+        // Proves that the port of a peer does not make a line new, and that other numbers do.
+        for (text, count) in [(true, " repeats=15\n"), (false, ",\"repeats\":15}\n")] {
+            let (out, _) = logged(text, 100, || {
+                for number in 0..20 {
+                    tracing::warn!("stuck");
+                    tracing::warn!(peer = format!("10.0.0.1:{number}"), "refused");
+                    tracing::info!(lane = number, "opened");
+                }
+            });
+            let counts =
+                ["stuck", "refused", "opened", count].map(|part| out.matches(part).count());
+            assert_eq!(counts, [6, 6, 20, 2], "{out}");
+            let is_json = |line| serde_json::from_str::<serde_json::Value>(line).is_ok();
+            assert!(text || out.lines().all(is_json), "{out}");
+        }
+    }
+
+    #[test]
     fn a_huge_line_is_cut() {
         // Proves: what waits in the queue is bounded in bytes too.
         let (mut queue, lines) = Queue::new(1);
         assert_eq!(queue.write(&vec![b'x'; 100_000]).unwrap(), 100_000);
-        let Ok(Message::Line(line)) = lines.try_recv() else {
+        let Ok(Message::Line(line, _)) = lines.try_recv() else {
             panic!("a line")
         };
         assert_eq!(line.len(), LINE_BYTES_MAX + 1);
