@@ -75,12 +75,12 @@ pub fn catch_stop_signals() -> io::Result<()> {
 }
 
 /// Starts the thread that receives the signal. After the signal, it calls `look` every half second
-/// with the time since then. If `look` returns a reason, the process ends with it and exit code 1.
+/// with the time since then. If `look` returns a reason and an exit code, the process ends.
 ///
 /// # Errors
 /// If [`catch_stop_signals`] was not called, or no thread can be started.
 pub fn watch_stop(
-    mut look: impl FnMut(Duration) -> Option<String> + Send + 'static,
+    mut look: impl FnMut(Duration) -> Option<(String, i32)> + Send + 'static,
 ) -> io::Result<()> {
     let signals = SIGNALS
         .get()
@@ -92,10 +92,10 @@ pub fn watch_stop(
         WAITING.wake();
         loop {
             thread::sleep(LOOK_EVERY);
-            if let Some(reason) = look(asked.elapsed()) {
+            if let Some((reason, code)) = look(asked.elapsed()) {
                 // `eprintln!` would panic if standard error is closed.
                 let _ = writeln!(io::stderr(), "streambus: {reason}");
-                process::exit(1);
+                process::exit(code);
             }
         }
     };

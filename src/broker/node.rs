@@ -148,17 +148,17 @@ pub fn run(
     // If the same broker is started twice, its ports are in use too. The error should name the
     // directory, so check it first.
     refuse_in_use(&PathBuf::from(&config.data.dir))?;
+    let health = Arc::new(Health::new(cores));
+    let drain_timeout = Duration::from_millis(config.shutdown.drain_timeout_ms);
+    end_without_cores(Arc::clone(&health), drain_timeout)?;
     let listeners = take_listeners(&config, cores)?;
     let registry = Registry::new();
-    let health = Arc::new(Health::new(cores));
     let services = start_services(NodeHandles {
         admin_address: admin_address(&config)?,
         registry: registry.clone(),
         health: Arc::clone(&health),
     });
     let services = services.map_err(NodeError::Machine)?;
-    let drain_timeout = Duration::from_millis(config.shutdown.drain_timeout_ms);
-    end_if_stuck(Arc::clone(&health), drain_timeout)?;
     let around = Surroundings {
         registry,
         health,
@@ -186,18 +186,25 @@ pub fn run(
 /// One check is not enough: after a suspended process continues, all its cores seem to be stuck.
 const STUCK_LOOKS: u32 = 5;
 
-/// Ends the process if it was asked to stop, the drain timeout is over and a core is stuck. The
-/// other cores would wait for the stuck one forever.
-fn end_if_stuck(health: Arc<Health>, drain_timeout: Duration) -> Result<(), NodeError> {
+/// Ends a process that was asked to stop, if its cores can't do that.
+///
+/// A start may wait minutes for a name, for seeds, for other nodes or for its disk. Each of its
+/// steps survives a crash and no request is open, so the process just ends. Later, it ends if the
+/// drain timeout is over and a core is stuck: the other cores would wait for that one forever.
+fn end_without_cores(health: Arc<Health>, drain_timeout: Duration) -> Result<(), NodeError> {
     let mut looks = 0;
     let look = move |since: Duration| {
+        if health.state().is_opening() {
+            return Some(("stopped during the start".to_owned(), 0));
+        }
         let stuck = health.stalled();
         looks = if stuck.is_empty() { 0 } else { looks + 1 };
         (since >= drain_timeout && looks >= STUCK_LOOKS).then(|| {
-            format!(
+            let reason = format!(
                 "cores {stuck:?} are stuck and the timeout shutdown.drain_timeout_ms={} is over, so the process ends without them; all acknowledged records are on disk and are verified at the next start",
                 drain_timeout.as_millis()
-            )
+            );
+            (reason, 1)
         })
     };
     watch_stop(look).map_err(|failed| NodeError::Machine(failed.to_string()))

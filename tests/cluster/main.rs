@@ -36,6 +36,7 @@ mod topics;
 mod tour;
 mod transactions;
 mod volume;
+mod waiting;
 
 use streambus_harness::{process, wire};
 

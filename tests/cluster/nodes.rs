@@ -21,7 +21,7 @@ use streambus_harness::metrics::{counter, scrape};
 
 /// Ports that must be known before a node starts, and must stay free while it restarts. So they lie
 /// below the range from which the kernel chooses, and no two tests get the same.
-fn free_ports() -> [u16; 3] {
+pub(crate) fn free_ports() -> [u16; 3] {
     static USED: AtomicU32 = AtomicU32::new(0);
     // Another run of these tests starts elsewhere.
     let first = 20_000 + std::process::id() % 60 * 200;
@@ -31,7 +31,7 @@ fn free_ports() -> [u16; 3] {
     [(); 3].map(|()| free.next().unwrap())
 }
 
-fn start(home: &Path, node: usize, ports: [u16; 3]) -> Broker {
+pub(crate) fn start(home: &Path, node: usize, ports: [u16; 3]) -> Broker {
     let address = |port: u16| format!("localhost:{port}");
     let directory = home.join(node.to_string());
     // Seeds count at the first start only.
@@ -55,7 +55,7 @@ fn start(home: &Path, node: usize, ports: [u16; 3]) -> Broker {
 }
 
 /// Starts all three for the first time.
-fn start_all(data: &Path, ports: [u16; 3]) -> [Broker; 3] {
+pub(crate) fn start_all(data: &Path, ports: [u16; 3]) -> [Broker; 3] {
     thread::scope(|scope| {
         let starts = [0, 1, 2].map(|node| scope.spawn(move || start(data, node, ports)));
         starts.map(|started| started.join().unwrap())
@@ -63,7 +63,7 @@ fn start_all(data: &Path, ports: [u16; 3]) -> [Broker; 3] {
 }
 
 /// The lines that a consumer reads from the beginning.
-fn consumed(broker: &Broker) -> BTreeSet<String> {
+pub(crate) fn consumed(broker: &Broker) -> BTreeSet<String> {
     let read = good(broker.core, &["topic", "consume", "lines"], b"");
     read.out.lines().map(str::to_owned).collect()
 }
@@ -192,7 +192,7 @@ fn a_replica_returns_while_another_node_is_dead() {
 }
 
 /// One column of `node list`.
-fn listed(broker: &Broker, column: usize) -> Vec<String> {
+pub(crate) fn listed(broker: &Broker, column: usize) -> Vec<String> {
     let list = good(broker.core, &["node", "list"], b"").out;
     let cell = |line: &str| line.split_whitespace().nth(column).unwrap().to_owned();
     list.lines().skip(1).map(cell).collect()
@@ -348,7 +348,7 @@ fn the_lag_of_a_group_includes_partitions_on_other_nodes() {
 }
 
 /// Runs a command that must succeed. Spaces separate its words.
-fn operate(broker: &Broker, line: &str) {
+pub(crate) fn operate(broker: &Broker, line: &str) {
     good(broker.core, &line.split(' ').collect::<Vec<_>>(), b"");
 }
 

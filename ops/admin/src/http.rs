@@ -98,10 +98,12 @@ fn reason(health: &Health, low_space: Option<&LowSpace>) -> Option<String> {
     match health.state() {
         _ if !stalled.is_empty() => Some(format!("cores {stalled:?} do not respond")),
         State::Starting => Some("starting".to_owned()),
+        State::AwaitingSeeds => Some("waiting for the nodes of cluster.seeds and their controller: check the network, and that they run".to_owned()),
+        State::AwaitingController => Some("waiting for a controller: more than half of the voters must run and reach each other".to_owned()),
         State::Recovering => Some("reading the disk".to_owned()),
         State::Draining => Some("stopping: finishing requests that have begun".to_owned()),
         State::CutOff => Some("no controller answers: check the network, and that most voters run".to_owned()),
-State::Ready => low_space.map(|low| {
+        State::Ready => low_space.map(|low| {
             format!(
                 "produce is refused: {} has {} bytes free, and storage.min_free_bytes={} must stay free; produce resumes at {}: delete topics, shorten retention, or make room",
                 low.directory, low.free_bytes, low.min_free_bytes, low.resume_bytes

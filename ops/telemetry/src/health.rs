@@ -27,18 +27,31 @@ pub enum State {
     Draining = 3,
     /// No controller answers, so it refuses records for partitions with other replicas.
     CutOff = 4,
+    /// Has no metadata yet, and waits for its seeds or for their controller.
+    AwaitingSeeds = 5,
+    /// Has read its disk, and waits until a controller accepts it.
+    AwaitingController = 6,
 }
 
 impl State {
     /// The name shown to operators.
     pub fn as_str(self) -> &'static str {
         match self {
-            Self::Starting => "starting",
+            Self::Starting | Self::AwaitingSeeds => "starting",
+            Self::AwaitingController => "joining",
             Self::Recovering => "recovering",
             Self::Ready => "ready",
             Self::Draining => "draining",
             Self::CutOff => "cut-off",
         }
+    }
+
+    /// Whether the node has not opened all its lanes yet. It has accepted no record then.
+    pub fn is_opening(self) -> bool {
+        matches!(
+            self,
+            Self::Starting | Self::AwaitingSeeds | Self::Recovering
+        )
     }
 
     fn from_number(number: u8) -> Self {
@@ -47,6 +60,8 @@ impl State {
             1 => Self::Recovering,
             2 => Self::Ready,
             4 => Self::CutOff,
+            5 => Self::AwaitingSeeds,
+            6 => Self::AwaitingController,
             _ => Self::Draining,
         }
     }
@@ -375,9 +390,8 @@ mod tests {
     #[test]
     fn states_survive_their_number() {
         // Proves: the number in the atomic and the state are one to one.
-        use State::{Draining, Ready, Recovering, Starting};
-        for state in [Starting, Recovering, Ready, Draining] {
-            assert_eq!(State::from_number(state as u8), state);
+        for number in 0..=State::AwaitingController as u8 {
+            assert_eq!(State::from_number(number) as u8, number);
         }
     }
 }

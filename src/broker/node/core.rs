@@ -85,6 +85,9 @@ async fn open_and_serve(
         // until they have started.
         shard.all_started().await;
         control = or_halt(begin_control(&start, &shard, controller, log)).await;
+        if control.is_some() {
+            start.around.health.set(State::AwaitingController);
+        }
     }
     let broker = Broker::new(
         Rc::clone(&shard),
@@ -97,13 +100,7 @@ async fn open_and_serve(
         spawn(stop_when_asked(Rc::clone(&shard), control.clone())).detach();
     }
     let other_nodes = meet_other_nodes(&start, &shard).await;
-    let accepting = or_halt(listen(&start, core, &broker)).await;
-    if is_first_core {
-        start.around.health.set(State::Ready);
-        (start.around.ready)(start.ready());
-    }
-    shard.stop_began().await;
-    drop(accepting);
+    serve_until_stop(&start, &shard, &broker).await;
     start.around.health.set(State::Draining);
     drain(&start, &shard, &broker).await;
     shard.close().await;
@@ -113,6 +110,20 @@ async fn open_and_serve(
     }
     start.around.health.end(core);
     Ok(())
+}
+
+/// Accepts clients until the node stops. A node that stops during its start never becomes ready.
+async fn serve_until_stop(start: &Start, shard: &Shard, broker: &Rc<Broker>) {
+    if shard.is_stopping() {
+        return;
+    }
+    let core = usize::from(shard.core().0);
+    let _accepting = or_halt(listen(start, core, broker)).await;
+    if core == 0 {
+        start.around.health.set(State::Ready);
+        (start.around.ready)(start.ready());
+    }
+    shard.stop_began().await;
 }
 
 /// Begins to decide changes of the metadata, alone or together with other nodes. A node that is

@@ -11,7 +11,7 @@ use std::time::Duration;
 use streambus_settings::Config;
 use streambus_shards::{DirLock, Instant, LockError, disk, memory_bytes, probe, rng_u64};
 use streambus_storage::Lane;
-use streambus_telemetry::{BreakerMetrics, Health, Registry};
+use streambus_telemetry::{BreakerMetrics, Health, Registry, State};
 
 use super::listeners::{TakenAddresses, TakenCluster, TakenListener};
 use super::{NodeError, Ready, ReadyListener};
@@ -304,6 +304,7 @@ async fn join(
     let network = around.network(config, 0);
     let patience = Duration::from_millis(config.cluster.seeds_timeout_ms);
     let seeds = (&*cluster.seeds, patience);
+    around.health.set(State::AwaitingSeeds);
     let known = founding::find(&network, candidate.clone(), seeds, listener, new_id).await?;
     let fits = around.versions.check(known.version);
     fits.map_err(|refusal| refusal.message)?;

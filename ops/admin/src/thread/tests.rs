@@ -46,7 +46,9 @@ fn readiness_follows_the_state() {
     let status = |path: &str| ask(&ops, "GET", path).0;
     for (state, live, ready) in [
         (State::Starting, 200, 503),
+        (State::AwaitingSeeds, 200, 503),
         (State::Recovering, 200, 503),
+        (State::AwaitingController, 200, 503),
         (State::Ready, 200, 200),
         (State::Draining, 200, 503),
     ] {
