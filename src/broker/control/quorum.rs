@@ -5,6 +5,7 @@
 //! leadership. Other nodes send their commands to it. A delta is applied on every node when it is
 //! committed, and a command is answered when the node that received it has absorbed the delta.
 
+mod events;
 mod forwarding;
 mod handle;
 mod heartbeats;
@@ -217,6 +218,9 @@ impl Quorum {
             self.ask_for_confirmation();
             self.notice_dead_controller();
             self.expire_commands();
+            if let Some(leading) = &mut self.leading {
+                leading.events.summarize(&self.image.borrow());
+            }
             let due = |(_, sent): &mut (u64, Instant)| sent.elapsed() >= SNAPSHOT_WITHIN;
             let due: Vec<(u64, Instant)> = self.snapshots.extract_if(.., due).collect();
             for (node, _) in due {
@@ -298,7 +302,8 @@ impl Quorum {
         {
             return;
         }
-        if self.leading.take().is_some() {
+        if let Some(mut ended) = self.leading.take() {
+            ended.events.log_changes();
             tracing::info!(term, "this node is no longer the controller");
             // The next controller may or may not have these entries.
             for answer in self.answers.drain(..) {
@@ -336,9 +341,7 @@ impl Quorum {
                 is_fenced,
             };
             // If Raft does not accept it now, the next look tries again.
-            if let Ok((_, None)) = self.decide(&command, &file) {
-                tracing::info!(node = node.0, is_fenced, "a node changes its state");
-            }
+            let _ = self.decide(&command, &file);
         }
         for command in disks {
             // The next heartbeat tries again.
@@ -550,6 +553,9 @@ impl Quorum {
                     .map_err(|error| format!("metadata entry {}: {error}", entry.index))?,
             };
             assert_eq!(entry.index, delta.index.0, "Raft skips no entry");
+            if let Some(leading) = &mut self.leading {
+                leading.events.record(&self.image.borrow(), &delta);
+            }
             self.image.borrow_mut().absorb(&delta);
             self.handle.applied(entry.term);
             let changes_members = |change: &Change| {

@@ -59,7 +59,7 @@ pub(super) struct Heartbeat {
     pub(super) dropped_before: MetadataIndex,
     /// When it was sent, on the node's clock.
     pub(super) sent: Duration,
-    /// How long a commit takes on its slowest lane.
+    /// How long a commit takes on its slowest lane. Forever if its disk is full.
     pub(super) commit_time: Duration,
 }
 
@@ -79,6 +79,11 @@ fn micros(time: Duration) -> u64 {
 }
 
 impl Heartbeat {
+    /// Whether the node refuses records because its disk has too little space.
+    pub(super) fn has_full_disk(&self) -> bool {
+        micros(self.commit_time) == u64::MAX
+    }
+
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut body = self.node.0.to_le_bytes().to_vec();
         for number in [
@@ -115,5 +120,25 @@ impl Grant {
             index: MetadataIndex(bytes.u64()?),
             until: Duration::from_micros(bytes.u64()?),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_disk_is_not_taken_for_a_slow_one() {
+        for (commit_time, is_full) in [(Duration::MAX, true), (Duration::from_hours(1), false)] {
+            let sent = Heartbeat {
+                node: NodeId(1),
+                broker_epoch: 2,
+                dropped_before: MetadataIndex(3),
+                sent: Duration::ZERO,
+                commit_time,
+            };
+            let heard = Heartbeat::take(&mut Bytes(&sent.encode())).unwrap();
+            assert_eq!([sent, heard].map(|one| one.has_full_disk()), [is_full; 2]);
+        }
     }
 }

@@ -14,6 +14,7 @@ use streambus_rules::slow_disks::SlowDisks;
 use streambus_settings::cluster::SLOW_DISK;
 use streambus_shards::{Instant, now};
 
+use super::events::ClusterEvents;
 use super::heartbeats::{Grant, Heartbeat};
 
 /// How often leadership returns to the preferred replicas.
@@ -35,6 +36,7 @@ pub(super) struct ControllerState {
     disks: SlowDisks<NodeId>,
     /// When the partitions next get their best leaders.
     pub(super) next_balance: Instant,
+    pub(super) events: ClusterEvents,
 }
 
 /// A node that goes out of service or comes back: its broker epoch, and whether it is fenced.
@@ -53,6 +55,7 @@ impl ControllerState {
             last_round: 0,
             disks: SlowDisks::default(),
             next_balance: now() + BALANCE_EVERY,
+            events: ClusterEvents::new(),
         }
     }
 
@@ -119,15 +122,25 @@ impl ControllerState {
             .reported(node, commit_time, now().since_start())?;
         let (op, value) = match (is_slow, self.image.availability(node)) {
             (true, NodeAvailability::Full | NodeAvailability::Maintenance) => {
-                tracing::warn!(
-                    node = node.0,
-                    ?commit_time,
-                    "the disk of a node is full or much slower than the others, so other nodes take over its work"
-                );
+                if heartbeat.has_full_disk() {
+                    tracing::warn!(
+                        node = node.0,
+                        "the disk of a node is full, so other nodes take over its work; delete topics, shorten retention, or make room"
+                    );
+                } else {
+                    tracing::warn!(
+                        node = node.0,
+                        ?commit_time,
+                        "the disk of a node is much slower than the others, so other nodes take over its work"
+                    );
+                }
                 (ConfigOp::Set, Some("true".to_owned()))
             }
             (false, NodeAvailability::SlowDisk) => {
-                tracing::info!(node = node.0, "the disk of a node is fast again");
+                tracing::info!(
+                    node = node.0,
+                    "the disk of a node has room and is fast again"
+                );
                 (ConfigOp::Delete, None)
             }
             _ => return None,
