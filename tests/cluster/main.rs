@@ -23,6 +23,7 @@ mod members;
 mod metrics;
 mod nodes;
 mod offsets;
+mod outages;
 mod overload;
 mod records;
 mod scrub;

@@ -2,6 +2,7 @@
 //! records.
 
 mod admin;
+mod bounds;
 mod consume;
 mod consume_group;
 mod delivery;

@@ -1,6 +1,6 @@
-//! Shows whether all partitions have their leaders and copies.
+//! Shows whether all partitions have their leaders and replicas.
 
-use std::{thread::sleep, time::Duration};
+use std::{collections::BTreeMap, thread::sleep, time::Duration};
 
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
@@ -15,8 +15,10 @@ use crate::{
 
 /// How often `--watch` looks.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// The most nodes, topics or partitions of a topic that a line names. JSON has all.
+const SHOWN_MAX: usize = 10;
 
-/// Show whether all nodes run, and every partition has a leader and all its copies;
+/// Show whether all nodes run, and every partition has a leader and all its replicas;
 /// the exit code is 0 if so, else 1.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "health")]
@@ -39,21 +41,21 @@ impl Health {
     pub(super) fn run(&self) -> Result<bool, CliError> {
         let mut client = None;
         loop {
-            let figures = match self.look(&mut client) {
+            let report = match self.look(&mut client) {
                 // The broker may be starting.
                 Err(error @ CliError::Client { .. }) if self.watch => {
                     eprintln!("{error}; trying again");
                     sleep(LOOK_EVERY);
                     continue;
                 }
-                figures => figures?,
+                report => report?,
             };
             let text = match self.format {
-                Format::Text => figures.to_text(),
-                Format::Json => figures.to_json(),
+                Format::Text => report.to_text(),
+                Format::Json => report.to_json(),
             };
             let is_read = print(&text).map_err(CliError::Output)?;
-            let is_healthy = figures.are_healthy();
+            let is_healthy = report.is_healthy();
             if !self.watch || !is_read || (self.exit_when_healthy && is_healthy) {
                 return Ok(is_healthy);
             }
@@ -62,83 +64,153 @@ impl Health {
     }
 
     /// Asks the cluster. Keeps the client for the next call, unless it failed.
-    fn look(&self, kept: &mut Option<Client>) -> Result<Figures, CliError> {
+    fn look(&self, kept: &mut Option<Client>) -> Result<HealthReport, CliError> {
         let mut client = kept.take().map_or_else(|| connect(&self.bootstrap), Ok)?;
-        let moving = client.moving_partitions()?.len();
+        let moving = client.moving_partitions()?;
         let nodes = Node::all(&mut client)?;
         let topics = known_topics(&mut client, &nodes)?;
-        *kept = Some(client);
-        Ok(Figures {
-            nodes_down: nodes.iter().filter(|node| node.brokers.is_empty()).count(),
-            lacks_controller: topics.is_none(),
-            ..Figures::of(&topics.unwrap_or_default(), moving)
-        })
-    }
-}
-
-/// The state of all partitions, in numbers.
-#[derive(Debug, Default, PartialEq, Eq)]
-struct Figures {
-    partitions: usize,
-    /// Partitions that can't be written or read.
-    leaderless: usize,
-    /// Partitions with copies that lack records.
-    incomplete: usize,
-    moving: usize,
-    nodes_down: usize,
-    lacks_controller: bool,
-}
-
-impl Figures {
-    fn of(topics: &[Topic], moving: usize) -> Figures {
-        let partitions = || topics.iter().flat_map(|topic| topic.partitions.values());
-        let with = |holds: &dyn Fn(&streambus_client::router::Partition) -> bool| {
-            partitions().filter(|partition| holds(partition)).count()
-        };
-        Figures {
-            partitions: partitions().count(),
-            leaderless: with(&|one| one.leader.is_none()),
-            incomplete: with(&|one| one.in_sync.len() < one.replicas.len()),
-            moving,
-            ..Figures::default()
+        let mut report = HealthReport::of(topics.as_deref().unwrap_or_default());
+        for one in &moving {
+            report.moving.add(&one.partition.topic, one.partition.index);
         }
+        for node in &nodes {
+            if node.brokers.is_empty() {
+                report.nodes_down.push(node.number);
+            } else if report.incomplete.count() > 0 && node.state(&mut client)? == "slow-disk" {
+                report.slow_disks.push(node.number);
+            }
+        }
+        if topics.is_none() {
+            let voters = nodes.iter().filter(|node| node.role == "voter");
+            report.silent_voters = Some(voters.map(|node| node.number).collect());
+        }
+        *kept = Some(client);
+        Ok(report)
+    }
+}
+
+/// The indexes of some partitions, by topic.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct PartitionList(BTreeMap<String, Vec<i32>>);
+
+impl PartitionList {
+    fn add(&mut self, topic: &str, index: i32) {
+        self.0.entry(topic.to_owned()).or_default().push(index);
     }
 
-    fn are_healthy(&self) -> bool {
-        (self.leaderless, self.incomplete, self.moving) == (0, 0, 0)
-            && self.nodes_down == 0
-            && !self.lacks_controller
+    fn count(&self) -> usize {
+        self.0.values().map(Vec::len).sum()
     }
 
     fn to_text(&self) -> String {
-        let word = if self.are_healthy() {
+        let topics = self.0.iter();
+        some_of(topics.map(|(topic, indexes)| format!("{topic} ({})", some_of(indexes.iter()))))
+    }
+}
+
+/// The first items, with commas, and the number of the others.
+fn some_of(items: impl ExactSizeIterator<Item = impl ToString>) -> String {
+    let more = items.len().saturating_sub(SHOWN_MAX);
+    let shown = items.take(SHOWN_MAX).map(|item| item.to_string());
+    let rest = (more > 0).then(|| format!("and {more} more"));
+    shown.chain(rest).collect::<Vec<_>>().join(", ")
+}
+
+/// What is wrong with the nodes and partitions.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct HealthReport {
+    partitions: usize,
+    /// Partitions that can't be written or read.
+    leaderless: PartitionList,
+    /// Partitions with replicas that lack records.
+    incomplete: PartitionList,
+    moving: PartitionList,
+    nodes_down: Vec<i32>,
+    /// Nodes whose replicas have left ISRs because of their disks.
+    slow_disks: Vec<i32>,
+    /// The voters, if no controller answers.
+    silent_voters: Option<Vec<i32>>,
+}
+
+impl HealthReport {
+    fn of(topics: &[Topic]) -> HealthReport {
+        let mut report = HealthReport::default();
+        for topic in topics {
+            report.partitions += topic.partitions.len();
+            for one in topic.partitions.values() {
+                if one.leader.is_none() {
+                    report.leaderless.add(&topic.name, one.index);
+                }
+                if one.in_sync.len() < one.replicas.len() {
+                    report.incomplete.add(&topic.name, one.index);
+                }
+            }
+        }
+        report
+    }
+
+    fn is_healthy(&self) -> bool {
+        let lists = [&self.leaderless, &self.incomplete, &self.moving];
+        lists.iter().all(|list| list.count() == 0)
+            && self.nodes_down.is_empty()
+            && self.silent_voters.is_none()
+    }
+
+    /// One line of numbers, and one more for each kind of trouble.
+    fn to_text(&self) -> String {
+        let word = if self.is_healthy() {
             "healthy"
         } else {
             "not healthy"
         };
-        let cause = match self.nodes_down {
-            _ if self.lacks_controller => return format!("{word}: no controller answers\n"),
+        if let Some(voters) = &self.silent_voters {
+            return format!(
+                "{word}: no controller answers\n  more than half of these nodes must run and reach each other: {}\n",
+                some_of(voters.iter())
+            );
+        }
+        let cause = match self.nodes_down.len() {
             0 => String::new(),
             down => format!("{} down, ", count(down as u64, "node")),
         };
-        format!(
+        let summary = format!(
             "{word}: {cause}{}, {} without a leader, {} with incomplete copies, {} moving\n",
             count(self.partitions as u64, "partition"),
-            self.leaderless,
-            self.incomplete,
-            self.moving
-        )
+            self.leaderless.count(),
+            self.incomplete.count(),
+            self.moving.count()
+        );
+        let troubles = [
+            ("nodes down", some_of(self.nodes_down.iter())),
+            (
+                "nodes with a full or slow disk",
+                some_of(self.slow_disks.iter()),
+            ),
+            ("without a leader", self.leaderless.to_text()),
+            ("with replicas out of sync", self.incomplete.to_text()),
+            ("being reassigned", self.moving.to_text()),
+        ];
+        let troubles = troubles.iter().filter(|(_, names)| !names.is_empty());
+        let lines = troubles.map(|(what, names)| format!("  {what}: {names}\n"));
+        std::iter::once(summary).chain(lines).collect()
     }
 
     fn to_json(&self) -> String {
         let value = json!({
-            "healthy": self.are_healthy(),
+            "healthy": self.is_healthy(),
             "partitions": self.partitions,
-            "leaderless": self.leaderless,
-            "incomplete": self.incomplete,
-            "moving": self.moving,
-            "nodes_down": self.nodes_down,
-            "has_controller": !self.lacks_controller,
+            "leaderless": self.leaderless.count(),
+            "incomplete": self.incomplete.count(),
+            "moving": self.moving.count(),
+            "nodes_down": self.nodes_down.len(),
+            "has_controller": self.silent_voters.is_none(),
+            "details": {
+                "leaderless": self.leaderless.0,
+                "incomplete": self.incomplete.0,
+                "moving": self.moving.0,
+                "nodes_down": self.nodes_down,
+                "slow_disks": self.slow_disks,
+            },
         });
         format!("{value}\n")
     }
@@ -146,16 +218,14 @@ impl Figures {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
-
     use streambus_client::router::Partition;
     use streambus_proto::ids::{BrokerId, LeaderEpoch, TopicId};
 
     use super::*;
 
     #[test]
-    fn each_kind_of_trouble_is_counted() {
-        // Proves the figures of three partitions, and both forms (golden).
+    fn each_kind_of_trouble_is_counted_and_named() {
+        // Proves the report of three partitions, and both forms (golden).
         let partition = |index, leader: Option<i32>, in_sync: &[i32]| Partition {
             index,
             leader: leader.map(BrokerId),
@@ -177,15 +247,29 @@ mod tests {
                 .map(|one| (one.index, one.clone()))
                 .collect::<BTreeMap<_, _>>(),
         };
-        let ill = Figures::of(&[topic(&partitions)], 1);
+        let mut ill = HealthReport::of(&[topic(&partitions)]);
+        ill.moving.add("t", 1);
+        ill.nodes_down = (0..12).collect();
         assert_eq!(
-            ill.to_text(),
-            "not healthy: 3 partitions, 1 without a leader, 2 with incomplete copies, 1 moving\n"
+            ill.to_text().lines().collect::<Vec<_>>(),
+            [
+                "not healthy: 12 nodes down, 3 partitions, 1 without a leader, 2 with incomplete copies, 1 moving",
+                "  nodes down: 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, and 2 more",
+                "  without a leader: t (2)",
+                "  with replicas out of sync: t (1, 2)",
+                "  being reassigned: t (1)",
+            ]
         );
-        let well = Figures::of(&[topic(&partitions[..1])], 0);
+        assert!(ill.to_json().contains(r#""incomplete":{"t":[1,2]}"#));
+        let well = HealthReport::of(&[topic(&partitions[..1])]);
+        assert_eq!(well.to_text().lines().count(), 1);
         assert_eq!(
             well.to_json(),
-            "{\"has_controller\":true,\"healthy\":true,\"incomplete\":0,\"leaderless\":0,\"moving\":0,\"nodes_down\":0,\"partitions\":1}\n"
+            concat!(
+                r#"{"details":{"incomplete":{},"leaderless":{},"moving":{},"nodes_down":[],"slow_disks":[]},"#,
+                r#""has_controller":true,"healthy":true,"incomplete":0,"leaderless":0,"moving":0,"nodes_down":0,"partitions":1}"#,
+                "\n"
+            )
         );
     }
 }

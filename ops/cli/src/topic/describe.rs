@@ -1,18 +1,14 @@
 //! Lists and describes topics.
 
-use std::collections::BTreeMap;
-
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
 use streambus_client::{
-    blocking::{Client, ConfigEntry, ConfigResource, ListedOffset, OffsetSpec},
-    consumer::Isolation,
-    error::ClientError,
-    partition::TopicPartition,
+    blocking::{Client, ConfigEntry, ConfigResource},
     router::{Partition, Topic},
 };
 use streambus_proto::ids::BrokerId;
 
+use super::bounds::ask_leaders;
 use crate::{
     CliError, Format,
     connect::{connect, find_topic, local_broker},
@@ -144,7 +140,13 @@ impl DescribeTopics {
         }
         let mut client = connect(&self.bootstrap)?;
         for (place, name) in self.names.iter().enumerate() {
-            let text = describe(&mut client, name, self.format, &self.sections())?;
+            let text = describe(
+                &mut client,
+                &self.bootstrap,
+                name,
+                self.format,
+                &self.sections(),
+            )?;
             let gap = if place > 0 && self.format == Format::Text {
                 "\n"
             } else {
@@ -172,67 +174,28 @@ impl DescribeTopics {
 
 fn describe(
     client: &mut Client,
+    bootstrap: &str,
     name: &str,
     format: Format,
     sections: &[Section],
 ) -> Result<String, CliError> {
     let topic = find_topic(client, name)?;
-    let mut offsets = |spec| {
-        let wanted: Vec<_> = topic
-            .partitions
-            .keys()
-            .map(|index| (TopicPartition::new(topic.name.clone(), *index), spec))
-            .collect();
-        client.list_offsets(&wanted, Isolation::ReadUncommitted)
-    };
-    let (earliest, latest) = (offsets(OffsetSpec::Earliest)?, offsets(OffsetSpec::Latest)?);
     let configs = client.describe_configs(&ConfigResource::Topic(name.to_owned()), false)?;
-    let sizes = sizes(client, &topic)?;
-    let at = |found: &BTreeMap<TopicPartition, ListedOffset>, index| {
-        let name = TopicPartition::new(topic.name.clone(), index);
-        found
-            .get(&name)
-            .and_then(|listed| listed.offset)
-            .map(|offset| offset.0)
-    };
-    let described: Vec<_> = topic
-        .partitions
-        .values()
-        .map(|partition| PartitionDetails {
-            earliest: at(&earliest, partition.index),
-            latest: at(&latest, partition.index),
-            size_bytes: sizes.get(&partition.index).copied(),
+    let bounds = ask_leaders(bootstrap, &topic)?;
+    let details = |partition: &Partition| {
+        let bounds = bounds.get(&partition.index).copied().unwrap_or_default();
+        PartitionDetails {
+            earliest: bounds.earliest,
+            latest: bounds.latest,
+            size_bytes: bounds.size_bytes,
             partition: partition.clone(),
-        })
-        .collect();
+        }
+    };
+    let described: Vec<_> = topic.partitions.values().map(details).collect();
     Ok(match format {
         Format::Text => to_text(&topic, &described, &configs, sections),
         Format::Json => to_json(&topic, &described, &configs),
     })
-}
-
-/// The size of each partition on its leader. Empty if a broker does not return sizes.
-fn sizes(client: &mut Client, topic: &Topic) -> Result<BTreeMap<i32, u64>, CliError> {
-    let mut by_leader: BTreeMap<BrokerId, Vec<i32>> = BTreeMap::new();
-    for partition in topic.partitions.values() {
-        if let Some(leader) = partition.leader {
-            by_leader.entry(leader).or_default().push(partition.index);
-        }
-    }
-    let mut sizes = BTreeMap::new();
-    for (leader, partitions) in by_leader {
-        let dirs = match client.describe_log_dirs(leader, &topic.name, &partitions) {
-            Ok(dirs) => dirs,
-            Err(ClientError::Unsupported(_) | ClientError::Refused { .. }) => continue,
-            Err(error) => return Err(error.into()),
-        };
-        let replicas = dirs.into_iter().flat_map(|dir| dir.replicas);
-        sizes.extend(replicas.filter_map(|replica| {
-            let bytes = u64::try_from(replica.size_bytes).ok()?;
-            Some((replica.partition.index, bytes))
-        }));
-    }
-    Ok(sizes)
 }
 
 /// The source of a setting, by the protocol's number.
@@ -361,6 +324,8 @@ fn to_json(topic: &Topic, partitions: &[PartitionDetails], configs: &[ConfigEntr
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use streambus_proto::ids::{LeaderEpoch, TopicId};
 
     use super::*;
