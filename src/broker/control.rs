@@ -8,8 +8,10 @@ use crate::config::lane_config;
 
 mod controller;
 pub mod founding;
+mod hello;
 pub mod joining;
 pub mod log;
+pub mod new_address;
 mod old_log;
 pub mod quorum;
 pub mod repair_check;

@@ -19,6 +19,7 @@ use std::rc::Rc;
 use streambus_shards::Buf;
 
 pub use frames::{ALIVE_EVERY, FRAME_BYTES_MAX, Frame, FrameReader, Frames, send_frame, show_life};
+pub use link::HELLO;
 use link::Link;
 pub use network::{Network, PeerStream, Timeouts};
 
@@ -55,6 +56,15 @@ impl Peers {
             );
         }
         links[to].send(kind, body.into());
+    }
+
+    /// Tells the node at `HOST:PORT` who this node is, on a connection that ends after that.
+    ///
+    /// # Errors
+    /// As for [`Network::connect`].
+    pub async fn greet(&self, to: &str) -> std::io::Result<()> {
+        let stream = self.network.connect(to).await?;
+        send_frame(&stream, HELLO, std::slice::from_ref(&self.hello)).await
     }
 
     /// Whether nobody listens at this address any more: the process has ended, and its kernel says

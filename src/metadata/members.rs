@@ -33,7 +33,8 @@ pub struct JoinRequest {
 }
 
 /// Adds a node as an observer. If it replaces a node that has lost its data directory, that one
-/// leaves the cluster, and its replicas are no longer in sync.
+/// leaves the cluster, and its replicas are no longer in sync. A member only gets the address of
+/// the request: it asks again because the first answer was lost, or its address has changed.
 pub(super) fn join(image: &Image, joining: &JoinRequest) -> Result<Vec<Change>, Refusal> {
     let JoinRequest {
         node,
@@ -48,8 +49,9 @@ pub(super) fn join(image: &Image, joining: &JoinRequest) -> Result<Vec<Change>, 
             Change::ObserversSet { observers },
         ]
     };
-    if image.members().any(|member| member.raft_id == *raft_id) {
-        // The node asks again, because the first answer was lost.
+    let mut members = voters.iter_mut().chain(&mut observers);
+    if let Some(member) = members.find(|member| member.raft_id == *raft_id) {
+        member.address.clone_from(address);
         return Ok(lists(voters, observers));
     }
     let node = number(image, *node, address)?;
@@ -92,7 +94,10 @@ pub(super) fn join(image: &Image, joining: &JoinRequest) -> Result<Vec<Change>, 
 /// The number of a node that joins at this address.
 fn number(image: &Image, wanted: Option<NodeId>, address: &str) -> Result<NodeId, Refusal> {
     let refused = |message| Err(Refusal::new(ErrorCode::InvalidRegistration, message));
-    let neighbour = image.members().find(|member| member.address == address);
+    // A stopped member keeps its address, also if another one has moved there.
+    let there = image.members().filter(|member| member.address == address);
+    let neighbour =
+        there.max_by_key(|member| (Some(member.node) == wanted, !image.serves(member.node)));
     match (wanted, neighbour) {
         (Some(node), Some(other)) if other.node != node => refused(format!(
             "{address} is the address of node {}, and this node has node.id={}; correct cluster.address or node.id",
@@ -383,6 +388,21 @@ mod tests {
         assert_eq!(running.code, ErrorCode::DuplicateBrokerRegistration);
         let high = join(&image, &ask(Some(1000), 10, "b:10")).unwrap_err();
         assert!(high.message.contains("node.id=1000 is above 999"), "{high}");
+    }
+
+    #[test]
+    fn a_member_with_a_new_address_keeps_its_vote_and_its_replicas() {
+        let mut image = cluster(&[&[1]]);
+        let moved = join(&image, &ask(Some(1), 101, "10.0.0.2:1")).unwrap();
+        absorb(&mut image, moved);
+        assert_eq!(numbers(image.voters()), [(100, 0), (101, 1), (102, 2)]);
+        assert_eq!(image.voters()[1].address, "10.0.0.2:1");
+        assert!(image.is_led(image.topic("t").unwrap().partition(0).unwrap()));
+        fence(&mut image, 2, true);
+        for (wanted, expected) in [(Some(1), 1), (Some(2), 2), (None, 2)] {
+            let found = number(&image, wanted.map(NodeId), "10.0.0.2:1");
+            assert_eq!(found, Ok(NodeId(expected)));
+        }
     }
 
     #[test]

@@ -53,7 +53,7 @@ section! {
     /// The cluster that the node belongs to. Without `address`, the node is a cluster of its own.
     pub struct ClusterConfig in "cluster" {
         /// Where the other nodes connect to, as HOST:PORT. Without it, nothing listens for other
-        /// nodes. Use a name if the node's IP address may change.
+        /// nodes. It may change between two starts.
         address: Option<String> = None, TextBytes(ADDRESS_BYTES_MAX), File,
             Tested("three_nodes_make_one_cluster");
         /// The addresses of the nodes to ask at the first start, with commas. If one of them

@@ -230,6 +230,14 @@ impl Node {
         Ok(())
     }
 
+    /// The health of its latest start.
+    pub fn health(&self) -> Option<Arc<Health>> {
+        self.life
+            .borrow()
+            .as_ref()
+            .map(|life| Arc::clone(&life.health))
+    }
+
     /// Whether its process is there.
     pub fn is_alive(&self) -> bool {
         self.world.is_alive(self.host)

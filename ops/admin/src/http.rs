@@ -69,14 +69,20 @@ fn verdict(health: &Health, good: bool) -> Response {
 
 fn report(health: &Health) -> Value {
     let Troubles { damage, low_space } = health.troubles();
+    let other_cluster = health.other_cluster();
     json!({
         "state": health.state().as_str(),
         "live": health.is_live(),
         "ready": health.is_ready(),
-        "reason": reason(health, low_space.as_ref()),
+        "reason": reason(health, low_space.as_ref())
+            .or_else(|| other_cluster.as_ref().map(ToString::to_string)),
         "cores": health.cores(),
         "cores_stalled": health.stalled(),
-        "degraded": damage.is_some() || low_space.is_some(),
+        "degraded": damage.is_some() || low_space.is_some() || other_cluster.is_some(),
+        "other_cluster": other_cluster.map(|other| json!({
+            "cluster_id": other.cluster_id,
+            "address": other.address,
+        })),
         "damage": damage.map(|damage| json!({
             "places": damage.places,
             "file": damage.file,

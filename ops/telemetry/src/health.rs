@@ -2,6 +2,7 @@
 //! failure, because a node that fails exits at once and prints the reason to standard error.
 
 use std::{
+    fmt,
     sync::{
         Mutex, PoisonError,
         atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering::Relaxed},
@@ -72,6 +73,8 @@ impl State {
 pub struct Health {
     state: AtomicU8,
     cores: Box<[CoreHealth]>,
+    /// Only the control thread and readers lock it.
+    other_cluster: Mutex<Option<OtherCluster>>,
 }
 
 #[derive(Debug, Default)]
@@ -125,12 +128,34 @@ pub struct LowSpace {
     pub resume_bytes: u64,
 }
 
+/// Another cluster takes this node for one of its own. Usually the node has lost its data directory
+/// and has founded a second cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OtherCluster {
+    /// The id of that cluster.
+    pub cluster_id: String,
+    /// The `cluster.address` of its node that has called.
+    pub address: String,
+}
+
+impl fmt::Display for OtherCluster {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // Both come from the network.
+        let (id, address) = (self.cluster_id.escape_debug(), self.address.escape_debug());
+        write!(
+            out,
+            "a node of another cluster ({id}, at {address}) takes this node for a member of it, and does not see the records written here; if this node has lost its data directory, save these records, and start it with an empty directory and cluster.seeds={address}; otherwise remove it from that cluster, or choose another cluster.address"
+        )
+    }
+}
+
 impl Health {
     /// The health of a starting node with this many cores.
     pub fn new(cores: usize) -> Self {
         Self {
             state: AtomicU8::new(State::Starting as u8),
             cores: (0..cores).map(|_| CoreHealth::default()).collect(),
+            other_cluster: Mutex::default(),
         }
     }
 
@@ -203,6 +228,22 @@ impl Health {
             all.low_space = low.min_by_key(|low| low.free_bytes);
         }
         all
+    }
+
+    /// Records whether another cluster calls this node.
+    pub fn set_other_cluster(&self, other: Option<OtherCluster>) {
+        *self
+            .other_cluster
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner) = other;
+    }
+
+    /// Another cluster that calls this node.
+    pub fn other_cluster(&self) -> Option<OtherCluster> {
+        self.other_cluster
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     /// How many cores there are.

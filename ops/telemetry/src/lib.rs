@@ -22,7 +22,7 @@ pub use core_metrics::{
 pub use error::{LogError, os_reason};
 pub use families::metric_names;
 pub use group_metrics::{CoreGroups, GroupLags};
-pub use health::{DamageReport, Health, LowSpace, State, Troubles};
+pub use health::{DamageReport, Health, LowSpace, OtherCluster, State, Troubles};
 pub use histogram::Histogram;
 pub use registry::Registry;
 pub use topic_metrics::{CoreTopics, TopicMetrics};

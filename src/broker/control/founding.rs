@@ -7,7 +7,12 @@
 //!
 //! All seeds come to the same result, so only the one with the lowest number acts. The others wait
 //! until it tells them about the new cluster.
+//!
+//! The first node of a cluster may be its own only seed. If it loses its disk, only the other
+//! members know better, and they keep calling its address. So such a node listens for a moment, and
+//! no node founds a cluster after a member has called it.
 
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
@@ -20,6 +25,7 @@ use streambus_shards::{
     Buf, DiskError, File, Listener, OpenOptions, disk, now, rng_u64, sleep, spawn,
 };
 
+use super::hello::MemberHello;
 use super::quorum::OwnNode;
 use crate::peers::{Frame, FrameReader, Network, PeerStream, send_frame};
 
@@ -29,6 +35,9 @@ const FIND: u8 = 255;
 const ASK_EVERY: Duration = Duration::from_millis(100);
 /// The node logs which seeds are missing once in this many rounds.
 const ROUNDS_PER_LOG_LINE: u32 = 30;
+/// How long a node listens before it founds a cluster alone, beyond the time in which an attempt to
+/// connect to it fails. Members call more often than this.
+const LISTEN_FOR: Duration = Duration::from_millis(500);
 const RAFT_ID: &str = "raft-id";
 
 /// A cluster, as a node that belongs to it knows it.
@@ -47,10 +56,14 @@ pub struct KnownCluster {
 }
 
 impl KnownCluster {
+    /// The voters and the observers.
+    pub(super) fn members(&self) -> impl Iterator<Item = &Member> {
+        self.voters.iter().chain(&self.observers)
+    }
+
     /// Whether the cluster has removed a node since `index`, when it belonged to it.
     fn has_removed(&self, raft_id: u64, index: MetadataIndex) -> bool {
-        let mut members = self.voters.iter().chain(&self.observers);
-        self.index > index && members.all(|member| member.raft_id != raft_id)
+        self.index > index && self.members().all(|member| member.raft_id != raft_id)
     }
 }
 
@@ -150,21 +163,24 @@ pub async fn find(
 ) -> Result<KnownCluster, String> {
     let raft_id = own.raft_id;
     let telling = SeedAnswer::Empty(own);
+    let caller = Rc::new(RefCell::new(None));
+    let shared = Rc::clone(&caller);
     let _answering = spawn(Rc::clone(network).accept(listener, move |stream| {
-        let own = telling.clone();
-        async move {
-            if let Ok(asked) = FrameReader::new(stream.clone()).first().await
-                && asked.kind == FIND
-            {
-                answer(&stream, &own).await;
-            }
-        }
+        answer_as_empty(stream, telling.clone(), Rc::clone(&shared))
     }));
+    let listens = LISTEN_FOR + network.timeouts().connect;
     let began = now();
     for round in 1_u32.. {
-        let answers = ask_all(network, seeds).await?;
+        let mut answers = ask_all(network, seeds).await?;
+        let is_founder = matches!(judge(raft_id, &answers), Conclusion::Found(_));
+        let caller = caller.borrow().clone().filter(|_| is_founder);
+        if let Some(caller) = caller {
+            let known = ask_member(network, &caller).await;
+            answers.push((caller, known.map(SeedAnswer::Member)));
+        }
         match judge(raft_id, &answers) {
             Conclusion::Wait => {}
+            Conclusion::Found(_) if seeds.len() == 1 && began.elapsed() < listens => {}
             Conclusion::Found(voters) => {
                 return Ok(KnownCluster {
                     cluster_id: new_cluster_id(),
@@ -212,6 +228,26 @@ pub async fn find(
         sleep(ASK_EVERY).await;
     }
     unreachable!("the rounds never end")
+}
+
+/// Serves a connection to a node without metadata. `caller` gets the address of a calling member.
+async fn answer_as_empty(stream: PeerStream, own: SeedAnswer, caller: Rc<RefCell<Option<String>>>) {
+    let Ok(first) = FrameReader::new(stream.clone()).first().await else {
+        return;
+    };
+    if first.kind == FIND {
+        answer(&stream, &own).await;
+    } else if let Some(hello) = MemberHello::of(&first) {
+        caller.replace(Some(hello.address));
+    }
+}
+
+/// The cluster of the node at this address. `None` if it has none, or does not answer.
+pub(super) async fn ask_member(network: &Rc<Network>, address: &str) -> Option<KnownCluster> {
+    match ask(network, address).await {
+        Ok(SeedAnswer::Member(known)) => Some(known),
+        Ok(SeedAnswer::Empty(_)) | Err(_) => None,
+    }
 }
 
 /// The answers of all seeds, in the order of their addresses. Fails if a seed's release is too far
@@ -263,15 +299,18 @@ pub(super) async fn was_removed(
     false
 }
 
-/// A seed that belongs to another cluster than this node, with the id of that cluster.
+/// A seed that belongs to another cluster than this node, with the id of that cluster. A member
+/// that is a cluster of its own does not count: it has lost its disk, and this node still has one.
 pub async fn foreign_seed<'a>(
     network: &Rc<Network>,
     own: &OwnNode,
     seeds: &'a [String],
+    is_member: impl Fn(&str) -> bool,
 ) -> Option<(&'a str, String)> {
     for seed in seeds {
         if let Ok(SeedAnswer::Member(known)) = ask(network, seed).await
             && known.cluster_id != own.cluster_id
+            && !(is_member(seed) && known.members().count() == 1)
         {
             return Some((seed, known.cluster_id));
         }

@@ -5,6 +5,7 @@
 //! leadership. Other nodes send their commands to it. A delta is applied on every node when it is
 //! committed, and a command is answered when the node that received it has absorbed the delta.
 
+mod callers;
 mod events;
 mod forwarding;
 mod handle;
@@ -13,6 +14,7 @@ mod inbox;
 mod leading;
 mod message;
 mod publisher;
+mod search;
 mod serving;
 mod session;
 mod store;
@@ -28,8 +30,8 @@ use std::time::Duration;
 use raft::eraftpb::{ConfChange, ConfChangeType, Entry, Message, MessageType, Snapshot};
 use raft::{RawNode, ReadState, SnapshotStatus, StateRole, Storage as _};
 use streambus_metadata::{
-    Change, Command, Decision, Delta, Image, Member, MetadataIndex, NodeAvailability, NodeFile,
-    NodeId, RecordError, Refusal, apply, next_voter,
+    Change, Command, Decision, Delta, Image, JoinRequest, Member, MetadataIndex, NodeAvailability,
+    NodeFile, NodeId, RecordError, Refusal, apply, next_voter,
 };
 use streambus_shards::sync::{Slot, either};
 use streambus_shards::{Instant, now, rng_u64, sleep};
@@ -185,7 +187,9 @@ impl Quorum {
         for bytes in self.handle.take_messages() {
             let message = message::decode(&bytes);
             let Some(message) = message.filter(|message| message.to == self.id()) else {
-                tracing::warn!("dropped a malformed message of another node");
+                tracing::warn!(
+                    "dropped a message that is malformed, or is for a node that had this address before"
+                );
                 continue;
             };
             let log = &self.raft.raft.raft_log;
@@ -218,6 +222,7 @@ impl Quorum {
             self.ask_for_confirmation();
             self.notice_dead_controller();
             self.expire_commands();
+            self.look_for_new_addresses();
             if let Some(leading) = &mut self.leading {
                 leading.events.summarize(&self.image.borrow());
             }
@@ -332,7 +337,10 @@ impl Quorum {
         let file = self.handle.file().clone();
         let mut fences = leading.fences(self.handle.own().node, heard, is_due);
         let handle = &self.handle;
-        let has_ended = |member: &Member| handle.has_ended(&member.address);
+        let has_ended = |member: &Member| {
+            let address = handle.address(member.raft_id);
+            address.is_some_and(|address| handle.has_ended(&address))
+        };
         fences.extend(leading.ended(handle.rules().heartbeat_every * 2, has_ended));
         for (node, broker_epoch, is_fenced) in fences {
             let command = Command::SetFenced {
@@ -404,6 +412,25 @@ impl Quorum {
             let file = self.handle.file().clone();
             // The next look tries again.
             let _ = self.decide(&Command::Promote { raft_id }, &file);
+        }
+    }
+
+    /// Writes the address of a member to the metadata, if it calls from a new one.
+    fn look_for_new_addresses(&mut self) {
+        let Some(leading) = &self.leading else { return };
+        let moved = leading.image.members().find_map(|member| {
+            let address = self.handle.present_address(member);
+            (address != member.address).then(|| JoinRequest {
+                node: Some(member.node),
+                raft_id: member.raft_id,
+                address,
+                advertised: Vec::new(),
+            })
+        });
+        if let Some(moved) = moved {
+            let file = self.handle.file().clone();
+            // The next look tries again.
+            let _ = self.decide(&Command::Join(moved), &file);
         }
     }
 

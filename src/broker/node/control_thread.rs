@@ -12,7 +12,7 @@ use std::time::Duration;
 use streambus_metadata::{Command, DataDirectory, Decision, NodeFile};
 use streambus_rules::lease::Lease;
 use streambus_shards::{
-    DiskError, Queue, Task, disk, halt, spawn, spawn_in, spawn_thread, timeout,
+    DiskError, Queue, Task, disk, halt, sleep, spawn, spawn_in, spawn_thread, timeout,
 };
 
 use super::control_link::{ControlAsk, ControlLink, CoresLink, LinkSeed, link_seeds};
@@ -89,6 +89,8 @@ async fn run(start: Arc<Start>, file: NodeFile, link: LinkSeed) -> Result<(), St
     let listener = listener.map_err(|error| format!("{}: {error}", member.taken.address))?;
     let serving = Rc::clone(&handle);
     spawn(network.accept(listener, move |stream| Rc::clone(&serving).serve(stream))).detach();
+    let (seeds, health) = (member.taken.seeds.clone(), Arc::clone(&start.around.health));
+    spawn(Rc::clone(&handle).keep_searching(seeds, health)).detach();
     let quorum = Quorum::new(Rc::clone(&handle), log.into_journal());
     let quorum = Cell::new(Some(spawn(async move { halt(&quorum.run().await).await })));
     let thread = Rc::new(ControlThread {
@@ -145,15 +147,24 @@ impl ControlThread {
             },
             registration: registration.clone(),
         };
+        let mut may_collide = self.handle.has_new_address();
         while let Err(refusal) = self.handle.submit(command.clone()).await {
             if !refusal.code.is_retriable() {
+                if std::mem::take(&mut may_collide) {
+                    // The node that had this address counts as running until its session ends.
+                    let session = self.start.config.cluster.session_timeout_ms;
+                    sleep(Duration::from_millis(session) * 2).await;
+                    continue;
+                }
                 return Err(refusal.message);
             }
             if self.handle.was_removed().await {
                 return Err(REMOVED.to_owned());
             }
             let seeds = &member(&self.start).taken.seeds;
-            if let Some((seed, other)) = foreign_seed(self.handle.network(), own, seeds).await {
+            let is_member = |seed: &str| self.handle.has_member_at(seed);
+            let foreign = foreign_seed(self.handle.network(), own, seeds, is_member).await;
+            if let Some((seed, other)) = foreign {
                 return Err(format!(
                     "this data directory belongs to cluster {}, which does not answer, and seed {seed} to cluster {other}; choose an empty directory to join that one, or correct cluster.seeds",
                     own.cluster_id

@@ -18,6 +18,7 @@ use super::{NodeError, Ready, ReadyListener};
 use crate::control::founding;
 use crate::control::joining;
 use crate::control::log::{LogError, MetadataLog, OpenedLog};
+use crate::control::new_address;
 use crate::control::quorum::OwnNode;
 use crate::kafka::ConnectionLimits;
 use crate::peers::Network;
@@ -162,6 +163,9 @@ async fn lock_and_check(
         let begun = begin_cluster(&directory, &mut opened, &taken).await;
         begun.map_err(failed)?;
         let mut member = membership(&opened, taken, registration).map_err(failed)?;
+        let moved =
+            new_address::check(&around.network(&config, 0), &member.own, &opened.image).await;
+        moved.map_err(failed)?;
         member.is_new = disk::exists(&directory.join(JOINED));
         member.may_have_new_lanes = member.is_new || disk::exists(&directory.join(REPAIRED));
         Some(member)
@@ -388,12 +392,6 @@ fn membership(
             node.0
         ));
     };
-    if own.address != taken.address {
-        return Err(format!(
-            "the cluster knows this node at {}, but cluster.address is {}; set cluster.address={}, or let the node join again with an empty directory",
-            own.address, taken.address, own.address
-        ));
-    }
     let mut registration = registration;
     registration.listeners.push(taken.endpoint());
     Ok(Membership {

@@ -14,7 +14,7 @@ use super::Network;
 use super::frames::{ALIVE_EVERY, FrameReader, Frames};
 
 /// The kind of the first frame on each connection.
-pub(super) const HELLO: u8 = 0;
+pub const HELLO: u8 = 0;
 /// How long to wait after a failure.
 const RETRY_AFTER: Duration = Duration::from_millis(50);
 /// The most frames and bytes that wait for the connection. Further frames are dropped, as all are

@@ -10,6 +10,7 @@ mod failover;
 mod faults;
 mod large_topic;
 mod node;
+mod operators;
 mod rig;
 mod seeds;
 mod versions;

@@ -65,7 +65,7 @@ fn readiness_follows_the_state() {
         "state": "draining", "live": true, "ready": false,
         "reason": "stopping: finishing requests that have begun",
         "cores": 2, "cores_stalled": [], "degraded": false, "damage": null, "low_space": null,
-        "version": env!("CARGO_PKG_VERSION"),
+        "other_cluster": null, "version": env!("CARGO_PKG_VERSION"),
     });
     assert_eq!(report, wanted);
     ops.stop();

@@ -1,27 +1,29 @@
 //! What the rest of a node shares with its part in Raft: messages, commands, heartbeats, and what
 //! was decided.
 //!
-//! Each part with its own state has a file: `inbox`, `session`, `publisher` and `forwarding`.
-//! `serving` reads the frames of other nodes and passes them to these parts.
+//! Each part with its own state has a file: `inbox`, `callers`, `search`, `session`, `publisher`
+//! and `forwarding`. `serving` reads the frames of other nodes and passes them on.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use streambus_metadata::codec::put_text;
-use streambus_metadata::{Change, Command, Decision, Delta, Image, NodeFile, NodeId};
+use streambus_metadata::{Change, Command, Decision, Delta, Image, Member, NodeFile, NodeId};
 use streambus_shards::sync::{Notified, Slot};
 use streambus_shards::{Buf, sleep};
 
+use super::callers::Callers;
 use super::forwarding::ForwardedCommands;
 use super::heartbeats::Heartbeat;
 use super::inbox::Inbox;
 use super::publisher::{DueAnswers, Publisher};
+use super::search::VoterSearch;
 use super::serving::MESSAGE;
 use super::session::NodeSession;
 use crate::control::controller::{Controller, Publish};
 use crate::control::founding;
+use crate::control::hello::MemberHello;
 use crate::peers::{Network, Peers};
 
 /// How often to look whether there is another controller.
@@ -69,6 +71,8 @@ pub struct QuorumHandle {
     /// Whether this node should no longer be the controller, because it stops.
     resigns: Cell<bool>,
     pub(super) inbox: Inbox,
+    pub(super) callers: Callers,
+    pub(super) search: VoterSearch,
     pub(super) session: NodeSession,
     pub(super) publisher: Publisher,
     pub(super) forwarded: ForwardedCommands,
@@ -84,17 +88,20 @@ impl QuorumHandle {
         image: Image,
     ) -> Rc<QuorumHandle> {
         network.configure(&file.layers(&image).resolve());
-        let mut hello = Vec::new();
-        put_text(&mut hello, &own.cluster_id);
-        hello.extend_from_slice(&own.raft_id.to_le_bytes());
-        put_text(&mut hello, &own.address);
+        let hello = MemberHello {
+            cluster_id: own.cluster_id.clone(),
+            raft_id: own.raft_id,
+            address: own.address.clone(),
+        };
         Rc::new(QuorumHandle {
-            peers: Peers::new(network, hello),
+            peers: Peers::new(network, hello.encode()),
             own,
             file,
             rules,
             controller: Rc::default(),
             inbox: Inbox::default(),
+            callers: Callers::default(),
+            search: VoterSearch::default(),
             session: NodeSession::default(),
             leader: RefCell::default(),
             resigns: Cell::new(false),
@@ -251,12 +258,36 @@ impl QuorumHandle {
         self.controller.wake();
     }
 
-    /// Where a node of Raft is. The controller may have joined while this node was away, so that
-    /// the metadata here do not name it.
+    /// Where a node of Raft is. The metadata here may not name it, or have an old address.
     pub(super) fn address(&self, raft_id: u64) -> Option<String> {
         let image = self.image.borrow();
-        let member = image.members().find(|one| one.raft_id == raft_id);
-        let known = member.map(|member| member.address.clone());
-        known.or_else(|| self.inbox.caller(raft_id))
+        match image.members().find(|one| one.raft_id == raft_id) {
+            Some(member) => Some(self.present_address(member)),
+            None => self.callers.address(raft_id, None),
+        }
+    }
+
+    /// Where a member is, by its own word if it has called lately.
+    pub(super) fn present_address(&self, member: &Member) -> String {
+        if member.raft_id == self.own.raft_id {
+            return self.own.address.clone();
+        }
+        let address = self.callers.address(member.raft_id, Some(&member.address));
+        address.expect("the metadata have one")
+    }
+
+    /// Whether the metadata here have a member at this address.
+    pub fn has_member_at(&self, address: &str) -> bool {
+        self.image
+            .borrow()
+            .members()
+            .any(|one| one.address == address)
+    }
+
+    /// Whether the metadata here have another address for this node.
+    pub fn has_new_address(&self) -> bool {
+        let image = self.image.borrow();
+        let mut members = image.members();
+        members.any(|one| one.raft_id == self.own.raft_id && one.address != self.own.address)
     }
 }

@@ -3,14 +3,16 @@
 use std::rc::Rc;
 
 use streambus_metadata::codec::Bytes;
-use streambus_metadata::{Command, JoinRequest, NodeFile, snapshot};
+use streambus_metadata::{Command, JoinRequest, Member, NodeFile, snapshot};
 use streambus_shards::sync::either;
 use streambus_shards::{Buf, spawn};
 use streambus_storage::journal::EntryId;
+use streambus_telemetry::OtherCluster;
 
 use super::QuorumHandle;
 use super::heartbeats::{Grant, Heartbeat, QuorumState};
-use crate::control::founding::{KnownCluster, answer_if_asked};
+use crate::control::founding::{KnownCluster, answer_if_asked, ask_member};
+use crate::control::hello::MemberHello;
 use crate::control::joining::{JOIN, JoinSnapshot, encode_answer, number_in};
 use crate::control::repair_check::{self, SPARE};
 use crate::peers::{FrameReader, PeerStream, send_frame, show_life};
@@ -29,14 +31,7 @@ impl QuorumHandle {
         let Ok(hello) = reader.first().await else {
             return;
         };
-        let known = || KnownCluster {
-            cluster_id: self.own.cluster_id.clone(),
-            index: self.image.borrow().index(),
-            version: self.image.borrow().version(),
-            voters: self.image.borrow().voters().to_vec(),
-            observers: self.image.borrow().observers().to_vec(),
-        };
-        if answer_if_asked(&stream, &hello, known).await {
+        if answer_if_asked(&stream, &hello, || self.known_cluster()).await {
             return;
         }
         if hello.kind == SPARE {
@@ -51,22 +46,45 @@ impl QuorumHandle {
         if hello.kind == JOIN {
             return self.admit(&stream, &hello.body).await;
         }
-        let mut hello = Bytes(&hello.body);
-        let cluster_id = hello.text();
-        if cluster_id.as_ref() != Some(&self.own.cluster_id) {
-            let peer = stream.peer_addr().ok();
+        if let Some(hello) = MemberHello::of(&hello) {
+            Box::pin(self.serve_member(&stream, reader, &hello)).await;
+        }
+    }
+
+    /// This node's cluster, with the addresses at which the members are now.
+    fn known_cluster(&self) -> KnownCluster {
+        let image = self.image.borrow();
+        let present = |member: &Member| Member {
+            address: self.present_address(member),
+            ..member.clone()
+        };
+        KnownCluster {
+            cluster_id: self.own.cluster_id.clone(),
+            index: image.index(),
+            version: image.version(),
+            voters: image.voters().iter().map(present).collect(),
+            observers: image.observers().iter().map(present).collect(),
+        }
+    }
+
+    /// Takes the frames of a member until its connection ends.
+    async fn serve_member(
+        self: &Rc<Self>,
+        stream: &PeerStream,
+        mut reader: FrameReader,
+        hello: &MemberHello,
+    ) {
+        if hello.cluster_id != self.own.cluster_id || self.is_of_twin_cluster(hello).await {
+            return self.report_other_cluster(hello);
+        }
+        if let Err(first) = self.callers.connected(hello.raft_id, &hello.address) {
             tracing::warn!(
-                ?peer,
-                ?cluster_id,
-                own = self.own.cluster_id,
-                "refused a connection from a node of another cluster; correct cluster.seeds or cluster.address of one of them"
+                first,
+                second = hello.address,
+                "refused a node that is still connected from another address; if both run, one has a copy of the other's data directory: stop it"
             );
             return;
         }
-        let (Some(raft_id), Some(address)) = (hello.u64(), hello.text()) else {
-            return;
-        };
-        self.inbox.remember_caller(raft_id, address);
         let receiving = async {
             while let Ok(frame) = reader.next_of_living().await {
                 if self.take(frame.kind, &frame.body).is_none() {
@@ -80,8 +98,38 @@ impl QuorumHandle {
                 }
             }
         };
-        either(receiving, show_life(&stream)).await;
+        either(receiving, show_life(stream)).await;
         stream.shutdown();
+        self.callers.disconnected(hello.raft_id);
+    }
+
+    /// Whether the caller belongs to another cluster with the same id, which `node.cluster_id` can
+    /// cause. That one has a member at this node's address, and shares none with this cluster.
+    async fn is_of_twin_cluster(&self, hello: &MemberHello) -> bool {
+        let is_member = |raft_id| {
+            self.image
+                .borrow()
+                .members()
+                .any(|one| one.raft_id == raft_id)
+        };
+        if is_member(hello.raft_id) {
+            return false;
+        }
+        let known = ask_member(self.network(), &hello.address).await;
+        known.is_some_and(|known| {
+            known.members().any(|one| one.address == self.own.address)
+                && known.members().all(|one| !is_member(one.raft_id))
+        })
+    }
+
+    fn report_other_cluster(&self, hello: &MemberHello) {
+        let other = OtherCluster {
+            cluster_id: hello.cluster_id.clone(),
+            address: hello.address.clone(),
+        };
+        if self.callers.record_other_cluster(other.clone()) {
+            tracing::error!(own = self.own.cluster_id, "{other}");
+        }
     }
 
     /// Answers a node that wants to join.

@@ -21,6 +21,8 @@ pub(super) struct NodeSession {
     /// This node has no data of topics that were deleted before this index.
     dropped_before: Cell<MetadataIndex>,
     grants: RefCell<Grants>,
+    /// The lease that the cores got last.
+    lease: Cell<Lease>,
     was_granted: Notify,
     quorum: RefCell<Option<Arc<QuorumState>>>,
     /// When Raft last took a message of another node.
@@ -35,6 +37,11 @@ impl NodeSession {
     /// Raft has taken a message of another node.
     pub(super) fn record_reached(&self) {
         self.reached.set(Some(now()));
+    }
+
+    /// Whether the controller has answered lately.
+    pub(super) fn has_lease(&self) -> bool {
+        self.lease.get().certainty(now().since_start()) == Certainty::Sure
     }
 
     /// Whether the cores have not taken the lease for this long.
@@ -93,6 +100,7 @@ impl QuorumHandle {
                 .grants
                 .borrow_mut()
                 .lease(self.publisher.absorbed().0);
+            session.lease.set(lease);
             let is_cut_off = lease.certainty(now().since_start()) == Certainty::CutOff;
             if !std::mem::replace(&mut was_cut_off, is_cut_off) && is_cut_off {
                 tracing::warn!(
@@ -133,7 +141,7 @@ impl QuorumHandle {
         if let Some(member) = self.image.borrow().members().find(|one| one.node == node) {
             let mut body = grant.encode();
             quorum.encode(&mut body);
-            self.peers.send(&member.address, GRANT, body);
+            self.peers.send(&self.present_address(member), GRANT, body);
         }
     }
 

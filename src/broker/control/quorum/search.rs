@@ -1,0 +1,119 @@
+//! A node without a controller calls the voters, because Raft alone would not: an observer never
+//! sends first, and a voter only when it stands for election.
+//!
+//! The calls tell the voters this node's address, which may be new. They tell a voter that has lost
+//! its disk that its cluster exists. And they show which voters' processes have ended.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::ErrorKind;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use streambus_shards::{Instant, now, sleep, spawn};
+use streambus_telemetry::Health;
+
+use super::QuorumHandle;
+use crate::control::founding::ask_member;
+
+const CALL_EVERY: Duration = Duration::from_millis(400);
+/// How long a refused call counts.
+const REFUSAL_COUNTS_FOR: Duration = Duration::from_secs(1);
+/// The most addresses of voters that are kept from the answers of other nodes.
+const HEARD_OF_MAX: usize = 64;
+
+/// See the module.
+#[derive(Default)]
+pub(super) struct VoterSearch {
+    /// The addresses that are being called.
+    calling: RefCell<BTreeSet<String>>,
+    /// The addresses that have refused their last call, with its time.
+    refused: RefCell<BTreeMap<String, Instant>>,
+    /// Where other nodes say that the voters are.
+    heard_of: RefCell<BTreeSet<String>>,
+}
+
+impl QuorumHandle {
+    /// Calls the voters whenever this node has no controller, and reports calls of another cluster.
+    /// Never returns.
+    pub async fn keep_searching(self: Rc<Self>, seeds: Vec<String>, health: Arc<Health>) {
+        loop {
+            sleep(CALL_EVERY).await;
+            health.set_other_cluster(self.callers.other_cluster());
+            let has_controller = self.leader().0.is_some() && self.session.has_lease();
+            if has_controller || self.has_left() {
+                continue;
+            }
+            let mut addresses = self.voter_addresses();
+            // If the voters have new addresses too, neither side knows where the other one is.
+            if self.has_new_address() {
+                addresses.extend(seeds.iter().cloned());
+                addresses.extend(self.search.heard_of.take());
+            }
+            for address in addresses.into_iter().filter(|one| *one != self.own.address) {
+                if self.search.calling.borrow_mut().insert(address.clone()) {
+                    spawn(Rc::clone(&self).call(address)).detach();
+                }
+            }
+        }
+    }
+
+    fn voter_addresses(&self) -> Vec<String> {
+        let image = self.image.borrow();
+        let voters = image.voters().iter();
+        voters
+            .filter_map(|voter| self.address(voter.raft_id))
+            .collect()
+    }
+
+    async fn call(self: Rc<Self>, address: String) {
+        let is_wanted = !self.has_new_address() || self.learn_voters(&address).await;
+        let greeted = if is_wanted {
+            self.peers.greet(&address).await
+        } else {
+            Ok(())
+        };
+        self.search.calling.borrow_mut().remove(&address);
+        let mut refused = self.search.refused.borrow_mut();
+        refused.retain(|other, at| *other != address && at.elapsed() < REFUSAL_COUNTS_FOR);
+        if greeted.is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused) {
+            refused.insert(address, now());
+        }
+    }
+
+    /// Asks a node where the voters are. Returns `false` if it belongs to another cluster.
+    async fn learn_voters(&self, address: &str) -> bool {
+        let Some(known) = ask_member(self.network(), address).await else {
+            return true;
+        };
+        let is_own = known.cluster_id == self.own.cluster_id;
+        let mut heard_of = self.search.heard_of.borrow_mut();
+        let room = if is_own {
+            HEARD_OF_MAX.saturating_sub(heard_of.len())
+        } else {
+            0
+        };
+        heard_of.extend(
+            known
+                .voters
+                .into_iter()
+                .take(room)
+                .map(|voter| voter.address),
+        );
+        is_own
+    }
+
+    /// Whether half of the voters or more refuse connections. Then no controller can exist, unless
+    /// a firewall refuses in their place.
+    pub(super) fn is_majority_down(&self) -> bool {
+        let refused = self.search.refused.borrow();
+        let is_down = |address: &&String| {
+            refused
+                .get(*address)
+                .is_some_and(|at| at.elapsed() < REFUSAL_COUNTS_FOR)
+        };
+        let voters = self.voter_addresses();
+        voters.iter().filter(is_down).count() * 2 >= voters.len()
+    }
+}

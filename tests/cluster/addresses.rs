@@ -1,0 +1,78 @@
+//! Nodes at other addresses than the cluster knows, and other nodes at the known ones.
+
+use std::process::Command;
+
+use crate::cli::good;
+use crate::nodes::{consumed, free_ports, listed, operate, start, start_all};
+use crate::outages::is_logged;
+use crate::process::{Broker, eventually, refused};
+use crate::scrub::health;
+
+#[test]
+fn two_nodes_swap_their_addresses() {
+    // Proves that both keep the only replicas of their partitions, and that a copy of a directory
+    // does not start beside its original.
+    let home = tempfile::tempdir().unwrap();
+    let (data, ports) = (home.path(), free_ports());
+    let [first, second, third] = start_all(data, ports);
+    eventually("all run", || listed(&third, 2) == ["running"; 3]);
+    operate(&third, "topic create lines -p 3 -r 1");
+    for index in ["0", "1", "2"] {
+        let produce = ["topic", "produce", "lines", "--partition", index];
+        good(third.core, &produce, index.as_bytes());
+    }
+    first.stop();
+    second.stop();
+    let copy = data.join("copy");
+    let copied = Command::new("cp")
+        .arg("-r")
+        .arg(data.join("0"))
+        .arg(&copy)
+        .status();
+    assert!(copied.unwrap().success());
+    let swapped = [ports[1], ports[0], ports[2]];
+    let first = start(data, 0, swapped);
+    let second = start(data, 1, swapped);
+    operate(&third, "cluster health --watch --exit-when-healthy");
+    assert_eq!(consumed(&third), ["0", "1", "2"].map(str::to_owned).into());
+    is_logged(data, &["a node has a new address", r#""node":1"#]);
+    first.stop();
+    second.stop();
+    let _back = [0, 1].map(|node| start(data, node, ports));
+    let elsewhere = format!("localhost:{}", free_ports()[0]);
+    let (ended, said) = refused(&copy, &[("STREAMBUS_CLUSTER__ADDRESS", &elsewhere)]);
+    assert_eq!(ended.status.code(), Some(1));
+    assert!(said.contains("a copy of the directory of node 0"), "{said}");
+}
+
+#[test]
+fn a_second_cluster_with_the_same_id_is_reported() {
+    // The first node is the only voter, so only an observer calls it.
+    let home = tempfile::tempdir().unwrap();
+    let addresses = free_ports().map(|port| format!("127.0.0.1:{port}"));
+    let start = |node: usize, directory: &str| {
+        let settings = [
+            ("STREAMBUS_NODE__CLUSTER_ID", "fixed"),
+            ("STREAMBUS_CLUSTER__ADDRESS", &*addresses[node]),
+            ("STREAMBUS_CLUSTER__SEEDS", &*addresses[0]),
+        ];
+        let log = home.path().join(format!("{directory}.log"));
+        Broker::start_logged(&home.path().join(directory), &settings, &log)
+    };
+    let (first, observer) = (start(0, "first"), start(1, "observer"));
+    let signal = |name: &str| {
+        let sent = Command::new("kill")
+            .args([name, &observer.id().to_string()])
+            .status();
+        assert!(sent.unwrap().success());
+    };
+    signal("-STOP");
+    first.kill();
+    let wiped = start(0, "wiped");
+    assert_eq!(health(&wiped)["degraded"], false);
+    signal("-CONT");
+    eventually("it is degraded", || health(&wiped)["degraded"] == true);
+    assert_eq!(health(&wiped)["other_cluster"]["address"], addresses[1]);
+    let remedy = format!("cluster.seeds={}", addresses[1]);
+    is_logged(home.path(), &["ERROR", "another cluster", &remedy]);
+}

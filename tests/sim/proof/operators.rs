@@ -1,0 +1,128 @@
+//! What operators do to the nodes of a cluster: they wipe them, move them, and change settings.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use streambus_shards::sim::Kill;
+use streambus_shards::sleep;
+use streambus_tests::cluster::Node;
+
+use crate::rig::{Rig, clustered, growing};
+
+impl Rig {
+    /// Grows a single node to three, with a replica of each partition on each. Then the first node
+    /// loses its disk.
+    async fn grow_and_wipe(&self) {
+        assert!(self.node.stop().await);
+        self.node.invite();
+        self.all_serve().await;
+        self.move_to(&[1, 2, 0]).await;
+        assert_eq!(self.produce(60, 30_000).await, 60);
+        sleep(Duration::from_secs(10)).await;
+        self.node.kill(Kill::Power);
+        self.node
+            .configure(|config| "/other".clone_into(&mut config.data.dir));
+    }
+
+    /// Checks that the cluster works without any one node, and has lost nothing.
+    async fn needs_no_single_node(&self) {
+        for node in self.nodes() {
+            self.all_serve().await;
+            sleep(Duration::from_secs(10)).await;
+            node.kill(Kill::Power);
+            assert_eq!(self.produce(30, 30_000).await, 30);
+        }
+        self.all_serve().await;
+        self.verify().await;
+    }
+}
+
+async fn wiped_first_node(rig: Rc<Rig>, pause: Duration) {
+    rig.grow_and_wipe().await;
+    sleep(pause).await;
+    rig.needs_no_single_node().await;
+    rig.same_metadata();
+}
+
+#[test]
+fn a_wiped_first_node_joins_the_members_that_call_it() {
+    for (seed, pause_ms) in (0..).zip([0, 300, 1_100, 2_500, 60_000]) {
+        growing(seed, move |rig| {
+            wiped_first_node(rig, Duration::from_millis(pause_ms))
+        });
+    }
+}
+
+async fn late_members(rig: Rc<Rig>) {
+    rig.grow_and_wipe().await;
+    for other in &rig.others {
+        other.kill(Kill::Power);
+    }
+    assert_eq!(rig.restart().await, Ok(()));
+    let calls = || rig.node.health().unwrap().other_cluster();
+    assert_eq!(calls(), None);
+    // Alone, a member must wait for the others, although its seed has another cluster now.
+    for other in &rig.others {
+        other.start();
+        sleep(Duration::from_secs(15)).await;
+        assert!(other.is_alive());
+    }
+    rig.all_serve().await;
+    sleep(Duration::from_mins(1)).await;
+    let other = calls().expect("the node is degraded");
+    let remedy = format!("an empty directory and cluster.seeds={}", other.address);
+    assert!(other.to_string().contains(&remedy), "{other}");
+    assert!(rig.node.stop().await);
+    rig.node.configure(|config| {
+        "/third".clone_into(&mut config.data.dir);
+        config.cluster.seeds.0 = vec![other.address];
+    });
+    rig.needs_no_single_node().await;
+    assert_eq!(calls(), None);
+}
+
+#[test]
+fn a_wiped_first_node_is_degraded_if_the_members_call_later() {
+    growing(0, late_members);
+}
+
+/// Gives a node another port for other nodes. `seed` is the number of the node that it knows.
+fn change_port(node: &Node, number: usize, port: u16, seed: usize) {
+    let address = |number: usize| format!("10.0.0.{}:{port}", number + 1);
+    node.configure(|config| {
+        config.cluster.address = Some(address(number));
+        config.cluster.seeds.0 = vec![address(seed)];
+    });
+}
+
+async fn new_addresses(rig: Rc<Rig>) {
+    assert_eq!(rig.produce(60, 30_000).await, 60);
+    for (number, node) in rig.nodes().enumerate() {
+        assert!(node.stop().await);
+        change_port(node, number, 4_000, number);
+        rig.all_serve().await;
+        assert_eq!(rig.produce(30, 30_000).await, 30);
+    }
+    for (number, node) in rig.nodes().enumerate() {
+        node.kill(Kill::Power);
+        change_port(node, number, 5_000, 0);
+    }
+    rig.nodes().for_each(Node::start);
+    rig.all_serve().await;
+    // The metadata have the addresses, so no seed is needed any more.
+    for (number, node) in rig.nodes().enumerate() {
+        node.kill(Kill::Power);
+        change_port(node, number, 5_000, number);
+    }
+    rig.nodes().for_each(Node::start);
+    rig.needs_no_single_node().await;
+    rig.same_metadata();
+}
+
+#[test]
+fn nodes_keep_their_data_at_new_addresses() {
+    // Proves it one by one, and for all at once.
+    for seed in 0..4 {
+        clustered(seed, 3, new_addresses);
+    }
+}
