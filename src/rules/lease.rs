@@ -13,6 +13,15 @@ use streambus_planted as planted;
 /// How long a node works on after its lease has ended. By default the election of a controller
 /// takes about a second, and producers should not notice it.
 const DOUBT_MAX: Duration = Duration::from_secs(2);
+/// A node that has outlived most voters alternates between giving no metadata and giving its own.
+/// A firewall that refuses connections looks the same to it, and clients must leave it then: they
+/// do in the first phase, which is long enough for several of their attempts.
+const HIDES_FOR: Duration = Duration::from_secs(2);
+const SHOWS_FOR: Duration = Duration::from_secs(3);
+/// The time between two heartbeats while the controller's session is unknown: the default.
+const FIRST_PACE: Duration = Duration::from_millis(100);
+/// The least time between two heartbeats that a grant can cause: a quarter of the shortest session.
+const PACE_MIN: Duration = Duration::from_millis(25);
 /// The most grants that wait for metadata. Older ones have expired anyway.
 const WAITING_MAX: usize = 64;
 
@@ -29,24 +38,75 @@ pub enum Certainty {
 
 /// The end of a node's lease. The default is none at all.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Lease(Option<Duration>);
+pub struct Lease {
+    end: Option<Duration>,
+    /// Whether half of the voters or more refuse connections, so that nobody can take over.
+    is_majority_down: bool,
+}
 
 impl Lease {
     /// A lease that ends at this time.
     pub fn until(end: Duration) -> Lease {
-        Lease(Some(end))
+        Lease {
+            end: Some(end),
+            is_majority_down: false,
+        }
+    }
+
+    /// The same lease of a node that finds half of the voters or more down.
+    #[must_use]
+    pub fn with_majority_down(self) -> Lease {
+        Lease {
+            is_majority_down: true,
+            ..self
+        }
+    }
+
+    /// Whether the node is cut off because the other voters have ended, not because it is isolated.
+    pub fn is_survivor(self, now: Duration) -> bool {
+        self.is_majority_down && self.certainty(now) == Certainty::CutOff
+    }
+
+    /// Whether a survivor tells clients where partitions are, so that they can read from it.
+    pub fn survivor_shows_metadata(self, now: Duration) -> bool {
+        let Some(end) = self.end.filter(|_| self.is_survivor(now)) else {
+            return false;
+        };
+        let cut_off_for = now.saturating_sub(end.saturating_add(DOUBT_MAX));
+        cut_off_for.as_millis() % (HIDES_FOR + SHOWS_FOR).as_millis() >= HIDES_FOR.as_millis()
     }
 
     /// What the lease allows now.
     pub fn certainty(self, now: Duration) -> Certainty {
-        if planted::on("lease-never-ends") && self.0.is_some() {
+        if planted::on("lease-never-ends") && self.end.is_some() {
             return Certainty::Sure;
         }
-        match self.0 {
+        match self.end {
             Some(end) if now < end => Certainty::Sure,
             Some(end) if now < end.saturating_add(DOUBT_MAX) => Certainty::InDoubt,
             _ => Certainty::CutOff,
         }
+    }
+}
+
+/// How often a node sends heartbeats. Its own setting is not enough: while an operator raises the
+/// timeouts node by node, the controller may still have a much shorter session.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct HeartbeatPace {
+    /// The controller's session, as far as its last grant shows. A late grant shows less.
+    session: Option<Duration>,
+}
+
+impl HeartbeatPace {
+    /// A grant has arrived. `sent` is the time of the latest heartbeat.
+    pub fn granted(&mut self, sent: Duration, until: Duration) {
+        self.session = Some(until.saturating_sub(sent));
+    }
+
+    /// The time between two heartbeats. `own` is the node's setting.
+    pub fn every(self, own: Duration) -> Duration {
+        let needed = self.session.map(|session| (session / 4).max(PACE_MIN));
+        own.min(needed.unwrap_or(FIRST_PACE))
     }
 }
 
@@ -103,5 +163,38 @@ mod tests {
                 .certainty(Duration::from_millis(now_ms));
             assert_eq!(found, expected, "step {step}");
         }
+    }
+
+    #[test]
+    fn heartbeats_fit_the_session_of_the_controller() {
+        // Each row, in milliseconds: the node's setting, the length of a grant, and the pace.
+        let ms = Duration::from_millis;
+        for (own, granted, expected) in [
+            (100, None, 100),
+            (10, None, 10),
+            (2_000, None, 100),
+            (100, Some(1_000), 100),
+            (2_000, Some(1_000), 250),
+            (2_000, Some(10_000), 2_000),
+            (100, Some(0), 25),
+        ] {
+            let mut pace = HeartbeatPace::default();
+            if let Some(length) = granted {
+                pace.granted(ms(7_000), ms(7_000 + length));
+            }
+            assert_eq!(pace.every(ms(own)), ms(expected), "{own} {granted:?}");
+        }
+    }
+
+    #[test]
+    fn only_a_survivor_shows_its_metadata_and_only_at_times() {
+        let isolated = Lease::until(Duration::from_secs(1));
+        let shown = |lease: Lease| -> Vec<u64> {
+            let shows = |second: &u64| lease.survivor_shows_metadata(Duration::from_secs(*second));
+            (0..14).filter(shows).collect()
+        };
+        assert_eq!(shown(isolated.with_majority_down()), [5, 6, 7, 10, 11, 12]);
+        assert!(shown(isolated).is_empty());
+        assert!(shown(Lease::default().with_majority_down()).is_empty());
     }
 }

@@ -30,6 +30,10 @@ impl NodeLease {
         self.lease.get().certainty(now().since_start())
     }
 
+    pub(super) fn lease(&self) -> Lease {
+        self.lease.get()
+    }
+
     pub(super) fn is_cut_off(&self) -> bool {
         self.is_cut_off.get()
     }

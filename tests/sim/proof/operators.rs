@@ -126,3 +126,40 @@ fn nodes_keep_their_data_at_new_addresses() {
         clustered(seed, 3, new_addresses);
     }
 }
+
+impl Rig {
+    /// The number of changes of the metadata that the nodes have seen.
+    fn metadata_index(&self) -> Option<u64> {
+        self.nodes()
+            .flat_map(Node::images)
+            .map(|(index, _)| index)
+            .max()
+    }
+}
+
+async fn raised_timeouts(rig: Rc<Rig>) {
+    for (heartbeat_ms, session_ms, election_ms) in [(3_000, 10_000, 3_000), (100, 1_000, 500)] {
+        for node in rig.nodes() {
+            assert!(node.stop().await);
+            node.configure(|config| {
+                config.cluster.heartbeat_ms = heartbeat_ms;
+                config.cluster.session_timeout_ms = session_ms;
+                config.cluster.election_timeout_ms = election_ms;
+            });
+            rig.all_serve().await;
+            assert_eq!(rig.produce(30, 30_000).await, 30);
+            sleep(Duration::from_secs(30)).await;
+            let settled = rig.metadata_index();
+            sleep(Duration::from_secs(20)).await;
+            assert_eq!(rig.metadata_index(), settled, "no node is fenced");
+        }
+    }
+    rig.verify().await;
+}
+
+#[test]
+fn timeouts_change_node_by_node() {
+    for seed in 0..3 {
+        clustered(seed, 3, raised_timeouts);
+    }
+}

@@ -179,6 +179,7 @@ impl QuorumHandle {
         let mut leader = self.leader.borrow_mut();
         if leader.0.as_deref() != address {
             leader.0 = address.map(Rc::from);
+            self.session.forget_pace();
         }
         leader.1 = is_own;
     }

@@ -5,13 +5,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use streambus_metadata::{MetadataIndex, NodeId};
-use streambus_rules::lease::{Certainty, Grants, Lease};
+use streambus_rules::lease::{Certainty, Grants, HeartbeatPace, Lease};
 use streambus_shards::sync::{Notify, either};
 use streambus_shards::{Instant, now, sleep};
 
 use super::QuorumHandle;
 use super::heartbeats::{Grant, Heartbeat, Leaseholder, QuorumState};
 use super::serving::{GRANT, HEARTBEAT};
+
+/// How often a node that waits for its next heartbeat looks whether the pace has changed.
+const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 /// The heartbeats of this node, and what it got for them.
 #[derive(Default)]
@@ -20,6 +23,9 @@ pub(super) struct NodeSession {
     broker_epoch: Cell<u64>,
     /// This node has no data of topics that were deleted before this index.
     dropped_before: Cell<MetadataIndex>,
+    /// When the last heartbeat was sent.
+    sent: Cell<Duration>,
+    pace: Cell<HeartbeatPace>,
     grants: RefCell<Grants>,
     /// The lease that the cores got last.
     lease: Cell<Lease>,
@@ -39,6 +45,23 @@ impl NodeSession {
         self.reached.set(Some(now()));
     }
 
+    /// There is another controller, which may have another session.
+    pub(super) fn forget_pace(&self) {
+        self.pace.take();
+    }
+
+    /// Resolves when the next heartbeat is due. `own` is this node's setting.
+    async fn next_is_due(&self, own: Duration) {
+        loop {
+            let due = self.sent.get() + self.pace.get().every(own);
+            let left = due.saturating_sub(now().since_start());
+            sleep(left.min(LOOK_EVERY)).await;
+            if left <= LOOK_EVERY {
+                return;
+            }
+        }
+    }
+
     /// Whether the controller has answered lately.
     pub(super) fn has_lease(&self) -> bool {
         self.lease.get().certainty(now().since_start()) == Certainty::Sure
@@ -55,6 +78,9 @@ impl NodeSession {
         if grant.broker_epoch == self.broker_epoch.get() {
             let mut grants = self.grants.borrow_mut();
             grants.granted(grant.index.0, Lease::until(grant.until));
+            let mut pace = self.pace.get();
+            pace.granted(self.sent.get(), grant.until);
+            self.pace.set(pace);
             self.quorum.replace(Some(Arc::new(quorum)));
             self.was_granted.notify_all();
         }
@@ -73,6 +99,7 @@ impl QuorumHandle {
             self.network().forget_unused();
             let (sent, granted) = (now(), session.was_granted.notified());
             session.broker_epoch.set(broker_epoch);
+            session.sent.set(sent.since_start());
             let heartbeat = Heartbeat {
                 node: self.own.node,
                 broker_epoch,
@@ -92,11 +119,11 @@ impl QuorumHandle {
                 }
                 (_, false) => {}
             }
-            either(granted, sleep(every)).await;
+            either(granted, session.next_is_due(every)).await;
             if session.has_ended.get() {
                 return;
             }
-            let lease = session
+            let mut lease = session
                 .grants
                 .borrow_mut()
                 .lease(self.publisher.absorbed().0);
@@ -107,11 +134,17 @@ impl QuorumHandle {
                     "no controller answers, so this node refuses records for partitions with other replicas; check the network, and that most voters run"
                 );
             }
+            if is_cut_off && self.is_majority_down() {
+                lease = lease.with_majority_down();
+            }
             let quorum = session.quorum.borrow().clone();
             session.renewing.set(Some(now()));
             commit_time = cores.renew(lease, quorum).await;
             session.renewing.set(None);
-            sleep((sent + every).since(now())).await;
+            if !session.has_lease() {
+                session.forget_pace();
+            }
+            session.next_is_due(every).await;
         }
     }
 

@@ -4,7 +4,6 @@ use std::rc::Rc;
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
-use streambus_rules::lease::Certainty;
 use streambus_rules::partition::Isolation;
 use streambus_storage::{PartitionKey, StorageError};
 
@@ -65,7 +64,7 @@ impl Question for FindOffset {
             let led = shard.led_in_epoch(self.key, self.current_leader_epoch)?;
             // The log start does not depend on what is committed, but another leader may move it.
             let is_known = match self.timestamp {
-                EARLIEST | EARLIEST_LOCAL => shard.certainty(&led) == Certainty::Sure,
+                EARLIEST | EARLIEST_LOCAL => shard.knows_the_start(&led),
                 _ => shard.knows_the_end(&led),
             };
             if !is_known {

@@ -7,6 +7,7 @@ use streambus_planted as planted;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
 use streambus_proto::records::AbortedTransaction;
+use streambus_rules::lease::Certainty;
 use streambus_rules::partition::Isolation;
 use streambus_shards::Buf;
 use streambus_storage::{Lane, PartitionKey, ReadPlan};
@@ -199,7 +200,9 @@ impl Shard {
         // The client must not believe that it has read everything, or too much.
         let is_at_end = from >= hosted.end(End::seen_by(item.isolation));
         let is_ahead = !hosted.is_led() && from > partition.high_watermark();
-        if is_ahead || (is_at_end && !self.knows_the_end(&hosted)) {
+        // Nor may it reset its position because of a log start that may be outdated.
+        let is_before = from < partition.log_start() && self.certainty(&hosted) != Certainty::Sure;
+        if is_ahead || is_before || (is_at_end && !self.knows_the_end(&hosted)) {
             outcome.error = ErrorCode::OffsetNotAvailable;
             return (outcome, None);
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use streambus_rules::lease::{Certainty, Lease};
-use streambus_shards::Traffic;
+use streambus_shards::{Traffic, now};
 
 use super::Ask;
 use crate::control::{Leaseholder, QuorumState};
@@ -59,6 +59,19 @@ impl Shard {
     /// Whether this is a node of a cluster that no controller answers.
     pub fn is_cut_off(&self) -> bool {
         self.cluster.lease.is_cut_off()
+    }
+
+    /// Whether this node must not tell clients where partitions are, so that they ask other nodes.
+    /// See [`Lease::survivor_shows_metadata`] for the exception.
+    pub fn hides_metadata(&self) -> bool {
+        let lease = self.cluster.lease.lease();
+        self.is_cut_off() && !lease.survivor_shows_metadata(now().since_start())
+    }
+
+    /// Whether no other leader can have moved the log start of a partition.
+    pub(in crate::shard) fn knows_the_start(&self, hosted: &HostedPartition) -> bool {
+        self.certainty(hosted) == Certainty::Sure
+            || self.cluster.lease.lease().is_survivor(now().since_start())
     }
 
     /// How sure this node is that it is still in service.
