@@ -14,6 +14,7 @@ pub mod log;
 pub mod new_address;
 mod old_log;
 pub mod quorum;
+pub mod recovery;
 pub mod repair_check;
 
 pub use controller::{Controller, Publish, Submit, stops};

@@ -1,5 +1,7 @@
 //! `streambus storage`: lists, verifies and repairs a data directory that no broker uses.
 
+mod recover_quorum;
+
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -40,6 +42,7 @@ enum Verb {
     Inspect(Inspect),
     Verify(Verify),
     Repair(Repair),
+    RecoverQuorum(recover_quorum::RecoverQuorum),
 }
 
 /// List the manifest, the tables and the write-ahead log of each lane.
@@ -106,6 +109,7 @@ impl StorageCommand {
             Verb::Inspect(verb) => inspect(verb),
             Verb::Verify(verb) => verify(verb),
             Verb::Repair(verb) => repair(verb),
+            Verb::RecoverQuorum(verb) => verb.run(),
         };
         ExitCode::from(code.unwrap_or_else(|CommandFailure(line, code)| {
             eprintln!("streambus: {line}");

@@ -1,9 +1,10 @@
 //! What operators and clients see while nodes of a cluster are down.
 
 use std::path::Path;
+use std::process::Command;
 
-use crate::cli::{good, run};
-use crate::nodes::{free_ports, listed, operate, start, start_all};
+use crate::cli::{CommandOutput, good, run};
+use crate::nodes::{consumed, free_ports, listed, operate, start, start_all};
 use crate::process::eventually;
 
 /// Waits until a log file in the directory has a line with all these parts.
@@ -57,4 +58,58 @@ fn an_outage_is_logged_and_named() {
     operate(&one, "topic delete solo");
     operate(&one, "cluster maintenance 1");
     is_logged(data, &["is in maintenance", r#""node":1"#]);
+}
+
+fn recover_quorum(directory: &Path, flags: &[&str]) -> CommandOutput {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_streambus"));
+    command.args(["storage", "recover-quorum", "--data-dir"]);
+    command.arg(directory).args(flags).output().unwrap().into()
+}
+
+#[test]
+fn a_cluster_goes_on_after_most_voters_are_lost() {
+    // Proves the steps of the manual, and that the command refuses while they are not needed.
+    let home = tempfile::tempdir().unwrap();
+    let (data, ports) = (home.path(), free_ports());
+    let [survivor, second, third] = start_all(data, ports);
+    eventually("all run", || listed(&survivor, 2) == ["running"; 3]);
+    operate(&survivor, "topic create lines -p 3 -r 3");
+    operate(&survivor, "topic create solo -p 3 -r 1");
+    good(survivor.core, &["topic", "produce", "lines"], b"a\nb");
+    let refuses = |flags: &[&str], part: &str| {
+        let said = recover_quorum(&data.join("0"), flags);
+        assert!(said.code != Some(0), "{said:?}");
+        assert!(
+            said.errors.contains(part) || said.out.contains(part),
+            "{said:?}"
+        );
+    };
+    refuses(&["--yes"], "stop it first");
+    survivor.kill();
+    refuses(&["--yes"], "3 of the 3 voters are there");
+    let survivor = start(data, 0, ports);
+    operate(&survivor, "cluster health --watch --exit-when-healthy");
+    drop((second, third));
+    survivor.stop();
+    refuses(&[], "nothing was changed");
+    refuses(&[], "do not answer: solo-");
+    let done = recover_quorum(&data.join("0"), &["--yes"]);
+    assert_eq!(done.code, Some(0), "{done:?}");
+    refuses(&["--yes"], "start this node");
+    let survivor = start(data, 0, ports);
+    eventually("the others are down", || {
+        listed(&survivor, 2) == ["running", "down", "down"]
+    });
+    operate(&survivor, "topic delete solo");
+    let [second, _third] = [1, 2].map(|node| {
+        std::fs::remove_dir_all(data.join(node.to_string())).unwrap();
+        start(data, node, ports)
+    });
+    operate(&survivor, "cluster health --watch --exit-when-healthy");
+    eventually("all vote", || {
+        !listed(&second, 1).contains(&"observer".to_owned())
+    });
+    survivor.kill();
+    good(second.core, &["topic", "produce", "lines"], b"c");
+    assert_eq!(consumed(&second), ["a", "b", "c"].map(str::to_owned).into());
 }

@@ -165,6 +165,11 @@ impl Node {
         SocketAddr::new(self.world.address(self.host), port)
     }
 
+    /// The settings of its next start.
+    pub fn config(&self) -> Config {
+        self.config.borrow().clone()
+    }
+
     /// Changes a setting for the next start.
     pub fn configure(&self, change: impl FnOnce(&mut Config)) {
         change(&mut self.config.borrow_mut());

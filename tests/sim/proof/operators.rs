@@ -1,13 +1,17 @@
 //! What operators do to the nodes of a cluster: they wipe them, move them, and change settings.
 
+use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus::control::log::MetadataLog;
+use streambus::control::recovery::{recover, survey};
+use streambus::node::METADATA_DIR;
 use streambus_shards::sim::Kill;
 use streambus_shards::sleep;
 use streambus_tests::cluster::Node;
 
-use crate::rig::{Rig, clustered, growing};
+use crate::rig::{Rig, clustered, growing, with_observers};
 
 impl Rig {
     /// Grows a single node to three, with a replica of each partition on each. Then the first node
@@ -161,5 +165,58 @@ async fn raised_timeouts(rig: Rc<Rig>) {
 fn timeouts_change_node_by_node() {
     for seed in 0..3 {
         clustered(seed, 3, raised_timeouts);
+    }
+}
+
+impl Rig {
+    /// Stops a node, and does what `streambus storage recover-quorum --yes` does.
+    async fn recover_quorum(&self, node: &Node) -> Result<(), String> {
+        node.kill(Kill::Power);
+        self.world.boot(node.host());
+        let config = node.config();
+        let recovering = async move {
+            let directory = Path::new(&config.data.dir).join(METADATA_DIR);
+            let (own, image) = MetadataLog::verify(directory.clone())
+                .await
+                .unwrap()
+                .unwrap();
+            survey(&own, &image, &config).await?;
+            recover(&directory, &own, &config)
+                .await
+                .map_err(|error| error.to_string())
+        };
+        let done = self.world.spawn_on(node.host(), recovering).await;
+        node.kill(Kill::Power);
+        node.start();
+        done
+    }
+}
+
+async fn lost_voters(rig: Rc<Rig>, survivor: usize) {
+    rig.all_serve().await;
+    rig.move_to(&[0, 3, 4]).await;
+    assert_eq!(rig.produce(60, 30_000).await, 60);
+    let nodes: Vec<&Node> = rig.nodes().collect();
+    let refusal = rig.recover_quorum(nodes[survivor]).await.unwrap_err();
+    assert!(refusal.contains("3 of the 3 voters"), "{refusal}");
+    rig.all_serve().await;
+    sleep(Duration::from_secs(10)).await;
+    for lost in &nodes[1..3] {
+        lost.kill(Kill::Power);
+    }
+    sleep(Duration::from_secs(10)).await;
+    assert_eq!(rig.recover_quorum(nodes[survivor]).await, Ok(()));
+    assert_eq!(rig.produce(60, 30_000).await, 60);
+    // One comes back with its old disk after all, and the other one with an empty disk.
+    nodes[2].configure(|config| "/other".clone_into(&mut config.data.dir));
+    rig.needs_no_single_node().await;
+    rig.same_metadata();
+}
+
+#[test]
+fn the_other_nodes_follow_one_that_has_recovered_the_quorum() {
+    // Proves it for a voter and for an observer, and that running nodes keep their records.
+    for (seed, survivor) in [(0, 0), (1, 0), (2, 3), (3, 4)] {
+        with_observers(seed, move |rig| lost_voters(rig, survivor));
     }
 }

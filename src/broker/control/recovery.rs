@@ -1,0 +1,181 @@
+//! Lets a cluster go on after it has lost half of its voters or more for good.
+//!
+//! This rewrites the metadata log of one stopped node: see [`take_over`]. Raft's promise no longer
+//! holds then, so [`survey`] first looks for a reason not to.
+
+use std::path::Path;
+use std::rc::Rc;
+
+use streambus_metadata::{Identity, Image, Member, MetadataIndex, Versions, snapshot, take_over};
+use streambus_settings::Config;
+use streambus_shards::spawn;
+use streambus_storage::journal::{EntryId, HardState, Room};
+use streambus_telemetry::{BreakerMetrics, Registry};
+
+use super::founding::ask_member;
+use super::log::{LogError, MetadataLog};
+use crate::peers::Network;
+
+/// Another member, as a stopped node finds it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SurveyedMember {
+    /// The member.
+    pub member: Member,
+    /// Whether it votes.
+    pub is_voter: bool,
+    /// The index of its metadata. `None` if it does not answer.
+    pub index: Option<MetadataIndex>,
+}
+
+/// Asks the other members how far their metadata go.
+///
+/// # Errors
+/// Why this node must not take over, and what to do instead.
+pub async fn survey(
+    own: &Identity,
+    image: &Image,
+    config: &Config,
+) -> Result<Vec<SurveyedMember>, String> {
+    let metrics = BreakerMetrics::new(&Registry::new(), 0);
+    let network = Network::new(Versions::OWN, &config.cluster, metrics);
+    let others = image.members().filter(|member| member.node != own.node);
+    let asking = others.map(|member| {
+        let (network, address) = (Rc::clone(&network), member.address.clone());
+        (
+            member,
+            spawn(async move { ask_member(&network, &address).await }),
+        )
+    });
+    let mut found = Vec::new();
+    for (member, asked) in asking.collect::<Vec<_>>() {
+        let known = asked
+            .await
+            .filter(|known| known.cluster_id == own.cluster_id);
+        found.push(SurveyedMember {
+            member: member.clone(),
+            is_voter: image.voters().contains(member),
+            index: known.map(|known| known.index),
+        });
+    }
+    if image.members().all(|member| member.node != own.node) {
+        return Err(
+            "this node is not a member of a cluster, so it has no voters to lose".to_owned(),
+        );
+    }
+    judge(image.index(), image.voters().len(), &found)?;
+    Ok(found)
+}
+
+/// Checks that the cluster needs a recovery, and that no running node is a better one for it.
+fn judge(own: MetadataIndex, voters: usize, others: &[SurveyedMember]) -> Result<(), String> {
+    let lost = others
+        .iter()
+        .filter(|one| one.is_voter && one.index.is_none());
+    let left = voters - lost.count();
+    if left > voters / 2 {
+        return Err(format!(
+            "{left} of the {voters} voters are there, which is enough; start this node"
+        ));
+    }
+    let newest = others.iter().max_by_key(|one| one.index);
+    match newest.filter(|one| one.index > Some(own)) {
+        None => Ok(()),
+        Some(newer) => Err(format!(
+            "node {} has newer metadata; stop it and recover there, unless that is done; then start this node",
+            newer.member.node.0
+        )),
+    }
+}
+
+/// Makes the node the only voter. `directory` is that of its metadata, and nobody else may use it.
+/// A crash leaves the old voters or the new one.
+///
+/// # Errors
+/// If the metadata can't be read or written.
+pub async fn recover(directory: &Path, own: &Identity, config: &Config) -> Result<(), LogError> {
+    let opened = MetadataLog::open(directory, own, config.data.metadata_log_bytes).await?;
+    let (mut image, mut journal) = (opened.image, opened.log.into_journal());
+    // A new file has room for the hard state.
+    let index = image.index().0;
+    let term = journal
+        .term(index)
+        .expect("the journal has led to the image");
+    journal
+        .install(EntryId { term, index }, || snapshot::pieces(&image))
+        .await?;
+    // The lost voters may have committed the last entries without saying so.
+    for entry in journal.entries(index + 1..u64::MAX) {
+        let restored = image.restore(MetadataIndex(entry.id.index), &entry.data);
+        restored.map_err(|error| LogError::misread(directory, "its last entries", &error))?;
+    }
+    let (delta, terms) = take_over(&image, own.node).ok_or_else(|| {
+        LogError::damaged(directory, "its last entries remove this node".to_owned())
+    })?;
+    image.absorb(&delta);
+    let before = journal.hard_state();
+    let state = HardState {
+        term: before.term + terms,
+        vote: 0,
+        ..before
+    };
+    assert_eq!(journal.set_hard_state(state), Room::Fits, "the file is new");
+    journal.commit().await?;
+    let at = EntryId {
+        term: state.term,
+        index: image.index().0,
+    };
+    Ok(journal.install(at, || snapshot::pieces(&image)).await?)
+}
+
+#[cfg(test)]
+mod tests {
+    use streambus_metadata::NodeId;
+
+    use super::*;
+
+    #[test]
+    fn only_the_newest_node_of_a_lost_majority_takes_over() {
+        // Each row: the voters; for the other members, their votes and indexes; and the refusal.
+        // This node has index 5.
+        type Others = &'static [(bool, Option<u64>)];
+        let table: [(usize, Others, Option<&str>); 7] = [
+            (3, &[(true, None), (true, None)], None),
+            (2, &[(true, None), (false, Some(5))], None),
+            (1, &[(true, None)], None),
+            (
+                3,
+                &[(true, None), (true, Some(4))],
+                Some("2 of the 3 voters"),
+            ),
+            (1, &[(false, None)], Some("1 of the 1 voters")),
+            (
+                2,
+                &[(true, None), (false, Some(6))],
+                Some("node 2 has newer"),
+            ),
+            (
+                4,
+                &[(true, Some(9)), (true, None), (true, None)],
+                Some("node 1 has newer"),
+            ),
+        ];
+        for (voters, others, expected) in table {
+            let surveyed =
+                |(node, (is_voter, index)): (u16, &(bool, Option<u64>))| SurveyedMember {
+                    member: Member {
+                        raft_id: node.into(),
+                        node: NodeId(node),
+                        address: String::new(),
+                    },
+                    is_voter: *is_voter,
+                    index: index.map(MetadataIndex),
+                };
+            let found: Vec<_> = (1..).zip(others).map(surveyed).collect();
+            match (judge(MetadataIndex(5), voters, &found), expected) {
+                (Ok(()), None) => {}
+                (Err(reason), Some(start)) => assert!(reason.starts_with(start), "{reason}"),
+                (verdict, _) => panic!("{others:?}: {verdict:?}"),
+            }
+        }
+    }
+}
