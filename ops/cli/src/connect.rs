@@ -1,9 +1,10 @@
 //! Connects to the cluster that a command operates on.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use streambus_client::{
     blocking::{Client, ClientConfig},
+    error::ClientError,
     router::Topic,
 };
 
@@ -15,6 +16,8 @@ pub(crate) const BOOTSTRAP: &str = "127.0.0.1:9092";
 pub(crate) const BOOTSTRAP_VARIABLE: &str = "STREAMBUS_BOOTSTRAP";
 /// How long to wait for a broker. Shorter than a service would wait, because a person is watching.
 const PATIENCE: Duration = Duration::from_secs(10);
+/// How long to ask again if a broker closes the connection instead of describing a topic.
+const METADATA_WITHIN: Duration = Duration::from_secs(3);
 
 /// The default of `--bootstrap`.
 pub(crate) fn local_broker() -> String {
@@ -60,7 +63,21 @@ fn check_addresses(bootstrap: &str) -> Result<(), CliError> {
 
 /// Finds a topic, which must exist.
 pub(crate) fn find_topic(client: &mut Client, name: &str) -> Result<Topic, CliError> {
-    let found = client.metadata(Some(&[name]))?.topics;
+    let began = Instant::now();
+    let found = loop {
+        match client.metadata(Some(&[name])) {
+            // A node that has outlived most voters closes the connection for two seconds at a time.
+            Err(ClientError::Transport(_)) if began.elapsed() < METADATA_WITHIN => {
+                std::thread::sleep(METADATA_WITHIN / 30);
+            }
+            answer => break answer?.topics,
+        }
+    };
+    if found.iter().any(|topic| topic.partitions.is_empty()) {
+        return Err(CliError::Refused(format!(
+            "the broker knows no partition of topic {name}; `streambus cluster health` shows whether it has a controller"
+        )));
+    }
     found.into_iter().find(|topic| &*topic.name == name).ok_or_else(|| {
         CliError::Refused(format!(
             "topic {name} does not exist; `streambus topic list` shows those that do, `streambus \

@@ -189,6 +189,10 @@ impl Host for Broker {
         rng_u64()
     }
 
+    fn hides_metadata(&self) -> bool {
+        self.shard.hides_metadata()
+    }
+
     fn is_cut_off(&self) -> bool {
         self.shard.is_cut_off()
     }

@@ -25,6 +25,11 @@ pub(crate) trait Host: Submit {
         false
     }
 
+    /// Whether clients must ask another node for metadata.
+    fn hides_metadata(&self) -> bool {
+        false
+    }
+
     /// What the controller of the cluster last said of its voters, if one answers.
     fn quorum(&self) -> Option<Arc<QuorumState>> {
         None

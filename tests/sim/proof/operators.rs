@@ -7,11 +7,18 @@ use std::time::Duration;
 use streambus::control::log::MetadataLog;
 use streambus::control::recovery::{recover, survey};
 use streambus::node::METADATA_DIR;
+use streambus_client::consumer::Start;
+use streambus_client::partition::TopicPartition;
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::ids::{BrokerId, Offset};
+use streambus_proto::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
 use streambus_shards::sim::Kill;
-use streambus_shards::sleep;
-use streambus_tests::cluster::Node;
+use streambus_shards::{now, sleep};
+use streambus_tests::client::{Client, ClientConfig, Reader};
+use streambus_tests::cluster::{CORE_PORT, Node};
+use streambus_tests::history::Recorder;
 
-use crate::rig::{Rig, clustered, growing, with_observers};
+use crate::rig::{Rig, TOPIC, clustered, growing, with_observers};
 
 impl Rig {
     /// Grows a single node to three, with a replica of each partition on each. Then the first node
@@ -181,7 +188,7 @@ impl Rig {
                 .unwrap()
                 .unwrap();
             survey(&own, &image, &config).await?;
-            recover(&directory, &own, &config)
+            Box::pin(recover(&directory, &own, &config))
                 .await
                 .map_err(|error| error.to_string())
         };
@@ -219,4 +226,103 @@ fn the_other_nodes_follow_one_that_has_recovered_the_quorum() {
     for (seed, survivor) in [(0, 0), (1, 0), (2, 3), (3, 4)] {
         with_observers(seed, move |rig| lost_voters(rig, survivor));
     }
+}
+
+impl Rig {
+    /// Lets the first node lead 20 records in each partition. Returns a client that knows only it.
+    async fn lead_on_the_first_node(&self, replicas: &[i32]) -> Rc<Client> {
+        self.move_to(replicas).await;
+        sleep(Duration::from_secs(6)).await;
+        assert_eq!(self.produce(60, 30_000).await, 60);
+        Client::new(
+            vec![self.node.bootstrap(CORE_PORT)],
+            ClientConfig::default(),
+        )
+    }
+}
+
+/// Asks for a topic that does not exist, for ten seconds. Returns how often the node answers.
+async fn answers_of_100(client: &Client) -> usize {
+    let topic = MetadataRequestTopic {
+        name: Some("newer".into()),
+        ..Default::default()
+    };
+    let request = MetadataRequest {
+        topics: Some(vec![topic].into()),
+        allow_auto_topic_creation: true,
+        ..Default::default()
+    };
+    let mut answers = 0;
+    for _ in 0..100 {
+        if let Ok(reply) = client.call(None, &request).await {
+            let code = reply
+                .read()
+                .unwrap()
+                .topics
+                .iter()
+                .next()
+                .unwrap()
+                .error_code;
+            assert_eq!(ErrorCode::from_i16(code), ErrorCode::LeaderNotAvailable);
+            answers += 1;
+        }
+        sleep(Duration::from_millis(100)).await;
+    }
+    answers
+}
+
+async fn survivor(rig: Rc<Rig>, replicas: &'static [i32]) {
+    let client = rig.lead_on_the_first_node(replicas).await;
+    for other in &rig.others {
+        other.kill(Kill::Process);
+    }
+    sleep(Duration::from_secs(4)).await;
+    assert!(!rig.node.health().unwrap().is_ready());
+    let reading = async move {
+        let partition = TopicPartition::new(TOPIC, 0);
+        let mut reader = Reader::new(Rc::clone(&client), 1, 0, Recorder::new());
+        reader.assign(partition.clone(), Start::Earliest);
+        let end = now() + Duration::from_secs(5);
+        while reader.position(&partition) != Some(Offset(20)) {
+            assert!(now() < end, "{:?}", reader.position(&partition));
+            reader.poll().await;
+        }
+        let end = reader.look_up(BrokerId(0), &partition, -1).await;
+        assert_eq!(
+            end.is_ok(),
+            replicas.len() == 1,
+            "only the only replica knows its end"
+        );
+        // In between, clients must look for other nodes.
+        let answers = answers_of_100(&client).await;
+        assert!((50..70).contains(&answers), "{answers}");
+    };
+    rig.on_client(reading).await;
+    rig.others.iter().for_each(Node::start);
+    rig.all_serve().await;
+    rig.verify().await;
+}
+
+#[test]
+fn a_new_consumer_reads_from_the_survivor_of_a_lost_majority() {
+    for seed in 0..3 {
+        clustered(seed, 1, |rig| survivor(rig, &[0]));
+        clustered(seed, 3, |rig| survivor(rig, &[0, 1, 2]));
+    }
+}
+
+#[test]
+fn an_isolated_node_gives_no_metadata() {
+    clustered(0, 3, |rig| async move {
+        let client = rig.lead_on_the_first_node(&[0, 1, 2]).await;
+        for other in &rig.others {
+            rig.world.network().partition(rig.node.host(), other.host());
+        }
+        sleep(Duration::from_secs(4)).await;
+        assert_eq!(
+            rig.on_client(async move { answers_of_100(&client).await })
+                .await,
+            0
+        );
+    });
 }

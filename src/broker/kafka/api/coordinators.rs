@@ -29,7 +29,7 @@ pub(crate) async fn find_coordinator(
     call: &Call<impl Host>,
     request: &FindCoordinatorRequest<'_>,
 ) -> Result<FindCoordinatorResponse<'static>, CloseReason> {
-    if call.is_cut_off() {
+    if call.hides_metadata() {
         return Err(CloseReason::CutOff);
     }
     // Version 0 always asks for a group.
@@ -38,7 +38,13 @@ pub(crate) async fn find_coordinator(
     } else {
         request.key_type
     };
-    let partitions = call.state_partitions(key_type).await;
+    let partitions = if call.is_cut_off() {
+        // The connection stays, because its client may fetch on it.
+        let message = "the cluster has no controller; start more than half of its voters";
+        Err(Refusal::new(ErrorCode::CoordinatorNotAvailable, message))
+    } else {
+        call.state_partitions(key_type).await
+    };
     let find = |key: &str| {
         Lookup::new(match &partitions {
             Ok(partitions) => coordinator(call, partitions, key),

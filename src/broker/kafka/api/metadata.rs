@@ -49,7 +49,7 @@ pub(super) async fn metadata(
     let version = call.version;
     let asked = request.topics.as_ref();
     let asked = asked.filter(|asked| !asked.is_empty() || version >= EMPTY_MEANS_NONE_FROM);
-    if call.is_cut_off() && asked.is_none_or(|topics| !topics.is_empty()) {
+    if call.hides_metadata() && asked.is_none_or(|topics| !topics.is_empty()) {
         return Err(CloseReason::CutOff);
     }
     let may_create = version < MAY_FORBID_CREATION_FROM || request.allow_auto_topic_creation;
@@ -147,7 +147,7 @@ async fn one(
         RequestedTopic::Id(id) => match call.resolve(Operation::Describe, *id) {
             Ok(topic) => describe_topic(call, room, &topic).await?,
             Err(code) => MetadataResponseTopic {
-                error_code: code.into(),
+                error_code: unless_outdated(call, code).into(),
                 topic_id: *id,
                 name: (call.version < NAME_MAY_BE_NULL_FROM).then(|| "".into()),
                 ..MetadataResponseTopic::default()
@@ -165,9 +165,22 @@ async fn one(
     })
 }
 
+/// A node without a controller must not say that a topic is unknown, because it may have missed it.
+fn unless_outdated(call: &Call, code: ErrorCode) -> ErrorCode {
+    match code {
+        ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId if call.is_cut_off() => {
+            ErrorCode::LeaderNotAvailable
+        }
+        code => code,
+    }
+}
+
 /// Finds a topic by name, and creates it if it does not exist.
 async fn named(call: &Call, name: &str, may_create: bool) -> Result<Rc<Topic>, ErrorCode> {
-    let find = || call.resolve(Operation::Describe, name);
+    let find = || {
+        call.resolve(Operation::Describe, name)
+            .map_err(|code| unless_outdated(call, code))
+    };
     match find() {
         Err(ErrorCode::UnknownTopicOrPartition) if may_create && !topic_name::is_reserved(name) => {
             create(call, name).await?;

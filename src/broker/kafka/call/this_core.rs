@@ -32,6 +32,11 @@ impl<H: Host> Call<H> {
         self.broker.is_cut_off()
     }
 
+    /// Whether clients must ask another node for metadata.
+    pub(crate) fn hides_metadata(&self) -> bool {
+        self.broker.hides_metadata()
+    }
+
     /// What the controller last said of its voters, if one answers.
     pub(crate) fn quorum(&self) -> Option<Arc<QuorumState>> {
         self.broker.quorum()
