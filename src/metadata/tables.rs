@@ -4,11 +4,13 @@
 //! number is never used again.
 
 pub mod group_configs;
+pub mod longest_lease;
 #[cfg(test)]
 pub mod tests;
 
 crate::table::tables! {
     100 => group_configs::GroupConfigs since 2;
+    130 => longest_lease::LongestLease since 2;
     #[cfg(test)]
     65_535 => tests::Note since 2;
 }

@@ -22,6 +22,11 @@ impl<N: Copy + Ord> Sessions<N> {
         }
     }
 
+    /// Replaces the timeout, also for the silence so far.
+    pub fn set_timeout(&mut self, timeout: Duration) {
+        self.timeout = timeout;
+    }
+
     /// A heartbeat of a node has arrived.
     pub fn heard(&mut self, node: N, now: Duration) {
         self.heard.insert(node, now);

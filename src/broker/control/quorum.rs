@@ -333,7 +333,8 @@ impl Quorum {
         };
         let is_due = leading.next_balance <= now();
         let disks = heard.iter().filter_map(|one| leading.judge_disk(one));
-        let disks: Vec<Command> = disks.collect();
+        let mut commands: Vec<Command> = disks.collect();
+        commands.extend(leading.record_lease());
         let file = self.handle.file().clone();
         let mut fences = leading.fences(self.handle.own().node, heard, is_due);
         let handle = &self.handle;
@@ -351,7 +352,7 @@ impl Quorum {
             // If Raft does not accept it now, the next look tries again.
             let _ = self.decide(&command, &file);
         }
-        for command in disks {
+        for command in commands {
             // The next heartbeat tries again.
             let _ = self.decide(&command, &file);
         }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use streambus_metadata::tables::longest_lease::LongestLease;
 use streambus_metadata::{
     Alteration, Change, Command, ConfigEdit, ConfigOp, ConfigScope, Delta, Image, Member,
     NodeAvailability, NodeId,
@@ -25,6 +26,8 @@ pub(super) struct ControllerState {
     pub(super) term: u64,
     /// The image with all deltas that were decided, committed or not.
     pub(super) image: Image,
+    /// When the term began, and this node's `cluster.session_timeout_ms`.
+    began: (Instant, Duration),
     sessions: Sessions<NodeId>,
     deletions: Deletions<NodeId, TopicId>,
     /// The last heartbeat of each node that waits for its answer.
@@ -48,6 +51,7 @@ impl ControllerState {
         ControllerState {
             term,
             image,
+            began: (now(), session_timeout),
             sessions: Sessions::new(session_timeout),
             deletions: Deletions::default(),
             unanswered: BTreeMap::new(),
@@ -82,6 +86,9 @@ impl ControllerState {
     /// sets.
     pub(super) fn fences(&mut self, own: NodeId, heard: Vec<Heartbeat>, all: bool) -> Vec<Fence> {
         let now = now().since_start();
+        let (_, session) = self.began;
+        let longest = self.image.longest_lease().unwrap_or_default();
+        self.sessions.set_timeout(session.max(longest));
         self.sessions.heard(own, now);
         let mut fences = Vec::new();
         for heartbeat in heard {
@@ -110,6 +117,14 @@ impl ControllerState {
             Some((node, registration.broker_epoch, true))
         }));
         fences
+    }
+
+    /// The command that records the length of this controller's leases, if that is due. A shorter
+    /// one must wait until the leases of earlier controllers have ended.
+    pub(super) fn record_lease(&self) -> Option<Command> {
+        let ((began, own), recorded) = (self.began, self.image.longest_lease()?);
+        let is_due = own > recorded || (own < recorded && began.elapsed() >= recorded);
+        is_due.then(|| LongestLease::of(own).into())
     }
 
     /// The command that marks the disk of a node as slow, or as fast again, if that is due.
@@ -195,10 +210,12 @@ impl ControllerState {
         if self.unanswered.is_empty() {
             return None;
         }
+        let recorded = self.image.longest_lease();
+        let length = session_timeout.min(recorded.unwrap_or(Duration::MAX));
         let grant = |heartbeat: Heartbeat| Grant {
             broker_epoch: heartbeat.broker_epoch,
             index: self.image.index(),
-            until: heartbeat.sent.saturating_add(session_timeout),
+            until: heartbeat.sent.saturating_add(length),
         };
         let heard = std::mem::take(&mut self.unanswered).into_iter();
         let grants = heard

@@ -205,3 +205,47 @@ fn a_node_ends_if_a_core_absorbs_no_metadata() {
         assert!(quorum.run().await.contains("a core is stuck"));
     });
 }
+
+#[test]
+fn a_controller_waits_for_the_longer_leases_of_the_one_before() {
+    on_a_host(async {
+        let absorb = |state: &mut ControllerState, changes| {
+            let after = state.image.index();
+            let index = after.next();
+            state.decided(&Delta {
+                after,
+                index,
+                changes,
+            });
+        };
+        let record = |state: &mut ControllerState| {
+            let command = state.record_lease().expect("the length is another one");
+            let delta = apply(&state.image, &command, view().file()).unwrap();
+            absorb(state, delta.changes);
+            assert_eq!(state.record_lease(), None);
+        };
+        let (short, long) = (Duration::from_secs(1), Duration::from_secs(10));
+        let mut first = ControllerState::new(1, Image::default(), long);
+        assert_eq!(first.record_lease(), None, "version 1 has no such record");
+        let registration = streambus_metadata::Registration {
+            lanes: 1,
+            ..Default::default()
+        };
+        let node = NodeId(1);
+        let registered = Change::NodeRegistered { node, registration };
+        absorb(
+            &mut first,
+            vec![Change::VersionFinalized { version: 2 }, registered],
+        );
+        record(&mut first);
+        let mut next = ControllerState::new(2, first.image, short);
+        let began = now();
+        while next.fences(NodeId(0), Vec::new(), false).is_empty() {
+            assert_eq!(next.record_lease(), None);
+            sleep(TICK).await;
+        }
+        assert_eq!(began.elapsed().as_secs(), long.as_secs());
+        record(&mut next);
+        assert_eq!(next.image.longest_lease(), Some(short));
+    });
+}

@@ -84,6 +84,9 @@ impl Shard {
         let at = now();
         let lag_max_ms = self.image(|image| image.settings().cluster.replica_lag_max_ms);
         let lag_max = Duration::from_millis(lag_max_ms.unsigned_abs());
+        // The controller may grant longer leases than this node's settings say.
+        let longest = self.image(|image| image.longest_lease());
+        let session = session.max(longest.unwrap_or_default());
         let mut changes = Vec::new();
         for key in keys {
             changes.extend(self.change_wanted(key, at, Waits { lag_max, session }));
