@@ -76,3 +76,36 @@ fn a_second_cluster_with_the_same_id_is_reported() {
     let remedy = format!("cluster.seeds={}", addresses[1]);
     is_logged(home.path(), &["ERROR", "another cluster", &remedy]);
 }
+
+#[test]
+fn all_nodes_take_each_others_addresses_after_a_crash() {
+    // As containers may. The metadata still have each address for clients on another node in
+    // service.
+    let home = tempfile::tempdir().unwrap();
+    let addresses = free_ports().map(|port| format!("127.0.0.1:{port}"));
+    let for_clients = free_ports().map(|port| port.to_string());
+    let seeds = addresses.join(",");
+    let start = |node: usize, shift: usize| {
+        let place = (node + shift) % 3;
+        let settings = [
+            ("STREAMBUS_NODE__CORES", "1"),
+            ("STREAMBUS_CLUSTER__ADDRESS", &*addresses[place]),
+            ("STREAMBUS_CLUSTER__SEEDS", &*seeds),
+            ("STREAMBUS_LISTENERS__NODE__PORT", &*for_clients[place]),
+        ];
+        Broker::start(&home.path().join(node.to_string()), &settings)
+    };
+    let start_all = |shift| {
+        std::thread::scope(|scope| {
+            let starts = [0, 1, 2].map(|node| scope.spawn(move || start(node, shift)));
+            starts.map(|started| started.join().unwrap())
+        })
+    };
+    let nodes = start_all(0);
+    operate(&nodes[0], "topic create lines -p 3 -r 3");
+    good(nodes[0].core, &["topic", "produce", "lines"], b"a\nb");
+    drop(nodes);
+    let nodes = start_all(1);
+    operate(&nodes[0], "cluster health --watch --exit-when-healthy");
+    assert_eq!(consumed(&nodes[0]), ["a", "b"].map(str::to_owned).into());
+}

@@ -60,6 +60,20 @@ fn an_outage_is_logged_and_named() {
     is_logged(data, &["is in maintenance", r#""node":1"#]);
 }
 
+#[test]
+fn the_removal_of_a_node_is_logged() {
+    let home = tempfile::tempdir().unwrap();
+    let [one, _two, leaving] = start_all(home.path(), free_ports());
+    leaving.stop();
+    eventually("it is removed", || {
+        run(one.core, &["cluster", "remove", "2"], b"").code == Some(0)
+    });
+    is_logged(
+        home.path(),
+        &["was removed from the cluster", r#""node":2"#],
+    );
+}
+
 fn recover_quorum(directory: &Path, flags: &[&str]) -> CommandOutput {
     let mut command = Command::new(env!("CARGO_BIN_EXE_streambus"));
     command.args(["storage", "recover-quorum", "--data-dir"]);
