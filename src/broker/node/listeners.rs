@@ -100,7 +100,7 @@ fn take_cluster(
     }
     let take = |address: SocketAddr| {
         let taken = check_free(address).and_then(|()| BoundAddress::take(address, false));
-        taken.map_err(|error| failed(busy(&error)))
+        taken.map_err(|error| failed(busy(&error, "choose another port in cluster.address")))
     };
     let any_port = SocketAddr::new(own.ip(), 0);
     Ok(TakenCluster {
@@ -155,33 +155,36 @@ fn take_addresses(
     };
     let address = resolve(&config.host, config.port)
         .map_err(|reason| failed(format!("{}:{}", config.host, config.port), reason))?;
-    let take = |address: SocketAddr, shared: bool| {
-        let taken = if shared {
-            BoundAddress::take(address, true)
-        } else {
-            check_free(address).and_then(|()| BoundAddress::take(address, false))
-        };
-        taken.map_err(|error| failed(address.to_string(), busy(&error)))
+    let refused = |error: std::io::Error| {
+        let remedy = format!("choose another listeners.{name}.port");
+        failed(address.to_string(), busy(&error, &remedy))
     };
     if address.port() != 0 {
         // The cores share the port. Without this check, a second broker could share it too, and
         // each would get half of the clients.
-        check_free(address).map_err(|error| failed(address.to_string(), busy(&error)))?;
+        check_free(address).map_err(refused)?;
     }
-    let first = take(address, true)?;
+    let first = BoundAddress::take(address, true).map_err(refused)?;
     let address = first
         .local_addr()
         .map_err(|error| failed(address.to_string(), error.to_string()))?;
     let mut shared = vec![first];
     for _ in 1..cores {
-        shared.push(take(address, true)?);
+        shared.push(BoundAddress::take(address, true).map_err(refused)?);
     }
     let mut own = Vec::new();
     if config.advertise == Advertise::Core {
         for core in 0..cores {
             let port =
                 core_port(config, core).map_err(|reason| failed(address.to_string(), reason))?;
-            own.push(take(SocketAddr::new(address.ip(), port), false)?);
+            let at = SocketAddr::new(address.ip(), port);
+            let taken = check_free(at).and_then(|()| BoundAddress::take(at, false));
+            own.push(taken.map_err(|error| {
+                let remedy = format!(
+                    "set listeners.{name}.core_port_first to the first of {cores} free ports: this is the port of core {core}, and nodes on one machine need a range each"
+                );
+                failed(at.to_string(), busy(&error, &remedy))
+            })?);
         }
     }
     let core_ports = own
@@ -198,11 +201,10 @@ fn take_addresses(
     })
 }
 
-fn busy(error: &std::io::Error) -> String {
+fn busy(error: &std::io::Error, remedy: &str) -> String {
     match error.kind() {
         std::io::ErrorKind::AddrInUse => {
-            "another process uses this port; stop it, or choose another port in the settings"
-                .to_owned()
+            format!("another process uses this port; stop it, or {remedy}")
         }
         _ => error.to_string(),
     }
@@ -299,6 +301,28 @@ impl TakenListener {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_busy_port_names_the_setting_to_change() {
+        let other = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let busy = other.local_addr().unwrap().port();
+        for (port, core_port_first, remedy) in [
+            (busy, 0, "choose another listeners.main.port"),
+            (0, busy, "set listeners.main.core_port_first"),
+        ] {
+            let config = ListenerConfig {
+                port,
+                core_port_first,
+                ..ListenerConfig::default()
+            };
+            let error = take_addresses("main", &config, 2)
+                .err()
+                .unwrap()
+                .to_string();
+            assert!(error.contains(&format!(":{busy}")), "{error}");
+            assert!(error.contains(remedy), "{error}");
+        }
+    }
 
     #[test]
     fn every_core_has_a_port_and_one_that_clients_get() {
