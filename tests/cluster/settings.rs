@@ -263,7 +263,10 @@ fn a_node_shows_what_its_file_says_of_it() {
         ("STREAMBUS_NODE__CORES", "1"),
         ("STREAMBUS_NODE__PIN", "false"),
     ]);
-    assert_eq!((shown.1.as_deref(), &*shown.2), (None, "127.0.0.1"));
+    assert_eq!(
+        (shown.1.as_deref(), &*shown.2),
+        (Some("node-0"), "127.0.0.1")
+    );
     assert_eq!(pinned, one_cpu);
     // By default one core is pinned only if there is no other CPU.
     assert_eq!(reported(&[("STREAMBUS_NODE__CORES", "1")]).1, one_cpu);

@@ -1,12 +1,17 @@
 //! Listeners: their ports, and the brokers that they advertise to clients.
+//!
+//! Nodes may differ in what a listener of one name advertises, for example while an operator
+//! changes that node by node. Every node shows each other node as that one shows itself, so that
+//! clients get the same brokers wherever they ask.
 
+use std::cell::Cell;
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 
 use streambus_proto::ids::BrokerId;
 
 use crate::kafka::routing::{BrokerAddress, BrokerPlace, NO_BROKER, Routing};
-use streambus_metadata::{Image, NodeId, PartitionPlace, Registration};
+use streambus_metadata::{Endpoint, Image, MetadataIndex, NodeId, PartitionPlace, Registration};
 use streambus_settings::node::Advertise;
 
 /// The broker id of a core is the node's number times this, plus the number of the core.
@@ -52,6 +57,8 @@ pub(crate) struct View {
     plan: Rc<ListenerPlan>,
     host: Rc<str>,
     core: u16,
+    /// Whether any node showed its cores at an index of the metadata.
+    has_core_ids: Cell<Option<(MetadataIndex, bool)>>,
 }
 
 impl View {
@@ -65,12 +72,39 @@ impl View {
             plan: Rc::clone(plan),
             host: host.into(),
             core,
+            has_core_ids: Cell::new(None),
         }
     }
 
     /// The brokers that this listener advertises, with the nodes that `image` knows.
     pub(crate) fn of<'a>(&'a self, image: &'a Image) -> ClusterView<'a> {
-        ClusterView { view: self, image }
+        ClusterView {
+            view: self,
+            image,
+            has_core_ids: self.has_core_ids(image),
+        }
+    }
+
+    /// Whether any node shows its cores. All nodes then have the ids of cores, because the number
+    /// of a node is also the id of a core of node 0.
+    fn has_core_ids(&self, image: &Image) -> bool {
+        match self.has_core_ids.get() {
+            _ if self.plan.advertise == Advertise::Core => true,
+            Some((index, known)) if index == image.index() => known,
+            _ => {
+                let others = image.nodes().filter(|(node, _)| *node != self.plan.node);
+                let mut endpoints = others.filter_map(|(_, other)| self.endpoint(other));
+                let found = endpoints.any(|endpoint| !endpoint.core_ports.is_empty());
+                self.has_core_ids.set(Some((image.index(), found)));
+                found
+            }
+        }
+    }
+
+    /// The listener of the same name on another node.
+    fn endpoint<'a>(&self, registration: &'a Registration) -> Option<&'a Endpoint> {
+        let mut listeners = registration.listeners.iter();
+        listeners.find(|one| one.name == self.plan.name)
     }
 
     /// The listener's name in the settings.
@@ -89,28 +123,42 @@ impl View {
 pub(crate) struct ClusterView<'a> {
     view: &'a View,
     image: &'a Image,
+    has_core_ids: bool,
 }
 
 impl ClusterView<'_> {
     fn id(&self, node: NodeId, core: u16) -> BrokerId {
         let node = i32::from(node.0);
-        match self.view.plan.advertise {
-            Advertise::Core => BrokerId(node * CORES_PER_NODE_MAX + i32::from(core)),
-            Advertise::Node => BrokerId(node),
+        if self.has_core_ids {
+            BrokerId(node * CORES_PER_NODE_MAX + i32::from(core))
+        } else {
+            BrokerId(node)
         }
+    }
+
+    /// The rack that clients see. Tools put the replicas of a partition into different racks. So a
+    /// node without a rack is one of its own, or they would put several on its cores.
+    fn rack(&self, node: NodeId, rack: Option<&String>) -> Option<String> {
+        let own = || self.has_core_ids.then(|| format!("node-{}", node.0));
+        rack.cloned().or_else(own)
     }
 
     fn is_own(&self, node: NodeId) -> bool {
         node == self.view.plan.node
     }
 
-    /// The number of cores and lanes of a node. `None` if it is not registered.
+    /// The number of brokers and lanes of a node. `None` if it is not registered.
     fn size_of(&self, node: NodeId) -> Option<(u16, u16)> {
+        let plan = &self.view.plan;
+        let shows_cores = plan.advertise == Advertise::Core;
         if self.is_own(node) {
-            return Some((self.view.plan.cores, self.view.plan.lanes));
+            return Some((if shows_cores { plan.cores } else { 1 }, plan.lanes));
         }
-        let registration = self.image.registration(node)?;
-        Some((registration.cores.max(1), registration.lanes))
+        let other = self.image.registration(node)?;
+        let endpoint = self.view.endpoint(other);
+        let shows_cores = endpoint.map_or(shows_cores, |one| !one.core_ports.is_empty());
+        let brokers = if shows_cores { other.cores.max(1) } else { 1 };
+        Some((brokers, other.lanes))
     }
 
     /// The brokers of all nodes that are in service, or of all others.
@@ -134,7 +182,7 @@ impl ClusterView<'_> {
             host: self.view.host.to_string(),
             port: port.advertised,
             listens: SocketAddr::new(plan.listens.ip(), port.listens),
-            rack: plan.rack.clone(),
+            rack: self.rack(plan.node, plan.rack.as_ref()),
         };
         let ports = (0_u16..).zip(&plan.core_ports);
         match plan.advertise {
@@ -150,13 +198,12 @@ impl ClusterView<'_> {
     }
 
     fn brokers_of(&self, node: NodeId, registration: &Registration) -> Vec<BrokerAddress> {
-        let mut listeners = registration.listeners.iter();
-        let Some(endpoint) = listeners.find(|one| one.name == self.view.plan.name) else {
+        let Some(endpoint) = self.view.endpoint(registration) else {
             return Vec::new();
         };
-        let ports = match self.view.plan.advertise {
-            Advertise::Core => endpoint.core_ports.as_slice(),
-            Advertise::Node => std::slice::from_ref(&endpoint.port),
+        let ports = match endpoint.core_ports.as_slice() {
+            [] => std::slice::from_ref(&endpoint.port),
+            of_cores => of_cores,
         };
         let unspecified = std::net::Ipv4Addr::UNSPECIFIED.into();
         let listens = endpoint.host.parse().unwrap_or(unspecified);
@@ -165,15 +212,15 @@ impl ClusterView<'_> {
             host: endpoint.host.clone(),
             port: *port,
             listens: SocketAddr::new(listens, *port),
-            rack: registration.rack.clone(),
+            rack: self.rack(node, registration.rack.as_ref()),
         });
         brokers.collect()
     }
 
     /// The broker that has a lane of a node.
     pub(crate) fn broker_of(&self, node: NodeId, lane: u16) -> BrokerId {
-        let cores = self.size_of(node).map_or(1, |(cores, _)| cores);
-        self.id(node, lane % cores)
+        let brokers = self.size_of(node).map_or(1, |(brokers, _)| brokers);
+        self.id(node, lane % brokers)
     }
 }
 
@@ -228,13 +275,9 @@ impl Routing for ClusterView<'_> {
 
     fn place_of(&self, broker: BrokerId) -> Option<BrokerPlace> {
         self.image.nodes().find_map(|(node, _)| {
-            let (cores, lanes) = self.size_of(node)?;
-            let core = (0..cores).find(|core| self.id(node, *core) == broker)?;
-            let lanes = 0..lanes;
-            let lanes = match self.view.plan.advertise {
-                Advertise::Core => lanes.filter(|lane| lane % cores == core).collect(),
-                Advertise::Node => lanes.collect(),
-            };
+            let (brokers, lanes) = self.size_of(node)?;
+            let core = (0..brokers).find(|core| self.id(node, *core) == broker)?;
+            let lanes = (0..lanes).filter(|lane| lane % brokers == core).collect();
             Some(BrokerPlace { node, lanes })
         })
     }
@@ -242,7 +285,7 @@ impl Routing for ClusterView<'_> {
 
 #[cfg(test)]
 mod tests {
-    use streambus_metadata::{Change, Delta, Endpoint, Replica};
+    use streambus_metadata::{Change, Delta, Replica};
 
     use super::*;
 
@@ -268,14 +311,22 @@ mod tests {
     }
 
     /// The nodes 3, which is the view's own, and 4.
-    fn image() -> Image {
+    fn image(advertise: Advertise) -> Image {
         let mut image = Image::default();
+        register(&mut image, advertise);
+        image
+    }
+
+    fn register(image: &mut Image, advertise: Advertise) {
         for node in [3, 4].map(NodeId) {
             let endpoint = Endpoint {
                 name: "main".to_owned(),
                 host: "far".to_owned(),
                 port: 9_092,
-                core_ports: vec![1, 2, 3],
+                core_ports: match advertise {
+                    Advertise::Core => vec![1, 2, 3],
+                    Advertise::Node => Vec::new(),
+                },
             };
             let registration = Registration {
                 cores: 3,
@@ -289,7 +340,54 @@ mod tests {
                 changes: vec![Change::NodeRegistered { node, registration }],
             });
         }
-        image
+    }
+
+    #[test]
+    fn each_node_is_shown_as_it_shows_itself() {
+        // Proves that every replica is on a listed broker while the nodes change their modes, and
+        // that cores have the rack of their node. Each row: the modes of nodes 3 and 4, the
+        // brokers with their ports, and the brokers of lane 1.
+        use Advertise::{Core, Node};
+        let place = PartitionPlace::new(
+            [3, 4]
+                .map(NodeId)
+                .map(|node| Replica { node, lane: 1 })
+                .into(),
+        );
+        let (of_cores, of_nodes, mut image) = (view(Core), view(Node), Image::default());
+        for (own, other, brokers, replicas) in [
+            (&of_nodes, Node, "3:9092 4:9092", [3, 4]),
+            (
+                &of_nodes,
+                Core,
+                "3000:9092 4000:1 4001:2 4002:3",
+                [3_000, 4_001],
+            ),
+            (
+                &of_cores,
+                Node,
+                "3000:10097 3001:10098 4000:9092",
+                [3_001, 4_000],
+            ),
+            (&of_nodes, Node, "3:9092 4:9092", [3, 4]),
+        ] {
+            register(&mut image, other);
+            let shown = own.of(&image);
+            let listed = shown.brokers();
+            let texts = listed.iter().map(|one| format!("{}:{}", one.id, one.port));
+            assert_eq!(texts.collect::<Vec<_>>().join(" "), brokers);
+            assert_eq!(shown.replicas_of(&place), replicas.map(BrokerId));
+            for broker in listed {
+                let BrokerPlace { node, lanes } = shown.place_of(broker.id).unwrap();
+                assert!(
+                    lanes
+                        .iter()
+                        .all(|lane| shown.broker_of(node, *lane) == broker.id)
+                );
+                let rack = (broker.id.0 >= 3_000).then(|| format!("node-{}", node.0));
+                assert_eq!(broker.rack, rack);
+            }
+        }
     }
 
     #[test]
@@ -302,8 +400,8 @@ mod tests {
         };
         let place = PartitionPlace::new(vec![on(3, 3), on(4, 3)]);
         let (view_of_cores, view_of_nodes) = (view(Advertise::Core), view(Advertise::Node));
-        let mut image = image();
-        let cores = view_of_cores.of(&image);
+        let (of_cores, mut image) = (image(Advertise::Core), image(Advertise::Node));
+        let cores = view_of_cores.of(&of_cores);
         let ids: Vec<(i32, u16)> = cores.brokers().iter().map(|b| (b.id.0, b.port)).collect();
         let expected = [
             (3_000, 10_097),
