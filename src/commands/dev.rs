@@ -135,9 +135,8 @@ impl Dev {
     fn greeting(&self) -> String {
         let ports = (0..self.nodes).map(|node| self.port + node * PORT_STEP);
         let addresses: Vec<String> = ports.map(|port| format!("127.0.0.1:{port}")).collect();
-        let copies = self.nodes.min(3);
         format!(
-            "{} at {}; Ctrl-C stops all\n  try  {} topic create hello --replication-factor={copies}",
+            "{} at {}; Ctrl-C stops all\n  try  {} topic create hello",
             count(self.nodes.into(), "node"),
             addresses.join(", "),
             program()

@@ -18,7 +18,7 @@ use super::node::NodeId;
 use super::placement::Placement;
 use super::tables::GroupConfigs;
 use super::view::NodeFile;
-use super::{availability, eligible, members, reassignments, topic_name, versions};
+use super::{availability, eligible, members, reassignments, replication, topic_name, versions};
 
 /// The limits on the size of the metadata.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq)]
@@ -147,7 +147,7 @@ fn create_topic(
     }
     let layers = file.layers(image);
     let current = |name: &str| topic_value(&layers, None, name);
-    let configs = alteration::replaced(configs, &topic_rules(&current))?;
+    let mut configs = alteration::replaced(configs, &topic_rules(&current))?;
     topics::check_together(&configs)
         .map_err(|message| Refusal::new(ErrorCode::InvalidConfig, message))?;
     let partitions = match layout {
@@ -157,7 +157,7 @@ fn create_topic(
         } => {
             let defaults: TopicsConfig = layers.resolve();
             let count = partition_count(&defaults, *partitions)?;
-            let factor = replication_factor_of(&defaults, *replication_factor)?;
+            let factor = replication_factor_of(image, file, *replication_factor)?;
             check_growth(image, name, 0, count, file)?;
             auto_places(image, count, factor)?
         }
@@ -182,6 +182,8 @@ fn create_topic(
             ),
         ));
     }
+    let replicas = partitions.first().map_or(0, |place| place.replicas.len());
+    replication::default_in_sync_min(image, file, replicas, &mut configs);
     Ok(Change::TopicCreated {
         name: name.to_owned(),
         id,
@@ -230,13 +232,11 @@ fn partition_count(defaults: &TopicsConfig, asked: i32) -> Result<usize, Refusal
 }
 
 /// The number of replicas for the partitions of a new topic.
-fn replication_factor_of(defaults: &TopicsConfig, asked: i16) -> Result<usize, Refusal> {
-    let factor = if asked == -1 {
-        defaults.default_replication_factor
-    } else {
-        i32::from(asked)
-    };
-    let replicas = usize::try_from(factor).ok().filter(|factor| *factor > 0);
+fn replication_factor_of(image: &Image, file: &NodeFile, asked: i16) -> Result<usize, Refusal> {
+    if asked == -1 {
+        return Ok(replication::default_factor(image, file));
+    }
+    let replicas = usize::try_from(asked).ok().filter(|factor| *factor > 0);
     replicas.ok_or_else(|| {
         let message = "Replication factor must be larger than 0, or -1 to use the default value.";
         Refusal::new(ErrorCode::InvalidReplicationFactor, message)

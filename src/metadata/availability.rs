@@ -62,8 +62,9 @@ pub(super) fn balance(image: &Image, file: &NodeFile) -> Result<Vec<Change>, Ref
         let settings = || TopicSettings::resolve(&file.layers(image), &topic.configs);
         for (_, index, place) in places::of(topic) {
             let reassignment = image.reassignment(topic.id, index);
-            let unneeded = reassignment
-                .map_or_else(Vec::new, |reassignment| reassignment.unneeded(topic, place));
+            let unneeded = reassignment.map_or_else(Vec::new, |reassignment| {
+                reassignment.unneeded(image, topic, place)
+            });
             let better = better_leader(image, place, &unneeded).or_else(|| {
                 let is_wanted = !image.is_led(place) && settings().unclean_leader_election_enable;
                 let leader = is_wanted.then(|| reassignments::any_leader(image, place))??;

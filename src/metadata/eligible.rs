@@ -4,19 +4,20 @@
 //! replica that leaves the set at that time has all committed records. It may lead if no replica in
 //! the set is in service.
 //!
-//! Only the topic's own setting counts here. Nodes may have different defaults in their files.
+//! Only values in the metadata count here: the topic's own, or the one for the whole cluster. Nodes
+//! may have different ones in their files. A leader may ask for more replicas, but never for fewer:
+//! see [`crate::NodeView::topic_settings`].
 
 use std::collections::BTreeSet;
 
 use streambus_proto::ids::TopicId;
 use streambus_settings::layers::ConfigMap;
+pub(super) use streambus_settings::topics::IN_SYNC_MIN;
 
 use super::delta::Change;
-use super::image::{Image, PartitionPlace};
+use super::image::{ConfigScope, Image, PartitionPlace, Topic};
 use super::places;
-
-/// The setting that says how many replicas must be in sync.
-pub(super) const IN_SYNC_MIN: &str = "min.insync.replicas";
+use super::versions::FIRST_VERSION;
 
 /// Removes replicas from the eligible ones of changed partitions if records may be committed
 /// without them from now on.
@@ -37,6 +38,13 @@ pub(super) fn bounded(image: &Image, mut changes: Vec<Change>) -> Vec<Change> {
                 if configs.get(IN_SYNC_MIN) != before {
                     other_minimum.extend(topic);
                 }
+            }
+            Change::BrokerConfigsSet {
+                scope: ConfigScope::Cluster,
+                configs,
+            } if value_in(configs) != cluster_minimum(image) => {
+                let topics = image.topics();
+                other_minimum.extend(topics.filter(|topic| value_in(&topic.configs).is_none()));
             }
             _ => {}
         }
@@ -63,13 +71,99 @@ fn waits(image: &Image, (id, index): (TopicId, i32), place: &PartitionPlace) -> 
     let Some(topic) = image.topic_by_id(id) else {
         return false;
     };
-    let least = minimum(&topic.configs).min(image.settled_replicas(id, index));
+    let least = minimum(image, topic).min(image.settled_replicas(id, index));
     // The number of replicas bounds the minimum, and the end of a reassignment may lower it.
     place.in_sync.len() < least.min(place.replicas.len())
 }
 
-/// A topic's own `min.insync.replicas`.
-pub(super) fn minimum(configs: &ConfigMap) -> usize {
-    let value = configs.get(IN_SYNC_MIN);
-    value.and_then(|value| value.parse().ok()).unwrap_or(1)
+/// The `min.insync.replicas` that every leader of the topic asks for, at least.
+pub(super) fn minimum(image: &Image, topic: &Topic) -> usize {
+    // A controller of the first version keeps replicas eligible when the cluster's value changes,
+    // and a leader of that version may have a lower value of its own.
+    let shared = || cluster_minimum(image).filter(|_| image.version() > FIRST_VERSION);
+    value_in(&topic.configs).or_else(shared).unwrap_or(1)
+}
+
+/// The `min.insync.replicas` that was set for the whole cluster.
+pub(super) fn cluster_minimum(image: &Image) -> Option<usize> {
+    value_in(image.broker_configs(ConfigScope::Cluster)?)
+}
+
+/// The `min.insync.replicas` among these settings.
+pub(super) fn value_in(configs: &ConfigMap) -> Option<usize> {
+    configs.get(IN_SYNC_MIN)?.trim().parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::NodeId;
+    use crate::test_cluster::{TestCluster, auto};
+
+    /// Node 0 is alone in the ISR. Node 1 has left it last.
+    fn after_two_failures(mut cluster: TestCluster, own: &[(&str, &str)]) -> TestCluster {
+        cluster.create(auto(3), own).unwrap();
+        cluster.fence(2, true);
+        cluster.fence(1, true);
+        cluster
+    }
+
+    #[test]
+    fn only_a_minimum_that_every_leader_uses_makes_replicas_eligible() {
+        // Each row: the cluster's version, who has the value 2, and whether node 1 is eligible.
+        let two = [(IN_SYNC_MIN, "2")];
+        for (version, scope, is_eligible) in [
+            (2, Some(ConfigScope::Cluster), true),
+            (1, Some(ConfigScope::Cluster), false),
+            (2, Some(ConfigScope::Node(NodeId(0))), false),
+            (2, None, false),
+        ] {
+            let file = if scope.is_none() { &two[..] } else { &[] };
+            let mut cluster = TestCluster::new(version, 3, file);
+            if let Some(scope) = scope {
+                cluster.set(scope, &two);
+            }
+            let cluster = after_two_failures(cluster, &[]);
+            let expected = is_eligible.then_some(NodeId(1));
+            assert_eq!(cluster.place().eligible_leaders, expected.as_slice());
+            assert_eq!(cluster.in_sync_min(), 2);
+        }
+    }
+
+    #[test]
+    fn another_value_of_the_cluster_clears_the_eligible_replicas() {
+        // Each row: the topic's settings, the cluster's new ones, and whether node 1 stays.
+        let (two, other) = ((IN_SYNC_MIN, "2"), ("log.retention.ms", "5"));
+        for (own, new, stays) in [
+            (&[][..], &[(IN_SYNC_MIN, "1")][..], false),
+            (&[], &[(IN_SYNC_MIN, "3")], false),
+            (&[], &[], false),
+            (&[], &[two, other], true),
+            (&[two], &[], true),
+        ] {
+            let mut cluster = TestCluster::new(2, 3, &[]);
+            cluster.set(ConfigScope::Cluster, &[two]);
+            let mut cluster = after_two_failures(cluster, own);
+            cluster.set(ConfigScope::Cluster, new);
+            let eligible = &cluster.place().eligible_leaders;
+            assert_eq!(!eligible.is_empty(), stays, "{own:?} {new:?}");
+        }
+    }
+
+    #[test]
+    fn a_leader_never_asks_for_fewer_replicas_than_the_controller_assumes() {
+        // The cluster has 2. Each row: the node's value, the topic's settings, and the result.
+        for (of_node, own, expected) in [
+            ("1", &[][..], 2),
+            ("1", &[("retention.ms", "5")], 2),
+            ("3", &[], 3),
+            ("3", &[(IN_SYNC_MIN, "1")], 1),
+        ] {
+            let mut cluster = TestCluster::new(2, 3, &[(IN_SYNC_MIN, "1")]);
+            cluster.set(ConfigScope::Cluster, &[(IN_SYNC_MIN, "2")]);
+            cluster.set(ConfigScope::Node(NodeId(0)), &[(IN_SYNC_MIN, of_node)]);
+            cluster.create(auto(3), own).unwrap();
+            assert_eq!(cluster.in_sync_min(), expected, "{of_node} {own:?}");
+        }
+    }
 }

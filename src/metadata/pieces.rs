@@ -64,6 +64,7 @@ fn may_be_split(change: &Change) -> bool {
         Change::PartitionChanged { .. }
             | Change::NodeRegistered { .. }
             | Change::NodeFenced { .. }
+            | Change::BrokerConfigsSet { .. }
             | Change::VotersSet { .. }
             | Change::ObserversSet { .. }
             | Change::Record(_)

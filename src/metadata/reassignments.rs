@@ -49,11 +49,11 @@ impl Reassignment {
     }
 
     /// The replicas that can be removed now. Some other replica is in sync.
-    pub fn unneeded(&self, topic: &Topic, place: &PartitionPlace) -> Vec<NodeId> {
+    pub fn unneeded(&self, image: &Image, topic: &Topic, place: &PartitionPlace) -> Vec<NodeId> {
         if self.target.iter().all(|node| place.in_sync.contains(node)) {
             return self.removing(place).collect();
         }
-        if !self.has_enough_replicas(topic, place) {
+        if !self.has_enough_replicas(image, topic, place) {
             return Vec::new();
         }
         let added_earlier = |node: &NodeId| !self.before.contains(node);
@@ -61,10 +61,10 @@ impl Reassignment {
     }
 
     /// Whether the partition can spare the replicas that only an earlier reassignment has added.
-    fn has_enough_replicas(&self, topic: &Topic, place: &PartitionPlace) -> bool {
+    fn has_enough_replicas(&self, image: &Image, topic: &Topic, place: &PartitionPlace) -> bool {
         let stays = |node: &&NodeId| self.target.contains(node) || self.before.contains(node);
         let complete = || place.in_sync.iter().chain(&place.eligible_leaders);
-        let least = minimum(&topic.configs).min(self.before.len());
+        let least = minimum(image, topic).min(self.before.len());
         place.in_sync.iter().any(|node| stays(&node))
             && complete().filter(stays).count() >= least.min(complete().count())
     }
@@ -196,7 +196,7 @@ fn with_replicas(
     (mut target, reassignment): (Vec<Replica>, Reassignment),
 ) -> Result<Vec<Change>, Refusal> {
     let topic = image.topic_by_id(id).expect("it has the partition");
-    if !reassignment.has_enough_replicas(topic, place) {
+    if !reassignment.has_enough_replicas(image, topic, place) {
         let message = "too few of the replicas that would remain are in sync; try again later";
         let code = ErrorCode::EligibleLeadersNotAvailable;
         return Err(Refusal::new(code, message));
@@ -207,7 +207,7 @@ fn with_replicas(
         replicas: target,
         ..place.clone()
     };
-    let (placed, reassignment) = advanced(topic, placed, reassignment);
+    let (placed, reassignment) = advanced(image, topic, placed, reassignment);
     let is_other_reassignment = image.reassignment(id, index) != reassignment.as_ref();
     let mut changes = Vec::new();
     // Another reassignment needs another epoch too, because the leader may have asked to end the
@@ -240,7 +240,7 @@ pub(super) fn with_in_sync(
         return vec![Change::PartitionChanged { id, index, place }];
     };
     let topic = image.topic_by_id(id).expect("it has the partition");
-    let unneeded = reassignment.unneeded(topic, &place);
+    let unneeded = reassignment.unneeded(image, topic, &place);
     if hands_over && unneeded.contains(&place.leader) {
         let set = place.in_sync.iter().copied();
         let may_lead = set.filter(|node| !unneeded.contains(node));
@@ -248,7 +248,7 @@ pub(super) fn with_in_sync(
         place.leader = leader.expect("a replica that stays is in sync");
         place.leader_epoch = LeaderEpoch(place.leader_epoch.0 + 1);
     }
-    let (place, left) = advanced(topic, place, reassignment.clone());
+    let (place, left) = advanced(image, topic, place, reassignment.clone());
     let mut changes = vec![Change::PartitionChanged { id, index, place }];
     if left.is_none() {
         let reassignment = None;
@@ -264,11 +264,12 @@ pub(super) fn with_in_sync(
 /// Removes the unneeded replicas once none of them is in sync. Returns the reassignment if it goes
 /// on. The partition epoch stays as it is.
 fn advanced(
+    image: &Image,
     topic: &Topic,
     mut place: PartitionPlace,
     reassignment: Reassignment,
 ) -> (PartitionPlace, Option<Reassignment>) {
-    let unneeded = reassignment.unneeded(topic, &place);
+    let unneeded = reassignment.unneeded(image, topic, &place);
     let stays = |node: &NodeId| !unneeded.contains(node);
     if !unneeded.is_empty() && stays(&place.leader) && place.in_sync.iter().all(stays) {
         place.replicas.retain(|replica| stays(&replica.node));
@@ -589,7 +590,7 @@ mod tests {
             in_sync(&mut image, set);
             let topic = image.topic_by_id(TOPIC).unwrap();
             let reassignment = image.reassignment(TOPIC, 0).unwrap();
-            let unneeded = reassignment.unneeded(topic, &topic.partitions[0]);
+            let unneeded = reassignment.unneeded(&image, topic, &topic.partitions[0]);
             assert!(unneeded.iter().map(|node| &node.0).eq(expected), "{set:?}");
         }
     }

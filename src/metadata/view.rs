@@ -15,6 +15,7 @@ use streambus_settings::topics::TopicSettings;
 use super::apply::{Limits, apply};
 use super::command::{Command, Refusal};
 use super::delta::{Change, Delta};
+use super::eligible::{self, IN_SYNC_MIN};
 use super::image::{ConfigScope, Image, Topic};
 use super::node::NodeId;
 
@@ -47,6 +48,26 @@ impl NodeFile {
             node: image.broker_configs(ConfigScope::Node(self.node)),
             cluster: image.broker_configs(ConfigScope::Cluster),
             file: &self.settings,
+        }
+    }
+}
+
+/// The broker settings that were set at run time, as `DescribeConfigs` shows them.
+#[derive(Clone, Debug)]
+pub struct ShownSettings {
+    /// Those of one node.
+    pub node: ConfigMap,
+    /// Those of the cluster.
+    pub cluster: ConfigMap,
+}
+
+impl ShownSettings {
+    /// All sources of the node's settings, if it has this file.
+    pub fn over<'a>(&'a self, file: &'a ConfigMap) -> Layers<'a> {
+        Layers {
+            node: Some(&self.node),
+            cluster: Some(&self.cluster),
+            file,
         }
     }
 }
@@ -109,7 +130,8 @@ impl NodeView {
         &self.settings
     }
 
-    /// The settings of a topic, with defaults.
+    /// The settings of a topic, with defaults. The node's own `min.insync.replicas` counts only if
+    /// it is not below the cluster's, because the controller relies on that one.
     pub fn topic_settings(&self, topic: &Topic) -> Rc<TopicSettings> {
         let mut known = self.topics.borrow_mut();
         if let Some(settings) = known.get(&topic.id) {
@@ -120,7 +142,7 @@ impl NodeView {
         let Some(configs) = configs.filter(|configs| !configs.is_empty()) else {
             return Rc::clone(&self.topic_defaults);
         };
-        let settings = Rc::new(TopicSettings::resolve(&self.layers(), configs));
+        let settings = Rc::new(self.resolve_topic(configs));
         known.insert(topic.id, Rc::clone(&settings));
         settings
     }
@@ -134,6 +156,20 @@ impl NodeView {
     /// All sources of the node's settings.
     pub fn layers(&self) -> Layers<'_> {
         self.file.layers(&self.image)
+    }
+
+    /// The settings of a node and of the cluster, for clients. With eligible leaders, Kafka always
+    /// has a `min.insync.replicas` for the cluster: if nobody set one, it is that of the file.
+    pub fn shown_settings(&self, node: NodeId) -> ShownSettings {
+        let of = |scope| self.broker_configs(scope).cloned().unwrap_or_default();
+        let (mut node, mut cluster) = (of(ConfigScope::Node(node)), of(ConfigScope::Cluster));
+        if eligible::value_in(&node) < eligible::value_in(&cluster) {
+            node.remove(IN_SYNC_MIN);
+        }
+        let of_file = eligible::value_in(&self.file.settings).unwrap_or(1);
+        let shared = cluster.entry(IN_SYNC_MIN.to_owned());
+        shared.or_insert_with(|| of_file.to_string());
+        ShownSettings { node, cluster }
     }
 
     /// Decides a command like the controller, without changing anything.
@@ -161,8 +197,14 @@ impl NodeView {
 
     fn resolve(&mut self) {
         self.settings = Rc::new(NodeSettings::resolve(&self.layers()));
-        let none = ConfigMap::new();
-        self.topic_defaults = Rc::new(TopicSettings::resolve(&self.layers(), &none));
+        self.topic_defaults = Rc::new(self.resolve_topic(&ConfigMap::new()));
         self.topics.get_mut().clear();
+    }
+
+    fn resolve_topic(&self, own: &ConfigMap) -> TopicSettings {
+        let mut settings = TopicSettings::resolve(&self.layers(), own);
+        let least = eligible::value_in(own).or_else(|| eligible::cluster_minimum(&self.image));
+        settings.min_insync_replicas = settings.min_insync_replicas.max(least.unwrap_or(1));
+        settings
     }
 }

@@ -1,6 +1,6 @@
 //! All sections of the settings file.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cluster::ClusterConfig;
 use crate::groups::{GroupSettings, GroupsConfig};
@@ -10,7 +10,7 @@ use crate::node::{
     AdminConfig, DataConfig, ListenerConfig, LogConfig, MetricsConfig, NodeConfig, ShutdownConfig,
 };
 use crate::storage::StorageConfig;
-use crate::topics::{TopicSettings, TopicsConfig};
+use crate::topics::{DEFAULT_REPLICATION_FACTOR, IN_SYNC_MIN, TopicSettings, TopicsConfig};
 use crate::transactions::TransactionsConfig;
 use crate::{Section, Setting};
 
@@ -18,6 +18,8 @@ use crate::{Section, Setting};
 pub const DEFAULT_LISTENER: &str = "main";
 /// The section that contains one section per listener.
 pub const LISTENERS: &str = "listeners";
+/// Settings whose defaults grow with the cluster. So their value 1 differs from no value.
+const GROWING_DEFAULTS: [&str; 2] = [DEFAULT_REPLICATION_FACTOR, IN_SYNC_MIN];
 
 /// All settings of one node, checked against their bounds.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,6 +54,8 @@ pub struct Config {
     pub log: LogConfig,
     /// How the node stops.
     pub shutdown: ShutdownConfig,
+    /// The settings with growing defaults that a source has set to 1, by Kafka's names.
+    pub pinned_defaults: BTreeSet<&'static str>,
 }
 
 /// The settings of a node for all topics, groups and producers. They can change while it runs.
@@ -97,6 +101,7 @@ impl Default for Config {
             metrics: MetricsConfig::default(),
             log: LogConfig::default(),
             shutdown: ShutdownConfig::default(),
+            pinned_defaults: BTreeSet::new(),
         }
     }
 }
@@ -156,9 +161,22 @@ impl Config {
             let mut rows = section.settings().iter();
             rows.any(|row| row.file == setting.file)
         });
-        section
-            .expect("each row stands in a section")
-            .set(file.key, text);
+        let section = section.expect("each row stands in a section");
+        section.set(file.key, text);
+        if let Some(name) = growing_default(setting) {
+            if has_default(section, setting) {
+                self.pinned_defaults.insert(name);
+            } else {
+                self.pinned_defaults.remove(name);
+            }
+        }
+    }
+
+    /// Whether a setting has no value, so that it follows the size of the cluster.
+    pub fn follows_the_cluster(&self, section: &dyn Section, setting: &Setting) -> bool {
+        growing_default(setting).is_some_and(|name| {
+            has_default(section, setting) && !self.pinned_defaults.contains(name)
+        })
     }
 
     /// The values in the file, by the names of Kafka's broker settings, without defaults.
@@ -173,12 +191,22 @@ impl Config {
                 let (Some(name), Some(file)) = (setting.broker_name(), setting.file) else {
                     continue;
                 };
-                let value = section.get(file.key);
-                if value.as_deref() != setting.default_text().as_deref() {
+                if !has_default(section, setting) || self.pinned_defaults.contains(name) {
+                    let value = section.get(file.key);
                     given.extend(value.map(|value| (name.to_owned(), value)));
                 }
             }
         }
         given
     }
+}
+
+fn growing_default(setting: &Setting) -> Option<&'static str> {
+    let name = setting.broker_name()?;
+    GROWING_DEFAULTS.contains(&name).then_some(name)
+}
+
+fn has_default(section: &dyn Section, setting: &Setting) -> bool {
+    let value = setting.file.and_then(|file| section.get(file.key));
+    value.as_deref() == setting.default_text().as_deref()
 }

@@ -11,6 +11,11 @@ use crate::value::{Kind, list_items};
 use crate::{Effect::Absent, Effect::Tested, Field, Millionths};
 use crate::{Scope::Cluster, Scope::Node, Scope::Topic};
 
+/// The setting that says how many replicas a new topic gets.
+pub const DEFAULT_REPLICATION_FACTOR: &str = "default.replication.factor";
+/// The setting that says how many replicas must be in sync.
+pub const IN_SYNC_MIN: &str = "min.insync.replicas";
+
 section! {
     /// How topics are created and deleted, and how often old records are removed.
     pub struct TopicsConfig in "topics" {
@@ -21,6 +26,7 @@ section! {
         num_partitions: i32 = 1, Between(1, 10_000), Node(&["num.partitions"]),
             Tested("settings_of_the_broker_have_their_effect");
         /// The number of replicas of a new topic's partitions, if the client does not say it.
+        /// When unset, three, or one on each node of a smaller cluster.
         default_replication_factor: i32 = 1, Between(1, 1_000), Node(&["default.replication.factor"]),
             Tested("settings_of_the_broker_have_their_effect");
         /// Whether topics may be deleted.
@@ -122,7 +128,8 @@ section! {
         segment_ms: i64 = 604_800_000, AtLeast(1), Topic("segment.ms", &["log.roll.ms", "log.roll.hours"]),
             Absent(SEGMENTS);
         /// How many in-sync replicas must hold a batch before acks=all is answered. A topic with
-        /// fewer replicas needs all of them.
+        /// fewer replicas needs all of them. When set nowhere, it is 1, and a new topic with three
+        /// replicas or more gets 2 as its own value.
         min_insync_replicas: usize = 1, AtLeast(1), Topic("min.insync.replicas", &["min.insync.replicas"]),
             Tested("too_few_replicas_refuse_records");
         /// What happens to old records: "delete" deletes them by retention.ms and retention.bytes,

@@ -195,7 +195,10 @@ fn one_record_is_singular_and_an_empty_value_may_be_a_tombstone() {
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(home.path(), &[]);
     let made = good(broker.node, &["topic", "create", "keys"], b"");
-    assert_eq!(made.errors, "topic keys created with 1 partition\n");
+    assert_eq!(
+        made.errors,
+        "topic keys created with 1 partition, replication factor 1, min.insync.replicas=1\n"
+    );
     for (flags, input) in [
         (&["-K", ":"][..], &b"a:\n"[..]),
         (&["-K", ":", "-Z"], b"a:\n"),
@@ -451,7 +454,10 @@ fn commands_are_shown_as_the_program_was_called() {
         .output()
         .unwrap();
     let ran = CommandOutput::from(typed);
-    assert_eq!(ran.errors, "topic hello created with 6 partitions\n");
+    assert_eq!(
+        ran.errors,
+        "topic hello created with 6 partitions, replication factor 1, min.insync.replicas=1\n"
+    );
     let address: SocketAddr = suggestion.rsplit('=').next().unwrap().parse().unwrap();
     let missing = run(address, &["topic", "describe", "nowhere"], b"");
     assert!(

@@ -38,7 +38,9 @@ fn one_command_starts_three_nodes_and_ctrl_c_stops_all() {
         eventually(part, || fs::read_to_string(&log).unwrap().contains(part));
     }
     let nodes = [0, 100, 200].map(|step| local(FIRST_PORT + step));
-    good(nodes[0], &["topic", "create", "hello", "-r", "3"], b"");
+    let created = good(nodes[0], &["topic", "create", "hello"], b"").errors;
+    let safe = "replication factor 3, min.insync.replicas=2\n";
+    assert!(created.ends_with(safe), "{created}");
     good(nodes[0], &["topic", "produce", "hello"], b"world");
     assert_eq!(
         good(nodes[2], &["topic", "consume", "hello"], b"").out,

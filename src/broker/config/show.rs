@@ -23,7 +23,7 @@ pub fn to_toml(config: &Config) -> String {
         for setting in section.settings() {
             explain(&mut out, setting);
             let key = key_of(setting);
-            let _ = match value_of(section, setting) {
+            let _ = match value_of(config, section, setting) {
                 Some(value) => writeln!(out, "{key} = {value}"),
                 None => writeln!(out, "# {key} ="),
             };
@@ -52,7 +52,10 @@ fn key_of(setting: &Setting) -> &'static str {
 }
 
 /// The value of a setting as TOML; `None` for an optional one that is absent.
-fn value_of(section: &dyn Section, setting: &Setting) -> Option<String> {
+fn value_of(config: &Config, section: &dyn Section, setting: &Setting) -> Option<String> {
+    if config.follows_the_cluster(section, setting) {
+        return None;
+    }
     let text = section.get(key_of(setting))?;
     let is_text = matches!(setting.kind, Kind::String | Kind::List);
     Some(if is_text { quoted(&text) } else { text })
@@ -95,7 +98,7 @@ impl LoadedConfig {
                 let path = format!("{name}.{}", key_of(setting));
                 shown.push(SettingView {
                     origin: self.origin(&path),
-                    value: value_of(section, setting),
+                    value: value_of(&self.config, section, setting),
                     path,
                 });
             }

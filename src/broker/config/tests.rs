@@ -405,6 +405,23 @@ fn the_shown_file_reads_back_as_the_same_settings() {
 }
 
 #[test]
+fn one_replica_in_the_file_differs_from_no_value() {
+    // Proves that the controller learns of the value 1, and that `config show` does not set it.
+    for (key, name) in [
+        ("default_replication_factor", "default.replication.factor"),
+        ("min_insync_replicas", "min.insync.replicas"),
+    ] {
+        assert!(to_toml(&Config::default()).contains(&format!("\n# {key} =\n")));
+        for value in ["1", "2"] {
+            let text = format!("[topics]\n{key} = {value}\n");
+            let config = load(&file(&text)).unwrap().config;
+            assert_eq!(config.by_kafkas_names()[name], value);
+            assert_eq!(load(&file(&to_toml(&config))).unwrap().config, config);
+        }
+    }
+}
+
+#[test]
 fn the_shown_file_says_what_each_setting_means() {
     // Proves: documentation, bound and value stand together (golden).
     let text = to_toml(&Config::default());

@@ -41,8 +41,6 @@ ALLOWED = [
             "the log's true ends, so that one sees why the offset is out of range; Kafka sends -1"),
     Allowed("CreateTopics", ".*", r"topics\[new\]\.topic_id",
             "a topic that is only judged has no id; Kafka draws one that nothing has"),
-    Allowed("CreateTopics|DescribeConfigs", ".*", r"(.*\[min\.insync\.replicas\].*|results\[/4\]\.configs)",
-            "Kafka writes this setting for the cluster when its eligible leader replicas are on"),
     Allowed("CreatePartitions", "unknown topic", r".*\.error_message", "the message names the topic; Kafka has none"),
     Allowed("(Incremental)?AlterConfigs", "null value", r".*\.error_code",
             "INVALID_CONFIG, as both answer it in CreateTopics; Kafka says INVALID_REQUEST here"),

@@ -73,8 +73,13 @@ impl Client {
         partitions: i32,
         configs: &[(&str, String)],
     ) -> Result<(), CallError> {
+        // Without a value, a topic with three replicas gets 2.
         let least = self.config().in_sync_min;
-        let least = (least > 1).then(|| ("min.insync.replicas", least.to_string()));
+        let is_named = configs
+            .iter()
+            .any(|(name, _)| *name == "min.insync.replicas");
+        let differs = least > 1 || self.config().replication_factor > 2;
+        let least = (differs && !is_named).then(|| ("min.insync.replicas", least.to_string()));
         let configs = configs
             .iter()
             .chain(&least)

@@ -14,6 +14,9 @@ use crate::{
     output::count,
 };
 
+/// The setting that says how many replicas must be in sync.
+pub(super) const IN_SYNC_MIN: &str = "min.insync.replicas";
+
 /// Create a topic.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "create")]
@@ -24,7 +27,7 @@ pub(super) struct Create {
     /// how many partitions (default: the broker's)
     #[argh(option, short = 'p')]
     partitions: Option<i32>,
-    /// how many replicas of each (default: the broker's)
+    /// how many replicas of each (default: the broker's, usually 3 or one on each node)
     #[argh(option, short = 'r')]
     replication_factor: Option<i16>,
     /// a setting as NAME=VALUE; may be repeated; -c and --config are the same
@@ -62,10 +65,18 @@ impl Create {
             return Ok(());
         }
         let topic = client.wait_for_topic(&self.name)?;
+        let first = topic.partitions.values().next();
+        let replicas = first.map_or(0, |partition| partition.replicas.len());
+        // The topic exists, so a failed question about it is no failure of the command.
+        let settings = client.describe_configs(&ConfigResource::Topic(self.name.clone()), false);
+        let mut settings = settings.into_iter().flatten();
+        let in_sync_min = settings.find(|setting| setting.name == IN_SYNC_MIN);
+        let in_sync_min = in_sync_min.and_then(|setting| setting.value);
         eprintln!(
-            "topic {} created with {}",
+            "topic {} created with {}, replication factor {replicas}{}",
             self.name,
-            count(topic.partitions.len() as u64, "partition")
+            count(topic.partitions.len() as u64, "partition"),
+            in_sync_min.map_or_else(String::new, |value| format!(", {IN_SYNC_MIN}={value}")),
         );
         Ok(())
     }

@@ -17,6 +17,8 @@ use crate::{
 
 /// The protocol's number for a setting that has its default.
 const SOURCE_DEFAULT: i8 = 5;
+/// The same for one that is set for all brokers.
+const SOURCE_CLUSTER: i8 = 3;
 
 /// Show all topics.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -180,7 +182,8 @@ fn describe(
     sections: &[Section],
 ) -> Result<String, CliError> {
     let topic = find_topic(client, name)?;
-    let configs = client.describe_configs(&ConfigResource::Topic(name.to_owned()), false)?;
+    let mut configs = client.describe_configs(&ConfigResource::Topic(name.to_owned()), false)?;
+    configs.iter_mut().for_each(mark_default);
     let bounds = ask_leaders(bootstrap, &topic)?;
     let details = |partition: &Partition| {
         let bounds = bounds.get(&partition.index).copied().unwrap_or_default();
@@ -198,12 +201,20 @@ fn describe(
     })
 }
 
+/// Brokers say that `min.insync.replicas` is set for all of them, even if nobody has set it.
+fn mark_default(config: &mut ConfigEntry) {
+    let is_one = config.name == super::admin::IN_SYNC_MIN && config.value.as_deref() == Some("1");
+    if is_one && config.source == SOURCE_CLUSTER {
+        config.source = SOURCE_DEFAULT;
+    }
+}
+
 /// The source of a setting, by the protocol's number.
 fn origin(source: i8) -> &'static str {
     match source {
         1 => "this topic",
         2 => "this broker",
-        3 => "all brokers",
+        SOURCE_CLUSTER => "all brokers",
         4 => "the broker's own settings",
         SOURCE_DEFAULT => "default",
         _ => "elsewhere",

@@ -42,6 +42,7 @@ use streambus_metadata::{
     Alteration, Command, ConfigEdit, ConfigOp, ConfigScope, Refusal, topic_name,
 };
 use streambus_settings::layers::{Candidate, ConfigMap, ConfigSource, Layers};
+use streambus_settings::topics::DEFAULT_REPLICATION_FACTOR;
 use streambus_settings::value::Kind;
 use streambus_settings::{Setting, table};
 
@@ -247,10 +248,7 @@ fn broker_entries(
     match scope(routing, name)? {
         ConfigScope::Cluster => {
             // For the cluster: only the values that were set for it, not a node's own.
-            let given = cluster
-                .broker_configs(ConfigScope::Cluster)
-                .cloned()
-                .unwrap_or_default();
+            let given = cluster.shown_settings(cluster.node()).cluster;
             let settings = given.keys().filter_map(|name| table::broker(name));
             let settings = settings.filter(|setting| setting.broker_name().is_some_and(asked));
             let none = ConfigMap::new();
@@ -269,20 +267,34 @@ fn broker_entries(
                 .iter()
                 .find(|broker| broker.id.0.to_string() == name);
             file.extend(broker.map(identity).unwrap_or_default());
-            let layers = Layers {
-                node: cluster.broker_configs(ConfigScope::Node(node)),
-                cluster: cluster.broker_configs(ConfigScope::Cluster),
-                file: &file,
-            };
+            let shown = cluster.shown_settings(node);
+            let layers = shown.over(&file);
             let sources = [layers.node, layers.cluster, Some(layers.file)];
             let is_set = |name: &str| sources.iter().flatten().any(|map| map.contains_key(name));
             let settings = table::brokers(is_set);
             let settings = settings.filter(|setting| setting.broker_name().is_some_and(asked));
             Ok(settings
-                .map(|setting| broker_entry(&layers, setting, with))
+                .map(|setting| with_usual_factor(cluster, broker_entry(&layers, setting, with)))
                 .collect())
         }
     }
+}
+
+/// Without a value, `default.replication.factor` follows the number of nodes.
+fn with_usual_factor(
+    cluster: ClusterFacts<'_>,
+    mut entry: DescribeConfigsResourceResult<'static>,
+) -> DescribeConfigsResourceResult<'static> {
+    let is_default = entry.config_source == ConfigSource::Default.code();
+    if is_default && entry.name == DEFAULT_REPLICATION_FACTOR {
+        let usual = || Some(cluster.usual_replication_factor().to_string().into());
+        let synonyms = entry.synonyms.iter().map(|synonym| DescribeConfigsSynonym {
+            value: usual(),
+            ..synonym
+        });
+        (entry.value, entry.synonyms) = (usual(), synonyms.collect());
+    }
+    entry
 }
 
 /// The requested settings of a topic or a group. `own` holds the values that were set for it.
@@ -293,9 +305,11 @@ fn own_entries(
     asked: &dyn Fn(&str) -> bool,
     with: Details,
 ) -> Vec<DescribeConfigsResourceResult<'static>> {
+    let shown = cluster.shown_settings(cluster.node());
+    let layers = shown.over(&cluster.file().settings);
     settings
         .filter(|setting| setting.own_name().is_some_and(asked))
-        .map(|setting| own_entry(&cluster.layers(), own, setting, with))
+        .map(|setting| own_entry(&layers, own, setting, with))
         .collect()
 }
 

@@ -236,8 +236,10 @@ fn topic_configs(
     cluster: ClusterFacts<'_>,
     configs: &ConfigMap,
 ) -> Vec<CreatableTopicConfigs<'static>> {
+    let shown = cluster.shown_settings(cluster.node());
+    let layers = shown.over(&cluster.file().settings);
     let entry = |setting: &'static Setting| {
-        let (value, source) = cluster.layers().effective(setting, Some(configs));
+        let (value, source) = layers.effective(setting, Some(configs));
         CreatableTopicConfigs {
             name: setting.own_name().unwrap_or_default().into(),
             value: Some(value.into()),

@@ -3,11 +3,10 @@
 use std::rc::Rc;
 
 use streambus_metadata::{
-    ConfigScope, Member, MetadataIndex, NodeFile, NodeId, NodeView, PartitionPlace, Registration,
+    Member, MetadataIndex, NodeFile, NodeId, NodeView, PartitionPlace, Registration, ShownSettings,
     Topic,
 };
 use streambus_settings::NodeSettings;
-use streambus_settings::layers::{ConfigMap, Layers};
 
 use super::Call;
 use crate::kafka::host::Host;
@@ -102,11 +101,11 @@ impl<'a> ClusterFacts<'a> {
         self.image.file()
     }
 
-    pub(crate) fn layers(self) -> Layers<'a> {
-        self.image.layers()
+    pub(crate) fn shown_settings(self, node: NodeId) -> ShownSettings {
+        self.image.shown_settings(node)
     }
 
-    pub(crate) fn broker_configs(self, scope: ConfigScope) -> Option<&'a ConfigMap> {
-        self.image.broker_configs(scope)
+    pub(crate) fn usual_replication_factor(self) -> usize {
+        self.image.usual_replication_factor()
     }
 }

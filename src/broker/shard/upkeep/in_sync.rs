@@ -28,7 +28,7 @@ fn unneeded(image: &Image, key: PartitionKey) -> Vec<NodeId> {
         .reassignment(key.topic, key.index)
         .and_then(|reassignment| {
             let topic = image.topic_by_id(key.topic)?;
-            Some(reassignment.unneeded(topic, topic.partition(key.index)?))
+            Some(reassignment.unneeded(image, topic, topic.partition(key.index)?))
         });
     unneeded.unwrap_or_default()
 }

@@ -150,12 +150,50 @@ fn a_changed_setting_shows_where_it_holds() {
             (entry.value.as_deref(), entry.config_source, entry.read_only),
             (Some("50"), 2, false)
         );
-        let cluster = described(&host, resource(BROKER, "", None), false);
+        let cluster = described(
+            &host,
+            resource(BROKER, "", Some(&["log.retention.ms"])),
+            false,
+        );
         let entry = only(&cluster);
         assert_eq!(
             (entry.value.as_deref(), entry.config_source),
             (Some("100"), 3)
         );
+    })
+    .expect("an executor");
+}
+
+#[test]
+fn the_cluster_always_has_a_min_insync_replicas() {
+    // Proves the sources that Kafka 4.3.1 names, and that a node's lower value is not shown,
+    // because no leader uses it. Each row: who gets which value, and the synonyms afterwards.
+    const NAME: &str = "min.insync.replicas";
+    run_alone(async {
+        let host = TestHost::new(&[("t", 1)]);
+        let cluster = only(&described(&host, resource(BROKER, "", None), false));
+        let found = (&*cluster.name, cluster.value.as_deref());
+        assert_eq!((found, cluster.config_source), ((NAME, Some("1")), 3));
+        for (set, expected) in [
+            (None, "1 from 3, 1 from 5"),
+            (Some(("", "2")), "2 from 3, 1 from 5"),
+            (Some(("0", "1")), "2 from 3, 1 from 5"),
+            (Some(("0", "3")), "3 from 2, 2 from 3, 1 from 5"),
+        ] {
+            if let Some((broker, value)) = set {
+                let (code, _) = edit(&host, (BROKER, broker), (NAME, 0, Some(value)), false).await;
+                assert_eq!(code, 0);
+            }
+            for (kind, name) in [(TOPIC, "t"), (BROKER, "0")] {
+                let entry = only(&described(&host, resource(kind, name, Some(&[NAME])), true));
+                let text = |value: Option<Cow<'_, str>>, source: i8| {
+                    format!("{} from {source}", value.expect("a value"))
+                };
+                let synonyms = entry.synonyms.iter().map(|one| text(one.value, one.source));
+                assert_eq!(synonyms.collect::<Vec<_>>().join(", "), expected);
+                assert!(expected.starts_with(&text(entry.value, entry.config_source)));
+            }
+        }
     })
     .expect("an executor");
 }

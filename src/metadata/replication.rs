@@ -1,0 +1,91 @@
+//! How many replicas a topic gets, and how many of them must be in sync, if nobody says so.
+
+use streambus_settings::layers::ConfigMap;
+use streambus_settings::topics::{DEFAULT_REPLICATION_FACTOR, IN_SYNC_MIN, TopicsConfig};
+
+use super::image::Image;
+use super::view::NodeFile;
+
+/// With this many replicas and two of them in sync, a topic takes records while any one node is
+/// down, and no record depends on one disk.
+const SAFE_REPLICAS: usize = 3;
+const SAFE_IN_SYNC: &str = "2";
+
+impl Image {
+    /// The replication factor of a new topic if `default.replication.factor` is not set. Fenced
+    /// nodes count, so that a topic which is created during a restart is as safe as the others.
+    pub fn usual_replication_factor(&self) -> usize {
+        self.nodes().len().clamp(1, SAFE_REPLICAS)
+    }
+}
+
+/// The replication factor of a new topic whose creator names none.
+pub(super) fn default_factor(image: &Image, file: &NodeFile) -> usize {
+    if !file.settings.contains_key(DEFAULT_REPLICATION_FACTOR) {
+        return image.usual_replication_factor();
+    }
+    let topics: TopicsConfig = file.layers(image).resolve();
+    usize::try_from(topics.default_replication_factor).expect("bounded by the settings")
+}
+
+/// Gives a topic with this many replicas `min.insync.replicas=2`, if the setting has no value
+/// anywhere. It is the topic's own value, so that older topics stay as they are.
+pub(super) fn default_in_sync_min(
+    image: &Image,
+    file: &NodeFile,
+    replicas: usize,
+    configs: &mut ConfigMap,
+) {
+    let of_brokers = image.broker_config_scopes().map(|(_, configs)| configs);
+    let is_set = of_brokers
+        .chain([&*file.settings, &*configs])
+        .any(|source| source.contains_key(IN_SYNC_MIN));
+    if replicas >= SAFE_REPLICAS && !is_set {
+        configs.insert(IN_SYNC_MIN.to_owned(), SAFE_IN_SYNC.to_owned());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::test_cluster::{TestCluster, auto};
+    use crate::{ConfigScope, NodeId};
+
+    #[test]
+    fn a_topic_without_settings_survives_the_loss_of_a_node() {
+        // Each row: the nodes, the file, the factor that the client names, the topic's settings,
+        // and the replicas and `min.insync.replicas` of the topic.
+        let (factor, least) = (DEFAULT_REPLICATION_FACTOR, IN_SYNC_MIN);
+        for (nodes, file, asked, own, expected) in [
+            (1, None, -1, None, (1, 1)),
+            (2, None, -1, None, (2, 1)),
+            (3, None, -1, None, (3, 2)),
+            (5, None, -1, None, (3, 2)),
+            (5, None, 5, None, (5, 2)),
+            (3, None, 2, None, (2, 1)),
+            (3, Some((factor, "1")), -1, None, (1, 1)),
+            (5, Some((factor, "4")), -1, None, (4, 2)),
+            (3, Some((least, "1")), -1, None, (3, 1)),
+            (3, Some((least, "3")), -1, None, (3, 3)),
+            (3, None, -1, Some((least, "1")), (3, 1)),
+        ] {
+            let mut cluster = TestCluster::new(1, nodes, file.as_slice());
+            if nodes > 1 {
+                cluster.fence(1, true);
+            }
+            cluster.create(auto(asked), own.as_slice()).unwrap();
+            let found = (cluster.place().replicas.len(), cluster.in_sync_min());
+            assert_eq!(found, expected, "{nodes} {file:?} {asked} {own:?}");
+        }
+    }
+
+    #[test]
+    fn a_value_that_was_set_at_run_time_is_kept() {
+        for scope in [ConfigScope::Cluster, ConfigScope::Node(NodeId(1))] {
+            let mut cluster = TestCluster::new(1, 3, &[]);
+            cluster.set(scope, &[(IN_SYNC_MIN, "1")]);
+            cluster.create(auto(3), &[]).unwrap();
+            assert_eq!(cluster.in_sync_min(), 1, "{scope:?}");
+        }
+    }
+}
