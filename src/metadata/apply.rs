@@ -16,9 +16,11 @@ use super::delta::{Change, Delta};
 use super::image::{ConfigScope, Image, PartitionPlace, Replica, Topic};
 use super::node::NodeId;
 use super::placement::Placement;
-use super::tables::GroupConfigs;
+use super::tables::{GroupConfigs, clean_stops, core_moves, wanted_replicas};
 use super::view::NodeFile;
-use super::{availability, eligible, members, reassignments, replication, topic_name, versions};
+use super::{
+    availability, eligible, members, plans, reassignments, replication, topic_name, versions,
+};
 
 /// The limits on the size of the metadata.
 #[derive(Copy, Clone, Debug, Default, PartialEq, Eq)]
@@ -42,6 +44,7 @@ pub struct Limits {
 pub fn apply(image: &Image, command: &Command, file: &NodeFile) -> Result<Delta, Refusal> {
     image.require_version(command.version())?;
     let mut changes = decide(image, command, file)?;
+    core_moves::end_with_replicas(image, &mut changes);
     changes.extend(image.tables().orphans(&changes));
     Ok(Delta {
         after: image.index(),
@@ -57,16 +60,13 @@ fn decide(image: &Image, command: &Command, file: &NodeFile) -> Result<Vec<Chang
             id,
             layout,
             configs,
-        } => vec![create_topic(image, name, *id, layout, configs, file)?],
+        } => create_topic(image, name, *id, layout, configs, file)?,
         Command::DeleteTopic { id } => vec![delete_topic(image, *id, file)?],
         Command::CreatePartitions {
             topic,
             count,
             manual,
-        } => {
-            let added = create_partitions(image, topic, *count, manual.as_deref(), file)?;
-            vec![added]
-        }
+        } => create_partitions(image, topic, *count, manual.as_deref(), file)?,
         Command::AlterTopicConfig { topic, alteration } => {
             vec![alter_topic_config(image, topic, alteration, file)?]
         }
@@ -87,7 +87,11 @@ fn decide(image: &Image, command: &Command, file: &NodeFile) -> Result<Vec<Chang
             node,
             broker_epoch,
             is_fenced,
-        } => cluster::set_fenced(image, *node, *broker_epoch, *is_fenced)?,
+        } => {
+            let fenced = cluster::set_fenced(image, *node, *broker_epoch, *is_fenced)?;
+            let stop = clean_stops::with_fence(image, (*node, *broker_epoch), *is_fenced, file);
+            stop.into_iter().chain(fenced).collect()
+        }
         Command::ChangeInSync { leader, changes } => {
             cluster::change_in_sync(image, *leader, changes)?
         }
@@ -101,7 +105,7 @@ fn decide(image: &Image, command: &Command, file: &NodeFile) -> Result<Vec<Chang
             Some(destinations) => reassignments::start(image, (*id, *index), destinations)?,
             None => reassignments::cancel(image, *id, *index)?,
         },
-        Command::SpreadInternalTopics => spread_internal_topics(image, file)?,
+        Command::SpreadInternalTopics => add_missing_replicas(image, file)?,
         Command::ElectLeader {
             id,
             index,
@@ -116,16 +120,25 @@ fn decide(image: &Image, command: &Command, file: &NodeFile) -> Result<Vec<Chang
     })
 }
 
-fn spread_internal_topics(image: &Image, file: &NodeFile) -> Result<Vec<Change>, Refusal> {
+/// Gives topics the replicas that they lack because the cluster was too small.
+fn add_missing_replicas(image: &Image, file: &NodeFile) -> Result<Vec<Change>, Refusal> {
     let settings = NodeSettings::resolve(&file.layers(image));
-    reassignments::spread(image, |topic| {
+    let spread = reassignments::spread(image, |topic| {
         let replicas = if topic.name.starts_with("__transaction") {
             settings.transactions.state_log_replication_factor
         } else {
             settings.groups.offsets_topic_replication_factor
         };
         usize::try_from(replicas).unwrap_or(1)
-    })
+    });
+    let (mut changes, refusal) = match spread {
+        Ok(changes) => (changes, None),
+        Err(refusal) => (Vec::new(), Some(refusal)),
+    };
+    wanted_replicas::follow_growth(image, file, &mut changes);
+    refusal
+        .filter(|_| changes.is_empty())
+        .map_or(Ok(changes), Err)
 }
 
 fn create_topic(
@@ -135,7 +148,7 @@ fn create_topic(
     layout: &Layout,
     configs: &[(String, Option<String>)],
     file: &NodeFile,
-) -> Result<Change, Refusal> {
+) -> Result<Vec<Change>, Refusal> {
     check_new_name(image, name)?;
     let taken = image.topic_by_id(id).is_some() || image.deleted_topics().contains(&id);
     if taken || id == TopicId::ZERO {
@@ -150,7 +163,7 @@ fn create_topic(
     let mut configs = alteration::replaced(configs, &topic_rules(&current))?;
     topics::check_together(&configs)
         .map_err(|message| Refusal::new(ErrorCode::InvalidConfig, message))?;
-    let partitions = match layout {
+    let (partitions, factor) = match layout {
         Layout::Auto {
             partitions,
             replication_factor,
@@ -159,7 +172,7 @@ fn create_topic(
             let count = partition_count(&defaults, *partitions)?;
             let factor = replication_factor_of(image, file, *replication_factor)?;
             check_growth(image, name, 0, count, file)?;
-            auto_places(image, count, factor)?
+            (auto_places(image, count, factor)?, factor)
         }
         Layout::Manual(manual) => {
             if manual.is_empty() {
@@ -169,7 +182,10 @@ fn create_topic(
                 ));
             }
             check_growth(image, name, 0, manual.len(), file)?;
-            manual_places(image, manual, None)?
+            (
+                manual_places(image, manual, None)?,
+                manual[0].replicas.len(),
+            )
         }
     };
     let topics_max = file.limits.topics_max;
@@ -184,12 +200,14 @@ fn create_topic(
     }
     let replicas = partitions.first().map_or(0, |place| place.replicas.len());
     replication::default_in_sync_min(image, file, replicas, &mut configs);
-    Ok(Change::TopicCreated {
+    let created = Change::TopicCreated {
         name: name.to_owned(),
         id,
         partitions,
         configs,
-    })
+    };
+    let wanted = wanted_replicas::store(image, id, (factor, replicas))?;
+    Ok([created].into_iter().chain(wanted).collect())
 }
 
 fn check_new_name(image: &Image, name: &str) -> Result<(), Refusal> {
@@ -276,26 +294,23 @@ fn check_growth(
     Ok(())
 }
 
-/// Places for new partitions. Each replica needs a node of its own, which may be out of service.
+/// Places for new partitions. Each replica needs a node of its own, which may be out of service. So
+/// they get fewer replicas if the factor counts the cores of a node.
 fn auto_places(
     image: &Image,
     count: usize,
     replication_factor: usize,
 ) -> Result<Vec<PartitionPlace>, Refusal> {
     let mut placement = Placement::new(image);
-    let nodes = placement.nodes();
-    if replication_factor > nodes {
-        let are = if nodes == 1 { "node is" } else { "nodes are" };
-        return Err(Refusal::new(
-            ErrorCode::InvalidReplicationFactor,
-            format!(
-                "Unable to replicate the partition {replication_factor} time(s): The target replication \
-                 factor of {replication_factor} cannot be reached because only {nodes} {are} registered \
-                 (the cores of a node show as brokers but hold no replicas of each other); ask for {nodes}"
-            ),
-        ));
+    let replicas = replication_factor.min(placement.nodes());
+    let of_nodes = image
+        .nodes()
+        .map(|(node, _)| plans::brokers_of(image, node));
+    let brokers = if replicas == 0 { 0 } else { of_nodes.sum() };
+    if replication_factor > brokers {
+        return Err(Refusal::too_few_brokers(replication_factor, brokers));
     }
-    let places = (0..count).map(|_| new_place(image, placement.replicas(replication_factor)));
+    let places = (0..count).map(|_| new_place(image, placement.replicas(replicas)));
     let places: Option<Vec<PartitionPlace>> = places.collect();
     Ok(places.expect("the first replica is on a node in service"))
 }
@@ -323,27 +338,8 @@ fn manual_places(
     let mut placement = Placement::new(image);
     let mut places = Vec::with_capacity(manual.len());
     for partition in manual {
-        let replicas = &partition.replicas;
-        if replicas.is_empty() {
-            return Err(wrong(
-                "The manual partition assignment includes an empty replica list.".into(),
-            ));
-        }
-        for (at, node) in replicas.iter().enumerate() {
-            if image.registration(*node).is_none() {
-                return Err(wrong(format!(
-                    "The manual partition assignment includes broker {}, but no such broker is registered.",
-                    node.0
-                )));
-            }
-            if replicas.iter().take(at).any(|earlier| earlier == node) {
-                return Err(wrong(format!(
-                    "The manual partition assignment includes node {} more than once; its cores show \
-                     as brokers but hold no replicas of each other",
-                    node.0
-                )));
-            }
-        }
+        let replicas = partition.destinations();
+        plans::check(image, &replicas)?;
         match factor {
             Some(factor) if factor != replicas.len() => {
                 return Err(wrong(format!(
@@ -354,20 +350,12 @@ fn manual_places(
             }
             _ => factor = Some(replicas.len()),
         }
-        let mut chosen = partition.lane;
-        let replicas = replicas.iter().enumerate().map(|(rank, node)| Replica {
-            node: *node,
-            // The client chose a lane only for the preferred leader.
-            lane: chosen.take().unwrap_or_else(|| placement.lane(*node, rank)),
+        let replicas = plans::on_distinct_nodes(image, &mut placement, &replicas, &[]);
+        let replicas = replicas.iter().enumerate().map(|(rank, one)| Replica {
+            node: one.node,
+            lane: { one.lanes.first().copied() }.unwrap_or_else(|| placement.lane(one.node, rank)),
         });
         let replicas: Vec<Replica> = replicas.collect();
-        let lanes = |replica: &Replica| image.lane_partitions(replica.node).len();
-        if let Some(wrong_one) = replicas
-            .iter()
-            .find(|one| usize::from(one.lane) >= lanes(one))
-        {
-            return Err(wrong(format!("there is no lane {}", wrong_one.lane)));
-        }
         let place = new_place(image, replicas).ok_or_else(|| {
             wrong(format!(
                 "All brokers specified in the manual partition assignment for partition {} are fenced \
@@ -439,7 +427,7 @@ fn create_partitions(
     count: i32,
     manual: Option<&[ManualPartition]>,
     file: &NodeFile,
-) -> Result<Change, Refusal> {
+) -> Result<Vec<Change>, Refusal> {
     let topic = existing(image, name)?;
     if topic.is_internal() {
         // The hash of a group's or transaction's id selects its partition.
@@ -463,16 +451,26 @@ fn create_partitions(
         ));
     }
     check_growth(image, name, topic.partitions.len(), added, file)?;
-    let factor = topic.partitions.first().map(|place| place.replicas.len());
+    let factor = reassignments::planned_replicas(image, topic.id, 0);
     let partitions = match manual {
-        Some(manual) => manual_places(image, manual, factor)?,
-        None => auto_places(image, added, factor.unwrap_or(1))?,
+        Some(manual) => {
+            // A client may also name as many brokers as the topic's creator has asked for.
+            let named = manual.first().map(|one| one.replicas.len());
+            let wanted = image
+                .wanted_replicas(topic.id)
+                .filter(|wanted| Some(*wanted) == named);
+            manual_places(image, manual, wanted.or(Some(factor)))?
+        }
+        None => auto_places(image, added, factor)?,
     };
-    Ok(Change::PartitionsAdded {
+    let placed = partitions.first().map_or(0, |place| place.replicas.len());
+    let wanted = wanted_replicas::store(image, topic.id, (factor, placed))?;
+    let added = Change::PartitionsAdded {
         id: topic.id,
         first,
         partitions,
-    })
+    };
+    Ok([added].into_iter().chain(wanted).collect())
 }
 
 fn added_partitions(name: &str, first: i32, count: i32) -> Result<usize, Refusal> {

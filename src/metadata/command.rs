@@ -107,7 +107,7 @@ pub enum Command {
     Barrier,
     /// Let the preferred replicas lead again.
     BalanceLeaders,
-    /// Move a partition to other nodes.
+    /// Move a partition to other nodes or cores.
     ReassignPartition {
         /// The topic's id.
         id: TopicId,
@@ -116,7 +116,8 @@ pub enum Command {
         /// The places of its replicas afterwards. `None` cancels the reassignment.
         destinations: Option<Vec<Destination>>,
     },
-    /// Give the broker's own topics more replicas, if the cluster has grown.
+    /// Add the replicas that topics lack, if the cluster has grown: the broker's own topics, and
+    /// those with a [`crate::tables::WantedReplicas`].
     SpreadInternalTopics,
     /// Elect another leader for a partition.
     ElectLeader {
@@ -271,10 +272,22 @@ pub enum Layout {
 /// The place of one partition, chosen by a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ManualPartition {
-    /// The nodes of the replicas. The first is the preferred leader.
+    /// The nodes of the replicas. The first is the preferred leader. A repeated node stands for
+    /// another one.
     pub replicas: Vec<NodeId>,
-    /// The lane on the first node. `None` means the least loaded one.
-    pub lane: Option<u16>,
+    /// The lanes of the first replicas, 255 at most. The others get the least loaded ones. The
+    /// first cluster version has room for one.
+    pub lanes: Vec<u16>,
+}
+
+impl ManualPartition {
+    pub(super) fn destinations(&self) -> Vec<Destination> {
+        let destination = |(rank, node): (usize, &NodeId)| Destination {
+            node: *node,
+            lanes: Vec::from_iter(self.lanes.get(rank).copied()),
+        };
+        self.replicas.iter().enumerate().map(destination).collect()
+    }
 }
 
 /// The reason why a command was refused.
@@ -293,6 +306,16 @@ impl Refusal {
             code,
             message: message.into(),
         }
+    }
+
+    /// The refusal of a replication factor above the number of brokers, in Kafka's words.
+    pub fn too_few_brokers(factor: usize, brokers: usize) -> Refusal {
+        let message = format!(
+            "Unable to replicate the partition {factor} time(s): The target replication factor of \
+             {factor} cannot be reached because only {brokers} broker(s) are registered; ask for \
+             fewer replicas, or add nodes"
+        );
+        Refusal::new(ErrorCode::InvalidReplicationFactor, message)
     }
 }
 

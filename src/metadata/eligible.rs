@@ -17,7 +17,7 @@ pub(super) use streambus_settings::topics::IN_SYNC_MIN;
 use super::delta::Change;
 use super::image::{ConfigScope, Image, PartitionPlace, Topic};
 use super::places;
-use super::versions::FIRST_VERSION;
+use super::versions::SECOND_VERSION;
 
 /// Removes replicas from the eligible ones of changed partitions if records may be committed
 /// without them from now on.
@@ -80,7 +80,7 @@ fn waits(image: &Image, (id, index): (TopicId, i32), place: &PartitionPlace) -> 
 pub(super) fn minimum(image: &Image, topic: &Topic) -> usize {
     // A controller of the first version keeps replicas eligible when the cluster's value changes,
     // and a leader of that version may have a lower value of its own.
-    let shared = || cluster_minimum(image).filter(|_| image.version() > FIRST_VERSION);
+    let shared = || cluster_minimum(image).filter(|_| image.version() >= SECOND_VERSION);
     value_in(&topic.configs).or_else(shared).unwrap_or(1)
 }
 

@@ -30,7 +30,7 @@ pub enum ConfigScope {
 pub struct Replica {
     /// The node that holds the replica.
     pub node: NodeId,
-    /// The lane on this node. A replica never changes its lane.
+    /// The lane on this node. It changes only by a [`crate::tables::CoreMove`].
     pub lane: u16,
 }
 

@@ -12,10 +12,12 @@
 //! 4. In the same change, the controller removes the old replicas.
 //!
 //! If a reassignment is cancelled or changed, the replicas that it has added leave by the same
-//! steps.
+//! steps. A replica that stays on its node and changes its core moves by steps of its own: see
+//! [`core_moves`].
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{LeaderEpoch, TopicId};
+use streambus_proto::partition::PartitionKey;
 
 use super::availability::NodeAvailability;
 use super::command::Refusal;
@@ -24,7 +26,8 @@ use super::eligible::{IN_SYNC_MIN, minimum};
 use super::image::{Image, PartitionPlace, Replica, Topic};
 use super::node::NodeId;
 use super::placement::Placement;
-use super::places;
+use super::tables::{WantedReplicas, core_moves, wanted_replicas};
+use super::{places, plans};
 
 /// A partition that moves.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -84,6 +87,13 @@ pub struct Destination {
     pub lanes: Vec<u16>,
 }
 
+impl Destination {
+    /// Whether the replica may be on this lane.
+    pub fn allows(&self, lane: u16) -> bool {
+        self.lanes.is_empty() || self.lanes.contains(&lane)
+    }
+}
+
 /// An internal topic with at least this many replicas gets `min.insync.replicas=2`, unless it has
 /// its own value.
 const REPLICAS_FOR_TWO_IN_SYNC: usize = 3;
@@ -103,10 +113,12 @@ fn find(image: &Image, id: TopicId, index: i32) -> Result<&PartitionPlace, Refus
 pub(super) fn start(
     image: &Image,
     (id, index): (TopicId, i32),
-    destinations: &[Destination],
+    asked: &[Destination],
 ) -> Result<Vec<Change>, Refusal> {
     let place = find(image, id, index)?;
-    check(image, place, destinations)?;
+    plans::check(image, asked)?;
+    let mut placement = Placement::new(image);
+    let destinations = &plans::on_distinct_nodes(image, &mut placement, asked, &place.replicas);
     let reassignment = Reassignment {
         target: destinations.iter().map(|one| one.node).collect(),
         before: match image.reassignment(id, index) {
@@ -121,60 +133,60 @@ pub(super) fn start(
             .unwrap_or_else(|| free_lane(image, destination)),
     };
     let target = destinations.iter().map(lane_of).collect();
-    with_replicas(image, (id, index), place, (target, reassignment))
+    let mut changes = with_replicas(image, (id, index), place, (target, reassignment))?;
+    let key = PartitionKey { topic: id, index };
+    let choose = |destination: &Destination| free_lane(image, destination);
+    core_moves::redirect(image, (key, place), destinations, choose, &mut changes);
+    let is_smaller = asked.len() < planned_replicas(image, id, index);
+    if is_smaller && image.wanted_replicas(id).is_some() {
+        // Otherwise the controller would add the replicas again.
+        changes.push(Change::remove::<WantedReplicas>(id));
+    }
+    changes.extend(wanted_replicas::store(
+        image,
+        id,
+        (asked.len(), destinations.len()),
+    )?);
+    Ok(changes)
 }
 
-fn check(
-    image: &Image,
-    place: &PartitionPlace,
-    destinations: &[Destination],
-) -> Result<(), Refusal> {
-    let wrong = |what: String| {
-        let message = format!("The manual partition assignment includes {what}");
-        Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, message))
-    };
-    if destinations.is_empty() {
-        return wrong("an empty replica list.".to_owned());
-    }
-    for (at, Destination { node, lanes }) in destinations.iter().enumerate() {
-        let number = node.0;
-        if destinations[..at].iter().any(|other| other.node == *node) {
-            return wrong(format!(
-                "node {number} more than once; its cores show as brokers but hold no replicas of each other."
-            ));
-        }
-        if image.registration(*node).is_none() {
-            return wrong(format!("node {number}, but no such node is registered."));
-        }
-        if let Some(lane) = place.lane_on(*node)
-            && !lanes.is_empty()
-            && !lanes.contains(&lane)
-        {
-            return wrong(format!(
-                "another core of node {number}, but a partition stays on its core as long as it is on a node."
-            ));
-        }
-    }
-    Ok(())
+/// The number of replicas that a partition has once its reassignment has ended.
+pub(super) fn planned_replicas(image: &Image, id: TopicId, index: i32) -> usize {
+    let planned = image
+        .reassignment(id, index)
+        .map(|moving| moving.target.len());
+    planned.unwrap_or_else(|| image.settled_replicas(id, index))
 }
 
 /// The least loaded of the allowed lanes.
 fn free_lane(image: &Image, destination: &Destination) -> u16 {
     let load = image.lane_partitions(destination.node);
     let lanes = (0_u16..).zip(load);
-    let allowed =
-        lanes.filter(|(lane, _)| destination.lanes.is_empty() || destination.lanes.contains(lane));
+    let allowed = lanes.filter(|(lane, _)| destination.allows(*lane));
     let least = allowed.min_by_key(|(lane, count)| (**count, *lane));
     least.map_or(0, |(lane, _)| lane)
 }
 
 /// Cancels a reassignment: the partition stays where it was before.
 pub(super) fn cancel(image: &Image, id: TopicId, index: i32) -> Result<Vec<Change>, Refusal> {
-    let place = find(image, id, index)?;
-    let Some(reassignment) = image.reassignment(id, index) else {
+    let (key, place) = (PartitionKey { topic: id, index }, find(image, id, index)?);
+    let mut changes = match image.reassignment(id, index) {
+        Some(reassignment) => taken_back(image, (id, index), place, reassignment)?,
+        None if image.core_moves(key).next().is_some() => Vec::new(),
         // Kafka sends no message.
-        return Err(Refusal::new(ErrorCode::NoReassignmentInProgress, ""));
+        None => return Err(Refusal::new(ErrorCode::NoReassignmentInProgress, "")),
     };
+    let choose = |destination: &Destination| free_lane(image, destination);
+    core_moves::redirect(image, (key, place), &[], choose, &mut changes);
+    Ok(changes)
+}
+
+fn taken_back(
+    image: &Image,
+    (id, index): (TopicId, i32),
+    place: &PartitionPlace,
+    reassignment: &Reassignment,
+) -> Result<Vec<Change>, Refusal> {
     let before = reassignment.before.iter();
     let replica = |node: &NodeId| {
         let lane = place.lane_on(*node)?;
@@ -284,8 +296,8 @@ fn advanced(
     (place, (!is_over).then_some(reassignment))
 }
 
-/// Gives the broker's own topics more replicas after nodes have joined. `replicas_of` is the wanted
-/// number for a topic.
+/// Gives topics more replicas after nodes have joined: those with a stored factor, and the broker's
+/// own. `replicas_of` is the wanted number for one of the broker's own.
 pub(super) fn spread(
     image: &Image,
     replicas_of: impl Fn(&Topic) -> usize,
@@ -296,12 +308,17 @@ pub(super) fn spread(
     let nodes = serving.count();
     let mut placement = Placement::new(image);
     let mut changes = Vec::new();
-    let internal = image.topics().filter(|topic| topic.is_internal());
-    let few = internal
+    let replicas_of = |topic: &Topic| {
+        let internal = topic.is_internal().then(|| replicas_of(topic));
+        internal.max(image.wanted_replicas(topic.id)).unwrap_or(0)
+    };
+    let growing = image.topics().filter(|topic| replicas_of(topic) > 0);
+    let few = growing
         .flat_map(|topic| places::of(topic))
         .filter(|(topic, index, place)| {
             place.replicas.len() < replicas_of(topic).min(nodes)
                 && image.reassignment(topic.id, *index).is_none()
+                && image.is_led(place)
         });
     for (topic, index, place) in few.take(SPREAD_MAX) {
         let wanted = replicas_of(topic).min(nodes);
@@ -313,7 +330,8 @@ pub(super) fn spread(
         };
         let moved = (replicas, reassignment);
         changes.extend(with_replicas(image, (topic.id, index), place, moved)?);
-        if wanted >= REPLICAS_FOR_TWO_IN_SYNC && !topic.configs.contains_key(IN_SYNC_MIN) {
+        let has_own = topic.configs.contains_key(IN_SYNC_MIN);
+        if topic.is_internal() && wanted >= REPLICAS_FOR_TWO_IN_SYNC && !has_own {
             let id = topic.id;
             let mut configs = topic.configs.clone();
             configs.insert(IN_SYNC_MIN.to_owned(), "2".to_owned());
@@ -324,7 +342,7 @@ pub(super) fn spread(
         }
     }
     if changes.is_empty() {
-        let message = "each topic of the broker has enough replicas";
+        let message = "each topic has as many replicas as it can get";
         return Err(Refusal::new(ErrorCode::ElectionNotNeeded, message));
     }
     Ok(changes)
@@ -619,15 +637,10 @@ mod tests {
     fn impossible_destinations_are_refused() {
         // Proves the reason for each.
         let image = cluster("t", &[0, 1]);
-        let other_core = Destination {
-            node: NodeId(0),
-            lanes: vec![0],
-        };
         for (destinations, part) in [
             (vec![], "an empty replica list"),
             (to(&[2, 2]), "more than once"),
             (to(&[9]), "no such node"),
-            (vec![other_core], "another core of node 0"),
         ] {
             let refusal = start(&image, PLACE, &destinations).unwrap_err();
             assert!(refusal.message.contains(part), "{refusal}");

@@ -3,13 +3,19 @@
 //! A line has the kind's type in the metadata log, and the first cluster version that writes it. A
 //! number is never used again.
 
+pub mod clean_stops;
+pub mod core_moves;
 pub mod group_configs;
 pub mod longest_lease;
 #[cfg(test)]
 pub mod tests;
+pub mod wanted_replicas;
 
 crate::table::tables! {
     100 => group_configs::GroupConfigs since 2;
+    110 => core_moves::CoreMove since 2;
+    111 => wanted_replicas::WantedReplicas since 2;
+    112 => clean_stops::CleanStop since 2;
     130 => longest_lease::LongestLease since 2;
     #[cfg(test)]
     65_535 => tests::Note since 2;

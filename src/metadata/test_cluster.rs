@@ -6,8 +6,9 @@ use streambus_proto::ids::TopicId;
 use streambus_settings::layers::ConfigMap;
 
 use crate::{
-    Alteration, Change, Command, ConfigScope, Delta, Endpoint, Identity, Image, Layout, Limits,
-    NodeFile, NodeId, NodeView, PartitionPlace, Refusal, Registration,
+    Alteration, Change, Command, ConfigScope, Delta, Destination, Endpoint, Identity, Image,
+    InSyncChange, Layout, Limits, ManualPartition, NodeFile, NodeId, NodeView, PartitionPlace,
+    Refusal, Registration,
 };
 
 /// The id of the topic "t".
@@ -31,6 +32,18 @@ pub(crate) fn auto(replication_factor: i16) -> Layout {
     Layout::Auto {
         partitions: 1,
         replication_factor,
+    }
+}
+
+/// One partition on these brokers. The id of a broker is its node times 1,000, plus its core.
+pub(crate) fn assigned(brokers: &[u16]) -> Layout {
+    Layout::Manual(vec![on(brokers)])
+}
+
+fn on(brokers: &[u16]) -> ManualPartition {
+    ManualPartition {
+        replicas: brokers.iter().map(|id| NodeId(id / 1_000)).collect(),
+        lanes: brokers.iter().map(|id| id % 1_000).collect(),
     }
 }
 
@@ -110,6 +123,40 @@ impl TestCluster {
             layout,
             configs: given(own),
         })
+    }
+
+    /// Moves the first partition of "t" to these brokers.
+    pub(crate) fn reassign(&mut self, brokers: &[u16]) -> Result<(), Refusal> {
+        let destinations: Vec<Destination> = on(brokers).destinations();
+        self.decide(&Command::ReassignPartition {
+            id: ID,
+            index: 0,
+            destinations: Some(destinations),
+        })
+    }
+
+    /// The leaders of "t" report that all replicas are in sync.
+    pub(crate) fn catch_up(&mut self) {
+        let places = self.0.topic("t").unwrap().partitions.clone();
+        for (index, place) in (0..).zip(places) {
+            let change = InSyncChange {
+                topic: ID,
+                index,
+                leader_epoch: place.leader_epoch,
+                partition_epoch: place.partition_epoch,
+                in_sync: place.replicas.iter().map(|one| (one.node, 0)).collect(),
+                hands_over: false,
+            };
+            let (leader, changes) = (place.leader, vec![change]);
+            self.decide(&Command::ChangeInSync { leader, changes })
+                .unwrap();
+        }
+    }
+
+    /// The brokers of the first partition of "t".
+    pub(crate) fn brokers(&self) -> Vec<u16> {
+        let replicas = self.place().replicas.iter();
+        replicas.map(|one| one.node.0 * 1_000 + one.lane).collect()
     }
 
     /// The first partition of "t".

@@ -323,7 +323,7 @@ fn put_manual(out: &mut Vec<u8>, manual: &ManualPartition) {
     put_many(out, manual.replicas.iter(), |out, node| {
         put_node(out, *node);
     });
-    put_option(out, manual.lane, |out, lane| {
+    put_few(out, &manual.lanes, |out, lane| {
         out.extend_from_slice(&lane.to_le_bytes());
     });
 }
@@ -386,7 +386,7 @@ impl Bytes<'_> {
     fn manual(&mut self) -> Option<ManualPartition> {
         Some(ManualPartition {
             replicas: self.many(Bytes::node)?,
-            lane: self.option(Bytes::u16)?,
+            lanes: self.few(Bytes::u16)?,
         })
     }
 
@@ -492,7 +492,7 @@ mod tests {
         let manual = || {
             vec![ManualPartition {
                 replicas: vec![NodeId(2), NodeId(0)],
-                lane: Some(3),
+                lanes: vec![3],
             }]
         };
         let edit = |op, value: Option<&str>| ConfigEdit {
@@ -642,6 +642,22 @@ mod tests {
         let found = NodeFile::take(&mut bytes).expect("it was encoded");
         assert_eq!(format!("{found:?}"), format!("{:?}", file()));
         assert_eq!(bytes.end(), Some(()));
+    }
+
+    #[test]
+    fn an_assignment_with_at_most_one_lane_has_the_bytes_of_the_first_version() {
+        // That version reads the number of lanes as the tag of an option.
+        for (lanes, golden) in [
+            (&[][..], &b"\x02\0\0\0\x05\0\x06\0\0"[..]),
+            (&[3], b"\x02\0\0\0\x05\0\x06\0\x01\x03\0"),
+            (&[3, 4], b"\x02\0\0\0\x05\0\x06\0\x02\x03\0\x04\0"),
+        ] {
+            let (replicas, lanes) = (vec![NodeId(5), NodeId(6)], lanes.to_vec());
+            let (manual, mut out) = (ManualPartition { replicas, lanes }, Vec::new());
+            put_manual(&mut out, &manual);
+            assert_eq!(out, golden);
+            assert_eq!(Bytes(golden).manual(), Some(manual));
+        }
     }
 
     #[test]

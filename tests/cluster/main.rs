@@ -26,6 +26,7 @@ mod nodes;
 mod offsets;
 mod outages;
 mod overload;
+mod placement;
 mod records;
 mod scrub;
 mod settings;

@@ -28,6 +28,7 @@ pub mod partition;
 mod partitioner;
 mod program;
 pub mod progress;
+mod shortfall;
 mod time;
 pub mod topic;
 pub mod transaction;

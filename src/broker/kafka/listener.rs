@@ -233,6 +233,14 @@ impl Routing for ClusterView<'_> {
         self.brokers_that(false)
     }
 
+    fn broker_count(&self) -> usize {
+        let sizes = self
+            .image
+            .nodes()
+            .filter_map(|(node, _)| self.size_of(node));
+        sizes.map(|(brokers, _)| usize::from(brokers)).sum()
+    }
+
     fn leader_of(&self, place: &PartitionPlace) -> BrokerId {
         if self.image.is_led(place) {
             self.broker_of(place.leader, place.leader_lane())

@@ -41,6 +41,9 @@ pub(super) trait Routing {
     /// The brokers of nodes that are registered and out of service, ordered by id.
     fn fenced_brokers(&self) -> Vec<BrokerAddress>;
 
+    /// The number of brokers of all registered nodes.
+    fn broker_count(&self) -> usize;
+
     /// The broker that leads a partition, which clients connect to. [`NO_BROKER`] while its node is
     /// out of service.
     fn leader_of(&self, place: &PartitionPlace) -> BrokerId;

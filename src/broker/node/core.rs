@@ -29,8 +29,8 @@ use crate::replication;
 use crate::shard::asks::{AnyAnswer, AnyAsk};
 use crate::shard::remote::OtherNodes;
 use crate::shard::replicas::Holes;
-use crate::shard::{OpenedLane, Shard, Space, gauge, saved_producers};
-use streambus_metadata::{Image, NodeFile, NodeId, NodeView};
+use crate::shard::{OpenedLane, Shard, Space, check_other_lane, gauge, saved_producers};
+use streambus_metadata::{Image, NodeFile, NodeView};
 
 /// Opens the lanes of a core, serves until the node stops, and then completes open requests.
 ///
@@ -98,8 +98,14 @@ async fn open_and_serve(
     spawn_in(Queue::Background, lag).detach();
     if is_first_core {
         spawn(stop_when_asked(Rc::clone(&shard), control.clone())).detach();
+        spawn_in(
+            Queue::Background,
+            Rc::clone(&shard).keep_logging_shortfalls(),
+        )
+        .detach();
     }
     let other_nodes = meet_other_nodes(&start, &shard).await;
+    spawn(Rc::clone(&shard).keep_moving()).detach();
     serve_until_stop(&start, &shard, &broker).await;
     start.around.health.set(State::Draining);
     drain(&start, &shard, &broker).await;
@@ -295,7 +301,7 @@ async fn open_lanes(
             quarantined,
         } = recovery;
         for found in &partitions {
-            check_partition(found, number, image, start.identity.node).map_err(|reason| {
+            check_partition(found, number, image, start).map_err(|reason| {
                 format!(
                     "partition {} in {} {reason}",
                     found.key,
@@ -420,14 +426,16 @@ fn check_partition(
     found: &RecoveredPartition,
     lane: u16,
     image: &Image,
-    node: NodeId,
+    start: &Start,
 ) -> Result<(), String> {
+    let node = start.identity.node;
+    let has_moved = check_other_lane(image, (found.key, node, lane), start.cores)?;
     let topic = image.topic_by_id(found.key.topic);
     let place = topic.and_then(|topic| topic.partition(found.key.index));
     // A replica that does not count may have left the node and come back to another lane.
     let counts = place.filter(|place| place.is_complete_on(node));
     let belongs = counts.and_then(|place| place.lane_on(node));
-    if let Some(other) = belongs.filter(|other| *other != lane) {
+    if let Some(other) = belongs.filter(|other| *other != lane && !has_moved) {
         return Err(format!(
             "belongs to lane {other}; rename the lane directories to their original names"
         ));

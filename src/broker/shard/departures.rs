@@ -14,6 +14,9 @@ use super::Shard;
 /// response does not list it, and `send_offsets_to_transaction` may then never return (its issue
 /// 5511). As long as the broker is listed, librdkafka tries to connect, and finds out who has taken
 /// over.
+///
+/// A node that was stopped is not listed, as in Kafka. Requests that go to every broker, such as
+/// `ListGroups`, would fail during each rolling restart.
 const LISTED_FOR: Duration = Duration::from_secs(10);
 
 /// The nodes that went out of service while this core ran.
@@ -42,10 +45,14 @@ impl Departures {
 }
 
 impl Shard {
-    /// Whether a node went out of service only a short time ago.
+    /// Whether a node went out of service only a short time ago, and should still be listed.
     pub fn left_lately(&self, node: NodeId) -> bool {
+        // Clients take a response without any broker for an error.
+        let is_gone = self.image(|image| {
+            image.has_stopped(node) && image.nodes().any(|(other, _)| image.serves(other))
+        });
         let left = self.cluster.departures.0.borrow();
-        left.get(&node).is_some_and(|at| at.elapsed() < LISTED_FOR)
+        !is_gone && left.get(&node).is_some_and(|at| at.elapsed() < LISTED_FOR)
     }
 }
 

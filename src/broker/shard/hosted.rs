@@ -167,6 +167,7 @@ impl Shard {
         };
         self.image.borrow_mut().absorb(delta);
         self.cluster.departures.learn(&delta.changes);
+        self.moves.learn(delta);
         for topic in &deleted {
             let events = self.drop_topic(topic);
             self.tell_observers(&topic.name, &events);
@@ -238,7 +239,7 @@ impl Shard {
         // Every core needs the metrics: a core that hosts no partition of the topic may still send
         // its records.
         let figures = self.metrics().topics.begin(topic.id, &topic.name);
-        let (node, settings) = self.image(|image| (image.node(), image.topic_settings(topic)));
+        let settings = self.image(|image| image.topic_settings(topic));
         let mut events = Vec::new();
         for index in partitions.start..partitions.end.min(topic.partition_count()) {
             let key = PartitionKey {
@@ -246,11 +247,11 @@ impl Shard {
                 index,
             };
             let place = topic.partition(index);
-            let held =
-                place.and_then(|place| Some((place, place.lane_on(node)?, Role::of(node, place)?)));
-            let here =
-                held.and_then(|(place, lane, role)| Some((place, self.lanes.get(lane)?, role)));
-            // After a snapshot, the partition may be on another lane of this node.
+            let here = place.and_then(|place| {
+                let (lane, role) = self.held_here(key, place)?;
+                Some((place, lane, role))
+            });
+            // After a move or a snapshot, the partition may be on another lane of this node.
             let stays = |known: Ref<'_, HostedPartition>| {
                 here.is_some_and(|(_, lane, _)| Rc::ptr_eq(lane, &known.lane))
             };
@@ -347,7 +348,7 @@ impl Shard {
     }
 
     /// Removes a partition if this core hosts it, and frees its space.
-    fn give_up(self: &Rc<Self>, key: PartitionKey) -> Vec<RoleEvent> {
+    pub(super) fn give_up(self: &Rc<Self>, key: PartitionKey) -> Vec<RoleEvent> {
         let Some(hosted) = self.partitions.0.borrow_mut().remove(&key) else {
             return Vec::new();
         };

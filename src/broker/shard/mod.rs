@@ -9,6 +9,7 @@
 //! | how a batch gets into a log | `append`, `inspect`, `scans`, `verify` |
 //! | which partitions are here, and who leads them | `hosted`, `roles`, `lease` |
 //! | how a partition gets to other nodes | [`replicas`] |
+//! | how a replica gets to another core | `core_moves` |
 //! | what other nodes are asked | [`remote`] |
 //! | who waits for a commit or for records | `waiters` |
 //! | what a core does in the background | `upkeep` |
@@ -17,6 +18,7 @@
 mod append;
 pub mod asks;
 mod contents;
+mod core_moves;
 mod departures;
 mod hosted;
 mod inspect;
@@ -52,6 +54,8 @@ use streambus_telemetry::CoreMetrics;
 
 use crate::control::Controller;
 use asks::{AnyAnswer, AnyAsk, TransactionLink};
+pub(crate) use core_moves::check_other_lane;
+use core_moves::{CoreMoves, Leftover};
 use departures::Departures;
 pub(crate) use hosted::saved_producers;
 use hosted::{Partitions, RecoveredPartitions};
@@ -85,6 +89,7 @@ pub struct Shard {
     producers: KnownProducers,
     /// Whether the disk has space for new batches.
     space: Space,
+    moves: CoreMoves,
     lifecycle: Lifecycle,
     metrics: ShardMetrics,
 }
@@ -133,7 +138,7 @@ impl Shard {
         }
         let mut recovered = RecoveredPartitions::default();
         let mut lanes = Lanes::default();
-        let mut dead = Vec::new();
+        let (mut dead, moves) = (Vec::new(), CoreMoves::default());
         for OpenedLane {
             number,
             lane,
@@ -146,7 +151,13 @@ impl Shard {
                 let place = topic.and_then(|topic| topic.partition(key.index));
                 let has_moved =
                     place.is_some_and(|place| place.lane_on(image.node()) != Some(number));
-                if image.deleted_topics().contains(&key.topic) || has_moved {
+                let leftover = Leftover::of(&image, key, number, mesh.cores());
+                if leftover == Some(Leftover::Handover) {
+                    moves.recovered(key);
+                    recovered.insert(key, found);
+                } else if leftover == Some(Leftover::Stray) {
+                    moves.strays.add(key, number);
+                } else if image.deleted_topics().contains(&key.topic) || has_moved {
                     tracing::info!(partition = %key, has_moved, "a lane has a partition that was deleted or moved to other nodes; it is dropped");
                     lanes.begin_dropping(key);
                     dead.push((Rc::clone(&lane), found.key));
@@ -166,6 +177,7 @@ impl Shard {
             controller,
             producers: KnownProducers::default(),
             space,
+            moves,
             lifecycle: Lifecycle::default(),
             metrics: ShardMetrics::new(metrics),
         });
@@ -177,9 +189,8 @@ impl Shard {
         for key in recovered.keys() {
             tracing::warn!(partition = %key, "a lane has a partition of an unknown topic; it is kept, and not served");
         }
-        for lane in shard.lanes.each() {
-            let observer: Rc<dyn LaneObserver> = Rc::clone(&shard) as Rc<dyn LaneObserver>;
-            lane.start(observer);
+        for (number, lane) in shard.lanes.numbers().zip(shard.lanes.each()) {
+            shard.start_lane(number, lane);
         }
         for (lane, key) in dead {
             shard.drop_partition(lane, key);

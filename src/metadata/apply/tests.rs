@@ -345,15 +345,15 @@ fn totals_are_bounded() {
 fn manual_assignments_are_judged() {
     // Proves Kafka's rules for them, and that a named core's lane is taken.
     let mut image = empty(2);
-    let on = |replicas: &[u16], lane| ManualPartition {
+    let on = |replicas: &[u16], lane: Option<u16>| ManualPartition {
         replicas: replicas.iter().map(|node| NodeId(*node)).collect(),
-        lane,
+        lanes: Vec::from_iter(lane),
     };
     for (partitions, part) in [
         (vec![on(&[], None)], "empty replica list"),
         (
             vec![on(&[7], None)],
-            "includes broker 7, but no such broker is registered",
+            "includes node 7, but no such node is registered",
         ),
         (vec![on(&[0, 0], None)], "more than once"),
         (vec![on(&[0], Some(2))], "no lane 2"),
@@ -410,7 +410,7 @@ fn partitions_only_grow() {
     let two = vec![
         ManualPartition {
             replicas: vec![NodeId(0)],
-            lane: None
+            lanes: Vec::new()
         };
         2
     ];
@@ -746,7 +746,7 @@ fn topics_are_created_while_a_node_is_down() {
     let on = |nodes: &[u16]| {
         Layout::Manual(vec![ManualPartition {
             replicas: nodes.iter().copied().map(NodeId).collect(),
-            lane: None,
+            lanes: Vec::new(),
         }])
     };
     done(&mut image, &create("b", 2, on(&[2, 1, 0]), &[]));
@@ -759,7 +759,7 @@ fn topics_are_created_while_a_node_is_down() {
     }
     let four = create("c", 3, auto(1, 4), &[]);
     let code = ErrorCode::InvalidReplicationFactor;
-    expect(&image, &four, code, "only 3 nodes are registered");
+    expect(&image, &four, code, "only 3 broker(s) are registered");
     let code = ErrorCode::InvalidReplicaAssignment;
     expect(&image, &create("c", 3, on(&[2]), &[]), code, "are fenced");
 }

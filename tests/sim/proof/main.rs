@@ -11,6 +11,7 @@ mod faults;
 mod large_topic;
 mod node;
 mod operators;
+mod placement;
 mod rig;
 mod seeds;
 mod versions;

@@ -8,16 +8,17 @@ use streambus_shards::{now, sleep};
 use super::Scene;
 use crate::checkers::{Breach, replicas};
 use crate::client::{CallError, Client};
-use crate::cluster::NODE_PORT;
+use crate::cluster::{CORE_PORT, NODE_PORT};
 use crate::history::Log;
 
 /// How long replicas may take to get into their ISRs. A node whose disk was slow waits for a
 /// minute.
 const AT_REST_LIMIT: Duration = Duration::from_secs(90);
 
-/// Moves topics to other nodes until the faults end, also while they are still moving.
+/// Moves topics to other nodes and cores until the faults end, also while they are still moving.
 pub(super) async fn keep_reassigning(scene: Rc<Scene>, pause: Duration) {
     let client = scene.connections_to(NODE_PORT);
+    let of_cores = scene.connections_to(CORE_PORT);
     while !scene.healed.get() {
         scene.pause(pause).await;
         let topics = client.all_topics().await.unwrap_or_default();
@@ -28,6 +29,17 @@ pub(super) async fn keep_reassigning(scene: Rc<Scene>, pause: Duration) {
         let mut nodes: Vec<i32> = (0..).take(scene.nodes.len()).collect();
         let draw = |_| nodes.remove(scene.work.count(0, nodes.len() - 1));
         let to: Vec<i32> = (0..scene.work.count(2, 3)).map(draw).collect();
+        // A node does not start with fewer cores in the middle of a handover between them.
+        let names_cores = scene.mix.node.shows_cores && !scene.mix.cores_change;
+        let core = |node: &i32| {
+            let core = scene.work.count(0, scene.mix.node.cores - 1);
+            node * 1_000 + i32::try_from(core).expect("a few")
+        };
+        let (client, to) = if names_cores {
+            (&of_cores, to.iter().map(core).collect())
+        } else {
+            (&client, to)
+        };
         scene.world.note(format!("{} moves to {to:?}", topic.name));
         let partitions = i32::try_from(topic.partitions.len()).expect("a few");
         client.reassign_topic(&topic.name, partitions, &to, 1).await;

@@ -11,6 +11,7 @@ use crate::{
     connect::{connect, local_broker},
     node::{Node, known_topics},
     output::{count, print},
+    shortfall::Shortfalls,
 };
 
 /// How often `--watch` looks.
@@ -84,6 +85,7 @@ impl Health {
             let voters = nodes.iter().filter(|node| node.role == "voter");
             report.silent_voters = Some(voters.map(|node| node.number).collect());
         }
+        report.shortfalls = Shortfalls::of(&mut client, topics.as_deref().unwrap_or_default())?;
         *kept = Some(client);
         Ok(report)
     }
@@ -130,6 +132,8 @@ struct HealthReport {
     slow_disks: Vec<i32>,
     /// The voters, if no controller answers.
     silent_voters: Option<Vec<i32>>,
+    /// They are shown, but are no trouble: a single node has them for good.
+    shortfalls: Shortfalls,
 }
 
 impl HealthReport {
@@ -192,11 +196,12 @@ impl HealthReport {
         ];
         let troubles = troubles.iter().filter(|(_, names)| !names.is_empty());
         let lines = troubles.map(|(what, names)| format!("  {what}: {names}\n"));
+        let lines = lines.chain([self.shortfalls.to_text()]);
         std::iter::once(summary).chain(lines).collect()
     }
 
     fn to_json(&self) -> String {
-        let value = json!({
+        let mut value = json!({
             "healthy": self.is_healthy(),
             "partitions": self.partitions,
             "leaderless": self.leaderless.count(),
@@ -212,6 +217,7 @@ impl HealthReport {
                 "slow_disks": self.slow_disks,
             },
         });
+        self.shortfalls.add_to(&mut value);
         format!("{value}\n")
     }
 }

@@ -12,6 +12,7 @@ use crate::{
     confirm::confirm_deletion,
     connect::{connect, local_broker, pair},
     output::count,
+    shortfall::Shortfalls,
 };
 
 /// The setting that says how many replicas must be in sync.
@@ -78,6 +79,8 @@ impl Create {
             count(topic.partitions.len() as u64, "partition"),
             in_sync_min.map_or_else(String::new, |value| format!(", {IN_SYNC_MIN}={value}")),
         );
+        let shortfalls = Shortfalls::of(&mut client, &[topic]).unwrap_or_default();
+        eprint!("{}", shortfalls.to_text());
         Ok(())
     }
 }

@@ -13,6 +13,7 @@ use crate::{
     CliError, Format,
     connect::{connect, find_topic, local_broker},
     output::{bytes, count, print, table},
+    shortfall::Shortfalls,
 };
 
 /// The protocol's number for a setting that has its default.
@@ -195,9 +196,10 @@ fn describe(
         }
     };
     let described: Vec<_> = topic.partitions.values().map(details).collect();
+    let shortfalls = Shortfalls::of(client, std::slice::from_ref(&topic))?;
     Ok(match format {
-        Format::Text => to_text(&topic, &described, &configs, sections),
-        Format::Json => to_json(&topic, &described, &configs),
+        Format::Text => to_text(&topic, &described, &configs, sections) + &shortfalls.to_text(),
+        Format::Json => to_json(&topic, &described, &configs, &shortfalls),
     })
 }
 
@@ -294,7 +296,12 @@ fn to_text(
     sections.iter().map(text).collect()
 }
 
-fn to_json(topic: &Topic, partitions: &[PartitionDetails], configs: &[ConfigEntry]) -> String {
+fn to_json(
+    topic: &Topic,
+    partitions: &[PartitionDetails],
+    configs: &[ConfigEntry],
+    shortfalls: &Shortfalls,
+) -> String {
     let ids = |ids: &[BrokerId]| ids.iter().map(|id| id.0).collect::<Vec<_>>();
     let rows = partitions.iter().map(
         |PartitionDetails {
@@ -323,13 +330,14 @@ fn to_json(topic: &Topic, partitions: &[PartitionDetails], configs: &[ConfigEntr
             "set_by": origin(config.source),
         })
     });
-    let value = json!({
+    let mut value = json!({
         "name": &*topic.name,
         "id": topic.id.to_string(),
         "internal": topic.is_internal,
         "partitions": rows.collect::<Vec<_>>(),
         "settings": settings.collect::<Vec<_>>(),
     });
+    shortfalls.add_to(&mut value);
     format!("{value}\n")
 }
 
@@ -419,6 +427,7 @@ mod tests {
             &topic(),
             &described(),
             &[config("segment.ms", SOURCE_DEFAULT)],
+            &Shortfalls::default(),
         );
         let value: serde_json::Value = serde_json::from_str(&text).unwrap();
         assert_eq!(value["partitions"][0]["leader_epoch"], 4);

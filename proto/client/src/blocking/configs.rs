@@ -1,5 +1,7 @@
 //! Settings of topics and brokers.
 
+use std::collections::BTreeMap;
+
 use streambus_proto::ids::BrokerId;
 use streambus_proto::messages::describe_configs_request::{
     DescribeConfigsRequest, DescribeConfigsResource,
@@ -10,6 +12,11 @@ use streambus_proto::messages::incremental_alter_configs_request::{
 
 use super::Client;
 use crate::error::ClientError;
+
+/// The setting in which StreamBus shows a replication factor that a topic has not reached.
+const WANTED_REPLICAS: &str = "streambus.replication.factor";
+/// The most topics in one request for it.
+const TOPICS_AT_ONCE: usize = 1_000;
 
 /// Whose settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -104,6 +111,42 @@ impl Client {
         resource: &ConfigResource,
     ) -> Result<Vec<ConfigEntry>, ClientError> {
         self.describe_configs_at(None, resource, false)
+    }
+
+    /// The replication factors of those topics that wait for more nodes. Kafka has no such topics.
+    ///
+    /// # Errors
+    /// [`ClientError`] if no broker answers. Unknown topics are left out.
+    pub fn wanted_replicas(
+        &mut self,
+        topics: &[&str],
+    ) -> Result<BTreeMap<String, usize>, ClientError> {
+        let resource = |name: &&str| {
+            let (resource_type, name) = ConfigResource::Topic((*name).to_owned()).to_wire();
+            DescribeConfigsResource {
+                resource_type,
+                resource_name: name.into(),
+                configuration_keys: Some(vec![WANTED_REPLICAS.into()].into()),
+            }
+        };
+        let mut wanted = BTreeMap::new();
+        for some in topics.chunks(TOPICS_AT_ONCE) {
+            let request = DescribeConfigsRequest {
+                resources: some.iter().map(resource).collect(),
+                ..Default::default()
+            };
+            let reply = self.with_patience(|client| client.call(None, &request))?;
+            for result in &reply.read()?.results {
+                let found = result
+                    .configs
+                    .iter()
+                    .find(|one| one.name == WANTED_REPLICAS);
+                if let Some(factor) = found.and_then(|one| one.value?.parse().ok()) {
+                    wanted.insert(result.resource_name.into_owned(), factor);
+                }
+            }
+        }
+        Ok(wanted)
     }
 
     fn describe_configs_at(

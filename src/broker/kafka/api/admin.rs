@@ -1,5 +1,6 @@
 //! What admin handlers share: submitting commands, finding repeats, placing partitions.
 
+use std::cell::{Cell, OnceCell};
 use std::collections::BTreeSet;
 
 use streambus_proto::ids::BrokerId;
@@ -8,8 +9,10 @@ use super::together::together;
 use crate::kafka::call::{Call, ClusterFacts};
 use crate::kafka::host::Host;
 use crate::kafka::request_memory::Steps;
-use crate::kafka::routing::Routing;
-use streambus_metadata::{Command, Decision, ManualPartition, Refusal};
+use crate::kafka::routing::{BrokerPlace, Routing};
+use streambus_metadata::{
+    Command, Decision, Destination, Layout, ManualPartition, NodeId, Refusal, SECOND_VERSION,
+};
 use streambus_proto::error_code::ErrorCode;
 
 /// The cost of validating a command or returning its result, in entries of a request.
@@ -104,32 +107,101 @@ pub(super) fn shown(text: &str) -> String {
     text.escape_default().take(SHOWN_MAX).collect()
 }
 
+/// The places that the brokers of a plan stand for.
+///
+/// # Errors
+/// If no broker has one of the ids, or one is named twice.
+pub(super) fn destinations(
+    routing: &impl Routing,
+    brokers: impl IntoIterator<Item = i32>,
+) -> Result<Vec<Destination>, Refusal> {
+    let wrong = |what: String| {
+        let message = format!("The manual partition assignment includes {what}.");
+        Refusal::new(ErrorCode::InvalidReplicaAssignment, message)
+    };
+    let mut seen = BTreeSet::new();
+    let destination = |broker: i32| {
+        if !seen.insert(broker) {
+            return Err(wrong(format!("the broker {broker} more than once")));
+        }
+        let BrokerPlace { node, lanes } = routing
+            .place_of(BrokerId(broker))
+            .ok_or_else(|| wrong(format!("broker {broker}, but no such broker is registered")))?;
+        Ok(Destination { node, lanes })
+    };
+    brokers.into_iter().map(destination).collect()
+}
+
 /// The place of one partition, from the broker ids that a client assigned it to.
 ///
 /// # Errors
-/// If no broker has one of the ids.
+/// See [`destinations`].
 pub(super) fn manual_partition(
     cluster: ClusterFacts<'_>,
     brokers: impl Iterator<Item = i32>,
     turn: usize,
 ) -> Result<ManualPartition, Refusal> {
-    let mut replicas = Vec::new();
-    let mut lane = None;
-    for broker in brokers {
-        let place = cluster.routing().place_of(BrokerId(broker)).ok_or_else(|| {
-            Refusal::new(
-                ErrorCode::InvalidReplicaAssignment,
-                format!(
-                    "The manual partition assignment includes broker {broker}, but no such broker is registered."
-                ),
-            )
-        })?;
-        if replicas.is_empty() {
-            lane = lane_of(cluster.lane_partitions(place.node), &place.lanes, turn);
+    let places = destinations(&cluster.routing(), brokers)?;
+    let load = |place: &Destination| cluster.lane_partitions(place.node);
+    let names_cores = { places.iter() }.any(|place| place.lanes.len() < load(place).len());
+    // Otherwise the controller spreads the followers. See `ManualPartition::lanes` for the bounds.
+    let keeps_cores = names_cores && cluster.version() >= SECOND_VERSION;
+    let chosen = places
+        .iter()
+        .take(if keeps_cores { u8::MAX.into() } else { 1 });
+    Ok(ManualPartition {
+        lanes: chosen
+            .map_while(|place| lane_of(load(place), &place.lanes, turn))
+            .collect(),
+        replicas: places.iter().map(|place| place.node).collect(),
+    })
+}
+
+/// The partitions of one request whose plans name a node twice.
+#[derive(Default)]
+pub(super) struct RepeatedNodes {
+    partitions: Cell<usize>,
+    first_topic: OnceCell<String>,
+}
+
+impl RepeatedNodes {
+    /// Counts the partitions of a command about this topic.
+    pub(super) fn count(&self, topic: &str, command: &Command) {
+        let repeats = |nodes: &[NodeId]| BTreeSet::from_iter(nodes).len() < nodes.len();
+        let found = match command {
+            Command::CreateTopic {
+                layout: Layout::Manual(manual),
+                ..
+            }
+            | Command::CreatePartitions {
+                manual: Some(manual),
+                ..
+            } => manual.iter().filter(|one| repeats(&one.replicas)).count(),
+            Command::ReassignPartition {
+                destinations: Some(places),
+                ..
+            } => {
+                let nodes: Vec<NodeId> = places.iter().map(|place| place.node).collect();
+                repeats(&nodes).into()
+            }
+            _ => 0,
+        };
+        if found > 0 {
+            self.partitions.set(self.partitions.get() + found);
+            self.first_topic.get_or_init(|| shown(topic));
         }
-        replicas.push(place.node);
     }
-    Ok(ManualPartition { replicas, lane })
+
+    /// Logs one line for the request.
+    pub(super) fn warn(self) {
+        if let Some(first_topic) = self.first_topic.into_inner() {
+            tracing::warn!(
+                partitions = self.partitions.get(),
+                first_topic,
+                "a plan names two cores of one node for a partition; the second replica goes to another node, or waits until one joins"
+            );
+        }
+    }
 }
 
 /// Picks one of a core's lanes for the `turn`-th new partition, the least loaded first.

@@ -53,6 +53,10 @@ const BROKER_LOGGER: i8 = 8;
 const CLIENT_METRICS: i8 = 16;
 const GROUP: i8 = 32;
 
+/// The replication factor of a topic that waits for more nodes. Only a request that names it gets
+/// it, because tools copy all settings of a topic to other clusters.
+const WANTED_REPLICAS: &str = "streambus.replication.factor";
+
 /// `DescribeConfigs`. A resource that is named twice is described once. A response is many times as
 /// long as its request, so once it reaches its size limit, the remaining resources are refused.
 pub(crate) async fn describe_configs(
@@ -139,13 +143,12 @@ fn describe(
                     let missing = || format!("The topic '{}' does not exist.", shown(name));
                     Refusal::new(code, topic_name::check(name).err().unwrap_or_else(missing))
                 })?;
-            Ok(own_entries(
-                cluster,
-                table::topics(),
-                &topic.configs,
-                asked,
-                with,
-            ))
+            let mut entries = own_entries(cluster, table::topics(), &topic.configs, asked, with);
+            let keys = resource.configuration_keys.as_ref();
+            if keys.is_some_and(|keys| !keys.is_empty()) && asked(WANTED_REPLICAS) {
+                entries.extend(cluster.wanted_replicas(&topic).map(wanted_replicas_entry));
+            }
+            Ok(entries)
         }
         BROKER => broker_entries(cluster, &cluster.routing(), name, asked, with),
         BROKER_LOGGER => {
@@ -357,6 +360,17 @@ fn broker_entry(
         documentation: with
             .documentation
             .then(|| setting.broker_documentation().into()),
+    }
+}
+
+fn wanted_replicas_entry(factor: usize) -> DescribeConfigsResourceResult<'static> {
+    DescribeConfigsResourceResult {
+        name: WANTED_REPLICAS.into(),
+        value: Some(factor.to_string().into()),
+        read_only: true,
+        config_source: ConfigSource::Topic.code(),
+        config_type: Kind::Int.code(),
+        ..DescribeConfigsResourceResult::default()
     }
 }
 

@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::ids::BrokerId;
 use streambus_proto::messages::alter_partition_reassignments_request::ReassignablePartition;
 use streambus_proto::messages::alter_partition_reassignments_response::{
     AlterPartitionReassignmentsResponse, ReassignablePartitionResponse, ReassignableTopicResponse,
@@ -24,7 +23,7 @@ use streambus_proto::messages::{
 };
 use streambus_proto::wire::{Array, ArrayBuilder};
 
-use super::admin::{self, shown};
+use super::admin::{self, RepeatedNodes, shown};
 use super::together::together;
 use super::topics::code_and_message;
 use crate::kafka::access::Operation;
@@ -32,9 +31,11 @@ use crate::kafka::call::topics::partition;
 use crate::kafka::call::{Call, ClusterFacts};
 use crate::kafka::close_reason::CloseReason;
 use crate::kafka::host::Host;
+use crate::kafka::listener::ClusterView;
 use crate::kafka::request_memory::Steps;
-use crate::kafka::routing::Routing;
-use streambus_metadata::{Command, Destination, Election, NodeId, PartitionPlace, Refusal, Topic};
+use streambus_metadata::{
+    Command, Election, PartitionPlace, Reassignment, Refusal, Replica, Topic,
+};
 
 /// Kafka's numbers for electing the preferred replica or any live one. Version 0 has only the
 /// first.
@@ -197,21 +198,15 @@ pub(crate) async fn list_partition_reassignments(
         let Some(place) = topic.partition(partition_index) else {
             continue;
         };
-        let brokers = call.routing(|routing| routing.replicas_of(place));
-        let on = |nodes: &[NodeId]| {
-            let copies = place.replicas.iter().zip(&brokers);
-            let chosen = copies.filter(|(replica, _)| nodes.contains(&replica.node));
-            chosen.map(|(_, broker)| broker.0).collect()
-        };
-        topics
-            .entry(topic.name.to_string())
-            .or_default()
-            .push(OngoingPartitionReassignment {
-                partition_index,
-                replicas: brokers.iter().map(|broker| broker.0).collect(),
-                adding_replicas: on(&reassignment.adding().collect::<Vec<_>>()),
-                removing_replicas: on(&reassignment.removing(place).collect::<Vec<_>>()),
-            });
+        let ongoing = call.cluster(|cluster| {
+            let moves = cluster.core_moves(&topic, partition_index);
+            ongoing(&cluster.routing(), place, reassignment.as_ref(), &moves)
+        });
+        let of_topic = topics.entry(topic.name.to_string()).or_default();
+        of_topic.push(OngoingPartitionReassignment {
+            partition_index,
+            ..ongoing
+        });
     }
     let encoding = (
         call.version,
@@ -233,6 +228,35 @@ pub(crate) async fn list_partition_reassignments(
     })
 }
 
+/// A partition that moves. A replica that `moves` to another core adds a broker and removes one.
+fn ongoing(
+    routing: &ClusterView<'_>,
+    place: &PartitionPlace,
+    reassignment: Option<&Reassignment>,
+    moves: &[Replica],
+) -> OngoingPartitionReassignment<'static> {
+    let (mut replicas, mut adding, mut removing) = (Vec::new(), Vec::new(), Vec::new());
+    for &Replica { node, lane } in &place.replicas {
+        let to = moves
+            .iter()
+            .find(|to| to.node == node)
+            .map_or(lane, |to| to.lane);
+        let [now, then] = [lane, to].map(|lane| routing.broker_of(node, lane).0);
+        let is_new = reassignment.is_some_and(|moving| moving.adding().any(|new| new == node));
+        let stays = reassignment.is_none_or(|moving| moving.target.contains(&node));
+        replicas.extend(stays.then_some(then));
+        adding.extend((is_new || now != then).then_some(then));
+        removing.extend((!stays || now != then).then_some(now));
+    }
+    replicas.extend(&removing);
+    OngoingPartitionReassignment {
+        partition_index: 0,
+        replicas: replicas.into(),
+        adding_replicas: adding.into(),
+        removing_replicas: removing.into(),
+    }
+}
+
 /// `AlterPartitionReassignments`: begins or cancels reassignments. The response does not wait for
 /// their ends.
 pub(crate) async fn alter_partition_reassignments<'a>(
@@ -243,6 +267,7 @@ pub(crate) async fn alter_partition_reassignments<'a>(
         return call.refuse(request, code, admin::NO_CONTROLLER).await;
     }
     let may_resize = request.allow_replication_factor_change;
+    let repeated = RepeatedNodes::default();
     let mut steps = Steps::default();
     let encoding = (
         call.version,
@@ -253,7 +278,7 @@ pub(crate) async fn alter_partition_reassignments<'a>(
         steps.next().await;
         let name = topic.name.into_owned();
         let partitions = together(AT_ONCE, &topic.partitions, async |partition| {
-            let outcome = reassign(call, &name, &partition, may_resize).await;
+            let outcome = reassign(call, &name, &partition, may_resize, &repeated).await;
             let (error_code, error_message) = code_and_message(outcome);
             ReassignablePartitionResponse {
                 partition_index: partition.partition_index,
@@ -271,6 +296,7 @@ pub(crate) async fn alter_partition_reassignments<'a>(
             ReassignableTopicResponse { name, partitions },
         )?;
     }
+    repeated.warn();
     Ok(AlterPartitionReassignmentsResponse {
         allow_replication_factor_change: may_resize,
         error_message: None,
@@ -284,6 +310,7 @@ async fn reassign(
     topic: &str,
     asked: &ReassignablePartition<'_>,
     may_resize: bool,
+    repeated: &RepeatedNodes,
 ) -> Result<(), Refusal> {
     let index = asked.partition_index;
     let found = call.resolve(Operation::Alter, topic).map_err(|code| {
@@ -304,24 +331,14 @@ async fn reassign(
             );
             return Err(Refusal::new(ErrorCode::InvalidReplicationFactor, message));
         }
-        let destinations = destinations.insert(Vec::with_capacity(brokers.len()));
-        for broker in brokers {
-            let place = call.routing(|routing| routing.place_of(BrokerId(broker)));
-            let place = place.ok_or_else(|| {
-                let message = format!("The manual partition assignment includes broker {broker}, but no such broker is registered.");
-                Refusal::new(ErrorCode::InvalidReplicaAssignment, message)
-            })?;
-            destinations.push(Destination {
-                node: place.node,
-                lanes: place.lanes,
-            });
-        }
+        destinations = Some(call.routing(|routing| admin::destinations(routing, brokers))?);
     }
     let command = Command::ReassignPartition {
         id: found.id,
         index,
         destinations,
     };
+    repeated.count(topic, &command);
     call.submit(command).await.map(drop)
 }
 

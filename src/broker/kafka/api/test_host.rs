@@ -202,6 +202,18 @@ impl TestHost {
         )
     }
 
+    /// Lets the cluster have the second version.
+    pub(super) fn finalize(&self) {
+        let mut image = self.image.borrow_mut();
+        let (after, index) = (image.index(), image.index().next());
+        let changes = vec![Change::VersionFinalized { version: 2 }];
+        image.absorb(&Delta {
+            after,
+            index,
+            changes,
+        });
+    }
+
     /// The number of submitted commands.
     pub(crate) fn submitted(&self) -> usize {
         self.submitted.get()

@@ -22,13 +22,15 @@ use streambus_proto::messages::delete_topics_response::{
 use streambus_proto::wire::ArrayBuilder;
 
 use super::admin::{
-    self, STEPS_OF_A_COMMAND, carry_out, check_settings, duplicates, repeats, shown, submit_all,
+    self, RepeatedNodes, STEPS_OF_A_COMMAND, carry_out, check_settings, duplicates, repeats, shown,
+    submit_all,
 };
 use crate::kafka::access::Operation;
 use crate::kafka::call::{Call, ClusterFacts};
 use crate::kafka::close_reason::CloseReason;
 use crate::kafka::host::Host;
 use crate::kafka::request_memory::Steps;
+use crate::kafka::routing::Routing;
 use streambus_metadata::{Change, Command, Delta, Layout, ManualPartition, Refusal, topic_name};
 use streambus_settings::layers::ConfigMap;
 use streambus_settings::{Setting, table};
@@ -49,6 +51,7 @@ pub(crate) async fn create_topics(
     let mut results = Vec::with_capacity(request.topics.len());
     let mut commands = Vec::new();
     let mut places = Vec::new();
+    let (repeated, mut has_caught_up) = (RepeatedNodes::default(), false);
     let mut answered = BTreeSet::new();
     for topic in &request.topics {
         steps.take(1 + topic.configs.len()).await;
@@ -62,10 +65,16 @@ pub(crate) async fn create_topics(
         } else if topic_name::is_reserved(&topic.name) {
             Err(reserved(&topic.name))
         } else {
+            let is_too_wide = || unlisted(call, topic.replication_factor).is_some();
+            if is_too_wide() && !std::mem::replace(&mut has_caught_up, true) {
+                // A node may just have joined. Without a controller, the command fails anyway.
+                let _ = call.catch_up().await;
+            }
             creation(call, &topic).await
         };
         match command {
             Ok(command) => {
+                repeated.count(&topic.name, &command);
                 places.push(results.len());
                 results.push(named(&topic.name));
                 commands.push(command);
@@ -82,6 +91,7 @@ pub(crate) async fn create_topics(
         }
         decisions
     } else {
+        repeated.warn();
         submit_all(call, commands).await
     };
     let mut with_configs = 0;
@@ -160,12 +170,22 @@ async fn creation(call: &Call<impl Host>, topic: &CreatableTopic<'_>) -> Result<
             config.value.map(std::borrow::Cow::into_owned),
         )
     });
-    Ok(Command::CreateTopic {
+    let command = Command::CreateTopic {
         name: topic.name.clone().into_owned(),
         id: call.draw_topic_id(),
         layout,
         configs: configs.collect(),
-    })
+    };
+    // The controller counts the brokers of the listener with the most. Its refusals come first.
+    let refusal = unlisted(call, topic.replication_factor).filter(|_| call.judge(&command).is_ok());
+    refusal.map_or(Ok(command), Err)
+}
+
+/// The refusal of a factor above the number of brokers that the client sees.
+fn unlisted(call: &Call<impl Host>, factor: i16) -> Option<Refusal> {
+    let factor = usize::try_from(factor).ok().filter(|factor| *factor > 1)?;
+    let brokers = call.routing(|routing| routing.broker_count());
+    (factor > brokers).then(|| Refusal::too_few_brokers(factor, brokers))
 }
 
 /// The manual assignments of a new topic, by partition index. The indexes must run from 0 without
@@ -388,6 +408,7 @@ pub(crate) async fn create_partitions(
 ) -> Result<CreatePartitionsResponse<'static>, CloseReason> {
     let twice: BTreeSet<String> =
         duplicates(request.topics.iter().map(|topic| topic.name.into_owned())).await;
+    let repeated = RepeatedNodes::default();
     let growth = async |topic: &CreatePartitionsTopic<'_>| {
         if twice.contains(&*topic.name) {
             return Err(Refusal::new(
@@ -400,6 +421,7 @@ pub(crate) async fn create_partitions(
             call.judge(&command)?;
             return Ok(None);
         }
+        repeated.count(&topic.name, &command);
         Ok(Some(command))
     };
     let mut answered = BTreeSet::new();
@@ -412,6 +434,7 @@ pub(crate) async fn create_partitions(
         }
         judged.push((topic.name.clone().into_owned(), growth(&topic).await));
     }
+    repeated.warn();
     let flexible_from = CreatePartitionsResponse::FLEXIBLE_FROM;
     let mut results = ArrayBuilder::new(call.version, flexible_from);
     for (name, outcome) in carry_out(call, judged).await {

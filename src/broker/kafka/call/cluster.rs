@@ -3,9 +3,10 @@
 use std::rc::Rc;
 
 use streambus_metadata::{
-    Member, MetadataIndex, NodeFile, NodeId, NodeView, PartitionPlace, Registration, ShownSettings,
-    Topic,
+    Member, MetadataIndex, NodeFile, NodeId, NodeView, PartitionPlace, Registration, Replica,
+    ShownSettings, Topic,
 };
+use streambus_proto::partition::PartitionKey;
 use streambus_settings::NodeSettings;
 
 use super::Call;
@@ -47,6 +48,18 @@ impl<'a> ClusterFacts<'a> {
     /// The number of replicas of a partition, without those that a reassignment adds.
     pub(crate) fn settled_replicas(self, topic: &Topic, index: i32) -> usize {
         self.image.settled_replicas(topic.id, index)
+    }
+
+    /// The lanes that replicas of a partition move to on their nodes.
+    pub(crate) fn core_moves(self, topic: &Topic, index: i32) -> Vec<Replica> {
+        let topic = topic.id;
+        let moves = self.image.core_moves(PartitionKey { topic, index });
+        moves.map(|(to, _)| to).collect()
+    }
+
+    /// The replication factor of a topic that waits for more nodes.
+    pub(crate) fn wanted_replicas(self, topic: &Topic) -> Option<usize> {
+        self.image.wanted_replicas(topic.id)
     }
 
     pub(crate) fn cluster_id(self) -> &'a str {

@@ -108,18 +108,24 @@ impl<H: Host> Call<H> {
         });
     }
 
-    /// The reassignments in progress that `is_asked` selects by topic and partition.
+    /// The reassignments in progress that `is_asked` selects by topic and partition. `None` stands
+    /// for one in which replicas only change their cores.
     pub(crate) fn reassignments(
         &self,
         is_asked: impl Fn(&str, i32) -> bool,
-    ) -> Vec<(Rc<Topic>, i32, Reassignment)> {
+    ) -> Vec<(Rc<Topic>, i32, Option<Reassignment>)> {
         self.broker.image(|image| {
-            let asked = image
-                .reassignments()
-                .filter_map(|(id, index, reassignment)| {
-                    let topic = self.resolve(Operation::Describe, id).ok()?;
-                    is_asked(&topic.name, index).then(|| (topic, index, reassignment.clone()))
-                });
+            let between_nodes = image.reassignments().map(|(id, index, _)| (id, index));
+            let between_cores = image.moving_between_cores().into_iter();
+            let mut all: Vec<(TopicId, i32)> = between_nodes.collect();
+            all.extend(between_cores.map(|key| (key.topic, key.index)));
+            all.sort();
+            all.dedup();
+            let asked = all.into_iter().filter_map(|(id, index)| {
+                let topic = self.resolve(Operation::Describe, id).ok();
+                let topic = topic.filter(|topic| is_asked(&topic.name, index))?;
+                Some((topic, index, image.reassignment(id, index).cloned()))
+            });
             asked.collect()
         })
     }

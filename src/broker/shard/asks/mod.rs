@@ -17,6 +17,7 @@ mod list_producers;
 mod owners;
 mod partition_sizes;
 mod read;
+mod read_for_move;
 mod renew_lease;
 mod stop;
 mod submit;
@@ -49,6 +50,7 @@ pub use list_producers::ListProducers;
 pub use owners::Question;
 pub use partition_sizes::{PartitionSize, PartitionSizes};
 pub use read::{Read, ReadEnd, ReadFrom, ReadItem, ReadOutcome};
+pub use read_for_move::{MoveObstacle, MovedBatches, ReadForMove};
 pub use renew_lease::RenewLease;
 pub use stop::{AwaitStart, BeginStop, ConnectionsClosed};
 pub use submit::{CONTROLLER_CORE, SubmitCommand};
@@ -133,6 +135,7 @@ asks! {
     ListTransactions(ListTransactions),
     PartitionSizes(PartitionSizes),
     Read(Read),
+    ReadForMove(Box<ReadForMove>),
     RenewLease(RenewLease),
     Submit(SubmitCommand),
     Transact(Transact),

@@ -31,6 +31,7 @@ impl Ask for PartitionSizes {
             let size_bytes = shard
                 .partitions
                 .get(key)
+                .filter(|_| !shard.is_incoming(key))
                 .map(|hosted| hosted.lane.size_bytes(key));
             sizes.extend(size_bytes.map(|bytes| PartitionSize {
                 key,

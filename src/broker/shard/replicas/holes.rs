@@ -106,7 +106,11 @@ impl Shard {
 
     /// Where a log must be cut before it may get into the ISR. Forgets a hole that is gone,
     /// or that stays.
-    pub(super) fn hole(&self, hosted: &mut HostedPartition, key: PartitionKey) -> Option<Offset> {
+    pub(in crate::shard) fn hole(
+        &self,
+        hosted: &mut HostedPartition,
+        key: PartitionKey,
+    ) -> Option<Offset> {
         let (hole, log_start) = (hosted.hole?, hosted.partition.log_start());
         let is_compacted = hosted.settings.cleanup_policy.compact;
         let cut = if is_compacted { log_start } else { hole };

@@ -152,6 +152,9 @@ impl Shard {
         place: &PartitionPlace,
         partition: &Partition,
     ) -> ReplicaRole {
+        if let Some(outbox) = self.outbox_of_move(key) {
+            return ReplicaRole::Followed(FollowerReplica::new(outbox));
+        }
         if place.replicas.len() < 2 {
             return ReplicaRole::None;
         }
@@ -182,7 +185,7 @@ impl Shard {
 impl HostedPartition {
     /// The leader epochs of the log, each with its first offset. The last one is the present one,
     /// even if it has no records.
-    fn epochs(&self, key: PartitionKey) -> Vec<(LeaderEpoch, Offset)> {
+    pub(super) fn epochs(&self, key: PartitionKey) -> Vec<(LeaderEpoch, Offset)> {
         let current = self.partition.leader_epoch();
         let mut epochs = self.lane.leader_epochs(key);
         if epochs.last().is_none_or(|(newest, _)| *newest < current) {

@@ -6,6 +6,7 @@ mod deleted_topics;
 mod in_sync;
 mod metrics;
 mod retention;
+mod shortfalls;
 mod space;
 
 pub(super) use metrics::ShardMetrics;

@@ -97,7 +97,7 @@ impl Shard {
         if hosted.is_being_cut {
             return;
         }
-        clean(&hosted, key, now_ms);
+        clean(&hosted, key, now_ms, self.is_moving(key));
         if hosted.is_led() {
             remove_old(&mut hosted, key, now_ms, by_age);
             hosted.tell_positions(key);
@@ -108,8 +108,8 @@ impl Shard {
 }
 
 /// Removes records whose key has a newer one, if the topic wants that. Each replica does this by
-/// itself.
-fn clean(hosted: &HostedPartition, key: PartitionKey, now_ms: i64) {
+/// itself. A replica that `is_moving` keeps its tombstones, because its copy may lack them.
+fn clean(hosted: &HostedPartition, key: PartitionKey, now_ms: i64, is_moving: bool) {
     let settings = &hosted.settings;
     if !settings.cleanup_policy.compact {
         return hosted.lane.clean_no_more(key);
@@ -119,7 +119,7 @@ fn clean(hosted: &HostedPartition, key: PartitionKey, now_ms: i64) {
         max_compaction_lag_ms: settings.max_compaction_lag_ms,
         min_cleanable_dirty_ppm: settings.min_cleanable_dirty_ratio.0,
         delete_retention_ms: settings.delete_retention_ms,
-        keeps_tombstones: !hosted.all_replicas_are_in_sync(),
+        keeps_tombstones: is_moving || !hosted.all_replicas_are_in_sync(),
     };
     let decided = hosted.partition.last_stable_offset();
     hosted.lane.clean(key, policy, decided, now_ms);

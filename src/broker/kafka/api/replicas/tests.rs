@@ -6,6 +6,7 @@ use streambus_proto::messages::elect_leaders_request::TopicPartitions;
 
 use super::*;
 use crate::kafka::api::test_host::{TestHost, answered};
+use crate::kafka::routing::Routing;
 
 #[test]
 fn no_election_is_needed() {
@@ -56,6 +57,34 @@ fn no_election_is_needed() {
 }
 
 #[test]
+fn a_move_between_cores_is_listed_until_it_is_cancelled() {
+    let host = TestHost::new(&[("a", 1)]);
+    host.finalize();
+    let call = host.call(1);
+    for (to, expected) in [(Some(vec![1]), "[1, 0] + [1] - [0]"), (None, "")] {
+        let asked = ReassignablePartition {
+            partition_index: 0,
+            replicas: to.map(Into::into),
+        };
+        let repeated = RepeatedNodes::default();
+        let done = async { Ok(reassign(&call, "a", &asked, true, &repeated).await) };
+        assert_eq!(answered(done), Ok(()));
+        let request = ListPartitionReassignmentsRequest {
+            topics: None,
+            ..ListPartitionReassignmentsRequest::default()
+        };
+        let answer = answered(list_partition_reassignments(&call, &request));
+        let first = answer.topics.iter().next().and_then(|topic| {
+            let one = topic.partitions.iter().next()?;
+            let lists = [one.replicas, one.adding_replicas, one.removing_replicas];
+            let [all, added, removed] = lists.map(|ids| ids.iter().collect::<Vec<i32>>());
+            Some(format!("{all:?} + {added:?} - {removed:?}"))
+        });
+        assert_eq!(first.unwrap_or_default(), expected);
+    }
+}
+
+#[test]
 fn a_partition_of_the_only_node_stays_where_it_is() {
     // Proves each refusal with its sentence, and that the present place is accepted.
     let host = TestHost::new(&[("a", 2)]);
@@ -72,13 +101,7 @@ fn a_partition_of_the_only_node_stays_where_it_is() {
         ("a", 0, Some(vec![]), 39, "an empty replica list"),
         ("a", 0, Some(vec![here, here]), 39, "more than once"),
         ("a", 0, Some(vec![5]), 39, "broker 5, but no such broker"),
-        (
-            "a",
-            0,
-            Some(vec![other]),
-            39,
-            "stays on its core as long as",
-        ),
+        ("a", 0, Some(vec![other]), 35, "cluster upgrade finalize"),
         ("a", 9, Some(vec![here]), 3, "Unable to find partition a:9."),
         ("a", 9, None, 3, "Unable to find partition a:9."),
         ("no", 0, None, 3, "Unable to find a topic named no."),

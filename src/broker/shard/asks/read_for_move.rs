@@ -1,0 +1,115 @@
+//! Reads a replica for the core that it moves to. See [`crate::shard::core_moves`].
+
+use std::rc::Rc;
+
+use streambus_metadata::{MetadataIndex, MoveStage};
+use streambus_proto::ids::Offset;
+use streambus_proto::partition::PartitionKey;
+use streambus_rules::partition::{LogTail, Overlap, compare};
+use streambus_shards::Buf;
+use streambus_storage::ReadPlan;
+
+use super::Ask;
+use crate::shard::Shard;
+use crate::shard::replicas::Positions;
+
+/// The bytes of one answer. Both cores serve their clients between two answers.
+const BYTES_MAX: usize = 1 << 20;
+
+/// Asks for the batches that follow the end of a copy.
+#[derive(Debug)]
+pub struct ReadForMove {
+    /// The partition.
+    pub key: PartitionKey,
+    /// The end of the copy.
+    pub tail: LogTail,
+}
+
+/// The next part of a replica.
+#[derive(Debug)]
+pub struct MovedBatches {
+    /// Where the batches were read.
+    pub from: Offset,
+    /// Whole batches, in order.
+    pub batches: Vec<Buf>,
+    /// Where the replica's log stands.
+    pub positions: Positions,
+    /// Its durable end.
+    pub end: Offset,
+    /// The handover in which `end` is the end for good.
+    pub is_final_in: Option<MetadataIndex>,
+}
+
+/// Why a copy gets no batches.
+#[derive(Debug)]
+pub enum MoveObstacle {
+    /// The copy has records that the replica no longer has.
+    Differs,
+    /// The replica is being cut or repaired, or its core has not begun to serve.
+    NotReady,
+    /// The reason why the replica can't be read, or the copy can't be written.
+    Failed(String),
+}
+
+impl Ask for Box<ReadForMove> {
+    type Answer = Result<Box<MovedBatches>, MoveObstacle>;
+
+    async fn run(self, shard: Rc<Shard>) -> Self::Answer {
+        let (mut moved, plan) = shard.plan_move(&self)?;
+        let read = match plan {
+            None => return Ok(moved),
+            Some(ReadPlan::Ready(batches)) => Ok(batches),
+            Some(ReadPlan::Cold(cold)) => cold.read().await,
+        };
+        moved.batches = read.map_err(failed)?.bufs;
+        if moved.batches.is_empty() {
+            return Err(failed("the last batches of the replica are missing"));
+        }
+        Ok(moved)
+    }
+}
+
+fn failed(reason: impl std::fmt::Display) -> MoveObstacle {
+    MoveObstacle::Failed(reason.to_string())
+}
+
+impl Shard {
+    /// The answer without its batches, and how to read them if there are any.
+    fn plan_move(
+        &self,
+        &ReadForMove { key, tail }: &ReadForMove,
+    ) -> Result<(Box<MovedBatches>, Option<ReadPlan>), MoveObstacle> {
+        let moving = self.image(|image| image.core_move(key, image.node()));
+        let hosted = self.partitions.get_mut(key);
+        let hosted = hosted.filter(|hosted| !hosted.is_being_cut && self.moves.has_begun());
+        let (Some((_, record)), Some(mut hosted)) = (moving, hosted) else {
+            return Err(MoveObstacle::NotReady);
+        };
+        // A comparison of the logs would not show that the copy has the holes.
+        if self.hole(&mut hosted, key).is_some() || self.is_incoming(key) {
+            return Err(MoveObstacle::NotReady);
+        }
+        let log = &hosted.partition;
+        let (log_start, log_end, end) = (log.log_start(), log.log_end(), log.durable_end());
+        let continues = || compare(tail, &hosted.epochs(key), (log_start, log_end)) == Overlap::All;
+        if tail.end > log_end || (tail.epoch.is_some() && !continues()) {
+            return Err(MoveObstacle::Differs);
+        }
+        let from = tail.end.max(log_start);
+        let plan = (from < end).then(|| hosted.lane.read(key, from, BYTES_MAX, end));
+        let is_final = record.stage == MoveStage::HandingOver && end == log_end;
+        let moved = MovedBatches {
+            from,
+            batches: Vec::new(),
+            positions: Positions {
+                log_start,
+                high_watermark: log.high_watermark(),
+                // So the copy keeps its tombstones.
+                all_are_in_sync: false,
+            },
+            end,
+            is_final_in: is_final.then_some(record.since),
+        };
+        Ok((Box::new(moved), plan.transpose().map_err(failed)?))
+    }
+}

@@ -1,0 +1,279 @@
+//! The task that carries out the moves to this core, one after the other.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use streambus_metadata::commands::AdvanceCoreMove;
+use streambus_metadata::tables::CoreMove;
+use streambus_metadata::{MetadataIndex, MoveStage, MoveStep, NodeView};
+use streambus_proto::partition::PartitionKey;
+use streambus_rules::partition::LogTail;
+use streambus_shards::sync::either;
+use streambus_shards::{Instant, now, sleep, timeout, yield_if_needed};
+
+use crate::control::Submit;
+use crate::shard::Shard;
+use crate::shard::asks::{MoveObstacle, MovedBatches, ReadForMove};
+use crate::shard::replicas::{Content, ReplicateRequest, Source};
+
+/// How long a partition may stand still for a handover. It takes two changes of the metadata and a
+/// sync. This is half of the time after which a follower leaves its ISR by default.
+const HANDOVER_MAX: Duration = Duration::from_secs(5);
+/// How long a move rests after a failure.
+const RETRY_AFTER: Duration = Duration::from_secs(10);
+/// How long it rests while a lane or the controller is busy.
+const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(20);
+/// How often a handover looks whether the copy is durable.
+const POLL_EVERY: Duration = Duration::from_millis(1);
+/// The least time between two warnings of a core.
+const WARN_EVERY: Duration = Duration::from_secs(30);
+
+/// A move to a lane of this core, or from one.
+#[derive(Clone, Copy)]
+struct MoveJob {
+    key: PartitionKey,
+    lane: u16,
+    record: CoreMove,
+}
+
+/// How far a copy is after one answer of the old core.
+enum CopyProgress {
+    /// It has not got all batches of the answer.
+    Stalled,
+    /// The replica has more.
+    Behind,
+    /// It has all that was durable in the replica.
+    CaughtUp,
+    /// It has everything, durably, and the replica stands still in this handover.
+    Complete(MetadataIndex),
+}
+
+struct Mover {
+    shard: Rc<Shard>,
+    warned: Cell<Option<Instant>>,
+}
+
+impl Shard {
+    /// Carries out moves until the node stops. Call this once the cluster has accepted this start.
+    pub async fn keep_moving(self: Rc<Self>) {
+        let mover = Mover {
+            shard: Rc::clone(&self),
+            warned: Cell::new(None),
+        };
+        self.moves.has_begun.set(true);
+        self.moves.have_changed.set(true);
+        let mut jobs = Vec::new();
+        let mut resting: BTreeMap<(PartitionKey, u16), Instant> = BTreeMap::new();
+        while !self.is_stopping() {
+            let changed = self.moves.changed.notified();
+            if self.moves.have_changed.take() {
+                jobs = mover.jobs();
+            }
+            resting.retain(|_, until| *until > now());
+            // A partition stands still during its handover, so that never rests.
+            let is_due = |job: &&MoveJob| {
+                job.record.stage == MoveStage::HandingOver
+                    || !resting.contains_key(&(job.key, job.lane))
+            };
+            let Some(job) = jobs.iter().find(is_due).copied() else {
+                match resting.values().min() {
+                    Some(until) => either(changed, sleep(until.since(now()))).await,
+                    None => changed.await,
+                }
+                continue;
+            };
+            drop(changed);
+            if let Some(rest) = mover.step(job).await {
+                resting.insert((job.key, job.lane), now() + rest);
+            }
+            yield_if_needed().await;
+        }
+    }
+}
+
+impl Mover {
+    /// The moves of this core's lanes, the most urgent first.
+    fn jobs(&self) -> Vec<MoveJob> {
+        let mut jobs: Vec<MoveJob> = self.shard.image(|image| {
+            let all = image.table::<CoreMove>().iter();
+            let own = all.filter(|((_, node, lane), _)| {
+                *node == image.node() && self.shard.lanes.get(*lane).is_some()
+            });
+            own.map(|(&(key, _, lane), &record)| MoveJob { key, lane, record })
+                .collect()
+        });
+        jobs.sort_by_key(|job| match job.record.stage {
+            MoveStage::HandingOver => 0,
+            MoveStage::Dropping => 1,
+            MoveStage::Copying => 2,
+        });
+        jobs
+    }
+
+    /// Does a part of a move. Returns how long the move should rest.
+    async fn step(&self, job: MoveJob) -> Option<Duration> {
+        let (shard, key) = (&self.shard, job.key);
+        let is_dropping = shard.lanes.is_dropping(key) || shard.moves.strays.has(key, job.lane);
+        match job.record.stage {
+            MoveStage::HandingOver => self.hand_over(job).await,
+            _ if is_dropping => Some(LOOK_AGAIN_AFTER),
+            MoveStage::Dropping => self.advance(job, MoveStep::Forward).await,
+            // With another number of cores, this one may have the replica already.
+            MoveStage::Copying if !shard.is_incoming(key) => {
+                self.advance(job, MoveStep::Back).await
+            }
+            MoveStage::Copying if shard.moves.recovered.borrow_mut().remove(&key) => {
+                self.discard(job)
+            }
+            MoveStage::Copying => match self.copy(key).await {
+                Ok(CopyProgress::Behind) => None,
+                Ok(CopyProgress::Stalled) | Err(MoveObstacle::NotReady) => Some(LOOK_AGAIN_AFTER),
+                Ok(_) => self.advance(job, MoveStep::Forward).await,
+                Err(MoveObstacle::Differs) => self.discard(job),
+                Err(MoveObstacle::Failed(reason)) => Some(self.failed(key, &reason)),
+            },
+        }
+    }
+
+    /// Makes the copy the replica, or lets the old one work again.
+    async fn hand_over(&self, job: MoveJob) -> Option<Duration> {
+        let complete = async {
+            if self.shard.moves.recovered.borrow().contains(&job.key) {
+                return Err(MoveObstacle::Differs);
+            }
+            while self.is_current(job) {
+                match self.copy(job.key).await? {
+                    CopyProgress::Complete(since) if since == job.record.since => return Ok(()),
+                    CopyProgress::Behind => {}
+                    _ => sleep(POLL_EVERY).await,
+                }
+            }
+            Err(MoveObstacle::NotReady)
+        };
+        let rest = match timeout(HANDOVER_MAX, complete).await {
+            Ok(Ok(())) => return self.advance(job, MoveStep::Forward).await,
+            Ok(Err(MoveObstacle::Differs | MoveObstacle::NotReady)) => LOOK_AGAIN_AFTER,
+            Ok(Err(MoveObstacle::Failed(reason))) => self.failed(job.key, &reason),
+            Err(_) => self.failed(job.key, "the disk is too slow for the last records"),
+        };
+        self.advance(job, MoveStep::Back).await;
+        Some(rest)
+    }
+
+    /// Appends the next batches of the replica to its copy.
+    async fn copy(&self, key: PartitionKey) -> Result<CopyProgress, MoveObstacle> {
+        let shard = &self.shard;
+        if shard.space_refusal().is_some() {
+            return Err(MoveObstacle::Failed("the disk is full".to_owned()));
+        }
+        let from = shard.replica_lane(key).ok_or(MoveObstacle::NotReady)?;
+        let from = shard.core_of(from);
+        let source = Source {
+            node: shard.image(NodeView::node),
+            core: from.0,
+            outbox: Rc::clone(&shard.moves.outbox),
+        };
+        // A follower takes batches only after it has asked. Here each request is that question.
+        source.outbox.take();
+        shard.next_ack(&source, key);
+        let tail = self.tail(key).ok_or(MoveObstacle::NotReady)?;
+        let answer = shard.ask(from, Box::new(ReadForMove { key, tail })).await;
+        let mut moved = answer.unwrap_or(Err(MoveObstacle::NotReady))?;
+        let hosted = shard.partitions.get(key);
+        let leader_epoch = hosted.map(|hosted| hosted.partition.leader_epoch());
+        // The epoch may have changed meanwhile, and then the copy asks again.
+        shard.next_ack(&source, key);
+        let request = ReplicateRequest {
+            key,
+            leader_epoch: leader_epoch.ok_or(MoveObstacle::NotReady)?,
+            content: Content::Batches {
+                from: moved.from,
+                positions: moved.positions,
+                batches: std::mem::take(&mut moved.batches),
+            },
+        };
+        let followed = shard.follow(&source, request).await;
+        followed.map_err(|damaged| MoveObstacle::Failed(damaged.to_string()))?;
+        Ok(self.progress(key, tail, &moved))
+    }
+
+    fn tail(&self, key: PartitionKey) -> Option<LogTail> {
+        let hosted = self.shard.partitions.get(key);
+        let hosted = hosted.filter(|hosted| !hosted.is_being_cut)?;
+        let (start, end) = (hosted.partition.log_start(), hosted.partition.log_end());
+        let newest = hosted.lane.leader_epochs(key).pop().filter(|_| start < end);
+        let epoch = newest.map(|(epoch, _)| epoch);
+        Some(LogTail { end, epoch })
+    }
+
+    fn progress(&self, key: PartitionKey, before: LogTail, moved: &MovedBatches) -> CopyProgress {
+        let hosted = self.shard.partitions.get(key);
+        let Some(hosted) = hosted.filter(|hosted| hosted.is_replicating()) else {
+            return CopyProgress::Stalled;
+        };
+        let log = &hosted.partition;
+        let has_all = (log.log_end(), log.durable_end()) == (moved.end, moved.end)
+            && log.log_start() >= moved.positions.log_start;
+        match moved.is_final_in {
+            Some(since) if has_all => CopyProgress::Complete(since),
+            _ if log.log_end() >= moved.end => CopyProgress::CaughtUp,
+            _ if log.log_end() > before.end => CopyProgress::Behind,
+            _ => CopyProgress::Stalled,
+        }
+    }
+
+    fn is_current(&self, job: MoveJob) -> bool {
+        let moving = self
+            .shard
+            .image(|image| image.core_move(job.key, image.node()));
+        moving == Some((job.lane, job.record))
+    }
+
+    /// Drops a copy, so that it begins anew. Never during a handover: it may be the replica soon.
+    fn discard(&self, job: MoveJob) -> Option<Duration> {
+        assert_eq!(job.record.stage, MoveStage::Copying);
+        let is_copy = self.is_current(job) && self.shard.is_incoming(job.key);
+        is_copy.then(|| {
+            // A copy leads nothing, so no observer needs its events.
+            self.shard.give_up(job.key);
+            LOOK_AGAIN_AFTER
+        })
+    }
+
+    async fn advance(&self, job: MoveJob, step: MoveStep) -> Option<Duration> {
+        let command = AdvanceCoreMove {
+            lane: (job.key, self.shard.image(NodeView::node), job.lane),
+            since: job.record.since,
+            step,
+        };
+        // After a refusal, the metadata show what to do next.
+        if self.shard.submit(command.into()).await.is_err() {
+            sleep(LOOK_AGAIN_AFTER).await;
+            return Some(LOOK_AGAIN_AFTER);
+        }
+        None
+    }
+
+    /// Logs a failure. Returns how long the move rests.
+    fn failed(&self, key: PartitionKey, reason: &str) -> Duration {
+        if self
+            .warned
+            .get()
+            .is_none_or(|at| at.elapsed() >= WARN_EVERY)
+        {
+            self.warned.set(Some(now()));
+            let topic = self
+                .shard
+                .image(|image| image.topic_by_id(key.topic).cloned());
+            tracing::warn!(
+                topic = topic.as_ref().map(|topic| &*topic.name),
+                partition = key.index,
+                reason,
+                "a replica can't move to another core now, and stays where it is; trying again until the reassignment is cancelled"
+            );
+        }
+        RETRY_AFTER
+    }
+}

@@ -1,0 +1,170 @@
+//! Topics with a replication factor above the number of nodes.
+//!
+//! Tools count the listed brokers, which may be cores, and ask for that many replicas. Two replicas
+//! on one node would protect nothing. So such a topic gets one on each node, and the rest as nodes
+//! join: see [`crate::reassignments::spread`].
+
+use std::ops::RangeInclusive;
+
+use rkyv::{Archive, Deserialize, Serialize};
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::ids::TopicId;
+
+use crate::{Change, Image, NodeFile, Record, Refusal, SECOND_VERSION, replication};
+
+/// The replication factor of a topic, until each of its partitions has reached it.
+#[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct WantedReplicas {
+    /// The number of replicas of each partition.
+    pub factor: u16,
+}
+
+impl Record for WantedReplicas {
+    type Key = TopicId;
+
+    fn of_topic(id: TopicId) -> Option<RangeInclusive<TopicId>> {
+        Some(id..=id)
+    }
+}
+
+impl Image {
+    /// The replication factor of a topic that waits for more nodes, or is getting their replicas.
+    pub fn wanted_replicas(&self, id: TopicId) -> Option<usize> {
+        let record = self.table::<WantedReplicas>().get(&id)?;
+        Some(record.factor.into())
+    }
+}
+
+/// Stores the factor that a client has asked for, if the partitions got fewer replicas.
+///
+/// # Errors
+/// If the cluster's version can't store it. The topic would stay as it is, without a word.
+pub(crate) fn store(
+    image: &Image,
+    id: TopicId,
+    (factor, placed): (usize, usize),
+) -> Result<Option<Change>, Refusal> {
+    if factor <= placed || image.wanted_replicas(id) >= Some(factor) {
+        return Ok(None);
+    }
+    image.require_version(SECOND_VERSION).map_err(|too_early| {
+        let message = format!(
+            "Unable to replicate the partition {factor} time(s): each replica needs a node of its own; ask for {placed}, or keep the rest for nodes that join later, but {}",
+            too_early.message
+        );
+        Refusal::new(ErrorCode::InvalidReplicationFactor, message)
+    })?;
+    let factor = u16::try_from(factor).unwrap_or(u16::MAX);
+    Ok(Some(Change::put(id, WantedReplicas { factor })))
+}
+
+/// Adds what follows when topics grow by `changes`: with three replicas, a topic gets the
+/// `min.insync.replicas` of a new one. A factor that all partitions have reached is forgotten.
+pub(crate) fn follow_growth(image: &Image, file: &NodeFile, changes: &mut Vec<Change>) {
+    let grown: std::collections::BTreeMap<TopicId, usize> = { changes.iter() }
+        .filter_map(|change| match change {
+            Change::PartitionChanged { id, place, .. } => Some((*id, place.replicas.len())),
+            _ => None,
+        })
+        .collect();
+    for (&id, wanted) in image.table::<WantedReplicas>() {
+        let Some(topic) = image.topic_by_id(id) else {
+            continue;
+        };
+        let has_all = |index| image.settled_replicas(id, index) >= usize::from(wanted.factor);
+        if let Some(replicas) = grown.get(&id) {
+            let mut configs = topic.configs.clone();
+            replication::default_in_sync_min(image, file, *replicas, &mut configs);
+            if configs != topic.configs && !topic.is_internal() {
+                changes.push(Change::TopicConfigsSet { id, configs });
+            }
+        } else if (0..topic.partition_count()).all(has_all) {
+            changes.push(Change::remove::<WantedReplicas>(id));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::derived::Golden;
+    use crate::test_cluster::{ID, TestCluster, auto};
+    use crate::{Command, Edit};
+
+    impl Golden for Edit<WantedReplicas> {
+        const BYTES: &'static [u8] = b"o\x00\x13\x00\x00\x00\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x03\x00";
+
+        fn sample() -> Self {
+            Edit {
+                key: ID,
+                record: Some(WantedReplicas { factor: 3 }),
+            }
+        }
+    }
+
+    #[test]
+    fn a_factor_up_to_the_listed_brokers_is_accepted() {
+        // Two nodes show four brokers, and one of them is fenced. Each row: the cluster's version,
+        // the factor, and the replicas with the stored factor or a part of the refusal.
+        for (version, factor, expected) in [
+            (2, 2, Ok((2, None))),
+            (2, 3, Ok((2, Some(3)))),
+            (2, 4, Ok((2, Some(4)))),
+            (2, 5, Err("only 4 broker(s) are registered")),
+            (1, 3, Err("upgrade finalize")),
+        ] {
+            let mut cluster = TestCluster::new(version, 2, &[]);
+            cluster.fence(1, true);
+            match (cluster.create(auto(factor), &[]), expected) {
+                (Ok(()), Ok(expected)) => {
+                    let found = (cluster.brokers().len(), cluster.0.wanted_replicas(ID));
+                    assert_eq!(found, expected);
+                }
+                (Err(refusal), Err(part)) => {
+                    assert_eq!(refusal.code, ErrorCode::InvalidReplicationFactor);
+                    assert!(refusal.message.contains(part), "{refusal}");
+                }
+                (outcome, _) => panic!("{version} {factor}: {outcome:?}"),
+            }
+        }
+    }
+
+    #[test]
+    fn a_topic_gets_its_replicas_as_nodes_join() {
+        // Proves that added partitions grow too, that two replicas must be in sync only once there
+        // are three, and that the factor is forgotten in the end.
+        let mut cluster = TestCluster::new(2, 2, &[]);
+        cluster.create(auto(4), &[]).unwrap();
+        let more = Command::CreatePartitions {
+            topic: "t".to_owned(),
+            count: 2,
+            manual: None,
+        };
+        cluster.decide(&more).unwrap();
+        assert!(cluster.decide(&Command::SpreadInternalTopics).is_err());
+        assert_eq!(cluster.in_sync_min(), 1);
+        for (node, replicas, wanted) in [(2, 3, Some(4)), (3, 4, None), (4, 4, None)] {
+            cluster.add(node);
+            while cluster.decide(&Command::SpreadInternalTopics).is_ok() {
+                cluster.catch_up();
+            }
+            let places = cluster.0.topic("t").unwrap().partitions.iter();
+            let counts: Vec<usize> = places.map(|place| place.replicas.len()).collect();
+            assert_eq!(counts, [replicas; 2]);
+            assert_eq!(
+                (cluster.in_sync_min(), cluster.0.wanted_replicas(ID)),
+                (2, wanted)
+            );
+        }
+    }
+
+    #[test]
+    fn a_plan_with_fewer_replicas_ends_the_growth() {
+        for (plan, wanted) in [(&[1_000, 0][..], Some(3)), (&[0], None)] {
+            let mut cluster = TestCluster::new(2, 2, &[]);
+            cluster.create(auto(3), &[]).unwrap();
+            cluster.reassign(plan).unwrap();
+            assert_eq!(cluster.0.wanted_replicas(ID), wanted, "{plan:?}");
+        }
+    }
+}
