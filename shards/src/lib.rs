@@ -65,7 +65,7 @@ pub use buffer::{
 pub use dir_lock::{DirLock, LockError};
 pub use disk::{DiskError, File, OpenOptions};
 pub use mesh::{CoreId, CoreStopped, Mesh, MeshSeed, Reply, Traffic, mesh_seeds};
-pub use net::{BoundAddress, Listener, Stream, WriteCursor, check_free};
+pub use net::{BoundAddress, DetachedStream, Listener, Stream, WriteCursor, check_free};
 pub use node::{
     CoreContext, NodePlan, StartFailed, abort_on_panic, give_memory_back, halt,
     keep_large_allocations, online_cpus, run_alone, run_node, spawn_thread,

@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::buffer::{Buf, BufMut};
-use crate::sim::network::socket::{self, SimBound, SimListener, SimStream};
+use crate::sim::network::socket::{self, SimBound, SimDetached, SimListener, SimStream};
 use crate::sim::world;
 use crate::time::timeout;
 use real::{RealBound, RealListener, RealStream};
@@ -197,6 +197,43 @@ impl Stream {
     }
 }
 
+/// A connection on its way to another thread of this process. Dropping it closes the connection.
+#[derive(Debug)]
+pub struct DetachedStream(DetachedEnd);
+
+#[derive(Debug)]
+enum DetachedEnd {
+    Real(socket2::Socket),
+    Sim(SimDetached),
+}
+
+impl Stream {
+    /// Takes the connection away from this thread. Bytes that were not read go with it.
+    ///
+    /// # Errors
+    /// The kernel's error, or `ResourceBusy` if the stream has a clone.
+    pub fn detach(self) -> io::Result<DetachedStream> {
+        let end = match self.0 {
+            Ends::Real(stream) => stream.detach().map(DetachedEnd::Real),
+            Ends::Sim(stream) => stream.detach().map(DetachedEnd::Sim),
+        };
+        end.map(DetachedStream)
+    }
+}
+
+impl DetachedStream {
+    /// Makes it a connection of the calling thread.
+    ///
+    /// # Errors
+    /// The kernel's error.
+    pub fn attach(self) -> io::Result<Stream> {
+        match self.0 {
+            DetachedEnd::Real(socket) => RealStream::new(socket).map(Ends::Real).map(Stream),
+            DetachedEnd::Sim(socket) => Ok(Stream(Ends::Sim(socket.attach()))),
+        }
+    }
+}
+
 /// How much of a list of slices has been written.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct WriteCursor {
@@ -300,6 +337,14 @@ impl BoundAddress {
         match &self.0 {
             Binding::Real(bound) => bound.listen().map(ListenerKind::Real).map(Listener),
             Binding::Sim(bound) => bound.listen().map(ListenerKind::Sim).map(Listener),
+        }
+    }
+
+    /// Refuses connections from now on. Dropping the [`Listener`] alone would leave them waiting.
+    pub fn stop_listening(&self) {
+        match &self.0 {
+            Binding::Real(bound) => bound.stop_listening(),
+            Binding::Sim(bound) => bound.stop_listening(),
         }
     }
 }

@@ -66,11 +66,17 @@ pub(crate) struct RealStream {
 }
 
 impl RealStream {
-    fn new(socket: Socket) -> io::Result<RealStream> {
+    pub(crate) fn new(socket: Socket) -> io::Result<RealStream> {
         socket.set_tcp_nodelay(true)?;
         Ok(RealStream {
             socket: Rc::new(WatchedSocket::new(socket)?),
         })
+    }
+
+    /// Returns a second descriptor. The first one leaves this core's set, and is closed.
+    pub(crate) fn detach(self) -> io::Result<Socket> {
+        let socket = Rc::into_inner(self.socket).ok_or(io::ErrorKind::ResourceBusy)?;
+        socket.try_clone()
     }
 
     pub(crate) async fn connect(to: SocketAddr) -> io::Result<RealStream> {
@@ -217,6 +223,11 @@ impl RealBound {
 
     pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
         address(self.socket.local_addr())
+    }
+
+    pub(crate) fn stop_listening(&self) {
+        // This fails only if the socket does not listen.
+        let _ = self.socket.shutdown(std::net::Shutdown::Both);
     }
 
     pub(crate) fn listen(&self) -> io::Result<RealListener> {

@@ -211,3 +211,36 @@ fn a_host_is_found_by_its_name() {
     })
     .unwrap();
 }
+
+#[test]
+fn a_detached_connection_keeps_its_bytes_and_closes_when_it_is_dropped() {
+    in_both_worlds(SEEDS, |_| async {
+        let (caller, accepted) = connected().await;
+        let shared = accepted.clone().detach().unwrap_err();
+        assert_eq!(shared.kind(), ErrorKind::ResourceBusy);
+        write(&caller, vec![1]).await.unwrap();
+        let moved = accepted.detach().unwrap().attach().unwrap();
+        assert_eq!(read(&moved).await, Ok(1));
+        let waiting = spawn(async move { (read(&moved).await, moved) });
+        sleep(Duration::from_millis(1)).await;
+        write(&caller, vec![2]).await.unwrap();
+        let (count, moved) = waiting.await;
+        assert_eq!(count, Ok(1));
+        drop(moved.detach().unwrap());
+        assert_eq!(read(&caller).await, Ok(0));
+    });
+}
+
+#[test]
+fn an_address_that_stops_listening_refuses() {
+    in_both_worlds(SEEDS, |_| async {
+        let bound = BoundAddress::take(anywhere(), false).unwrap();
+        let address = bound.local_addr().unwrap();
+        drop(bound.listen().unwrap());
+        let waiting = Stream::connect(address).await.unwrap();
+        bound.stop_listening();
+        assert_eq!(read(&waiting).await, Err(ErrorKind::ConnectionReset));
+        let refused = Stream::connect(address).await.unwrap_err();
+        assert_eq!(refused.kind(), ErrorKind::ConnectionRefused);
+    });
+}

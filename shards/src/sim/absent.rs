@@ -190,7 +190,19 @@ pub(crate) mod network {
         #[derive(Debug, Clone)]
         pub(crate) enum SimStream {}
 
+        #[derive(Debug)]
+        pub(crate) enum SimDetached {}
+
+        impl SimDetached {
+            pub(crate) fn attach(self) -> SimStream {
+                match self {}
+            }
+        }
+
         impl SimBound {
+            pub(crate) fn stop_listening(&self) {
+                match *self {}
+            }
             pub(crate) fn take(world: &WorldState, _: SocketAddr, _: bool) -> io::Result<SimBound> {
                 match *world {}
             }
@@ -212,6 +224,9 @@ pub(crate) mod network {
         }
 
         impl SimStream {
+            pub(crate) fn detach(self) -> io::Result<SimDetached> {
+                match self {}
+            }
             pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
                 match *self {}
             }

@@ -373,6 +373,11 @@ impl Network {
     /// Called when a handle of a bound socket is dropped.
     fn release(&self, world: &Rc<WorldState>, socket: SocketId) {
         let unaccepted = self.state.borrow_mut().ports.release(socket);
+        self.abort_all(world, unaccepted);
+    }
+
+    /// Resets connections that nobody will accept.
+    fn abort_all(&self, world: &Rc<WorldState>, unaccepted: Vec<ConnectionId>) {
         for id in unaccepted {
             self.step(world, id, |_, connection, effects| {
                 connection.ends[1].held = false;

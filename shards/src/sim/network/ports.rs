@@ -119,6 +119,15 @@ impl Ports {
         Ok(())
     }
 
+    /// Ends listening. Returns the connections that were not accepted.
+    pub(crate) fn stop_listening(&mut self, id: SocketId) -> Vec<ConnectionId> {
+        let Some(bound) = self.sockets.get_mut(&id) else {
+            return Vec::new();
+        };
+        bound.listening = false;
+        std::mem::take(&mut bound.waiting).into()
+    }
+
     /// Removes a handle. With the last one, returns the connections that were not accepted.
     pub(crate) fn release(&mut self, id: SocketId) -> Vec<ConnectionId> {
         let Some(bound) = self.sockets.get_mut(&id) else {

@@ -106,6 +106,15 @@ impl SimBound {
             .listen(self.0.socket)?;
         Ok(SimListener(Handle { ..self.0 }))
     }
+
+    pub(crate) fn stop_listening(&self) {
+        if let Ok(world) = self.0.world() {
+            let mut state = world.network.state.borrow_mut();
+            let unaccepted = state.ports.stop_listening(self.0.socket);
+            drop(state);
+            world.network.abort_all(&world, unaccepted);
+        }
+    }
 }
 
 /// A listening socket.
@@ -190,6 +199,16 @@ impl Drop for Socket {
     }
 }
 
+/// An end of a connection that no task has.
+#[derive(Debug)]
+pub(crate) struct SimDetached(Socket);
+
+impl SimDetached {
+    pub(crate) fn attach(self) -> SimStream {
+        SimStream(Rc::new(self.0))
+    }
+}
+
 /// An end of a connection. Clones share it.
 #[derive(Debug, Clone)]
 pub(crate) struct SimStream(Rc<Socket>);
@@ -206,6 +225,11 @@ impl SimStream {
             side,
             addresses,
         }))
+    }
+
+    pub(crate) fn detach(self) -> io::Result<SimDetached> {
+        let socket = Rc::into_inner(self.0).ok_or(io::ErrorKind::ResourceBusy)?;
+        Ok(SimDetached(socket))
     }
 
     fn world(&self) -> io::Result<Rc<WorldState>> {
