@@ -11,6 +11,7 @@
 mod tests;
 
 use std::collections::BTreeMap;
+use std::fmt::Debug;
 
 use rkyv::api::high::{HighDeserializer, HighSerializer, HighValidator};
 use rkyv::bytecheck::CheckBytes;
@@ -101,6 +102,35 @@ pub fn assert_golden(what: &str, bytes: &[u8], golden: &[u8]) {
         bytes == golden,
         "the bytes of {what} differ from its golden ones, which never change after a release: b\"{}\"",
         bytes.escape_ascii()
+    );
+}
+
+/// A line for [`assert_golden_lines`]: the first word that `value` prints, and the bytes in hex.
+pub fn golden_line(value: &dyn Debug, bytes: &[u8]) -> String {
+    let printed = format!("{value:?}");
+    let mut words = printed.split(|c: char| !c.is_alphanumeric());
+    let name = words.find(|word| !word.is_empty()).unwrap_or_default();
+    let hex: Vec<String> = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+    format!("{name} {}", hex.concat())
+}
+
+/// Checks that the encoders still write each line of a file, except its comments.
+///
+/// # Panics
+/// If they do not, or the file has no line. The message has what they write.
+#[track_caller]
+pub fn assert_golden_lines(written: impl IntoIterator<Item = String>, file: &str) {
+    let written: Vec<String> = written.into_iter().collect();
+    let mut golden = file
+        .lines()
+        .filter(|line| !line.starts_with('#'))
+        .peekable();
+    let has_lines = golden.peek().is_some();
+    let lost = golden.find(|line| written.iter().all(|one| one != line));
+    assert!(
+        has_lines && lost.is_none(),
+        "golden bytes never change after a release, and {lost:?} is not among:\n{}\n",
+        written.join("\n")
     );
 }
 

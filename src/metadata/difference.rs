@@ -58,6 +58,9 @@ impl Image {
         if planted::on("keep-a-deleted-topic") {
             changes.retain(|change| !matches!(change, Change::TopicDeleted { .. }));
         }
+        if planted::on("snapshot-misses-a-record") {
+            changes.retain(|change| !matches!(change, Change::Record(_)));
+        }
         if planted::on("snapshot-misses-a-delta") {
             changes.retain(|change| !matches!(change, Change::PartitionChanged { .. }));
         }

@@ -480,6 +480,7 @@ pub(super) mod tests {
 
     use super::*;
     use crate::Member;
+    use crate::derived::{assert_golden_lines, golden_line};
     use crate::tables::GroupConfigs;
 
     /// At least one change of each type.
@@ -660,6 +661,19 @@ pub(super) mod tests {
             encode(&samples()[sample], &mut bytes);
             assert_eq!(bytes, golden, "{bytes:x?}");
         }
+    }
+
+    #[test]
+    fn golden_changes() {
+        let line = |change: &Change| {
+            let mut bytes = Vec::new();
+            change.encode(&mut bytes);
+            golden_line(change, &bytes)
+        };
+        assert_golden_lines(
+            samples().iter().map(line),
+            include_str!("golden/changes.txt"),
+        );
     }
 
     #[test]

@@ -482,7 +482,7 @@ mod tests {
 
     use super::*;
     use crate::commands::WriteNote;
-    use crate::derived::Golden;
+    use crate::derived::{Golden, assert_golden_lines, golden_line};
     use crate::{ConfigScope, Registration};
 
     /// At least one of each command.
@@ -658,6 +658,22 @@ mod tests {
             assert_eq!(out, golden);
             assert_eq!(Bytes(golden).manual(), Some(manual));
         }
+    }
+
+    #[test]
+    fn golden_commands() {
+        fn line<T: std::fmt::Debug>(value: &T, encode: fn(&T, &mut Vec<u8>)) -> String {
+            let mut out = Vec::new();
+            encode(value, &mut out);
+            golden_line(value, &out)
+        }
+        let commands = samples().into_iter().map(|one| line(&one, Command::encode));
+        let refusal = Refusal::new(ErrorCode::TopicAlreadyExists, "it exists");
+        let others = [
+            line(&refusal, Refusal::encode),
+            line(&file(), NodeFile::encode),
+        ];
+        assert_golden_lines(commands.chain(others), include_str!("golden/commands.txt"));
     }
 
     #[test]
