@@ -4,28 +4,28 @@
 use raft::eraftpb::{ConfState, Entry, Message, MessageType, Snapshot};
 use streambus_metadata::codec::{Bytes, put_bytes, put_many, put_option};
 
-/// The types of messages between nodes. The position in this list is the number on the wire.
-const TYPES: [MessageType; 14] = [
-    MessageType::MsgAppend,
-    MessageType::MsgAppendResponse,
-    MessageType::MsgRequestVote,
-    MessageType::MsgRequestVoteResponse,
-    MessageType::MsgSnapshot,
-    MessageType::MsgHeartbeat,
-    MessageType::MsgHeartbeatResponse,
-    MessageType::MsgTransferLeader,
-    MessageType::MsgTimeoutNow,
-    MessageType::MsgReadIndex,
-    MessageType::MsgReadIndexResp,
-    MessageType::MsgRequestPreVote,
-    MessageType::MsgRequestPreVoteResponse,
-    MessageType::MsgPropose,
+/// The types of messages between nodes, with their numbers on the wire.
+///
+/// No node sends 7 (`MsgTransferLeader`), 9 (`MsgReadIndex`), 10 (`MsgReadIndexResp`) or 13
+/// (`MsgPropose`). They are refused, because a proposal would add an entry that no controller has
+/// decided. Their numbers are never used again.
+const TYPES: [(u8, MessageType); 10] = [
+    (0, MessageType::MsgAppend),
+    (1, MessageType::MsgAppendResponse),
+    (2, MessageType::MsgRequestVote),
+    (3, MessageType::MsgRequestVoteResponse),
+    (4, MessageType::MsgSnapshot),
+    (5, MessageType::MsgHeartbeat),
+    (6, MessageType::MsgHeartbeatResponse),
+    (8, MessageType::MsgTimeoutNow),
+    (11, MessageType::MsgRequestPreVote),
+    (12, MessageType::MsgRequestPreVoteResponse),
 ];
 
 /// The bytes of a message. `None` for a message that a node sends only to itself.
 pub(super) fn encode(message: &Message) -> Option<Vec<u8>> {
-    let kind = TYPES.iter().position(|kind| *kind == message.msg_type)?;
-    let mut out = vec![u8::try_from(kind).ok()?];
+    let (number, _) = TYPES.iter().find(|(_, kind)| *kind == message.msg_type)?;
+    let mut out = vec![*number];
     for number in [
         message.to,
         message.from,
@@ -66,8 +66,9 @@ pub(super) fn encode(message: &Message) -> Option<Vec<u8>> {
 /// Decodes a message. `None` if the bytes are not one.
 pub(super) fn decode(bytes: &[u8]) -> Option<Message> {
     let mut bytes = Bytes(bytes);
+    let first = bytes.u8()?;
     let mut message = Message {
-        msg_type: *TYPES.get(usize::from(bytes.u8()?))?,
+        msg_type: TYPES.iter().find(|(number, _)| *number == first)?.1,
         ..Message::default()
     };
     for number in [
@@ -115,11 +116,13 @@ fn snapshot(bytes: &mut Bytes<'_>) -> Option<Snapshot> {
 
 #[cfg(test)]
 mod tests {
+    use streambus_metadata::derived::{assert_golden_lines, golden_line};
+
     use super::*;
 
     /// One message with everything in it for each type.
     fn samples() -> Vec<Message> {
-        let full = |(number, kind): (u64, &MessageType)| {
+        let full = |(number, kind): (u8, MessageType)| {
             let entry = Entry {
                 term: 10,
                 index: 11,
@@ -127,10 +130,10 @@ mod tests {
                 ..Entry::default()
             };
             let mut message = Message {
-                msg_type: *kind,
+                msg_type: kind,
                 to: 1,
                 from: u64::MAX,
-                term: number,
+                term: number.into(),
                 log_term: 3,
                 index: 4,
                 commit: 5,
@@ -153,7 +156,7 @@ mod tests {
             message.set_snapshot(snapshot);
             message
         };
-        (0..).zip(&TYPES).map(full).collect()
+        TYPES.map(full).into()
     }
 
     #[test]
@@ -168,6 +171,23 @@ mod tests {
             ..Message::default()
         };
         assert_eq!(encode(&local), None);
+    }
+
+    #[test]
+    fn types_that_no_node_sends_are_refused() {
+        let mut bytes = encode(&samples()[0]).expect("it is for another node");
+        let refused = (0..=13).filter(|number| {
+            bytes[0] = *number;
+            decode(&bytes).is_none()
+        });
+        assert_eq!(refused.collect::<Vec<u8>>(), [7, 9, 10, 13]);
+    }
+
+    #[test]
+    fn golden_raft_messages() {
+        let line = |message: &Message| golden_line(&message.msg_type, &encode(message).unwrap());
+        let golden = include_str!("../../golden/raft.txt");
+        assert_golden_lines(samples().iter().map(line), golden);
     }
 
     #[test]
