@@ -3,6 +3,7 @@
 //! Each node listens at its `cluster.address`. For messages without an answer, a node has one
 //! connection to each other node, and the other has one back. Such a message may be lost; whoever
 //! sends it repeats what matters. A connection that copies records belongs to `replication`.
+//! It arrives at the same address, and moves to its core.
 //!
 //! Both ends of a connection show regularly that they are there. So a connection that the network
 //! has forgotten is replaced within seconds.
@@ -11,6 +12,7 @@ mod frames;
 mod handshake;
 mod link;
 mod network;
+mod outages;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -19,9 +21,10 @@ use std::rc::Rc;
 use streambus_shards::Buf;
 
 pub use frames::{ALIVE_EVERY, FRAME_BYTES_MAX, Frame, FrameReader, Frames, send_frame, show_life};
+pub use handshake::CalledCore;
 pub use link::HELLO;
 use link::Link;
-pub use network::{Network, PeerStream, Timeouts};
+pub use network::{CoreConnection, Network, PeerStream, Timeouts};
 
 /// Sends frames to other nodes.
 pub struct Peers {

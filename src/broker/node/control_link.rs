@@ -9,6 +9,7 @@ use streambus_rules::lease::Lease;
 use streambus_shards::{CoreId, Mesh, MeshSeed, Traffic, mesh_seeds, spawn, timeout};
 
 use crate::control::{Leaseholder, Publish, QuorumState, Submit, stops};
+use crate::peers::CoreConnection;
 use crate::shard::Shard;
 
 /// What core 0 asks the control thread.
@@ -26,6 +27,8 @@ pub(super) enum ControlAsk {
 enum CoresAsk {
     Publish(Vec<Arc<Delta>>),
     Renew(Lease, Option<Arc<QuorumState>>),
+    /// Only the core that another node has called.
+    Serve(Box<CoreConnection>),
 }
 
 /// How long a stop waits for the control thread. Longer than all steps of a hand-over.
@@ -55,6 +58,10 @@ impl LinkSeed {
             async move {
                 match asked {
                     CoresAsk::Renew(lease, quorum) => shard.renew(lease, quorum).await,
+                    CoresAsk::Serve(connection) => {
+                        shard.pass_connection(connection).await;
+                        Duration::ZERO
+                    }
                     CoresAsk::Publish(deltas) => {
                         shard.publish(&deltas).await;
                         Duration::ZERO
@@ -122,6 +129,13 @@ impl Submit for ControlLink {
 pub(super) struct CoresLink(Mesh<CoresAsk, Duration>);
 
 impl CoresLink {
+    /// Passes a connection to its core. Many connections must not take the tickets of the lease.
+    pub(super) async fn pass(self, connection: CoreConnection) {
+        let asked = CoresAsk::Serve(Box::new(connection));
+        // Cores that have stopped close it.
+        let _ = self.0.call(CORE, Traffic::Work, asked).await;
+    }
+
     async fn ask(&self, asked: CoresAsk) -> Duration {
         // Cores that have stopped need nothing.
         self.0

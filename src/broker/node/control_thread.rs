@@ -100,6 +100,9 @@ async fn run(start: Arc<Start>, file: NodeFile, link: LinkSeed) -> Result<(), St
     });
     let answering = Rc::clone(&thread);
     let cores = link.on_thread(move |cores, asked| Rc::clone(&answering).answer(cores, asked));
+    let to = cores.clone();
+    let pass = move |connection| to.clone().pass(connection);
+    thread.handle.network().pass_to_cores(pass);
     spawn(Rc::clone(&thread.handle).keep_publishing(cores.clone())).detach();
     thread.stay_registered(&cores).await
 }

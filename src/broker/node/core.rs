@@ -30,7 +30,7 @@ use crate::shard::asks::{AnyAnswer, AnyAsk};
 use crate::shard::remote::OtherNodes;
 use crate::shard::replicas::Holes;
 use crate::shard::{OpenedLane, Shard, Space, check_other_lane, gauge, saved_producers};
-use streambus_metadata::{Image, NodeFile, NodeView};
+use streambus_metadata::{FIRST_VERSION, Image, NodeFile, NodeView};
 
 /// Opens the lanes of a core, serves until the node stops, and then completes open requests.
 ///
@@ -156,7 +156,7 @@ fn begin_control(
 }
 
 /// Waits until the cluster has accepted the node, and begins to copy partitions.
-async fn meet_other_nodes(start: &Start, shard: &Rc<Shard>) -> Option<Rc<dyn OtherNodes>> {
+async fn meet_other_nodes(start: &Arc<Start>, shard: &Rc<Shard>) -> Option<Rc<dyn OtherNodes>> {
     let (member, core) = (start.cluster.as_ref()?, usize::from(shard.core().0));
     shard
         .keep_checkpoints(Path::new(&start.config.data.dir))
@@ -173,12 +173,23 @@ async fn meet_other_nodes(start: &Start, shard: &Rc<Shard>) -> Option<Rc<dyn Oth
     for of_lane in holes {
         shard.cut_out(of_lane);
     }
-    let listener = member.taken.own[core].listen();
-    let listener = listener.map_err(|error| format!("{}: {error}", member.taken.address));
     let network = start.around.network(&start.config, core);
-    let listener = or_halt(listener).await;
+    if shard.image(|image| image.version()) == FIRST_VERSION {
+        let listener = member.taken.own[core].listen();
+        let listener = listener.map_err(|error| format!("{}: {error}", member.taken.address));
+        let listener = or_halt(listener).await;
+        let serving = replication::serve_own_port(Rc::clone(shard), Rc::clone(&network), listener);
+        let start = Arc::clone(start);
+        spawn(async move {
+            serving.await;
+            if let Some(member) = &start.cluster {
+                member.taken.own[core].stop_listening();
+            }
+        })
+        .detach();
+    }
     let session = Duration::from_millis(start.config.cluster.session_timeout_ms);
-    Some(replication::start(shard, network, listener, session))
+    Some(replication::start(shard, network, session))
 }
 
 /// Answers the open requests, and closes the connections.

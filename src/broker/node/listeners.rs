@@ -1,7 +1,7 @@
 //! The listeners of a node. Their addresses are bound before the node writes anything. A core
 //! accepts connections after it has opened its lanes.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 
 use streambus_shards::{BoundAddress, Task, check_free, spawn};
@@ -9,7 +9,7 @@ use streambus_shards::{BoundAddress, Task, check_free, spawn};
 use super::NodeError;
 use super::prepare::Start;
 use crate::kafka::{Broker, CorePort, ListenerPlan, accept};
-use streambus_metadata::{CLUSTER_ENDPOINT, Endpoint};
+use streambus_metadata::{CLUSTER_ENDPOINT, Endpoint, FIRST_VERSION};
 use streambus_settings::Config;
 use streambus_settings::cluster::ClusterConfig;
 use streambus_settings::node::{Advertise, ListenerConfig};
@@ -36,13 +36,13 @@ pub struct TakenAddresses {
 
 /// The addresses for other nodes.
 pub(super) struct TakenCluster {
-    /// For the controller and the first contact, on the control thread.
+    /// The control thread accepts there, and passes connections on to the cores.
     pub(super) shared: BoundAddress,
     /// `cluster.address`. Other nodes look it up each time they connect.
     pub(super) address: String,
     /// The address that it is at this start.
     at: SocketAddr,
-    /// One for each core. Copies of partitions are fetched there.
+    /// One for each core. They listen only in cluster version 1.
     pub(super) own: Vec<BoundAddress>,
     /// The nodes to ask at the first start, in order.
     pub(super) seeds: Vec<String>,
@@ -128,7 +128,7 @@ fn host_and_port(name: &str) -> Option<(&str, u16)> {
 
 impl TakenCluster {
     /// Where other nodes find the cores, for the registration of the node.
-    pub(super) fn endpoint(&self) -> Endpoint {
+    pub(super) fn endpoint(&self, version: u8) -> Endpoint {
         let ports = self
             .own
             .iter()
@@ -137,7 +137,7 @@ impl TakenCluster {
             name: CLUSTER_ENDPOINT.to_owned(),
             host: self.at.ip().to_string(),
             port: self.at.port(),
-            core_ports: ports.collect(),
+            core_ports: ports.filter(|_| version == FIRST_VERSION).collect(),
         }
     }
 }
@@ -216,7 +216,21 @@ fn resolve(host: &str, port: u16) -> Result<SocketAddr, String> {
         .to_socket_addrs()
         .map_err(|error| error.to_string())?
         .next();
-    found.ok_or_else(|| "the host has no address".to_owned())
+    let address = found.ok_or_else(|| "the host has no address".to_owned())?;
+    if is_loopback_by_surprise(host, address.ip()) {
+        tracing::warn!(
+            host,
+            %address,
+            "this host name stands for a loopback address here, so other machines can't connect; correct /etc/hosts, or use an address that they reach"
+        );
+    }
+    Ok(address)
+}
+
+/// Debian and Ubuntu give a machine's own name the address 127.0.1.1.
+fn is_loopback_by_surprise(host: &str, address: IpAddr) -> bool {
+    let is_on_purpose = host.parse::<IpAddr>().is_ok() || host.to_lowercase().contains("localhost");
+    address.is_loopback() && !is_on_purpose
 }
 
 /// The port of one core. 0 lets the kernel choose.
@@ -321,6 +335,21 @@ mod tests {
                 .to_string();
             assert!(error.contains(&format!(":{busy}")), "{error}");
             assert!(error.contains(remedy), "{error}");
+        }
+    }
+
+    #[test]
+    fn only_a_name_binds_to_loopback_by_surprise() {
+        for (host, address, expected) in [
+            ("broker-1", "127.0.1.1", true),
+            ("broker-1", "::1", true),
+            ("broker-1", "10.0.0.1", false),
+            ("127.0.1.1", "127.0.1.1", false),
+            ("::1", "::1", false),
+            ("LocalHost", "127.0.0.1", false),
+        ] {
+            let found = is_loopback_by_surprise(host, address.parse().unwrap());
+            assert_eq!(found, expected, "{host} at {address}");
         }
     }
 

@@ -393,7 +393,9 @@ fn membership(
         ));
     };
     let mut registration = registration;
-    registration.listeners.push(taken.endpoint());
+    registration
+        .listeners
+        .push(taken.endpoint(opened.image.version()));
     Ok(Membership {
         own: OwnNode {
             cluster_id: opened.identity.cluster_id.clone(),

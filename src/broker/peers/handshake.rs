@@ -1,44 +1,92 @@
 //! What two nodes do on every connection before anything else: they tell each other their versions.
 //!
 //! Authentication belongs here too, because no other code sees a connection before these functions
-//! have accepted it. The greeting has the same bytes in all versions.
+//! have accepted it. The greeting begins with the same bytes in all versions.
+//!
+//! From cluster version 2 on, the caller's greeting may also name a core. That core then gets the
+//! socket, and answers. The caller sends nothing until then, so no byte stays behind.
 
 use std::io;
 
-use streambus_metadata::Versions;
+use rkyv::{Archive, Deserialize, Serialize};
 use streambus_metadata::codec::Bytes;
+use streambus_metadata::derived::Numbered;
+use streambus_metadata::{NodeId, Versions};
 
 use super::{FrameReader, PeerStream, send_frame};
 
 /// The kind of the first frame in each direction.
 const GREETING: u8 = 252;
 
-/// The part of the node that has connected. Returns the versions of the other node.
-pub(super) async fn call(stream: &PeerStream, own: Versions) -> io::Result<Versions> {
-    greet(stream, own).await?;
-    let other = greeting(stream).await?;
-    agree(own, other).map(|()| other)
+/// The core that a connection is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct CalledCore {
+    /// The node. Another one may have its address by now.
+    pub node: NodeId,
+    /// The core on that node.
+    pub core: u16,
 }
 
-/// The part of the node that has accepted. It also greets a node that it refuses, so that this one
-/// learns why.
-pub(super) async fn answer(stream: &PeerStream, own: Versions) -> io::Result<()> {
-    let other = greeting(stream).await?;
-    greet(stream, own).await?;
+streambus_metadata::derived_enum! {
+    /// Who gets a connection instead of the control thread.
+    pub(super) enum Callee {
+        1 => Core(CalledCore) since 2;
+    }
+}
+
+/// The first frame in each direction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Greeting {
+    pub(super) versions: Versions,
+    pub(super) core: Option<CalledCore>,
+}
+
+impl Greeting {
+    pub(super) fn encode(self) -> Vec<u8> {
+        let mut body = Vec::new();
+        self.versions.encode(&mut body);
+        if let Some(core) = self.core {
+            Callee::from(core).encode(&mut body);
+        }
+        body
+    }
+
+    pub(super) fn take(body: &[u8]) -> Option<Greeting> {
+        let mut bytes = Bytes(body);
+        let versions = Versions::take(&mut bytes)?;
+        if bytes.end().is_some() {
+            let core = None;
+            return Some(Greeting { versions, core });
+        }
+        let Callee::Core(core) = Callee::take(&mut bytes)?;
+        let core = Some(*core);
+        Some(Greeting { versions, core })
+    }
+}
+
+/// The part of the node that has connected. Returns the versions of the other node.
+pub(super) async fn call(stream: &PeerStream, own: Greeting) -> io::Result<Versions> {
+    send_frame(stream, GREETING, &[own.encode().into()]).await?;
+    let other = greeting(stream).await?.versions;
+    agree(own.versions, other).map(|()| other)
+}
+
+/// The part of the node that has accepted, after [`greeting`]. It also greets a node that it
+/// refuses, so that this one learns why.
+pub(super) async fn answer(stream: &PeerStream, own: Versions, other: Versions) -> io::Result<()> {
+    let greeting = Greeting {
+        versions: own,
+        core: None,
+    };
+    send_frame(stream, GREETING, &[greeting.encode().into()]).await?;
     agree(own, other)
 }
 
-async fn greet(stream: &PeerStream, own: Versions) -> io::Result<()> {
-    let mut body = Vec::new();
-    own.encode(&mut body);
-    send_frame(stream, GREETING, &[body.into()]).await
-}
-
 /// Reads nothing but the greeting, because the other node waits for its turn.
-async fn greeting(stream: &PeerStream) -> io::Result<Versions> {
+pub(super) async fn greeting(stream: &PeerStream) -> io::Result<Greeting> {
     let frame = FrameReader::new(stream.clone()).first().await?;
-    let versions = Versions::take(&mut Bytes(&frame.body)).filter(|_| frame.kind == GREETING);
-    Ok(versions.ok_or(io::ErrorKind::InvalidData)?)
+    let greeting = Greeting::take(&frame.body).filter(|_| frame.kind == GREETING);
+    Ok(greeting.ok_or(io::ErrorKind::InvalidData)?)
 }
 
 fn agree(own: Versions, other: Versions) -> io::Result<()> {
@@ -49,4 +97,16 @@ fn agree(own: Versions, other: Versions) -> io::Result<()> {
         "this release knows {own}, and the other node {other}; upgrade one release at a time"
     );
     Err(io::Error::new(io::ErrorKind::Unsupported, reason))
+}
+
+#[cfg(test)]
+impl streambus_metadata::derived::Golden for CalledCore {
+    const BYTES: &'static [u8] = b"\x01\x00\x04\x00\x00\x00\x02\x00\x03\x00";
+
+    fn sample() -> CalledCore {
+        CalledCore {
+            node: NodeId(2),
+            core: 3,
+        }
+    }
 }

@@ -1,28 +1,30 @@
 //! Opens and accepts connections between nodes, with all timeouts and one circuit breaker for each
 //! address.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
+use std::fmt;
 use std::io;
 use std::mem::discriminant;
 use std::ops::Deref;
+use std::pin::Pin;
 use std::rc::Rc;
 use std::time::Duration;
 
 use streambus_metadata::Versions;
 use streambus_rules::breaker::{Breaker, BreakerSettings};
 use streambus_settings::cluster::ClusterConfig;
-use streambus_shards::{Instant, Listener, Stream, now, sleep, spawn, timeout};
+use streambus_shards::{DetachedStream, Instant, Listener, Stream, now, sleep, spawn, timeout};
 use streambus_telemetry::BreakerMetrics;
 
-use super::handshake;
+use super::handshake::{self, CalledCore, Greeting};
+use super::outages::Outages;
 
 /// How long to wait if the process has no file descriptor left for a connection.
 const OUT_OF_DESCRIPTORS_PAUSE: Duration = Duration::from_millis(100);
 /// The most connections from other nodes at a time. A cluster has far fewer nodes.
 const CONNECTIONS_MAX: usize = 4_096;
-/// An address that was not called for this long loses its breaker. The ports of a node's cores
-/// change with each start.
+/// An address that was not called for this long loses its breaker.
 const FORGOTTEN_AFTER: Duration = Duration::from_mins(1);
 
 /// The timeouts of calls to other nodes. [`ClusterConfig`] describes them.
@@ -65,7 +67,38 @@ pub struct Network {
     failures: RefCell<BTreeMap<String, Failure>>,
     /// The newest version that the node at each address knew when it was last called, and when.
     greetings: RefCell<BTreeMap<String, (u8, Instant)>>,
+    outages: RefCell<Outages>,
+    to_cores: OnceCell<WayToCores>,
+    /// Each connection from [`Network::adopt`] has a reference.
+    adopted: Rc<()>,
     metrics: BreakerMetrics,
+}
+
+/// See [`Network::pass_to_cores`].
+struct WayToCores(Box<dyn Fn(CoreConnection) -> Passing>);
+
+type Passing = Pin<Box<dyn Future<Output = ()>>>;
+
+impl fmt::Debug for WayToCores {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("WayToCores")
+    }
+}
+
+/// An accepted connection on its way to the core that was called. Dropping it closes it.
+#[derive(Debug)]
+pub struct CoreConnection {
+    stream: DetachedStream,
+    called: CalledCore,
+    /// Those of the caller.
+    versions: Versions,
+}
+
+impl CoreConnection {
+    /// The core that it is for.
+    pub fn called(&self) -> CalledCore {
+        self.called
+    }
 }
 
 /// The last attempt to connect to an address, if it has failed.
@@ -106,6 +139,9 @@ impl Network {
             timeouts: Cell::new(Timeouts::of(config)),
             failures: RefCell::default(),
             greetings: RefCell::default(),
+            outages: RefCell::default(),
+            to_cores: OnceCell::new(),
+            adopted: Rc::default(),
             metrics,
         })
     }
@@ -126,26 +162,76 @@ impl Network {
     /// `TimedOut`, `Unsupported` if the nodes have no version in common, or the system's error.
     /// While the breaker is open, the last error is returned at once.
     pub async fn connect(self: &Rc<Self>, to: &str) -> io::Result<PeerStream> {
-        let Timeouts {
-            connect, breaker, ..
-        } = self.timeouts();
+        self.call(to, None).await
+    }
+
+    /// Connects to a core of the node at `HOST:PORT`. This needs cluster version 2.
+    ///
+    /// # Errors
+    /// Those of [`Network::connect`]. `ConnectionRefused` if the core does not serve.
+    pub async fn connect_core(
+        self: &Rc<Self>,
+        to: &str,
+        core: CalledCore,
+    ) -> io::Result<PeerStream> {
+        self.call(to, Some(core)).await
+    }
+
+    async fn call(self: &Rc<Self>, to: &str, core: Option<CalledCore>) -> io::Result<PeerStream> {
+        let breaker = self.timeouts().breaker;
         self.forget_unused();
-        if let Some(failure) = self.failures.borrow_mut().get_mut(to)
+        // A core that is stuck must not open the breaker of the others.
+        let name = core.map_or_else(|| to.to_owned(), |one| format!("{to}/{}", one.core));
+        if let Some(failure) = self.failures.borrow_mut().get_mut(&name)
             && !self.change(failure, |state| state.admits(breaker, now().since_start()))
         {
             return Err(failure.kind.into());
         }
-        let connected = async {
-            let stream = self.peer(Stream::connect_to(to, connect).await?);
-            let greeted = timeout(connect, handshake::call(&stream, self.versions)).await;
-            let other = greeted.map_err(|_| io::ErrorKind::TimedOut)??;
-            let mut greetings = self.greetings.borrow_mut();
-            greetings.insert(to.to_owned(), (other.newest, now()));
-            Ok(stream)
-        };
-        let connected = connected.await;
-        self.record(to, connected.as_ref().err());
+        let connected = self.open(to, core).await;
+        self.record(&name, connected.as_ref().err());
+        self.log_outage(to, connected.as_ref().err());
         connected
+    }
+
+    async fn open(self: &Rc<Self>, to: &str, core: Option<CalledCore>) -> io::Result<PeerStream> {
+        use io::ErrorKind::{ConnectionRefused, TimedOut, UnexpectedEof};
+        let (within, versions) = (self.timeouts().connect, self.versions);
+        let stream = self.peer(Stream::connect_to(to, within).await?);
+        let greeted = timeout(
+            within,
+            handshake::call(&stream, Greeting { versions, core }),
+        )
+        .await;
+        let other = match greeted.map_err(|_| TimedOut)? {
+            // The node is starting or stopping. That must not open the breaker.
+            Err(closed) if core.is_some() && closed.kind() == UnexpectedEof => {
+                let reason = "the node answers, but its core does not serve";
+                return Err(io::Error::new(ConnectionRefused, reason));
+            }
+            greeted => greeted?,
+        };
+        let mut greetings = self.greetings.borrow_mut();
+        greetings.insert(to.to_owned(), (other.newest, now()));
+        Ok(stream)
+    }
+
+    /// Replicas behind a firewall would otherwise leave their ISRs without a reason in any log.
+    fn log_outage(&self, address: &str, error: Option<&io::Error>) {
+        let mut outages = self.outages.borrow_mut();
+        let Some(error) = error else {
+            if outages.reached(address) {
+                tracing::info!(address, "another node can be reached again");
+            }
+            return;
+        };
+        if let Some(length) = outages.failed(address, now().since_start()) {
+            tracing::warn!(
+                address,
+                %error,
+                seconds = length.as_secs(),
+                "can't reach another node; check that it runs, and that no firewall blocks this port"
+            );
+        }
     }
 
     /// The newest version that this node and those at these addresses know. A node that was not
@@ -171,11 +257,9 @@ impl Network {
                     );
                 }
                 Ok(stream) => {
-                    let (stream, serve, versions) =
-                        (self.peer(stream), Rc::clone(&serve), self.versions);
+                    let (network, serve) = (Rc::clone(&self), Rc::clone(&serve));
                     spawn(async move {
-                        // The caller logs why it was refused.
-                        if handshake::answer(&stream, versions).await.is_ok() {
+                        if let Some(stream) = network.welcome(stream).await {
                             serve(stream).await;
                         }
                     })
@@ -187,6 +271,61 @@ impl Network {
                 }
             }
         }
+    }
+
+    /// The handshake of an accepted connection. Returns it if this thread serves it. The caller
+    /// logs why it was refused.
+    async fn welcome(self: &Rc<Self>, stream: Stream) -> Option<PeerStream> {
+        let stream = self.peer(stream);
+        let Greeting { versions, core } = handshake::greeting(&stream).await.ok()?;
+        let Some(called) = core else {
+            let greeted = handshake::answer(&stream, self.versions, versions).await;
+            return greeted.ok().map(|()| stream);
+        };
+        let connection = CoreConnection {
+            stream: stream.stream.detach().ok()?,
+            called,
+            versions,
+        };
+        let passed = self.to_cores.get()?.0(connection);
+        // After this time the caller has given up.
+        let _ = timeout(self.timeouts().connect, passed).await;
+        None
+    }
+
+    /// From now on, `pass` gets the accepted connections that are for a core. Until then they are
+    /// closed. Only the first call counts.
+    pub fn pass_to_cores<F: Future<Output = ()> + 'static>(
+        &self,
+        pass: impl Fn(CoreConnection) -> F + 'static,
+    ) {
+        let way = WayToCores(Box::new(move |connection| Box::pin(pass(connection))));
+        self.to_cores.get_or_init(|| way);
+    }
+
+    /// Ends the handshake of a connection that is for this core, and serves it in its own task.
+    pub fn adopt<F: Future<Output = ()> + 'static>(
+        self: &Rc<Self>,
+        connection: CoreConnection,
+        serve: impl FnOnce(PeerStream) -> F + 'static,
+    ) {
+        if Rc::strong_count(&self.adopted) > CONNECTIONS_MAX {
+            tracing::warn!("refused a connection of another node: {CONNECTIONS_MAX} are open");
+            return;
+        }
+        // After an error the caller connects again.
+        let Ok(stream) = connection.stream.attach() else {
+            return;
+        };
+        let (stream, counted) = (self.peer(stream), Rc::clone(&self.adopted));
+        let (own, other) = (self.versions, connection.versions);
+        spawn(async move {
+            if handshake::answer(&stream, own, other).await.is_ok() {
+                serve(stream).await;
+            }
+            drop(counted);
+        })
+        .detach();
     }
 
     pub(super) fn peer(self: &Rc<Self>, stream: Stream) -> PeerStream {

@@ -6,11 +6,13 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use streambus_metadata::Versions;
+use streambus_metadata::derived::{Golden, assert_golden};
 use streambus_settings::cluster::ClusterConfig;
 use streambus_shards::sim::{Kill, Simulation, run};
-use streambus_shards::{Listener, Stream, now, run_alone, sleep, spawn};
+use streambus_shards::{BufMut, Listener, Stream, now, run_alone, sleep, spawn};
 use streambus_telemetry::{BreakerMetrics, Registry};
 
+use super::handshake::Greeting;
 use super::*;
 
 /// A network with the default settings.
@@ -101,6 +103,83 @@ fn a_timeout_changes_for_open_connections() {
     });
 }
 
+#[test]
+fn a_connection_goes_to_the_core_that_was_called() {
+    // Proves that a core which does not serve yet refuses without opening the breaker, and that the
+    // control thread keeps its own connections.
+    on_a_host(async {
+        let (own, control, core) = (network(), network(), network());
+        let say = async |stream: PeerStream, kind: u8| {
+            FrameReader::new(stream.clone()).first().await.unwrap();
+            send_frame(&stream, kind, &[]).await.unwrap();
+        };
+        let _serving = spawn(Rc::clone(&control).accept(listen(), move |stream| say(stream, 1)));
+        let called = CalledCore::sample();
+        for _ in 0..20 {
+            let error = own.connect_core(ADDRESS, called).await.unwrap_err();
+            assert_eq!(error.kind(), ErrorKind::ConnectionRefused);
+        }
+        control.pass_to_cores(move |connection| {
+            assert_eq!(connection.called(), called);
+            core.adopt(connection, move |stream| say(stream, 2));
+            std::future::ready(())
+        });
+        for (stream, kind) in [
+            (own.connect(ADDRESS).await.unwrap(), 1),
+            (own.connect_core(ADDRESS, called).await.unwrap(), 2),
+        ] {
+            send_frame(&stream, 0, &[]).await.unwrap();
+            assert_eq!(FrameReader::new(stream).next().await.unwrap().kind, kind);
+        }
+    });
+}
+
+#[test]
+fn golden_greetings_and_frames() {
+    on_a_host(async {
+        let listener = listen();
+        let stream = peer(
+            Stream::connect(listener.local_addr().unwrap())
+                .await
+                .unwrap(),
+        );
+        let mut alive = Frames::default();
+        alive.push_alive();
+        alive.send(&stream).await.unwrap();
+        let versions = Versions::default();
+        handshake::answer(&stream, versions, versions)
+            .await
+            .unwrap();
+        drop(stream);
+        let (other, mut buf) = (listener.accept().await.unwrap(), BufMut::with_capacity(99));
+        loop {
+            let (count, more) = other.read(buf).await;
+            buf = more;
+            if count.unwrap() == 0 {
+                break;
+            }
+        }
+        assert_golden(
+            "frames",
+            buf.as_slice(),
+            b"\0\0\0\0\xfd\xbc\x79\x2e\x05\x02\0\0\0\xfc\x01\x01\x34\x45\x31\xd8",
+        );
+    });
+    let call = Greeting {
+        versions: Versions {
+            oldest: 1,
+            newest: 2,
+        },
+        core: Some(CalledCore::sample()),
+    };
+    let golden = [b"\x01\x02", CalledCore::BYTES].concat();
+    assert_golden("a call of a core", &call.encode(), &golden);
+    assert_eq!(Greeting::take(&golden), Some(call));
+    streambus_shards::sim::mutated(&[golden], |bytes| {
+        let _ = Greeting::take(bytes);
+    });
+}
+
 /// Sends frames of all sizes, and compares what arrives.
 async fn all_sizes() {
     let listener = Listener::bind(([127, 0, 0, 1], 0).into(), false).unwrap();
@@ -171,7 +250,10 @@ fn a_link_recovers_and_sends_nothing_old() {
             let serving = async move {
                 let listener = Listener::bind(to, false).unwrap();
                 let stream = peer(listener.accept().await.unwrap());
-                handshake::answer(&stream, Versions::OWN).await.unwrap();
+                let other = handshake::greeting(&stream).await.unwrap().versions;
+                handshake::answer(&stream, Versions::OWN, other)
+                    .await
+                    .unwrap();
                 let mut reader = FrameReader::new(stream);
                 let hello = reader.next().await.unwrap();
                 assert_eq!((hello.kind, &*hello.body), (link::HELLO, &[7_u8][..]));

@@ -14,7 +14,7 @@ use streambus_shards::{Buf, sleep, spawn, timeout};
 
 use super::follower::connect;
 use super::wire::{put_derived_ask, put_request, take_answer, take_derived_answer};
-use crate::peers::{ALIVE_EVERY, Frame, FrameReader, Frames, Network};
+use crate::peers::{ALIVE_EVERY, CoreConnection, Frame, FrameReader, Frames, Network};
 use crate::shard::Shard;
 use crate::shard::remote::{OtherNodes, PartitionResults, RemoteCore, Request};
 use crate::shard::remote_asks::AnyRemoteAsk;
@@ -100,6 +100,12 @@ impl Asks {
 }
 
 impl OtherNodes for Asks {
+    fn serve(&self, connection: CoreConnection) {
+        let shard = Rc::clone(&self.shard);
+        let serve = move |stream| super::leader::serve(shard, stream);
+        self.network.adopt(connection, serve);
+    }
+
     fn ask(
         &self,
         core: RemoteCore,
@@ -190,7 +196,7 @@ async fn ask_until_it_ends(
 
 #[cfg(test)]
 mod tests {
-    use streambus_metadata::{CLUSTER_ENDPOINT, Change, Endpoint, NodeId, Registration};
+    use streambus_metadata::{CLUSTER_ENDPOINT, Change, Endpoint, Member, NodeId, Registration};
     use streambus_proto::error_code::ErrorCode;
     use streambus_proto::ids::TopicId;
     use streambus_settings::cluster::ClusterConfig;
@@ -225,13 +231,23 @@ mod tests {
     fn a_derived_ask_is_sent_only_once_its_version_is_finalized() {
         on_a_core(|shard| async move {
             let ((node, listener), own) = (other_node(&shard), Rc::clone(&shard));
-            let serve = move |stream| super::super::leader::serve(Rc::clone(&own), stream);
-            let _serving = spawn(network().accept(listener, serve));
+            let (control, other) = (network(), Asks::new(own, network()));
+            control.pass_to_cores(move |connection| {
+                other.serve(connection);
+                std::future::ready(())
+            });
+            let _serving = spawn(control.accept(listener, async |_| {}));
             let nodes: Rc<dyn OtherNodes> = Asks::new(Rc::clone(&shard), network());
             shard.connect_nodes(&nodes);
             let ask = || shard.ask_core((node, 0), CountPartitions(TopicId([99; 16])));
             assert_eq!(ask().await, None);
             absorb(&shard, Change::VersionFinalized { version: 2 });
+            let voters = vec![Member {
+                raft_id: 1,
+                node,
+                address: "10.0.0.1:7".to_owned(),
+            }];
+            absorb(&shard, Change::VotersSet { voters });
             let answer = ask().await.unwrap();
             assert_eq!(answer.0, Err(ErrorCode::UnknownTopicId));
         });

@@ -5,12 +5,12 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
-use streambus_metadata::{CLUSTER_ENDPOINT, NodeView};
+use streambus_metadata::{CLUSTER_ENDPOINT, NodeView, SECOND_VERSION};
 use streambus_shards::sync::either;
 use streambus_shards::{sleep, timeout, yield_if_needed};
 
 use super::wire::{Hello, put_ack, take_replicate};
-use crate::peers::{ALIVE_EVERY, FrameReader, Frames, Network, PeerStream};
+use crate::peers::{ALIVE_EVERY, CalledCore, FrameReader, Frames, Network, PeerStream};
 use crate::shard::Shard;
 use crate::shard::remote::RemoteCore;
 use crate::shard::replicas::Source;
@@ -38,30 +38,43 @@ fn own_broker_epoch(image: &NodeView) -> u64 {
     own.map_or(0, |own| own.broker_epoch)
 }
 
+/// Where a core of another node is called.
+enum CoreRoute {
+    /// At the `cluster.address` of its node.
+    NodeAddress(String),
+    /// At a port of its own, in cluster version 1.
+    OwnPort(SocketAddr),
+}
+
+fn route(image: &NodeView, CalledCore { node, core }: CalledCore) -> Option<CoreRoute> {
+    if image.version() >= SECOND_VERSION {
+        let member = image.members().find(|member| member.node == node)?;
+        return Some(CoreRoute::NodeAddress(member.address.clone()));
+    }
+    let mut endpoints = image.registration(node)?.listeners.iter();
+    let endpoint = endpoints.find(|endpoint| endpoint.name == CLUSTER_ENDPOINT)?;
+    let port = endpoint.core_ports.get(usize::from(core))?;
+    let address = SocketAddr::new(endpoint.host.parse().ok()?, *port);
+    Some(CoreRoute::OwnPort(address))
+}
+
 /// Connects to a core of another node.
 pub(super) async fn connect(
     shard: &Shard,
     network: &Rc<Network>,
     (node, core): RemoteCore,
 ) -> io::Result<PeerStream> {
-    let (address, hello) = shard.image(|image| {
-        let leader = image.registration(node);
-        let listeners = leader.map(|leader| &*leader.listeners).unwrap_or_default();
-        let mut endpoints = listeners.iter();
-        let endpoint = endpoints.find(|endpoint| endpoint.name == CLUSTER_ENDPOINT);
-        let address = endpoint.and_then(|endpoint| {
-            let port = endpoint.core_ports.get(usize::from(core))?;
-            Some(SocketAddr::new(endpoint.host.parse().ok()?, *port))
-        });
-        let hello = Hello {
-            cluster_id: image.cluster_id().to_owned(),
-            node: image.node(),
-            broker_epoch: own_broker_epoch(image),
-        };
-        (address, hello)
+    let hello = shard.image(|image| Hello {
+        cluster_id: image.cluster_id().to_owned(),
+        node: image.node(),
+        broker_epoch: own_broker_epoch(image),
     });
-    let address = address.ok_or(io::ErrorKind::AddrNotAvailable)?;
-    let stream = network.connect(&address.to_string()).await?;
+    let called = CalledCore { node, core };
+    let route = shard.image(|image| route(image, called));
+    let stream = match route.ok_or(io::ErrorKind::AddrNotAvailable)? {
+        CoreRoute::NodeAddress(address) => network.connect_core(&address, called).await?,
+        CoreRoute::OwnPort(address) => network.connect(&address.to_string()).await?,
+    };
     let mut frames = Frames::default();
     hello.put(&mut frames);
     frames.send(&stream).await?;

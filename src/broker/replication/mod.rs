@@ -1,11 +1,13 @@
 //! Copies partitions from the nodes that lead them.
 //!
-//! Each core listens for other nodes at a port of its own. A core that follows partitions connects
-//! to each core that leads some of them. One connection serves all partitions of this pair of
-//! cores. `shard::replicas` decides what is said; this module has the connections and the bytes.
+//! A core that follows partitions connects to each core that leads some of them. One connection
+//! serves all partitions of this pair of cores. `shard::replicas` decides what is said; this module
+//! has the connections and the bytes.
 //!
-//! Coordinators of transactions ask cores of other nodes over the same ports: see
-//! `shard::remote`.
+//! A connection arrives at the node's `cluster.address`, and the control thread passes it to its
+//! core. In cluster version 1, each core listens at a port of its own instead.
+//!
+//! Coordinators of transactions ask cores of other nodes in the same way: see `shard::remote`.
 
 mod asks;
 mod follower;
@@ -16,6 +18,8 @@ mod wire;
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_metadata::SECOND_VERSION;
+use streambus_shards::sync::either;
 use streambus_shards::{Listener, Queue, sleep, spawn, spawn_in};
 
 use crate::peers::Network;
@@ -28,18 +32,8 @@ const CONFIGURE_EVERY: Duration = Duration::from_secs(1);
 /// Copies partitions from other nodes and sends them to others, for as long as the core runs.
 /// The node must have registered.
 /// The result must be kept for as long. `session` is how long a lease lasts.
-pub fn start(
-    shard: &Rc<Shard>,
-    network: Rc<Network>,
-    listener: Listener,
-    session: Duration,
-) -> Rc<dyn OtherNodes> {
+pub fn start(shard: &Rc<Shard>, network: Rc<Network>, session: Duration) -> Rc<dyn OtherNodes> {
     spawn(keep_configuring(Rc::clone(shard), Rc::clone(&network))).detach();
-    let leading = Rc::clone(shard);
-    spawn(Rc::clone(&network).accept(listener, move |stream| {
-        leader::serve(Rc::clone(&leading), stream)
-    }))
-    .detach();
     let (following, calling) = (Rc::clone(shard), Rc::clone(&network));
     spawn(async move {
         loop {
@@ -62,6 +56,14 @@ pub fn start(
     let nodes: Rc<dyn OtherNodes> = asks::Asks::new(Rc::clone(shard), network);
     shard.connect_nodes(&nodes);
     nodes
+}
+
+/// Accepts connections at the core's own port, until the cluster no longer has version 1.
+pub async fn serve_own_port(shard: Rc<Shard>, network: Rc<Network>, listener: Listener) {
+    let leading = Rc::clone(&shard);
+    let serve = move |stream| leader::serve(Rc::clone(&leading), stream);
+    let accepting = network.accept(listener, serve);
+    either(shard.reaches_version(SECOND_VERSION), accepting).await;
 }
 
 async fn keep_configuring(shard: Rc<Shard>, network: Rc<Network>) {

@@ -377,6 +377,7 @@ fn numbered(frame: &Frame, kind: u8) -> Option<(u64, Buf)> {
 
 #[cfg(test)]
 mod tests {
+    use streambus_metadata::derived::{assert_golden_lines, golden_line};
     use streambus_proto::ids::TopicId;
     use streambus_proto::records::{ControlKind, Decision};
     use streambus_shards::{Buf, run_alone};
@@ -384,6 +385,7 @@ mod tests {
     use super::*;
     use crate::peers::FrameReader;
     use crate::peers::tests::peer;
+    use crate::shard::remote_asks::CountPartitions;
 
     const KEY: PartitionKey = PartitionKey {
         topic: TopicId([7; 16]),
@@ -518,6 +520,64 @@ mod tests {
             (request.key, from, &*batches[0]),
             (KEY, Offset(1), &[1, 2, 3][..])
         );
+    }
+
+    #[test]
+    fn golden_frames_of_cores() {
+        // A line has the frame's kind, and then its body.
+        let (mut frames, mut names) = (Frames::default(), vec!["Hello".to_owned()]);
+        let hello = Hello {
+            cluster_id: "c".to_owned(),
+            node: NodeId(1),
+            broker_epoch: 2,
+        };
+        hello.put(&mut frames);
+        for ack in reports() {
+            put_ack(&mut frames, &ack);
+            names.push(format!("{ack:?}"));
+        }
+        for request in requests() {
+            put_request(&mut frames, 1, &request);
+            names.push(format!("{request:?}"));
+        }
+        let batches = Content::Batches {
+            from: Offset(1),
+            positions: Positions {
+                high_watermark: Offset(2),
+                log_start: Offset(3),
+                all_are_in_sync: true,
+            },
+            batches: vec![Buf::from(vec![4])],
+        };
+        let (epoch, end) = (LeaderEpoch(4), Offset(6));
+        let overlaps = [Overlap::Nothing(Offset(7)), Overlap::Until { epoch, end }];
+        for content in overlaps
+            .map(Content::Differs)
+            .into_iter()
+            .chain([batches, Content::NotLed])
+        {
+            names.push(format!("{content:?}"));
+            let request = ReplicateRequest {
+                key: KEY,
+                leader_epoch: LeaderEpoch(5),
+                content,
+            };
+            put_replicate(&mut frames, &request);
+        }
+        let results = vec![Ok(None), Ok(Some(end)), Err(ErrorCode::NotLeaderOrFollower)];
+        put_answer(&mut frames, 1, &results);
+        put_read(&mut frames, KEY, end);
+        put_stored(&mut frames, &[Buf::from(vec![4])]);
+        put_derived_ask(&mut frames, 1, &CountPartitions(KEY.topic).into());
+        put_derived_answer(&mut frames, 1, &[4]);
+        names
+            .extend(["Answer", "Read", "Stored", "DerivedAsk", "DerivedAnswer"].map(str::to_owned));
+        let arrived = arrived(frames, names.len());
+        let line = |(name, frame): (&String, Frame)| {
+            golden_line(name, &[&[frame.kind], &*frame.body].concat())
+        };
+        let golden = include_str!("../golden/cores.txt");
+        assert_golden_lines(names.iter().zip(arrived).map(line), golden);
     }
 
     #[test]

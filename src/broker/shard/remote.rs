@@ -20,6 +20,7 @@ use streambus_storage::ReadPlan;
 use super::Shard;
 use super::asks::{FindOffset, LATEST, MarkerOutcome, MarkerPlace};
 use super::remote_asks::AnyRemoteAsk;
+use crate::peers::CoreConnection;
 use streambus_metadata::{NodeId, Replica};
 
 /// A core of another node.
@@ -80,6 +81,9 @@ pub trait OtherNodes {
         core: RemoteCore,
         ask: &AnyRemoteAsk,
     ) -> Pin<Box<dyn Future<Output = Option<Buf>>>>;
+
+    /// Serves a connection that another node has opened to this core.
+    fn serve(&self, connection: CoreConnection);
 }
 
 /// The connections to other nodes, once they are registered.
@@ -102,6 +106,12 @@ impl Shard {
     /// Registers the connections to other nodes, until they are dropped.
     pub fn connect_nodes(&self, nodes: &Rc<dyn OtherNodes>) {
         *self.cluster.nodes.0.borrow_mut() = Some(Rc::downgrade(nodes));
+    }
+
+    /// Waits until the cluster has finalized this version.
+    pub async fn reaches_version(&self, version: u8) {
+        let has = || (self.image(|image| image.version()) >= version).then_some(());
+        self.lifecycle.watch_cluster(has).await;
     }
 
     /// How long another node may take to answer a request.

@@ -19,6 +19,7 @@ mod partition_sizes;
 mod read;
 mod read_for_move;
 mod renew_lease;
+mod serve_peer;
 mod stop;
 mod submit;
 mod transact;
@@ -52,6 +53,7 @@ pub use partition_sizes::{PartitionSize, PartitionSizes};
 pub use read::{Read, ReadEnd, ReadFrom, ReadItem, ReadOutcome};
 pub use read_for_move::{MoveObstacle, MovedBatches, ReadForMove};
 pub use renew_lease::RenewLease;
+pub use serve_peer::ServePeer;
 pub use stop::{AwaitStart, BeginStop, ConnectionsClosed};
 pub use submit::{CONTROLLER_CORE, SubmitCommand};
 pub(super) use transact::TransactionLink;
@@ -137,6 +139,7 @@ asks! {
     Read(Read),
     ReadForMove(Box<ReadForMove>),
     RenewLease(RenewLease),
+    ServePeer(ServePeer),
     Submit(SubmitCommand),
     Transact(Transact),
     WriteMarkers(WriteMarkers),
