@@ -6,6 +6,7 @@
 //! [`Reader`](reader::Reader) do.
 
 mod admin;
+mod configs;
 mod group_member;
 mod group_reader;
 mod link;

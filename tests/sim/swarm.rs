@@ -303,6 +303,12 @@ pub(crate) fn has_members(seed: u64) -> bool {
     seed % MEMBERS_ONE_OF == 1
 }
 
+/// Whether the cluster of a seed begins at version 1, and is upgraded: one in nine, by its number.
+/// These are seeds whose disks refuse, because other disk faults may need version 2.
+pub(crate) fn upgrades(seed: u64) -> bool {
+    seed >= FIRST_CLUSTER_SEED && refuses(seed) && seed % 9 < 5
+}
+
 /// One seed in this many has transactions. The seed's number decides, so that others stay the same.
 const TRANSACTIONS_ONE_OF: u64 = 3;
 

@@ -15,6 +15,7 @@ mod replicas;
 mod sharers;
 mod topics;
 mod transactions;
+mod upgrade;
 
 use std::cell::{Cell, RefCell};
 use std::net::IpAddr;
@@ -31,7 +32,7 @@ use crate::client::{Client, ClientConfig};
 use crate::cluster::{CORE_PORT, NODE_PORT, Node, small_config};
 use crate::dice::Dice;
 use crate::history::Recorder;
-use crate::swarm::{FaultKind, Mix};
+use crate::swarm::{FaultKind, Mix, upgrades};
 
 pub(crate) use faults::PANIC;
 
@@ -204,6 +205,10 @@ pub(crate) async fn run(world: World) -> Vec<Breach> {
 }
 
 async fn act(scene: &Rc<Scene>) -> Result<(), Breach> {
+    let is_upgraded = upgrades(scene.world.seed());
+    if is_upgraded {
+        upgrade::prepare(scene);
+    }
     scene.nodes.iter().for_each(Node::start);
     scene.serves().await?;
     if !topics::create_lasting(scene).await {
@@ -221,7 +226,9 @@ async fn act(scene: &Rc<Scene>) -> Result<(), Breach> {
         let moving = replicas::keep_reassigning(Rc::clone(scene), pause);
         tasks.push(scene.world.spawn_on(scene.client().0, moving));
     }
+    let upgrading = is_upgraded.then(|| upgrade::begin(scene));
     faults::run(scene).await;
+    drop(upgrading);
     finale::read_everything(scene, tasks).await
 }
 

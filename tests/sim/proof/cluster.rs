@@ -269,7 +269,7 @@ impl Rig {
     }
 
     /// The size of the largest ISR.
-    async fn in_sync(&self) -> Option<usize> {
+    pub(crate) async fn in_sync(&self) -> Option<usize> {
         let client = Rc::clone(&self.client);
         let topics = self
             .on_client(async move { client.all_topics().await })

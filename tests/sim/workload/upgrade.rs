@@ -1,0 +1,58 @@
+//! A cluster begins at version 1, and is upgraded under load and faults. Nothing here draws a
+//! number.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use streambus_metadata::{FIRST_VERSION, Versions};
+use streambus_shards::sim::Kill;
+use streambus_shards::sync::either;
+use streambus_shards::{Task, sleep};
+
+use super::Scene;
+use crate::client::Client;
+use crate::cluster::Node;
+
+/// The pause between two changes of a record, and between two attempts to finalize.
+const PAUSE: Duration = Duration::from_millis(100);
+/// The groups whose settings come and go.
+const GROUPS: u32 = 3;
+
+fn old_node(scene: &Scene) -> &Node {
+    scene.nodes.last().expect("a cluster has nodes")
+}
+
+/// Lets one founder have the first release.
+pub(super) fn prepare(scene: &Scene) {
+    old_node(scene).install(FIRST_VERSION, FIRST_VERSION);
+}
+
+/// Upgrades that node and finalizes, until the task is dropped. Faults may keep it from finishing.
+pub(super) fn begin(scene: &Rc<Scene>) -> Task<()> {
+    let ((host, client), shared) = (scene.client(), Rc::clone(scene));
+    let running = async move { either(keep_editing(&client), upgrade(&shared, &client)).await };
+    scene.world.spawn_on(host, running)
+}
+
+async fn upgrade(scene: &Scene, client: &Client) {
+    sleep(scene.mix.length / 5).await;
+    let Versions { oldest, newest } = Versions::OWN;
+    old_node(scene).install(oldest, newest);
+    // It is started again like any node that has ended.
+    old_node(scene).kill(Kill::Process);
+    while client.finalize(newest.into()).await.is_some() {
+        sleep(PAUSE).await;
+    }
+    scene.world.note("the upgrade is finalized");
+    std::future::pending::<()>().await;
+}
+
+/// The metadata checker compares these records, whose bytes differ between the versions.
+async fn keep_editing(client: &Client) {
+    for turn in 0_u32.. {
+        let group = format!("configured-{}", turn % GROUPS);
+        // Either outcome is fine.
+        let _ = client.configure_group(&group, turn % 2 == 0).await;
+        sleep(PAUSE).await;
+    }
+}
