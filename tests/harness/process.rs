@@ -134,7 +134,12 @@ pub fn other_binary() -> Option<OsString> {
 
 /// The command that is a broker over `data_dir` with these settings besides.
 pub fn command(data_dir: &Path, settings: &[(&str, &str)]) -> Command {
-    let (binary, arguments) = match other_binary() {
+    command_of(other_binary(), data_dir, settings)
+}
+
+/// As [`command`], for a `streambus` binary. `None` stands for the broker in this binary.
+pub fn command_of(binary: Option<OsString>, data_dir: &Path, settings: &[(&str, &str)]) -> Command {
+    let (binary, arguments) = match binary {
         Some(binary) => (binary, &["start"][..]),
         None => (
             std::env::current_exe().unwrap().into(),
@@ -204,7 +209,11 @@ impl Broker {
 
     /// Starts a broker as [`Broker::start`] does, whose log goes to a new file.
     pub fn start_logged(data_dir: &Path, settings: &[(&str, &str)], log: &Path) -> Self {
-        let mut command = command(data_dir, settings);
+        Self::run_logged(command(data_dir, settings), log)
+    }
+
+    /// Runs a [`command`] until the broker serves. Its log goes to a new file.
+    pub fn run_logged(mut command: Command, log: &Path) -> Self {
         command
             .env(LOGGED, "1")
             .stderr(File::create_new(log).unwrap());
@@ -343,7 +352,8 @@ pub fn refused(data_dir: &Path, settings: &[(&str, &str)]) -> (Output, String) {
     reported(&mut command(data_dir, settings))
 }
 
-fn reported(command: &mut Command) -> (Output, String) {
+/// Runs a [`command`] that is expected to refuse to start.
+pub fn reported(command: &mut Command) -> (Output, String) {
     let command = command.stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut process = command.spawn().unwrap();
     let deadline = Instant::now() + PATIENCE;
