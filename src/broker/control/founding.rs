@@ -537,6 +537,13 @@ mod tests {
         });
         let answers = [empty(3), member];
         let encoded = answers.each_ref().map(SeedAnswer::encode);
+        let golden: [&[u8]; 2] = [
+            b"\0\x01\x03\0\x67\0\0\0\0\0\0\0\0\0\0\0\x01\0\0\0\x04\0\0\0host\x03\0",
+            b"\x01\x01\0\0\0c\x08\0\0\0\0\0\0\0\x02\
+            \x01\x07\0\0\0\0\0\0\0\x01\0\x0a\0\0\x0010.0.0.1:9\
+            \x01\x07\0\0\0\0\0\0\0\x01\0\x0a\0\0\x0010.0.0.1:9",
+        ];
+        assert_eq!((FIND, encoded.each_ref().map(Vec::as_slice)), (255, golden));
         for (answer, bytes) in answers.iter().zip(&encoded) {
             assert_eq!(SeedAnswer::take(bytes).as_ref(), Some(answer));
         }

@@ -20,12 +20,7 @@ const ASK_EVERY: Duration = Duration::from_millis(200);
 /// Waits until another node says that the cluster works without the lane. Returns `false` if none
 /// does within `cluster.command_timeout_ms`.
 pub async fn can_spare(network: &Rc<Network>, image: &Image, own: &Identity, lane: u16) -> bool {
-    let mut question = Vec::new();
-    put_text(&mut question, &own.cluster_id);
-    question.extend_from_slice(&image.index().0.to_le_bytes());
-    question.extend_from_slice(&own.node.0.to_le_bytes());
-    question.extend_from_slice(&lane.to_le_bytes());
-    let question = [Buf::from(question)];
+    let question = [Buf::from(encode_question(own, image.index(), lane))];
     let asking = async {
         loop {
             for member in image.members().filter(|member| member.node != own.node) {
@@ -37,6 +32,15 @@ pub async fn can_spare(network: &Rc<Network>, image: &Image, own: &Identity, lan
         }
     };
     timeout(network.timeouts().command, asking).await.is_ok()
+}
+
+pub(super) fn encode_question(own: &Identity, index: MetadataIndex, lane: u16) -> Vec<u8> {
+    let mut question = Vec::new();
+    put_text(&mut question, &own.cluster_id);
+    question.extend_from_slice(&index.0.to_le_bytes());
+    question.extend_from_slice(&own.node.0.to_le_bytes());
+    question.extend_from_slice(&lane.to_le_bytes());
+    question
 }
 
 async fn ask(network: &Rc<Network>, address: &str, question: &[Buf]) -> io::Result<bool> {

@@ -86,10 +86,7 @@ impl QuorumHandle {
 
     async fn ask(self: Rc<Self>, leader: Rc<str>, next: Submission) {
         let (ticket, slot) = self.forwarded.open();
-        let mut body = ticket.to_le_bytes().to_vec();
-        put_text(&mut body, &self.own.address);
-        next.command.encode(&mut body);
-        next.file.encode(&mut body);
+        let body = encode_submit(ticket, &self.own.address, &next.command, &next.file);
         self.peers.send(&leader, SUBMIT, body);
         let repeats = may_repeat(&next.command);
         let within = if repeats {
@@ -178,7 +175,21 @@ fn may_repeat(command: &Command) -> bool {
     }
 }
 
-fn put_decided(out: &mut Vec<u8>, absorbed: MetadataIndex, decision: &Decision) {
+/// `from` is the address that gets the answer.
+pub(super) fn encode_submit(
+    ticket: u64,
+    from: &str,
+    command: &Command,
+    file: &NodeFile,
+) -> Vec<u8> {
+    let mut body = ticket.to_le_bytes().to_vec();
+    put_text(&mut body, from);
+    command.encode(&mut body);
+    file.encode(&mut body);
+    body
+}
+
+pub(super) fn put_decided(out: &mut Vec<u8>, absorbed: MetadataIndex, decision: &Decision) {
     match decision {
         Ok(delta) => {
             out.push(0);

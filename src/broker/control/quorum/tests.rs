@@ -1,5 +1,7 @@
 //! Tests one of three voters in a simulation. The tests play the others.
 
+mod golden;
+
 use std::path::Path;
 
 use streambus_metadata::{ConfigScope, Identity};
