@@ -31,7 +31,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
 pub use atlas::Atlas;
-pub use handle::DiskFaults;
+pub use handle::{Backup, DiskFaults};
 
 use super::host::{HostId, Kill};
 use super::stream::RandomStream;

@@ -25,7 +25,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 pub use both::in_both_worlds;
-pub use disk::{Atlas, DiskFaults};
+pub use disk::{Atlas, Backup, DiskFaults};
 pub use host::{HostId, Kill, Process};
 pub use mutations::mutated;
 pub use network::NetworkFaults;

@@ -1,11 +1,13 @@
 //! Lets a test control the disk of a host.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use super::faults::{Fault, Frequency};
 use super::operation::Disk;
 use super::pages::SECTOR_BYTES;
+use crate::OpenOptions;
 use crate::sim::host::HostId;
 use crate::sim::stream::RandomStream;
 use crate::sim::world::WorldState;
@@ -16,6 +18,12 @@ use crate::sim::world::WorldState;
 pub struct DiskFaults {
     world: Rc<WorldState>,
     host: HostId,
+}
+
+/// The files below a path, as they were at one moment. See [`DiskFaults::back_up`].
+pub struct Backup {
+    under: PathBuf,
+    files: BTreeMap<PathBuf, Vec<u8>>,
 }
 
 impl DiskFaults {
@@ -241,6 +249,49 @@ impl DiskFaults {
             disk.files.settle_names();
         });
         files.len()
+    }
+
+    /// Copies the files below `under` at one moment, as a snapshot does. A process may use them.
+    pub fn back_up(&self, under: impl AsRef<Path>) -> Backup {
+        let under = under.as_ref().to_path_buf();
+        self.note(&format!("the files below {} are copied", under.display()));
+        let paths = self.files().into_iter().map(|(path, _)| path);
+        let below = paths.filter(|path| path.starts_with(&under));
+        let files = below.filter_map(|path| self.read(&path).map(|bytes| (path, bytes)));
+        Backup {
+            files: files.collect(),
+            under,
+        }
+    }
+
+    /// Lets the disk go back in time: replaces the files with those of a backup, durably.
+    ///
+    /// # Panics
+    /// If one of the present files is open.
+    pub fn restore(&self, backup: &Backup) {
+        self.lose_files(&backup.under);
+        self.note("an older copy takes their place");
+        let options = OpenOptions {
+            write: true,
+            create: true,
+            ..OpenOptions::default()
+        };
+        let put = |disk: &mut Disk, path: &Path, bytes: &[u8]| {
+            disk.files.create_dir_all(path.parent().unwrap_or(path))?;
+            let descriptor = disk.files.open(path, options)?;
+            disk.files.close(descriptor);
+            let node = disk.files.find(path)?;
+            let content = disk.files.content_mut(node)?;
+            content.write(0, bytes);
+            content.complete_sync(&content.begin_sync());
+            std::io::Result::Ok(())
+        };
+        self.with(|disk| {
+            for (path, bytes) in &backup.files {
+                put(disk, path, bytes).expect("the files were there before");
+            }
+            disk.files.settle_names();
+        });
     }
 
     /// The bytes that files use, in whole pages, including open files without a name.
