@@ -396,6 +396,32 @@ impl Image {
         Ok(())
     }
 
+    /// Checks that `newer` can be a later image of the same history, so that the cores can absorb
+    /// the [difference](Image::difference).
+    ///
+    /// # Errors
+    /// [`RecordError::Misfit`].
+    pub fn leads_to(&self, newer: &Image) -> Result<(), RecordError> {
+        // The first piece of a large registration has the inverted incarnation.
+        let start = |one: &Registration| (one.broker_epoch, one.incarnation.min(!one.incarnation));
+        // A start that only this image has is no sign: a recovery of the quorum may have lost it.
+        let is_unknown = |(node, theirs): (NodeId, &Registration)| {
+            let is_other = |own: &Registration| {
+                own.broker_epoch <= theirs.broker_epoch && start(own) != start(theirs)
+            };
+            theirs.broker_epoch <= self.index.0 && self.registration(node).is_none_or(is_other)
+        };
+        if newer.nodes().any(is_unknown) {
+            return Err(RecordError::Misfit("the nodes have had other starts"));
+        }
+        let mut image = self.clone();
+        for change in &self.difference(newer).changes {
+            image.admits(change).map_err(RecordError::Misfit)?;
+            image.absorb_change(change);
+        }
+        Ok(())
+    }
+
     /// Checks whether a change can follow this image.
     ///
     /// # Errors

@@ -84,6 +84,11 @@ section! {
         /// times this long. Raise it for slow links. Use the same value on all nodes.
         election_timeout_ms: u64 = 500, Between(200, 60_000), File,
             Tested("a_voter_waits_for_the_controller_as_long_as_is_set");
+        /// How long a node that has restarted waits for other nodes, because its disk may be an
+        /// older copy: for all voters before it becomes the controller, and for the other replicas
+        /// before it leads a partition.
+        restart_wait_ms: u64 = 5_000, Between(0, 3_600_000), File,
+            Tested("a_restarted_leader_waits_for_the_other_replicas_as_long_as_is_set");
         /// How long a replica may lag behind its leader before it leaves the ISR.
         replica_lag_max_ms: i64 = 10_000, AtLeast(1_000), Node(&["replica.lag.time.max.ms"]),
             Tested("a_replica_that_lags_leaves_the_set");

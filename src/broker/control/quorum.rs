@@ -8,8 +8,10 @@
 mod callers;
 mod events;
 mod forwarding;
+mod guard;
 mod handle;
 mod heartbeats;
+mod history;
 mod inbox;
 mod leading;
 mod message;
@@ -40,6 +42,7 @@ use streambus_storage::journal::{EntryId, Journal};
 
 use super::controller::too_large;
 use super::log::LogError;
+use guard::MessageGuard;
 pub use handle::{ClusterRules, OwnNode, QuorumHandle};
 pub use heartbeats::{Leaseholder, QuorumState};
 use leading::{BALANCE_EVERY, ControllerState};
@@ -73,6 +76,7 @@ struct PendingAnswer {
 /// One node's part in Raft.
 pub struct Quorum {
     raft: RawNode<Store>,
+    guard: MessageGuard,
     handle: Rc<QuorumHandle>,
     /// As of the last applied entry.
     image: Rc<RefCell<Image>>,
@@ -109,8 +113,10 @@ impl Quorum {
         // Raft's own log output is discarded: `note_role` logs its events.
         let log = slog::Logger::root(slog::Discard, slog::o!());
         let raft = RawNode::new(&config, store, &log);
+        let raft = raft.expect("the settings are sound, and the journal was read");
         let mut quorum = Quorum {
-            raft: raft.expect("the settings are sound, and the journal was read"),
+            guard: MessageGuard::new(&raft.raft, handle.rules().restart_wait),
+            raft,
             handle,
             image,
             leading: None,
@@ -186,27 +192,25 @@ impl Quorum {
     fn take_messages(&mut self) -> Result<(), String> {
         for bytes in self.handle.take_messages() {
             let message = message::decode(&bytes);
-            let Some(message) = message.filter(|message| message.to == self.id()) else {
-                tracing::warn!(
-                    "dropped a message that is malformed, or is for a node that had this address before"
-                );
-                continue;
-            };
             let log = &self.raft.raft.raft_log;
-            if message.msg_type == MessageType::MsgHeartbeat && message.commit > log.last_index() {
-                return Err(format!(
-                    "this node had metadata entry {}, and its log now ends at {}: the data directory is an older copy; start with an empty one, and the node copies everything again",
-                    message.commit,
-                    log.last_index()
-                ));
-            }
-            if message.msg_type == MessageType::MsgTimeoutNow && log.applied() != log.committed {
+            let is_timeout = |message: &Message| message.msg_type == MessageType::MsgTimeoutNow;
+            if message.as_ref().is_some_and(is_timeout) && log.applied() != log.committed {
                 // See `tick`.
                 self.handle.put_back_message(bytes);
                 continue;
             }
-            // An error means that the message is of another configuration.
-            let _ = self.call(|raft| raft.step(message));
+            self.step(message)?;
+        }
+        Ok(())
+    }
+
+    /// Passes a message of another node to Raft. See [`MessageGuard::step`].
+    fn step(&mut self, message: Option<Message>) -> Result<(), String> {
+        let raft = &mut self.raft.raft;
+        let before = (raft.term, raft.state);
+        self.guard.step(raft, message)?;
+        if (raft.term, raft.state) != before {
+            self.draw_timeout();
         }
         Ok(())
     }
@@ -560,7 +564,8 @@ impl Quorum {
     }
 
     fn send(&mut self, messages: Vec<Message>) {
-        for message in messages {
+        for mut message in messages {
+            history::add_fingerprints(&self.raft.raft, &mut message);
             if message.msg_type == MessageType::MsgSnapshot {
                 self.snapshots.push((message.to, now()));
             }
@@ -617,15 +622,16 @@ impl Quorum {
         let gone = all.filter(|id| !voters.contains(id) && !observers.contains(id));
         let watch = observers.iter().filter(|id| !before.learners.contains(id));
         let vote = voters.iter().filter(|id| !before.voters.contains(id));
-        let steps = { gone.map(|id| (RemoveNode, *id)) }
+        // New voters come first, because Raft refuses to be without any.
+        let steps = { vote.map(|id| (AddNode, *id)) }
             .chain(watch.map(|id| (AddLearnerNode, *id)))
-            .chain(vote.map(|id| (AddNode, *id)));
+            .chain(gone.map(|id| (RemoveNode, *id)));
         for (kind, id) in steps.collect::<Vec<_>>() {
             let mut change = ConfChange::default();
             change.set_change_type(kind);
             change.node_id = id;
             let changed = self.raft.apply_conf_change(&change);
-            changed.expect("a delta changes at most one voter");
+            changed.expect("each step changes one member, and a voter remains");
         }
     }
 

@@ -81,6 +81,7 @@ async fn run(start: Arc<Start>, file: NodeFile, link: LinkSeed) -> Result<(), St
         heartbeat_every: Duration::from_millis(config.cluster.heartbeat_ms),
         session_timeout: Duration::from_millis(config.cluster.session_timeout_ms),
         election_timeout: Duration::from_millis(config.cluster.election_timeout_ms),
+        restart_wait: Duration::from_millis(config.cluster.restart_wait_ms),
         voters_max: config.cluster.voters,
     };
     let network = start.around.network(config, 0);

@@ -51,6 +51,8 @@ pub struct ClusterRules {
     pub session_timeout: Duration,
     /// How long a voter hears nothing from the controller before it may stand for election.
     pub election_timeout: Duration,
+    /// How long a voter that has started needs all voters to become the controller.
+    pub restart_wait: Duration,
     /// The most voters. Further nodes stay observers.
     pub voters_max: usize,
 }
@@ -130,6 +132,13 @@ impl QuorumHandle {
         let image = self.image.borrow();
         let registered = image.registration(self.own.node)?;
         (registered.incarnation == incarnation).then_some(registered.broker_epoch)
+    }
+
+    /// The cluster's version, and the start of this node that it has registered last.
+    pub fn registered_start(&self) -> (u8, Option<u64>) {
+        let image = self.image.borrow();
+        let registered = image.registration(self.own.node);
+        (image.version(), registered.map(|one| one.incarnation))
     }
 
     pub(super) fn own(&self) -> &OwnNode {

@@ -140,16 +140,16 @@ impl QuorumHandle {
         let raft_id = joining.raft_id;
         let command = Command::Join(joining);
         let decision = self.submit(command).await;
-        let answer = decision.map(|delta| {
+        let answer = decision.and_then(|delta| {
             let image = self.image.borrow();
-            JoinSnapshot {
-                node: number_in(&delta, raft_id).expect("the delta names the node"),
+            Ok(JoinSnapshot {
+                node: number_in(&delta, raft_id).ok_or_else(super::not_controller)?,
                 at: EntryId {
                     term: self.applied_term.get(),
                     index: image.index().0,
                 },
                 state: snapshot::pieces(&image).flatten().collect(),
-            }
+            })
         });
         let answer = Buf::from(encode_answer(&answer));
         // A node that went away asks again.

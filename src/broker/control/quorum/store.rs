@@ -1,6 +1,6 @@
 //! Raft's storage: the journal of the metadata.
 
-use std::cell::RefCell;
+use std::cell::{Ref, RefCell};
 use std::rc::Rc;
 
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
@@ -19,6 +19,16 @@ pub(super) struct Store {
 impl Store {
     pub(super) fn new(journal: Journal, image: Rc<RefCell<Image>>) -> Store {
         Store { journal, image }
+    }
+
+    /// The image as of the last applied entry.
+    pub(super) fn image(&self) -> Ref<'_, Image> {
+        self.image.borrow()
+    }
+
+    /// An entry that was written, unless a snapshot has replaced it.
+    pub(super) fn entry(&self, index: u64) -> Option<&journal::Entry> {
+        self.journal.entries(index..index.saturating_add(1)).next()
     }
 
     /// The most bytes that an entry may have.

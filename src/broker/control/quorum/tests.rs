@@ -13,9 +13,10 @@ use crate::peers::tests::{network, on_a_host};
 use crate::shard::tests::{catches, view};
 
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(3);
+pub(super) const RESTART_WAIT: Duration = Duration::from_secs(5);
 
 /// Starts the voter from its disk.
-async fn start() -> Quorum {
+pub(super) async fn start() -> Quorum {
     let (dir, bytes) = (Path::new("/metadata"), 64 << 10);
     let voters = (0..3).map(|node| Member {
         raft_id: u64::from(node) + 1,
@@ -42,6 +43,7 @@ async fn start() -> Quorum {
         heartbeat_every: TICK,
         session_timeout: 20 * TICK,
         election_timeout: ELECTION_TIMEOUT,
+        restart_wait: RESTART_WAIT,
         voters_max: 3,
     };
     let handle = QuorumHandle::new(own, view().file().clone(), rules, network(), opened.image);
@@ -204,7 +206,7 @@ fn a_node_ends_if_a_core_absorbs_no_metadata() {
             let (slot, decision) = answer();
             quorum.handle.publish_answer(slot, decision);
         }
-        assert!(quorum.run().await.contains("a core is stuck"));
+        assert!(Box::pin(quorum.run()).await.contains("a core is stuck"));
     });
 }
 
