@@ -22,6 +22,7 @@ mod core;
 mod listeners;
 mod prepare;
 mod repair;
+mod starts;
 
 pub use self::core::run_core;
 pub use self::listeners::{TakenAddresses, take_listeners};

@@ -16,7 +16,7 @@ use super::delta::{Change, Delta};
 use super::image::{ConfigScope, Image, PartitionPlace, Replica, Topic};
 use super::node::NodeId;
 use super::placement::Placement;
-use super::tables::{GroupConfigs, clean_stops, core_moves, wanted_replicas};
+use super::tables::{GroupConfigs, UncleanElection, clean_stops, core_moves, wanted_replicas};
 use super::view::NodeFile;
 use super::{
     availability, eligible, members, plans, reassignments, replication, topic_name, versions,
@@ -46,6 +46,7 @@ pub fn apply(image: &Image, command: &Command, file: &NodeFile) -> Result<Delta,
     let mut changes = decide(image, command, file)?;
     core_moves::end_with_replicas(image, &mut changes);
     changes.extend(image.tables().orphans(&changes));
+    let changes = UncleanElection::noted(image, command, changes);
     Ok(Delta {
         after: image.index(),
         index: image.index().next(),

@@ -5,7 +5,8 @@
 //! nothing, unless it has the only replica that is in sync: then the partition waits for it.
 //!
 //! A restart alone takes no replica out of an ISR: what the replica reported was durable. After a
-//! power failure of all nodes, any of them can lead.
+//! power failure of all nodes, any of them can lead. It first compares its log with the others',
+//! and asks for a [succession](InSyncChange::succession) if one of them has more.
 //!
 //! Elections prefer the front of the ISR, and of the eligible replicas. A replica whose log had
 //! a torn tail goes to the back, because a damaged acknowledged commit looks the same as a torn
@@ -16,6 +17,7 @@ use std::collections::BTreeSet;
 use streambus_planted as planted;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{LeaderEpoch, TopicId};
+use streambus_proto::partition::PartitionKey;
 
 use super::command::Refusal;
 use super::delta::Change;
@@ -41,6 +43,36 @@ pub struct InSyncChange {
     /// Whether a reassignment no longer needs the leader, and the leader has seen that every
     /// replica in the set has all committed records. The controller then elects one of them.
     pub hands_over: bool,
+}
+
+impl InSyncChange {
+    /// Asks to elect a replica that has more records than the leader. It comes with the broker
+    /// epoch of its node. A leader that `has_lost` records leaves the ISR.
+    ///
+    /// The request is a set of the successor alone. Earlier releases refuse that.
+    pub fn succession(
+        key: PartitionKey,
+        place: &PartitionPlace,
+        successor: (NodeId, u64),
+        has_lost: bool,
+    ) -> InSyncChange {
+        InSyncChange {
+            topic: key.topic,
+            index: key.index,
+            leader_epoch: place.leader_epoch,
+            partition_epoch: place.partition_epoch,
+            in_sync: vec![successor],
+            hands_over: has_lost,
+        }
+    }
+
+    /// The partition.
+    pub fn key(&self) -> PartitionKey {
+        PartitionKey {
+            topic: self.topic,
+            index: self.index,
+        }
+    }
 }
 
 impl PartitionPlace {
@@ -87,6 +119,22 @@ impl PartitionPlace {
             place.leader_epoch = next_epoch(self.leader_epoch);
         }
         Some(place)
+    }
+
+    /// The place after its leader has found a replica with more records. All others stay in the
+    /// ISR, because one of them may have still more, or may still have a lease.
+    fn succeeded_by(&self, successor: NodeId, has_lost: bool) -> PartitionPlace {
+        let others = self.in_sync.iter().copied();
+        let others = others.filter(|node| ![successor, self.leader].contains(node));
+        let last = (!has_lost).then_some(self.leader);
+        let mut place =
+            self.with_in_sync([successor].into_iter().chain(others).chain(last).collect());
+        place.eligible_leaders.retain(|node| *node != self.leader);
+        PartitionPlace {
+            leader: successor,
+            leader_epoch: next_epoch(self.leader_epoch),
+            ..place
+        }
     }
 
     /// The place with another leader. One that was not in the ISR is alone in it then.
@@ -191,7 +239,7 @@ pub(super) fn register(
         // The node asked twice, because the first answer was late.
         return Ok(Vec::new());
     }
-    let lanes = image.lane_partitions(node).len();
+    let lanes = image.lane_partitions(node).len().max(1);
     if usize::from(registration.lanes) < lanes {
         return refused(format!(
             "node {} has {lanes} lanes in this cluster, and now it has {}; lanes contain partitions and can't be removed",
@@ -296,17 +344,35 @@ pub(super) fn change_in_sync(
     leader: NodeId,
     wanted: &[InSyncChange],
 ) -> Result<Vec<Change>, Refusal> {
+    // Two changes of one partition would have the same partition epoch.
+    let mut seen = BTreeSet::new();
     let changes: Vec<Change> = { wanted.iter() }
+        .filter(|wanted| seen.insert(wanted.key()))
         .filter_map(|wanted| {
             let place = image.topic_by_id(wanted.topic)?.partition(wanted.index)?;
             let is_current = place.leader == leader
                 && place.leader_epoch == wanted.leader_epoch
                 && place.partition_epoch == wanted.partition_epoch;
-            let may_be_in_sync = |(node, broker_epoch): &&(NodeId, u64)| {
-                let registration = image.registration(*node);
-                let is_same = registration.is_some_and(|now| now.broker_epoch == *broker_epoch);
-                let may_join = is_same && image.serves(*node) && place.lane_on(*node).is_some();
-                may_join || place.in_sync.contains(node)
+            let may_join = |(node, broker_epoch): (NodeId, u64)| {
+                let registration = image.registration(node);
+                let is_same = registration.is_some_and(|now| now.broker_epoch == broker_epoch);
+                is_same && image.serves(node) && place.lane_on(node).is_some()
+            };
+            if let [successor] = *wanted.in_sync
+                && successor.0 != leader
+            {
+                let may_ask = is_current && place.in_sync.contains(&leader);
+                let place = if may_join(successor) {
+                    place.succeeded_by(successor.0, wanted.hands_over)
+                } else {
+                    place.with_in_sync(place.in_sync.clone())
+                };
+                let (id, index) = (wanted.topic, wanted.index);
+                return may_ask.then(|| vec![Change::PartitionChanged { id, index, place }]);
+            }
+            let mut named = BTreeSet::new();
+            let may_be_in_sync = |one: &&(NodeId, u64)| {
+                (may_join(**one) || place.in_sync.contains(&one.0)) && named.insert(one.0)
             };
             let in_sync = wanted.in_sync.iter().filter(may_be_in_sync);
             let in_sync: Vec<NodeId> = in_sync.map(|(node, _)| *node).collect();

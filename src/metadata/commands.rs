@@ -3,6 +3,8 @@
 //! A line has the command's number between nodes, and the first cluster version that sends it. A
 //! number is never used again.
 
+mod suspect_node;
+
 use crate::tables::core_moves;
 use crate::tables::longest_lease;
 #[cfg(test)]
@@ -11,6 +13,7 @@ use crate::tables::tests;
 crate::command::commands! {
     10 => core_moves::AdvanceCoreMove since 2;
     30 => longest_lease::LongestLease since 2;
+    32 => suspect_node::SuspectNode since 2;
     #[cfg(test)]
     65_535 => tests::WriteNote since 2;
 }

@@ -9,6 +9,7 @@ pub mod group_configs;
 pub mod longest_lease;
 #[cfg(test)]
 pub mod tests;
+pub mod unclean_elections;
 pub mod wanted_replicas;
 
 crate::table::tables! {
@@ -17,6 +18,7 @@ crate::table::tables! {
     111 => wanted_replicas::WantedReplicas since 2;
     112 => clean_stops::CleanStop since 2;
     130 => longest_lease::LongestLease since 2;
+    132 => unclean_elections::UncleanElection since 2;
     #[cfg(test)]
     65_535 => tests::Note since 2;
 }

@@ -483,7 +483,7 @@ mod tests {
     use super::*;
     use crate::commands::WriteNote;
     use crate::derived::{Golden, assert_golden_lines, golden_line};
-    use crate::{ConfigScope, Registration};
+    use crate::{Change, ConfigScope, Delta, Image, PartitionPlace, Registration, Replica};
 
     /// At least one of each command.
     #[expect(clippy::too_many_lines, reason = "a table of cases")]
@@ -642,6 +642,82 @@ mod tests {
         let found = NodeFile::take(&mut bytes).expect("it was encoded");
         assert_eq!(format!("{found:?}"), format!("{:?}", file()));
         assert_eq!(bytes.end(), Some(()));
+    }
+
+    /// Eight nodes that serve, and a topic with ten partitions.
+    fn cluster() -> Image {
+        let nodes = (0..8).map(|node| Change::NodeRegistered {
+            node: NodeId(node),
+            registration: Registration {
+                lanes: 2,
+                broker_epoch: 5 + u64::from(node),
+                ..Registration::default()
+            },
+        });
+        let replicas = [0, 2].map(|node| Replica {
+            node: NodeId(node),
+            lane: 0,
+        });
+        let place = PartitionPlace {
+            leader_epoch: LeaderEpoch(2),
+            partition_epoch: 3,
+            ..PartitionPlace::new(replicas.to_vec())
+        };
+        let topic = Change::TopicCreated {
+            name: "t".to_owned(),
+            id: TopicId([7; 16]),
+            partitions: vec![place; 10],
+            configs: ConfigMap::new(),
+        };
+        let mut image = Image::default();
+        image.absorb(&Delta {
+            after: image.index(),
+            index: image.index().next(),
+            changes: nodes
+                .chain([topic, Change::VersionFinalized { version: 2 }])
+                .collect(),
+        });
+        image
+    }
+
+    #[test]
+    fn no_bytes_of_a_command_make_the_controller_panic() {
+        let mut commands = samples();
+        for command in samples() {
+            match command {
+                Command::ChangeInSync { leader, changes } => {
+                    let changes = [changes.clone(), changes].concat();
+                    commands.push(Command::ChangeInSync { leader, changes });
+                }
+                Command::RegisterNode { directory, .. } => commands.push(Command::RegisterNode {
+                    node: NodeId(9),
+                    directory,
+                    registration: Registration {
+                        versions: crate::Versions::OWN,
+                        ..Registration::default()
+                    },
+                }),
+                _ => {}
+            }
+        }
+        let encoded = commands.iter().map(|command| {
+            let mut out = Vec::new();
+            command.encode(&mut out);
+            out
+        });
+        let (image, mut file) = (cluster(), file());
+        file.limits = Limits {
+            topics_max: 9,
+            partitions_max: 99,
+            partitions_per_topic_max: 99,
+            ..file.limits
+        };
+        streambus_shards::sim::mutated(&encoded.collect::<Vec<_>>(), |bytes| {
+            let command = Command::take(&mut Bytes(bytes));
+            if let Some(Ok(delta)) = command.map(|command| crate::apply(&image, &command, &file)) {
+                image.clone().absorb(&delta);
+            }
+        });
     }
 
     #[test]

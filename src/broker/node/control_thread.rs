@@ -9,7 +9,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use streambus_metadata::{Command, DataDirectory, Decision, NodeFile};
+use streambus_metadata::commands::SuspectNode;
+use streambus_metadata::{Command, DataDirectory, Decision, NodeFile, SECOND_VERSION};
+use streambus_planted as planted;
 use streambus_rules::lease::Lease;
 use streambus_shards::{
     DiskError, Queue, Task, disk, halt, sleep, spawn, spawn_in, spawn_thread, timeout,
@@ -17,6 +19,7 @@ use streambus_shards::{
 
 use super::control_link::{ControlAsk, ControlLink, CoresLink, LinkSeed, link_seeds};
 use super::prepare::{Membership, Start, marks, open_metadata};
+use super::starts::Starts;
 use crate::control::founding::foreign_seed;
 use crate::control::log::OpenedLog;
 use crate::control::quorum::{ClusterRules, Quorum, QuorumHandle};
@@ -86,6 +89,8 @@ async fn run(start: Arc<Start>, file: NodeFile, link: LinkSeed) -> Result<(), St
     };
     let network = start.around.network(config, 0);
     let handle = QuorumHandle::new(member.own.clone(), file, rules, Rc::clone(&network), image);
+    // Before Raft brings the metadata up to date.
+    let starts = Starts::read(Path::new(&config.data.dir), handle.registered_start().1).await;
     let listener = member.taken.shared.listen();
     let listener = listener.map_err(|error| format!("{}: {error}", member.taken.address))?;
     let serving = Rc::clone(&handle);
@@ -93,7 +98,9 @@ async fn run(start: Arc<Start>, file: NodeFile, link: LinkSeed) -> Result<(), St
     let (seeds, health) = (member.taken.seeds.clone(), Arc::clone(&start.around.health));
     spawn(Rc::clone(&handle).keep_searching(seeds, health)).detach();
     let quorum = Quorum::new(Rc::clone(&handle), log.into_journal());
-    let quorum = Cell::new(Some(spawn(async move { halt(&quorum.run().await).await })));
+    let quorum = Cell::new(Some(spawn(async move {
+        halt(&Box::pin(quorum.run()).await).await
+    })));
     let thread = Rc::new(ControlThread {
         start,
         handle,
@@ -105,6 +112,7 @@ async fn run(start: Arc<Start>, file: NodeFile, link: LinkSeed) -> Result<(), St
     let pass = move |connection| to.clone().pass(connection);
     thread.handle.network().pass_to_cores(pass);
     spawn(Rc::clone(&thread.handle).keep_publishing(cores.clone())).detach();
+    thread.check_age(starts).await?;
     thread.stay_registered(&cores).await
 }
 
@@ -117,6 +125,36 @@ impl ControlThread {
             ControlAsk::End => self.quorum.take()?.cancel().await?,
         }
         None
+    }
+
+    /// Tells the cluster if the data directory is an older copy, and then notes this start in it.
+    async fn check_age(&self, starts: Starts) -> Result<(), String> {
+        let member = member(&self.start);
+        self.submit_at_start(Command::Barrier).await?;
+        let (version, registered) = self.handle.registered_start();
+        let mut is_suspect = registered.is_some_and(|start| !starts.has(start));
+        if planted::on("suspect-nobody") {
+            is_suspect = false;
+        }
+        member.is_suspect.store(is_suspect, Ordering::Release);
+        if version < SECOND_VERSION {
+            // The node may only have crashed. Its replicas stay in sync, and lead last.
+            member.has_torn_tail.fetch_or(is_suspect, Ordering::Release);
+            return Ok(());
+        }
+        if is_suspect {
+            tracing::warn!(
+                "this data directory is an older copy: the node has run from a later one; its replicas copy what they lack before they count again"
+            );
+            let node = member.own.node;
+            let raft_id = member.own.raft_id;
+            self.submit_at_start(SuspectNode { node, raft_id }.into())
+                .await?;
+        }
+        let added = starts
+            .add(member.registration.incarnation, registered)
+            .await;
+        added.map_err(|error| format!("{error}; check the disk, and start the node again"))
     }
 
     async fn stay_registered(&self, cores: &CoresLink) -> Result<(), String> {
@@ -151,6 +189,12 @@ impl ControlThread {
             },
             registration: registration.clone(),
         };
+        self.submit_at_start(command).await
+    }
+
+    /// Submits a command until it is carried out. Fails if the cluster does not accept this node.
+    async fn submit_at_start(&self, command: Command) -> Result<(), String> {
+        let own = &member(&self.start).own;
         let mut may_collide = self.handle.has_new_address();
         while let Err(refusal) = self.handle.submit(command.clone()).await {
             if !refusal.code.is_retriable() {

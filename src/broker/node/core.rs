@@ -173,6 +173,10 @@ async fn meet_other_nodes(start: &Arc<Start>, shard: &Rc<Shard>) -> Option<Rc<dy
     for of_lane in holes {
         shard.cut_out(of_lane);
     }
+    shard.begin_log_checks(
+        member.is_suspect.load(Ordering::Acquire),
+        Duration::from_millis(start.config.cluster.restart_wait_ms),
+    );
     let network = start.around.network(&start.config, core);
     if shard.image(|image| image.version()) == FIRST_VERSION {
         let listener = member.taken.own[core].listen();

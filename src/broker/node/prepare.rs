@@ -93,6 +93,8 @@ pub(super) struct Membership {
     pub(super) is_new: bool,
     /// Whether a core found an incomplete commit at the end of a lane.
     pub(super) has_torn_tail: AtomicBool,
+    /// Whether the data directory is an older copy. Known once the node has registered.
+    pub(super) is_suspect: AtomicBool,
 }
 
 /// Files to remove once the cluster has accepted this start. If there are any, the replicas on this
@@ -408,6 +410,7 @@ fn membership(
         may_have_new_lanes: false,
         is_new: false,
         has_torn_tail: AtomicBool::new(false),
+        is_suspect: AtomicBool::new(false),
     })
 }
 

@@ -20,7 +20,8 @@ use crate::shard::asks::MarkerPlace;
 use crate::shard::remote::{Markers, ParticipationQuery, PartitionResults, Request};
 use crate::shard::remote_asks::AnyRemoteAsk;
 use crate::shard::replicas::{
-    Comparison, Content, FollowingNode, Positions, ReplicateAck, ReplicateRequest,
+    CommittedLog, Comparison, Content, FollowingNode, OFFSET_MAX, Positions, ReplicateAck,
+    ReplicateRequest,
 };
 
 const HELLO: u8 = 0;
@@ -38,6 +39,8 @@ const READ: u8 = 11;
 const STORED: u8 = 12;
 const DERIVED_ASK: u8 = 13;
 const DERIVED_ANSWER: u8 = 14;
+/// [`COMPARE`] with what the follower vouches for. From cluster version 2 on.
+const COMPARE_COMMITTED: u8 = 32;
 
 /// Who connects.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -90,9 +93,24 @@ fn put_offset(out: &mut Vec<u8>, offset: Offset) {
     out.extend_from_slice(&offset.0.to_le_bytes());
 }
 
-/// An offset of a log. None is negative.
+/// An offset of a log. None is negative or near the end of its type.
 fn take_offset(bytes: &mut Bytes<'_>) -> Option<Offset> {
-    bytes.i64().filter(|offset| *offset >= 0).map(Offset)
+    let offset = bytes.i64()?;
+    (0..OFFSET_MAX).contains(&offset).then_some(Offset(offset))
+}
+
+fn put_tail(out: &mut Vec<u8>, tail: LogTail) {
+    put_offset(out, tail.end);
+    put_option(out, tail.epoch, |out, epoch| {
+        out.extend_from_slice(&epoch.0.to_le_bytes());
+    });
+}
+
+fn take_tail(bytes: &mut Bytes<'_>) -> Option<LogTail> {
+    Some(LogTail {
+        end: take_offset(bytes)?,
+        epoch: bytes.option(|bytes| bytes.i32().map(LeaderEpoch))?,
+    })
 }
 
 pub(super) fn put_ack(frames: &mut Frames, report: &ReplicateAck) {
@@ -101,13 +119,16 @@ pub(super) fn put_ack(frames: &mut Frames, report: &ReplicateAck) {
             key,
             leader_epoch,
             tail,
+            committed,
         }) => {
             let mut head = about(key, leader_epoch);
-            put_offset(&mut head, tail.end);
-            put_option(&mut head, tail.epoch, |out, epoch| {
-                out.extend_from_slice(&epoch.0.to_le_bytes());
-            });
-            frames.push(COMPARE, &head, &[]);
+            put_tail(&mut head, tail);
+            let Some(committed) = committed else {
+                return frames.push(COMPARE, &head, &[]);
+            };
+            put_offset(&mut head, committed.log_start);
+            put_tail(&mut head, committed.tail);
+            frames.push(COMPARE_COMMITTED, &head, &[]);
         }
         ReplicateAck::Durable(key, leader_epoch, (start, end)) => {
             let mut head = about(key, leader_epoch);
@@ -122,17 +143,23 @@ pub(super) fn put_ack(frames: &mut Frames, report: &ReplicateAck) {
 pub(super) fn take_ack(frame: &Frame) -> Option<ReplicateAck> {
     let mut bytes = Bytes(&frame.body);
     let (key, leader_epoch) = take_about(&mut bytes)?;
-    let end = take_offset(&mut bytes)?;
     let report = match frame.kind {
-        COMPARE => ReplicateAck::Compare(Comparison {
+        COMPARE | COMPARE_COMMITTED => ReplicateAck::Compare(Comparison {
             key,
             leader_epoch,
-            tail: LogTail {
-                end,
-                epoch: bytes.option(|bytes| bytes.i32().map(LeaderEpoch))?,
+            tail: take_tail(&mut bytes)?,
+            committed: match frame.kind {
+                COMPARE => None,
+                _ => Some(CommittedLog {
+                    log_start: take_offset(&mut bytes)?,
+                    tail: take_tail(&mut bytes)?,
+                }),
             },
         }),
-        DURABLE => ReplicateAck::Durable(key, leader_epoch, (take_offset(&mut bytes)?, end)),
+        DURABLE => {
+            let end = take_offset(&mut bytes)?;
+            ReplicateAck::Durable(key, leader_epoch, (take_offset(&mut bytes)?, end))
+        }
         _ => return None,
     };
     bytes.end()?;
@@ -414,7 +441,7 @@ mod tests {
     }
 
     fn reports() -> Vec<ReplicateAck> {
-        let question = |epoch| {
+        let question = |epoch, committed| {
             ReplicateAck::Compare(Comparison {
                 key: KEY,
                 leader_epoch: LeaderEpoch(5),
@@ -422,10 +449,45 @@ mod tests {
                     end: Offset(9),
                     epoch,
                 },
+                committed,
             })
         };
         let durable = ReplicateAck::Durable(KEY, LeaderEpoch(5), (Offset(2), Offset(11)));
-        vec![question(None), question(Some(LeaderEpoch(4))), durable]
+        let epoch = Some(LeaderEpoch(4));
+        let committed = CommittedLog {
+            log_start: Offset(2),
+            tail: LogTail {
+                end: Offset(8),
+                epoch: Some(LeaderEpoch(3)),
+            },
+        };
+        let vouching = question(epoch, Some(committed));
+        vec![
+            question(epoch, None),
+            vouching,
+            question(None, None),
+            durable,
+        ]
+    }
+
+    #[test]
+    fn comparisons_keep_their_bytes() {
+        let mut frames = Frames::default();
+        for report in &reports()[..2] {
+            put_ack(&mut frames, report);
+        }
+        let released = [
+            &[7; 16][..],
+            b"\x03\0\0\0\x05\0\0\0\x09\0\0\0\0\0\0\0\x01\x04\0\0\0",
+        ]
+        .concat();
+        let more = b"\x02\0\0\0\0\0\0\0\x08\0\0\0\0\0\0\0\x01\x03\0\0\0";
+        let found = arrived(frames, 2).into_iter();
+        let found: Vec<_> = found.map(|one| (one.kind, one.body.to_vec())).collect();
+        assert_eq!(
+            found,
+            [(1, released.clone()), (32, [&released, &more[..]].concat())]
+        );
     }
 
     fn requests() -> Vec<Request> {

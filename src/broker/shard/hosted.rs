@@ -40,6 +40,9 @@ pub(super) struct HostedPartition {
     /// Whether records are being removed that the leader does not have. Nobody uses the partition
     /// then.
     pub(super) is_being_cut: bool,
+    /// Whether the log is known to have lost nothing while the node was down. With other replicas,
+    /// the partition is not led before: see `replicas::checks`.
+    pub(super) is_proven: bool,
     /// The offset from which a repair may have dropped records.
     pub(super) hole: Option<Offset>,
     /// Requests that wait for the partition to reach an offset.
@@ -52,7 +55,9 @@ pub(super) struct HostedPartition {
 
 impl HostedPartition {
     pub(super) fn is_led(&self) -> bool {
-        matches!(self.role, Role::Leader(_)) && !self.is_being_cut
+        matches!(self.role, Role::Leader(_))
+            && !self.is_being_cut
+            && (self.is_proven || !self.is_replicated())
     }
 
     /// Whether this core has led ever since that epoch, so that its log still has all that it
@@ -275,6 +280,7 @@ impl Shard {
                     partition: partition(role, place, recovered.remove(&key)),
                     replicas: ReplicaRole::None,
                     is_being_cut: false,
+                    is_proven: !self.cluster.checks.is_starting(),
                     hole: None,
                     lane: Rc::clone(lane),
                     settings: Rc::clone(&settings),
@@ -293,7 +299,7 @@ impl Shard {
             }
             self.assume_role(hosted, key, place, role);
             let is_ready = |event: &RoleEvent| {
-                !hosted.is_being_cut || !matches!(event, RoleEvent::BecameLeader(..))
+                hosted.is_led() || !matches!(event, RoleEvent::BecameLeader(..))
             };
             events.extend(RoleEvent::between(key, before, Some(role)).filter(is_ready));
         }
@@ -327,6 +333,7 @@ impl Shard {
             // A partition may also have got its first replicas, or lost its last.
             replicas => *replicas = self.replicas(key, role, place, &hosted.partition),
         }
+        self.check_if_needed(hosted, key, place);
         if !hosted.is_being_cut {
             hosted.look_at_replicas(key);
             hosted.tell_replicas(key);

@@ -132,6 +132,9 @@ impl Shard {
 
     /// Writes everything that was appended, closes the lanes, and stops serving other cores.
     pub async fn close(&self) {
+        for last_checkpoint in self.cluster.checkpoints.take() {
+            last_checkpoint.await;
+        }
         self.lanes.close().await;
         // Let the responses to the last commit leave first.
         yield_now().await;

@@ -48,7 +48,7 @@ use streambus_proto::ids::Offset;
 use streambus_proto::partition::{LogEnds, PartitionKey};
 use streambus_proto::records::BatchHeader;
 use streambus_rules::throttle::Throttle;
-use streambus_shards::{CoreId, Mesh};
+use streambus_shards::{CoreId, Mesh, Task};
 use streambus_storage::{CommitMeasurement, Lane, LaneObserver, Snapshot, StorageError};
 use streambus_telemetry::CoreMetrics;
 
@@ -67,7 +67,7 @@ use lifecycle::Lifecycle;
 pub(crate) use long_work::LongWork;
 use producers::KnownProducers;
 use remote::NodeConnections;
-use replicas::{Outbox, ReplicaSources};
+use replicas::{LogChecks, Outbox, ReplicaSources};
 use roles::Observers;
 pub use roles::{AnswerFuture, LeadershipObserver};
 use streambus_metadata::{NodeView, Topic};
@@ -101,6 +101,9 @@ struct Cluster {
     sources: ReplicaSources,
     /// Partitions whose ISR may have to change.
     in_sync_due: Outbox,
+    checks: LogChecks,
+    /// The tasks that write checkpoints. They end with the node.
+    checkpoints: RefCell<Vec<Task<()>>>,
     nodes: NodeConnections,
     departures: Departures,
     lease: NodeLease,
@@ -167,12 +170,16 @@ impl Shard {
             }
             lanes.add(number, lane);
         }
+        let cluster = Cluster {
+            checks: LogChecks::at_start(&image),
+            ..Cluster::default()
+        };
         let shard = Rc::new(Shard {
             mesh,
             image: RefCell::new(image),
             lanes,
             partitions: Partitions::default(),
-            cluster: Cluster::default(),
+            cluster,
             coordinators: Coordinators::default(),
             controller,
             producers: KnownProducers::default(),

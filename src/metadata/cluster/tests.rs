@@ -3,7 +3,9 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::*;
+use crate::commands::SuspectNode;
 use crate::eligible::{IN_SYNC_MIN, bounded};
+use crate::tables::UncleanElection;
 use crate::{ConfigScope, Delta, Endpoint, Limits, Member, NodeFile, Replica, availability};
 use streambus_settings::cluster::{MAINTENANCE, SLOW_DISK};
 use streambus_settings::layers::ConfigMap;
@@ -148,6 +150,87 @@ fn replicas_with_a_torn_tail_stay_in_sync_and_lead_last() {
         }
         assert_eq!(state(&image).0, leader, "{torn:?}");
         assert!(balance(&image).is_err(), "{torn:?}");
+    }
+}
+
+fn decide(image: &mut Image, command: &crate::Command) {
+    let file = NodeFile {
+        node: NodeId(0),
+        settings: ConfigMap::new().into(),
+        limits: Limits::default(),
+    };
+    let delta = crate::apply(image, command, &file).unwrap();
+    image.absorb(&delta);
+}
+
+const KEY: PartitionKey = PartitionKey {
+    topic: TOPIC,
+    index: 0,
+};
+
+#[test]
+fn a_replica_with_more_records_succeeds_its_leader() {
+    // Node 2 is not in sync. Each row: the successor, whether it has restarted since, whether the
+    // leader has lost records, and the leader and the ISR afterwards.
+    for (successor, has_restarted, has_lost, leader, in_sync) in [
+        (1, false, false, 1, vec![1, 0]),
+        (1, false, true, 1, vec![1]),
+        (2, false, true, 2, vec![2, 1]),
+        (1, true, true, 0, vec![0, 1]),
+    ] {
+        let mut image = cluster();
+        absorb(&mut image, vec![Change::VersionFinalized { version: 2 }]);
+        fence(&mut image, 2, true);
+        fence(&mut image, 2, false);
+        let named = (
+            NodeId(successor),
+            epoch_of(&image, successor) - u64::from(has_restarted),
+        );
+        let place = &image.topic("t").unwrap().partitions[0];
+        let changes = vec![InSyncChange::succession(KEY, place, named, has_lost)];
+        decide(
+            &mut image,
+            &crate::Command::ChangeInSync {
+                leader: NodeId(0),
+                changes,
+            },
+        );
+        assert_eq!(state(&image), (leader, i32::from(leader != 0), 2, in_sync));
+        assert_eq!(UncleanElection::of(&image, KEY), None);
+    }
+}
+
+#[test]
+fn suspects_leave_the_isr_but_for_the_last_one() {
+    let mut image = cluster();
+    absorb(&mut image, vec![Change::VersionFinalized { version: 2 }]);
+    for (node, in_sync) in [(0, vec![1, 2]), (2, vec![1]), (1, vec![1])] {
+        let (node, raft_id) = (NodeId(node), 0);
+        decide(&mut image, &SuspectNode { node, raft_id }.into());
+        assert_eq!((state(&image).0, state(&image).3), (1, in_sync));
+        assert_eq!(UncleanElection::of(&image, KEY), None);
+    }
+}
+
+#[test]
+fn the_epoch_of_an_unclean_election_is_kept_from_version_2_on() {
+    for (version, expected) in [(1, None), (2, Some(LeaderEpoch(3)))] {
+        let mut image = cluster();
+        absorb(&mut image, vec![Change::VersionFinalized { version }]);
+        for (node, is_fenced) in [(0, true), (1, true), (2, true), (0, false)] {
+            fence(&mut image, node, is_fenced);
+        }
+        let (id, index, election) = (TOPIC, 0, reassignments::Election::Unclean);
+        decide(
+            &mut image,
+            &crate::Command::ElectLeader {
+                id,
+                index,
+                election,
+            },
+        );
+        assert_eq!(state(&image).0, 0);
+        assert_eq!(UncleanElection::of(&image, KEY), expected);
     }
 }
 

@@ -91,9 +91,46 @@ pub fn first_foreign(
     end.min(own_end.map_or(log_end, |(_, own_end)| own_end))
 }
 
+/// The offset from which a leader lacks records that are `committed` on a follower.
+///
+/// Only the end of the epoch counts. A compacted log may have lost all records of an epoch.
+pub fn first_missing(
+    committed: LogTail,
+    history: &[(LeaderEpoch, Offset)],
+    log_end: Offset,
+) -> Option<Offset> {
+    let end = match committed.epoch {
+        Some(epoch) => epoch_end(epoch, history, log_end)?.1,
+        None => log_end,
+    };
+    (end < committed.end).then_some(end)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_leader_lacks_committed_records_if_their_epoch_ends_before_them() {
+        // Each row: the epoch and the end of what the follower has committed, and the result.
+        let (leaders, log_end) = history(&[(1, 20), (3, 30), (5, 0)]);
+        for (epoch, end, expected) in [
+            (Some(1), 20, None),
+            (Some(1), 21, Some(20)),
+            (Some(2), 15, None),
+            (Some(3), 50, None),
+            (Some(4), 60, Some(50)),
+            (None, 50, None),
+            (None, 51, Some(50)),
+        ] {
+            let committed = LogTail {
+                end: Offset(end),
+                epoch: epoch.map(LeaderEpoch),
+            };
+            let missing = first_missing(committed, &leaders, log_end);
+            assert_eq!(missing, expected.map(Offset), "{epoch:?} {end}");
+        }
+    }
 
     #[test]
     fn epochs_end_where_the_next_begins() {

@@ -16,6 +16,7 @@
 
 mod aborted;
 mod epochs;
+pub mod log_check;
 mod markers;
 pub mod producer_ages;
 pub mod producers;
@@ -30,7 +31,7 @@ use streambus_planted as planted;
 use streambus_proto::ids::{LeaderEpoch, Offset, ProducerId};
 use streambus_proto::records::{AbortedTransaction, BatchHeader, EndTransactionMarker};
 
-pub use epochs::{LogTail, Overlap, compare, epoch_end, first_foreign};
+pub use epochs::{LogTail, Overlap, compare, epoch_end, first_foreign, first_missing};
 pub use markers::{MarkerAdmission, MarkerRefusal};
 use producers::{ForgetOutcome, Producer, ProducerBatch, Producers, Verdict};
 

@@ -149,6 +149,20 @@ impl<N: Copy + Ord> Replicas<N> {
         }
     }
 
+    /// The leader asks to elect this replica. Nothing is committed without it until the partition
+    /// epoch changes, because a late request may be accepted until then.
+    pub fn ask_for(&mut self, successor: N) {
+        assert!(successor != self.own, "a leader succeeds itself");
+        self.asked.insert(successor);
+    }
+
+    /// The leader has kept its followers waiting until now.
+    pub fn begin_anew(&mut self, now: Duration) {
+        assert!(self.followers.is_empty(), "a follower was served already");
+        assert!(now >= self.begun, "{now:?} is before {:?}", self.begun);
+        self.begun = now;
+    }
+
     /// The last request has ended, with or without an answer. The leader may ask again.
     pub fn answered(&mut self) {
         self.awaits_answer = false;
@@ -156,6 +170,8 @@ impl<N: Copy + Ord> Replicas<N> {
 
     /// A follower begins to copy. Its log has nothing that the leader's has not.
     pub fn joined(&mut self, node: N, broker_epoch: u64, log_end: Offset, now: Duration) {
+        assert!(node != self.own, "a leader follows itself");
+        self.assert_ends(log_end, Offset(0));
         let known = self.followers.get(&node);
         let caught_up = known.map_or(self.begun, |known| known.caught_up);
         let follower = Follower {
@@ -178,6 +194,7 @@ impl<N: Copy + Ord> Replicas<N> {
         (log_end, high_watermark): (Offset, Offset),
         now: Duration,
     ) -> bool {
+        self.assert_ends(log_end, high_watermark);
         let Some(follower) = self.followers.get_mut(&node) else {
             return false;
         };
@@ -260,6 +277,7 @@ impl<N: Copy + Ord> Replicas<N> {
         waits: Waits,
         is_running: impl Fn(N, u64) -> bool,
     ) -> Option<Vec<(N, Option<u64>)>> {
+        self.assert_ends(log_end, high_watermark);
         for follower in self.followers.values_mut() {
             if follower.durable_end >= Some(log_end) {
                 follower.caught_up = now;
@@ -306,6 +324,11 @@ impl<N: Copy + Ord> Replicas<N> {
         if is_same && self.asked.is_empty() && !is_release_due {
             return None;
         }
+        assert_eq!(
+            wanted.iter().any(|(node, _)| *node == self.own),
+            self.in_sync.contains(&self.own),
+            "only the controller takes a leader out of the ISR"
+        );
         let added = wanted
             .iter()
             .filter(|(_, broker_epoch)| broker_epoch.is_some());
@@ -315,6 +338,15 @@ impl<N: Copy + Ord> Replicas<N> {
         }
         self.awaits_answer = true;
         Some(wanted)
+    }
+
+    /// A leader's log only grows, and nothing is committed that it does not have.
+    fn assert_ends(&self, log_end: Offset, high_watermark: Offset) {
+        assert!(
+            self.epoch_start <= log_end && high_watermark <= log_end,
+            "the log ends at {log_end}, but the epoch began at {} and {high_watermark} is committed",
+            self.epoch_start
+        );
     }
 
     /// Whether another node may believe that it leads, with a valid lease.

@@ -1,5 +1,7 @@
 //! What a follower does with what its leader sends.
 
+mod committed;
+
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -8,14 +10,16 @@ use std::time::Duration;
 use streambus_planted as planted;
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::partition::{LogEnds, PartitionKey};
-use streambus_proto::records::{BatchHeader, BatchView, EndTransactionMarker, RecordsError};
+use streambus_proto::records::{BatchView, EndTransactionMarker, RecordsError};
 use streambus_rules::partition::producers::Producers;
-use streambus_rules::partition::{LogTail, Overlap, Partition, first_foreign};
+use streambus_rules::partition::{Overlap, Partition, first_foreign};
 use streambus_shards::sync::Notify;
 use streambus_shards::{sleep, spawn, wall_ms, yield_if_needed};
 use streambus_storage::{AppendError, Lane, ProducerReplay, StorageError};
 
-use super::{Comparison, Content, Outbox, Positions, ReplicaRole, ReplicateAck, ReplicateRequest};
+use super::{
+    Comparison, Content, OFFSET_MAX, Outbox, Positions, ReplicaRole, ReplicateAck, ReplicateRequest,
+};
 use crate::shard::Shard;
 use crate::shard::hosted::HostedPartition;
 use crate::shard::roles::{Role, RoleEvent};
@@ -23,8 +27,8 @@ use streambus_metadata::NodeId;
 
 /// How long a follower waits after a failure before it asks the leader again.
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(50);
-/// The same while its disk is full, because each answer brings batches.
-const FULL_DISK_PAUSE: Duration = Duration::from_secs(1);
+/// The same while its disk is full, because each answer brings batches, or while it refuses a cut.
+const LONG_PAUSE: Duration = Duration::from_secs(1);
 
 /// How long to wait before a log is cut again, after the disk has refused it.
 const CUT_AGAIN_AFTER: Duration = Duration::from_secs(2);
@@ -52,6 +56,8 @@ pub(in crate::shard) struct FollowerReplica {
     pub(super) leader: Positions,
     /// Whether a new log start is being written.
     is_moving_start: bool,
+    /// Whether it has refused to remove committed records.
+    has_refused: bool,
 }
 
 impl FollowerReplica {
@@ -62,6 +68,7 @@ impl FollowerReplica {
             is_listed: false,
             leader: Positions::default(),
             is_moving_start: false,
+            has_refused: false,
         }
     }
 
@@ -134,6 +141,23 @@ fn followed<'a>(
     }
 }
 
+/// The next batch of a leader, and the bytes after it. The checksum does not cover its offset and
+/// its leader epoch.
+fn checked_batch(
+    bytes: &[u8],
+    (from, leader_epoch): (Offset, LeaderEpoch),
+) -> Result<(BatchView<'_>, &[u8]), RecordsError> {
+    let (batch, behind) = BatchView::split_first(bytes)?;
+    batch.verify()?;
+    if !(0..OFFSET_MAX).contains(&batch.base_offset().0) || batch.next_offset() <= from {
+        return Err(RecordsError::Invalid("offset out of range"));
+    }
+    if batch.partition_leader_epoch() > leader_epoch {
+        return Err(RecordsError::Invalid("leader epoch of the future"));
+    }
+    Ok((batch, behind))
+}
+
 /// The result of an attempt to append a batch of the leader.
 enum ReplicateOutcome {
     Appended,
@@ -194,18 +218,16 @@ impl Shard {
         let leader_epoch = hosted.partition.leader_epoch();
         let (end, durable_end) = (hosted.partition.log_end(), hosted.partition.durable_end());
         let start = hosted.partition.log_start();
-        let lane = Rc::clone(&hosted.lane);
         let followed = followed(&mut hosted, &source.outbox, leader_epoch)?;
         followed.is_listed = false;
         match followed.step {
             Step::Compare => {
                 followed.step = Step::Asked;
-                let newest = lane.leader_epochs(key).pop().filter(|_| start < end);
-                let epoch = newest.map(|(epoch, _)| epoch);
                 Some(ReplicateAck::Compare(Comparison {
                     key,
                     leader_epoch,
-                    tail: LogTail { end, epoch },
+                    tail: hosted.tail_at(key, end),
+                    committed: self.committed_log(&mut hosted, key),
                 }))
             }
             Step::Asked | Step::Later => None,
@@ -237,9 +259,18 @@ impl Shard {
                 positions,
                 batches,
             } => {
+                let parts = batches.iter().filter(|bytes| !bytes.is_empty());
+                let mut parts = parts.map(|bytes| &**bytes);
+                let mut next_batch = |rest| {
+                    let bytes = Some(rest).filter(|rest: &&[u8]| !rest.is_empty());
+                    let bytes = bytes.or_else(|| parts.next());
+                    let checked = bytes.map(|bytes| checked_batch(bytes, (from, leader_epoch)));
+                    checked.transpose()
+                };
+                let mut next = next_batch(&[])?;
                 // A log may start within a batch.
-                let first = batches.first().and_then(|bytes| BatchHeader::read(bytes));
-                let base = first.map_or(from, |header| header.base_offset.min(from));
+                let base =
+                    { next.as_ref() }.map_or(from, |(first, _)| first.base_offset().min(from));
                 if !self.begin_replicating(
                     source,
                     key,
@@ -256,20 +287,21 @@ impl Shard {
                     hosted.look_at_replicas(key);
                     self.follow_log_start(&mut hosted, key);
                 }
-                for bytes in &batches {
-                    let mut rest: &[u8] = bytes;
-                    while !rest.is_empty() {
-                        let (batch, behind) = BatchView::split_first(rest)?;
-                        batch.verify()?;
-                        if !self
-                            .replicate_batch(source, key, leader_epoch, &batch)
-                            .await?
-                        {
-                            return Ok(());
-                        }
-                        rest = behind;
-                        yield_if_needed().await;
+                // The leader sends nothing only to a follower that has its whole log.
+                let mut is_current = true;
+                while let Some((batch, behind)) = next {
+                    let copying = self.replicate_batch(source, key, leader_epoch, &batch);
+                    if !copying.await? {
+                        return Ok(());
                     }
+                    is_current = batch.partition_leader_epoch() == leader_epoch
+                        && batch.next_offset() >= positions.high_watermark;
+                    yield_if_needed().await;
+                    next = next_batch(behind)?;
+                }
+                if is_current && let Some(mut hosted) = self.partitions.get_mut(key) {
+                    hosted.is_proven |=
+                        followed(&mut hosted, &source.outbox, leader_epoch).is_some();
                 }
             }
             Content::Differs(common) => self.remove_foreign(source, key, leader_epoch, common),
@@ -303,8 +335,8 @@ impl Shard {
         };
         match followed.step {
             Step::Asked if begins_anew => {
-                drop(hosted);
-                self.remove_foreign(source, key, leader_epoch, Overlap::Nothing(base));
+                tracing::info!(partition = %key, from = base.0, log_end = end.0, "the leader has deleted all records of a replica; it begins anew");
+                self.begin_cut(&mut hosted, key, Cut::All(base));
                 false
             }
             // A repair has emptied this replica at its log start, or has replaced several batches
@@ -339,15 +371,16 @@ impl Shard {
     /// Asks the leader again after a pause, and ignores what it sends until then.
     fn ask_later(self: &Rc<Self>, source: &Source, key: PartitionKey, leader_epoch: LeaderEpoch) {
         let (shard, outbox) = (Rc::clone(self), Rc::clone(&source.outbox));
+        let mut is_lasting = self.space_refusal().is_some();
         if let Some(mut hosted) = self.partitions.get_mut(key)
             && let Some(followed) = followed(&mut hosted, &outbox, leader_epoch)
         {
             followed.step = Step::Later;
+            is_lasting |= followed.has_refused;
         }
         spawn(async move {
-            let is_full = shard.space_refusal().is_some();
-            sleep(if is_full {
-                FULL_DISK_PAUSE
+            sleep(if is_lasting {
+                LONG_PAUSE
             } else {
                 ASK_AGAIN_AFTER
             })
@@ -405,6 +438,7 @@ impl Shard {
         if followed(&mut hosted, &source.outbox, leader_epoch).is_none() {
             return ReplicateOutcome::NoMore;
         }
+        assert!(!hosted.is_led(), "{key} has two writers");
         // Nobody waits for a replica that is not in sync, so it leaves the last free space alone.
         let appended = if self.space_refusal().is_some() && !self.is_in_sync(key) {
             Err(AppendError::NoSpace)
@@ -497,12 +531,15 @@ impl Shard {
             return;
         };
         let (log_end, history) = (hosted.partition.log_end(), hosted.epochs(key));
+        let kept_until = self.kept_until(&mut hosted, key);
+        let is_compacted = hosted.settings.cleanup_policy.compact;
         let Some(followed) = followed(&mut hosted, &source.outbox, leader_epoch) else {
             return;
         };
-        let cut = match common {
+        let (cut, lacks_from) = match common {
             Overlap::All => return followed.compare_again(key),
-            Overlap::Nothing(start) => Cut::All(start),
+            // Retention has removed what is before the leader's start.
+            Overlap::Nothing(start) => (Cut::All(start), start),
             Overlap::Until { epoch, end } => {
                 let first = first_foreign((epoch, end), &history, log_end);
                 if first >= log_end {
@@ -510,14 +547,26 @@ impl Shard {
                     tracing::warn!(partition = %key, "the leader finds records that it does not have, but there are none");
                     return self.ask_later(source, key, leader_epoch);
                 }
-                Cut::From(first)
+                // A compacted log may have lost all records of an epoch. They are copied again.
+                (Cut::From(first), if is_compacted { end } else { first })
             }
         };
+        if lacks_from < kept_until {
+            if !std::mem::replace(&mut followed.has_refused, true) {
+                self.log_refused_cut(key, lacks_from, kept_until);
+            }
+            drop(hosted);
+            return self.ask_later(source, key, leader_epoch);
+        }
         tracing::info!(partition = %key, ?cut, log_end = log_end.0, "removing records that the leader does not have");
         self.begin_cut(&mut hosted, key, cut);
     }
 
     fn begin_cut(self: &Rc<Self>, hosted: &mut HostedPartition, key: PartitionKey, cut: Cut) {
+        assert!(
+            matches!(hosted.role(), Role::Follower(..)) && !hosted.is_being_cut,
+            "{key} is cut while it is led, or twice"
+        );
         hosted.is_being_cut = true;
         let (shard, lane) = (Rc::clone(self), Rc::clone(&hosted.lane));
         let high_watermark = hosted.partition.high_watermark();
@@ -558,6 +607,7 @@ impl Shard {
         let Some(mut hosted) = self.partitions.get_mut(key) else {
             return;
         };
+        assert!(hosted.is_being_cut, "{key} was in use while it was cut");
         let before = &hosted.partition;
         for (id, at_ms) in producers.last_appends() {
             if !before.producers().knows(id) {
@@ -576,10 +626,11 @@ impl Shard {
         hosted.replicas = self.replicas(key, role, place, &hosted.partition);
         hosted.look_at_replicas(key);
         hosted.tell_replicas(key);
+        let is_led = hosted.is_led();
         drop(hosted);
         // The controller may have elected this replica meanwhile.
-        if let Role::Leader(epoch) = role {
-            self.tell_observers(&topic.name, &[RoleEvent::BecameLeader(key, epoch)]);
+        if is_led {
+            self.tell_observers(&topic.name, &[RoleEvent::BecameLeader(key, role.epoch())]);
         }
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::partition::PartitionKey;
+use streambus_rules::partition::log_check::LogCheck;
 use streambus_rules::partition::replicas::Replicas;
 use streambus_rules::partition::{Overlap, Partition, compare};
 use streambus_shards::{now, sleep};
@@ -18,6 +19,8 @@ use streambus_metadata::{NodeId, PartitionPlace};
 /// The replicas of a partition that this core leads.
 pub(in crate::shard) struct LeaderReplicas {
     pub(in crate::shard) replicas: Replicas<NodeId>,
+    /// What followers with more records may have said.
+    pub(super) check: LogCheck<NodeId>,
     /// The number of replicas, without those that a reassignment adds.
     pub(super) count: usize,
     pub(super) all_are_in_sync: bool,
@@ -105,6 +108,7 @@ impl LeaderReplicas {
         replicas.delete_before(log.log_start());
         LeaderReplicas {
             replicas,
+            check: LogCheck::default(),
             count,
             all_are_in_sync: place.in_sync.len() == place.replicas.len(),
             followers_serve: false,
@@ -176,6 +180,7 @@ impl Shard {
             key,
             leader_epoch,
             tail,
+            ..
         } = *question;
         let answer = |content| {
             Some(ReplicateRequest {
@@ -186,10 +191,14 @@ impl Shard {
         };
         let has_replica = self.image(|image| {
             let place = image.topic_by_id(key.topic)?.partition(key.index)?;
-            place.lane_on(follower.node)
+            place
+                .lane_on(follower.node)
+                .filter(|_| follower.node != image.node())
         });
-        let hosted = self.partitions.led_mut(key);
-        let Some(mut hosted) = hosted.filter(|_| has_replica.is_some()) else {
+        if has_replica.is_none() || self.holds_back(follower, question) {
+            return answer(Content::NotLed);
+        }
+        let Some(mut hosted) = self.partitions.led_mut(key) else {
             return answer(Content::NotLed);
         };
         let (log_start, log_end) = (hosted.partition.log_start(), hosted.partition.log_end());
@@ -201,6 +210,7 @@ impl Shard {
             Overlap::All => {}
             differs => return answer(Content::Differs(differs)),
         }
+        assert!(tail.end <= log_end, "{key}: {tail:?} is within {log_end}");
         let FollowingNode { node, broker_epoch } = follower;
         let now = now().since_start();
         led.followers_serve |= self.image(|image| image.rack(node).is_some());
@@ -241,6 +251,7 @@ impl Shard {
             return;
         };
         let node = reader.node;
+        assert!(end <= ends.0, "{key} was sent up to {end} of {}", ends.0);
         if led.replicas.reported_start(node, start) {
             self.lifecycle.cluster_changed();
         }
@@ -341,7 +352,7 @@ impl Shard {
         let mut hosted = self.partitions.led_mut(key)?;
         let positions = hosted.positions();
         let led = led(&mut hosted, leader_epoch)?;
-        let sendable_end = led.sendable_end;
+        let (sendable_end, epoch_start) = (led.sendable_end, led.replicas.epoch_start());
         // The follower may have compared the logs again during the read.
         let reader = led.reader(outbox).filter(|reader| reader.next == from)?;
         // After anything but batches, nothing more is sent until the follower compares again.
@@ -351,10 +362,16 @@ impl Shard {
                 Content::NotLed
             }
             Ok(batches) => {
+                assert!(
+                    batches.next_offset >= from,
+                    "{key} is read backwards at {from}"
+                );
                 reader.next = batches.next_offset;
                 reader.last_sent = Some(positions);
                 reader.is_listed = false;
-                if reader.next < sendable_end {
+                // After records of earlier epochs, an empty request tells the follower that it has
+                // all of them.
+                if reader.next < sendable_end || from < epoch_start.min(until) {
                     reader.list(key);
                 }
                 Content::Batches {

@@ -6,7 +6,9 @@
 //!
 //! A follower first compares its log with the leader's, and removes records that the leader does
 //! not have. Everything that a leader and a follower tell each other belongs to one leader epoch.
+//! After a restart, a leader first makes sure that its disk has lost nothing: see `checks`.
 
+mod checks;
 mod following;
 mod holes;
 mod leading;
@@ -24,12 +26,17 @@ use super::asks::Acks;
 use super::hosted::HostedPartition;
 use super::roles::Role;
 use super::waiters::End;
+pub(super) use checks::LogChecks;
 pub use following::Source;
 pub(super) use following::{FollowerReplica, ReplicaSources};
 pub use holes::Holes;
 pub(super) use leading::LeaderReplicas;
 pub use leading::{FollowingNode, NextRequest};
 use streambus_metadata::PartitionPlace;
+
+/// Offsets of other nodes are below this, so that no sum overflows. At a billion records a second,
+/// a log reaches it after 146 years.
+pub const OFFSET_MAX: i64 = 1 << 62;
 
 /// What this core knows of a partition's replicas on other nodes.
 pub(super) enum ReplicaRole {
@@ -91,6 +98,17 @@ pub struct Comparison {
     /// The leader epoch that the follower knows.
     pub leader_epoch: LeaderEpoch,
     /// The end of its log.
+    pub tail: LogTail,
+    /// What it vouches for, from cluster version 2 on.
+    pub committed: Option<CommittedLog>,
+}
+
+/// The records that a follower knows to be committed. It has all of them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CommittedLog {
+    /// Its log start.
+    pub log_start: Offset,
+    /// Its high watermark, with the leader epoch of the record before.
     pub tail: LogTail,
 }
 
@@ -241,6 +259,8 @@ impl HostedPartition {
         let end = end.max(self.partition.durable_end());
         let committed = match &self.replicas {
             ReplicaRole::None => Some(end),
+            // The metadata may be old, and the records of this log not those that count.
+            ReplicaRole::Led(_) if !self.is_proven => None,
             ReplicaRole::Led(led) => led.replicas.committed(end, self.in_sync_min(led)),
             ReplicaRole::Followed(followed) => Some(followed.leader.high_watermark.min(end)),
         };
@@ -303,6 +323,8 @@ impl HostedPartition {
 
     /// Has the batches before `end` sent to the followers.
     pub(super) fn send_up_to(&mut self, key: PartitionKey, end: Offset) {
+        let log_end = self.partition.log_end();
+        assert!(end <= log_end, "{key} sends up to {end} of {log_end}");
         if let ReplicaRole::Led(led) = &mut self.replicas {
             led.send_up_to(key, end);
         }

@@ -147,6 +147,7 @@ async fn older_positions(shard: Rc<Shard>) {
                 key,
                 leader_epoch,
                 tail,
+                committed: None,
             },
         );
         shard.copied(&outbox, key, leader_epoch, (Offset(0), Offset(1)));

@@ -1,7 +1,8 @@
 //! Checkpoints of the high watermarks of partitions with other replicas, one file for each lane.
 //!
 //! Without one, a node that has restarted shows no records until enough replicas are in sync again.
-//! Nothing else depends on it, so a file that is missing or damaged is ignored.
+//! It would also remove committed records for a leader that has lost them. Both are rare, so a file
+//! that is missing or damaged is ignored.
 //!
 //! ```text
 //! count u32, each: topic id, index i32, high watermark i64, leader epoch i32; CRC-32 of all this
@@ -13,6 +14,7 @@ use std::time::Duration;
 
 use streambus_metadata::codec::{Bytes, put_key, put_many};
 use streambus_proto::ids::{LeaderEpoch, Offset};
+use streambus_shards::sync::either;
 use streambus_shards::{DiskError, File, OpenOptions, Queue, disk, sleep, spawn_in};
 use streambus_storage::{Lane, PartitionKey};
 
@@ -53,7 +55,8 @@ impl Shard {
             for checkpoint in decode(&bytes).unwrap_or_default() {
                 self.restore(&checkpoint);
             }
-            spawn_in(Queue::Background, Rc::clone(self).keep_writing(lane, path)).detach();
+            let writing = spawn_in(Queue::Background, Rc::clone(self).keep_writing(lane, path));
+            self.cluster.checkpoints.borrow_mut().push(writing);
         }
     }
 
@@ -72,8 +75,10 @@ impl Shard {
     async fn keep_writing(self: Rc<Self>, lane: u16, path: PathBuf) {
         let lane = self.lanes.get(lane).expect("it is one of this core's");
         let mut written = Vec::new();
-        loop {
-            sleep(EVERY).await;
+        let mut is_last = false;
+        while !is_last {
+            either(sleep(EVERY), self.stop_began()).await;
+            is_last = self.is_stopping();
             let (mut present, mut work) = (Vec::new(), LongWork::default());
             for key in lane.partitions() {
                 if let Some(hosted) = self

@@ -1,10 +1,12 @@
 //! Tests a follower against a scripted leader.
 
+use streambus_metadata::Change;
+use streambus_metadata::tables::UncleanElection;
 use streambus_proto::records::{set_base_offset, set_partition_leader_epoch};
 use streambus_shards::timeout;
 
 use super::*;
-use crate::shard::tests::{batch, log, move_to, on_a_core};
+use crate::shard::tests::{absorb, batch, log, move_to, on_a_core};
 
 const EPOCH: LeaderEpoch = LeaderEpoch(4);
 
@@ -130,4 +132,89 @@ fn a_new_connection_ends_a_pause() {
         follower.receive(read_at(0, (0, 1), 0)).await;
         assert_eq!(follower.next_comparison().await, None);
     });
+}
+
+#[test]
+fn a_batch_with_an_impossible_offset_or_epoch_changes_nothing() {
+    on_a_core(|shard| async move {
+        let follower = Follower::new(shard).await;
+        follower.receive(read_at(0, (0, 2), 0)).await;
+        for content in [
+            read_at(2, (-1, 3), 0),
+            read_at(2, (0, 1), 0),
+            read_at(2, (i64::MAX - 1, i64::MAX), 0),
+            read_at(2, (2, 3), EPOCH.0 + 1),
+        ] {
+            assert_eq!(follower.reconnect().await, Some(2));
+            let request = ReplicateRequest {
+                key: follower.key,
+                leader_epoch: EPOCH,
+                content,
+            };
+            let taken = follower.shard.follow(&follower.source, request).await;
+            assert!(matches!(taken, Err(RecordsError::Invalid(_))));
+        }
+    });
+}
+
+/// Checks whether a follower removes two committed records of epoch 2, after these changes.
+async fn is_cut(
+    shard: Rc<Shard>,
+    changes: fn(PartitionKey) -> Vec<Change>,
+    answer: Overlap,
+    expected: bool,
+) {
+    let follower = Follower::new(shard).await;
+    for change in changes(follower.key) {
+        absorb(&follower.shard, change);
+    }
+    let mut content = read_at(0, (0, 2), 2);
+    if let Content::Batches { positions, .. } = &mut content {
+        positions.high_watermark = Offset(2);
+    }
+    follower.receive(content).await;
+    sleep(Duration::from_secs(1)).await;
+    follower.receive(Content::Differs(answer)).await;
+    let is_cut = follower.next_comparison().await != Some(2);
+    assert_eq!(
+        is_cut,
+        expected,
+        "{answer:?} after {:?}",
+        changes(follower.key)
+    );
+}
+
+#[test]
+fn committed_records_are_cut_only_for_retention_or_after_an_unclean_election() {
+    const SHORTER: Overlap = Overlap::Until {
+        epoch: LeaderEpoch(2),
+        end: Offset(0),
+    };
+    const VERSION: Change = Change::VersionFinalized { version: 2 };
+    fn unclean(key: PartitionKey, epoch: i32) -> Vec<Change> {
+        let leader_epoch = LeaderEpoch(epoch);
+        let election = UncleanElection { leader_epoch };
+        vec![VERSION, Change::put((key.topic, key.index), election)]
+    }
+    fn allowed(key: PartitionKey) -> Vec<Change> {
+        let configs = [("unclean.leader.election.enable".into(), "true".into())].into();
+        vec![
+            VERSION,
+            Change::TopicConfigsSet {
+                id: key.topic,
+                configs,
+            },
+        ]
+    }
+    const fn starts_at(offset: i64) -> Overlap {
+        Overlap::Nothing(Offset(offset))
+    }
+    on_a_core(|shard| is_cut(shard, |_| vec![VERSION], SHORTER, false));
+    on_a_core(|shard| is_cut(shard, |_| vec![VERSION], starts_at(1), false));
+    on_a_core(|shard| is_cut(shard, |_| vec![VERSION], starts_at(5), true));
+    on_a_core(|shard| is_cut(shard, |key| unclean(key, 2), SHORTER, false));
+    on_a_core(|shard| is_cut(shard, |key| unclean(key, 3), SHORTER, true));
+    on_a_core(|shard| is_cut(shard, allowed, SHORTER, true));
+    // Version 1 does not know its unclean elections.
+    on_a_core(|shard| is_cut(shard, |_| Vec::new(), SHORTER, true));
 }

@@ -1,0 +1,357 @@
+//! Keeps a replica from leading until it is known to have lost nothing.
+//!
+//! After a start, no replica is **proven**. It becomes so when it has caught up with a leader, or
+//! has compared its log with the others': see [`streambus_rules::partition::log_check`]. Until then
+//! it does not lead, even if the metadata say so. The wait for other replicas is bounded. One that
+//! comes later with committed records still takes over, if nothing was committed in their place.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::time::Duration;
+
+use streambus_metadata::tables::UncleanElection;
+use streambus_metadata::{Command, Image, InSyncChange, NodeId, NodeView, PartitionPlace};
+use streambus_planted as planted;
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::ids::{LeaderEpoch, Offset};
+use streambus_proto::partition::PartitionKey;
+use streambus_rules::partition::log_check::{ComparedLog, OtherReplica, OwnLog, Successor};
+use streambus_rules::partition::{LogTail, first_missing};
+use streambus_shards::sync::{Notify, either};
+use streambus_shards::{now, sleep, spawn, yield_if_needed};
+
+use super::{Comparison, FollowingNode, ReplicaRole};
+use crate::control::Submit;
+use crate::shard::Shard;
+use crate::shard::hosted::HostedPartition;
+use crate::shard::roles::RoleEvent;
+
+/// How often a check that waits is looked at again.
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// The most partitions in one request to the controller.
+const CHANGES_MAX: usize = 1_000;
+
+/// The checks of one core.
+#[derive(Default)]
+pub(in crate::shard) struct LogChecks {
+    /// Whether the cluster has yet to accept this start. The metadata may be old until then.
+    is_starting: Cell<bool>,
+    /// Whether the data directory is known to be an older copy.
+    is_suspect: Cell<bool>,
+    /// The partitions with news since the last look.
+    due: RefCell<BTreeSet<PartitionKey>>,
+    came: Notify,
+}
+
+impl LogChecks {
+    /// The checks of a core that starts with these metadata.
+    pub(in crate::shard) fn at_start(image: &Image) -> LogChecks {
+        LogChecks {
+            is_starting: Cell::new(!image.voters().is_empty()),
+            ..LogChecks::default()
+        }
+    }
+
+    /// Whether a partition that is new to the core may be older than this start.
+    pub(in crate::shard) fn is_starting(&self) -> bool {
+        self.is_starting.get()
+    }
+
+    fn look_at(&self, key: PartitionKey) {
+        self.due.borrow_mut().insert(key);
+        self.came.notify_one();
+    }
+}
+
+/// What follows from a look at a partition.
+enum CheckStep {
+    Done,
+    Wait,
+    /// The replica leads, though these others have not answered.
+    Lead(Vec<NodeId>),
+    Yield(InSyncChange),
+}
+
+fn place_of(image: &Image, key: PartitionKey) -> Option<&PartitionPlace> {
+    image.topic_by_id(key.topic)?.partition(key.index)
+}
+
+impl HostedPartition {
+    /// The records before `end`, by the leader epoch of the last one.
+    pub(super) fn tail_at(&self, key: PartitionKey, end: Offset) -> LogTail {
+        let mut epochs = self.lane.leader_epochs(key).into_iter();
+        let last = epochs.rfind(|(_, start)| *start < end);
+        let last = last.filter(|_| self.partition.log_start() < end);
+        LogTail {
+            end,
+            epoch: last.map(|(epoch, _)| epoch),
+        }
+    }
+}
+
+impl Shard {
+    /// Begins to check the replicas that should lead. Call this once the cluster has accepted this
+    /// start. `wait` bounds the wait for other replicas.
+    pub fn begin_log_checks(self: &Rc<Self>, is_suspect: bool, wait: Duration) {
+        let checks = &self.cluster.checks;
+        checks.is_starting.set(false);
+        checks.is_suspect.set(is_suspect);
+        for key in self.partitions.keys() {
+            let place = self.image(|image| place_of(image, key).cloned());
+            if let (Some(mut hosted), Some(place)) = (self.partitions.get_mut(key), place) {
+                self.check_if_needed(&mut hosted, key, &place);
+            }
+        }
+        spawn(Rc::clone(self).keep_checking(wait)).detach();
+    }
+
+    /// Has a replica checked if it should lead and is not proven.
+    pub(in crate::shard) fn check_if_needed(
+        &self,
+        hosted: &mut HostedPartition,
+        key: PartitionKey,
+        place: &PartitionPlace,
+    ) {
+        if hosted.is_proven || self.cluster.checks.is_starting() {
+            return;
+        }
+        // A replica that does not count proves itself by getting into the ISR.
+        let counts = place.is_complete_on(self.image(NodeView::node));
+        hosted.is_proven = !counts || !hosted.is_replicated();
+        if matches!(hosted.replicas, ReplicaRole::Led(_)) {
+            self.cluster.checks.look_at(key);
+        }
+    }
+
+    /// Whether an unclean election may have dropped committed records up to one of this epoch.
+    pub(super) fn may_be_dropped(&self, key: PartitionKey, epoch: Option<LeaderEpoch>) -> bool {
+        let unclean = self.image(|image| UncleanElection::of(image, key));
+        unclean.is_some_and(|unclean| epoch < Some(unclean))
+    }
+
+    /// Notes what a follower says about its log. Returns whether it must wait for an answer,
+    /// because it may have to lead instead.
+    pub(super) fn holds_back(&self, follower: FollowingNode, question: &Comparison) -> bool {
+        let Comparison {
+            key,
+            leader_epoch,
+            tail,
+            committed,
+        } = *question;
+        let hosted = self.partitions.get_mut(key).filter(|hosted| {
+            hosted.partition.leader_epoch() == leader_epoch && !hosted.is_being_cut
+        });
+        let Some(mut hosted) = hosted else {
+            return true;
+        };
+        let (log_end, history) = (hosted.partition.log_end(), hosted.epochs(key));
+        let binding = committed.filter(|one| !self.may_be_dropped(key, one.tail.epoch));
+        let missing_from = binding.and_then(|one| first_missing(one.tail, &history, log_end));
+        let high_watermark = hosted.partition.high_watermark();
+        let waits =
+            !hosted.is_proven || missing_from.is_some_and(|missing| high_watermark <= missing);
+        // Records of a later epoch are of another history of the metadata.
+        let counts = waits && tail.epoch <= Some(leader_epoch);
+        if let (true, ReplicaRole::Led(led)) = (counts, &mut hosted.replicas) {
+            let log = ComparedLog {
+                broker_epoch: follower.broker_epoch,
+                tail,
+                log_start: committed.map(|one| one.log_start),
+                missing_from,
+            };
+            led.check.compared(follower.node, log);
+            self.cluster.checks.look_at(key);
+        }
+        counts || !hosted.is_proven
+    }
+
+    async fn keep_checking(self: Rc<Self>, wait: Duration) {
+        let checks = &self.cluster.checks;
+        let (mut waiting, mut looked) = (BTreeSet::new(), now());
+        loop {
+            let came = checks.came.notified();
+            let mut due = checks.due.take();
+            if looked.elapsed() >= LOOK_EVERY {
+                looked = now();
+                due.append(&mut waiting);
+            }
+            if !due.is_empty() {
+                waiting.extend(self.check_all(due, wait).await);
+            } else if waiting.is_empty() {
+                came.await;
+            } else {
+                either(came, sleep(LOOK_EVERY)).await;
+            }
+        }
+    }
+
+    /// Looks at partitions. Returns those that need another look.
+    async fn check_all(
+        self: &Rc<Self>,
+        keys: BTreeSet<PartitionKey>,
+        wait: Duration,
+    ) -> Vec<PartitionKey> {
+        let (mut waiting, mut yielding) = (Vec::new(), Vec::new());
+        let (mut unchecked, mut unheard) = (0, BTreeSet::new());
+        for key in keys {
+            match self.check(key, wait).unwrap_or(CheckStep::Done) {
+                CheckStep::Done => {}
+                CheckStep::Wait => waiting.push(key),
+                CheckStep::Lead(nodes) => {
+                    unchecked += usize::from(!nodes.is_empty());
+                    unheard.extend(nodes.iter().map(|node| node.0));
+                    self.begin_leading(key);
+                }
+                CheckStep::Yield(change) => {
+                    waiting.push(key);
+                    yielding.push(change);
+                }
+            }
+            yield_if_needed().await;
+        }
+        if unchecked > 0 {
+            tracing::warn!(partitions = unchecked, nodes = ?unheard, "leading after a restart without comparing logs with these nodes, because cluster.restart_wait_ms is over");
+        }
+        for changes in yielding.chunks(CHANGES_MAX) {
+            self.yield_to_others(changes).await;
+        }
+        waiting
+    }
+
+    /// `None` if the metadata no longer let this core lead the partition.
+    fn check(&self, key: PartitionKey, wait: Duration) -> Option<CheckStep> {
+        let mut hosted = self.partitions.get_mut(key)?;
+        let is_proven = hosted.is_proven;
+        let own = OwnLog {
+            tail: hosted.tail_at(key, hosted.partition.log_end()),
+            log_start: hosted.partition.log_start(),
+            high_watermark: hosted.partition.high_watermark(),
+            is_suspect: !is_proven && self.cluster.checks.is_suspect.get(),
+        };
+        let is_being_cut = hosted.is_being_cut;
+        let ReplicaRole::Led(led) = &mut hosted.replicas else {
+            return None;
+        };
+        let place = self.image(|image| place_of(image, key).cloned())?;
+        if is_being_cut {
+            return Some(CheckStep::Wait);
+        }
+        // An operator has chosen this replica, whatever it lacks.
+        let is_chosen =
+            self.image(|image| UncleanElection::of(image, key)) == Some(place.leader_epoch);
+        if planted::on("lead-without-comparing") && !is_proven {
+            return Some(CheckStep::Lead(Vec::new()));
+        }
+        if is_chosen && !is_proven {
+            return Some(CheckStep::Lead(Vec::new()));
+        }
+        let others = self.image(|image| other_replicas(image, &place));
+        let unheard = led.check.unheard(own, &others);
+        if !is_proven && !unheard.is_empty() && led.check.waited(now().since_start()) < wait {
+            return Some(CheckStep::Wait);
+        }
+        let successor = led.check.successor(own, &others);
+        if is_proven {
+            // This replica leads, so what the followers have said gets old.
+            led.check.clear();
+        }
+        let Some(Successor {
+            node,
+            broker_epoch,
+            has_lost,
+        }) = successor
+        else {
+            return (!is_proven).then_some(CheckStep::Lead(unheard));
+        };
+        led.replicas.ask_for(node);
+        let successor = (node, broker_epoch);
+        let change = InSyncChange::succession(key, &place, successor, has_lost);
+        Some(CheckStep::Yield(change))
+    }
+
+    fn begin_leading(self: &Rc<Self>, key: PartitionKey) {
+        let topic = self.image(|image| image.topic_by_id(key.topic).cloned());
+        let hosted = self.partitions.get_mut(key).filter(|one| !one.is_proven);
+        let (Some(topic), Some(mut hosted)) = (topic, hosted) else {
+            return;
+        };
+        let ReplicaRole::Led(led) = &mut hosted.replicas else {
+            return;
+        };
+        led.check.clear();
+        // No follower was served so far, so none has lagged.
+        led.replicas.begin_anew(now().since_start());
+        hosted.is_proven = true;
+        assert!(hosted.is_led(), "{key} was checked while it was being cut");
+        hosted.look_at_replicas(key);
+        let began = RoleEvent::BecameLeader(key, hosted.role().epoch());
+        drop(hosted);
+        self.tell_observers(&topic.name, &[began]);
+    }
+
+    /// Asks the controller to elect other replicas.
+    async fn yield_to_others(self: &Rc<Self>, changes: &[InSyncChange]) {
+        let command = Command::ChangeInSync {
+            leader: self.image(NodeView::node),
+            changes: changes.to_vec(),
+        };
+        let Err(refusal) = self.submit(command).await else {
+            return self.log_successions(changes);
+        };
+        if refusal.code != ErrorCode::InvalidUpdateVersion {
+            return sleep(LOOK_EVERY).await;
+        }
+        // A controller of an earlier release refuses even the current partition epoch.
+        for change in changes {
+            let key = change.key();
+            let epoch = self.image(|image| Some(place_of(image, key)?.partition_epoch));
+            if epoch == Some(change.partition_epoch) {
+                self.begin_leading(key);
+            }
+        }
+    }
+
+    fn log_successions(&self, changes: &[InSyncChange]) {
+        let lost: Vec<&InSyncChange> = changes.iter().filter(|one| one.hands_over).collect();
+        let first = lost.first().copied().or(changes.first());
+        let first = first.map(|one| self.name_of(one.key())).unwrap_or_default();
+        if lost.is_empty() {
+            tracing::info!(
+                partitions = changes.len(),
+                first,
+                "other replicas have longer logs after this restart, so they lead"
+            );
+        } else {
+            tracing::warn!(
+                partitions = lost.len(),
+                first,
+                "this node has lost records that other replicas have, so those lead; if its data directory was not restored from a copy, check the disk"
+            );
+        }
+    }
+
+    /// A partition as its users know it.
+    pub(super) fn name_of(&self, key: PartitionKey) -> String {
+        self.image(|image| match image.topic_by_id(key.topic) {
+            Some(topic) => format!("{}-{}", topic.name, key.index),
+            None => key.to_string(),
+        })
+    }
+}
+
+fn other_replicas(image: &Image, place: &PartitionPlace) -> Vec<OtherReplica<NodeId>> {
+    let nodes = place.replicas.iter().map(|replica| replica.node);
+    let other = |node| {
+        let registration = image.registration(node).filter(|_| image.serves(node));
+        OtherReplica {
+            node,
+            is_complete: place.is_complete_on(node),
+            broker_epoch: registration.map(|one| one.broker_epoch),
+        }
+    };
+    nodes
+        .filter(|node| *node != place.leader)
+        .map(other)
+        .collect()
+}

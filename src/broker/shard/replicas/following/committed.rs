@@ -1,0 +1,53 @@
+//! Keeps a follower's committed records from a leader that has lost them.
+//!
+//! A follower tells its leader what it knows to be committed. A leader that lacks some of it has
+//! the controller elect this follower: see [`super::super::checks`]. It can't if it has committed
+//! other records in their place. The follower then keeps its log and stays out of the ISR, until an
+//! operator chooses between the two.
+//!
+//! This needs cluster version 2. Before it, the metadata do not say that an election was unclean.
+
+use streambus_metadata::SECOND_VERSION;
+use streambus_planted as planted;
+use streambus_proto::ids::Offset;
+use streambus_proto::partition::PartitionKey;
+
+use crate::shard::Shard;
+use crate::shard::hosted::HostedPartition;
+use crate::shard::replicas::CommittedLog;
+
+impl Shard {
+    /// What a replica vouches for. `None` if a repair has left holes in it.
+    pub(super) fn committed_log(
+        &self,
+        hosted: &mut HostedPartition,
+        key: PartitionKey,
+    ) -> Option<CommittedLog> {
+        if planted::on("cut-committed-records") {
+            return None;
+        }
+        let is_known = self.image(|image| image.version()) >= SECOND_VERSION;
+        (is_known && self.hole(hosted, key).is_none()).then(|| CommittedLog {
+            log_start: hosted.partition.log_start(),
+            tail: hosted.tail_at(key, hosted.partition.high_watermark()),
+        })
+    }
+
+    /// The offset before which a replica removes no record because its leader's log differs.
+    pub(super) fn kept_until(&self, hosted: &mut HostedPartition, key: PartitionKey) -> Offset {
+        let prefers_leader = hosted.settings.unclean_leader_election_enable;
+        let committed = self.committed_log(hosted, key);
+        let kept =
+            committed.filter(|one| !prefers_leader && !self.may_be_dropped(key, one.tail.epoch));
+        kept.map_or(Offset(0), |one| one.tail.end)
+    }
+
+    pub(super) fn log_refused_cut(&self, key: PartitionKey, from: Offset, kept_until: Offset) {
+        tracing::error!(
+            partition = self.name_of(key),
+            from = from.0,
+            high_watermark = kept_until.0,
+            "the leader lacks committed records of this replica and has others in their place, as after a restore from a backup; this replica keeps its records and stays out of the ISR; to drop them, set unclean.leader.election.enable=true for the topic until it is in sync; to keep them, stop the nodes of the other replicas and run an unclean election"
+        );
+    }
+}
