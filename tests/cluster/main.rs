@@ -30,6 +30,7 @@ mod overload;
 mod peers;
 mod placement;
 mod records;
+mod restore;
 mod scrub;
 mod settings;
 mod slow_clients;

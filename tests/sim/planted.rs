@@ -6,6 +6,7 @@ use crate::checkers::Rule;
 use crate::run::{Outcome, run_seed};
 use crate::swarm::{
     FIRST_CLUSTER_SEED, compacts, decays, has_commits, has_crowd, has_members, has_transactions,
+    may_restore,
 };
 
 /// A bug in the broker's code, behind [`planted::on`].
@@ -80,7 +81,7 @@ const fn bug_of_clusters(name: &'static str, breaks: Rule, within: u64) -> Bug {
 }
 
 /// Every bug there is.
-pub const BUGS: [Bug; 37] = [
+pub const BUGS: [Bug; 38] = [
     bug("acknowledge-before-sync", Rule::LostWrite, 100),
     bug("skip-wal-crc", Rule::Garbage, 400),
     bug_of_decay("skip-table-crc", Rule::Garbage, 40),
@@ -118,6 +119,10 @@ pub const BUGS: [Bug; 37] = [
     bug_of_clusters("lease-never-ends", Rule::HighWatermark, 300),
     bug_of_clusters("keep-a-deleted-topic", Rule::Metadata, 300),
     bug_of_clusters("snapshot-misses-a-delta", Rule::Metadata, 300),
+    Bug {
+        seeds: may_restore,
+        ..bug("lead-without-comparing", Rule::LostWrite, 200)
+    },
 ];
 
 impl Bug {

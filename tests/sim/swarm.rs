@@ -243,6 +243,12 @@ fn refuses(seed: u64) -> bool {
     seed % DECAY_ONE_OF == 1
 }
 
+/// Whether a disk of a seed's cluster may go back in time; by its number too. Such a disk neither
+/// decays nor refuses.
+pub(crate) fn may_restore(seed: u64) -> bool {
+    seed >= FIRST_CLUSTER_SEED && !decays(seed) && !refuses(seed)
+}
+
 /// Topics are compacted in one of this many seeds. The seed's number decides, not a random draw, so
 /// the other seeds keep their draws.
 const COMPACTS_ONE_OF: u64 = 7;
@@ -357,6 +363,8 @@ pub(crate) struct Mix {
     pub(crate) has_sharers: bool,
     /// Whether a restart may change the number of cores.
     pub(crate) cores_change: bool,
+    /// Whether a disk goes back in time, after the other faults.
+    pub(crate) restores: bool,
     /// What goes wrong.
     pub(crate) faults: FaultMix,
     /// How long there is work and faults.
@@ -399,11 +407,16 @@ impl Mix {
             has_transactions: has_transactions(seed),
             has_sharers: has_sharers(seed),
             cores_change: work.percent(30),
+            restores: false,
             faults: fault_mix(seed, faults),
             length: work.time(1_500, 6_000),
         };
         if seed >= FIRST_CLUSTER_SEED {
-            mix.make_cluster(ClusterMix::draw(work), faults);
+            let cluster = ClusterMix::draw(work);
+            mix.make_cluster(cluster, faults);
+            // Only one disk may lose records, and only if another one has each committed record.
+            let is_wiped = mix.faults.kinds.contains(&FaultKind::Wipe);
+            mix.restores = may_restore(seed) && cluster.in_sync_min > 1 && !is_wiped;
         }
         mix
     }

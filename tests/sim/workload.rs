@@ -12,6 +12,7 @@ mod finale;
 mod members;
 mod produce;
 mod replicas;
+mod restore;
 mod sharers;
 mod topics;
 mod transactions;
@@ -227,9 +228,9 @@ async fn act(scene: &Rc<Scene>) -> Result<(), Breach> {
         tasks.push(scene.world.spawn_on(scene.client().0, moving));
     }
     let upgrading = is_upgraded.then(|| upgrade::begin(scene));
-    faults::run(scene).await;
+    let backup = faults::run(scene).await;
     drop(upgrading);
-    finale::read_everything(scene, tasks).await
+    finale::read_everything(scene, tasks, backup).await
 }
 
 /// Begins all the work.

@@ -224,14 +224,16 @@ fn a_node_without_a_controller_allows_no_repair() {
 
 #[test]
 fn a_leader_whose_last_commit_is_damaged_gets_it_from_a_follower() {
-    for seed in 0..SEEDS {
-        clustered(seed, 3, |rig| async move {
+    // With a damaged header, the node does not even find a torn tail.
+    for (seed, is_header) in (0..SEEDS).zip([false, true].into_iter().cycle()) {
+        clustered(seed, 3, move |rig| async move {
             rig.move_to(&[0, 1, 2]).await;
             // The first replicas lead by then.
             sleep(Duration::from_secs(6)).await;
             assert_eq!(rig.produce(1, 30_000).await, 1);
             rig.nodes().for_each(|node| node.kill(Kill::Power));
             let (path, at) = rig.place_of_record(0, "log");
+            let at = if is_header { at / 4_096 * 4_096 } else { at };
             assert!(rig.world.disk(rig.node.host()).rot(&path, at));
             rig.nodes().for_each(Node::start);
             sleep(Duration::from_secs(10)).await;

@@ -5,10 +5,10 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 
-use streambus_shards::sim::{DiskFaults, HostId, Kill, OTHER_THREADS};
+use streambus_shards::sim::{Backup, DiskFaults, HostId, Kill, OTHER_THREADS};
 use streambus_shards::{Task, now, sleep, spawn, timeout};
 
-use super::{Scene, decay};
+use super::{Scene, decay, restore};
 use crate::cluster::{DATA_DIR, Node};
 use crate::swarm::{FaultKind, MIN_FREE_BYTES};
 
@@ -21,8 +21,10 @@ const STOP_LIMIT: Duration = Duration::from_secs(10);
 /// Faults of one seed, at most.
 const FAULTS_MAX: u32 = 200;
 
-/// Has faults happen for the length of the seed's work.
-pub(super) async fn run(scene: &Rc<Scene>) {
+/// Has faults happen for the length of the seed's work. Returns the copy of a disk that goes back
+/// in time afterwards.
+pub(super) async fn run(scene: &Rc<Scene>) -> Option<Backup> {
+    let mut backup = None;
     let end = now() + scene.mix.length;
     let passing = TransientFaults::default();
     let short_io = scene.mix.faults.short_io_per_million;
@@ -41,6 +43,7 @@ pub(super) async fn run(scene: &Rc<Scene>) {
         let pause = Duration::from_nanos(scene.trouble.between(1, longest));
         let left = end.since(now());
         sleep(pause.min(left)).await;
+        restore::back_up_if_due(scene, end.since(now()), &mut backup);
         if let [only] = scene.nodes.as_slice()
             && !only.is_alive()
         {
@@ -55,6 +58,7 @@ pub(super) async fn run(scene: &Rc<Scene>) {
         }
     }
     drop(passing);
+    backup
 }
 
 /// Faults that end by themselves after a while, unless all end before.

@@ -7,10 +7,10 @@ use std::time::Duration;
 use streambus_client::consumer::{Isolation, Start};
 use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::Offset;
-use streambus_shards::sim::Kill;
+use streambus_shards::sim::{Backup, Kill};
 use streambus_shards::{Task, now, sleep, timeout};
 
-use super::{Scene, commits, crowd, faults, members, replicas, transactions};
+use super::{Scene, commits, crowd, faults, members, replicas, restore, transactions};
 use crate::checkers::{Breach, disk};
 use crate::client::{Client, Reader};
 use crate::cluster::Node;
@@ -36,12 +36,20 @@ const REST_BYTES_MAX: u64 = 8 << 20;
 const WAL_FILES_MAX: usize = 6 + 2;
 
 /// Ends all faults, lets clients finish, and reads every log once more.
-pub(super) async fn read_everything(scene: &Rc<Scene>, tasks: Vec<Task<()>>) -> Result<(), Breach> {
+pub(super) async fn read_everything(
+    scene: &Rc<Scene>,
+    tasks: Vec<Task<()>>,
+    backup: Option<Backup>,
+) -> Result<(), Breach> {
     faults::heal(scene);
     revive(scene).await?;
     sleep(SETTLE).await;
     revive(scene).await?;
     scene.settled.set(true);
+    if let Some(backup) = backup {
+        restore::put_back(scene, &backup).await;
+        revive(scene).await?;
+    }
     let healed = scene.recorder.now();
     scene.world.note("everything is well again");
     for recorder in [&scene.recorder, &scene.copies] {

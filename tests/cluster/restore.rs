@@ -1,0 +1,58 @@
+//! A node of three processes is restored from an older copy of its directory.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use crate::cli::good;
+use crate::nodes::{consumed, free_ports, start_all};
+use crate::process::Broker;
+
+/// Copies the directory of a running node at one moment, as the snapshot of a disk does.
+fn snapshot(node: &Broker, from: &Path, to: &Path) {
+    let run = |command: &mut Command| assert!(command.status().unwrap().success());
+    let id = node.id().to_string();
+    run(Command::new("sh").args(["-c", "kill -STOP $0", &id]));
+    run(Command::new("cp").arg("-a").args([from, to]));
+    run(Command::new("sh").args(["-c", "kill -CONT $0", &id]));
+}
+
+#[test]
+fn a_restored_node_costs_no_acknowledged_record() {
+    // First all nodes are killed. Then they stop one by one, and the last one is restored.
+    let home = tempfile::tempdir().unwrap();
+    let (data, ports) = (home.path(), free_ports());
+    let mut nodes = start_all(data, ports);
+    let create = "topic create lines -p 6 -r 3 --config min.insync.replicas=2";
+    good(nodes[0].core, &create.split(' ').collect::<Vec<_>>(), b"");
+    let mut written = BTreeSet::new();
+    let ends: [fn(Broker); 2] = [Broker::kill, Broker::stop];
+    for (restored, end) in [0, 2].into_iter().zip(ends) {
+        let mut write = || {
+            // Keys spread the records over all partitions.
+            let numbers = written.len()..written.len() + 1_500;
+            let input: Vec<String> = numbers.clone().map(|one| format!("{one}:{one}")).collect();
+            let produce = ["topic", "produce", "lines", "-K", ":"];
+            good(nodes[1].core, &produce, input.join("\n").as_bytes());
+            written.extend(numbers.map(|one| one.to_string()));
+            let wait = ["cluster", "health", "--watch", "--exit-when-healthy"];
+            good(nodes[1].core, &wait, b"");
+        };
+        let (directory, copy) = (data.join(restored.to_string()), data.join("copy"));
+        write();
+        snapshot(&nodes[restored], &directory, &copy);
+        write();
+        nodes.into_iter().for_each(end);
+        fs::remove_dir_all(&directory).unwrap();
+        fs::rename(&copy, &directory).unwrap();
+        nodes = start_all(data, ports);
+        let lost = written.difference(&consumed(&nodes[restored])).count();
+        assert_eq!(
+            lost,
+            0,
+            "of {}, with node {restored} restored",
+            written.len()
+        );
+    }
+}

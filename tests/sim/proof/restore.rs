@@ -1,0 +1,360 @@
+//! Disks that go back in time.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use streambus_planted::plant;
+use streambus_proto::ids::BrokerId;
+use streambus_proto::messages::ElectLeadersRequest;
+use streambus_shards::sim::{Backup, Kill};
+use streambus_shards::{now, sleep, timeout};
+use streambus_tests::cluster::{DATA_DIR, Node};
+use streambus_tests::history::ReadValue;
+
+use crate::rig::{Rig, clustered_with, of_releases, with_observers};
+
+/// The default of `cluster.restart_wait_ms`.
+const WAIT: Duration = Duration::from_secs(5);
+/// Every node has written its checkpoints after this time, and the first replicas lead.
+const SETTLED: Duration = Duration::from_secs(7);
+
+/// When a copy is taken.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Taken {
+    /// The copy is of the node's last start, so the node can't know its age.
+    Running,
+    Stopped,
+}
+
+fn needing(replicas: &str) -> Vec<(&'static str, String)> {
+    vec![("min.insync.replicas", replicas.to_owned())]
+}
+
+impl Rig {
+    fn nth(&self, nth: usize) -> &Node {
+        self.nodes().nth(nth).unwrap()
+    }
+
+    async fn write(&self, count: u32) {
+        assert_eq!(self.produce(count, 30_000).await, count as usize);
+    }
+
+    async fn back_up(&self, nth: usize, taken: Taken) -> Backup {
+        let node = self.nth(nth);
+        assert!(taken == Taken::Running || node.stop().await);
+        let backup = self.world.disk(node.host()).back_up(DATA_DIR);
+        self.all_serve().await;
+        sleep(SETTLED).await;
+        backup
+    }
+
+    fn restore(&self, nth: usize, backup: &Backup) {
+        self.world.disk(self.nth(nth).host()).restore(backup);
+    }
+
+    fn start_all(&self) {
+        self.nodes()
+            .filter(|node| !node.is_alive())
+            .for_each(Node::start);
+    }
+
+    /// The brokers in the ISR of each partition.
+    async fn isrs(&self) -> Vec<Vec<BrokerId>> {
+        let client = Rc::clone(&self.client);
+        let topics = self
+            .on_client(async move { client.all_topics().await })
+            .await
+            .unwrap();
+        let partitions = topics[0].partitions.values();
+        partitions.map(|one| one.in_sync.clone()).collect()
+    }
+
+    /// Checks that all nodes serve, that nothing is lost, and that all replicas are in sync.
+    async fn all_is_well(&self, replicas: usize) {
+        self.start_all();
+        self.all_serve().await;
+        self.write(30).await;
+        self.verify().await;
+        sleep(SETTLED).await;
+        let isrs = self.isrs().await;
+        assert!(isrs.iter().all(|isr| isr.len() == replicas), "{isrs:?}");
+    }
+
+    /// The number of records of each producer.
+    async fn records(&self, reader: u32) -> Vec<(u32, usize)> {
+        assert!(self.read_all(reader).await.is_some());
+        let mut read: BTreeMap<u32, usize> = BTreeMap::new();
+        self.recorder.with(|history| {
+            for one in history.reads.iter().filter(|one| one.reader >= reader) {
+                let ReadValue::Value(value) = one.seen else {
+                    panic!("{one:?}");
+                };
+                *read.entry(value.producer).or_default() += 1;
+            }
+        });
+        read.into_iter().collect()
+    }
+}
+
+async fn all_are_killed(rig: Rc<Rig>, taken: Taken) {
+    rig.write(60).await;
+    let backup = rig.back_up(0, taken).await;
+    rig.write(60).await;
+    rig.nodes().for_each(|node| node.kill(Kill::Power));
+    rig.restore(0, &backup);
+    rig.all_is_well(3).await;
+    rig.same_metadata();
+}
+
+#[test]
+fn a_restored_node_removes_no_records_after_all_were_killed() {
+    for (seed, taken) in (0..4).zip([Taken::Running, Taken::Stopped].repeat(2)) {
+        clustered_with(seed, 3, needing("2"), move |rig| all_are_killed(rig, taken));
+        // This much holds before the upgrade is finalized.
+        of_releases(seed, [1; 3], move |rig| all_are_killed(rig, taken));
+    }
+}
+
+#[test]
+#[should_panic(expected = "LostWrite")]
+fn a_restored_node_that_leads_without_comparing_is_found() {
+    plant(Some("lead-without-comparing"));
+    clustered_with(0, 3, needing("2"), |rig| {
+        all_are_killed(rig, Taken::Running)
+    });
+}
+
+async fn all_are_stopped(rig: Rc<Rig>, taken: Taken) {
+    rig.write(60).await;
+    let backup = rig.back_up(2, taken).await;
+    rig.write(60).await;
+    assert!(rig.nth(0).stop().await);
+    rig.write(60).await;
+    sleep(Duration::from_secs(2)).await;
+    assert!(rig.nth(1).stop().await && rig.nth(2).stop().await);
+    rig.restore(2, &backup);
+    rig.all_is_well(3).await;
+    rig.same_metadata();
+}
+
+#[test]
+fn the_last_node_to_stop_may_be_restored() {
+    for seed in 0..8 {
+        let taken = [Taken::Running, Taken::Stopped][seed % 2];
+        let configs = needing(["2", "1"][seed / 4]);
+        clustered_with(seed as u64, 3, configs, move |rig| {
+            all_are_stopped(rig, taken)
+        });
+    }
+}
+
+#[test]
+#[should_panic(expected = "different histories")]
+fn a_controller_that_a_restored_voter_elects_is_found() {
+    plant(Some("elect-without-all-voters"));
+    for seed in 0..20 {
+        clustered_with(seed, 3, needing("2"), |rig| {
+            all_are_stopped(rig, Taken::Running)
+        });
+    }
+}
+
+#[test]
+fn a_node_that_is_restored_while_the_others_run_joins_them() {
+    for nth in 0..3 {
+        clustered_with(0, 3, needing("2"), move |rig| async move {
+            let backup = rig.back_up(nth, Taken::Stopped).await;
+            rig.write(60).await;
+            assert!(rig.nth(nth).stop().await);
+            rig.write(60).await;
+            rig.restore(nth, &backup);
+            rig.all_is_well(3).await;
+            rig.same_metadata();
+        });
+    }
+}
+
+/// Node 0 is restored and starts, while node 1, which has the other replicas, stays down.
+async fn sound_replica_is_away(rig: &Rig, taken: Taken) {
+    rig.move_to(&[0, 1]).await;
+    rig.write(60).await;
+    let backup = rig.back_up(0, taken).await;
+    rig.write(60).await;
+    sleep(SETTLED).await;
+    rig.nth(0).kill(Kill::Power);
+    rig.nth(1).kill(Kill::Power);
+    rig.restore(0, &backup);
+    assert_eq!(rig.restart().await, Ok(()));
+    sleep(3 * WAIT).await;
+}
+
+async fn suspect_waits(rig: Rc<Rig>) {
+    sound_replica_is_away(&rig, Taken::Stopped).await;
+    let isrs = rig.isrs().await;
+    assert!(
+        !isrs.concat().contains(&BrokerId(0)),
+        "a suspect is in {isrs:?}"
+    );
+    rig.all_is_well(2).await;
+}
+
+#[test]
+fn a_copy_of_an_earlier_start_does_not_lead_while_a_complete_replica_is_away() {
+    for seed in 0..2 {
+        clustered_with(seed, 2, needing("2"), suspect_waits);
+    }
+}
+
+#[test]
+#[should_panic(expected = "a suspect is in")]
+fn a_copy_that_is_not_suspected_is_found() {
+    plant(Some("suspect-nobody"));
+    clustered_with(0, 2, needing("2"), suspect_waits);
+}
+
+async fn late_follower(rig: Rc<Rig>) {
+    sound_replica_is_away(&rig, Taken::Running).await;
+    assert_eq!(rig.isrs().await, [[BrokerId(0)]; 3], "the wait is bounded");
+    rig.all_serve().await;
+    sleep(Duration::from_secs(1)).await;
+    rig.all_is_well(2).await;
+}
+
+#[test]
+fn a_follower_with_committed_records_takes_over_from_a_restored_leader() {
+    for (seed, least) in [(0, "1"), (1, "2")] {
+        clustered_with(seed, 2, needing(least), late_follower);
+    }
+}
+
+#[test]
+#[should_panic(expected = "LostWrite")]
+fn a_follower_that_cuts_committed_records_is_found() {
+    plant(Some("cut-committed-records"));
+    clustered_with(0, 2, needing("2"), late_follower);
+}
+
+#[test]
+fn an_operator_chooses_between_two_replicas_with_committed_records() {
+    clustered_with(0, 2, needing("1"), |rig| async move {
+        sound_replica_is_away(&rig, Taken::Running).await;
+        rig.write(30).await;
+        rig.all_serve().await;
+        sleep(3 * WAIT).await;
+        assert_eq!(rig.isrs().await, [[BrokerId(0)]; 3]);
+        assert_eq!(rig.records(700).await, [(1, 60), (3, 30)]);
+        // The other replica has kept its records.
+        assert!(rig.nth(0).stop().await);
+        let client = Rc::clone(&rig.client);
+        let electing = async move {
+            let unclean = ElectLeadersRequest {
+                election_type: 1,
+                topic_partitions: None,
+                timeout_ms: 1_000,
+            };
+            client.call(Some(BrokerId(1_000)), &unclean).await.unwrap();
+        };
+        rig.on_client(electing).await;
+        rig.all_serve().await;
+        sleep(2 * SETTLED).await;
+        assert!(rig.isrs().await.iter().all(|isr| isr.len() == 2));
+        assert_eq!(rig.records(800).await, [(1, 60), (2, 60)]);
+    });
+}
+
+#[test]
+fn of_replicas_that_are_all_suspect_the_newest_leads() {
+    for order in [[3, 4], [4, 3]] {
+        with_observers(0, move |rig| async move {
+            rig.all_serve().await;
+            rig.move_to(&[3, 4]).await;
+            rig.write(60).await;
+            let older = rig.back_up(3, Taken::Stopped).await;
+            rig.write(60).await;
+            let newer = rig.back_up(4, Taken::Stopped).await;
+            for nth in order {
+                assert!(rig.nth(nth).stop().await);
+            }
+            rig.restore(3, &older);
+            rig.restore(4, &newer);
+            rig.all_is_well(2).await;
+        });
+    }
+}
+
+#[test]
+fn a_restarted_leader_waits_for_the_other_replicas_as_long_as_is_set() {
+    for seconds in [0, 8] {
+        clustered_with(0, 2, needing("1"), move |rig| async move {
+            rig.move_to(&[0, 1]).await;
+            assert!(rig.nth(1).stop().await && rig.nth(0).stop().await);
+            rig.node
+                .configure(|config| config.cluster.restart_wait_ms = seconds * 1_000);
+            assert_eq!(rig.restart().await, Ok(()));
+            let began = now();
+            rig.write(3).await;
+            let waited = began.elapsed() + Duration::from_millis(100);
+            assert!(
+                (seconds..seconds + 3).contains(&waited.as_secs()),
+                "{waited:?}"
+            );
+        });
+    }
+}
+
+/// Stops, copies and starts each node in turn, and restores all. Node 2 has the newest copy.
+async fn restore_all(rig: &Rig) -> Vec<Backup> {
+    let mut backups = Vec::new();
+    for nth in 0..3 {
+        rig.write(30).await;
+        backups.push(rig.back_up(nth, Taken::Stopped).await);
+    }
+    put_back(rig, &backups);
+    backups
+}
+
+fn put_back(rig: &Rig, backups: &[Backup]) {
+    for (nth, backup) in backups.iter().enumerate() {
+        rig.nth(nth).kill(Kill::Power);
+        rig.restore(nth, backup);
+    }
+}
+
+async fn newest_is_late(rig: Rc<Rig>) {
+    let backups = restore_all(&rig).await;
+    rig.nth(0).start();
+    rig.nth(1).start();
+    sleep(Duration::from_secs(8)).await;
+    // The second start shows that the first one has damaged nothing.
+    for _ in 0..2 {
+        rig.nth(2).start();
+        let said = timeout(6 * WAIT, rig.nth(2).ready())
+            .await
+            .unwrap()
+            .unwrap_err();
+        assert!(said.contains("start all nodes together"), "{said}");
+        assert!(rig.nth(0).is_alive() && rig.nth(1).is_alive());
+    }
+    // The remedy, without another restore of the newest node.
+    put_back(&rig, &backups[..2]);
+    rig.all_is_well(3).await;
+}
+
+#[test]
+fn the_newest_of_three_backups_refuses_a_cluster_that_began_without_it() {
+    for seed in 0..4 {
+        clustered_with(seed, 3, needing("2"), newest_is_late);
+        of_releases(seed, [1; 3], newest_is_late);
+    }
+}
+
+#[test]
+fn backups_of_different_ages_that_start_together_keep_the_newest_records() {
+    for seed in 0..3 {
+        clustered_with(seed, 3, needing("2"), |rig| async move {
+            restore_all(&rig).await;
+            rig.all_is_well(3).await;
+        });
+    }
+}
