@@ -63,7 +63,7 @@ async fn open_and_serve(
         settings: Arc::new(start.config.by_kafkas_names()),
         limits: limits(&start.config),
     };
-    let space = Space::new(directory, start.config.storage.min_free_bytes);
+    let space = Space::new(context.core, directory, start.config.storage.min_free_bytes);
     let shard = Shard::new(
         context.mesh,
         NodeView::new(image, start.identity.clone(), file),
@@ -72,7 +72,7 @@ async fn open_and_serve(
         metrics,
         space,
     );
-    shard.look_at_space();
+    shard.space().look(shard.metrics());
     spawn(Rc::clone(&shard).serve_mesh()).detach();
     let ages_every = Duration::from_millis(start.config.topics.retention_check_interval_ms);
     let retention = Rc::clone(&shard).keep_retention(ages_every);
@@ -120,7 +120,7 @@ async fn open_and_serve(
 
 /// Accepts clients until the node stops. A node that stops during its start never becomes ready.
 async fn serve_until_stop(start: &Start, shard: &Shard, broker: &Rc<Broker>) {
-    if shard.is_stopping() {
+    if shard.lifecycle().is_stopping() {
         return;
     }
     let core = usize::from(shard.core().0);
@@ -129,7 +129,7 @@ async fn serve_until_stop(start: &Start, shard: &Shard, broker: &Rc<Broker>) {
         start.around.health.set(State::Ready);
         (start.around.ready)(start.ready());
     }
-    shard.stop_began().await;
+    shard.lifecycle().stop_began().await;
 }
 
 /// Begins to decide changes of the metadata, alone or together with other nodes. A node that is
@@ -166,8 +166,8 @@ async fn meet_other_nodes(start: &Arc<Start>, shard: &Rc<Shard>) -> Option<Rc<dy
         holes.push(or_halt(Holes::of(&lane_directory(start, lane)).await).await);
     }
     let accepted = shard.in_service(member.registration.incarnation);
-    either(accepted, shard.stop_began()).await;
-    if shard.is_stopping() {
+    either(accepted, shard.lifecycle().stop_began()).await;
+    if shard.lifecycle().is_stopping() {
         return None;
     }
     for of_lane in holes {
@@ -234,7 +234,7 @@ async fn report(shard: Rc<Shard>, start: Arc<Start>) {
         if core == 0 {
             health.set_cut_off(shard.is_cut_off());
         }
-        shard.look_at_space();
+        shard.space().look(shard.metrics());
         shard.report();
         shard.image(|image| (start.around.metadata)(image));
         health.set_troubles(core, shard.troubles());
@@ -243,7 +243,7 @@ async fn report(shard: Rc<Shard>, start: Arc<Start>) {
 }
 
 async fn stop_on_failure(shard: Rc<Shard>) {
-    let reason = shard.failure().await;
+    let reason = shard.lifecycle().failure().await;
     halt::<()>(&format!(
         "storage failed, so no more records are acknowledged: {reason}; all acknowledged records are on disk and are verified at the next start"
     ))

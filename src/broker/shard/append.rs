@@ -280,7 +280,8 @@ impl Shard {
                     self.producers
                         .keep_order(&mut led.partition, item.key, facts);
                     let topic = TopicRef::Id(item.key.topic);
-                    self.remember_refused(topic, item.key.index, &item.records);
+                    self.refused()
+                        .remember(topic, item.key.index, &item.records);
                     return Ok(AppendState::Refused(refusal));
                 }
                 return self.write(&mut led, item, batch, base_offset);
@@ -333,8 +334,10 @@ impl Shard {
     /// The refusal of a batch for a reason that passes, so that its client sends it again.
     fn passing_refusal(&self, led: &HostedPartition, item: &AppendItem) -> Option<AppendRefusal> {
         let no_space = match item.origin {
-            AppendOrigin::Coordinator(_) => self.coordinator_space_refusal(),
-            AppendOrigin::Client | AppendOrigin::VerifiedClient(_) => self.space_refusal(),
+            AppendOrigin::Coordinator(_) => self.space.coordinator_refusal(self.metrics()),
+            AppendOrigin::Client | AppendOrigin::VerifiedClient(_) => {
+                self.space.refusal(self.metrics())
+            }
         };
         no_space.or_else(|| lacks_replicas(led, item.acks))
     }
@@ -445,7 +448,8 @@ impl Shard {
     /// The refusal of a batch whose partition this core does not lead.
     fn not_led(&self, item: &AppendItem) -> AppendRefusal {
         let topic = TopicRef::Id(item.key.topic);
-        self.remember_refused(topic, item.key.index, &item.records);
+        self.refused()
+            .remember(topic, item.key.index, &item.records);
         ErrorCode::NotLeaderOrFollower.into()
     }
 
@@ -462,7 +466,7 @@ impl Shard {
         if led.partition.producers().knows(producer.producer_id) {
             return None;
         }
-        let here = self.awaited(item.key, &item.records);
+        let here = self.image(|image| self.refused().awaited(image, item.key, &item.records));
         let first = item.awaited.into_iter().chain(here).min()?;
         let message = format!(
             "sequence {first} of this producer was refused before the partition was here and has to come before {base_sequence}; send both again"
@@ -472,7 +476,7 @@ impl Shard {
 
     /// The refusal of a batch whose producer has to send a refused one again first.
     fn follows_refused(&self, item: &AppendItem, expected: i32) -> Option<AppendRefusal> {
-        let first = self.awaited(item.key, &item.records)?;
+        let first = self.image(|image| self.refused().awaited(image, item.key, &item.records))?;
         let message = format!("sequence {first} of this producer was refused; send both again");
         (first == expected).then(|| AppendRefusal::new(ErrorCode::NotLeaderOrFollower, message))
     }

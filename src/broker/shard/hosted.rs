@@ -202,7 +202,7 @@ impl Shard {
                 | Change::ObserversSet { .. } => {}
             }
         }
-        self.tell_of_delta(delta, &deleted);
+        self.coordinators.observers.absorbed(delta, &deleted);
         self.lifecycle.cluster_changed();
     }
 
@@ -345,7 +345,7 @@ impl Shard {
 
     /// Removes the partitions of a deleted topic, and frees their space.
     fn drop_topic(self: &Rc<Self>, topic: &Topic) -> Vec<RoleEvent> {
-        self.forget_refusals(topic);
+        self.refused.forget_topic(topic);
         self.metrics().topics.end(topic.id, &topic.name);
         let keys = (0..topic.partition_count()).map(|index| PartitionKey {
             topic: topic.id,
@@ -360,7 +360,7 @@ impl Shard {
             return Vec::new();
         };
         hosted.waiters.wake_all();
-        self.remember_uncommitted(key, &hosted.partition);
+        self.refused.remember_uncommitted(key, &hosted.partition);
         self.drop_partition(hosted.lane, key);
         RoleEvent::between(key, Some(hosted.role), None).collect()
     }

@@ -12,7 +12,7 @@ use super::asks::{AwaitStart, BeginStop, ConnectionsClosed};
 
 /// The state of a core that is ending.
 #[derive(Default)]
-pub(super) struct Lifecycle {
+pub struct Lifecycle {
     /// Why nothing is acknowledged any more: a sync failed, so the node stops.
     failure: RefCell<Option<String>>,
     failed: Notify,
@@ -27,6 +27,27 @@ pub(super) struct Lifecycle {
 }
 
 impl Lifecycle {
+    /// Resolves with the reason when the disk has failed and the node has to end.
+    pub async fn failure(&self) -> String {
+        until(&self.failed, || self.failure.borrow().clone()).await
+    }
+
+    /// Whether the node stops.
+    pub fn is_stopping(&self) -> bool {
+        self.is_stopping.get()
+    }
+
+    /// Waits until the node stops.
+    pub async fn stop_began(&self) {
+        until(&self.stop_began, || self.is_stopping().then_some(())).await;
+    }
+
+    /// Waits until this many cores have no connections left.
+    async fn all_closed(&self, cores: usize) {
+        let all = || (self.closed_cores.get() >= cores).then_some(());
+        until(&self.core_closed, all).await;
+    }
+
     pub(super) fn fail(&self, reason: String) {
         *self.failure.borrow_mut() = Some(reason);
         self.failed.notify_all();
@@ -87,32 +108,9 @@ impl Shard {
         self.lifecycle.watch_cluster(accepted).await;
     }
 
-    /// Resolves with the reason when the disk has failed and the node has to end.
-    pub async fn failure(&self) -> String {
-        let Lifecycle {
-            failed, failure, ..
-        } = &self.lifecycle;
-        until(failed, || failure.borrow().clone()).await
-    }
-
     /// Tells every core to stop, including this one. A stuck core does not delay the others.
     pub fn stop_all(self: &Rc<Self>) {
         self.tell_all(BeginStop);
-    }
-
-    /// Whether the node stops.
-    pub fn is_stopping(&self) -> bool {
-        self.lifecycle.is_stopping.get()
-    }
-
-    /// Waits until the node stops.
-    pub async fn stop_began(&self) {
-        let Lifecycle {
-            stop_began,
-            is_stopping,
-            ..
-        } = &self.lifecycle;
-        until(stop_began, || is_stopping.get().then_some(())).await;
     }
 
     /// Tells all cores that this one has no connections left, and waits until that is true for
@@ -121,13 +119,7 @@ impl Shard {
         // Wait for the answers. Messages that a core has not sent when it ends are lost, and the
         // others would wait for it until the drain timeout.
         self.ask_all(&ConnectionsClosed).await;
-        let Lifecycle {
-            core_closed,
-            closed_cores,
-            ..
-        } = &self.lifecycle;
-        let all = || (closed_cores.get() >= self.cores()).then_some(());
-        until(core_closed, all).await;
+        self.lifecycle.all_closed(self.cores()).await;
     }
 
     /// Writes everything that was appended, closes the lanes, and stops serving other cores.

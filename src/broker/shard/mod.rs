@@ -63,9 +63,10 @@ use lanes::Lanes;
 pub use lanes::OpenedLane;
 pub use leader_log::LeaderLog;
 use lease::NodeLease;
-use lifecycle::Lifecycle;
+pub use lifecycle::Lifecycle;
 pub(crate) use long_work::LongWork;
 use producers::KnownProducers;
+pub(crate) use refused::RefusedBatches;
 use remote::NodeConnections;
 use replicas::{LogChecks, Outbox, ReplicaSources};
 use roles::Observers;
@@ -87,6 +88,7 @@ pub struct Shard {
     /// The controller. Only on core 0.
     controller: Option<Rc<Controller>>,
     producers: KnownProducers,
+    refused: RefusedBatches,
     /// Whether the disk has space for new batches.
     space: Space,
     moves: CoreMoves,
@@ -183,6 +185,7 @@ impl Shard {
             coordinators: Coordinators::default(),
             controller,
             producers: KnownProducers::default(),
+            refused: RefusedBatches::default(),
             space,
             moves,
             lifecycle: Lifecycle::default(),
@@ -213,6 +216,21 @@ impl Shard {
     /// The lanes of this core.
     pub fn lanes(&self) -> impl Iterator<Item = &Rc<Lane>> {
         self.lanes.each()
+    }
+
+    /// Whether this core stops, or has failed.
+    pub fn lifecycle(&self) -> &Lifecycle {
+        &self.lifecycle
+    }
+
+    /// The free space of the data directory.
+    pub fn space(&self) -> &Space {
+        &self.space
+    }
+
+    /// The batches that were refused because their partition was not here.
+    pub(crate) fn refused(&self) -> &RefusedBatches {
+        &self.refused
     }
 
     /// The number of cores of the node.

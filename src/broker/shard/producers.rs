@@ -5,7 +5,6 @@ use std::cell::RefCell;
 use streambus_proto::ids::ProducerId;
 use streambus_rules::partition::producer_ages::ProducerAges;
 use streambus_rules::partition::producers::ForgetOutcome;
-use streambus_rules::partition::refusals::Refusals;
 use streambus_rules::partition::{BatchFacts, Partition};
 use streambus_shards::{wall_ms, yield_if_needed};
 use streambus_storage::PartitionKey;
@@ -19,15 +18,12 @@ const PRODUCER_BYTES_MAX: usize = 64 << 20;
 pub(super) struct KnownProducers {
     /// The producers of all partitions, ordered by age.
     ages: RefCell<ProducerAges<PartitionKey>>,
-    /// Batches that were refused because their partition was not here.
-    pub(super) refusals: RefCell<Refusals>,
 }
 
 impl Default for KnownProducers {
     fn default() -> KnownProducers {
         KnownProducers {
             ages: RefCell::new(ProducerAges::new(PRODUCER_BYTES_MAX)),
-            refusals: RefCell::default(),
         }
     }
 }

@@ -1,32 +1,36 @@
 //! Remembers batches that this core refused because their partition was not here. Once the
 //! partition is here, these batches must be appended before later ones.
 
+use std::cell::RefCell;
+
 use streambus_proto::records::BatchView;
 use streambus_shards::now;
 use streambus_storage::PartitionKey;
 
-use super::Shard;
-use streambus_metadata::Topic;
+use streambus_metadata::{Image, Topic};
 use streambus_rules::partition::Partition;
-use streambus_rules::partition::refusals::{Sequence, TopicRef};
+use streambus_rules::partition::refusals::{Refusals, Sequence, TopicRef};
 
-impl Shard {
+/// The batches that one core has refused.
+#[derive(Default)]
+pub(crate) struct RefusedBatches(RefCell<Refusals>);
+
+impl RefusedBatches {
     /// Remembers a batch that was refused because its partition is unknown here or led elsewhere.
-    pub(crate) fn remember_refused(&self, topic: TopicRef, index: i32, records: &[u8]) {
+    pub(crate) fn remember(&self, topic: TopicRef, index: i32, records: &[u8]) {
         if let Some(batch) = sequence(records) {
-            let mut refusals = self.producers.refusals.borrow_mut();
+            let mut refusals = self.0.borrow_mut();
             refusals.record(topic, index, &batch, now().since_start());
         }
     }
 
     /// The lowest sequence of the batch's producer that this core refused for the partition. If the
     /// partition does not know the producer, it must accept that sequence first.
-    pub(crate) fn awaited(&self, key: PartitionKey, records: &[u8]) -> Option<i32> {
-        let refusals = self.producers.refusals.borrow();
+    pub(crate) fn awaited(&self, image: &Image, key: PartitionKey, records: &[u8]) -> Option<i32> {
+        let refusals = self.0.borrow();
         if refusals.is_empty() {
             return None;
         }
-        let image = self.image.borrow();
         let topic = image.topic_by_id(key.topic)?;
         let batch = sequence(records)?;
         refusals.awaited(
@@ -38,15 +42,15 @@ impl Shard {
     }
 
     /// Forgets the refusals of a topic that is deleted.
-    pub(super) fn forget_refusals(&self, topic: &Topic) {
-        let mut refusals = self.producers.refusals.borrow_mut();
+    pub(super) fn forget_topic(&self, topic: &Topic) {
+        let mut refusals = self.0.borrow_mut();
         refusals.topic_deleted(topic.id, &topic.name);
     }
 
     /// Remembers the uncommitted batches of a deleted partition. They are refused, and the client
     /// may send them again to a new partition of the same name.
     pub(super) fn remember_uncommitted(&self, key: PartitionKey, partition: &Partition) {
-        let mut refusals = self.producers.refusals.borrow_mut();
+        let mut refusals = self.0.borrow_mut();
         for batch in partition
             .producers()
             .first_since(partition.high_watermark())
@@ -61,11 +65,8 @@ impl Shard {
     }
 
     /// Forgets old refusals, whose batches no client will send again.
-    pub(super) fn expire_refusals(&self) {
-        self.producers
-            .refusals
-            .borrow_mut()
-            .expire(now().since_start());
+    pub(super) fn expire(&self) {
+        self.0.borrow_mut().expire(now().since_start());
     }
 }
 

@@ -110,6 +110,17 @@ pub trait LeadershipObserver {
 pub(super) struct Observers(RefCell<Vec<(&'static str, Weak<dyn LeadershipObserver>)>>);
 
 impl Observers {
+    /// Tells all observers what has changed.
+    pub(super) fn absorbed(&self, delta: &Delta, deleted: &[Rc<Topic>]) {
+        let observers = self.0.borrow().clone();
+        for observer in observers
+            .iter()
+            .filter_map(|(_, observer)| observer.upgrade())
+        {
+            observer.absorbed(delta, deleted);
+        }
+    }
+
     /// The observers of a topic that still exist.
     pub(super) fn of(&self, topic: &str) -> Vec<Rc<dyn LeadershipObserver>> {
         let observers = self.0.borrow();
@@ -138,17 +149,6 @@ impl Shard {
             if let Some(epoch) = epoch {
                 observer.became_leader(LeaderLog::new(Rc::clone(self), key, epoch));
             }
-        }
-    }
-
-    /// Tells all observers what has changed.
-    pub(super) fn tell_of_delta(&self, delta: &Delta, deleted: &[Rc<Topic>]) {
-        let observers = self.coordinators.observers.0.borrow().clone();
-        for observer in observers
-            .iter()
-            .filter_map(|(_, observer)| observer.upgrade())
-        {
-            observer.absorbed(delta, deleted);
         }
     }
 

@@ -122,7 +122,7 @@ fn core_knowing(
         // Nobody runs it, so commands wait.
         Some(Rc::default()),
         metrics,
-        Space::new("/nowhere".into(), 0),
+        Space::new(streambus_shards::CoreId(0), "/nowhere".into(), 0),
     );
     // No controller renews it.
     let lease = Lease::until(Duration::from_hours(10_000));

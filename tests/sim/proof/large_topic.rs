@@ -48,7 +48,7 @@ async fn core() -> Rc<Shard> {
         vec![opened],
         Some(Rc::default()),
         Rc::new(CoreMetrics::new(&Registry::new(), 0, 1)),
-        Space::new("/nowhere".into(), 0),
+        Space::new(streambus_shards::CoreId(0), "/nowhere".into(), 0),
     )
 }
 

@@ -23,7 +23,9 @@ impl Call {
 
     /// The sequence of an earlier batch of this producer that was refused and must come first.
     pub(crate) fn awaited(&self, key: PartitionKey, records: &[u8]) -> Option<i32> {
-        self.broker.shard.awaited(key, records)
+        self.broker
+            .shard
+            .image(|image| self.broker.shard.refused().awaited(image, key, records))
     }
 
     /// Remembers a batch that was refused with `code`, so that no later batch of its producer is
@@ -41,7 +43,7 @@ impl Call {
             TopicName::Name(name) if topic_name::check(name).is_ok() => TopicRef::Name(name.into()),
             TopicName::Name(_) => return,
         };
-        self.broker.shard.remember_refused(topic, index, records);
+        self.broker.shard.refused().remember(topic, index, records);
     }
 
     /// Reads about `bytes_max` in total. The results are in the order of the items.

@@ -121,7 +121,7 @@ async fn lane_of_topic(config: &Config) -> OpenedLane {
 
 fn shard(mesh: MeshSeed<AnyAsk, AnyAnswer>, lanes: Vec<OpenedLane>) -> Rc<Shard> {
     let metrics = Rc::new(CoreMetrics::new(&Registry::new(), 0, 1));
-    let space = Space::new("/nowhere".into(), 0);
+    let space = Space::new(streambus_shards::CoreId(0), "/nowhere".into(), 0);
     Shard::new(mesh.grow(), image(), lanes, None, metrics, space)
 }
 

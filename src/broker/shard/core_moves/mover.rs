@@ -66,7 +66,7 @@ impl Shard {
         self.moves.have_changed.set(true);
         let mut jobs = Vec::new();
         let mut resting: BTreeMap<(PartitionKey, u16), Instant> = BTreeMap::new();
-        while !self.is_stopping() {
+        while !self.lifecycle().is_stopping() {
             let changed = self.moves.changed.notified();
             if self.moves.have_changed.take() {
                 jobs = mover.jobs();
@@ -165,7 +165,7 @@ impl Mover {
     /// Appends the next batches of the replica to its copy.
     async fn copy(&self, key: PartitionKey) -> Result<CopyProgress, MoveObstacle> {
         let shard = &self.shard;
-        if shard.space_refusal().is_some() {
+        if shard.space.refusal(shard.metrics()).is_some() {
             return Err(MoveObstacle::Failed("the disk is full".to_owned()));
         }
         let from = shard.replica_lane(key).ok_or(MoveObstacle::NotReady)?;

@@ -371,7 +371,7 @@ impl Shard {
     /// Asks the leader again after a pause, and ignores what it sends until then.
     fn ask_later(self: &Rc<Self>, source: &Source, key: PartitionKey, leader_epoch: LeaderEpoch) {
         let (shard, outbox) = (Rc::clone(self), Rc::clone(&source.outbox));
-        let mut is_lasting = self.space_refusal().is_some();
+        let mut is_lasting = self.space.refusal(self.metrics()).is_some();
         if let Some(mut hosted) = self.partitions.get_mut(key)
             && let Some(followed) = followed(&mut hosted, &outbox, leader_epoch)
         {
@@ -440,7 +440,7 @@ impl Shard {
         }
         assert!(!hosted.is_led(), "{key} has two writers");
         // Nobody waits for a replica that is not in sync, so it leaves the last free space alone.
-        let appended = if self.space_refusal().is_some() && !self.is_in_sync(key) {
+        let appended = if self.space.refusal(self.metrics()).is_some() && !self.is_in_sync(key) {
             Err(AppendError::NoSpace)
         } else {
             hosted.lane.append_replica(key, batch)

@@ -77,8 +77,8 @@ impl Shard {
         let mut written = Vec::new();
         let mut is_last = false;
         while !is_last {
-            either(sleep(EVERY), self.stop_began()).await;
-            is_last = self.is_stopping();
+            either(sleep(EVERY), self.lifecycle().stop_began()).await;
+            is_last = self.lifecycle().is_stopping();
             let (mut present, mut work) = (Vec::new(), LongWork::default());
             for key in lane.partitions() {
                 if let Some(hosted) = self

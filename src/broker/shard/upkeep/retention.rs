@@ -79,7 +79,7 @@ impl Shard {
             if by_age {
                 aged = now();
             }
-            self.expire_refusals();
+            self.refused.expire();
             self.expire_producers(now_ms).await;
             for key in self.partitions.keys() {
                 self.retain(key, now_ms, by_age);

@@ -6,11 +6,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use streambus_proto::error_code::ErrorCode;
-use streambus_shards::{Instant, disk, now};
-use streambus_telemetry::LowSpace;
+use streambus_shards::{CoreId, Instant, disk, now};
+use streambus_telemetry::{CoreMetrics, LowSpace};
 
 use super::gauge;
-use crate::shard::Shard;
 use crate::shard::asks::AppendRefusal;
 
 /// The highest age of the last look at the file system when a batch is appended. A fast disk writes
@@ -94,6 +93,7 @@ impl Watermark {
 /// The free space of the data directory, as of the last look.
 #[derive(Debug)]
 pub struct Space {
+    core: CoreId,
     directory: PathBuf,
     watermark: Cell<Watermark>,
     looked: Cell<Instant>,
@@ -101,8 +101,9 @@ pub struct Space {
 
 impl Space {
     /// Accepts all batches until the first look.
-    pub fn new(directory: PathBuf, min_free_bytes: u64) -> Space {
+    pub fn new(core: CoreId, directory: PathBuf, min_free_bytes: u64) -> Space {
         Space {
+            core,
             directory,
             watermark: Cell::new(Watermark::new(min_free_bytes)),
             looked: Cell::new(now()),
@@ -114,40 +115,41 @@ impl Space {
         let directory = self.directory.display().to_string();
         self.watermark.get().low(&directory)
     }
-}
 
-impl Shard {
     /// The refusal of a batch, if there is no space for it. Looks at the disk if the last look is
     /// too old.
-    pub(in crate::shard) fn space_refusal(&self) -> Option<AppendRefusal> {
-        if self.space.looked.get().elapsed() >= LOOK_AGE_MAX {
-            self.look_at_space();
+    pub(in crate::shard) fn refusal(&self, metrics: &CoreMetrics) -> Option<AppendRefusal> {
+        if self.looked.get().elapsed() >= LOOK_AGE_MAX {
+            self.look(metrics);
         }
-        self.space.watermark.get().refusal()
+        self.watermark.get().refusal()
     }
 
     /// The same for the records of a coordinator. They may use half of the space that must stay
     /// free, so that consumers can go on reading.
-    pub(in crate::shard) fn coordinator_space_refusal(&self) -> Option<AppendRefusal> {
-        let refusal = self.space_refusal()?;
-        let watermark = self.space.watermark.get();
+    pub(in crate::shard) fn coordinator_refusal(
+        &self,
+        metrics: &CoreMetrics,
+    ) -> Option<AppendRefusal> {
+        let refusal = self.refusal(metrics)?;
+        let watermark = self.watermark.get();
         (watermark.free_bytes < watermark.min_free_bytes / 2).then_some(refusal)
     }
 
     /// Reads the free space. Batches are refused while it is below the limit.
-    pub fn look_at_space(&self) {
-        self.space.looked.set(now());
+    pub fn look(&self, metrics: &CoreMetrics) {
+        self.looked.set(now());
         // A file system that can't be asked fails writes too, and those failures are handled.
-        let Ok(free_bytes) = disk::free_bytes(&self.space.directory) else {
+        let Ok(free_bytes) = disk::free_bytes(&self.directory) else {
             return;
         };
-        let mut space = self.space.watermark.get();
+        let mut space = self.watermark.get();
         let turn = space.look(free_bytes);
-        self.space.watermark.set(space);
-        let figures = &self.metrics().storage;
-        figures.disk_free_bytes.set(gauge(free_bytes));
-        figures.low_space.set(f64::from(u8::from(space.is_low)));
-        let (core, min_free_bytes) = (self.core().0, space.min_free_bytes);
+        self.watermark.set(space);
+        let storage = &metrics.storage;
+        storage.disk_free_bytes.set(gauge(free_bytes));
+        storage.low_space.set(f64::from(u8::from(space.is_low)));
+        let (core, min_free_bytes) = (self.core.0, space.min_free_bytes);
         match turn {
             Some(Turn::Low) => tracing::error!(
                 core,

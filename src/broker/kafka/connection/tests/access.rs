@@ -17,7 +17,7 @@ fn core() -> Rc<Broker> {
     let topics = [(SECRET, 1), ("open", 1), ("__consumer_offsets", 1)];
     let metrics = Rc::new(CoreMetrics::new(&Registry::new(), 0, 1));
     let (mesh, image) = (mesh_seeds(1).remove(0).grow(), test_host::image(&topics));
-    let space = Space::new("/nowhere".into(), 0);
+    let space = Space::new(streambus_shards::CoreId(0), "/nowhere".into(), 0);
     let shard = Shard::new(mesh, image, Vec::new(), None, metrics, space);
     Broker::new(shard, Arc::new(config()), ConnectionLimits::new(1, 1))
 }
