@@ -11,8 +11,9 @@ use std::process::ExitCode;
 
 use argh::{ArgsInfo, FromArgs};
 use streambus_cli::{
-    as_called,
+    Format, as_called,
     cluster::ClusterCommand,
+    completion::CompletionCommand,
     group::GroupCommand,
     health::HealthCommand,
     node::NodeCommand,
@@ -31,6 +32,8 @@ use commands::{
     start::StartCommand,
     storage::StorageCommand,
 };
+
+const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// StreamBus: a durable streaming broker that speaks the Kafka protocol.
 #[derive(FromArgs, ArgsInfo)]
@@ -54,13 +57,18 @@ enum Command {
     Partition(PartitionCommand),
     Health(HealthCommand),
     Storage(StorageCommand),
+    Completion(CompletionCommand),
     Version(Version),
 }
 
 /// Show the version.
 #[derive(FromArgs, ArgsInfo)]
 #[argh(subcommand, name = "version")]
-struct Version {}
+struct Version {
+    /// text or json
+    #[argh(option, default = "Format::Text")]
+    format: Format,
+}
 
 fn main() -> ExitCode {
     let mut arguments: Vec<_> = std::env::args_os().skip(1).collect();
@@ -103,8 +111,10 @@ fn main() -> ExitCode {
             }
         },
         Command::Storage(storage) => storage.run(),
-        Command::Version(Version {}) => {
-            printed(concat!("streambus ", env!("CARGO_PKG_VERSION"), "\n"))
-        }
+        Command::Completion(completion) => printed(&completion.text::<Arguments>()),
+        Command::Version(Version { format }) => printed(&match format {
+            Format::Text => format!("streambus {VERSION}\n"),
+            Format::Json => format!("{}\n", serde_json::json!({ "version": VERSION })),
+        }),
     }
 }

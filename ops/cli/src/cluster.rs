@@ -1,5 +1,6 @@
 //! `streambus cluster`: describes the cluster, takes work from nodes, and removes them.
 
+mod config;
 mod decommission;
 mod health;
 mod info;
@@ -24,6 +25,7 @@ pub struct ClusterCommand {
 enum ClusterVerb {
     Info(info::Info),
     Health(health::Health),
+    Config(config::ClusterConfig),
     Decommission(decommission::Decommission),
     Maintenance(maintenance::Maintenance),
     Recommission(maintenance::Recommission),
@@ -42,6 +44,7 @@ impl ClusterCommand {
         match &self.verb {
             ClusterVerb::Info(info) => info.run().map(|()| true),
             ClusterVerb::Health(health) => health.run(),
+            ClusterVerb::Config(config) => config.run().map(|()| true),
             ClusterVerb::Decommission(decommission) => decommission.run().map(|()| true),
             ClusterVerb::Maintenance(maintenance) => maintenance.run().map(|()| true),
             ClusterVerb::Recommission(recommission) => recommission.run().map(|()| true),

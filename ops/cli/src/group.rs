@@ -3,9 +3,8 @@
 mod admin;
 mod describe;
 mod seek;
-mod target;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use argh::{ArgsInfo, FromArgs};
 use streambus_client::{
@@ -14,9 +13,9 @@ use streambus_client::{
     error::ClientError,
     partition::TopicPartition,
 };
-use streambus_proto::{error_code::ErrorCode, ids::Offset};
+use streambus_proto::error_code::ErrorCode;
 
-use crate::CliError;
+use crate::{CliError, position::Offsets};
 
 /// Consumer groups and their offsets.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -49,9 +48,6 @@ impl GroupCommand {
         }
     }
 }
-
-/// Offsets by partition.
-type Offsets = BTreeMap<TopicPartition, Offset>;
 
 /// Asks for an offset of each partition. Leaves out partitions that no longer exist.
 fn list_offsets(

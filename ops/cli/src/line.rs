@@ -1,9 +1,14 @@
 //! Splits standard input into lines.
 
+/// The byte order mark of UTF-8, which Windows writes at the start of a file.
+const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
+
 /// Splits chunks of input into lines of bounded length.
 #[derive(Debug)]
 pub(crate) struct Lines {
     bytes_max: usize,
+    /// Whether lines keep a byte order mark, and `\r` at their end.
+    is_raw: bool,
     chunk: Vec<u8>,
     /// The position of the next unread byte in `chunk`.
     position: usize,
@@ -20,9 +25,10 @@ pub(crate) struct TooLong;
 
 impl Lines {
     /// Lines of at most `bytes_max` bytes.
-    pub(crate) fn new(bytes_max: usize) -> Self {
+    pub(crate) fn new(bytes_max: usize, is_raw: bool) -> Self {
         Self {
             bytes_max,
+            is_raw,
             chunk: Vec::new(),
             position: 0,
             line: Vec::new(),
@@ -65,14 +71,24 @@ impl Lines {
     /// The last line, if it has no line end. Call this after the end of the input.
     pub(crate) fn last(&mut self) -> Option<&[u8]> {
         let unfinished = self.unfinished() > 0;
-        unfinished.then(|| self.taken(0))
+        // An empty file may have the mark.
+        let is_only_mark = !self.is_raw && self.line == BYTE_ORDER_MARK;
+        (unfinished && !is_only_mark).then(|| self.taken(0))
     }
 
     fn taken(&mut self, end_bytes: u64) -> &[u8] {
         self.complete = true;
         self.count += 1;
         self.bytes += self.line.len() as u64 + end_bytes;
-        &self.line
+        if self.is_raw {
+            return &self.line;
+        }
+        // After `cat a b`, the mark of the second file begins a later line.
+        let line = self
+            .line
+            .strip_prefix(BYTE_ORDER_MARK)
+            .unwrap_or(&self.line);
+        line.strip_suffix(b"\r").unwrap_or(line)
     }
 
     /// The length of an incomplete line.
@@ -109,7 +125,7 @@ mod tests {
         // A line that is too long is detected before it is stored. Lines and bytes are counted.
         let text = b"a\n\nbcd\nlast";
         for size in 1..=text.len() {
-            let mut lines = Lines::new(4);
+            let mut lines = Lines::new(4, false);
             let mut found: Vec<Vec<u8>> = Vec::new();
             for chunk in text.chunks(size) {
                 lines.put(chunk.to_vec());
@@ -125,7 +141,7 @@ mod tests {
             let expected: [&[u8]; 4] = [b"a", b"", b"bcd", b"last"];
             assert_eq!(found, expected, "chunks of {size}");
             assert_eq!((lines.count(), lines.bytes(), lines.last()), (4, 11, None));
-            let mut lines = Lines::new(3);
+            let mut lines = Lines::new(3, false);
             let mut long = None;
             for chunk in text.chunks(size) {
                 lines.put(chunk.to_vec());
@@ -144,6 +160,33 @@ mod tests {
             }
             assert_eq!(long, Some(3), "chunks of {size}");
         }
+    }
+
+    fn all_lines(text: &[u8], chunk_bytes: usize, is_raw: bool) -> Vec<Vec<u8>> {
+        let mut lines = Lines::new(usize::MAX, is_raw);
+        let mut found = Vec::new();
+        for chunk in text.chunks(chunk_bytes) {
+            lines.put(chunk.to_vec());
+            while let Some(line) = lines.next().unwrap() {
+                found.push(line.to_vec());
+            }
+        }
+        found.extend(lines.last().map(<[u8]>::to_vec));
+        found
+    }
+
+    #[test]
+    fn any_bytes_saved_on_windows_are_the_same_lines() {
+        // Proves it wherever chunks end, and that raw lines have every byte.
+        assert!(all_lines(BYTE_ORDER_MARK, 1, false).is_empty());
+        streambus_shards::sim::mutated(&[b"a:1\nb:\n\nc\rd".to_vec()], |bytes| {
+            let chunk_bytes = 1 + bytes.len() % 5;
+            let expected: Vec<&[u8]> = bytes.split(|byte| *byte == b'\n').collect();
+            let windows = [BYTE_ORDER_MARK, &expected.join(&b"\r\n"[..]), b"\r\n"].concat();
+            assert_eq!(all_lines(&windows, chunk_bytes, false), expected);
+            let raw = all_lines(&windows, chunk_bytes, true).join(&b'\n');
+            assert_eq!(raw, windows[..windows.len() - 1]);
+        });
     }
 
     #[test]

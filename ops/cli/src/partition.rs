@@ -1,6 +1,7 @@
 //! `streambus partition`: where partitions are, and who leads them.
 
 use argh::{ArgsInfo, FromArgs};
+use serde_json::{Value, json};
 use streambus_client::{
     blocking::{Client, Election, Outcome},
     error::ClientError,
@@ -10,7 +11,7 @@ use streambus_client::{
 use streambus_proto::{error_code::ErrorCode, ids::BrokerId};
 
 use crate::{
-    CliError,
+    CliError, Format,
     connect::{connect, find_topic, local_broker, no_partition},
     output::{print, table},
 };
@@ -38,6 +39,9 @@ struct ListPartitions {
     /// only these topics
     #[argh(positional)]
     topics: Vec<String>,
+    /// text or json
+    #[argh(option, default = "Format::Text")]
+    format: Format,
     /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
     #[argh(option, short = 'b', default = "local_broker()")]
     bootstrap: String,
@@ -96,6 +100,25 @@ impl PartitionCommand {
     }
 }
 
+/// `adding` returns the replicas that a reassignment adds to a partition.
+fn to_json<'a>(topics: &[Topic], adding: impl Fn(&Topic, i32) -> Option<&'a [BrokerId]>) -> Value {
+    let numbers = |ids: &[BrokerId]| ids.iter().map(|id| id.0).collect::<Vec<_>>();
+    let mut rows = Vec::new();
+    for topic in topics {
+        rows.extend(topic.partitions.values().map(|partition| {
+            json!({
+                "topic": &*topic.name,
+                "partition": partition.index,
+                "leader": partition.leader.map(|leader| leader.0),
+                "replicas": numbers(&partition.replicas),
+                "in_sync": numbers(&partition.in_sync),
+                "moves_to": adding(topic, partition.index).map(numbers),
+            })
+        }));
+    }
+    rows.into()
+}
+
 impl ListPartitions {
     fn run(&self) -> Result<(), CliError> {
         let mut client = connect(&self.bootstrap)?;
@@ -107,12 +130,16 @@ impl ListPartitions {
             found.collect::<Result<_, _>>()?
         };
         let moving = client.moving_partitions()?;
-        let goes_to = |topic: &Topic, index| {
+        let adding = |topic: &Topic, index| {
             let mut moving = moving.iter();
             let own = TopicPartition::new(&*topic.name, index);
             let found = moving.find(|one| one.partition == own);
-            found.map_or_else(|| "-".to_owned(), |found| ids(&found.adding))
+            found.map(|found| &found.adding[..])
         };
+        if self.format == Format::Json {
+            let text = format!("{}\n", to_json(&topics, adding));
+            return print(&text).map(drop).map_err(CliError::Output);
+        }
         let mut rows = Vec::new();
         for topic in &topics {
             for partition in topic.partitions.values() {
@@ -123,7 +150,7 @@ impl ListPartitions {
                     leader.unwrap_or_else(|| "none".to_owned()),
                     ids(&partition.replicas),
                     ids(&partition.in_sync),
-                    goes_to(topic, partition.index),
+                    adding(topic, partition.index).map_or_else(|| "-".to_owned(), ids),
                 ]);
             }
         }

@@ -1,8 +1,9 @@
-//! Parses times and durations as people type them, in ISO 8601.
+//! Parses times and durations as people type them.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use argh::FromArgValue;
+use streambus_settings::units;
 
 /// Milliseconds in each unit.
 const SECOND_MS: u64 = 1_000;
@@ -58,13 +59,19 @@ pub(crate) fn duration(ms: u64) -> String {
     parts.collect::<Vec<_>>().concat()
 }
 
-/// Parses `2026-12-18T10:30` to milliseconds since 1970. Accepts seconds and fractions, and a zone
-/// such as `Z` or `+02:00`. Without a zone the time is UTC, as for Kafka's tools.
+/// Parses `2026-12-18` or `2026-12-18T10:30` to milliseconds since 1970. Accepts seconds and
+/// fractions, and a zone such as `Z`, `+02:00` or `+0200`. Without a zone the time is UTC, as for
+/// Kafka's tools.
 pub(crate) fn parse_datetime(text: &str) -> Option<i64> {
-    let (date, rest) = text.split_once(['T', ' '])?;
-    let zone_start = rest.find(['Z', '+', '-']).unwrap_or(rest.len());
+    let text = text.trim().to_ascii_uppercase();
+    let (date, rest) = text.split_at_checked("2026-12-18".len())?;
+    let zone_start = rest.find(['Z', 'U', '+', '-']).unwrap_or(rest.len());
     let (time, zone) = rest.split_at(zone_start);
-    let ms = day(date)? * i64::try_from(DAY_MS).ok()? + time_of_day(time)? - offset(zone)?;
+    let time = match time.trim_end() {
+        "" => 0,
+        time => time_of_day(time.strip_prefix(['T', ' '])?)?,
+    };
+    let ms = day(date)? * i64::try_from(DAY_MS).ok()? + time - offset(zone)?;
     (ms >= 0).then_some(ms)
 }
 
@@ -107,7 +114,7 @@ fn days_in(year: i64, month: i64) -> Option<i64> {
 
 /// Parses `10:30`, `10:30:15` or `10:30:15.250` to milliseconds.
 fn time_of_day(text: &str) -> Option<i64> {
-    let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
+    let (whole, fraction) = text.split_once(['.', ',']).unwrap_or((text, ""));
     let mut parts = whole.split(':');
     let hours = digits(parts.next()?, 2, 23)?;
     let minutes = digits(parts.next()?, 2, 59)?;
@@ -125,52 +132,31 @@ fn time_of_day(text: &str) -> Option<i64> {
 
 /// Parses a zone to the milliseconds by which it is ahead of UTC.
 fn offset(zone: &str) -> Option<i64> {
-    let sign = match zone.get(..1) {
-        None => return Some(0),
-        Some("Z") => return (zone.len() == 1).then_some(0),
-        Some("-") => -1,
-        Some(_) => 1,
+    let (sign, ahead) = match zone.split_at_checked(1) {
+        Some(("+", ahead)) => (1, ahead),
+        Some(("-", behind)) => (-1, behind),
+        _ => return matches!(zone, "" | "Z" | "UTC").then_some(0),
     };
-    Some(sign * time_of_day(&zone[1..])?)
+    let (hours, minutes) = ahead.split_at_checked(2)?;
+    let minutes = match minutes {
+        "" => ":00".to_owned(),
+        minutes if minutes.starts_with(':') => minutes.to_owned(),
+        minutes => format!(":{minutes}"),
+    };
+    Some(sign * time_of_day(&format!("{hours}{minutes}"))?)
 }
 
-/// Parses `7d`, `1h30m` or `90s` to milliseconds, or the same in ISO 8601: `P7D`, `PT1H30M`,
-/// `PT90S`.
+/// Parses a duration as settings have it, such as `7d`, `1h30m` or `PT90S`, to milliseconds. In a
+/// flag, `5M` is five minutes too.
 pub(crate) fn parse_duration(text: &str) -> Option<u64> {
-    const UNITS: [(char, u64); 4] = [
-        ('D', DAY_MS),
-        ('H', HOUR_MS),
-        ('M', MINUTE_MS),
-        ('S', SECOND_MS),
-    ];
-    let text = text.to_ascii_uppercase();
-    let Some(iso) = text.strip_prefix('P') else {
-        return sum(&text, &UNITS);
-    };
-    // In ISO 8601, an M before the T would be a month.
-    let (days, time) = UNITS.split_at(1);
-    match iso.split_once('T') {
-        None => sum(iso, days),
-        Some(("", rest)) => sum(rest, time),
-        Some((before, rest)) => sum(before, days)?.checked_add(sum(rest, time)?),
-    }
+    let duration = units::parse_duration(&text.to_lowercase())?;
+    u64::try_from(duration.as_millis()).ok()
 }
 
-/// Adds up numbers with units. Larger units come first, and each occurs at most once.
-fn sum(mut text: &str, units: &[(char, u64)]) -> Option<u64> {
-    let mut units = units.iter();
-    let mut total = 0_u64;
-    loop {
-        let end = text.find(|letter: char| !letter.is_ascii_digit())?;
-        let number: u64 = text[..end].parse().ok()?;
-        let letter = text[end..].chars().next()?;
-        let (_, ms) = units.find(|(unit, _)| *unit == letter)?;
-        total = total.checked_add(number.checked_mul(*ms)?)?;
-        text = &text[end + letter.len_utf8()..];
-        if text.is_empty() {
-            return Some(total);
-        }
-    }
+/// Parses a number of seconds, or a duration, which is rounded up to seconds.
+pub(crate) fn seconds(text: &str) -> Result<u64, String> {
+    let with_unit = |_| Age::from_arg_value(text).map(|age| age.ms.div_ceil(SECOND_MS));
+    text.parse().or_else(with_unit)
 }
 
 #[cfg(test)]
@@ -185,6 +171,11 @@ mod tests {
             ("1970-01-01T00:00", 0),
             ("2000-02-29T12:00:00Z", 951_825_600_000),
             ("2000-03-01 00:00", 951_868_800_000),
+            ("2000-03-01", 951_868_800_000),
+            ("2000-03-01+0200", 951_861_600_000),
+            ("2000-03-01 00:00:00 +0200", 951_861_600_000),
+            ("2000-03-01t00:00:00,000-02", 951_876_000_000),
+            ("2000-03-01 00:00 UTC", 951_868_800_000),
             ("2026-12-18T10:30:15.25", 1_797_589_815_250),
             ("2026-12-18T10:30:15.2509+02:00", 1_797_582_615_250),
             ("2026-12-18T10:30:15-00:30", 1_797_591_615_000),
@@ -195,7 +186,10 @@ mod tests {
         for wrong in [
             "",
             "noon",
-            "2026-12-18",
+            "2026-12-18T",
+            "12/01/2026",
+            "2026-12-18T10:30 CET",
+            "2026-12-18T10:30+200",
             "2026-02-29T00:00",
             "2026-13-01T00:00",
             "2026-12-00T00:00",
@@ -211,6 +205,29 @@ mod tests {
         ] {
             assert_eq!(parse_datetime(wrong), None, "{wrong}");
         }
+    }
+
+    #[test]
+    fn any_bytes_as_a_zone_shift_the_time_alike_in_each_spelling() {
+        let sample = b"2026-12-18T10:30:15.25+02:00".to_vec();
+        streambus_shards::sim::mutated(&[sample], |bytes| {
+            assert!(parse_datetime(&String::from_utf8_lossy(bytes)).is_none_or(|ms| ms >= 0));
+            let [hours, minutes, ..] = bytes[..] else {
+                return;
+            };
+            let (hours, minutes) = (i64::from(hours % 24), i64::from(minutes % 60));
+            let expected = 951_868_800_000 - (hours * 60 + minutes) * 60_000;
+            for (time, colon) in [("", ""), ("T00:00", ":"), (" 00:00:00 ", "")] {
+                let text = format!("2000-03-01{time}+{hours:02}{colon}{minutes:02}");
+                assert_eq!(parse_datetime(&text), Some(expected), "{text}");
+            }
+        });
+    }
+
+    #[test]
+    fn a_timeout_is_seconds_or_a_duration() {
+        assert_eq!(["4", "2m", "1500ms"].map(seconds), [Ok(4), Ok(120), Ok(2)]);
+        assert!(seconds("soon").is_err());
     }
 
     #[test]
@@ -242,6 +259,9 @@ mod tests {
             ("PT90S", 90 * SECOND_MS),
             ("P1DT2H", 26 * HOUR_MS),
             ("0s", 0),
+            ("5M", 5 * MINUTE_MS),
+            ("1w", 7 * DAY_MS),
+            ("250ms", 250),
         ];
         for (text, expected) in table {
             assert_eq!(parse_duration(text), Some(expected), "{text}");
@@ -257,7 +277,7 @@ mod tests {
             "1m1h",
             "1h1h",
             "-1h",
-            "1w",
+            "1y",
             "P1DT",
             "1ü",
             "99999999999999999999d",

@@ -9,6 +9,7 @@ mod delivery;
 mod describe;
 mod layout;
 mod produce;
+mod separator;
 
 use argh::{ArgsInfo, FromArgs};
 

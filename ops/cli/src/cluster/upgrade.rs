@@ -1,10 +1,11 @@
 //! Shows how far a rolling upgrade is, and ends it.
 
 use argh::{ArgsInfo, FromArgs};
+use serde_json::json;
 use streambus_client::blocking::{Client, Feature};
 
 use crate::{
-    CliError,
+    CliError, Format,
     connect::{connect, local_broker},
     node::Node,
     output::{print, table},
@@ -32,6 +33,9 @@ enum UpgradeVerb {
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "status")]
 struct UpgradeStatus {
+    /// text or json
+    #[argh(option, default = "Format::Text")]
+    format: Format,
     /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
     #[argh(option, short = 'b', default = "local_broker()")]
     bootstrap: String,
@@ -49,7 +53,7 @@ struct Finalize {
 impl Upgrade {
     pub(super) fn run(&self) -> Result<(), CliError> {
         match &self.verb {
-            UpgradeVerb::Status(verb) => status(&mut connect(&verb.bootstrap)?),
+            UpgradeVerb::Status(verb) => status(&mut connect(&verb.bootstrap)?, verb.format),
             UpgradeVerb::Finalize(verb) => finalize(&mut connect(&verb.bootstrap)?),
         }
     }
@@ -65,8 +69,22 @@ fn versions(client: &mut Client) -> Result<Vec<(i32, Option<Feature>)>, CliError
     versions.collect()
 }
 
-fn status(client: &mut Client) -> Result<(), CliError> {
-    let rows = versions(client)?.into_iter().map(|(node, feature)| {
+fn status(client: &mut Client, format: Format) -> Result<(), CliError> {
+    let versions = versions(client)?;
+    if format == Format::Json {
+        let nodes = versions.iter().map(|(node, feature)| {
+            let feature = feature.as_ref();
+            json!({
+                "node": node,
+                "uses": feature.map(|one| one.finalized),
+                "oldest": feature.map(|one| one.oldest),
+                "newest": feature.map(|one| one.newest),
+            })
+        });
+        let text = format!("{}\n", json!(nodes.collect::<Vec<_>>()));
+        return print(&text).map(drop).map_err(CliError::Output);
+    }
+    let rows = versions.into_iter().map(|(node, feature)| {
         let numbers =
             feature.map(|one| [one.finalized, one.oldest, one.newest].map(|n| n.to_string()));
         let cells = numbers.unwrap_or_else(|| ["-"; 3].map(str::to_owned));

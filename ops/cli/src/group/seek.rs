@@ -1,6 +1,6 @@
 //! Moves a group to other offsets.
 
-use std::{collections::BTreeSet, fs};
+use std::collections::BTreeSet;
 
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
@@ -11,14 +11,13 @@ use streambus_client::{
 };
 use streambus_proto::{error_code::ErrorCode, ids::Offset};
 
-use super::{
-    Offsets, explain, in_use, list_offsets,
-    target::{PartitionFacts, Target, parse_file},
-};
+use super::{Offsets, explain, in_use, list_offsets};
 use crate::{
     CliError, Format,
     connect::{connect, find_topic, local_broker, no_partition},
+    offsets_file,
     output::{count, print, table},
+    position::{PartitionFacts, Position},
     time::ago,
 };
 
@@ -29,11 +28,12 @@ pub(super) struct Seek {
     /// the group's id; a group that does not exist is created
     #[argh(positional)]
     group: String,
-    /// the new position: earliest, latest, current, offset:NUMBER, shift-by:NUMBER (negative moves
-    /// back), datetime:2026-12-18T10:30 (UTC, or with a zone such as +02:00), duration:1h30m
-    /// (before now), or from-file:PATH with lines of TOPIC,PARTITION,OFFSET
+    /// the new position: start (or earliest), end (or latest), an offset, -5 (before the end),
+    /// -1h30m (before now), 2026-12-18 or 2026-12-18T10:30 (UTC, or with a zone such as +0200),
+    /// timestamp:MILLISECONDS, from-file:PATH with lines of TOPIC,PARTITION,OFFSET, current, or
+    /// shift-by:NUMBER (from the committed offset; negative moves back)
     #[argh(option)]
-    to: Target,
+    to: Position,
     /// a topic; may be repeated (default: all topics with committed offsets)
     #[argh(option, short = 't')]
     topic: Vec<String>,
@@ -62,7 +62,7 @@ struct OffsetChange {
 impl Seek {
     pub(super) fn run(&self) -> Result<(), CliError> {
         let from_file = match &self.to {
-            Target::File(path) => Some(read_file(path)?),
+            Position::File(path) => Some(offsets_file::read(path)?),
             _ => None,
         };
         self.check_flags()?;
@@ -70,18 +70,18 @@ impl Seek {
         self.check_unused(&mut client)?;
         let committed = client.committed_offsets(&self.group)?;
         let partitions = match &from_file {
-            Some(offsets) => in_file(&mut client, offsets)?,
+            Some(offsets) => offsets_file::partitions(&mut client, offsets)?,
             None => self.partitions(&mut client, &committed)?,
         };
-        let moves = self.moves(&mut client, &partitions, &committed, from_file)?;
+        let changes = self.changes(&mut client, &partitions, &committed, from_file)?;
         if !self.dry_run {
-            let offsets = moves.iter().map(|to| (to.partition.clone(), to.after));
+            let offsets = changes.iter().map(|to| (to.partition.clone(), to.after));
             client
                 .set_committed_offsets(&self.group, &offsets.collect())
                 .map_err(|error| explain(&self.group, error))?;
         }
-        print(&shown(&moves, self.format)).map_err(CliError::Output)?;
-        let partitions = count(moves.len() as u64, "partition");
+        print(&shown(&changes, self.format)).map_err(CliError::Output)?;
+        let partitions = count(changes.len() as u64, "partition");
         if self.dry_run {
             eprintln!("nothing was changed: this was a dry run over {partitions}");
         } else {
@@ -91,7 +91,7 @@ impl Seek {
     }
 
     fn check_flags(&self) -> Result<(), CliError> {
-        let is_file = matches!(self.to, Target::File(_));
+        let is_file = matches!(self.to, Position::File(_));
         let refused = if is_file && !(self.topic.is_empty() && self.partition.is_empty()) {
             "--topic and --partition are refused: the file names the partitions"
         } else if !self.partition.is_empty() && self.topic.len() != 1 {
@@ -148,7 +148,7 @@ impl Seek {
         Ok(partitions.into_iter().collect())
     }
 
-    fn moves(
+    fn changes(
         &self,
         client: &mut Client,
         partitions: &[TopicPartition],
@@ -159,11 +159,11 @@ impl Seek {
         let earliest = list_offsets(client, &names, OffsetSpec::Earliest)?;
         let latest = list_offsets(client, &names, OffsetSpec::Latest)?;
         let found = match &self.to {
-            Target::Time(ms) => list_offsets(client, &names, OffsetSpec::Timestamp(*ms))?,
-            Target::Ago(ms) => list_offsets(client, &names, OffsetSpec::Timestamp(ago(*ms)))?,
+            Position::Time(ms) => list_offsets(client, &names, OffsetSpec::Timestamp(*ms))?,
+            Position::Ago(ms) => list_offsets(client, &names, OffsetSpec::Timestamp(ago(*ms)))?,
             _ => from_file.unwrap_or_default(),
         };
-        let mut moves = Vec::with_capacity(partitions.len());
+        let mut changes = Vec::with_capacity(partitions.len());
         for partition in partitions {
             // The group may still have offsets of a deleted topic. Skip them.
             let (Some(earliest), Some(latest)) = (earliest.get(partition), latest.get(partition))
@@ -176,30 +176,19 @@ impl Seek {
                 committed: committed.get(partition).copied(),
                 found: found.get(partition).copied(),
             };
-            moves.push(plan(&self.to, partition, &known)?);
+            changes.push(plan(&self.to, partition, &known)?);
         }
-        Ok(moves)
+        Ok(changes)
     }
-}
-
-/// The partitions that a file names. All must exist.
-fn in_file(client: &mut Client, offsets: &Offsets) -> Result<Vec<TopicPartition>, CliError> {
-    for partition in offsets.keys() {
-        let topic = find_topic(client, &partition.topic)?;
-        if !topic.partitions.contains_key(&partition.index) {
-            return Err(CliError::Refused(format!("{partition} does not exist")));
-        }
-    }
-    Ok(offsets.keys().cloned().collect())
 }
 
 /// Finds the new offset of a partition.
 fn plan(
-    target: &Target,
+    position: &Position,
     partition: &TopicPartition,
     known: &PartitionFacts,
 ) -> Result<OffsetChange, CliError> {
-    let wanted = target.offset(known).ok_or_else(|| {
+    let wanted = position.offset(known).ok_or_else(|| {
         CliError::Refused(format!(
             "shift-by is refused: the group has committed no offset of {partition}"
         ))
@@ -218,16 +207,10 @@ fn plan(
     })
 }
 
-fn read_file(path: &str) -> Result<Offsets, CliError> {
-    let refused = |reason| CliError::Refused(format!("{path} is refused: {reason}"));
-    let text = fs::read_to_string(path).map_err(|error| refused(error.to_string()))?;
-    parse_file(&text).map_err(refused)
-}
-
-fn shown(moves: &[OffsetChange], format: Format) -> String {
+fn shown(changes: &[OffsetChange], format: Format) -> String {
     match format {
         Format::Text => {
-            let rows = moves.iter().map(|to| {
+            let rows = changes.iter().map(|to| {
                 vec![
                     to.partition.topic.to_string(),
                     to.partition.index.to_string(),
@@ -240,7 +223,7 @@ fn shown(moves: &[OffsetChange], format: Format) -> String {
             table(&heads, &rows.collect::<Vec<_>>())
         }
         Format::Json => {
-            let rows = moves.iter().map(|to| {
+            let rows = changes.iter().map(|to| {
                 json!({
                     "topic": &*to.partition.topic,
                     "partition": to.partition.index,
@@ -258,7 +241,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn moves_are_shown() {
+    fn changes_are_shown() {
         // Proves: both forms hold the offsets before and after, and a dash or null where there was
         // none (golden).
         let to = |index, before: Option<i64>, after| OffsetChange {
@@ -266,13 +249,13 @@ mod tests {
             before: before.map(Offset),
             after: Offset(after),
         };
-        let moves = [to(0, Some(12), 3), to(1, None, 0)];
+        let changes = [to(0, Some(12), 3), to(1, None, 0)];
         assert_eq!(
-            shown(&moves, Format::Text),
+            shown(&changes, Format::Text),
             "TOPIC   PARTITION  BEFORE  AFTER\norders  0          12      3\norders  1          -       0\n"
         );
         assert_eq!(
-            shown(&moves[1..], Format::Json),
+            shown(&changes[1..], Format::Json),
             "[{\"after\":0,\"before\":null,\"partition\":1,\"topic\":\"orders\"}]\n"
         );
     }
@@ -287,7 +270,7 @@ mod tests {
             found: None,
         };
         let partition = TopicPartition::new("orders", 1);
-        let refused = plan(&Target::ShiftBy(1), &partition, &known).unwrap_err();
+        let refused = plan(&Position::ShiftBy(1), &partition, &known).unwrap_err();
         assert!(refused.to_string().ends_with("no offset of orders-1"));
     }
 }

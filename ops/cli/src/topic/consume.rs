@@ -5,7 +5,7 @@ use std::{
     io::{self, BufWriter, IsTerminal, Write, stdout},
 };
 
-use argh::{ArgsInfo, FromArgValue, FromArgs};
+use argh::{ArgsInfo, FromArgs};
 use serde_json::{Value, json};
 use streambus_client::{
     blocking::{Client, OffsetSpec},
@@ -17,33 +17,15 @@ use streambus_proto::{ids::Offset, records::Record};
 
 use super::consume_group::Membership;
 use super::layout::Layout;
+use super::separator::Separator;
 use crate::{
     CliError,
     connect::{connect, find_topic, local_broker, no_partition},
+    offsets_file,
+    position::{Offsets, Position},
     progress::Progress,
+    time::ago,
 };
-
-/// The position to start at.
-#[derive(Copy, Clone, Debug, PartialEq, Eq)]
-struct From(Start);
-
-impl FromArgValue for From {
-    fn from_arg_value(value: &str) -> Result<Self, String> {
-        // In rpk, a sign makes an offset relative.
-        let number = |text: &str| text.parse().ok().filter(|_| !text.starts_with(['+', '-']));
-        let start = match value.split_once(':') {
-            None if matches!(value, "earliest" | "start") => Some(Start::Earliest),
-            None if matches!(value, "latest" | "end") => Some(Start::Latest),
-            None => number(value).map(|offset| Start::Offset(Offset(offset))),
-            Some(("offset", text)) => number(text).map(|offset| Start::Offset(Offset(offset))),
-            Some(("timestamp", text)) => number(text).map(Start::Timestamp),
-            Some(_) => None,
-        };
-        start.map(Self).ok_or_else(|| {
-            "expected earliest, latest, an offset, or timestamp:MILLISECONDS".to_owned()
-        })
-    }
-}
 
 /// Read records up to the current end. With --count or --follow, continue with new records.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -52,10 +34,12 @@ pub(super) struct Consume {
     /// the topic's name
     #[argh(positional)]
     name: String,
-    /// where to start: earliest (or start), latest (or end), an offset, or timestamp:MILLISECONDS
-    /// since 1970 (default: earliest); with --group, only for partitions without a committed offset
-    #[argh(option, short = 'o', default = "From(Start::Earliest)")]
-    from: From,
+    /// where to begin: start (or earliest, the default), end (or latest), an offset, -5 (before the
+    /// end), -1h30m (before now), 2026-12-18 or 2026-12-18T10:30 (UTC, or with a zone such as
+    /// +0200), timestamp:MILLISECONDS, or from-file:PATH with lines of TOPIC,PARTITION,OFFSET; with
+    /// --group, only for partitions without a committed offset
+    #[argh(option, short = 'o', default = "Position::Earliest")]
+    from: Position,
     /// stop after this many records, and wait for them if necessary
     #[argh(option, short = 'n')]
     count: Option<u64>,
@@ -68,9 +52,9 @@ pub(super) struct Consume {
     /// continue with new records (also with --from=latest)
     #[argh(switch)]
     follow: bool,
-    /// print keys too, with this text between key and value
+    /// print keys too, with this text between key and value; \t is a tab
     #[argh(option, short = 'K')]
-    key_separator: Option<String>,
+    key_separator: Option<Separator>,
     /// text (values), json (everything, one object a line), or a pattern with %t (topic), %p
     /// (partition), %o (offset), %d (timestamp), %k (key) and %v (value)
     #[argh(option, short = 'f', default = "Layout::Text")]
@@ -90,7 +74,7 @@ pub(super) struct Printer<'c, W> {
     ends: BTreeMap<TopicPartition, Offset>,
     pub(super) printed: u64,
     /// For each partition, the offset after the last record that was printed since the last flush.
-    printed_to: PartitionOffsets,
+    printed_to: Offsets,
     /// The first error of the output. Nothing is printed after it.
     failure: Option<io::Error>,
 }
@@ -138,7 +122,7 @@ impl<W: Write> Printer<'_, W> {
 
     /// Flushes the output. Returns the new position of each partition that has advanced. Returns
     /// nothing if the flush failed.
-    pub(super) fn flush(&mut self) -> PartitionOffsets {
+    pub(super) fn flush(&mut self) -> Offsets {
         if self.failure.is_none() {
             self.failure = self.out.flush().err();
         }
@@ -146,7 +130,7 @@ impl<W: Write> Printer<'_, W> {
         if self.failure.is_none() {
             printed_to
         } else {
-            PartitionOffsets::new()
+            Offsets::new()
         }
     }
 
@@ -182,11 +166,11 @@ impl Consume {
         let mut printer = Printer {
             out: BufWriter::new(stdout().lock()),
             format: self.format.clone(),
-            key_separator: self.key_separator.as_deref(),
+            key_separator: self.key_separator.as_ref().map(Separator::as_str),
             left: self.count,
             ends,
             printed: 0,
-            printed_to: PartitionOffsets::new(),
+            printed_to: Offsets::new(),
             failure: None,
         };
         let progress = if stdout().is_terminal() {
@@ -200,7 +184,7 @@ impl Consume {
                 let membership = Membership {
                     group,
                     topic: &self.name,
-                    start: self.from.0,
+                    starts,
                     is_open_ended: self.is_open_ended(),
                 };
                 membership.read(&mut client, &mut printer, &progress)?;
@@ -243,7 +227,7 @@ impl Consume {
 
     /// Whether to continue with records that arrive later.
     fn is_open_ended(&self) -> bool {
-        self.follow || self.count.is_some() || self.from.0 == Start::Latest
+        self.follow || self.count.is_some() || self.from == Position::Latest
     }
 
     fn partitions(&self, topic: &Topic) -> Result<Vec<TopicPartition>, CliError> {
@@ -263,45 +247,96 @@ impl Consume {
         &self,
         client: &mut Client,
         partitions: &[TopicPartition],
-    ) -> Result<(Vec<(TopicPartition, Start)>, PartitionOffsets), CliError> {
+    ) -> Result<(Vec<(TopicPartition, Start)>, Offsets), CliError> {
         let mut offsets = |spec: OffsetSpec| {
             let wanted: Vec<_> = partitions.iter().map(|name| (name.clone(), spec)).collect();
             let listed = client.list_offsets(&wanted, Isolation::ReadUncommitted)?;
             let found = listed
                 .into_iter()
                 .filter_map(|(name, at)| Some((name, at.offset?)));
-            Ok::<PartitionOffsets, CliError>(found.collect())
+            Ok::<Offsets, CliError>(found.collect())
         };
-        let with = |start: Start| move |name: &TopicPartition| (name.clone(), start);
-        let Start::Offset(offset) = self.from.0 else {
-            let ends = if self.is_open_ended() {
-                PartitionOffsets::new()
-            } else {
-                offsets(OffsetSpec::Latest)?
-            };
-            return Ok((partitions.iter().map(with(self.from.0)).collect(), ends));
+        let all = |start: Start| {
+            partitions
+                .iter()
+                .map(|name| (name.clone(), start))
+                .collect()
         };
-        let (first, ends) = (offsets(OffsetSpec::Earliest)?, offsets(OffsetSpec::Latest)?);
-        for line in outside(offset, &first, &ends)? {
-            eprintln!("{line}");
+        // A command that follows needs no ends, and can begin while a partition has no leader.
+        let needs_ends = matches!(
+            self.from,
+            Position::Offset(_) | Position::BeforeEnd(_) | Position::File(_)
+        );
+        let (mut first, mut ends) = (Offsets::new(), Offsets::new());
+        if needs_ends {
+            first = offsets(OffsetSpec::Earliest)?;
         }
-        let starts = partitions.iter().map(|name| {
-            // If the partition does not reach the offset yet, wait for new records.
-            let beyond = ends.get(name).is_some_and(|end| offset > *end);
-            with(if beyond { Start::Latest } else { self.from.0 })(name)
-        });
-        let starts = starts.collect();
-        let ends = if self.is_open_ended() {
-            PartitionOffsets::new()
-        } else {
-            ends
+        if needs_ends || !self.is_open_ended() {
+            ends = offsets(OffsetSpec::Latest)?;
+        }
+        let each = |offset: &dyn Fn(&TopicPartition, Offset) -> Offset| -> Offsets {
+            let wanted = ends.iter();
+            wanted
+                .map(|(name, end)| (name.clone(), offset(name, *end)))
+                .collect()
         };
+        let starts = match &self.from {
+            Position::Earliest => all(Start::Earliest),
+            Position::Latest => all(Start::Latest),
+            Position::Time(ms) => all(Start::Timestamp(*ms)),
+            Position::Ago(ms) => all(Start::Timestamp(ago(*ms))),
+            Position::Offset(offset) => starts_at(&each(&|_, _| Offset(*offset)), &first, &ends)?,
+            Position::BeforeEnd(records) => {
+                let start = |name: &TopicPartition| first.get(name).copied().unwrap_or(Offset(0));
+                let wanted = each(&|name, end| Offset(end.0 - records).max(start(name)));
+                starts_at(&wanted, &first, &ends)?
+            }
+            Position::File(path) => starts_at(&self.in_file(path, &ends)?, &first, &ends)?,
+            Position::Current | Position::ShiftBy(_) => {
+                return Err(CliError::Refused(
+                    "--from is refused: it counts from a committed offset; move the group with \
+                     `streambus group seek`, and read with --group"
+                        .to_owned(),
+                ));
+            }
+        };
+        if self.is_open_ended() {
+            ends.clear();
+        }
         Ok((starts, ends))
+    }
+
+    /// The offsets in a file of the partitions that are read. It may name other topics too.
+    fn in_file(&self, path: &str, ends: &Offsets) -> Result<Offsets, CliError> {
+        let mut offsets = offsets_file::read(path)?;
+        offsets.retain(|name, _| ends.contains_key(name));
+        match ends.keys().find(|name| !offsets.contains_key(*name)) {
+            None => Ok(offsets),
+            Some(missing) => Err(CliError::Refused(format!(
+                "{path} has no offset of {missing}; add one, or choose partitions of {} with \
+                 --partition",
+                self.name
+            ))),
+        }
     }
 }
 
-/// Offsets by partition.
-type PartitionOffsets = BTreeMap<TopicPartition, Offset>;
+/// Where to begin to read from the `wanted` offsets. Prints the warnings of [`outside`].
+fn starts_at(
+    wanted: &Offsets,
+    first: &Offsets,
+    ends: &Offsets,
+) -> Result<Vec<(TopicPartition, Start)>, CliError> {
+    for line in outside(wanted, first, ends)? {
+        eprintln!("{line}");
+    }
+    let starts = wanted.iter().map(|(name, offset)| match ends.get(name) {
+        // If the partition does not reach the offset yet, wait for new records.
+        Some(end) if offset > end => (name.clone(), Start::Latest),
+        _ => (name.clone(), Start::Offset(*offset)),
+    });
+    Ok(starts.collect())
+}
 
 /// Warnings for a start offset: partitions that do not reach it, and partitions that have deleted
 /// it.
@@ -309,14 +344,11 @@ type PartitionOffsets = BTreeMap<TopicPartition, Offset>;
 /// # Errors
 /// If no partition reaches the offset, because there is nothing to read and it is probably a
 /// mistake.
-fn outside(
-    offset: Offset,
-    starts: &PartitionOffsets,
-    ends: &PartitionOffsets,
-) -> Result<Vec<String>, CliError> {
+fn outside(wanted: &Offsets, starts: &Offsets, ends: &Offsets) -> Result<Vec<String>, CliError> {
     let mut lines = Vec::new();
     let mut reached = false;
     for (partition, end) in ends {
+        let offset = wanted.get(partition).copied().unwrap_or(*end);
         let start = starts.get(partition).copied().unwrap_or(Offset(0));
         reached |= offset <= *end;
         if offset > *end {
@@ -374,6 +406,7 @@ fn put_bytes(object: &mut Value, name: &str, bytes: Option<&[u8]>) {
 
 #[cfg(test)]
 mod tests {
+    use argh::FromArgValue;
     use streambus_proto::records::Headers;
 
     use super::*;
@@ -397,7 +430,7 @@ mod tests {
             left,
             ends: BTreeMap::new(),
             printed: 0,
-            printed_to: PartitionOffsets::new(),
+            printed_to: Offsets::new(),
             failure: None,
         }
     }
@@ -443,7 +476,7 @@ mod tests {
         assert_eq!((counted.printed, counted.is_done()), (2, true));
         assert_eq!(
             counted.flush(),
-            PartitionOffsets::from([(partition.clone(), Offset(2))]),
+            Offsets::from([(partition.clone(), Offset(2))]),
             "what was not printed is not committed"
         );
         assert_eq!(counted.out, b"k:\xff\x00\nk:\xff\x00\n");
@@ -454,7 +487,7 @@ mod tests {
     fn an_offset_outside_a_partition_is_reported() {
         // Proves: reading may start at the end offset. An offset past the end of every partition is
         // refused. One past the end of only some, or before the first record, is reported (golden).
-        let at = |offsets: [i64; 2]| -> PartitionOffsets {
+        let at = |offsets: [i64; 2]| -> Offsets {
             (0..)
                 .zip(offsets)
                 .map(|(index, offset)| (TopicPartition::new("t", index), Offset(offset)))
@@ -462,7 +495,7 @@ mod tests {
         };
         let (starts, ends) = (at([0, 3]), at([5, 9]));
         let reported =
-            |offset| outside(Offset(offset), &starts, &ends).map_err(|error| error.to_string());
+            |offset| outside(&at([offset; 2]), &starts, &ends).map_err(|error| error.to_string());
         let past = |index: i32, end: i64, offset: i64| {
             format!("offset {offset} is past the end of t-{index}, which is {end}")
         };
@@ -475,28 +508,5 @@ mod tests {
         );
         let deleted = "offset 1 of t-1 is deleted; reading begins at 3".to_owned();
         assert_eq!(reported(1), Ok(vec![deleted]));
-    }
-
-    #[test]
-    fn starting_points_are_read() {
-        // Proves: each form is understood and anything else is refused.
-        let read = |text| From::from_arg_value(text).map(|from| from.0);
-        assert_eq!(read("earliest"), Ok(Start::Earliest));
-        assert_eq!(read("latest"), Ok(Start::Latest));
-        for (short, long) in [
-            ("start", "earliest"),
-            ("end", "latest"),
-            ("12", "offset:12"),
-        ] {
-            assert_eq!(read(short), read(long));
-        }
-        assert_eq!(read("offset:12"), Ok(Start::Offset(Offset(12))));
-        assert_eq!(
-            read("timestamp:1700000000000"),
-            Ok(Start::Timestamp(1_700_000_000_000))
-        );
-        for wrong in ["", "+5", "offset", "offset:-1", "timestamp:noon", "newest"] {
-            assert!(read(wrong).is_err(), "{wrong}");
-        }
     }
 }

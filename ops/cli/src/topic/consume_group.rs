@@ -26,7 +26,7 @@ pub(super) struct Membership<'a> {
     pub(super) group: &'a str,
     pub(super) topic: &'a str,
     /// Where to start in partitions without a committed offset.
-    pub(super) start: Start,
+    pub(super) starts: Vec<(TopicPartition, Start)>,
     /// Whether to continue with records that arrive later.
     pub(super) is_open_ended: bool,
 }
@@ -40,7 +40,10 @@ impl Membership<'_> {
         progress: &Progress,
     ) -> Result<(), CliError> {
         let config = ConsumerConfig::default();
-        let mut consumer = client.group_consumer(self.group, &[self.topic], self.start, config);
+        // All records of a partition that is added meanwhile are new.
+        let mut consumer = client
+            .group_consumer(self.group, &[self.topic], Start::Earliest, config)
+            .with_starts(self.starts.iter().cloned());
         let outcome = self.read_on(&mut consumer, printer, progress);
         let left = consumer.leave();
         outcome.and(left.map_err(CliError::from))

@@ -14,12 +14,15 @@ use streambus_proto::records::{Codec, Header, NewRecord};
 use crate::{
     CliError,
     connect::{connect, find_topic, local_broker, no_partition, pair},
+    files::is_utf16,
     input::{CHUNKS_READ_MAX, Event, Input},
     line::{Lines, TooLong, split_key},
     output::count,
     partitioner::Partitioner,
     progress::Progress,
+    time::seconds,
     topic::delivery::{Delivery, DeliveryStop, Tally},
+    topic::separator::Separator,
 };
 
 /// The setting that limits the size of a topic's batches.
@@ -73,9 +76,9 @@ pub(super) struct Produce {
     /// the topic's name
     #[argh(positional)]
     name: String,
-    /// text between key and value in a line (default: lines are values without keys)
+    /// text between key and value in a line; \t is a tab (default: lines are values without keys)
     #[argh(option, short = 'K')]
-    key_separator: Option<String>,
+    key_separator: Option<Separator>,
     /// the key of every record
     #[argh(option, short = 'k')]
     key: Option<String>,
@@ -83,6 +86,9 @@ pub(super) struct Produce {
     /// topic
     #[argh(switch, short = 'Z')]
     tombstone: bool,
+    /// keep every byte of a line, also a byte order mark and a carriage return at its end
+    #[argh(switch)]
+    raw: bool,
     /// a header of every record as NAME=VALUE or NAME:VALUE; may be repeated
     #[argh(option, short = 'H')]
     header: Vec<String>,
@@ -99,8 +105,9 @@ pub(super) struct Produce {
     /// allow a retry to write a record twice (always the case if acks is not all)
     #[argh(switch)]
     no_idempotence: bool,
-    /// give up if the broker has stored nothing for this many seconds (default: 30)
-    #[argh(option, default = "TIMEOUT_SECONDS")]
+    /// give up if the broker has stored nothing for this long: seconds, or a duration such as 2m
+    /// (default: 30)
+    #[argh(option, default = "TIMEOUT_SECONDS", from_str_fn(seconds))]
     timeout: u64,
     /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
     #[argh(option, short = 'b', default = "local_broker()")]
@@ -133,6 +140,7 @@ struct Recipe<'a> {
     key: Option<&'a str>,
     key_separator: Option<&'a str>,
     tombstone: bool,
+    is_raw: bool,
     bytes_max: usize,
 }
 
@@ -145,9 +153,11 @@ impl Produce {
             _ => pair("--header", text),
         });
         let headers: Vec<(String, String)> = headers.collect::<Result<_, _>>()?;
-        if self.key_separator.as_deref() == Some("") {
+        let key_separator = self.key_separator.as_ref().map(Separator::as_str);
+        if key_separator.is_some_and(|text| text.is_empty() || text.contains('\n')) {
             return Err(CliError::Refused(
-                "--key-separator must not be empty".to_owned(),
+                "--key-separator must not be empty, or hold a line break; for = write `-K =`"
+                    .to_owned(),
             ));
         }
         if self.key.is_some() && self.key_separator.is_some() {
@@ -161,8 +171,9 @@ impl Produce {
             partitions: self.partitions(&topic)?,
             headers: headers.iter().map(header).collect(),
             key: self.key.as_deref(),
-            key_separator: self.key_separator.as_deref(),
+            key_separator,
             tombstone: self.tombstone,
+            is_raw: self.raw,
             bytes_max: batch_bytes_max(&mut client, &self.name)?,
         };
         let input = Input::begin()?;
@@ -312,7 +323,7 @@ impl Recipe<'_> {
         delivery: &mut Delivery<'_>,
         taken: &mut InputTotals,
     ) -> InputEnd {
-        let mut lines = Lines::new(self.bytes_max);
+        let mut lines = Lines::new(self.bytes_max, self.is_raw);
         let mut partitioner = Partitioner::new(self.partitions.len());
         // After a signal, send what was already read, and stop waiting for more.
         let mut chunks_left = CHUNKS_READ_MAX;
@@ -370,6 +381,9 @@ impl Recipe<'_> {
         partitioner: &mut Partitioner,
         delivery: &mut Delivery<'_>,
     ) -> Result<(), InputEnd> {
+        if self.is_skipped(line, number).map_err(InputEnd::Wrong)? {
+            return Ok(());
+        }
         let (key, value) = self.key_and_value(line, number).map_err(InputEnd::Wrong)?;
         // The partitioner chooses among exactly these partitions.
         let Some(partition) = self.partitions.get(partitioner.choose(key)) else {
@@ -387,6 +401,26 @@ impl Recipe<'_> {
             }
             taken => taken.map_err(InputEnd::Gone),
         }
+    }
+
+    /// Whether a line is blank and can't be a record, because it has no key. Without a separator a
+    /// blank line is a record, or the tombstone of `--key`.
+    ///
+    /// # Errors
+    /// If the input is UTF-16. Its lines would become records with a zero in every second byte.
+    fn is_skipped(&self, line: &[u8], number: u64) -> Result<bool, CliError> {
+        if self.is_raw {
+            return Ok(false);
+        }
+        if number == 1 && is_utf16(line) {
+            return Err(CliError::Refused(
+                "the input is UTF-16; convert it with `iconv -f UTF-16 -t UTF-8`, or keep its \
+                 bytes with --raw"
+                    .to_owned(),
+            ));
+        }
+        let lacks = |separator: &str| split_key(line, separator.as_bytes()).is_none();
+        Ok(line.trim_ascii().is_empty() && self.key_separator.is_some_and(lacks))
     }
 
     fn too_long(&self, number: u64) -> CliError {
@@ -435,7 +469,22 @@ mod tests {
             key: None,
             key_separator,
             tombstone: false,
+            is_raw: false,
             bytes_max: 1_000,
+        }
+    }
+
+    #[test]
+    fn a_blank_line_is_skipped_only_if_it_can_be_no_record() {
+        for (separator, line, expected) in [
+            (Some(":"), "", true),
+            (Some(":"), " \t", true),
+            (Some("\t"), "\t", false),
+            (Some(":"), "k", false),
+            (None, "", false),
+        ] {
+            let skipped = recipe(separator).is_skipped(line.as_bytes(), 1);
+            assert_eq!(skipped.unwrap(), expected, "{separator:?} {line:?}");
         }
     }
 
