@@ -1,0 +1,188 @@
+//! What holds for every command. These tests find the commands in the program's help, so they
+//! cover a new one too.
+
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use serde_json::Value;
+use streambus_client::producer::ProducerConfig;
+
+use crate::cli::{CommandOutput, client, good};
+use crate::process::{Broker, eventually};
+
+const PROGRAM: &str = env!("CARGO_BIN_EXE_streambus");
+
+/// The last words of commands that change something or run a node. All others only read.
+const CHANGING: &str = "start dev completion create alter delete produce abort move \
+    transfer-leader decommission maintenance recommission remove add-voter remove-voter finalize \
+    set unset";
+
+/// The arguments of commands that need some.
+const ARGUMENTS: &[(&str, &str)] = &[
+    ("topic describe", "t"),
+    ("topic consume", "t"),
+    ("group describe", "g"),
+    ("group seek", "g --to=start --dry-run"),
+    ("transaction describe", "x"),
+    ("node describe", "0"),
+];
+
+/// A command without verbs below it.
+struct Leaf {
+    name: String,
+    help: String,
+}
+
+/// All commands below the one with this name.
+fn leaves(name: &str) -> Vec<Leaf> {
+    let mut asked = Command::new(PROGRAM);
+    asked.args(name.split_whitespace()).arg("--help");
+    let help = CommandOutput::from(asked.output().unwrap()).out;
+    let Some((_, verbs)) = help.split_once("\nCommands:\n") else {
+        let name = name.trim().to_owned();
+        return vec![Leaf { name, help }];
+    };
+    let lines = verbs.lines().take_while(|line| !line.is_empty());
+    let verbs = lines.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+    let verbs = verbs.filter(|verb| !verb.is_empty());
+    verbs
+        .flat_map(|verb| leaves(&format!("{name} {verb}")))
+        .collect()
+}
+
+impl Leaf {
+    fn has(&self, flag: &str) -> bool {
+        self.help.contains(&format!(" {flag} "))
+    }
+
+    fn only_reads(&self) -> bool {
+        let verb = self.name.rsplit(' ').next();
+        !CHANGING.split(' ').any(|changing| Some(changing) == verb)
+    }
+
+    /// The command for the broker of a test, or for the stopped node in `home`.
+    fn command(&self, broker: &Broker, home: &Path) -> Command {
+        let own = ARGUMENTS.iter().find(|(name, _)| *name == self.name);
+        let mut command = Command::new(PROGRAM);
+        command.current_dir(home).stdin(Stdio::null());
+        command.args(self.name.split(' '));
+        command.args(own.into_iter().flat_map(|(_, words)| words.split(' ')));
+        for (flag, value) in [
+            ("--bootstrap", broker.core.to_string()),
+            ("--admin", broker.admin.to_string()),
+            ("--data-dir", "stopped".to_owned()),
+        ] {
+            if self.has(flag) {
+                command.args([flag, &value]);
+            }
+        }
+        command
+    }
+}
+
+/// A broker with a topic, a group and a transactional id, and the directory of a stopped one.
+fn prepared(home: &Path) -> Broker {
+    Broker::start(&home.join("stopped"), &[]).stop();
+    let broker = Broker::start(&home.join("running"), &[]);
+    good(broker.core, &["topic", "create", "t"], b"");
+    good(broker.core, &["topic", "produce", "t"], b"a\nb\n");
+    good(broker.core, &["group", "seek", "g", "--to=end", "-tt"], b"");
+    let (timeout, config) = (Duration::from_mins(1), ProducerConfig::default());
+    let mut client = client(broker.core);
+    drop(client.transactional_producer("x", timeout, config).unwrap());
+    broker
+}
+
+/// Runs a command whose output and errors nobody reads.
+fn with_closed_pipes(command: &mut Command) -> &mut Command {
+    let closed = || std::io::pipe().unwrap().1;
+    command.stdout(closed()).stderr(closed())
+}
+
+#[test]
+fn every_command_that_reads_prints_json() {
+    let home = tempfile::tempdir().unwrap();
+    let broker = prepared(home.path());
+    let readers: Vec<Leaf> = leaves("").into_iter().filter(Leaf::only_reads).collect();
+    assert!(readers.len() > 20, "{}", readers.len());
+    for leaf in readers {
+        let name = &leaf.name;
+        assert!(
+            leaf.has("--format"),
+            "add --format to `{name}`, or add it to CHANGING"
+        );
+        let output = leaf
+            .command(&broker, home.path())
+            .arg("--format=json")
+            .output();
+        let ran = CommandOutput::from(output.unwrap());
+        assert!(!ran.out.is_empty(), "{name}: {ran:?}");
+        for line in ran.out.lines() {
+            let value = serde_json::from_str::<Value>(line);
+            let is_json = value.is_ok_and(|value| value.is_object() || value.is_array());
+            assert!(is_json, "{name}: {line}");
+        }
+    }
+}
+
+#[test]
+fn a_closed_pipe_changes_no_exit_code() {
+    // Proves it for the help, a usage error and a run of each command. Most commands that change
+    // something lack their arguments here, and fail.
+    let home = tempfile::tempdir().unwrap();
+    let broker = prepared(home.path());
+    for leaf in leaves("") {
+        let mut runs = vec![&["--help"][..], &["--no-such-flag"]];
+        if !["start", "dev"].contains(&&*leaf.name) {
+            runs.push(&[]);
+        }
+        for more in runs {
+            let command = || leaf.command(&broker, home.path());
+            let open = command().args(more).output().unwrap().status;
+            let closed = with_closed_pipes(command().args(more)).status().unwrap();
+            assert!(matches!(open.code(), Some(0..=2)), "{}: {open}", leaf.name);
+            assert_eq!(closed, open, "{} {more:?}", leaf.name);
+        }
+    }
+    let mut delete = crate::cli::command(broker.core, &["topic", "delete", "t", "--yes"]);
+    assert!(with_closed_pipes(&mut delete).status().unwrap().success());
+}
+
+#[test]
+fn a_node_serves_and_stops_with_closed_pipes() {
+    let home = tempfile::tempdir().unwrap();
+    let mut start = Command::new(PROGRAM);
+    start.current_dir(home.path()).args([
+        "start",
+        "--cores=1",
+        "--port=0",
+        "--admin-address=127.0.0.1:0",
+    ]);
+    let mut node = with_closed_pipes(&mut start).spawn().unwrap();
+    let lane = home.path().join("streambus-data/lane-0");
+    eventually("the node opens its lane", || lane.exists());
+    streambus_shards::ask_to_stop(node.id());
+    assert_eq!(node.wait().unwrap().code(), Some(0));
+}
+
+#[test]
+fn bash_completes_every_command() {
+    let script = r#"source <("$0" completion bash)
+        for line in "$@"; do
+            read -ra COMP_WORDS <<< "streambus $line"
+            COMP_CWORD=$((${#COMP_WORDS[@]} - 1))
+            _streambus "$0"
+            echo "${COMPREPLY[*]}"
+        done"#;
+    let names: Vec<String> = leaves("").into_iter().map(|leaf| leaf.name).collect();
+    let typed = names.iter().map(|name| &name[..name.len() - 1]);
+    let mut bash = Command::new("bash");
+    bash.args(["-c", script, PROGRAM]).args(typed);
+    let ran = CommandOutput::from(bash.output().unwrap());
+    assert_eq!(ran.out.lines().count(), names.len(), "{ran:?}");
+    for (name, offered) in names.iter().zip(ran.out.lines()) {
+        let verb = name.rsplit(' ').next();
+        assert!(offered.split(' ').any(|word| Some(word) == verb), "{name}");
+    }
+}
