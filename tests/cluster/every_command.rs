@@ -16,7 +16,7 @@ const PROGRAM: &str = env!("CARGO_BIN_EXE_streambus");
 /// The last words of commands that change something or run a node. All others only read.
 const CHANGING: &str = "start dev completion create alter delete produce abort move \
     transfer-leader decommission maintenance recommission remove add-voter remove-voter finalize \
-    set unset";
+    set unset recover-quorum";
 
 /// The arguments of commands that need some.
 const ARGUMENTS: &[(&str, &str)] = &[

@@ -16,6 +16,7 @@ const OTHER_NAMES: &[&str] = &[
     "bootstrap.servers",
     "client.id",
     "client.rack",
+    "config.properties.exclude",
     "delivery.timeout.ms",
     "enable.idempotence",
     "fetch.min.bytes",
