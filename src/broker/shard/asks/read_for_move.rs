@@ -45,7 +45,7 @@ pub struct MovedBatches {
 pub enum MoveObstacle {
     /// The copy has records that the replica no longer has.
     Differs,
-    /// The replica is being cut or repaired, or its core has not begun to serve.
+    /// The replica is being cut, repaired or checked, or its core has not begun to serve.
     NotReady,
     /// The reason why the replica can't be read, or the copy can't be written.
     Failed(String),
@@ -87,6 +87,10 @@ impl Shard {
         };
         // A comparison of the logs would not show that the copy has the holes.
         if self.hole(&mut hosted, key).is_some() || self.is_incoming(key) {
+            return Err(MoveObstacle::NotReady);
+        }
+        // The new core would lead without the check that a restored disk needs.
+        if !hosted.is_proven && self.settled_replicas(key) > 1 {
             return Err(MoveObstacle::NotReady);
         }
         let log = &hosted.partition;

@@ -202,10 +202,7 @@ impl Mover {
     fn tail(&self, key: PartitionKey) -> Option<LogTail> {
         let hosted = self.shard.partitions.get(key);
         let hosted = hosted.filter(|hosted| !hosted.is_being_cut)?;
-        let (start, end) = (hosted.partition.log_start(), hosted.partition.log_end());
-        let newest = hosted.lane.leader_epochs(key).pop().filter(|_| start < end);
-        let epoch = newest.map(|(epoch, _)| epoch);
-        Some(LogTail { end, epoch })
+        Some(hosted.tail_at(key, hosted.partition.log_end()))
     }
 
     fn progress(&self, key: PartitionKey, before: LogTail, moved: &MovedBatches) -> CopyProgress {

@@ -79,7 +79,7 @@ fn place_of(image: &Image, key: PartitionKey) -> Option<&PartitionPlace> {
 
 impl HostedPartition {
     /// The records before `end`, by the leader epoch of the last one.
-    pub(super) fn tail_at(&self, key: PartitionKey, end: Offset) -> LogTail {
+    pub(in crate::shard) fn tail_at(&self, key: PartitionKey, end: Offset) -> LogTail {
         let mut epochs = self.lane.leader_epochs(key).into_iter();
         let last = epochs.rfind(|(_, start)| *start < end);
         let last = last.filter(|_| self.partition.log_start() < end);
