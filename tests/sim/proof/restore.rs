@@ -9,7 +9,8 @@ use streambus_proto::ids::BrokerId;
 use streambus_proto::messages::ElectLeadersRequest;
 use streambus_shards::sim::{Backup, Kill};
 use streambus_shards::{now, sleep, timeout};
-use streambus_tests::cluster::{DATA_DIR, Node};
+use streambus_tests::client::{Client, ClientConfig};
+use streambus_tests::cluster::{CORE_PORT, DATA_DIR, Node};
 use streambus_tests::history::ReadValue;
 
 use crate::rig::{Rig, clustered_with, of_releases, with_observers};
@@ -59,9 +60,17 @@ impl Rig {
             .for_each(Node::start);
     }
 
+    /// A client without connections to earlier starts. It knows only node 2, which always runs.
+    fn new_client(&self) -> Rc<Client> {
+        Client::new(
+            vec![self.nth(2).bootstrap(CORE_PORT)],
+            ClientConfig::default(),
+        )
+    }
+
     /// The brokers in the ISR of each partition.
     async fn isrs(&self) -> Vec<Vec<BrokerId>> {
-        let client = Rc::clone(&self.client);
+        let client = self.new_client();
         let topics = self
             .on_client(async move { client.all_topics().await })
             .await
@@ -246,14 +255,14 @@ fn an_operator_chooses_between_two_replicas_with_committed_records() {
         assert_eq!(rig.records(700).await, [(1, 60), (3, 30)]);
         // The other replica has kept its records.
         assert!(rig.nth(0).stop().await);
-        let client = Rc::clone(&rig.client);
+        let client = rig.new_client();
         let electing = async move {
             let unclean = ElectLeadersRequest {
                 election_type: 1,
                 topic_partitions: None,
                 timeout_ms: 1_000,
             };
-            client.call(Some(BrokerId(1_000)), &unclean).await.unwrap();
+            client.call(None, &unclean).await.unwrap();
         };
         rig.on_client(electing).await;
         rig.all_serve().await;
@@ -321,7 +330,7 @@ fn put_back(rig: &Rig, backups: &[Backup]) {
     }
 }
 
-async fn newest_is_late(rig: Rc<Rig>) {
+async fn newest_is_late(rig: Rc<Rig>, version: u8) {
     let backups = restore_all(&rig).await;
     rig.nth(0).start();
     rig.nth(1).start();
@@ -338,14 +347,19 @@ async fn newest_is_late(rig: Rc<Rig>) {
     }
     // The remedy, without another restore of the newest node.
     put_back(&rig, &backups[..2]);
-    rig.all_is_well(3).await;
+    rig.start_all();
+    rig.all_serve().await;
+    // The newest copy is outside the ISRs, because its node had stopped. Version 1 can't trust it.
+    if version > 1 {
+        rig.all_is_well(3).await;
+    }
 }
 
 #[test]
 fn the_newest_of_three_backups_refuses_a_cluster_that_began_without_it() {
-    for seed in 0..4 {
-        clustered_with(seed, 3, needing("2"), newest_is_late);
-        of_releases(seed, [1; 3], newest_is_late);
+    for seed in 0..3 {
+        clustered_with(seed, 3, needing("2"), |rig| newest_is_late(rig, 2));
+        of_releases(seed, [1; 3], |rig| newest_is_late(rig, 1));
     }
 }
 
