@@ -151,13 +151,13 @@ fn settings_of_the_broker_have_their_effect() {
     assert_eq!(deleted(&mut other, "made"), TOPIC_DELETION_DISABLED);
 
     let home = tempfile::tempdir().unwrap();
-    let replicas = ("STREAMBUS_TOPICS__DEFAULT_REPLICATION_FACTOR", "2");
+    let replicas = ("STREAMBUS_TOPICS__DEFAULT_REPLICATION_FACTOR", "3");
     let broker = Broker::start(home.path(), &[replicas]);
     let mut wire = Wire::connect(broker.core);
     assert_ne!(
         created_by_default(&mut wire, "made"),
         0,
-        "one node has one replica"
+        "one node with two cores shows two brokers"
     );
 }
 
