@@ -111,7 +111,12 @@ fn judge<'a>(
             path: assignment.path.clone(),
             value: assignment.raw.to_string(),
             origin: assignment.origin.clone(),
-            wants: setting.wanted(),
+            wants: match &assignment.raw {
+                Raw::String(text) if setting.accepts(text) => {
+                    format!("{}, without quotes", setting.wanted())
+                }
+                _ => setting.wanted(),
+            },
         }),
     }
 }

@@ -119,7 +119,7 @@ fn wrong_settings_are_refused_in_one_line() {
         (
             file("[listeners.main]\nport = \"9092\"\n"),
             "listeners.main.port = \"9092\" (streambus.toml:2) is refused: it must be a whole \
-             number from 0 to 65535",
+             number from 0 to 65535, without quotes",
         ),
         (
             file("[data]\ndir = \"\"\n"),
