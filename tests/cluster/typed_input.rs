@@ -58,6 +58,7 @@ fn a_file_from_windows_gives_the_same_records() {
         records("raw", "-ZK: --raw", "\u{feff}a:1\r\nb:\r\n"),
         json!([["\u{feff}a", "1\r"], ["b", "\r"]])
     );
+    assert!(refused(&broker, "topic produce tab", b"a\rb\r").contains("end in \\r alone"));
     let wide = refused(&broker, "topic produce tab", b"\xff\xfea\0\r\0\n\0");
     assert!(
         wide.contains("UTF-16") && wide.contains("0 records"),

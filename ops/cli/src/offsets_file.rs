@@ -78,6 +78,10 @@ impl Columns {
                     .to_owned(),
             );
         }
+        let is_in_name = |letter: char| letter.is_ascii_alphanumeric() || "._-".contains(letter);
+        if let Some(letter) = fields[self.topic].chars().find(|one| !is_in_name(*one)) {
+            return Err(format!("no topic has {letter:?} in its name"));
+        }
         let index = number("partition", fields[self.partition])?;
         let offset = number("offset", fields[self.offset])?;
         let partition = TopicPartition::new(fields[self.topic], index);
@@ -195,7 +199,7 @@ mod tests {
             (",0,5", "line 1 is"),
             ("topic,partition,offset,after\na,0,1,2", "line 1 is"),
             ("a,0,5\na,0,6", "line 2 names a-0 again"),
-            ("\x1b[2J", "\\u{1b}[2J"),
+            ("\x1b[2J,0,5", "no topic has '\\u{1b}' in its name"),
         ] {
             let error = parse(text).unwrap_err();
             assert!(error.contains(reason), "{text}: {error}");

@@ -8,7 +8,7 @@ use streambus_client::{
     partition::TopicPartition,
     producer::{self, DeliveryError},
 };
-use streambus_proto::records::NewRecord;
+use streambus_proto::{error_code::ErrorCode, records::NewRecord};
 
 use crate::{output::count, progress::Progress};
 
@@ -39,8 +39,16 @@ impl Tally {
             DeliveryError::Unknown => self.unknown += records,
             DeliveryError::Refused(_) | DeliveryError::Expired => self.not_stored += records,
         }
+        // Batches are built within the topic's limit, so another one has refused this batch.
+        let remedy = match error {
+            DeliveryError::Refused(ErrorCode::MessageTooLarge) => {
+                "; a batch must fit storage.wal_file_bytes of the node, and max.message.bytes \
+                 after the topic's compression"
+            }
+            _ => "",
+        };
         self.reason
-            .get_or_insert_with(|| format!("{}: {error}", delivery.partition));
+            .get_or_insert_with(|| format!("{}: {error}{remedy}", delivery.partition));
         records
     }
 

@@ -37,6 +37,10 @@ const IDLE_WAIT: Duration = Duration::from_millis(100);
 /// How long to wait for a broker that does not answer, in seconds. Kafka's `request.timeout.ms`.
 const TIMEOUT_SECONDS: u64 = 30;
 
+/// The error for input whose lines would all become one record.
+const ONLY_RETURNS: &str = "the lines of the input end in \\r alone; convert them with \
+    `tr '\\r' '\\n'`, or write them as one record with --raw";
+
 /// A codec, by Kafka's name.
 #[derive(Copy, Clone, Debug, PartialEq, Eq)]
 struct CodecName(Codec);
@@ -348,6 +352,9 @@ impl Recipe<'_> {
                 Event::End(None) => {
                     let number = lines.count() + 1;
                     let last = lines.last();
+                    if number == 1 && !self.is_raw && last.is_some_and(|all| all.contains(&b'\r')) {
+                        return InputEnd::Wrong(CliError::Refused(ONLY_RETURNS.to_owned()));
+                    }
                     let last =
                         last.map(|line| self.append(line, number, &mut partitioner, delivery));
                     return last.and_then(Result::err).unwrap_or(InputEnd::Input);
