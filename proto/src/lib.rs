@@ -10,6 +10,7 @@ pub mod coordinators;
 pub mod error_code;
 pub mod frame;
 pub mod ids;
+pub mod in_process;
 pub mod messages;
 pub mod partition;
 pub mod principal;

@@ -10,6 +10,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use streambus_proto::in_process::Entry;
 use streambus_shards::{
     NodePlan, abort_on_panic, catch_stop_signals, keep_large_allocations, now, probe, run_alone,
     run_node, try_ring_memory, watch_stop,
@@ -114,6 +115,9 @@ pub struct NodeHandles {
     pub registry: Registry,
     /// The node's health.
     pub health: Arc<Health>,
+    /// How a service sends Kafka requests to this node: through the client's in-process transport.
+    /// It refuses connections until the node serves.
+    pub in_process: Arc<dyn Entry>,
 }
 
 /// The services that run beside the cores.
@@ -152,12 +156,13 @@ pub fn run(
     let health = Arc::new(Health::new(cores));
     let drain_timeout = Duration::from_millis(config.shutdown.drain_timeout_ms);
     end_without_cores(Arc::clone(&health), drain_timeout)?;
-    let listeners = take_listeners(&config, cores)?;
+    let mut listeners = take_listeners(&config, cores)?;
     let registry = Registry::new();
     let services = start_services(NodeHandles {
         admin_address: admin_address(&config)?,
         registry: registry.clone(),
         health: Arc::clone(&health),
+        in_process: listeners.open_in_process(cores),
     });
     let services = services.map_err(NodeError::Machine)?;
     let around = Surroundings {

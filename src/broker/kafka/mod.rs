@@ -32,5 +32,6 @@ mod routing;
 
 pub use broker::Broker;
 pub use connection::accept::accept;
+pub use connection::in_process::InProcessEntry;
 pub use limits::ConnectionLimits;
 pub use listener::{CorePort, ListenerPlan};

@@ -3,12 +3,13 @@
 
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
+use std::sync::Arc;
 
 use streambus_shards::{BoundAddress, Task, check_free, spawn};
 
 use super::NodeError;
 use super::prepare::Start;
-use crate::kafka::{Broker, CorePort, ListenerPlan, accept};
+use crate::kafka::{Broker, CorePort, InProcessEntry, ListenerPlan, accept};
 use streambus_metadata::{CLUSTER_ENDPOINT, Endpoint, FIRST_VERSION};
 use streambus_settings::Config;
 use streambus_settings::cluster::ClusterConfig;
@@ -25,6 +26,8 @@ pub(super) struct TakenListener {
     own: Vec<BoundAddress>,
     pub(super) address: SocketAddr,
     pub(super) core_ports: Vec<u16>,
+    /// The entry of services, if they see the brokers of this listener.
+    in_process: Option<Arc<InProcessEntry>>,
 }
 
 /// All addresses that a node has bound.
@@ -32,6 +35,19 @@ pub struct TakenAddresses {
     pub(super) clients: Vec<TakenListener>,
     /// For other nodes. `None` if the node is alone.
     pub(super) cluster: Option<TakenCluster>,
+}
+
+impl TakenAddresses {
+    /// Creates the entry of services. They see the brokers of the listener `main`, or else of the
+    /// first one.
+    pub(super) fn open_in_process(&mut self, cores: usize) -> Arc<InProcessEntry> {
+        let main = self.clients.iter().position(|one| one.name == "main");
+        let listener = self.clients.get_mut(main.unwrap_or(0));
+        let listener = listener.expect("the settings have a listener");
+        let entry = InProcessEntry::new(listener.endpoint(self.cluster.as_ref()), cores);
+        listener.in_process = Some(Arc::clone(&entry));
+        entry
+    }
 }
 
 /// The addresses for other nodes.
@@ -198,6 +214,7 @@ fn take_addresses(
         own,
         address,
         core_ports,
+        in_process: None,
     })
 }
 
@@ -254,6 +271,9 @@ pub(super) fn listen(
     let mut accepting = Vec::new();
     for taken in &start.listeners {
         let plan = Rc::new(taken.plan(start));
+        if let Some(entry) = taken.in_process.clone() {
+            accepting.push(spawn(entry.accept(Rc::clone(broker), taken.plan(start))));
+        }
         for socket in [taken.shared.get(core), taken.own.get(core)]
             .into_iter()
             .flatten()

@@ -7,6 +7,7 @@ use streambus_proto::principal::Principal;
 use streambus_shards::{Listener, Stream, sleep, spawn};
 use streambus_telemetry::RefusalReason;
 
+use super::socket::Socket;
 use super::{ConnectionEnd, serve};
 use crate::kafka::broker::Broker;
 use crate::kafka::close_reason::CloseReason::Unanswered;
@@ -21,7 +22,7 @@ const OUT_OF_DESCRIPTORS_PAUSE: Duration = Duration::from_millis(100);
 pub async fn accept(broker: Rc<Broker>, listener: Listener, plan: Rc<ListenerPlan>) {
     loop {
         match listener.accept().await {
-            Ok(stream) => admit(&broker, stream, &plan),
+            Ok(stream) => admit_stream(&broker, stream, &plan),
             Err(failed) => {
                 tracing::warn!(listener = plan.name, error = %failed, "a connection was not accepted");
                 sleep(OUT_OF_DESCRIPTORS_PAUSE).await;
@@ -30,12 +31,19 @@ pub async fn accept(broker: Rc<Broker>, listener: Listener, plan: Rc<ListenerPla
     }
 }
 
-/// Serves a connection in its own task, or closes it if a limit is reached.
-fn admit(broker: &Rc<Broker>, stream: Stream, plan: &Rc<ListenerPlan>) {
+fn admit_stream(broker: &Rc<Broker>, stream: Stream, plan: &Rc<ListenerPlan>) {
     // These calls fail only if the client has already disconnected.
     let (Ok(peer), Ok(local)) = (stream.peer_addr(), stream.local_addr()) else {
         return;
     };
+    let view = View::new(plan, local.ip(), broker.shard.core().0);
+    let conn = Conn::new(view, peer, Principal::anonymous());
+    admit(broker, Socket::Tcp(stream), conn);
+}
+
+/// Serves a connection in its own task, or closes it if a limit is reached.
+pub(super) fn admit(broker: &Rc<Broker>, stream: Socket, conn: Conn) {
+    let peer = conn.peer;
     let admitted = match broker.connections.admit(peer.ip()) {
         Ok(admitted) => admitted,
         Err(refused) => {
@@ -47,8 +55,7 @@ fn admit(broker: &Rc<Broker>, stream: Stream, plan: &Rc<ListenerPlan>) {
             return;
         }
     };
-    let view = View::new(plan, local.ip(), broker.shard.core().0);
-    let conn = Rc::new(Conn::new(view, peer, Principal::anonymous()));
+    let conn = Rc::new(conn);
     let broker = Rc::clone(broker);
     spawn(async move {
         broker.opened();

@@ -6,8 +6,11 @@
 //! If a client does not read its responses, the queue fills up and the client is not read either.
 
 pub(super) mod accept;
+pub(super) mod in_process;
+mod pipe;
 mod progress_deadline;
 mod sending;
+mod socket;
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -20,7 +23,7 @@ use std::time::Duration;
 
 use streambus_proto::frame::{LENGTH_BYTES, frame_length};
 use streambus_shards::sync::{Notify, either};
-use streambus_shards::{Buf, BufMut, Stream, now, spawn, timeout};
+use streambus_shards::{Buf, BufMut, now, spawn, timeout};
 use streambus_telemetry::RefusalReason;
 
 use crate::kafka::answer::{Answer, ResponseFuture};
@@ -33,6 +36,7 @@ use crate::kafka::response::Slices;
 use crate::shard::LongWork;
 use progress_deadline::{ProgressDeadline, READ_STEP_BYTES, WRITE_STEP_BYTES};
 use sending::{Answers, SendError, send};
+use socket::Socket;
 
 /// The buffer of an idle connection, which is all that it holds.
 const IDLE_BYTES: usize = 4 << 10;
@@ -137,7 +141,7 @@ pub(super) enum ConnectionEnd {
 }
 
 /// Serves a connection until it ends.
-pub(super) async fn serve(broker: Rc<Broker>, stream: Stream, conn: Rc<Conn>) -> ConnectionEnd {
+async fn serve(broker: Rc<Broker>, stream: Socket, conn: Rc<Conn>) -> ConnectionEnd {
     let shared = Rc::new(ConnectionState {
         queue: RefCell::new(VecDeque::new()),
         in_flight: Cell::new(0),
@@ -279,7 +283,7 @@ fn grown_bytes(came: usize, wanted: usize) -> usize {
 
 /// Splits the received bytes into frames.
 struct RequestReader {
-    stream: Stream,
+    stream: Socket,
     /// The bytes of the next frames. `None` if there are none.
     buf: Option<BufMut>,
     /// The charge for the part of `buf` above [`READ_BYTES`].
@@ -441,7 +445,7 @@ impl RequestReader {
 }
 
 /// Sends responses in order until the reader has ended and the queue is empty.
-async fn write(broker: Rc<Broker>, conn: Rc<Conn>, stream: Stream, shared: Rc<ConnectionState>) {
+async fn write(broker: Rc<Broker>, conn: Rc<Conn>, stream: Socket, shared: Rc<ConnectionState>) {
     let limit = Duration::from_millis(broker.limits_config().write_timeout_ms);
     loop {
         let next = shared.queue.borrow_mut().pop_front();

@@ -1,11 +1,14 @@
 //! Sends responses, with a deadline for progress, and counts the memory that they hold.
 
+use std::future::poll_fn;
 use std::io;
 use std::time::Duration;
 
 use streambus_shards::{Buf, Stream, WriteCursor, now, timeout, yield_if_needed};
 
+use super::pipe::{CHUNK_BYTES, PipeEnd};
 use super::progress_deadline::{ProgressDeadline, WRITE_STEP_BYTES};
+use super::socket::Socket;
 use super::{ConnectionState, Slices};
 use crate::kafka::broker::Broker;
 use crate::kafka::response::pinned_bytes_max;
@@ -87,6 +90,51 @@ impl Drop for Answers<'_> {
 /// # Errors
 /// [`SendError`]: close the connection.
 pub(super) async fn send(
+    socket: &Socket,
+    slices: Slices,
+    limit: Duration,
+    answers: &mut Answers<'_>,
+) -> Result<(), SendError> {
+    match socket {
+        Socket::Tcp(stream) => send_over_tcp(stream, slices, limit, answers).await,
+        // Boxed, so that the task of every connection does not grow by it.
+        Socket::InProcess(pipe) => Box::pin(send_in_process(pipe, slices, limit, answers)).await,
+    }
+}
+
+/// Copies the slices into the pipe, so that no buffer of a core reaches another kind of thread.
+async fn send_in_process(
+    pipe: &PipeEnd,
+    slices: Slices,
+    limit: Duration,
+    answers: &mut Answers<'_>,
+) -> Result<(), SendError> {
+    let total: usize = slices.iter().map(|slice| slice.len()).sum();
+    let mut progress_deadline = ProgressDeadline::new(limit, WRITE_STEP_BYTES, 0, now());
+    let (mut chunk, mut sent) = (Vec::new(), 0);
+    for slice in slices {
+        let mut rest = &slice[..];
+        while !rest.is_empty() {
+            let chunk_bytes = CHUNK_BYTES.min(total - sent);
+            let (part, more) = rest.split_at(rest.len().min(chunk_bytes - chunk.len()));
+            chunk.reserve_exact(chunk_bytes - chunk.len());
+            chunk.extend_from_slice(part);
+            rest = more;
+            if chunk.len() == chunk_bytes {
+                let left = progress_deadline.left(sent, now());
+                let taken = timeout(left, poll_fn(|cx| pipe.poll_send(cx, &mut chunk))).await;
+                taken.map_err(|_| SendError::Slow { sent })??;
+                sent += chunk_bytes;
+                yield_if_needed().await;
+            }
+        }
+        answers.shrink(slice.len());
+    }
+    assert_eq!(sent, total, "the last chunk ends with the last slice");
+    Ok(())
+}
+
+async fn send_over_tcp(
     stream: &Stream,
     mut slices: Slices,
     limit: Duration,

@@ -1,6 +1,7 @@
 //! Connections to a core whose disk is slow, and then full.
 
 mod access;
+mod in_process;
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
@@ -16,7 +17,7 @@ use streambus_proto::messages::{FetchRequest, Message, ProduceRequest, ProduceRe
 use streambus_proto::records::{BatchBuilder, Codec, NewRecord};
 use streambus_proto::wire::{Reader, Records, Writer};
 use streambus_shards::sim::{DiskFaults, Simulation, run};
-use streambus_shards::{Listener, MeshSeed, mesh_seeds, sleep, wall_ms};
+use streambus_shards::{Listener, MeshSeed, Stream, mesh_seeds, sleep, wall_ms};
 use streambus_storage::{Lane, PartitionKey};
 use streambus_telemetry::{CoreMetrics, Registry};
 
@@ -141,7 +142,14 @@ fn accepting(shard: Rc<Shard>, config: Config, address: SocketAddr) -> Rc<Broker
         Arc::new(config),
         ConnectionLimits::new(2 * ASKERS, 1_000),
     );
-    let plan = Rc::new(ListenerPlan {
+    let plan = Rc::new(plan(address));
+    let listener = Listener::bind(address, false).unwrap();
+    spawn(accept(Rc::clone(&broker), listener, plan)).detach();
+    broker
+}
+
+fn plan(address: SocketAddr) -> ListenerPlan {
+    ListenerPlan {
         name: "main".to_owned(),
         advertise: Advertise::Node,
         advertised_host: None,
@@ -152,10 +160,7 @@ fn accepting(shard: Rc<Shard>, config: Config, address: SocketAddr) -> Rc<Broker
         cores: 1,
         lanes: 2,
         rack: None,
-    });
-    let listener = Listener::bind(address, false).unwrap();
-    spawn(accept(Rc::clone(&broker), listener, plan)).detach();
-    broker
+    }
 }
 
 /// Produces forever and wants no answers.

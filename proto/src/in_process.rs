@@ -1,0 +1,39 @@
+//! How a service reaches the node in its own process. The broker implements these traits and the
+//! client uses them, so neither depends on the other.
+
+use std::fmt::Debug;
+use std::io;
+use std::net::IpAddr;
+use std::task::{Context, Poll};
+
+use crate::principal::Principal;
+
+/// The host that stands for any core of this node, whatever the port. No real host has this name.
+pub const THIS_NODE: &str = "(this node)";
+
+/// On whose behalf a service sends requests. The node believes it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Caller {
+    /// The user.
+    pub principal: Principal,
+    /// Where the user's own request came from, or loopback. The limit of connections per address
+    /// applies to it.
+    pub address: IpAddr,
+}
+
+/// The way into a node for its services.
+pub trait Entry: Debug + Send + Sync {
+    /// Opens a connection to the broker with this advertised address. `None` if that broker is not
+    /// of this node. Never waits: it fails while the node does not serve, or is far behind.
+    fn open(&self, caller: &Caller, host: &str, port: u16) -> Option<io::Result<Box<dyn Channel>>>;
+}
+
+/// A connection to a core. It carries the same frames as a socket, and holds a bounded number of
+/// bytes. Dropping it closes the connection.
+pub trait Channel: Debug + Send {
+    /// Takes some of the bytes, at least one, once there is room.
+    fn poll_write(&mut self, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>>;
+
+    /// Fills some of `space`. Returns 0 after the core has closed the connection.
+    fn poll_read(&mut self, cx: &mut Context<'_>, space: &mut [u8]) -> Poll<io::Result<usize>>;
+}

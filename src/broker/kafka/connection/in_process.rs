@@ -1,0 +1,129 @@
+//! The way in for the services of this node.
+//!
+//! A service hands a core its caller and one end of a pipe. From there on it is a connection like
+//! any other, with the same limits, order and dispatch. Until then the core has one sleeping task.
+
+use std::future::poll_fn;
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::rc::Rc;
+use std::sync::atomic::{AtomicU16, Ordering};
+use std::sync::mpsc::{SyncSender, TrySendError, sync_channel};
+use std::sync::{Arc, OnceLock};
+use std::task::Poll;
+
+use atomic_waker::AtomicWaker;
+use streambus_metadata::Endpoint;
+use streambus_proto::in_process::{Caller, Channel, Entry, THIS_NODE};
+use streambus_proto::principal::Principal;
+use streambus_shards::yield_if_needed;
+
+use super::accept::admit;
+use super::pipe::{PipeEnd, pipe};
+use super::socket::Socket;
+use crate::kafka::broker::Broker;
+use crate::kafka::conn::Conn;
+use crate::kafka::listener::{ListenerPlan, View};
+
+/// Connections that wait for one core to accept them, like the backlog of a listener.
+const BACKLOG: usize = 256;
+
+/// Opens connections to the cores. Services see the brokers of one listener.
+#[derive(Debug)]
+pub struct InProcessEntry {
+    /// That listener, as this node advertises it.
+    endpoint: Endpoint,
+    cores: Vec<CoreBacklog>,
+    /// Counts connections. It spreads them over the cores, and stands for the client's port.
+    opened: AtomicU16,
+}
+
+#[derive(Debug, Default)]
+struct CoreBacklog {
+    /// Set once the core serves.
+    arrivals: OnceLock<SyncSender<(Principal, SocketAddr, PipeEnd)>>,
+    accepting: AtomicWaker,
+}
+
+impl InProcessEntry {
+    /// An entry that refuses connections until the cores run [`InProcessEntry::accept`].
+    pub fn new(endpoint: Endpoint, cores: usize) -> Arc<InProcessEntry> {
+        Arc::new(InProcessEntry {
+            endpoint,
+            cores: (0..cores).map(|_| CoreBacklog::default()).collect(),
+            opened: AtomicU16::new(0),
+        })
+    }
+
+    /// Opens the broker's core to services. The future accepts their connections until it is
+    /// dropped.
+    pub fn accept(
+        self: Arc<Self>,
+        broker: Rc<Broker>,
+        mut plan: ListenerPlan,
+    ) -> impl Future<Output = ()> {
+        let core = broker.shard.core().0;
+        // A service has connected to no address that could be advertised instead.
+        plan.advertised_host = Some(self.endpoint.host.clone());
+        let view = View::new(&Rc::new(plan), Ipv4Addr::LOCALHOST.into(), core);
+        let (sender, arrivals) = sync_channel(BACKLOG);
+        let opened = self.cores[usize::from(core)].arrivals.set(sender);
+        assert!(opened.is_ok(), "core {core} accepts only once");
+        async move {
+            loop {
+                let next = poll_fn(|cx| {
+                    self.cores[usize::from(core)].accepting.register(cx.waker());
+                    arrivals.try_recv().map_or(Poll::Pending, Poll::Ready)
+                });
+                let (principal, peer, end) = next.await;
+                let conn = Conn::new(view.clone(), peer, principal);
+                admit(&broker, Socket::InProcess(Rc::new(end)), conn);
+                yield_if_needed().await;
+            }
+        }
+    }
+}
+
+impl Entry for InProcessEntry {
+    fn open(&self, caller: &Caller, host: &str, port: u16) -> Option<io::Result<Box<dyn Channel>>> {
+        let own = &self.endpoint;
+        let number = self.opened.fetch_add(1, Ordering::Relaxed);
+        let core = if host == THIS_NODE || (host == own.host && port == own.port) {
+            // During a start, some cores serve before others.
+            let cores = self
+                .cores
+                .iter()
+                .cycle()
+                .skip(usize::from(number) % self.cores.len());
+            let mut cores = cores.take(self.cores.len());
+            cores
+                .find(|core| core.arrivals.get().is_some())
+                .unwrap_or(&self.cores[0])
+        } else {
+            let mut ports = own.core_ports.iter();
+            &self.cores[ports.position(|one| host == own.host && port == *one)?]
+        };
+        Some(core.open(
+            caller.principal.clone(),
+            SocketAddr::new(caller.address, number),
+        ))
+    }
+}
+
+impl CoreBacklog {
+    fn open(&self, principal: Principal, peer: SocketAddr) -> io::Result<Box<dyn Channel>> {
+        let refused = |why: &str| io::Error::new(io::ErrorKind::ConnectionRefused, why);
+        let arrivals = self
+            .arrivals
+            .get()
+            .ok_or_else(|| refused("it does not serve yet"))?;
+        let (service, core) = pipe();
+        let sent = arrivals.try_send((principal, peer, core));
+        sent.map_err(|error| match error {
+            TrySendError::Full(_) => refused("too many connections wait for the core"),
+            TrySendError::Disconnected(_) => refused("it stops"),
+        })?;
+        self.accepting.wake();
+        Ok(Box::new(service))
+    }
+}
