@@ -9,7 +9,9 @@ use std::time::{Duration, Instant};
 use streambus_client::blocking::{GroupConsumer, RebalanceListener};
 use streambus_client::consumer::{ConsumerConfig, Start};
 use streambus_client::error::ClientError;
-use streambus_client::member::{Assignor, GroupError, GroupProtocol, MemberConfig, Subscription};
+use streambus_client::member::{
+    Assignor, GroupError, GroupProtocol, MemberConfig, Strategy, Subscription,
+};
 use streambus_client::partition::TopicPartition;
 use streambus_client::producer::ProducerConfig;
 use streambus_proto::ids::Offset;
@@ -237,4 +239,21 @@ fn a_member_that_was_replaced_learns_it() {
     );
     read_until(&mut consumer, |_, _| heard.borrow().len() == 3);
     assert_eq!(*heard.borrow(), ["assigned 4", "lost 4", "assigned 4"]);
+}
+
+#[test]
+fn a_classic_group_assigns_round_robin() {
+    // Proves that the coordinator knows the strategy by Kafka's name, and that all is read.
+    let dir = tempfile::tempdir().unwrap();
+    let broker = Broker::start(dir.path(), &[]);
+    let (mut admin, mut own) = (client(broker.core), client(broker.core));
+    admin.create_topic("orders-1", PARTITIONS, 1).unwrap();
+    produce(broker.core, "a");
+    let (member, strategy) = (config(GroupProtocol::default()), Strategy::RoundRobin);
+    let consumer =
+        own.classic_group_member(member, strategy, Start::Earliest, ConsumerConfig::default());
+    let mut consumer = consumer.unwrap();
+    read_until(&mut consumer, |_, read| read.len() == 4);
+    let group = admin.describe_group("billing").unwrap();
+    assert_eq!((group.kind, &*group.assignor), ("classic", "roundrobin"));
 }

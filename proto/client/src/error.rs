@@ -3,9 +3,9 @@
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::wire::{DecodeError, EncodeError};
 
-use crate::blocking::TransportError;
 use crate::connection::ConnectionError;
 use crate::consumer::ConsumeError;
+use crate::driver::TransportError;
 use crate::member::GroupError;
 use crate::producer::{AppendError, DeliveryError};
 use crate::transactional::TransactionError;

@@ -1,13 +1,15 @@
-//! A Rust client for the Kafka protocol: sans-IO cores and a blocking transport.
+//! A Rust client for the Kafka protocol: sans-IO cores, and one driver that is async or blocks.
 //!
 //! The cores ([`connection`], [`router`], [`producer`], [`consumer`]) are state machines without a
-//! socket or a clock; [`blocking`] drives them over `std::net`.
+//! socket or a clock. [`driver`] runs them over a transport; [`blocking`] is that over `std::net`.
 
 #![forbid(unsafe_code)]
 
 pub mod blocking;
+pub mod category;
 pub mod connection;
 pub mod consumer;
+pub mod driver;
 pub mod error;
 pub mod inbound;
 pub mod member;

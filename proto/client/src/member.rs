@@ -23,7 +23,7 @@ use streambus_proto::messages::{
 use crate::partition::TopicPartition;
 use crate::request::Request;
 use crate::router::Topic;
-pub use assignor::Assignor;
+pub use assignor::{Assignor, Strategy};
 use classic::ClassicProtocol;
 pub use commit::{COMMIT_BY_NAME_LAST, commit_request, commit_result};
 use consumer::ConsumerProtocol;
@@ -251,14 +251,39 @@ impl Member {
     /// # Errors
     /// [`GroupError::Refused`] if the subscription is not a valid pattern.
     pub fn new(config: MemberConfig, random: u128) -> Result<Self, GroupError> {
-        let (id, protocol) = match config.protocol {
+        let strategy = match config.protocol {
+            GroupProtocol::Consumer => None,
+            GroupProtocol::Classic(assignor) => Some(assignor.into()),
+        };
+        Member::with_strategy(config, strategy, random)
+    }
+
+    /// A member of a classic group with this strategy, whatever protocol `config` names.
+    ///
+    /// # Errors
+    /// As [`Member::new`].
+    pub fn new_classic(
+        config: MemberConfig,
+        strategy: Strategy,
+        random: u128,
+    ) -> Result<Self, GroupError> {
+        Member::with_strategy(config, Some(strategy), random)
+    }
+
+    /// Without a strategy, the coordinator assigns the partitions.
+    fn with_strategy(
+        config: MemberConfig,
+        strategy: Option<Strategy>,
+        random: u128,
+    ) -> Result<Self, GroupError> {
+        let (id, protocol) = match strategy {
             // Kafka's clients have ids of this form too.
-            GroupProtocol::Consumer => (
+            None => (
                 TopicId(random.to_be_bytes()).to_string(),
                 Protocol::Consumer(ConsumerProtocol::default()),
             ),
-            GroupProtocol::Classic(assignor) => {
-                let classic = ClassicProtocol::new(assignor, &config.subscription)?;
+            Some(strategy) => {
+                let classic = ClassicProtocol::new(strategy, &config.subscription)?;
                 (String::new(), Protocol::Classic(classic))
             }
         };

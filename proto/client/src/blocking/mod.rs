@@ -1,102 +1,76 @@
 //! The client over blocking sockets: for the command line, the load generator and tests.
 //!
-//! A [`Client`] keeps a connection to each broker that it needed. Every call does its work before
-//! it returns: there are no threads. The client asks for the leaders when it needs them, and again
-//! when a broker says that one has moved.
+//! It is the [driver](crate::driver) over a transport that blocks. So every call does its work
+//! before it returns, and there are no threads and no runtime. The driver documents the calls.
 
-mod admin;
-mod configs;
-mod consume;
-mod disks;
-mod features;
-mod group_consumer;
-mod groups;
-mod link;
-mod linked_member;
-mod offsets;
-mod produce;
-mod producer;
-mod quorum;
-mod replicas;
-mod transactional;
-mod transactions;
+#![allow(clippy::missing_errors_doc, reason = "the driver's method has it")]
+
+/// Declares methods that call the driver's method of the same name: those that `wait`, and those
+/// that only `look` at the state or `change` it.
+macro_rules! blocking {
+    ($driver:ident: $($kind:ident fn $name:ident($($arg:ident: $type:ty),*) $(-> $out:ty)?;)*) => {$(
+        blocking!($kind concat!("See [`", stringify!($driver), "::", stringify!($name), "`]."),
+            $name($($arg: $type),*) $($out)?);
+    )*};
+    (wait $doc:expr, $name:ident($($arg:ident: $type:ty),*) $($out:ty)?) => {
+        #[doc = $doc]
+        pub fn $name(&mut self, $($arg: $type),*) $(-> $out)? {
+            finish(self.driver.$name($($arg),*))
+        }
+    };
+    (change $doc:expr, $name:ident($($arg:ident: $type:ty),*) $($out:ty)?) => {
+        #[doc = $doc]
+        pub fn $name(&mut self, $($arg: $type),*) $(-> $out)? {
+            self.driver.$name($($arg),*)
+        }
+    };
+    (look $doc:expr, $name:ident($($arg:ident: $type:ty),*) $($out:ty)?) => {
+        #[doc = $doc]
+        pub fn $name(&self, $($arg: $type),*) $(-> $out)? {
+            self.driver.$name($($arg),*)
+        }
+    };
+}
+
+mod consumers;
+mod producers;
 mod transport;
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::panic::{RefUnwindSafe, UnwindSafe};
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
 
-use streambus_proto::ids::BrokerId;
-use streambus_proto::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
+use streambus_proto::ids::{BrokerId, Offset, ProducerEpoch, ProducerId};
 
-pub use crate::produce::Acks;
-pub use admin::{ClusterDescription, NewTopic, Outcome};
-pub use configs::{ConfigChange, ConfigEntry, ConfigOperation, ConfigResource};
-pub use consume::{BlockingConsumer, FetchBounds};
-pub use disks::{LogDir, ReplicaOnDisk};
-pub use features::Feature;
-pub use group_consumer::{GroupConsumer, RebalanceListener};
-pub use groups::{GroupDescription, GroupMember, ListedGroup};
-pub use offsets::{ListedOffset, OffsetSpec};
-pub use produce::ProduceReceipt;
-pub use producer::BlockingProducer;
-pub use quorum::QuorumDescription;
-pub use replicas::{Election, MovingPartition};
-pub use transactional::TransactionalProducer;
-pub use transactions::{
-    ListedTransaction, OpenTransaction, TransactionDescription, TransactionFilter,
+pub use crate::driver::{
+    Acks, ClientConfig, ClusterDescription, ConfigChange, ConfigEntry, ConfigOperation,
+    ConfigResource, Election, Feature, FetchBounds, GroupDescription, GroupMember, ListedGroup,
+    ListedOffset, ListedTransaction, LogDir, MovingPartition, NewTopic, OffsetSpec,
+    OpenTransaction, Outcome, ProduceReceipt, QuorumDescription, RebalanceListener, ReplicaOnDisk,
+    TransactionDescription, TransactionFilter, TransportError,
 };
-pub use transport::TransportError;
+pub use consumers::{BlockingConsumer, GroupConsumer};
+pub use producers::{BlockingProducer, TransactionalProducer};
 
-use crate::connection::ConnectionConfig;
+use crate::consumer::Isolation;
+use crate::driver::AsyncClient;
 use crate::error::ClientError;
-use crate::member::GroupError;
 use crate::partition::TopicPartition;
-use crate::reaction::{Reaction, reaction};
 use crate::request::{Reply, Request};
-use crate::router::{ClusterView, Router, cluster_view};
-use crate::transactional::TransactionError;
-use link::{Link, LinkConfig};
-use transport::Clock;
-
-/// How a client connects, and for how long it tries.
-#[derive(Debug, Clone)]
-pub struct ClientConfig {
-    /// The name that brokers know the client by in logs, metrics and quotas.
-    pub client_id: String,
-    /// How long connecting to one address may take.
-    pub connect_timeout: Duration,
-    /// How long a call goes on trying while a broker is away or a leader moves.
-    pub patience: Duration,
-    /// The bounds of each connection.
-    pub connection: ConnectionConfig,
-}
-
-impl Default for ClientConfig {
-    fn default() -> Self {
-        ClientConfig {
-            client_id: "streambus-client".to_owned(),
-            connect_timeout: Duration::from_secs(10),
-            patience: Duration::from_secs(30),
-            connection: ConnectionConfig::default(),
-        }
-    }
-}
+use crate::router::{ClusterView, Router, Topic};
+use transport::BlockingTcp;
 
 /// A connection to a cluster.
 #[derive(Debug)]
 pub struct Client {
-    config: ClientConfig,
-    /// Where to begin, and to begin again if no broker that was named since answers.
-    bootstrap: Vec<(String, u16)>,
-    router: Router,
-    links: BTreeMap<BrokerId, Link>,
-    /// A connection to a bootstrap address: which broker it is, the protocol does not say.
-    first: Option<Link>,
-    clock: Clock,
+    driver: AsyncClient,
 }
 
-/// The pause between two tries of a call.
-const RETRY_PAUSE: Duration = Duration::from_millis(50);
+// The compiler cannot see through the driver's transport. This one is a plain socket.
+impl UnwindSafe for Client {}
+impl RefUnwindSafe for Client {}
 
 impl Client {
     /// Connects to a cluster by the addresses of any of its brokers: `host:port`, several
@@ -105,245 +79,109 @@ impl Client {
     /// # Errors
     /// [`ClientError::Transport`] if none of them answers.
     pub fn connect(bootstrap: &str, config: ClientConfig) -> Result<Self, ClientError> {
-        let mut client = Client {
-            bootstrap: addresses(bootstrap)?,
+        let driver = finish(AsyncClient::connect(
+            bootstrap,
             config,
-            router: Router::default(),
-            links: BTreeMap::new(),
-            first: None,
-            clock: Clock::start(),
-        };
-        client.refresh(Some(&[]))?;
-        Ok(client)
+            Arc::new(BlockingTcp),
+        ))?;
+        Ok(Client { driver })
     }
 
-    /// What was last heard of the cluster.
-    pub fn router(&self) -> &Router {
-        &self.router
-    }
-
-    /// Milliseconds since the client began.
-    pub fn now_ms(&self) -> u64 {
-        self.clock.now_ms()
-    }
-
-    /// Asks what the cluster looks like: `None` for all topics. Topics that do not exist, or may
-    /// not be seen, are absent from the answer.
-    ///
-    /// # Errors
-    /// [`ClientError`] if no broker answers.
-    pub fn metadata(&mut self, topics: Option<&[&str]>) -> Result<ClusterView, ClientError> {
-        self.refresh(topics)
-    }
-
-    /// Sends a request of any kind to a broker (`None`: to any) and waits for its answer: for
-    /// what has no call of its own here.
-    ///
-    /// # Errors
-    /// [`ClientError`]; nothing is tried twice.
+    /// See [`AsyncClient::call`].
     pub fn call<R: Request>(
         &mut self,
         broker: Option<BrokerId>,
         request: &R,
     ) -> Result<Reply<R>, ClientError> {
-        self.on_link(broker, |link| link.call(request))
+        finish(self.driver.call(broker, request))
     }
 
-    /// As [`Client::call`], in no later version than `last`.
-    fn call_up_to<R: Request>(
-        &mut self,
-        broker: Option<BrokerId>,
-        last: i16,
-        request: &R,
-    ) -> Result<Reply<R>, ClientError> {
-        self.on_link(broker, |link| link.call_up_to(last, request))
-    }
-
-    /// The versions of `R` are known to both sides: the highest of them.
-    ///
-    /// # Errors
-    /// [`ClientError::Unsupported`] if there is none.
+    /// See [`AsyncClient::version_of`].
     pub fn version_of<R: Request>(&mut self, broker: Option<BrokerId>) -> Result<i16, ClientError> {
-        self.on_link(broker, |link| link.version(R::KEY))
+        finish(self.driver.version_of::<R>(broker))
     }
 
-    fn on_link<T>(
-        &mut self,
-        broker: Option<BrokerId>,
-        work: impl FnOnce(&mut Link) -> Result<T, ClientError>,
-    ) -> Result<T, ClientError> {
-        let worked = work(self.link(broker)?);
-        if worked.as_ref().is_err_and(ClientError::ends_connection) {
-            self.drop_link(broker);
-        }
-        worked
-    }
-
-    /// Forgets a connection that failed. What it led to is asked for again.
-    fn drop_link(&mut self, broker: Option<BrokerId>) {
-        match broker {
-            Some(id) => drop(self.links.remove(&id)),
-            None => self.first = None,
-        }
-        self.router.suspect();
-    }
-
-    fn link_config(&self) -> LinkConfig {
-        LinkConfig {
-            client_id: self.config.client_id.clone(),
-            connect_timeout: self.config.connect_timeout,
-            connection: self.config.connection,
-        }
-    }
-
-    fn link(&mut self, broker: Option<BrokerId>) -> Result<&mut Link, ClientError> {
-        let Some(id) = broker else {
-            if self.first.is_none() {
-                self.first = Some(self.link_to_any(&self.link_config())?);
-            }
-            return Ok(self.first.as_mut().expect("connected above"));
-        };
-        if !self.links.contains_key(&id) {
-            let link = self.open_link(id, self.config.connection.request_timeout_ms)?;
-            self.links.insert(id, link);
-        }
-        Ok(self.links.get_mut(&id).expect("connected above"))
-    }
-
-    /// Opens a new connection to a broker, whose answers may take this long.
-    fn open_link(&mut self, id: BrokerId, request_timeout_ms: u64) -> Result<Link, ClientError> {
-        let Some(broker) = self.router.broker(id) else {
-            self.router.suspect();
-            return Err(ClientError::GaveUp(format!(
-                "broker {id} is not in the cluster"
-            )));
-        };
-        let mut config = self.link_config();
-        config.connection.request_timeout_ms = request_timeout_ms;
-        let opened = Link::open(&broker.host, broker.port, &config, self.clock);
-        opened.inspect_err(|_| self.router.suspect())
-    }
-
-    /// Connects to the first that answers of the bootstrap addresses and the brokers known.
-    fn link_to_any(&self, config: &LinkConfig) -> Result<Link, ClientError> {
-        let known = self
-            .router
-            .brokers()
-            .map(|broker| (broker.host.clone(), broker.port));
-        let mut last = ClientError::GaveUp("no broker's address is known".to_owned());
-        for (host, port) in self.bootstrap.iter().cloned().chain(known) {
-            match Link::open(&host, port, config, self.clock) {
-                Ok(link) => return Ok(link),
-                Err(error) => last = error,
-            }
-        }
-        Err(last)
-    }
-
-    /// Asks for metadata and remembers it.
-    fn refresh(&mut self, topics: Option<&[&str]>) -> Result<ClusterView, ClientError> {
-        let wanted = topics.map(|names| {
-            let named = |name: &&str| MetadataRequestTopic {
-                name: Some((*name).to_owned().into()),
-                ..Default::default()
-            };
-            names.iter().map(named).collect()
-        });
-        let request = MetadataRequest {
-            topics: wanted,
-            allow_auto_topic_creation: false,
-            ..Default::default()
-        };
-        self.router.asked(self.clock.now_ms());
-        // A broken connection is common after a pause, and another broker may do: twice.
-        let reply = match self.call(None, &request) {
-            Err(error) if error.ends_connection() => self.call(None, &request)?,
-            other => other?,
-        };
-        let (view, missing) = cluster_view(&reply.read()?);
-        for name in &missing {
-            self.router.forget(name);
-        }
-        self.router.learn(view.clone(), self.clock.now_ms());
-        Ok(view)
-    }
-
-    /// Makes sure that the leaders of these partitions are known, asking if they are not, or if
-    /// something seems to have moved.
-    fn find_leaders<'p>(
-        &mut self,
-        partitions: impl Iterator<Item = &'p TopicPartition>,
-    ) -> Result<(), ClientError> {
-        let mut topics: Vec<&str> = Vec::new();
-        let mut unknown = false;
-        for partition in partitions {
-            unknown |= self.router.leader(partition).is_none();
-            if topics.last() != Some(&&*partition.topic) {
-                topics.push(&partition.topic);
-            }
-        }
-        topics.sort_unstable();
-        topics.dedup();
-        if unknown {
-            self.router.suspect();
-        }
-        if !topics.is_empty() && self.router.refresh_due(self.clock.now_ms()) {
-            self.refresh(Some(&topics))?;
-        }
-        Ok(())
-    }
-
-    /// Tries until it works, fails for good, or patience ends. Between two tries the metadata is
-    /// taken for doubtful.
-    fn with_patience<T>(
-        &mut self,
-        attempt: impl FnMut(&mut Self) -> Result<T, ClientError>,
-    ) -> Result<T, ClientError> {
-        self.within(self.config.patience, attempt)
-    }
-
-    /// As [`Client::with_patience`], with the patience given; at least one try.
-    fn within<T>(
-        &mut self,
-        patience: Duration,
-        mut attempt: impl FnMut(&mut Self) -> Result<T, ClientError>,
-    ) -> Result<T, ClientError> {
-        let patience_ms = u64::try_from(patience.as_millis()).unwrap_or(u64::MAX);
-        let end_ms = self.clock.now_ms().saturating_add(patience_ms);
-        loop {
-            let error = match attempt(self) {
-                Ok(done) => return Ok(done),
-                Err(error) => error,
-            };
-            let hopeless = match &error {
-                ClientError::Transport(_)
-                | ClientError::Transaction(TransactionError::Retriable(_))
-                | ClientError::Group(GroupError::Retriable(_)) => false,
-                ClientError::Refused { refusal, .. } => reaction(refusal.code) == Reaction::GiveUp,
-                _ => true,
-            };
-            if hopeless || self.clock.now_ms() >= end_ms {
-                return Err(error);
-            }
-            self.router.suspect();
-            std::thread::sleep(RETRY_PAUSE);
-        }
+    blocking! { AsyncClient:
+        wait fn create_topic(
+            name: &str, partitions: i32, replication_factor: i16
+        ) -> Result<Topic, ClientError>;
+        wait fn create_topics(
+            topics: &[NewTopic], validate_only: bool
+        ) -> Result<Vec<Outcome>, ClientError>;
+        wait fn wait_for_topic(name: &str) -> Result<Topic, ClientError>;
+        wait fn delete_topics(names: &[&str]) -> Result<Vec<Outcome>, ClientError>;
+        wait fn list_topics() -> Result<Vec<Topic>, ClientError>;
+        wait fn create_partitions(
+            topic: &str, count: i32, assignments: &[Vec<BrokerId>]
+        ) -> Result<(), ClientError>;
+        wait fn describe_cluster() -> Result<ClusterDescription, ClientError>;
+        wait fn delete_records(
+            partition: &TopicPartition, before: Offset
+        ) -> Result<Offset, ClientError>;
+        wait fn describe_configs(
+            resource: &ConfigResource, with_documentation: bool
+        ) -> Result<Vec<ConfigEntry>, ClientError>;
+        wait fn describe_configs_anywhere(
+            resource: &ConfigResource
+        ) -> Result<Vec<ConfigEntry>, ClientError>;
+        wait fn wanted_replicas(topics: &[&str]) -> Result<BTreeMap<String, usize>, ClientError>;
+        wait fn alter_configs(
+            resource: &ConfigResource, changes: &[ConfigChange], validate_only: bool
+        ) -> Result<(), ClientError>;
+        wait fn describe_log_dirs(
+            broker: BrokerId, topic: &str, partitions: &[i32]
+        ) -> Result<Vec<LogDir>, ClientError>;
+        wait fn feature(broker: BrokerId, name: &str) -> Result<Option<Feature>, ClientError>;
+        wait fn finalize_feature(name: &str, version: i16) -> Result<(), ClientError>;
+        wait fn add_voter(broker: BrokerId) -> Result<(), ClientError>;
+        wait fn remove_voter(broker: BrokerId) -> Result<(), ClientError>;
+        wait fn list_groups() -> Result<Vec<ListedGroup>, ClientError>;
+        wait fn describe_group(group: &str) -> Result<GroupDescription, ClientError>;
+        wait fn delete_group(group: &str) -> Result<(), ClientError>;
+        wait fn committed_offsets(
+            group: &str
+        ) -> Result<BTreeMap<TopicPartition, Offset>, ClientError>;
+        wait fn set_committed_offsets(
+            group: &str, offsets: &BTreeMap<TopicPartition, Offset>
+        ) -> Result<(), ClientError>;
+        look fn router() -> &Router;
+        look fn now_ms() -> u64;
+        wait fn metadata(topics: Option<&[&str]>) -> Result<ClusterView, ClientError>;
+        wait fn list_offsets(
+            wanted: &[(TopicPartition, OffsetSpec)], isolation: Isolation
+        ) -> Result<BTreeMap<TopicPartition, ListedOffset>, ClientError>;
+        wait fn produce_batch(
+            partition: &TopicPartition, batch: &[u8], acks: Acks
+        ) -> Result<Option<ProduceReceipt>, ClientError>;
+        wait fn init_producer_id() -> Result<(ProducerId, ProducerEpoch), ClientError>;
+        wait fn describe_quorum() -> Result<QuorumDescription, ClientError>;
+        wait fn move_partitions(
+            moves: Vec<(TopicPartition, Option<Vec<BrokerId>>)>
+        ) -> Result<Vec<Outcome>, ClientError>;
+        wait fn moving_partitions() -> Result<Vec<MovingPartition>, ClientError>;
+        wait fn elect_leaders(
+            partitions: Vec<TopicPartition>, election: Election
+        ) -> Result<Vec<Outcome>, ClientError>;
+        wait fn unregister_broker(broker: BrokerId) -> Result<(), ClientError>;
+        wait fn list_transactions(
+            filter: &TransactionFilter
+        ) -> Result<Vec<ListedTransaction>, ClientError>;
+        wait fn describe_transaction(id: &str) -> Result<TransactionDescription, ClientError>;
+        wait fn open_transactions(
+            partitions: &[TopicPartition]
+        ) -> Result<Vec<OpenTransaction>, ClientError>;
+        wait fn abort_in_partition(open: &OpenTransaction) -> Result<(), ClientError>;
     }
 }
 
-fn addresses(bootstrap: &str) -> Result<Vec<(String, u16)>, ClientError> {
-    let parse = |address: &str| {
-        let (host, port) = address.rsplit_once(':')?;
-        let host = host.trim_start_matches('[').trim_end_matches(']');
-        (!host.is_empty()).then_some((host.to_owned(), port.parse().ok()?))
-    };
-    let wrong = |address: &str| ClientError::GaveUp(format!("{address} is not host:port"));
-    bootstrap
-        .split(',')
-        .map(str::trim)
-        .filter(|address| !address.is_empty())
-        .map(|address| parse(address).ok_or_else(|| wrong(address)))
-        .collect()
+/// Runs a call of the driver to its end.
+fn finish<T>(call: impl Future<Output = T>) -> T {
+    match pin!(call).poll(&mut Context::from_waker(Waker::noop())) {
+        Poll::Ready(done) => done,
+        Poll::Pending => {
+            unreachable!("the driver waits only in its transport, and this one blocks")
+        }
+    }
 }
 
 #[cfg(test)]

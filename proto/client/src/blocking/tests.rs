@@ -3,6 +3,7 @@
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -24,6 +25,8 @@ use streambus_proto::records::{BatchView, Codec};
 use streambus_proto::wire::{Reader, Writer};
 
 use super::*;
+use crate::connection::ConnectionConfig;
+use crate::driver::{Pending, Stream, Transport};
 use crate::producer::ProducerConfig;
 
 /// What a scripted broker does with a request.
@@ -288,8 +291,7 @@ fn producers_that_are_dropped_leave_a_bounded_trace() {
                 .is_some()
         );
     }
-    let link = client.links.get(&BrokerId(1)).unwrap();
-    assert!(link.early_len() <= 3);
+    assert!(client.driver.early_len(BrokerId(1)) <= 3);
 }
 
 #[test]
@@ -351,21 +353,6 @@ fn a_broker_that_breaks_the_protocol_is_an_error_in_time() {
 }
 
 #[test]
-fn bootstrap_addresses_are_read_or_refused() {
-    // Lists, blanks and IPv6 are understood; what has no port is refused by name.
-    let read = |text| addresses(text).unwrap();
-    assert_eq!(
-        read("a:1, b:2,"),
-        [("a".to_owned(), 1), ("b".to_owned(), 2)]
-    );
-    assert_eq!(read("[::1]:9092"), [("::1".to_owned(), 9092)]);
-    for wrong in ["a", ":1", "a:b", "a:70000"] {
-        let error = addresses(wrong).unwrap_err().to_string();
-        assert!(error.contains(wrong), "{error}");
-    }
-}
-
-#[test]
 fn a_silent_broker_is_waited_for_as_long_as_asked() {
     // Nothing blocks while no answer comes. A full buffer is reported, not waited for. A late
     // answer is reported as the trouble. Records that are given up then may still be stored.
@@ -402,4 +389,76 @@ fn a_silent_broker_is_waited_for_as_long_as_asked() {
     let results: Vec<_> = producer.take_delivered().map(|end| end.result).collect();
     assert_eq!(results, [Err(crate::producer::DeliveryError::Unknown)]);
     assert!(producer.is_idle());
+}
+
+/// While the flag is set, a write sends three bytes and then waits forever.
+#[derive(Debug)]
+struct Stalling<T>(T, Arc<AtomicBool>);
+
+impl Transport for Stalling<BlockingTcp> {
+    fn connect<'a>(
+        &'a self,
+        host: &'a str,
+        port: u16,
+        timeout: Duration,
+    ) -> Pending<'a, Result<Box<dyn Stream>, TransportError>> {
+        Box::pin(async move {
+            let stream = self.0.connect(host, port, timeout).await?;
+            Ok(Box::new(Stalling(stream, Arc::clone(&self.1))) as Box<dyn Stream>)
+        })
+    }
+
+    fn sleep(&self, time: Duration) -> Pending<'_, ()> {
+        self.0.sleep(time)
+    }
+}
+
+impl Stream for Stalling<Box<dyn Stream>> {
+    fn write<'a>(&'a mut self, parts: &'a [&'a [u8]]) -> Pending<'a, Result<(), TransportError>> {
+        if !self.1.load(Ordering::Relaxed) {
+            return self.0.write(parts);
+        }
+        finish(self.0.write(&[&parts[0][..3]])).unwrap();
+        Box::pin(std::future::pending())
+    }
+
+    fn read<'a>(
+        &'a mut self,
+        space: &'a mut [u8],
+        wait: Duration,
+    ) -> Pending<'a, Result<usize, TransportError>> {
+        self.0.read(space, wait)
+    }
+
+    fn read_arrived(&mut self, space: &mut [u8]) -> Result<Option<usize>, TransportError> {
+        self.0.read_arrived(space)
+    }
+}
+
+#[test]
+fn no_frame_follows_one_that_was_cancelled_half_way() {
+    // The broker would take the second frame for the rest of the first.
+    let (listener, address) = listen();
+    let script = move |header: &RequestHeader<'_>, _: &[u8]| match api(header) {
+        ApiKey::ApiVersions => versions(header),
+        _ => metadata(header, &[address], 1, 0),
+    };
+    serve(listener, Box::new(script));
+    let (address, stalls) = (address.to_string(), Arc::new(AtomicBool::new(false)));
+    let transport = Arc::new(Stalling(BlockingTcp, Arc::clone(&stalls)));
+    let mut client = finish(AsyncClient::connect(&address, impatient(5_000), transport)).unwrap();
+    stalls.store(true, Ordering::Relaxed);
+    let request = streambus_proto::messages::MetadataRequest::default();
+    let mut cx = Context::from_waker(Waker::noop());
+    assert!(pin!(client.call(None, &request)).poll(&mut cx).is_pending());
+    stalls.store(false, Ordering::Relaxed);
+    let refused = finish(client.call(None, &request)).err();
+    assert!(
+        matches!(
+            refused,
+            Some(ClientError::Transport(TransportError::Closed))
+        ),
+        "{refused:?}"
+    );
+    finish(client.call(None, &request)).unwrap();
 }

@@ -1,60 +1,35 @@
-//! A TCP stream with a deadline on everything, and the clock that deadlines are read from.
+//! TCP that blocks, with a deadline on everything. Its futures are ready when first polled.
 
 use std::io::{ErrorKind, IoSlice, Read, Write};
 use std::net::{Shutdown, TcpStream, ToSocketAddrs};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-/// Milliseconds since the client began: what the sans-IO cores call now.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Clock {
-    begun: Instant,
-}
+use crate::driver::transport::{Pending, Stream, Transport, TransportError, arrived, moved};
 
-impl Clock {
-    pub(super) fn start() -> Self {
-        Clock {
-            begun: Instant::now(),
-        }
+/// The transport of the blocking client.
+#[derive(Debug)]
+pub(super) struct BlockingTcp;
+
+impl Transport for BlockingTcp {
+    fn connect<'a>(
+        &'a self,
+        host: &'a str,
+        port: u16,
+        timeout: Duration,
+    ) -> Pending<'a, Result<Box<dyn Stream>, TransportError>> {
+        Box::pin(async move {
+            Ok(Box::new(BlockingStream::connect(host, port, timeout)?) as Box<dyn Stream>)
+        })
     }
 
-    pub(super) fn now_ms(self) -> u64 {
-        u64::try_from(self.begun.elapsed().as_millis()).unwrap_or(u64::MAX)
+    fn sleep(&self, time: Duration) -> Pending<'_, ()> {
+        Box::pin(async move { std::thread::sleep(time) })
     }
-}
-
-/// Why bytes could not be moved.
-#[derive(Debug, thiserror::Error)]
-pub enum TransportError {
-    /// The name has no address.
-    #[error("{host} does not resolve: {cause}")]
-    Resolve {
-        /// The name.
-        host: String,
-        /// What the resolver says.
-        cause: String,
-    },
-    /// Nobody answered at any of its addresses.
-    #[error("cannot connect to {address}: {cause}")]
-    Connect {
-        /// Host and port.
-        address: String,
-        /// The last address's error.
-        cause: std::io::Error,
-    },
-    /// The deadline passed.
-    #[error("no answer in time")]
-    TimedOut,
-    /// The other side closed.
-    #[error("the broker closed the connection")]
-    Closed,
-    /// Something else of the socket.
-    #[error("connection failed: {0}")]
-    Io(std::io::Error),
 }
 
 /// A connected stream.
 #[derive(Debug)]
-pub(super) struct Transport {
+struct BlockingStream {
     stream: TcpStream,
 }
 
@@ -63,13 +38,9 @@ const TIMEOUT_MIN: Duration = Duration::from_millis(1);
 /// The kernel takes 1,024 parts in one call.
 const PARTS_MAX: usize = 1_024;
 
-impl Transport {
+impl BlockingStream {
     /// Connects to the first of the host's addresses that answers, each within `timeout`.
-    pub(super) fn connect(
-        host: &str,
-        port: u16,
-        timeout: Duration,
-    ) -> Result<Self, TransportError> {
+    fn connect(host: &str, port: u16, timeout: Duration) -> Result<Self, TransportError> {
         let resolve = |cause: String| TransportError::Resolve {
             host: host.to_owned(),
             cause,
@@ -85,7 +56,7 @@ impl Transport {
                     stream
                         .set_write_timeout(Some(timeout.max(TIMEOUT_MIN)))
                         .map_err(TransportError::Io)?;
-                    return Ok(Transport { stream });
+                    return Ok(BlockingStream { stream });
                 }
                 Err(cause) => last = Some(cause),
             }
@@ -100,7 +71,7 @@ impl Transport {
     }
 
     /// Writes all of it. Each part that the kernel takes has the connect timeout to be taken.
-    pub(super) fn write(&mut self, parts: &[&[u8]]) -> Result<(), TransportError> {
+    fn write_all(&mut self, parts: &[&[u8]]) -> Result<(), TransportError> {
         let mut slices: Vec<IoSlice<'_>> = parts.iter().map(|part| IoSlice::new(part)).collect();
         let mut left = slices.as_mut_slice();
         // Empty parts at the front would make a complete write look like one of nothing.
@@ -121,11 +92,7 @@ impl Transport {
     }
 
     /// Reads what there is, waiting for `wait` at most. Never returns 0.
-    pub(super) fn read(
-        &mut self,
-        space: &mut [u8],
-        wait: Duration,
-    ) -> Result<usize, TransportError> {
+    fn read_within(&mut self, space: &mut [u8], wait: Duration) -> Result<usize, TransportError> {
         self.stream
             .set_read_timeout(Some(wait.max(TIMEOUT_MIN)))
             .map_err(TransportError::Io)?;
@@ -138,12 +105,22 @@ impl Transport {
             }
         }
     }
+}
 
-    /// Reads what has come already; `None` if nothing has.
-    pub(super) fn read_arrived(
-        &mut self,
-        space: &mut [u8],
-    ) -> Result<Option<usize>, TransportError> {
+impl Stream for BlockingStream {
+    fn write<'a>(&'a mut self, parts: &'a [&'a [u8]]) -> Pending<'a, Result<(), TransportError>> {
+        Box::pin(async move { self.write_all(parts) })
+    }
+
+    fn read<'a>(
+        &'a mut self,
+        space: &'a mut [u8],
+        wait: Duration,
+    ) -> Pending<'a, Result<usize, TransportError>> {
+        Box::pin(async move { self.read_within(space, wait) })
+    }
+
+    fn read_arrived(&mut self, space: &mut [u8]) -> Result<Option<usize>, TransportError> {
         self.stream
             .set_nonblocking(true)
             .map_err(TransportError::Io)?;
@@ -151,32 +128,13 @@ impl Transport {
         self.stream
             .set_nonblocking(false)
             .map_err(TransportError::Io)?;
-        match read {
-            Ok(0) => Err(TransportError::Closed),
-            Ok(count) => Ok(Some(count)),
-            Err(error)
-                if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted) =>
-            {
-                Ok(None)
-            }
-            Err(error) => Err(moved(error)),
-        }
+        arrived(read)
     }
 }
 
-impl Drop for Transport {
+impl Drop for BlockingStream {
     fn drop(&mut self) {
         // Best effort: the other side may be gone already.
         let _ = self.stream.shutdown(Shutdown::Both);
-    }
-}
-
-fn moved(error: std::io::Error) -> TransportError {
-    match error.kind() {
-        ErrorKind::WouldBlock | ErrorKind::TimedOut => TransportError::TimedOut,
-        ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe => {
-            TransportError::Closed
-        }
-        _ => TransportError::Io(error),
     }
 }

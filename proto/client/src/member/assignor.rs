@@ -6,6 +6,7 @@ use super::subscription::MemberSubscription;
 use crate::partition::TopicPartition;
 
 /// A strategy for the assignment of partitions in classic groups. All members must know it.
+/// [`Strategy`] has these and more.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Assignor {
     /// Divides each topic into ranges. Members give up all partitions before each rebalance.
@@ -21,25 +22,56 @@ pub(super) type Members = BTreeMap<String, MemberSubscription>;
 /// What each member is assigned, by its id.
 pub(super) type Assignment = BTreeMap<String, Vec<TopicPartition>>;
 
+/// As [`Assignor`], which cannot grow because programs match on it. This list may.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Strategy {
+    /// See [`Assignor::Range`].
+    Range,
+    /// Deals the partitions of all topics to the members in turn. Members give up all partitions
+    /// before each rebalance.
+    RoundRobin,
+    /// See [`Assignor::CooperativeSticky`].
+    CooperativeSticky,
+}
+
+impl From<Assignor> for Strategy {
+    fn from(assignor: Assignor) -> Self {
+        match assignor {
+            Assignor::Range => Strategy::Range,
+            Assignor::CooperativeSticky => Strategy::CooperativeSticky,
+        }
+    }
+}
+
 impl Assignor {
     /// Its name in the protocol.
     pub fn name(self) -> &'static str {
+        Strategy::from(self).name()
+    }
+}
+
+impl Strategy {
+    /// Its name in the protocol.
+    pub fn name(self) -> &'static str {
         match self {
-            Assignor::Range => "range",
-            Assignor::CooperativeSticky => "cooperative-sticky",
+            Strategy::Range => "range",
+            Strategy::RoundRobin => "roundrobin",
+            Strategy::CooperativeSticky => "cooperative-sticky",
         }
     }
 
     /// Whether members keep their partitions while the group rebalances.
     pub(super) fn is_cooperative(self) -> bool {
-        self == Assignor::CooperativeSticky
+        self == Strategy::CooperativeSticky
     }
 
     /// Assigns all partitions of all topics that any member wants to read.
     pub(super) fn assign(self, members: &Members, sizes: &Sizes) -> Assignment {
         match self {
-            Assignor::Range => range(members, sizes),
-            Assignor::CooperativeSticky => Sticky::new(members, sizes).assign(),
+            Strategy::Range => range(members, sizes),
+            Strategy::RoundRobin => round_robin(members, sizes),
+            Strategy::CooperativeSticky => Sticky::new(members, sizes).assign(),
         }
     }
 }
@@ -73,6 +105,23 @@ fn range(members: &Members, sizes: &Sizes) -> Assignment {
             let own = (next..end).map(|index| TopicPartition::new(topic, index));
             assignment.entry(reader.to_owned()).or_default().extend(own);
             next = end;
+        }
+    }
+    assignment
+}
+
+/// Each partition goes to the next member in the circle that wants its topic. The turn carries over
+/// from one topic to the next, as in Kafka.
+fn round_robin(members: &Members, sizes: &Sizes) -> Assignment {
+    let mut assignment = nothing(members);
+    let mut last = None;
+    for (topic, readers) in readers(members, sizes) {
+        for index in 0..sizes[topic] {
+            let next = readers.partition_point(|reader| Some(*reader) <= last);
+            let reader = readers[next % readers.len()];
+            let own = assignment.entry(reader.to_owned()).or_default();
+            own.push(TopicPartition::new(topic, index));
+            last = Some(reader);
         }
     }
     assignment

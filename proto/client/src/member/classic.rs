@@ -16,7 +16,7 @@ use streambus_proto::messages::{
     HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, SyncGroupRequest,
 };
 
-use super::assignor::{Assignor, Members, Sizes};
+use super::assignor::{Members, Sizes, Strategy};
 use super::subscription::{MemberSubscription, read_assignment, write_assignment};
 use super::{
     Farewell, GroupError, GroupRequest, Member, MemberRequest, Membership, Protocol, Step,
@@ -47,7 +47,7 @@ enum Stage {
 /// What a member of the classic protocol remembers.
 #[derive(Debug)]
 pub(super) struct ClassicProtocol {
-    assignor: Assignor,
+    assignor: Strategy,
     pattern: Option<Regex>,
     stage: Stage,
     is_leader: bool,
@@ -65,7 +65,7 @@ pub(super) struct ClassicProtocol {
 
 impl ClassicProtocol {
     pub(super) fn new(
-        assignor: Assignor,
+        assignor: Strategy,
         subscription: &Subscription,
     ) -> Result<ClassicProtocol, GroupError> {
         let (topics, pattern) = match subscription {

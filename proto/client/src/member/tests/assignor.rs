@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::member::Assignor;
+use crate::member::Strategy;
 use crate::member::assignor::{Assignment, Members, Sizes};
 use crate::member::subscription::MemberSubscription;
 use crate::partition::TopicPartition;
@@ -38,6 +38,40 @@ fn shown(assignment: &Assignment) -> String {
 }
 
 #[test]
+fn round_robin_deals_all_topics_in_one_circle() {
+    // Proves Kafka's name and layout: the turn carries over to the next topic, and members that do
+    // not read a topic are passed over.
+    assert_eq!(Strategy::RoundRobin.name(), "roundrobin");
+    let reads = |topics: &[&str]| member(topics, &[], -1);
+    for (members, topics, expected) in [
+        (
+            members([("a", reads(&["t", "u"])), ("b", reads(&["t", "u"]))]),
+            sizes(&[("t", 3), ("u", 3)]),
+            "a: t-0 t-2 u-1, b: t-1 u-0 u-2",
+        ),
+        (
+            members([
+                ("a", reads(&["t"])),
+                ("b", reads(&["t", "u"])),
+                ("c", reads(&["t", "u", "v"])),
+            ]),
+            sizes(&[("t", 1), ("u", 2), ("v", 3)]),
+            "a: t-0, b: u-0, c: u-1 v-0 v-1 v-2",
+        ),
+        (
+            members([("a", reads(&["missing"])), ("b", reads(&["t"]))]),
+            sizes(&[("t", 2), ("unread", 1)]),
+            "a: , b: t-0 t-1",
+        ),
+    ] {
+        assert_eq!(
+            shown(&Strategy::RoundRobin.assign(&members, &topics)),
+            expected
+        );
+    }
+}
+
+#[test]
 fn range_divides_each_topic_by_itself() {
     // Proves Kafka's layout, also for topics that only some members read and that do not exist.
     let members = members([
@@ -45,7 +79,7 @@ fn range_divides_each_topic_by_itself() {
         ("b", member(&["t"], &[], -1)),
         ("c", member(&["t", "u", "missing"], &[], -1)),
     ]);
-    let assignment = Assignor::Range.assign(&members, &sizes(&[("t", 4), ("u", 3), ("v", 1)]));
+    let assignment = Strategy::Range.assign(&members, &sizes(&[("t", 4), ("u", 3), ("v", 1)]));
     assert_eq!(shown(&assignment), "a: t-0 t-1 u-0 u-1, b: t-2, c: t-3 u-2");
 }
 
@@ -99,7 +133,7 @@ fn sticky_moves_a_partition_only_once_it_is_free() {
         ),
     ];
     for (case, members, expected) in table {
-        let assignment = Assignor::CooperativeSticky.assign(&members, &sizes(&[("t", 4)]));
+        let assignment = Strategy::CooperativeSticky.assign(&members, &sizes(&[("t", 4)]));
         assert_eq!(shown(&assignment), expected, "{case}");
     }
 }
@@ -132,7 +166,7 @@ fn groups_settle_with_all_partitions_and_equal_shares() {
                     group.insert(below(1_000).to_string(), member(&wanted, &[], -1));
                 }
             }
-            let assignment = Assignor::CooperativeSticky.assign(&group, &sizes);
+            let assignment = Strategy::CooperativeSticky.assign(&group, &sizes);
             let mut readers: BTreeMap<&TopicPartition, &str> = BTreeMap::new();
             for (id, own) in &assignment {
                 for partition in own {

@@ -10,7 +10,7 @@ use streambus_proto::messages::elect_leaders_request::{ElectLeadersRequest, Topi
 use streambus_proto::messages::list_partition_reassignments_request::ListPartitionReassignmentsRequest;
 use streambus_proto::messages::unregister_broker_request::UnregisterBrokerRequest;
 
-use super::{Client, Outcome};
+use super::{AsyncClient, Outcome};
 use crate::error::{ClientError, Refusal, refusal};
 use crate::partition::TopicPartition;
 
@@ -53,13 +53,13 @@ fn outcome(topic: &str, index: i32, refused: Option<Refusal>) -> Outcome {
     (format!("{topic}-{index}"), refused.map_or(Ok(()), Err))
 }
 
-impl Client {
+impl AsyncClient {
     /// Begins to move partitions to other brokers, the preferred leader first. `None` cancels a
     /// move. Returns before the reassignments end.
     ///
     /// # Errors
     /// [`ClientError`] if the request as a whole failed.
-    pub fn move_partitions(
+    pub async fn move_partitions(
         &mut self,
         moves: Vec<(TopicPartition, Option<Vec<BrokerId>>)>,
     ) -> Result<Vec<Outcome>, ClientError> {
@@ -80,7 +80,7 @@ impl Client {
             timeout_ms: TIMEOUT_MS,
             ..AlterPartitionReassignmentsRequest::default()
         };
-        let reply = self.with_patience(|client| client.call(None, &request))?;
+        let reply = patiently!(self, |client| client.call(None, &request).await)?;
         let answer = reply.read()?;
         let message = answer.error_message.as_deref();
         ClientError::check("move partitions", answer.error_code, message)?;
@@ -98,12 +98,12 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError`] if no broker answers.
-    pub fn moving_partitions(&mut self) -> Result<Vec<MovingPartition>, ClientError> {
+    pub async fn moving_partitions(&mut self) -> Result<Vec<MovingPartition>, ClientError> {
         let request = ListPartitionReassignmentsRequest {
             timeout_ms: TIMEOUT_MS,
             topics: None,
         };
-        let reply = self.with_patience(|client| client.call(None, &request))?;
+        let reply = patiently!(self, |client| client.call(None, &request).await)?;
         let answer = reply.read()?;
         let message = answer.error_message.as_deref();
         ClientError::check("list reassignments", answer.error_code, message)?;
@@ -123,7 +123,7 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError`] if the request as a whole failed.
-    pub fn elect_leaders(
+    pub async fn elect_leaders(
         &mut self,
         partitions: Vec<TopicPartition>,
         election: Election,
@@ -139,7 +139,7 @@ impl Client {
             topic_partitions: Some(topics.collect()),
             timeout_ms: TIMEOUT_MS,
         };
-        let reply = self.with_patience(|client| client.call(None, &request))?;
+        let reply = patiently!(self, |client| client.call(None, &request).await)?;
         let answer = reply.read()?;
         ClientError::check("elect leaders", answer.error_code, None)?;
         let mut outcomes = Vec::new();
@@ -157,11 +157,11 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError::Refused`] with the reason.
-    pub fn unregister_broker(&mut self, broker: BrokerId) -> Result<(), ClientError> {
+    pub async fn unregister_broker(&mut self, broker: BrokerId) -> Result<(), ClientError> {
         let request = UnregisterBrokerRequest {
             broker_id: broker.0,
         };
-        let reply = self.with_patience(|client| client.call(None, &request))?;
+        let reply = patiently!(self, |client| client.call(None, &request).await)?;
         let answer = reply.read()?;
         let message = answer.error_message.as_deref();
         ClientError::check(format!("broker {broker}"), answer.error_code, message)

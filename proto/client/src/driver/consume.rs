@@ -9,7 +9,7 @@ use streambus_proto::messages::fetch_request::{FetchPartition, FetchTopic};
 use streambus_proto::messages::fetch_response::PartitionData;
 use streambus_proto::records::{BatchView, Record};
 
-use super::{Client, RETRY_PAUSE};
+use super::{AsyncClient, RETRY_PAUSE};
 use crate::consumer::{
     AbortedTransaction, Consumer, ConsumerConfig, FetchedPartition, Isolation, Start,
 };
@@ -53,17 +53,17 @@ impl Default for FetchBounds {
 
 /// Reads assigned partitions.
 #[derive(Debug)]
-pub struct BlockingConsumer<'c> {
-    pub(super) client: &'c mut Client,
+pub struct AsyncConsumer<'c> {
+    pub(super) client: &'c mut AsyncClient,
     pub(super) core: Consumer,
     isolation: Isolation,
     bounds: FetchBounds,
 }
 
-impl Client {
-    /// A consumer of nothing yet; see [`BlockingConsumer::assign`].
-    pub fn consumer(&mut self, config: ConsumerConfig) -> BlockingConsumer<'_> {
-        BlockingConsumer {
+impl AsyncClient {
+    /// A consumer of nothing yet; see [`AsyncConsumer::assign`].
+    pub fn consumer(&mut self, config: ConsumerConfig) -> AsyncConsumer<'_> {
+        AsyncConsumer {
             client: self,
             core: Consumer::new(config),
             isolation: config.isolation,
@@ -72,7 +72,7 @@ impl Client {
     }
 }
 
-impl BlockingConsumer<'_> {
+impl AsyncConsumer<'_> {
     /// Other bounds for its fetches.
     #[must_use]
     pub fn with_bounds(mut self, bounds: FetchBounds) -> Self {
@@ -117,33 +117,33 @@ impl BlockingConsumer<'_> {
     /// # Errors
     /// [`ClientError::Consume`] if a partition cannot be read on. Brokers that are away or moved
     /// are no errors: they are looked for again with the next poll.
-    pub fn poll(
+    pub async fn poll(
         &mut self,
-        hand_on: &mut dyn FnMut(&TopicPartition, &BatchView<'_>, &Record<'_>),
+        hand_on: &mut impl FnMut(&TopicPartition, &BatchView<'_>, &Record<'_>),
     ) -> Result<u64, ClientError> {
         let partitions: Vec<TopicPartition> = self.core.partitions().cloned().collect();
-        if let Err(error) = self.client.find_leaders(partitions.iter())
+        if let Err(error) = self.client.find_leaders(&partitions).await
             && !error.ends_connection()
         {
             return Err(error);
         }
-        self.look_up()?;
-        let count = self.fetch(hand_on)?;
+        self.look_up().await?;
+        let count = self.fetch(hand_on).await?;
         if count.is_none() {
             // Nobody to ask: a pause after an error, or no leader.
-            std::thread::sleep(RETRY_PAUSE);
+            self.client.sleep(RETRY_PAUSE).await;
         }
         Ok(count.unwrap_or(0))
     }
 
-    fn look_up(&mut self) -> Result<(), ClientError> {
+    async fn look_up(&mut self) -> Result<(), ClientError> {
         let now_ms = self.client.now_ms();
         let router = &self.client.router;
         let lookups = self
             .core
             .take_lookups(|partition| router.leader(partition), now_ms);
         for (broker, lookups) in lookups {
-            let found = self.client.look_up(broker, &lookups, self.isolation);
+            let found = self.client.look_up(broker, &lookups, self.isolation).await;
             let now_ms = self.client.now_ms();
             // What the answer leaves out was not answered.
             for lookup in &lookups {
@@ -161,9 +161,9 @@ impl BlockingConsumer<'_> {
 
     /// One fetch to each leader: all sent first, then each answer waited for. `None` if there
     /// was nothing to ask anyone.
-    fn fetch(
+    async fn fetch(
         &mut self,
-        hand_on: &mut dyn FnMut(&TopicPartition, &BatchView<'_>, &Record<'_>),
+        hand_on: &mut impl FnMut(&TopicPartition, &BatchView<'_>, &Record<'_>),
     ) -> Result<Option<u64>, ClientError> {
         let now_ms = self.client.now_ms();
         let router = &self.client.router;
@@ -178,9 +178,9 @@ impl BlockingConsumer<'_> {
         let mut failure = None;
         for (broker, partitions) in fetches {
             let request = self.request(&partitions);
-            match self
-                .client
-                .on_link(Some(broker), |link| link.send(&request, &[]))
+            match on_link!(self.client, Some(broker), |link| link
+                .send(&request, &[])
+                .await)
             {
                 Ok(id) => awaited.push((broker, id, partitions)),
                 Err(error) => failure = self.lost(&partitions, error).err().or(failure),
@@ -188,9 +188,9 @@ impl BlockingConsumer<'_> {
         }
         let mut count = 0;
         for (broker, id, partitions) in awaited {
-            let reply = self
-                .client
-                .on_link(Some(broker), |link| link.wait::<FetchRequest<'_>>(id));
+            let reply = on_link!(self.client, Some(broker), |link| link
+                .wait::<FetchRequest<'_>>(id)
+                .await);
             let taken = match reply {
                 Ok(reply) => self.take(&reply, &partitions, hand_on),
                 Err(error) => self.lost(&partitions, error).map(|()| 0),
@@ -243,7 +243,7 @@ impl BlockingConsumer<'_> {
         &mut self,
         reply: &Reply<FetchRequest<'_>>,
         partitions: &[(TopicPartition, Offset)],
-        hand_on: &mut dyn FnMut(&TopicPartition, &BatchView<'_>, &Record<'_>),
+        hand_on: &mut impl FnMut(&TopicPartition, &BatchView<'_>, &Record<'_>),
     ) -> Result<u64, ClientError> {
         let now_ms = self.client.now_ms();
         // What the answer leaves out was not answered.
@@ -278,7 +278,7 @@ impl BlockingConsumer<'_> {
         &mut self,
         name: &TopicPartition,
         data: &PartitionData<'_>,
-        hand_on: &mut dyn FnMut(&TopicPartition, &BatchView<'_>, &Record<'_>),
+        hand_on: &mut impl FnMut(&TopicPartition, &BatchView<'_>, &Record<'_>),
     ) -> Result<u64, ClientError> {
         let code = ErrorCode::from_i16(data.error_code);
         if code != ErrorCode::None {

@@ -10,7 +10,7 @@ use streambus_proto::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
 
-use super::Client;
+use super::AsyncClient;
 use crate::error::ClientError;
 
 /// The setting in which StreamBus shows a replication factor that a topic has not reached.
@@ -88,36 +88,37 @@ pub struct ConfigChange {
     pub operation: ConfigOperation,
 }
 
-impl Client {
+impl AsyncClient {
     /// The settings of a resource, by name.
     ///
     /// # Errors
     /// [`ClientError::Refused`], among others because there is no such resource.
-    pub fn describe_configs(
+    pub async fn describe_configs(
         &mut self,
         resource: &ConfigResource,
         with_documentation: bool,
     ) -> Result<Vec<ConfigEntry>, ClientError> {
         self.describe_configs_at(resource.broker(), resource, with_documentation)
+            .await
     }
 
-    /// As [`Client::describe_configs`], but asks any broker. Of another broker, StreamBus knows
-    /// only what was set while it ran. Kafka refuses this.
+    /// As [`AsyncClient::describe_configs`], but asks any broker. Of another broker, StreamBus
+    /// knows only what was set while it ran. Kafka refuses this.
     ///
     /// # Errors
     /// [`ClientError::Refused`].
-    pub fn describe_configs_anywhere(
+    pub async fn describe_configs_anywhere(
         &mut self,
         resource: &ConfigResource,
     ) -> Result<Vec<ConfigEntry>, ClientError> {
-        self.describe_configs_at(None, resource, false)
+        self.describe_configs_at(None, resource, false).await
     }
 
     /// The replication factors of those topics that wait for more nodes. Kafka has no such topics.
     ///
     /// # Errors
     /// [`ClientError`] if no broker answers. Unknown topics are left out.
-    pub fn wanted_replicas(
+    pub async fn wanted_replicas(
         &mut self,
         topics: &[&str],
     ) -> Result<BTreeMap<String, usize>, ClientError> {
@@ -135,7 +136,7 @@ impl Client {
                 resources: some.iter().map(resource).collect(),
                 ..Default::default()
             };
-            let reply = self.with_patience(|client| client.call(None, &request))?;
+            let reply = patiently!(self, |client| client.call(None, &request).await)?;
             for result in &reply.read()?.results {
                 let found = result
                     .configs
@@ -149,7 +150,7 @@ impl Client {
         Ok(wanted)
     }
 
-    fn describe_configs_at(
+    async fn describe_configs_at(
         &mut self,
         broker: Option<BrokerId>,
         resource: &ConfigResource,
@@ -166,8 +167,8 @@ impl Client {
             include_documentation: with_documentation,
             ..Default::default()
         };
-        self.with_patience(|client| {
-            let reply = client.call(broker, &request)?;
+        patiently!(self, |client| {
+            let reply = client.call(broker, &request).await?;
             let mut entries = Vec::new();
             for result in &reply.read()?.results {
                 let message = result.error_message.as_deref();
@@ -190,7 +191,7 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError::Refused`].
-    pub fn alter_configs(
+    pub async fn alter_configs(
         &mut self,
         resource: &ConfigResource,
         changes: &[ConfigChange],
@@ -219,8 +220,8 @@ impl Client {
             resources: vec![altered].into(),
             validate_only,
         };
-        self.with_patience(|client| {
-            let reply = client.call(resource.broker(), &request)?;
+        patiently!(self, |client| {
+            let reply = client.call(resource.broker(), &request).await?;
             for result in &reply.read()?.responses {
                 let message = result.error_message.as_deref();
                 ClientError::check(resource_name.as_str(), result.error_code, message)?;

@@ -7,7 +7,7 @@ use streambus_proto::ids::{BrokerId, TopicId};
 use streambus_proto::messages::ProduceRequest;
 use streambus_proto::records::NewRecord;
 
-use super::{Client, RETRY_PAUSE};
+use super::{AsyncClient, RETRY_PAUSE};
 use crate::error::ClientError;
 use crate::partition::TopicPartition;
 use crate::produce::{Acks, produce_request, results_of};
@@ -30,8 +30,8 @@ struct AwaitedBatches {
 /// Produces through a [`Producer`]: batches form as records come, several requests are under way
 /// to each broker, failures are retried. Dropping it gives up what was not flushed.
 #[derive(Debug)]
-pub struct BlockingProducer<'c> {
-    pub(super) client: &'c mut Client,
+pub struct AsyncProducer<'c> {
+    pub(super) client: &'c mut AsyncClient,
     pub(super) core: Producer,
     /// The transactional id of its batches, if they belong to transactions, and how the cluster
     /// handles those.
@@ -53,10 +53,10 @@ const REQUESTS_IN_FLIGHT_MAX: usize = 32;
 /// Ends of batches kept for a caller that does not take them; the oldest go first.
 const DELIVERED_MAX: usize = 100_000;
 
-impl Client {
+impl AsyncClient {
     /// A producer that collects records into batches and retries them.
-    pub fn producer(&mut self, config: ProducerConfig) -> BlockingProducer<'_> {
-        BlockingProducer {
+    pub fn producer(&mut self, config: ProducerConfig) -> AsyncProducer<'_> {
+        AsyncProducer {
             client: self,
             core: Producer::new(config),
             transactional: None,
@@ -70,7 +70,7 @@ impl Client {
     }
 }
 
-impl BlockingProducer<'_> {
+impl AsyncProducer<'_> {
     /// Makes its batches part of transactions, whose owner sets the identity.
     pub(super) fn in_transactions(mut self, config: ProducerConfig, of: &Transactions) -> Self {
         self.core = Producer::transactional(config);
@@ -85,11 +85,11 @@ impl BlockingProducer<'_> {
         self
     }
 
-    /// Takes a record with the current time; see [`BlockingProducer::append`].
+    /// Takes a record with the current time; see [`AsyncProducer::append`].
     ///
     /// # Errors
-    /// As [`BlockingProducer::append`].
-    pub fn send(
+    /// As [`AsyncProducer::append`].
+    pub async fn send(
         &mut self,
         partition: &TopicPartition,
         key: Option<&[u8]>,
@@ -105,6 +105,7 @@ impl BlockingProducer<'_> {
                 headers: &[],
             },
         )
+        .await
     }
 
     /// Takes a record, and sends what is due. Waits only while the buffer is full.
@@ -112,7 +113,7 @@ impl BlockingProducer<'_> {
     /// # Errors
     /// [`ClientError::Append`] if the record is too large; errors of the cluster if the buffer
     /// stays full because of them.
-    pub fn append(
+    pub async fn append(
         &mut self,
         partition: &TopicPartition,
         record: &NewRecord<'_>,
@@ -124,22 +125,22 @@ impl BlockingProducer<'_> {
                     // A batch was begun, so the one before it is full; or the linger time passed.
                     // Not for each record: looking for what is due visits every partition.
                     if ticket.offset_delta == 0 || now_ms >= self.dispatch_at_ms {
-                        self.poll()?;
+                        self.poll().await?;
                     }
                     return Ok(ticket);
                 }
-                Err(AppendError::Full) => self.turn(true)?,
+                Err(AppendError::Full) => self.turn(true).await?,
                 Err(error) => return Err(error.into()),
             }
         }
     }
 
     /// Buffers a record without waiting. Returns `false` if the buffer is full;
-    /// [`BlockingProducer::turn_within`] makes room.
+    /// [`AsyncProducer::turn_within`] makes room.
     ///
     /// # Errors
-    /// As [`BlockingProducer::turn_within`].
-    pub fn offer(
+    /// As [`AsyncProducer::turn_within`].
+    pub async fn offer(
         &mut self,
         partition: &TopicPartition,
         record: &NewRecord<'_>,
@@ -148,7 +149,7 @@ impl BlockingProducer<'_> {
         match self.core.append(partition, record, now_ms) {
             Ok(ticket) => {
                 if ticket.offset_delta == 0 || now_ms >= self.dispatch_at_ms {
-                    self.turn_within(false, Duration::ZERO)?;
+                    self.turn_within(false, Duration::ZERO).await?;
                 }
                 Ok(true)
             }
@@ -160,14 +161,14 @@ impl BlockingProducer<'_> {
     /// Sends the batches that are due (all of them with `flush`) and reads answers. Waits up to
     /// about `wait` for an answer, and up to the client's `connect_timeout` for a new connection.
     /// An unreachable or silent broker is not an error: batches wait, and
-    /// [`BlockingProducer::trouble`] says why.
+    /// [`AsyncProducer::trouble`] says why.
     ///
     /// # Errors
     /// What a later try does not mend: a request that the broker does not know or does not allow.
-    pub fn turn_within(&mut self, flush: bool, wait: Duration) -> Result<(), ClientError> {
-        self.take_arrived();
+    pub async fn turn_within(&mut self, flush: bool, wait: Duration) -> Result<(), ClientError> {
+        self.take_arrived().await;
         if self.awaited.len() < REQUESTS_IN_FLIGHT_MAX
-            && let Err(error) = self.dispatch(flush, Duration::ZERO)
+            && let Err(error) = self.dispatch(flush, Duration::ZERO).await
         {
             let passes = match &error {
                 ClientError::Refused { refusal, .. } => reaction(refusal.code) != Reaction::GiveUp,
@@ -181,9 +182,9 @@ impl BlockingProducer<'_> {
         if wait.is_zero() {
             // Nothing to wait for.
         } else if self.awaited.is_empty() {
-            std::thread::sleep(wait.min(RETRY_PAUSE));
+            self.client.sleep(wait.min(RETRY_PAUSE)).await;
         } else {
-            self.take_answer_within(wait);
+            self.take_answer_within(wait).await;
         }
         let expired = self.core.expire(self.client.now_ms());
         self.delivered(expired);
@@ -210,14 +211,14 @@ impl BlockingProducer<'_> {
     }
 
     /// Sends what is due and takes the answers that have come, without waiting for any.
-    /// [`BlockingProducer::append`] does so often enough while records come.
+    /// [`AsyncProducer::append`] does so often enough while records come.
     ///
     /// # Errors
-    /// As [`BlockingProducer::append`].
-    pub fn poll(&mut self) -> Result<(), ClientError> {
-        self.take_arrived();
+    /// As [`AsyncProducer::append`].
+    pub async fn poll(&mut self) -> Result<(), ClientError> {
+        self.take_arrived().await;
         if self.awaited.len() < REQUESTS_IN_FLIGHT_MAX {
-            self.dispatch(false, self.client.config.patience)?;
+            self.dispatch(false, self.client.config.patience).await?;
         }
         let expired = self.core.expire(self.client.now_ms());
         self.delivered(expired);
@@ -225,13 +226,13 @@ impl BlockingProducer<'_> {
     }
 
     /// Sends everything and waits until each batch was stored or given up. Ends that were not
-    /// taken with [`BlockingProducer::take_delivered`] stay there.
+    /// taken with [`AsyncProducer::take_delivered`] stay there.
     ///
     /// # Errors
     /// [`ClientError::Delivery`] of the first batch that was given up since the last call.
-    pub fn flush(&mut self) -> Result<(), ClientError> {
+    pub async fn flush(&mut self) -> Result<(), ClientError> {
         while !self.core.is_idle() {
-            self.turn(true)?;
+            self.turn(true).await?;
         }
         let failed = self
             .delivered
@@ -251,13 +252,13 @@ impl BlockingProducer<'_> {
     }
 
     /// Sends what is due and takes one answer, or passes the time until something is due.
-    pub(super) fn turn(&mut self, flush: bool) -> Result<(), ClientError> {
-        self.dispatch(flush, self.client.config.patience)?;
+    pub(super) async fn turn(&mut self, flush: bool) -> Result<(), ClientError> {
+        self.dispatch(flush, self.client.config.patience).await?;
         if !self.awaited.is_empty() {
-            self.take_answer();
+            self.take_answer().await;
         } else if !self.core.is_idle() {
             // Nothing under way and nothing due: a retry's pause, or no leader.
-            std::thread::sleep(RETRY_PAUSE);
+            self.client.sleep(RETRY_PAUSE).await;
         }
         let expired = self.core.expire(self.client.now_ms());
         self.delivered(expired);
@@ -265,10 +266,10 @@ impl BlockingProducer<'_> {
     }
 
     /// Sends what is due. An identity, if one is needed, is asked for as long as `patience`.
-    fn dispatch(&mut self, flush: bool, patience: Duration) -> Result<(), ClientError> {
+    async fn dispatch(&mut self, flush: bool, patience: Duration) -> Result<(), ClientError> {
         self.dispatch_at_ms = self.client.now_ms() + self.linger_ms;
         if self.core.needs_identity() {
-            let (id, epoch) = self.client.init_producer_id_within(patience)?;
+            let (id, epoch) = self.client.init_producer_id_within(patience).await?;
             let given_up = self.core.set_identity(id, epoch);
             self.delivered(given_up);
         }
@@ -287,7 +288,7 @@ impl BlockingProducer<'_> {
         if leaderless || self.client.router.refresh_due(now_ms) {
             let waiting: Vec<TopicPartition> = self.core.waiting_partitions().cloned().collect();
             // Not reaching anyone is no news to a producer that retries: batches expire.
-            if let Err(error) = self.client.find_leaders(waiting.iter()) {
+            if let Err(error) = self.client.find_leaders(&waiting).await {
                 self.trouble = Some(error.to_string());
             }
         }
@@ -296,13 +297,13 @@ impl BlockingProducer<'_> {
             by_broker.entry(send.broker).or_default().push(send);
         }
         for (broker, sends) in by_broker {
-            self.send_to(broker, sends);
+            self.send_to(broker, sends).await;
         }
         Ok(())
     }
 
     /// Sends batches to a broker: one of a partition in each request, as the protocol has it.
-    fn send_to(&mut self, broker: BrokerId, mut sends: Vec<ReadyBatch>) {
+    async fn send_to(&mut self, broker: BrokerId, mut sends: Vec<ReadyBatch>) {
         while !sends.is_empty() {
             let mut taken: Vec<ReadyBatch> = Vec::new();
             let mut rest = Vec::new();
@@ -313,7 +314,7 @@ impl BlockingProducer<'_> {
                     taken.push(send);
                 }
             }
-            if !self.send_request(broker, &taken) {
+            if !self.send_request(broker, &taken).await {
                 // On a new connection what follows would overtake what was lost with the old one.
                 for send in rest {
                     let ended =
@@ -328,7 +329,7 @@ impl BlockingProducer<'_> {
     }
 
     /// Sends a request; returns whether it went out.
-    fn send_request(&mut self, broker: BrokerId, sends: &[ReadyBatch]) -> bool {
+    async fn send_request(&mut self, broker: BrokerId, sends: &[ReadyBatch]) -> bool {
         let with_ids = sends
             .iter()
             .map(|send| (send, self.client.topic_id(&send.partition)));
@@ -353,17 +354,20 @@ impl BlockingProducer<'_> {
         let acks = self.acks;
         // Room for this request: the connection bounds what is under way.
         while self.awaited.len() >= REQUESTS_IN_FLIGHT_MAX {
-            self.take_answer();
+            self.take_answer().await;
         }
         if self.core.would_overtake(sends) {
             self.finish(&batches, BatchResult::Lost);
             return false;
         }
-        let sent = self.client.on_link(Some(broker), |link| {
+        let sent = on_link!(self.client, Some(broker), |link| {
             if acks == Acks::None {
-                return link.send_unanswered(&request, &spliced).map(|()| None);
+                return link
+                    .send_unanswered(&request, &spliced)
+                    .await
+                    .map(|()| None);
             }
-            link.send_up_to(last, &request, &spliced).map(Some)
+            link.send_up_to(last, &request, &spliced).await.map(Some)
         });
         match sent {
             Ok(Some(correlation_id)) => {
@@ -388,25 +392,25 @@ impl BlockingProducer<'_> {
     }
 
     /// Waits for the oldest answer that is due.
-    fn take_answer(&mut self) {
+    async fn take_answer(&mut self) {
         let Some(awaited) = self.awaited.pop_front() else {
             return;
         };
-        let reply = self.client.on_link(Some(awaited.broker), |link| {
-            link.wait(awaited.correlation_id)
+        let reply = on_link!(self.client, Some(awaited.broker), |link| {
+            link.wait(awaited.correlation_id).await
         });
         self.settle(awaited, reply);
     }
 
     /// Waits for the oldest answer that is due, at most `wait`.
-    fn take_answer_within(&mut self, wait: Duration) {
+    async fn take_answer_within(&mut self, wait: Duration) {
         let Some(oldest) = self.awaited.front() else {
             return;
         };
         let (broker, id) = (oldest.broker, oldest.correlation_id);
-        let arrived = self
-            .client
-            .on_link(Some(broker), |link| link.wait_within(id, wait));
+        let arrived = on_link!(self.client, Some(broker), |link| link
+            .wait_within(id, wait)
+            .await);
         let reply = match arrived {
             Ok(None) => return,
             Ok(Some(reply)) => Ok(reply),
@@ -418,7 +422,7 @@ impl BlockingProducer<'_> {
     }
 
     /// Takes the answers that have come already.
-    fn take_arrived(&mut self) {
+    async fn take_arrived(&mut self) {
         // Brokers from which nothing more has come.
         let mut silent: Vec<BrokerId> = Vec::new();
         let mut place = 0;
@@ -428,9 +432,7 @@ impl BlockingProducer<'_> {
                 place += 1;
                 continue;
             }
-            let arrived = self
-                .client
-                .on_link(Some(broker), |link| link.wait_no_longer(id));
+            let arrived = on_link!(self.client, Some(broker), |link| link.wait_no_longer(id));
             let reply = match arrived {
                 Ok(None) => {
                     silent.push(broker);

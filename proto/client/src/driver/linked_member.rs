@@ -9,7 +9,7 @@ use streambus_proto::messages::{
     ConsumerGroupHeartbeatRequest, HeartbeatRequest, JoinGroupRequest, SyncGroupRequest,
 };
 
-use super::Client;
+use super::AsyncClient;
 use super::link::Link;
 use crate::error::ClientError;
 use crate::member::{Farewell, GroupRequest, Member, MemberRequest};
@@ -46,17 +46,17 @@ impl LinkedMember {
     }
 
     /// Sends a request of the member.
-    pub(super) fn ask(
+    pub(super) async fn ask(
         &mut self,
-        client: &mut Client,
+        client: &mut AsyncClient,
         request: GroupRequest,
     ) -> Result<(), ClientError> {
-        let link = self.link(client)?;
+        let link = self.link(client).await?;
         let sent = match &request {
-            GroupRequest::ConsumerHeartbeat(request) => link.send(request, &[]),
-            GroupRequest::Join(request) => link.send(request, &[]),
-            GroupRequest::Sync(request) => link.send(request, &[]),
-            GroupRequest::Heartbeat(request) => link.send(request, &[]),
+            GroupRequest::ConsumerHeartbeat(request) => link.send(request, &[]).await,
+            GroupRequest::Join(request) => link.send(request, &[]).await,
+            GroupRequest::Sync(request) => link.send(request, &[]).await,
+            GroupRequest::Heartbeat(request) => link.send(request, &[]).await,
         };
         self.asked = Some(SentRequest {
             correlation_id: sent?,
@@ -66,21 +66,23 @@ impl LinkedMember {
         Ok(())
     }
 
-    fn link(&mut self, client: &mut Client) -> Result<&mut Link, ClientError> {
+    async fn link(&mut self, client: &mut AsyncClient) -> Result<&mut Link, ClientError> {
         if self.link.is_none() {
-            let coordinator = client.find_coordinator(CoordinatorOf::Group, self.member.group())?;
+            let coordinator = client
+                .find_coordinator(CoordinatorOf::Group, self.member.group())
+                .await?;
             let timeout_ms = self.member.config().rebalance_timeout_ms;
             let timeout_ms = u64::try_from(timeout_ms).unwrap_or(0) + JOIN_EXTRA_MS;
-            self.link = Some(client.open_link(coordinator, timeout_ms)?);
+            self.link = Some(client.open_link(coordinator, timeout_ms).await?);
         }
         Ok(self.link.as_mut().expect("connected above"))
     }
 
     /// Takes the answer to the last request. Returns whether none is awaited any more. `is_idle`:
     /// the caller has nothing else to do meanwhile.
-    pub(super) fn take_answer(
+    pub(super) async fn take_answer(
         &mut self,
-        client: &Client,
+        client: &AsyncClient,
         is_idle: bool,
     ) -> Result<bool, ClientError> {
         let Some(asked) = &self.asked else {
@@ -100,22 +102,23 @@ impl LinkedMember {
         match &asked.request {
             GroupRequest::ConsumerHeartbeat(_) => {
                 self.report::<ConsumerGroupHeartbeatRequest<'_>>(client, wait)
+                    .await
             }
-            GroupRequest::Join(_) => self.report::<JoinGroupRequest<'_>>(client, wait),
-            GroupRequest::Sync(_) => self.report::<SyncGroupRequest<'_>>(client, wait),
-            GroupRequest::Heartbeat(_) => self.report::<HeartbeatRequest<'_>>(client, wait),
+            GroupRequest::Join(_) => self.report::<JoinGroupRequest<'_>>(client, wait).await,
+            GroupRequest::Sync(_) => self.report::<SyncGroupRequest<'_>>(client, wait).await,
+            GroupRequest::Heartbeat(_) => self.report::<HeartbeatRequest<'_>>(client, wait).await,
         }
     }
 
-    fn report<R: MemberRequest>(
+    async fn report<R: MemberRequest>(
         &mut self,
-        client: &Client,
+        client: &AsyncClient,
         wait: Duration,
     ) -> Result<bool, ClientError> {
         let (Some(link), Some(asked)) = (&mut self.link, &self.asked) else {
             return Ok(true);
         };
-        let Some(reply) = link.wait_within::<R>(asked.correlation_id, wait)? else {
+        let Some(reply) = link.wait_within::<R>(asked.correlation_id, wait).await? else {
             return Ok(false);
         };
         self.asked = None;
@@ -125,25 +128,33 @@ impl LinkedMember {
 
     /// Takes the member out of the group. It uses a shared connection, because a request to join
     /// may still be unanswered on its own one.
-    pub(super) fn leave(&self, client: &mut Client) -> Result<(), ClientError> {
+    pub(super) async fn leave(&self, client: &mut AsyncClient) -> Result<(), ClientError> {
         let Some(farewell) = self.member.farewell() else {
             return Ok(());
         };
         let group = self.member.group();
-        let coordinator = client.find_coordinator(CoordinatorOf::Group, group)?;
+        let coordinator = client.find_coordinator(CoordinatorOf::Group, group).await?;
         let code = match &farewell {
             Farewell::Consumer(farewell) => {
-                client.call(Some(coordinator), farewell)?.read()?.error_code
+                client
+                    .call(Some(coordinator), farewell)
+                    .await?
+                    .read()?
+                    .error_code
             }
             Farewell::Classic(farewell) => {
-                client.call(Some(coordinator), farewell)?.read()?.error_code
+                client
+                    .call(Some(coordinator), farewell)
+                    .await?
+                    .read()?
+                    .error_code
             }
         };
         ClientError::check(group, code, None)
     }
 
     /// Forgets the coordinator after an error. The member asks again later.
-    pub(super) fn disconnect(&mut self, client: &mut Client) {
+    pub(super) fn disconnect(&mut self, client: &mut AsyncClient) {
         self.link = None;
         self.asked = None;
         self.member.lost(client.now_ms());

@@ -6,7 +6,7 @@ use streambus_proto::ids::{BrokerId, LeaderEpoch, Offset, ProducerEpoch, Produce
 use streambus_proto::messages::InitProducerIdRequest;
 use streambus_proto::messages::ProduceRequest;
 
-use super::Client;
+use super::AsyncClient;
 use crate::error::{ClientError, refusal};
 use crate::partition::TopicPartition;
 use crate::produce::{Acks, produce_request};
@@ -22,33 +22,33 @@ pub struct ProduceReceipt {
     pub log_append_time_ms: Option<i64>,
 }
 
-impl Client {
+impl AsyncClient {
     /// Sends one batch, as it is, once, and waits for the answer; `None` with [`Acks::None`].
-    /// The leader must be known: see [`Client::metadata`].
+    /// The leader must be known: see [`AsyncClient::metadata`].
     ///
     /// # Errors
     /// [`ClientError::Refused`] with the broker's code; a lost connection leaves it open whether
     /// the batch is stored.
-    pub fn produce_batch(
+    pub async fn produce_batch(
         &mut self,
         partition: &TopicPartition,
         batch: &[u8],
         acks: Acks,
     ) -> Result<Option<ProduceReceipt>, ClientError> {
-        self.find_leaders(std::iter::once(partition))?;
+        self.find_leaders(std::slice::from_ref(partition)).await?;
         let leader = self.leader_of(partition)?;
         let topic_id = self.topic_id(partition);
         let parts = [(partition, topic_id, batch.len())];
         let request = produce_request(&parts, acks);
         if acks == Acks::None {
-            self.on_link(Some(leader), |link| {
-                link.send_unanswered(&request, &[batch])
+            on_link!(self, Some(leader), |link| {
+                link.send_unanswered(&request, &[batch]).await
             })?;
             return Ok(None);
         }
-        let reply: Reply<ProduceRequest<'_>> = self.on_link(Some(leader), |link| {
-            let id = link.send(&request, &[batch])?;
-            link.wait(id)
+        let reply: Reply<ProduceRequest<'_>> = on_link!(self, Some(leader), |link| {
+            let id = link.send(&request, &[batch]).await?;
+            link.wait(id).await
         })?;
         let answer = reply.read()?;
         let mut results = answer
@@ -81,11 +81,11 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError`].
-    pub fn init_producer_id(&mut self) -> Result<(ProducerId, ProducerEpoch), ClientError> {
-        self.init_producer_id_within(self.config.patience)
+    pub async fn init_producer_id(&mut self) -> Result<(ProducerId, ProducerEpoch), ClientError> {
+        self.init_producer_id_within(self.config.patience).await
     }
 
-    pub(super) fn init_producer_id_within(
+    pub(super) async fn init_producer_id_within(
         &mut self,
         patience: Duration,
     ) -> Result<(ProducerId, ProducerEpoch), ClientError> {
@@ -94,8 +94,8 @@ impl Client {
             transaction_timeout_ms: i32::MAX,
             ..Default::default()
         };
-        self.within(patience, |client| {
-            let reply = client.call(None, &request)?;
+        patiently!(self, patience, |client| {
+            let reply = client.call(None, &request).await?;
             let answer = reply.read()?;
             ClientError::check("producer id", answer.error_code, None)?;
             Ok((

@@ -5,7 +5,7 @@ use streambus_proto::messages::describe_quorum_request::{
     DescribeQuorumRequest, PartitionData, TopicData,
 };
 
-use super::Client;
+use super::AsyncClient;
 use crate::error::ClientError;
 
 /// The nodes of a cluster, running or not. Each has the id of its first broker.
@@ -19,12 +19,12 @@ pub struct QuorumDescription {
     pub observers: Vec<BrokerId>,
 }
 
-impl Client {
+impl AsyncClient {
     /// The nodes of the cluster and their roles.
     ///
     /// # Errors
     /// [`ClientError::Refused`].
-    pub fn describe_quorum(&mut self) -> Result<QuorumDescription, ClientError> {
+    pub async fn describe_quorum(&mut self) -> Result<QuorumDescription, ClientError> {
         let log = TopicData {
             topic_name: "__cluster_metadata".into(),
             partitions: vec![PartitionData::default()].into(),
@@ -32,7 +32,7 @@ impl Client {
         let request = DescribeQuorumRequest {
             topics: vec![log].into(),
         };
-        let reply = self.with_patience(|client| client.call(None, &request))?;
+        let reply = patiently!(self, |client| client.call(None, &request).await)?;
         let answer = reply.read()?;
         ClientError::check(
             "describe quorum",

@@ -7,7 +7,7 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
 use streambus_proto::records::NewRecord;
 
-use super::{BlockingProducer, Client};
+use super::{AsyncClient, AsyncProducer};
 use crate::error::ClientError;
 use crate::member::GroupMetadata;
 use crate::partition::TopicPartition;
@@ -21,19 +21,19 @@ use crate::versions::TransactionVersion;
 /// Writes records and commits offsets in transactions.
 ///
 /// Errors of a transaction are [`ClientError::Transaction`]. After [`TransactionError::Abortable`]
-/// call [`TransactionalProducer::abort`] and repeat the transaction. After
+/// call [`AsyncTransactionalProducer::abort`] and repeat the transaction. After
 /// [`TransactionError::Fenced`] and [`TransactionError::Fatal`] drop the producer. After any other
 /// error repeat the call.
 ///
 /// A transaction that is open when the producer is dropped is aborted by the next producer with the
 /// same transactional id, or after its timeout.
 #[derive(Debug)]
-pub struct TransactionalProducer<'c> {
-    batches: BlockingProducer<'c>,
+pub struct AsyncTransactionalProducer<'c> {
+    batches: AsyncProducer<'c>,
     core: Transactions,
 }
 
-impl Client {
+impl AsyncClient {
     /// A producer for transactions. It fences earlier producers with the same transactional id and
     /// aborts their open transaction. The coordinator aborts a transaction that is open for longer
     /// than `timeout`.
@@ -41,35 +41,37 @@ impl Client {
     /// # Errors
     /// [`ClientError::Transaction`] if the coordinator refuses the producer, for example because
     /// the timeout is too long.
-    pub fn transactional_producer(
+    pub async fn transactional_producer(
         &mut self,
         id: &str,
         timeout: Duration,
         config: ProducerConfig,
-    ) -> Result<TransactionalProducer<'_>, ClientError> {
-        let version = self.with_patience(|client| {
-            let coordinator = client.find_coordinator(CoordinatorOf::Transaction, id)?;
-            client.on_link(Some(coordinator), |link| Ok(link.transactions()))
+    ) -> Result<AsyncTransactionalProducer<'_>, ClientError> {
+        let version = patiently!(self, |client| {
+            let coordinator = client
+                .find_coordinator(CoordinatorOf::Transaction, id)
+                .await?;
+            on_link!(client, Some(coordinator), |link| Ok(link.transactions()))
         })?;
         let timeout_ms = i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX);
         let core = Transactions::new(id, timeout_ms, version);
-        let mut producer = TransactionalProducer {
+        let mut producer = AsyncTransactionalProducer {
             batches: self.producer(config).in_transactions(config, &core),
             core,
         };
-        producer.coordinate()?;
+        producer.coordinate().await?;
         Ok(producer)
     }
 }
 
-impl TransactionalProducer<'_> {
+impl AsyncTransactionalProducer<'_> {
     /// Begins a transaction.
     ///
     /// # Errors
     /// [`ClientError::Transaction`].
-    pub fn begin(&mut self) -> Result<(), ClientError> {
+    pub async fn begin(&mut self) -> Result<(), ClientError> {
         self.core.begin()?;
-        self.coordinate()?;
+        self.coordinate().await?;
         if let Some((id, epoch)) = self.core.identity()
             && self.batches.core.identity() != Some((id, epoch))
         {
@@ -79,18 +81,18 @@ impl TransactionalProducer<'_> {
         Ok(())
     }
 
-    /// Takes a record with the current time; see [`TransactionalProducer::append`].
+    /// Takes a record with the current time; see [`AsyncTransactionalProducer::append`].
     ///
     /// # Errors
-    /// As [`TransactionalProducer::append`].
-    pub fn send(
+    /// As [`AsyncTransactionalProducer::append`].
+    pub async fn send(
         &mut self,
         partition: &TopicPartition,
         key: Option<&[u8]>,
         value: &[u8],
     ) -> Result<(), ClientError> {
-        self.write_to(partition)?;
-        self.batches.send(partition, key, value)?;
+        self.write_to(partition).await?;
+        self.batches.send(partition, key, value).await?;
         self.check_batches()
     }
 
@@ -99,55 +101,55 @@ impl TransactionalProducer<'_> {
     /// # Errors
     /// [`ClientError::Append`] if the record is too large: the transaction may go on without it.
     /// [`ClientError::Transaction`].
-    pub fn append(
+    pub async fn append(
         &mut self,
         partition: &TopicPartition,
         record: &NewRecord<'_>,
     ) -> Result<(), ClientError> {
-        self.write_to(partition)?;
-        self.batches.append(partition, record)?;
+        self.write_to(partition).await?;
+        self.batches.append(partition, record).await?;
         self.check_batches()
     }
 
-    fn write_to(&mut self, partition: &TopicPartition) -> Result<(), ClientError> {
+    async fn write_to(&mut self, partition: &TopicPartition) -> Result<(), ClientError> {
         self.core.write_to(partition)?;
-        self.coordinate()
+        self.coordinate().await
     }
 
     /// Commits offsets in the transaction: of each partition the next one that the group will read.
-    /// `group` comes from [`GroupConsumer::metadata`](super::GroupConsumer::metadata).
+    /// `group` comes from [`AsyncGroupConsumer::metadata`](super::AsyncGroupConsumer::metadata).
     ///
     /// # Errors
     /// [`ClientError::Transaction`], with [`TransactionError::Abortable`] if the group has replaced
     /// the member.
-    pub fn send_offsets(
+    pub async fn send_offsets(
         &mut self,
         group: GroupMetadata,
         offsets: BTreeMap<TopicPartition, Offset>,
     ) -> Result<(), ClientError> {
         self.core.commit_offsets(group, offsets)?;
-        self.coordinate()
+        self.coordinate().await
     }
 
     /// Commits the transaction once all its records are stored.
     ///
     /// # Errors
     /// [`ClientError::Transaction`]. After [`TransactionError::Abortable`] nothing is committed.
-    /// After other errors see [`TransactionalProducer::is_in_doubt`].
-    pub fn commit(&mut self) -> Result<(), ClientError> {
+    /// After other errors see [`AsyncTransactionalProducer::is_in_doubt`].
+    pub async fn commit(&mut self) -> Result<(), ClientError> {
         while !self.batches.core.is_idle() {
-            self.batches.turn(true)?;
+            self.batches.turn(true).await?;
             self.check_batches()?;
         }
         self.core.end(true)?;
-        self.coordinate()
+        self.coordinate().await
     }
 
     /// Aborts the transaction: its records and offsets never become valid.
     ///
     /// # Errors
     /// [`ClientError::Transaction`].
-    pub fn abort(&mut self) -> Result<(), ClientError> {
+    pub async fn abort(&mut self) -> Result<(), ClientError> {
         self.batches.give_up();
         self.batches.take_delivered().for_each(drop);
         if self.batches.core.identity().is_none() {
@@ -155,11 +157,12 @@ impl TransactionalProducer<'_> {
             self.core.lost();
         }
         self.core.end(false)?;
-        self.coordinate()
+        self.coordinate().await
     }
 
-    /// Whether the last transaction may be committed although [`TransactionalProducer::commit`]
-    /// failed. Committing again finds it out, unless the producer cannot continue.
+    /// Whether the last transaction may be committed although
+    /// [`AsyncTransactionalProducer::commit`] failed. Committing again finds it out, unless the
+    /// producer cannot continue.
     pub fn is_in_doubt(&self) -> bool {
         self.core.is_in_doubt()
     }
@@ -180,21 +183,25 @@ impl TransactionalProducer<'_> {
     }
 
     /// Asks the coordinators whatever is next, until there is nothing.
-    fn coordinate(&mut self) -> Result<(), ClientError> {
+    async fn coordinate(&mut self) -> Result<(), ClientError> {
         let core = &mut self.core;
-        self.batches.client.with_patience(|client| {
+        patiently!(self.batches.client, |client| {
             while let Some(request) = core.next_request() {
                 let version = core.version();
                 let of = (CoordinatorOf::Transaction, core.id());
                 let answered = match &request {
-                    TransactionRequest::Init(request) => ask(client, of, version, request),
-                    TransactionRequest::AddPartitions(request) => ask(client, of, version, request),
-                    TransactionRequest::AddGroup(request) => ask(client, of, version, request),
+                    TransactionRequest::Init(request) => ask(client, of, version, request).await,
+                    TransactionRequest::AddPartitions(request) => {
+                        ask(client, of, version, request).await
+                    }
+                    TransactionRequest::AddGroup(request) => {
+                        ask(client, of, version, request).await
+                    }
                     TransactionRequest::CommitOffsets(request) => {
                         let of = (CoordinatorOf::Group, &*request.group_id);
-                        ask(client, of, version, request)
+                        ask(client, of, version, request).await
                     }
-                    TransactionRequest::End(request) => ask(client, of, version, request),
+                    TransactionRequest::End(request) => ask(client, of, version, request).await,
                 };
                 if answered.as_ref().is_err_and(ClientError::ends_connection) {
                     core.lost();
@@ -206,13 +213,15 @@ impl TransactionalProducer<'_> {
     }
 }
 
-fn ask<R: CoordinatorRequest>(
-    client: &mut Client,
+async fn ask<R: CoordinatorRequest>(
+    client: &mut AsyncClient,
     (of, id): (CoordinatorOf, &str),
     version: TransactionVersion,
     request: &R,
 ) -> Result<CoordinatorAnswer, ClientError> {
-    let coordinator = client.find_coordinator(of, id)?;
-    let reply = client.call_up_to(Some(coordinator), version.last_of::<R>(), request)?;
+    let coordinator = client.find_coordinator(of, id).await?;
+    let reply = client
+        .call_up_to(Some(coordinator), version.last_of::<R>(), request)
+        .await?;
     Ok(R::read_answer(&reply.read()?))
 }

@@ -14,7 +14,7 @@ use streambus_proto::messages::{
     WriteTxnMarkersRequest,
 };
 
-use super::Client;
+use super::AsyncClient;
 use super::groups::unanswered;
 use crate::error::ClientError;
 use crate::partition::TopicPartition;
@@ -87,13 +87,13 @@ pub struct OpenTransaction {
     pub last_write_ms: i64,
 }
 
-impl Client {
+impl AsyncClient {
     /// The transactions of all brokers, by id.
     ///
     /// # Errors
     /// [`ClientError`] if any broker does not answer, because its transactions would be missing.
     /// The code is `INVALID_REQUEST` if the filter names a state that brokers do not know.
-    pub fn list_transactions(
+    pub async fn list_transactions(
         &mut self,
         filter: &TransactionFilter,
     ) -> Result<Vec<ListedTransaction>, ClientError> {
@@ -107,12 +107,12 @@ impl Client {
             duration_filter: filter.longer_than_ms.unwrap_or(-1),
             ..Default::default()
         };
-        self.refresh(Some(&[]))?;
+        self.refresh(Some(&[])).await?;
         let brokers: Vec<BrokerId> = self.router.brokers().map(|broker| broker.id).collect();
         let mut transactions = BTreeMap::new();
         for broker in brokers {
-            self.with_patience(|client| {
-                let reply = client.call(Some(broker), &request)?;
+            patiently!(self, |client| {
+                let reply = client.call(Some(broker), &request).await?;
                 let answer = reply.read()?;
                 ClientError::check("list transactions", answer.error_code, None)?;
                 if let Some(state) = answer.unknown_state_filters.iter().next() {
@@ -138,16 +138,18 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError::Refused`], with `TRANSACTIONAL_ID_NOT_FOUND` if nobody uses the id.
-    pub fn describe_transaction(
+    pub async fn describe_transaction(
         &mut self,
         id: &str,
     ) -> Result<TransactionDescription, ClientError> {
         let request = DescribeTransactionsRequest {
             transactional_ids: vec![id.into()].into(),
         };
-        self.with_patience(|client| {
-            let coordinator = client.find_coordinator(CoordinatorOf::Transaction, id)?;
-            let reply = client.call(Some(coordinator), &request)?;
+        patiently!(self, |client| {
+            let coordinator = client
+                .find_coordinator(CoordinatorOf::Transaction, id)
+                .await?;
+            let reply = client.call(Some(coordinator), &request).await?;
             let described = reply.read()?.transaction_states.iter().next();
             let described = described.ok_or_else(|| unanswered(id))?;
             ClientError::check(id, described.error_code, None)?;
@@ -174,22 +176,22 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError`] for the first partition whose leader does not answer.
-    pub fn open_transactions(
+    pub async fn open_transactions(
         &mut self,
         partitions: &[TopicPartition],
     ) -> Result<Vec<OpenTransaction>, ClientError> {
         let mut open = Vec::new();
         for asked in partitions.chunks(PARTITIONS_ASKED_MAX) {
-            open.extend(self.with_patience(|client| client.open_in(asked))?);
+            open.extend(patiently!(self, |client| client.open_in(asked).await)?);
         }
         Ok(open)
     }
 
-    fn open_in(
+    async fn open_in(
         &mut self,
         partitions: &[TopicPartition],
     ) -> Result<Vec<OpenTransaction>, ClientError> {
-        self.find_leaders(partitions.iter())?;
+        self.find_leaders(partitions).await?;
         let mut by_leader: BTreeMap<BrokerId, BTreeMap<&str, Vec<i32>>> = BTreeMap::new();
         for partition in partitions {
             let topics = by_leader.entry(self.leader_of(partition)?).or_default();
@@ -205,7 +207,7 @@ impl Client {
             let request = DescribeProducersRequest {
                 topics: topics.collect(),
             };
-            let reply = self.call(Some(leader), &request)?;
+            let reply = self.call(Some(leader), &request).await?;
             for topic in &reply.read()?.topics {
                 for partition in &topic.partitions {
                     let name = TopicPartition::new(&*topic.name, partition.partition_index);
@@ -237,7 +239,7 @@ impl Client {
     /// # Errors
     /// [`ClientError::Refused`], for instance with `INVALID_PRODUCER_EPOCH` if the producer has a
     /// newer epoch.
-    pub fn abort_in_partition(&mut self, open: &OpenTransaction) -> Result<(), ClientError> {
+    pub async fn abort_in_partition(&mut self, open: &OpenTransaction) -> Result<(), ClientError> {
         let topic = WritableTxnMarkerTopic {
             name: (&*open.partition.topic).into(),
             partition_indexes: vec![open.partition.index].into(),
@@ -253,10 +255,12 @@ impl Client {
         let request = WriteTxnMarkersRequest {
             markers: vec![marker].into(),
         };
-        self.with_patience(|client| {
-            client.find_leaders(std::iter::once(&open.partition))?;
+        patiently!(self, |client| {
+            client
+                .find_leaders(std::slice::from_ref(&open.partition))
+                .await?;
             let leader = client.leader_of(&open.partition)?;
-            let reply = client.call(Some(leader), &request)?;
+            let reply = client.call(Some(leader), &request).await?;
             let what = open.partition.to_string();
             let marker = reply.read()?.markers.iter().next();
             let topic = marker.and_then(|marker| marker.topics.iter().next());

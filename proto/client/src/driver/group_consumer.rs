@@ -10,12 +10,12 @@ use streambus_proto::messages::OffsetCommitRequest;
 use streambus_proto::records::{BatchView, Record};
 
 use super::linked_member::LinkedMember;
-use super::{BlockingConsumer, Client};
+use super::{AsyncClient, AsyncConsumer};
 use crate::consumer::{ConsumerConfig, Start};
 use crate::error::ClientError;
 use crate::member::{
-    COMMIT_BY_NAME_LAST, GroupError, GroupMetadata, Member, MemberConfig, Step, Subscription,
-    commit_request, commit_result,
+    COMMIT_BY_NAME_LAST, GroupError, GroupMetadata, Member, MemberConfig, Step, Strategy,
+    Subscription, commit_request, commit_result,
 };
 use crate::partition::TopicPartition;
 use crate::reaction::{Reaction, reaction};
@@ -23,6 +23,8 @@ use crate::router::CoordinatorOf;
 
 /// Commits that nobody waits for, at most. Further ones wait for the first.
 const COMMITS_MAX: usize = 16;
+/// Results of commits that are kept for a caller that does not take them; the oldest go first.
+const COMMIT_RESULTS_MAX: usize = 1_000;
 
 /// What an application does when its partitions change. Each method is called during a poll.
 pub trait RebalanceListener {
@@ -45,21 +47,20 @@ pub trait RebalanceListener {
     }
 }
 
-/// Called with the result of a commit.
-type OnEnd<'c> = Box<dyn FnOnce(Result<(), ClientError>) + 'c>;
+/// No listener.
+impl RebalanceListener for () {}
 
 /// A commit that nobody waits for.
-struct AsyncCommit<'c> {
+struct AsyncCommit {
     broker: BrokerId,
     correlation_id: i32,
-    on_end: OnEnd<'c>,
 }
 
 /// Reads topics together with the other members of a consumer group.
-pub struct GroupConsumer<'c> {
-    consumer: BlockingConsumer<'c>,
+pub struct AsyncGroupConsumer<'c, L = ()> {
+    consumer: AsyncConsumer<'c>,
     linked: LinkedMember,
-    listener: Option<Box<dyn RebalanceListener + 'c>>,
+    listener: L,
     /// Partitions whose committed offset the consumer does not know yet.
     unplaced: BTreeSet<TopicPartition>,
     /// Where to begin in partitions of which the group has committed nothing.
@@ -67,17 +68,19 @@ pub struct GroupConsumer<'c> {
     /// The same for single partitions.
     starts: BTreeMap<TopicPartition, Start>,
     /// At most `COMMITS_MAX`, the oldest first.
-    committing: VecDeque<AsyncCommit<'c>>,
+    committing: VecDeque<AsyncCommit>,
+    /// Their results that the caller has not taken, the oldest first.
+    commit_results: VecDeque<Result<(), ClientError>>,
 }
 
-impl fmt::Debug for GroupConsumer<'_> {
+impl<L> fmt::Debug for AsyncGroupConsumer<'_, L> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut shown = f.debug_struct("GroupConsumer");
+        let mut shown = f.debug_struct("AsyncGroupConsumer");
         shown.field("linked", &self.linked).finish_non_exhaustive()
     }
 }
 
-impl Client {
+impl AsyncClient {
     /// A consumer that joins `group` with its first poll, by the consumer protocol (KIP-848). It
     /// begins where the group has committed, and at `start` where it has not.
     pub fn group_consumer(
@@ -86,14 +89,14 @@ impl Client {
         topics: &[&str],
         start: Start,
         config: ConsumerConfig,
-    ) -> GroupConsumer<'_> {
+    ) -> AsyncGroupConsumer<'_> {
         let topics = topics.iter().map(|topic| (*topic).to_owned());
         let member = MemberConfig::new(group, Subscription::Topics(topics.collect()));
         let consumer = self.group_member(member, start, config);
         consumer.expect("only patterns can be invalid")
     }
 
-    /// As [`Client::group_consumer`], for a classic group or topics by a pattern.
+    /// As [`AsyncClient::group_consumer`], for a classic group or topics by a pattern.
     ///
     /// # Errors
     /// [`ClientError::Group`] if the pattern is invalid.
@@ -102,25 +105,59 @@ impl Client {
         member: MemberConfig,
         start: Start,
         config: ConsumerConfig,
-    ) -> Result<GroupConsumer<'_>, ClientError> {
-        Ok(GroupConsumer {
-            linked: LinkedMember::new(Member::new(member, random())?),
+    ) -> Result<AsyncGroupConsumer<'_>, ClientError> {
+        Ok(self.consume_as(Member::new(member, random())?, start, config))
+    }
+
+    /// As [`AsyncClient::group_member`], in a classic group with this strategy, whatever protocol
+    /// `member` names.
+    ///
+    /// # Errors
+    /// [`ClientError::Group`] if the pattern is invalid.
+    pub fn classic_group_member(
+        &mut self,
+        member: MemberConfig,
+        strategy: Strategy,
+        start: Start,
+        config: ConsumerConfig,
+    ) -> Result<AsyncGroupConsumer<'_>, ClientError> {
+        let member = Member::new_classic(member, strategy, random())?;
+        Ok(self.consume_as(member, start, config))
+    }
+
+    fn consume_as(
+        &mut self,
+        member: Member,
+        start: Start,
+        config: ConsumerConfig,
+    ) -> AsyncGroupConsumer<'_> {
+        AsyncGroupConsumer {
+            linked: LinkedMember::new(member),
             consumer: self.consumer(config),
-            listener: None,
+            listener: (),
             unplaced: BTreeSet::new(),
             start,
             starts: BTreeMap::new(),
             committing: VecDeque::new(),
-        })
+            commit_results: VecDeque::new(),
+        }
     }
 }
 
-impl<'c> GroupConsumer<'c> {
+impl<'c, L: RebalanceListener> AsyncGroupConsumer<'c, L> {
     /// Tells `listener` when the partitions change.
     #[must_use]
-    pub fn with_listener(mut self, listener: impl RebalanceListener + 'c) -> Self {
-        self.listener = Some(Box::new(listener));
-        self
+    pub fn with_listener<N: RebalanceListener>(self, listener: N) -> AsyncGroupConsumer<'c, N> {
+        AsyncGroupConsumer {
+            consumer: self.consumer,
+            linked: self.linked,
+            listener,
+            unplaced: self.unplaced,
+            start: self.start,
+            starts: self.starts,
+            committing: self.committing,
+            commit_results: self.commit_results,
+        }
     }
 
     /// Says where to begin in single partitions, if the group has committed nothing of them.
@@ -160,70 +197,68 @@ impl<'c> GroupConsumer<'c> {
         self.consumer.resume(partition);
     }
 
-    /// Like [`BlockingConsumer::poll`], for the partitions that the group assigns. Partitions are
-    /// reassigned only at the start of a poll, so a caller that [commits](GroupConsumer::commit)
-    /// before each poll leaves nothing to be read twice. Poll again within the group's session
-    /// timeout.
+    /// Like [`AsyncConsumer::poll`], for the partitions that the group assigns. Partitions are
+    /// reassigned only at the start of a poll, so a caller that
+    /// [commits](AsyncGroupConsumer::commit) before each poll leaves nothing to be read twice. Poll
+    /// again within the group's session timeout.
     ///
     /// # Errors
     /// [`ClientError::Group`] if the group does not take it, and those of
-    /// [`BlockingConsumer::poll`].
-    pub fn poll(
+    /// [`AsyncConsumer::poll`].
+    pub async fn poll(
         &mut self,
-        hand_on: &mut dyn FnMut(&TopicPartition, &BatchView<'_>, &Record<'_>),
+        hand_on: &mut impl FnMut(&TopicPartition, &BatchView<'_>, &Record<'_>),
     ) -> Result<u64, ClientError> {
-        self.take_commits(false);
-        let taken = self.take_steps().and_then(|()| self.place());
+        self.take_commits(false).await;
+        let taken = match self.take_steps().await {
+            Ok(()) => self.place().await,
+            Err(error) => Err(error),
+        };
         match taken {
             Err(error) if is_passing(&error) => self.linked.disconnect(self.consumer.client),
             taken => taken?,
         }
-        self.consumer.poll(hand_on)
+        self.consumer.poll(hand_on).await
     }
 
     /// Does what the group asks for, until an answer is awaited or nothing is to be done.
-    fn take_steps(&mut self) -> Result<(), ClientError> {
+    async fn take_steps(&mut self) -> Result<(), ClientError> {
         loop {
             let is_idle = self.partitions().next().is_none();
             let client = &mut *self.consumer.client;
-            if !self.linked.take_answer(client, is_idle)? {
+            if !self.linked.take_answer(client, is_idle).await? {
                 return Ok(());
             }
             match self.linked.member.next(client.now_ms()) {
                 Step::Wait(_) => return Ok(()),
-                Step::Ask(request) => self.linked.ask(client, request)?,
+                Step::Ask(request) => self.linked.ask(client, request).await?,
                 Step::LookUp(topics) => {
                     let topics = topics
                         .as_ref()
                         .map(|names| names.iter().map(String::as_str));
                     let topics: Option<Vec<&str>> = topics.map(Iterator::collect);
-                    let view = client.refresh(topics.as_deref())?;
+                    let view = client.refresh(topics.as_deref()).await?;
                     let now_ms = client.now_ms();
                     self.linked.member.learn(view.topics.iter(), now_ms);
                 }
-                Step::Revoke(partitions) => self.revoke(&partitions),
+                Step::Revoke(partitions) => self.revoke(&partitions).await,
                 Step::Lose(partitions) => {
                     self.remove(&partitions);
-                    if let Some(listener) = &mut self.listener {
-                        listener.lost(&partitions);
-                    }
+                    self.listener.lost(&partitions);
                 }
                 Step::Assign(partitions) => {
-                    if let Some(listener) = &mut self.listener {
-                        listener.assigned(&partitions);
-                    }
+                    self.listener.assigned(&partitions);
                     self.unplaced.extend(partitions);
                 }
             }
         }
     }
 
-    fn revoke(&mut self, partitions: &[TopicPartition]) {
-        let offsets = self.listener.as_mut().map(|it| it.revoked(partitions));
-        let offsets = offsets.unwrap_or_default();
+    async fn revoke(&mut self, partitions: &[TopicPartition]) {
+        let offsets = self.listener.revoked(partitions);
         if !offsets.is_empty() {
             // The listener's documentation says what an error means.
-            let _ = self.try_commit(&offsets);
+            let _ = self.try_commit(&offsets).await;
         }
         self.remove(partitions);
     }
@@ -236,13 +271,15 @@ impl<'c> GroupConsumer<'c> {
     }
 
     /// Begins to read new partitions at the offsets that the group has committed.
-    fn place(&mut self) -> Result<(), ClientError> {
+    async fn place(&mut self) -> Result<(), ClientError> {
         if self.unplaced.is_empty() {
             return Ok(());
         }
         // Whoever had them before may have a transaction open that moves the offsets.
         let client = &mut *self.consumer.client;
-        let committed = client.fetch_offsets(self.linked.member.group(), true)?;
+        let committed = client
+            .fetch_offsets(self.linked.member.group(), true)
+            .await?;
         for partition in std::mem::take(&mut self.unplaced) {
             let offset = committed.get(&partition).copied();
             let first = self.starts.get(&partition).copied();
@@ -257,108 +294,113 @@ impl<'c> GroupConsumer<'c> {
     /// # Errors
     /// [`ClientError::Group`], with [`GroupError::Fenced`] if other members read the partitions
     /// now.
-    pub fn commit(
+    pub async fn commit(
         &mut self,
         offsets: &BTreeMap<TopicPartition, Offset>,
     ) -> Result<(), ClientError> {
-        self.take_commits(true);
+        self.take_commits(true).await;
         if offsets.is_empty() {
             return Ok(());
         }
-        let committed = self.try_commit(offsets);
+        let committed = self.try_commit(offsets).await;
         match &committed {
             // The group may have gone on to another epoch with this member, and will say which.
             Err(ClientError::Group(GroupError::Fenced(ErrorCode::StaleMemberEpoch))) => {
                 self.linked.member.hurry();
-                self.take_steps()?;
-                self.try_commit(offsets)
+                self.take_steps().await?;
+                self.try_commit(offsets).await
             }
             _ => committed,
         }
     }
 
-    fn try_commit(
+    async fn try_commit(
         &mut self,
         offsets: &BTreeMap<TopicPartition, Offset>,
     ) -> Result<(), ClientError> {
         let metadata = self.metadata();
         let request = commit_request(&metadata, offsets);
-        self.consumer.client.with_patience(|client| {
-            let coordinator = client.find_coordinator(CoordinatorOf::Group, &metadata.group)?;
-            let reply = client.call_up_to(Some(coordinator), COMMIT_BY_NAME_LAST, &request)?;
+        patiently!(self.consumer.client, |client| {
+            let coordinator = client
+                .find_coordinator(CoordinatorOf::Group, &metadata.group)
+                .await?;
+            let reply = client
+                .call_up_to(Some(coordinator), COMMIT_BY_NAME_LAST, &request)
+                .await?;
             commit_result(&reply.read()?).map_err(|(_, error)| error.into())
         })
     }
 
-    /// As [`GroupConsumer::commit`], but does not wait for the result and never tries again.
-    /// `on_end` gets the result during a later call of [`poll`](GroupConsumer::poll),
-    /// [`commit`](GroupConsumer::commit) or [`leave`](GroupConsumer::leave).
-    pub fn commit_async(
+    /// As [`AsyncGroupConsumer::commit`], but does not wait for the result and never tries again.
+    /// [`take_commit_results`](AsyncGroupConsumer::take_commit_results) has it after a later
+    /// [`poll`](AsyncGroupConsumer::poll) or [`commit`](AsyncGroupConsumer::commit).
+    ///
+    /// # Errors
+    /// The commit was not sent, and has no other result.
+    pub async fn begin_commit(
         &mut self,
         offsets: &BTreeMap<TopicPartition, Offset>,
-        on_end: impl FnOnce(Result<(), ClientError>) + 'c,
-    ) {
+    ) -> Result<(), ClientError> {
         if self.committing.len() >= COMMITS_MAX {
-            self.take_commits(true);
+            self.take_commits(true).await;
         }
         let metadata = self.metadata();
         let request = commit_request(&metadata, offsets);
         let client = &mut *self.consumer.client;
-        let sent = client
+        let broker = client
             .find_coordinator(CoordinatorOf::Group, &metadata.group)
-            .and_then(|broker| {
-                let send =
-                    |link: &mut super::Link| link.send_up_to(COMMIT_BY_NAME_LAST, &request, &[]);
-                Ok((broker, client.on_link(Some(broker), send)?))
-            });
-        match sent {
-            Ok((broker, correlation_id)) => self.committing.push_back(AsyncCommit {
-                broker,
-                correlation_id,
-                on_end: Box::new(on_end),
-            }),
-            Err(error) => on_end(Err(error)),
-        }
-    }
-
-    /// Takes the results of commits that nobody waited for: all, or those that have come.
-    fn take_commits(&mut self, waits: bool) {
-        while let Some(AsyncCommit {
+            .await?;
+        let correlation_id = on_link!(client, Some(broker), |link| link
+            .send_up_to(COMMIT_BY_NAME_LAST, &request, &[])
+            .await)?;
+        self.committing.push_back(AsyncCommit {
             broker,
             correlation_id,
-            on_end,
-        }) = self.committing.pop_front()
+        });
+        Ok(())
+    }
+
+    /// Takes the results of [`begin_commit`](AsyncGroupConsumer::begin_commit) that are known so
+    /// far, in the order of the commits.
+    pub fn take_commit_results(&mut self) -> impl Iterator<Item = Result<(), ClientError>> + '_ {
+        self.commit_results.drain(..)
+    }
+
+    /// Reads the answers to commits that nobody waited for: all, or those that have come.
+    pub(crate) async fn take_commits(&mut self, waits: bool) {
+        while let Some(&AsyncCommit {
+            broker,
+            correlation_id,
+        }) = self.committing.front()
         {
             let client = &mut *self.consumer.client;
-            let reply = client.on_link(Some(broker), |link| {
+            let reply = on_link!(client, Some(broker), |link| {
                 if waits {
                     link.wait::<OffsetCommitRequest<'_>>(correlation_id)
+                        .await
                         .map(Some)
                 } else {
                     link.wait_no_longer(correlation_id)
                 }
             });
             let result = match reply {
-                Ok(None) => {
-                    let committing = AsyncCommit {
-                        broker,
-                        correlation_id,
-                        on_end,
-                    };
-                    return self.committing.push_front(committing);
-                }
+                Ok(None) => return,
                 Ok(Some(reply)) => reply
                     .read()
                     .map_err(ClientError::from)
                     .and_then(|answer| commit_result(&answer).map_err(|(_, error)| error.into())),
                 Err(error) => Err(error),
             };
-            on_end(result);
+            self.committing.pop_front();
+            if self.commit_results.len() >= COMMIT_RESULTS_MAX {
+                self.commit_results.pop_front();
+            }
+            self.commit_results.push_back(result);
         }
     }
 
     /// Which member this is, for offsets that a
-    /// [`TransactionalProducer`](super::TransactionalProducer) commits.
+    /// [`AsyncTransactionalProducer`](super::AsyncTransactionalProducer) commits.
     pub fn metadata(&self) -> GroupMetadata {
         self.linked.member.metadata()
     }
@@ -368,9 +410,9 @@ impl<'c> GroupConsumer<'c> {
     ///
     /// # Errors
     /// [`ClientError`] if the coordinator could not be informed.
-    pub fn leave(mut self) -> Result<(), ClientError> {
-        self.take_commits(true);
-        self.linked.leave(self.consumer.client)
+    pub async fn leave(mut self) -> Result<(), ClientError> {
+        self.take_commits(true).await;
+        self.linked.leave(self.consumer.client).await
     }
 }
 

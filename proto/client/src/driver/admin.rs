@@ -16,7 +16,7 @@ use streambus_proto::messages::delete_records_request::{
 use streambus_proto::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
 use streambus_proto::messages::describe_cluster_request::DescribeClusterRequest;
 
-use super::Client;
+use super::AsyncClient;
 use crate::error::{ClientError, Refusal, refusal};
 use crate::partition::TopicPartition;
 use crate::request::{Reply, Request};
@@ -54,12 +54,12 @@ pub type Outcome = (String, Result<(), Refusal>);
 /// How long a broker may take over an admin request.
 const ADMIN_TIMEOUT_MS: i32 = 30_000;
 
-impl Client {
+impl AsyncClient {
     /// Creates a topic. Returns once the cluster knows of it and every partition has a leader.
     ///
     /// # Errors
     /// [`ClientError::Refused`], among others because it exists.
-    pub fn create_topic(
+    pub async fn create_topic(
         &mut self,
         name: &str,
         partitions: i32,
@@ -71,21 +71,23 @@ impl Client {
             replication_factor: Some(replication_factor),
             ..NewTopic::default()
         };
-        let outcomes = self.create_topics(std::slice::from_ref(&new), false)?;
+        let outcomes = self
+            .create_topics(std::slice::from_ref(&new), false)
+            .await?;
         for (name, outcome) in outcomes {
             outcome.map_err(|refusal| ClientError::Refused {
                 what: name,
                 refusal,
             })?;
         }
-        self.wait_for_topic(name)
+        self.wait_for_topic(name).await
     }
 
     /// Creates topics, each on its own; with `validate_only` only says whether it would.
     ///
     /// # Errors
     /// [`ClientError`] if the request as a whole failed.
-    pub fn create_topics(
+    pub async fn create_topics(
         &mut self,
         topics: &[NewTopic],
         validate_only: bool,
@@ -95,14 +97,16 @@ impl Client {
             timeout_ms: ADMIN_TIMEOUT_MS,
             validate_only,
         };
-        let reply = self.ask_controller(&request, |reply| {
-            Ok(reply
-                .read()?
-                .topics
-                .iter()
-                .map(|topic| topic.error_code)
-                .collect())
-        })?;
+        let reply = self
+            .ask_controller(&request, |reply| {
+                Ok(reply
+                    .read()?
+                    .topics
+                    .iter()
+                    .map(|topic| topic.error_code)
+                    .collect())
+            })
+            .await?;
         let answer = reply.read()?;
         let outcome = answer.topics.iter().map(|topic| {
             let refused = refusal(topic.error_code, topic.error_message.as_deref());
@@ -115,9 +119,9 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError::Refused`] if that takes longer than the client's patience.
-    pub fn wait_for_topic(&mut self, name: &str) -> Result<Topic, ClientError> {
-        self.with_patience(|client| {
-            let view = client.metadata(Some(&[name]))?;
+    pub async fn wait_for_topic(&mut self, name: &str) -> Result<Topic, ClientError> {
+        patiently!(self, |client| {
+            let view = client.metadata(Some(&[name])).await?;
             let ready = view.topics.into_iter().find(|topic| {
                 !topic.partitions.is_empty()
                     && topic
@@ -139,9 +143,9 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError`] if the request as a whole failed.
-    pub fn delete_topics(&mut self, names: &[&str]) -> Result<Vec<Outcome>, ClientError> {
+    pub async fn delete_topics(&mut self, names: &[&str]) -> Result<Vec<Outcome>, ClientError> {
         // By state since version 6, by bare name before: say both, each version takes its own.
-        let by_id = self.version_of::<DeleteTopicsRequest<'_>>(None)? >= 6;
+        let by_id = self.version_of::<DeleteTopicsRequest<'_>>(None).await? >= 6;
         let owned = |name: &&str| (*name).to_owned().into();
         let state = |name| DeleteTopicState {
             name: Some(owned(name)),
@@ -152,14 +156,16 @@ impl Client {
             topic_names: names.iter().filter(|_| !by_id).map(owned).collect(),
             timeout_ms: ADMIN_TIMEOUT_MS,
         };
-        let reply = self.ask_controller(&request, |reply| {
-            Ok(reply
-                .read()?
-                .responses
-                .iter()
-                .map(|topic| topic.error_code)
-                .collect())
-        })?;
+        let reply = self
+            .ask_controller(&request, |reply| {
+                Ok(reply
+                    .read()?
+                    .responses
+                    .iter()
+                    .map(|topic| topic.error_code)
+                    .collect())
+            })
+            .await?;
         let answer = reply.read()?;
         let mut outcomes = Vec::new();
         for topic in &answer.responses {
@@ -178,8 +184,8 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError`] if no broker answers.
-    pub fn list_topics(&mut self) -> Result<Vec<Topic>, ClientError> {
-        let mut topics = self.metadata(None)?.topics;
+    pub async fn list_topics(&mut self) -> Result<Vec<Topic>, ClientError> {
+        let mut topics = self.metadata(None).await?.topics;
         topics.sort_unstable_by(|a, b| a.name.cmp(&b.name));
         Ok(topics)
     }
@@ -189,7 +195,7 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError::Refused`].
-    pub fn create_partitions(
+    pub async fn create_partitions(
         &mut self,
         topic: &str,
         count: i32,
@@ -209,14 +215,16 @@ impl Client {
             timeout_ms: ADMIN_TIMEOUT_MS,
             ..Default::default()
         };
-        let reply = self.ask_controller(&request, |reply| {
-            Ok(reply
-                .read()?
-                .results
-                .iter()
-                .map(|topic| topic.error_code)
-                .collect())
-        })?;
+        let reply = self
+            .ask_controller(&request, |reply| {
+                Ok(reply
+                    .read()?
+                    .results
+                    .iter()
+                    .map(|topic| topic.error_code)
+                    .collect())
+            })
+            .await?;
         for result in &reply.read()?.results {
             let message = result.error_message.as_deref();
             ClientError::check(topic, result.error_code, message)?;
@@ -229,9 +237,9 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError`] if no broker answers.
-    pub fn describe_cluster(&mut self) -> Result<ClusterDescription, ClientError> {
+    pub async fn describe_cluster(&mut self) -> Result<ClusterDescription, ClientError> {
         let request = DescribeClusterRequest::default();
-        let reply = self.with_patience(|client| client.call(None, &request))?;
+        let reply = patiently!(self, |client| client.call(None, &request).await)?;
         let answer = reply.read()?;
         let message = answer.error_message.as_deref();
         ClientError::check("describe cluster", answer.error_code, message)?;
@@ -253,7 +261,7 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError::Refused`].
-    pub fn delete_records(
+    pub async fn delete_records(
         &mut self,
         partition: &TopicPartition,
         before: Offset,
@@ -270,10 +278,10 @@ impl Client {
             .into(),
             timeout_ms: ADMIN_TIMEOUT_MS,
         };
-        self.with_patience(|client| {
-            client.find_leaders(std::iter::once(partition))?;
+        patiently!(self, |client| {
+            client.find_leaders(std::slice::from_ref(partition)).await?;
             let leader = client.leader_of(partition)?;
-            let reply = client.call(Some(leader), &request)?;
+            let reply = client.call(Some(leader), &request).await?;
             let answer = reply.read()?;
             let result = answer
                 .topics
@@ -309,17 +317,17 @@ impl Client {
 
     /// Sends to any broker first (all of them forward), and to the controller after a
     /// `NOT_CONTROLLER` answer.
-    fn ask_controller<R: Request>(
+    async fn ask_controller<R: Request>(
         &mut self,
         request: &R,
-        codes: impl Fn(&Reply<R>) -> Result<Vec<i16>, ClientError>,
+        codes: fn(&Reply<R>) -> Result<Vec<i16>, ClientError>,
     ) -> Result<Reply<R>, ClientError> {
         let mut target = None;
-        self.with_patience(|client| {
-            let reply = client.call(target, request)?;
+        patiently!(self, |client| {
+            let reply = client.call(target, request).await?;
             let moved = ErrorCode::NotController.code();
             if codes(&reply)?.contains(&moved) {
-                client.refresh(Some(&[]))?;
+                client.refresh(Some(&[])).await?;
                 target = client.router.controller();
                 ClientError::check("admin request", moved, None)?;
             }

@@ -7,7 +7,7 @@ use streambus_proto::messages::list_offsets_request::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
 
-use super::Client;
+use super::AsyncClient;
 use crate::consumer::{Isolation, Lookup};
 use crate::error::{ClientError, Refusal, refusal};
 use crate::partition::TopicPartition;
@@ -49,19 +49,19 @@ pub struct ListedOffset {
 /// A partition's answer to a lookup.
 pub(super) type LookupAnswer = (TopicPartition, Result<ListedOffset, Refusal>);
 
-impl Client {
+impl AsyncClient {
     /// Looks offsets up. Partitions that nobody leads, or that moved, are asked for again until
     /// the client's patience ends.
     ///
     /// # Errors
     /// [`ClientError`] for the first partition that cannot be had.
-    pub fn list_offsets(
+    pub async fn list_offsets(
         &mut self,
         wanted: &[(TopicPartition, OffsetSpec)],
         isolation: Isolation,
     ) -> Result<BTreeMap<TopicPartition, ListedOffset>, ClientError> {
         let mut found = BTreeMap::new();
-        self.with_patience(|client| {
+        patiently!(self, |client| {
             let missing: Vec<Lookup> = wanted
                 .iter()
                 .filter(|(partition, _)| !found.contains_key(partition))
@@ -70,7 +70,8 @@ impl Client {
                     timestamp: spec.timestamp(),
                 })
                 .collect();
-            client.find_leaders(missing.iter().map(|lookup| &lookup.partition))?;
+            let partitions: Vec<_> = missing.iter().map(|one| one.partition.clone()).collect();
+            client.find_leaders(&partitions).await?;
             let mut by_leader: BTreeMap<BrokerId, Vec<Lookup>> = BTreeMap::new();
             for lookup in missing {
                 let leader = client.leader_of(&lookup.partition)?;
@@ -78,7 +79,7 @@ impl Client {
             }
             let mut last = None;
             for (leader, lookups) in by_leader {
-                for (partition, outcome) in client.look_up(leader, &lookups, isolation)? {
+                for (partition, outcome) in client.look_up(leader, &lookups, isolation).await? {
                     match outcome {
                         Ok(listed) => drop(found.insert(partition, listed)),
                         Err(refusal) => {
@@ -99,7 +100,7 @@ impl Client {
     }
 
     /// Asks one broker.
-    pub(super) fn look_up(
+    pub(super) async fn look_up(
         &mut self,
         broker: BrokerId,
         lookups: &[Lookup],
@@ -128,7 +129,7 @@ impl Client {
             topics: topics.collect(),
             ..Default::default()
         };
-        let reply = self.call(Some(broker), &request)?;
+        let reply = self.call(Some(broker), &request).await?;
         let mut found = Vec::new();
         for topic in &reply.read()?.topics {
             for partition in &topic.partitions {

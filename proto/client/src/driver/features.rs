@@ -6,7 +6,7 @@ use streambus_proto::messages::{
     AddRaftVoterRequest, ApiVersionsRequest, RemoveRaftVoterRequest, UpdateFeaturesRequest,
 };
 
-use super::Client;
+use super::AsyncClient;
 use crate::error::ClientError;
 
 /// The versions of a feature on one broker.
@@ -20,12 +20,12 @@ pub struct Feature {
     pub finalized: i16,
 }
 
-impl Client {
+impl AsyncClient {
     /// A feature of a broker. `None` if it does not have it.
     ///
     /// # Errors
     /// If the broker does not answer.
-    pub fn feature(
+    pub async fn feature(
         &mut self,
         broker: BrokerId,
         name: &str,
@@ -34,7 +34,7 @@ impl Client {
             client_software_name: env!("CARGO_PKG_NAME").into(),
             client_software_version: env!("CARGO_PKG_VERSION").into(),
         };
-        let reply = self.with_patience(|client| client.call(Some(broker), &request))?;
+        let reply = patiently!(self, |client| client.call(Some(broker), &request).await)?;
         let answer = reply.read()?;
         let known = answer
             .supported_features
@@ -55,7 +55,7 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError::Refused`] with the reason.
-    pub fn finalize_feature(&mut self, name: &str, version: i16) -> Result<(), ClientError> {
+    pub async fn finalize_feature(&mut self, name: &str, version: i16) -> Result<(), ClientError> {
         let update = FeatureUpdateKey {
             feature: name.into(),
             max_version_level: version,
@@ -65,7 +65,7 @@ impl Client {
             feature_updates: vec![update].into(),
             ..Default::default()
         };
-        let reply = self.with_patience(|client| client.call(None, &request))?;
+        let reply = patiently!(self, |client| client.call(None, &request).await)?;
         let answer = reply.read()?;
         ClientError::check(
             name.to_owned(),
@@ -79,13 +79,13 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError::Refused`] with the reason.
-    pub fn add_voter(&mut self, broker: BrokerId) -> Result<(), ClientError> {
+    pub async fn add_voter(&mut self, broker: BrokerId) -> Result<(), ClientError> {
         let request = AddRaftVoterRequest {
             cluster_id: None,
             voter_id: broker.0,
             ..Default::default()
         };
-        let reply = self.with_patience(|client| client.call(None, &request))?;
+        let reply = patiently!(self, |client| client.call(None, &request).await)?;
         let answer = reply.read()?;
         ClientError::check(
             format!("broker {broker}"),
@@ -94,17 +94,17 @@ impl Client {
         )
     }
 
-    /// Undoes [`Client::add_voter`].
+    /// Undoes [`AsyncClient::add_voter`].
     ///
     /// # Errors
     /// [`ClientError::Refused`] with the reason.
-    pub fn remove_voter(&mut self, broker: BrokerId) -> Result<(), ClientError> {
+    pub async fn remove_voter(&mut self, broker: BrokerId) -> Result<(), ClientError> {
         let request = RemoveRaftVoterRequest {
             cluster_id: None,
             voter_id: broker.0,
             ..Default::default()
         };
-        let reply = self.with_patience(|client| client.call(None, &request))?;
+        let reply = patiently!(self, |client| client.call(None, &request).await)?;
         let answer = reply.read()?;
         ClientError::check(
             format!("broker {broker}"),

@@ -10,7 +10,7 @@ use streambus_proto::messages::{
     consumer_group_describe_response,
 };
 
-use super::Client;
+use super::AsyncClient;
 use crate::error::{ClientError, refusal};
 use crate::member::subscription::read_assignment;
 use crate::member::{COMMIT_BY_NAME_LAST, GroupMetadata, commit_request};
@@ -72,18 +72,20 @@ pub struct GroupMember {
     pub assignment: Vec<TopicPartition>,
 }
 
-impl Client {
+impl AsyncClient {
     /// The groups of all brokers, by id.
     ///
     /// # Errors
     /// [`ClientError`] if any broker does not answer: its groups would be missing.
-    pub fn list_groups(&mut self) -> Result<Vec<ListedGroup>, ClientError> {
-        self.refresh(Some(&[]))?;
+    pub async fn list_groups(&mut self) -> Result<Vec<ListedGroup>, ClientError> {
+        self.refresh(Some(&[])).await?;
         let brokers: Vec<BrokerId> = self.router.brokers().map(|broker| broker.id).collect();
         let mut groups = BTreeMap::new();
         for broker in brokers {
-            let listed = self.with_patience(|client| {
-                let reply = client.call(Some(broker), &ListGroupsRequest::default())?;
+            let listed = patiently!(self, |client| {
+                let reply = client
+                    .call(Some(broker), &ListGroupsRequest::default())
+                    .await?;
                 let answer = reply.read()?;
                 ClientError::check("list groups", answer.error_code, None)?;
                 let listed = answer.groups.iter().map(|group| ListedGroup {
@@ -103,9 +105,9 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError::Refused`], with `GROUP_ID_NOT_FOUND` if there is no such group.
-    pub fn describe_group(&mut self, group: &str) -> Result<GroupDescription, ClientError> {
-        self.ask_coordinator(group, |client, coordinator| {
-            match client.describe_consumer_group(group, coordinator) {
+    pub async fn describe_group(&mut self, group: &str) -> Result<GroupDescription, ClientError> {
+        ask_coordinator!(self, group, |client, coordinator| {
+            match client.describe_consumer_group(group, coordinator).await {
                 // The group is classic or does not exist, or the broker supports only classic
                 // groups.
                 Err(ClientError::Unsupported(_)) => {}
@@ -113,11 +115,11 @@ impl Client {
                     if refusal.code == ErrorCode::GroupIdNotFound => {}
                 described => return described,
             }
-            client.describe_classic_group(group, coordinator)
+            client.describe_classic_group(group, coordinator).await
         })
     }
 
-    fn describe_consumer_group(
+    async fn describe_consumer_group(
         &mut self,
         group: &str,
         coordinator: BrokerId,
@@ -126,7 +128,7 @@ impl Client {
             group_ids: vec![group.into()].into(),
             ..Default::default()
         };
-        let reply = self.call(Some(coordinator), &request)?;
+        let reply = self.call(Some(coordinator), &request).await?;
         let answer = reply.read()?;
         let described = answer.groups.iter().next();
         let described = described.ok_or_else(|| unanswered(group))?;
@@ -149,7 +151,7 @@ impl Client {
         })
     }
 
-    fn describe_classic_group(
+    async fn describe_classic_group(
         &mut self,
         group: &str,
         coordinator: BrokerId,
@@ -158,7 +160,7 @@ impl Client {
             groups: vec![group.into()].into(),
             ..Default::default()
         };
-        let reply = self.call(Some(coordinator), &request)?;
+        let reply = self.call(Some(coordinator), &request).await?;
         let answer = reply.read()?;
         let described = answer.groups.iter().next();
         let described = described.ok_or_else(|| unanswered(group))?;
@@ -197,12 +199,12 @@ impl Client {
     ///
     /// # Errors
     /// [`ClientError::Refused`], with `NON_EMPTY_GROUP` while it has members.
-    pub fn delete_group(&mut self, group: &str) -> Result<(), ClientError> {
+    pub async fn delete_group(&mut self, group: &str) -> Result<(), ClientError> {
         let request = DeleteGroupsRequest {
             groups_names: vec![group.into()].into(),
         };
-        self.ask_coordinator(group, |client, coordinator| {
-            let reply = client.call(Some(coordinator), &request)?;
+        ask_coordinator!(self, group, |client, coordinator| {
+            let reply = client.call(Some(coordinator), &request).await?;
             let result = reply.read()?.results.iter().next();
             let result = result.ok_or_else(|| unanswered(group))?;
             ClientError::check(group, result.error_code, None)
@@ -214,16 +216,16 @@ impl Client {
     /// # Errors
     /// [`ClientError::Refused`]. A group that does not exist is not an error: it has no committed
     /// offsets.
-    pub fn committed_offsets(
+    pub async fn committed_offsets(
         &mut self,
         group: &str,
     ) -> Result<BTreeMap<TopicPartition, Offset>, ClientError> {
-        self.fetch_offsets(group, false)
+        self.fetch_offsets(group, false).await
     }
 
-    /// Like [`Client::committed_offsets`]. With `require_stable` it waits for transactions that
-    /// commit offsets.
-    pub(super) fn fetch_offsets(
+    /// Like [`AsyncClient::committed_offsets`]. With `require_stable` it waits for transactions
+    /// that commit offsets.
+    pub(super) async fn fetch_offsets(
         &mut self,
         group: &str,
         require_stable: bool,
@@ -234,8 +236,10 @@ impl Client {
             require_stable,
             ..Default::default()
         };
-        self.ask_coordinator(group, |client, coordinator| {
-            let reply = client.call_up_to(Some(coordinator), FETCH_ONE_LAST, &request)?;
+        ask_coordinator!(self, group, |client, coordinator| {
+            let reply = client
+                .call_up_to(Some(coordinator), FETCH_ONE_LAST, &request)
+                .await?;
             let answer = reply.read()?;
             ClientError::check(group, answer.error_code, None)?;
             let mut offsets = BTreeMap::new();
@@ -257,15 +261,17 @@ impl Client {
     /// # Errors
     /// [`ClientError::Refused`] for the first partition whose offset was refused. The code is
     /// `UNKNOWN_MEMBER_ID` if the group has members, because only they may commit.
-    pub fn set_committed_offsets(
+    pub async fn set_committed_offsets(
         &mut self,
         group: &str,
         offsets: &BTreeMap<TopicPartition, Offset>,
     ) -> Result<(), ClientError> {
         let nobody = GroupMetadata::without_member(group);
         let request = commit_request(&nobody, offsets);
-        self.ask_coordinator(group, |client, coordinator| {
-            let reply = client.call_up_to(Some(coordinator), COMMIT_BY_NAME_LAST, &request)?;
+        ask_coordinator!(self, group, |client, coordinator| {
+            let reply = client
+                .call_up_to(Some(coordinator), COMMIT_BY_NAME_LAST, &request)
+                .await?;
             for topic in &reply.read()?.topics {
                 for partition in &topic.partitions {
                     let name = TopicPartition::new(&*topic.name, partition.partition_index);
@@ -276,20 +282,8 @@ impl Client {
         })
     }
 
-    /// Asks the broker that looks after a group, looking for it anew if that changed.
-    fn ask_coordinator<T>(
-        &mut self,
-        group: &str,
-        mut ask: impl FnMut(&mut Self, BrokerId) -> Result<T, ClientError>,
-    ) -> Result<T, ClientError> {
-        self.with_patience(|client| {
-            let coordinator = client.find_coordinator(CoordinatorOf::Group, group)?;
-            ask(client, coordinator)
-        })
-    }
-
     /// The broker that looks after a group or a transactional id.
-    pub(super) fn find_coordinator(
+    pub(super) async fn find_coordinator(
         &mut self,
         of: CoordinatorOf,
         id: &str,
@@ -302,7 +296,7 @@ impl Client {
             key_type: of as i8,
             ..Default::default()
         };
-        let reply = self.call_up_to(None, FIND_ONE_LAST, &request)?;
+        let reply = self.call_up_to(None, FIND_ONE_LAST, &request).await?;
         let answer = reply.read()?;
         if let Some(refusal) = refusal(answer.error_code, answer.error_message.as_deref()) {
             let what = format!("coordinator of {id}");
@@ -310,7 +304,7 @@ impl Client {
         }
         let coordinator = BrokerId(answer.node_id);
         if self.router.broker(coordinator).is_none() {
-            self.refresh(Some(&[]))?;
+            self.refresh(Some(&[])).await?;
         }
         self.router.learn_coordinator(of, id, coordinator);
         Ok(coordinator)

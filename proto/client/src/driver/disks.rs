@@ -5,7 +5,7 @@ use streambus_proto::messages::describe_log_dirs_request::{
     DescribableLogDirTopic, DescribeLogDirsRequest,
 };
 
-use super::Client;
+use super::AsyncClient;
 use crate::error::ClientError;
 use crate::partition::TopicPartition;
 
@@ -33,12 +33,12 @@ pub struct LogDir {
     pub replicas: Vec<ReplicaOnDisk>,
 }
 
-impl Client {
+impl AsyncClient {
     /// The directories of a broker and what they hold of these partitions of a topic.
     ///
     /// # Errors
     /// [`ClientError`]; a directory that is out of order is one, for the whole answer.
-    pub fn describe_log_dirs(
+    pub async fn describe_log_dirs(
         &mut self,
         broker: BrokerId,
         topic: &str,
@@ -51,8 +51,8 @@ impl Client {
         let request = DescribeLogDirsRequest {
             topics: Some(vec![topic].into()),
         };
-        self.with_patience(|client| {
-            let reply = client.call(Some(broker), &request)?;
+        patiently!(self, |client| {
+            let reply = client.call(Some(broker), &request).await?;
             let answer = reply.read()?;
             ClientError::check("describe log dirs", answer.error_code, None)?;
             let mut dirs = Vec::new();

@@ -7,7 +7,7 @@ use streambus_proto::api::ApiKey;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::messages::api_versions_request::ApiVersionsRequest;
 
-use super::transport::{Clock, Transport, TransportError};
+use super::transport::{Clock, Stream, Transport, TransportError};
 use crate::connection::{Answer, Connection, ConnectionConfig};
 use crate::error::ClientError;
 use crate::request::{Reply, Request, encode};
@@ -23,7 +23,9 @@ pub(super) struct LinkConfig {
 
 #[derive(Debug)]
 pub(super) struct Link {
-    transport: Transport,
+    stream: Box<dyn Stream>,
+    /// Set while a frame is written. If that is cancelled, no other frame can follow.
+    is_writing: bool,
     connection: Connection,
     versions: Versions,
     client_id: String,
@@ -39,14 +41,18 @@ const API_VERSIONS_FIRST: i16 = 3;
 
 impl Link {
     /// Connects and learns what the broker serves.
-    pub(super) fn open(
+    pub(super) async fn open(
+        transport: &dyn Transport,
         host: &str,
         port: u16,
         config: &LinkConfig,
         clock: Clock,
     ) -> Result<Self, ClientError> {
         let mut link = Link {
-            transport: Transport::connect(host, port, config.connect_timeout)?,
+            stream: transport
+                .connect(host, port, config.connect_timeout)
+                .await?,
+            is_writing: false,
             connection: Connection::new(config.connection),
             versions: Versions::default(),
             client_id: config.client_id.clone(),
@@ -54,18 +60,18 @@ impl Link {
             early: VecDeque::new(),
             early_max: config.connection.in_flight_max,
         };
-        link.versions = link.ask_versions()?;
+        link.versions = link.ask_versions().await?;
         Ok(link)
     }
 
-    fn ask_versions(&mut self) -> Result<Versions, ClientError> {
+    async fn ask_versions(&mut self) -> Result<Versions, ClientError> {
         let request = ApiVersionsRequest {
             client_software_name: "streambus-client".into(),
             client_software_version: env!("CARGO_PKG_VERSION").into(),
         };
         for version in [API_VERSIONS_FIRST, 0] {
-            let id = self.send_in(&request, version, &[])?;
-            let reply = self.wait::<ApiVersionsRequest>(id)?;
+            let id = self.send_in(&request, version, &[]).await?;
+            let reply = self.wait::<ApiVersionsRequest>(id).await?;
             // A refusal of the version is in the form of version 0, and so starts with the code.
             let refused = reply.read_as(0).is_ok_and(|answer| {
                 ErrorCode::from_i16(answer.error_code) == ErrorCode::UnsupportedVersion
@@ -99,54 +105,54 @@ impl Link {
     }
 
     /// Sends and waits for the answer.
-    pub(super) fn call<R: Request>(&mut self, request: &R) -> Result<Reply<R>, ClientError> {
-        let id = self.send(request, &[])?;
-        self.wait(id)
+    pub(super) async fn call<R: Request>(&mut self, request: &R) -> Result<Reply<R>, ClientError> {
+        let id = self.send(request, &[]).await?;
+        self.wait(id).await
     }
 
     /// As [`Link::call`], in no later version than `last`.
-    pub(super) fn call_up_to<R: Request>(
+    pub(super) async fn call_up_to<R: Request>(
         &mut self,
         last: i16,
         request: &R,
     ) -> Result<Reply<R>, ClientError> {
-        let id = self.send_up_to(last, request, &[])?;
-        self.wait(id)
+        let id = self.send_up_to(last, request, &[]).await?;
+        self.wait(id).await
     }
 
     /// Sends and returns at once, with the id to wait for. `spliced` are the bytes of the
     /// request's `Records::Splice`, in order.
-    pub(super) fn send<R: Request>(
+    pub(super) async fn send<R: Request>(
         &mut self,
         request: &R,
         spliced: &[&[u8]],
     ) -> Result<i32, ClientError> {
-        self.send_up_to(i16::MAX, request, spliced)
+        self.send_up_to(i16::MAX, request, spliced).await
     }
 
     /// As [`Link::send`], in no later version than `last`.
-    pub(super) fn send_up_to<R: Request>(
+    pub(super) async fn send_up_to<R: Request>(
         &mut self,
         last: i16,
         request: &R,
         spliced: &[&[u8]],
     ) -> Result<i32, ClientError> {
         let version = self.version_up_to(R::KEY, last)?;
-        self.send_in(request, version, spliced)
+        self.send_in(request, version, spliced).await
     }
 
     /// Sends what will not be answered.
-    pub(super) fn send_unanswered<R: Request>(
+    pub(super) async fn send_unanswered<R: Request>(
         &mut self,
         request: &R,
         spliced: &[&[u8]],
     ) -> Result<(), ClientError> {
         let version = self.version(R::KEY)?;
         let id = self.connection.begin_unanswered();
-        self.write(request, version, id, spliced)
+        self.write(request, version, id, spliced).await
     }
 
-    fn send_in<R: Request>(
+    async fn send_in<R: Request>(
         &mut self,
         request: &R,
         version: i16,
@@ -155,11 +161,11 @@ impl Link {
         let id = self
             .connection
             .begin(R::KEY as i16, version, self.clock.now_ms())?;
-        self.write(request, version, id, spliced)?;
+        self.write(request, version, id, spliced).await?;
         Ok(id)
     }
 
-    fn write<R: Request>(
+    async fn write<R: Request>(
         &mut self,
         request: &R,
         version: i16,
@@ -182,11 +188,16 @@ impl Link {
             (position, rest) = (splice.position, after);
         }
         parts.push(rest);
-        Ok(self.transport.write(&parts)?)
+        if std::mem::replace(&mut self.is_writing, true) {
+            return Err(TransportError::Closed.into());
+        }
+        self.stream.write(&parts).await?;
+        self.is_writing = false;
+        Ok(())
     }
 
     /// Waits for the answer with this id.
-    pub(super) fn wait<R: Request>(
+    pub(super) async fn wait<R: Request>(
         &mut self,
         correlation_id: i32,
     ) -> Result<Reply<R>, ClientError> {
@@ -199,7 +210,7 @@ impl Link {
             return Ok(Reply::new(answer));
         }
         loop {
-            let answer = self.receive()?;
+            let answer = self.receive().await?;
             if answer.request.correlation_id == correlation_id {
                 return Ok(Reply::new(answer));
             }
@@ -234,7 +245,7 @@ impl Link {
             if let Some(place) = self.early.iter().position(wanted) {
                 return Ok(self.early.remove(place).map(Reply::new));
             }
-            let Some(count) = self.transport.read_arrived(self.connection.space())? else {
+            let Some(count) = self.stream.read_arrived(self.connection.space())? else {
                 let late = self
                     .connection
                     .deadline_ms()
@@ -250,7 +261,7 @@ impl Link {
     }
 
     /// Waits for the answer with this id, at most `wait`; `None` if it has not come by then.
-    pub(super) fn wait_within<R: Request>(
+    pub(super) async fn wait_within<R: Request>(
         &mut self,
         correlation_id: i32,
         wait: Duration,
@@ -266,7 +277,7 @@ impl Link {
                 return Ok(None);
             }
             let space = self.connection.space();
-            match self.transport.read(space, Duration::from_millis(left)) {
+            match self.stream.read(space, Duration::from_millis(left)).await {
                 Ok(count) => self.connection.arrived(count),
                 Err(TransportError::TimedOut) => {}
                 Err(error) => return Err(error.into()),
@@ -275,7 +286,7 @@ impl Link {
     }
 
     /// Waits for the next answer, whatever it answers.
-    fn receive(&mut self) -> Result<Answer, ClientError> {
+    async fn receive(&mut self) -> Result<Answer, ClientError> {
         loop {
             if let Some(answer) = self.connection.take_answer()? {
                 return Ok(answer);
@@ -286,7 +297,7 @@ impl Link {
                 return Err(TransportError::TimedOut.into());
             }
             let space = self.connection.space();
-            let count = self.transport.read(space, Duration::from_millis(left))?;
+            let count = self.stream.read(space, Duration::from_millis(left)).await?;
             self.connection.arrived(count);
         }
     }

@@ -1,0 +1,342 @@
+//! The client's one driver: it runs the cores over a [`Transport`].
+//!
+//! An [`AsyncClient`] keeps a connection to each broker that it needed. It starts no task: all work
+//! happens inside its calls, and their futures are `Send`. The client asks for the leaders when it
+//! needs them, and again when a broker says that one has moved.
+//!
+//! A call of the client itself may be dropped at any point; its request may still take effect.
+//! After dropping a call of a producer or a consumer, drop that producer or consumer too.
+
+#[macro_use]
+mod attempts;
+mod admin;
+mod configs;
+mod consume;
+mod disks;
+mod features;
+mod group_consumer;
+mod groups;
+#[cfg(feature = "tokio")]
+mod in_process;
+mod link;
+mod linked_member;
+mod offsets;
+mod produce;
+mod producer;
+mod quorum;
+mod replicas;
+#[cfg(feature = "tokio")]
+mod tcp;
+mod transactional;
+mod transactions;
+pub(crate) mod transport;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use streambus_proto::ids::BrokerId;
+use streambus_proto::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
+
+pub use crate::produce::Acks;
+pub use admin::{ClusterDescription, NewTopic, Outcome};
+pub use configs::{ConfigChange, ConfigEntry, ConfigOperation, ConfigResource};
+pub use consume::{AsyncConsumer, FetchBounds};
+pub use disks::{LogDir, ReplicaOnDisk};
+pub use features::Feature;
+pub use group_consumer::{AsyncGroupConsumer, RebalanceListener};
+pub use groups::{GroupDescription, GroupMember, ListedGroup};
+pub use offsets::{ListedOffset, OffsetSpec};
+pub use produce::ProduceReceipt;
+pub use producer::AsyncProducer;
+pub use quorum::QuorumDescription;
+pub use replicas::{Election, MovingPartition};
+pub use transactional::AsyncTransactionalProducer;
+pub use transactions::{
+    ListedTransaction, OpenTransaction, TransactionDescription, TransactionFilter,
+};
+pub use transport::{Pending, Stream, Transport, TransportError};
+#[cfg(feature = "tokio")]
+pub use {in_process::InProcess, tcp::Tcp};
+
+use crate::category::NOT_AN_ADDRESS;
+use crate::connection::ConnectionConfig;
+use crate::error::ClientError;
+use crate::partition::TopicPartition;
+use crate::request::{Reply, Request};
+use crate::router::{ClusterView, Router, cluster_view};
+use link::{Link, LinkConfig};
+use transport::Clock;
+
+/// How a client connects, and for how long it tries.
+#[derive(Debug, Clone)]
+pub struct ClientConfig {
+    /// The name that brokers know the client by in logs, metrics and quotas.
+    pub client_id: String,
+    /// How long connecting to one address may take.
+    pub connect_timeout: Duration,
+    /// How long a call goes on trying while a broker is away or a leader moves.
+    pub patience: Duration,
+    /// The bounds of each connection.
+    pub connection: ConnectionConfig,
+}
+
+impl Default for ClientConfig {
+    fn default() -> Self {
+        ClientConfig {
+            client_id: "streambus-client".to_owned(),
+            connect_timeout: Duration::from_secs(10),
+            patience: Duration::from_secs(30),
+            connection: ConnectionConfig::default(),
+        }
+    }
+}
+
+/// A connection to a cluster.
+#[derive(Debug)]
+pub struct AsyncClient {
+    config: ClientConfig,
+    /// Where to begin, and to begin again if no broker that was named since answers.
+    bootstrap: Vec<(String, u16)>,
+    router: Router,
+    links: BTreeMap<BrokerId, Link>,
+    /// A connection to a bootstrap address: which broker it is, the protocol does not say.
+    first: Option<Link>,
+    clock: Clock,
+    transport: Arc<dyn Transport>,
+}
+
+/// The pause between two tries of a call.
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
+
+impl AsyncClient {
+    /// Connects to a cluster by the addresses of any of its brokers: `host:port`, several
+    /// separated by commas.
+    ///
+    /// # Errors
+    /// [`ClientError::Transport`] if none of them answers.
+    pub async fn connect(
+        bootstrap: &str,
+        config: ClientConfig,
+        transport: Arc<dyn Transport>,
+    ) -> Result<Self, ClientError> {
+        let mut client = AsyncClient {
+            bootstrap: addresses(bootstrap)?,
+            config,
+            router: Router::default(),
+            links: BTreeMap::new(),
+            first: None,
+            clock: Clock::start(),
+            transport,
+        };
+        client.refresh(Some(&[])).await?;
+        Ok(client)
+    }
+
+    /// What was last heard of the cluster.
+    pub fn router(&self) -> &Router {
+        &self.router
+    }
+
+    /// Milliseconds since the client began.
+    pub fn now_ms(&self) -> u64 {
+        self.clock.now_ms()
+    }
+
+    /// Asks what the cluster looks like: `None` for all topics. Topics that do not exist, or may
+    /// not be seen, are absent from the answer.
+    ///
+    /// # Errors
+    /// [`ClientError`] if no broker answers.
+    pub async fn metadata(&mut self, topics: Option<&[&str]>) -> Result<ClusterView, ClientError> {
+        self.refresh(topics).await
+    }
+
+    /// Sends a request of any kind to a broker (`None`: to any) and waits for its answer: for
+    /// what has no call of its own here.
+    ///
+    /// # Errors
+    /// [`ClientError`]; nothing is tried twice.
+    pub async fn call<R: Request>(
+        &mut self,
+        broker: Option<BrokerId>,
+        request: &R,
+    ) -> Result<Reply<R>, ClientError> {
+        on_link!(self, broker, |link| link.call(request).await)
+    }
+
+    /// As [`AsyncClient::call`], in no later version than `last`.
+    async fn call_up_to<R: Request>(
+        &mut self,
+        broker: Option<BrokerId>,
+        last: i16,
+        request: &R,
+    ) -> Result<Reply<R>, ClientError> {
+        on_link!(self, broker, |link| link.call_up_to(last, request).await)
+    }
+
+    /// The versions of `R` are known to both sides: the highest of them.
+    ///
+    /// # Errors
+    /// [`ClientError::Unsupported`] if there is none.
+    pub async fn version_of<R: Request>(
+        &mut self,
+        broker: Option<BrokerId>,
+    ) -> Result<i16, ClientError> {
+        on_link!(self, broker, |link| link.version(R::KEY))
+    }
+
+    /// Lets the time pass.
+    async fn sleep(&self, time: Duration) {
+        self.transport.sleep(time).await;
+    }
+
+    /// The number of answers of a broker that nobody has taken.
+    #[cfg(test)]
+    pub(crate) fn early_len(&self, broker: BrokerId) -> usize {
+        self.links[&broker].early_len()
+    }
+
+    /// Forgets a connection that failed. What it led to is asked for again.
+    fn drop_link(&mut self, broker: Option<BrokerId>) {
+        match broker {
+            Some(id) => drop(self.links.remove(&id)),
+            None => self.first = None,
+        }
+        self.router.suspect();
+    }
+
+    fn link_config(&self) -> LinkConfig {
+        LinkConfig {
+            client_id: self.config.client_id.clone(),
+            connect_timeout: self.config.connect_timeout,
+            connection: self.config.connection,
+        }
+    }
+
+    async fn link(&mut self, broker: Option<BrokerId>) -> Result<&mut Link, ClientError> {
+        let Some(id) = broker else {
+            if self.first.is_none() {
+                self.first = Some(self.link_to_any(&self.link_config()).await?);
+            }
+            return Ok(self.first.as_mut().expect("connected above"));
+        };
+        if !self.links.contains_key(&id) {
+            let link = self
+                .open_link(id, self.config.connection.request_timeout_ms)
+                .await?;
+            self.links.insert(id, link);
+        }
+        Ok(self.links.get_mut(&id).expect("connected above"))
+    }
+
+    /// Opens a new connection to a broker, whose answers may take this long.
+    async fn open_link(
+        &mut self,
+        id: BrokerId,
+        request_timeout_ms: u64,
+    ) -> Result<Link, ClientError> {
+        let Some(broker) = self.router.broker(id) else {
+            self.router.suspect();
+            return Err(ClientError::GaveUp(format!(
+                "broker {id} is not in the cluster"
+            )));
+        };
+        let mut config = self.link_config();
+        config.connection.request_timeout_ms = request_timeout_ms;
+        let opened = Link::open(
+            &*self.transport,
+            &broker.host,
+            broker.port,
+            &config,
+            self.clock,
+        )
+        .await;
+        opened.inspect_err(|_| self.router.suspect())
+    }
+
+    /// Connects to the first that answers of the bootstrap addresses and the brokers known.
+    async fn link_to_any(&self, config: &LinkConfig) -> Result<Link, ClientError> {
+        let known = self
+            .router
+            .brokers()
+            .map(|broker| (broker.host.clone(), broker.port));
+        let mut last = ClientError::GaveUp("no broker's address is known".to_owned());
+        let addresses: Vec<_> = self.bootstrap.iter().cloned().chain(known).collect();
+        for (host, port) in addresses {
+            match Link::open(&*self.transport, &host, port, config, self.clock).await {
+                Ok(link) => return Ok(link),
+                Err(error) => last = error,
+            }
+        }
+        Err(last)
+    }
+
+    /// Asks for metadata and remembers it.
+    async fn refresh(&mut self, topics: Option<&[&str]>) -> Result<ClusterView, ClientError> {
+        let wanted = topics.map(|names| {
+            let named = |name: &&str| MetadataRequestTopic {
+                name: Some((*name).to_owned().into()),
+                ..Default::default()
+            };
+            names.iter().map(named).collect()
+        });
+        let request = MetadataRequest {
+            topics: wanted,
+            allow_auto_topic_creation: false,
+            ..Default::default()
+        };
+        self.router.asked(self.clock.now_ms());
+        // A broken connection is common after a pause, and another broker may do: twice.
+        let reply = match self.call(None, &request).await {
+            Err(error) if error.ends_connection() => self.call(None, &request).await?,
+            other => other?,
+        };
+        let (view, missing) = cluster_view(&reply.read()?);
+        for name in &missing {
+            self.router.forget(name);
+        }
+        self.router.learn(view.clone(), self.clock.now_ms());
+        Ok(view)
+    }
+
+    /// Makes sure that the leaders of these partitions are known, asking if they are not, or if
+    /// something seems to have moved.
+    async fn find_leaders(&mut self, partitions: &[TopicPartition]) -> Result<(), ClientError> {
+        let mut topics: Vec<&str> = Vec::new();
+        let mut unknown = false;
+        for partition in partitions {
+            unknown |= self.router.leader(partition).is_none();
+            if topics.last() != Some(&&*partition.topic) {
+                topics.push(&partition.topic);
+            }
+        }
+        topics.sort_unstable();
+        topics.dedup();
+        if unknown {
+            self.router.suspect();
+        }
+        if !topics.is_empty() && self.router.refresh_due(self.clock.now_ms()) {
+            self.refresh(Some(&topics)).await?;
+        }
+        Ok(())
+    }
+}
+
+fn addresses(bootstrap: &str) -> Result<Vec<(String, u16)>, ClientError> {
+    let parse = |address: &str| {
+        let (host, port) = address.rsplit_once(':')?;
+        let host = host.trim_start_matches('[').trim_end_matches(']');
+        (!host.is_empty()).then_some((host.to_owned(), port.parse().ok()?))
+    };
+    let wrong = |address: &str| ClientError::GaveUp(format!("{address} {NOT_AN_ADDRESS}"));
+    bootstrap
+        .split(',')
+        .map(str::trim)
+        .filter(|address| !address.is_empty())
+        .map(|address| parse(address).ok_or_else(|| wrong(address)))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests;

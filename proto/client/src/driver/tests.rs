@@ -1,0 +1,65 @@
+//! The compiler checks here that a service can run each call on any thread. Most tests of the
+//! driver are those of the blocking client.
+
+use super::*;
+
+fn is_send(_: impl Future + Send) {}
+
+fn any<T>() -> T {
+    unreachable!("it is only compiled")
+}
+
+macro_rules! any {
+    (_) => {
+        any()
+    };
+}
+
+macro_rules! are_send {
+    ($owner:ty: $($call:ident($($argument:tt)*))*) => {
+        $(is_send(any::<&mut $owner>().$call($(any!($argument)),*));)*
+    };
+}
+
+const _: fn() = || {
+    is_send(AsyncClient::connect(any(), any(), any()));
+    is_send(any::<&mut AsyncClient>().call::<MetadataRequest<'_>>(any(), any()));
+    is_send(any::<&mut AsyncConsumer<'_>>().poll(&mut |_, _, _| ()));
+    is_send(any::<&mut AsyncGroupConsumer<'_>>().poll(&mut |_, _, _| ()));
+    is_send(any::<AsyncGroupConsumer<'_>>().leave());
+    are_send! { AsyncClient:
+        create_topic(_ _ _) create_topics(_ _) wait_for_topic(_) delete_topics(_) list_topics()
+        create_partitions(_ _ _) describe_cluster() delete_records(_ _) describe_configs(_ _)
+        describe_configs_anywhere(_) alter_configs(_ _ _) describe_log_dirs(_ _ _) feature(_ _)
+        finalize_feature(_ _) add_voter(_) remove_voter(_) list_groups() describe_group(_)
+        delete_group(_) committed_offsets(_) set_committed_offsets(_ _) metadata(_)
+        list_offsets(_ _) produce_batch(_ _ _) init_producer_id() describe_quorum()
+        move_partitions(_) moving_partitions() elect_leaders(_ _) unregister_broker(_)
+        list_transactions(_) describe_transaction(_) open_transactions(_) abort_in_partition(_)
+        transactional_producer(_ _ _) wanted_replicas(_)
+    }
+    are_send! { AsyncProducer:
+        send(_ _ _) append(_ _) offer(_ _) turn_within(_ _) poll() flush()
+    }
+    are_send! { AsyncTransactionalProducer:
+        begin() send(_ _ _) append(_ _) send_offsets(_ _) commit() abort()
+    }
+    are_send! { AsyncGroupConsumer:
+        commit(_) begin_commit(_)
+    }
+};
+
+#[test]
+fn bootstrap_addresses_are_read_or_refused() {
+    // Lists, blanks and IPv6 are understood; what has no port is refused by name.
+    let read = |text| addresses(text).unwrap();
+    assert_eq!(
+        read("a:1, b:2,"),
+        [("a".to_owned(), 1), ("b".to_owned(), 2)]
+    );
+    assert_eq!(read("[::1]:9092"), [("::1".to_owned(), 9092)]);
+    for wrong in ["a", ":1", "a:b", "a:70000"] {
+        let error = addresses(wrong).unwrap_err().to_string();
+        assert!(error.contains(wrong), "{error}");
+    }
+}

@@ -1,0 +1,114 @@
+//! What the driver needs from the world: streams of bytes to brokers, and pauses.
+
+use std::fmt::Debug;
+use std::io::ErrorKind;
+use std::pin::Pin;
+use std::time::{Duration, Instant};
+
+/// The future of a transport.
+pub type Pending<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
+/// A way to reach brokers.
+pub trait Transport: Debug + Send + Sync {
+    /// Connects to the first of the host's addresses that answers, each within `timeout`.
+    fn connect<'a>(
+        &'a self,
+        host: &'a str,
+        port: u16,
+        timeout: Duration,
+    ) -> Pending<'a, Result<Box<dyn Stream>, TransportError>>;
+
+    /// Lets the time pass.
+    fn sleep(&self, time: Duration) -> Pending<'_, ()>;
+}
+
+/// A connection to a broker. Dropping it closes the connection.
+pub trait Stream: Debug + Send + Sync {
+    /// Writes all parts. Fails if the broker takes nothing for as long as connecting may take.
+    fn write<'a>(&'a mut self, parts: &'a [&'a [u8]]) -> Pending<'a, Result<(), TransportError>>;
+
+    /// Reads what there is, waiting for `wait` at most. Never returns 0. Dropping the future loses
+    /// no bytes.
+    fn read<'a>(
+        &'a mut self,
+        space: &'a mut [u8],
+        wait: Duration,
+    ) -> Pending<'a, Result<usize, TransportError>>;
+
+    /// Reads what has come already; `None` if nothing has.
+    ///
+    /// # Errors
+    /// The connection is of no use any more.
+    fn read_arrived(&mut self, space: &mut [u8]) -> Result<Option<usize>, TransportError>;
+}
+
+/// Why bytes could not be moved.
+#[derive(Debug, thiserror::Error)]
+pub enum TransportError {
+    /// The name has no address.
+    #[error("{host} does not resolve: {cause}")]
+    Resolve {
+        /// The name.
+        host: String,
+        /// What the resolver says.
+        cause: String,
+    },
+    /// Nobody answered at any of its addresses.
+    #[error("cannot connect to {address}: {cause}")]
+    Connect {
+        /// Host and port.
+        address: String,
+        /// The last address's error.
+        cause: std::io::Error,
+    },
+    /// The deadline passed.
+    #[error("no answer in time")]
+    TimedOut,
+    /// The other side closed.
+    #[error("the broker closed the connection")]
+    Closed,
+    /// Something else of the socket.
+    #[error("connection failed: {0}")]
+    Io(std::io::Error),
+}
+
+/// Milliseconds since the client began: what the sans-IO cores call now.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Clock {
+    begun: Instant,
+}
+
+impl Clock {
+    pub(super) fn start() -> Self {
+        Clock {
+            begun: Instant::now(),
+        }
+    }
+
+    pub(super) fn now_ms(self) -> u64 {
+        u64::try_from(self.begun.elapsed().as_millis()).unwrap_or(u64::MAX)
+    }
+}
+
+/// The error for bytes that could not be moved.
+pub(crate) fn moved(error: std::io::Error) -> TransportError {
+    match error.kind() {
+        ErrorKind::WouldBlock | ErrorKind::TimedOut => TransportError::TimedOut,
+        ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe => {
+            TransportError::Closed
+        }
+        _ => TransportError::Io(error),
+    }
+}
+
+/// What a read that does not wait means for [`Stream::read_arrived`].
+pub(crate) fn arrived(read: std::io::Result<usize>) -> Result<Option<usize>, TransportError> {
+    match read {
+        Ok(0) => Err(TransportError::Closed),
+        Ok(count) => Ok(Some(count)),
+        Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted) => {
+            Ok(None)
+        }
+        Err(error) => Err(moved(error)),
+    }
+}
