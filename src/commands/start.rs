@@ -7,7 +7,7 @@ use streambus::{
     config::CorePlan,
     node::{self, NodeHandles, Ready, Services},
 };
-use streambus_admin::{Handles, OpsConfig};
+use streambus_admin::{Handles, OpsConfig, axum::Router};
 use streambus_cli::{
     output::{count, print},
     program,
@@ -111,6 +111,7 @@ fn start_services(
         registry: node.registry,
         health: node.health,
         log_lines_dropped: Some(log_lines_dropped),
+        routes: Router::new(),
     };
     let ops = streambus_admin::start(&config, handles).map_err(|error| error.to_string())?;
     Ok(Services {

@@ -33,6 +33,7 @@ mod placement;
 mod records;
 mod restore;
 mod scrub;
+mod services;
 mod settings;
 mod slow_clients;
 mod slow_disk;

@@ -8,5 +8,6 @@
 
 pub mod metrics;
 pub mod process;
+pub mod service;
 pub mod topics;
 pub mod wire;

@@ -89,6 +89,7 @@ fn start_services(
         registry: node.registry,
         health: node.health,
         log_lines_dropped,
+        routes: crate::service::routes(node.in_process),
     };
     let ops = streambus_admin::start(&config, handles).map_err(|error| error.to_string())?;
     Ok(Services {

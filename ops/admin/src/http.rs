@@ -22,15 +22,17 @@ pub(crate) struct Admin {
     pub(crate) log_lines_dropped: Option<DropCount>,
 }
 
-pub(crate) fn router(admin: Arc<Admin>) -> Router {
+/// The server's own routes, and those that other crates have `mounted`.
+pub(crate) fn router(admin: Arc<Admin>, mounted: Router) -> Router {
     Router::new()
         .route("/metrics", get(metrics))
         .route("/health", get(health))
         .route("/health/live", get(live))
         .route("/health/ready", get(ready))
-        .fallback(no_such_address)
         .method_not_allowed_fallback(wrong_method)
         .with_state(admin)
+        .merge(mounted.method_not_allowed_fallback(wrong_method_for_mounted))
+        .fallback(no_such_address)
 }
 
 async fn metrics(Shared(admin): Shared<Arc<Admin>>) -> Response {
@@ -135,7 +137,20 @@ async fn wrong_method(method: Method, uri: Uri) -> Response {
     )
 }
 
-fn error(status: StatusCode, code: &str, message: &str) -> Response {
+async fn wrong_method_for_mounted(method: Method, uri: Uri) -> Response {
+    let message = format!(
+        "{} does not take {method}; the header Allow lists its methods",
+        uri.path()
+    );
+    error(
+        StatusCode::METHOD_NOT_ALLOWED,
+        "method_not_allowed",
+        &message,
+    )
+}
+
+/// An error in the shape that all routes share. `code` is for programs, `message` for people.
+pub fn error(status: StatusCode, code: &str, message: &str) -> Response {
     (
         status,
         Json(json!({ "error": { "code": code, "message": message } })),

@@ -6,5 +6,8 @@ mod error;
 mod http;
 mod thread;
 
+/// Crates that mount routes build them with this version of axum.
+pub use axum;
 pub use error::OpsError;
+pub use http::error as error_response;
 pub use thread::{Handles, OpsConfig, OpsThread, start};

@@ -8,6 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use axum::Router;
 use streambus_telemetry::{
     Health, Registry,
     health::{Change, Watch},
@@ -43,6 +44,9 @@ pub struct Handles {
     pub health: Arc<Health>,
     /// The number of dropped log lines, if there is a log.
     pub log_lines_dropped: Option<DropCount>,
+    /// Routes of other crates, without a fallback. Their handlers share the ops thread with health
+    /// and metrics, so they must not block.
+    pub routes: Router,
 }
 
 /// The running thread.
@@ -84,6 +88,9 @@ impl Drop for OpsThread {
 /// # Errors
 /// [`OpsError::Bind`] if the address is not available, [`OpsError::Thread`] if the system refuses
 /// the thread. In both cases nothing keeps running.
+///
+/// # Panics
+/// If a mounted route has the path and method of one of the server's own.
 pub fn start(config: &OpsConfig, handles: Handles) -> Result<OpsThread, OpsError> {
     let listener = config.admin_address.map(bind).transpose()?;
     let admin_address = listener.as_ref().map(|(_, address)| *address);
@@ -96,6 +103,12 @@ pub fn start(config: &OpsConfig, handles: Handles) -> Result<OpsThread, OpsError
         .enable_time()
         .build()
         .map_err(thread_error)?;
+    let admin = Arc::new(Admin {
+        registry: handles.registry,
+        health: handles.health,
+        log_lines_dropped: handles.log_lines_dropped,
+    });
+    let router = http::router(Arc::clone(&admin), handles.routes);
     let (stop, stopped) = oneshot::channel();
     let thread = thread::Builder::new()
         .name("ops".to_owned())
@@ -103,7 +116,8 @@ pub fn start(config: &OpsConfig, handles: Handles) -> Result<OpsThread, OpsError
             run(
                 &runtime,
                 listener.map(|(listener, _)| listener),
-                handles,
+                admin,
+                router,
                 stopped,
             );
         })
@@ -129,18 +143,14 @@ fn bind(address: SocketAddr) -> Result<(TcpListener, SocketAddr), OpsError> {
 fn run(
     runtime: &Runtime,
     listener: Option<TcpListener>,
-    handles: Handles,
+    admin: Arc<Admin>,
+    router: Router,
     stopped: oneshot::Receiver<()>,
 ) {
-    let admin = Arc::new(Admin {
-        registry: handles.registry,
-        health: handles.health,
-        log_lines_dropped: handles.log_lines_dropped,
-    });
     runtime.block_on(async {
-        let watching = tokio::spawn(watch(admin.clone()));
+        let watching = tokio::spawn(watch(admin));
         let (stop_http, http_stopped) = oneshot::channel();
-        let serving = tokio::spawn(serve(listener, admin, http_stopped));
+        let serving = tokio::spawn(serve(listener, router, http_stopped));
         // An error means that the sender was dropped, which also means stop.
         let _ = stopped.await;
         watching.abort();
@@ -151,7 +161,7 @@ fn run(
     });
 }
 
-async fn serve(listener: Option<TcpListener>, admin: Arc<Admin>, stopped: oneshot::Receiver<()>) {
+async fn serve(listener: Option<TcpListener>, router: Router, stopped: oneshot::Receiver<()>) {
     let Some(listener) = listener else { return };
     let listener = match tokio::net::TcpListener::from_std(listener) {
         Ok(listener) => Admission::new(listener),
@@ -163,7 +173,7 @@ async fn serve(listener: Option<TcpListener>, admin: Arc<Admin>, stopped: onesho
     let stopped = async {
         let _ = stopped.await;
     };
-    let served = axum::serve(listener, http::router(admin))
+    let served = axum::serve(listener, router)
         .with_graceful_shutdown(stopped)
         .await;
     if let Err(error) = served {

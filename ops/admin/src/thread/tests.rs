@@ -17,6 +17,7 @@ fn started(health: &Arc<Health>) -> OpsThread {
         registry: Registry::new(),
         health: health.clone(),
         log_lines_dropped: Some(DropCount::default()),
+        routes: Router::new().route("/mounted", axum::routing::post(async || "hello")),
     };
     start(&config, handles).unwrap()
 }
@@ -121,6 +122,7 @@ fn every_family_has_a_series_from_the_start() {
         registry,
         health: Arc::new(Health::new(1)),
         log_lines_dropped: Some(DropCount::default()),
+        routes: Router::new(),
     };
     let ops = start(&config, handles).unwrap();
     let (_, body) = ask(&ops, "GET", "/metrics");
@@ -179,6 +181,7 @@ fn a_busy_port_is_one_line_with_a_remedy() {
         registry: Registry::new(),
         health: Arc::new(Health::new(1)),
         log_lines_dropped: None,
+        routes: Router::new(),
     };
     let error = start(&config, handles)
         .err()
@@ -212,6 +215,7 @@ fn without_an_address_nothing_listens() {
         registry: Registry::new(),
         health: Arc::new(Health::new(1)),
         log_lines_dropped: None,
+        routes: Router::new(),
     };
     let ops = super::start(
         &OpsConfig {
@@ -222,4 +226,20 @@ fn without_an_address_nothing_listens() {
     .unwrap();
     assert_eq!(ops.admin_address(), None);
     ops.stop();
+}
+
+#[test]
+fn mounted_routes_are_served_with_the_errors_of_the_server() {
+    let ops = started(&Arc::new(Health::new(1)));
+    assert_eq!(ask(&ops, "POST", "/mounted"), (200, "hello".to_owned()));
+    for (method, path, status, words) in [
+        ("GET", "/mounted", 405, "does not take GET"),
+        ("POST", "/health", 405, "takes GET, not POST"),
+        ("GET", "/mounted/not", 404, "no such address"),
+    ] {
+        let (found, body) = ask(&ops, method, path);
+        let body: Value = serde_json::from_str(&body).unwrap();
+        let message = body["error"]["message"].as_str().unwrap();
+        assert!(found == status && message.contains(words), "{found} {body}");
+    }
 }
