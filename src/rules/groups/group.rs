@@ -162,18 +162,20 @@ impl Group {
         }
     }
 
-    /// Whether offsets of these partitions may be committed.
+    /// Whether offsets of these partitions may be committed. Returns the partitions to ignore.
     pub(crate) fn check_commit(
         &mut self,
         committer: &Committer<'_>,
         partitions: &[(TopicId, i32)],
         turn: &mut Turn<'_>,
-    ) -> Result<(), ErrorCode> {
+    ) -> Result<BTreeSet<(TopicId, i32)>, ErrorCode> {
         if planted::on("accept-a-stale-generation") && committer.generation >= 0 {
-            return Ok(());
+            return Ok(BTreeSet::new());
         }
         match self {
-            Group::Classic(group) => group.check_commit(committer, turn),
+            Group::Classic(group) => group
+                .check_commit(committer, turn)
+                .map(|()| BTreeSet::new()),
             Group::Consumer(group) => group.check_commit(committer, partitions),
         }
     }

@@ -7,7 +7,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use streambus_client::member::{
-    Farewell, GroupError, GroupMetadata, GroupRequest, Member, MemberConfig, MemberRequest, Step,
+    Farewell, GroupError, GroupMetadata, GroupProtocol, GroupRequest, Member, MemberConfig,
+    MemberRequest, Step,
 };
 use streambus_client::partition::TopicPartition;
 
@@ -33,6 +34,7 @@ pub struct GroupMember {
     group: u32,
     number: u32,
     core: Member,
+    is_classic: bool,
     /// Has connections of its own: other requests would wait behind one to join.
     client: Rc<Client>,
     /// Whether the group has a coordinator, as far as it is known. Who asks for one has the topic
@@ -70,6 +72,7 @@ impl GroupMember {
         GroupMember {
             group,
             number,
+            is_classic: matches!(config.protocol, GroupProtocol::Classic(_)),
             core: Member::new(config, random).expect("the pattern is valid"),
             client,
             has_coordinator: false,
@@ -98,6 +101,12 @@ impl GroupMember {
     /// Where it writes what it does.
     pub fn recorder(&self) -> &Recorder {
         &self.recorder
+    }
+
+    /// Whether it uses the consumer protocol, or other members of its group may.
+    pub fn may_share_the_consumer_protocol(&self) -> bool {
+        let recorder = &self.recorder;
+        !self.is_classic || recorder.with(|history| history.mixed_groups.contains(&self.group))
     }
 
     /// Which member this is, for its commits.

@@ -105,7 +105,7 @@ impl GroupReader {
     /// # Errors
     /// See [`Client::commit`](super::Client::commit).
     pub async fn commit(&self) -> Result<(), CallError> {
-        self.late_commit(Duration::ZERO).await
+        self.commit_after(None).await
     }
 
     /// A commit of what is read now, which is sent later.
@@ -116,19 +116,30 @@ impl GroupReader {
         &self,
         after: Duration,
     ) -> impl Future<Output = Result<(), CallError>> + use<> {
+        self.commit_after(Some(after))
+    }
+
+    fn commit_after(
+        &self,
+        after: Option<Duration>,
+    ) -> impl Future<Output = Result<(), CallError>> + use<> {
         let (positions, metadata) = (self.positions(), self.member.metadata());
         let (group, number) = (self.member.group(), self.member.number());
         let client = Rc::clone(self.member.client());
         let recorder = self.member.recorder().clone();
+        // Only a late commit can have partitions that the member has given up.
+        let may_be_ignored = after.is_some() && self.member.may_share_the_consumer_protocol();
         async move {
             if positions.is_empty() {
                 return Ok(());
             }
-            if !after.is_zero() {
+            if let Some(after) = after {
                 sleep(after).await;
             }
             let member = Some((number, &metadata));
-            client.commit(group, member, &positions, &recorder).await
+            client
+                .commit(group, member, &positions, may_be_ignored, &recorder)
+                .await
         }
     }
 

@@ -24,6 +24,9 @@ pub fn group_name(number: u32) -> String {
 impl Client {
     /// Commits offsets of a group once, for a member with this number or for nobody.
     ///
+    /// With `may_be_ignored`, the answer does not say which offsets are stored: the member may have
+    /// given up partitions. So the offsets get a mark, and are read back.
+    ///
     /// # Errors
     /// [`CallError`]: the offsets may be stored or not, unless it is [`GroupError::Fenced`].
     pub async fn commit(
@@ -31,6 +34,7 @@ impl Client {
         group: u32,
         member: Option<(u32, &GroupMetadata)>,
         offsets: &BTreeMap<TopicPartition, Offset>,
+        may_be_ignored: bool,
         recorder: &Recorder,
     ) -> Result<(), CallError> {
         let by = member.map(|(member, metadata)| Committer {
@@ -55,21 +59,38 @@ impl Client {
         });
         let nobody = GroupMetadata::without_member(group_name(group));
         let metadata = member.map_or(&nobody, |(_, metadata)| metadata);
+        let mark = may_be_ignored.then(|| format!("commit {}", numbers.start));
         let ended = self
-            .try_commit(group, metadata, offsets)
+            .try_commit(group, metadata, offsets, mark.as_deref())
             .await
             .inspect_err(|_| self.forget_coordinators());
         let end = match &ended {
+            Ok(()) if may_be_ignored => CommitEnd::Unseen,
             Ok(()) => CommitEnd::Stored,
             Err(CallError::Group(GroupError::Fenced(_))) => CommitEnd::Fenced,
             Err(_) => return ended,
         };
         let at = recorder.now();
         recorder.with(|history| {
-            for commit in &mut history.commits[numbers] {
+            for commit in &mut history.commits[numbers.clone()] {
                 commit.end = Some((at, end));
             }
         });
+        if let Some(mark) = mark.filter(|_| ended.is_ok()) {
+            let partitions: Vec<TopicPartition> = offsets.keys().cloned().collect();
+            let read = self.read_offsets(group, &partitions, false, recorder).await;
+            let marked = read
+                .iter()
+                .flatten()
+                .filter(|(_, (_, found))| *found == mark);
+            let stored: Vec<_> = marked.filter_map(|(name, _)| self.log_of(name)).collect();
+            recorder.with(|history| {
+                let commits = history.commits[numbers].iter_mut();
+                for commit in commits.filter(|commit| stored.contains(&commit.log)) {
+                    commit.end = Some((at, CommitEnd::Stored));
+                }
+            });
+        }
         ended
     }
 
@@ -78,8 +99,20 @@ impl Client {
         group: u32,
         metadata: &GroupMetadata,
         offsets: &BTreeMap<TopicPartition, Offset>,
+        mark: Option<&str>,
     ) -> Result<(), CallError> {
-        let request = commit_request(metadata, offsets);
+        let mut request = commit_request(metadata, offsets);
+        if let Some(mark) = mark {
+            let topics = request.topics.iter().map(|mut topic| {
+                let partitions = topic.partitions.iter().map(|mut partition| {
+                    partition.committed_metadata = Some(mark.into());
+                    partition
+                });
+                topic.partitions = partitions.collect();
+                topic
+            });
+            request.topics = topics.collect();
+        }
         let subject = (CoordinatorOf::Group, group_name(group));
         let reply = self
             .call_coordinator(subject, &request, COMMIT_BY_NAME_LAST)
@@ -112,6 +145,19 @@ impl Client {
         stable: bool,
         recorder: &Recorder,
     ) -> Result<BTreeMap<TopicPartition, Offset>, CallError> {
+        let read = self.read_offsets(group, partitions, stable, recorder);
+        let offsets = read.await?.into_iter();
+        Ok(offsets.map(|(name, (offset, _))| (name, offset)).collect())
+    }
+
+    /// As [`Client::committed`], with the metadata of each offset.
+    async fn read_offsets(
+        &self,
+        group: u32,
+        partitions: &[TopicPartition],
+        stable: bool,
+        recorder: &Recorder,
+    ) -> Result<BTreeMap<TopicPartition, (Offset, String)>, CallError> {
         let mut by_topic: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
         for partition in partitions {
             let topic = by_topic.entry(&partition.topic).or_default();
@@ -164,7 +210,8 @@ impl Client {
                 });
             });
             if offset >= 0 {
-                offsets.insert(name.clone(), Offset(offset));
+                let metadata = answered.metadata.unwrap_or_default().into_owned();
+                offsets.insert(name.clone(), (Offset(offset), metadata));
             }
         }
         Ok(offsets)

@@ -18,6 +18,9 @@ pub struct Committer {
 pub enum CommitEnd {
     /// The offset is stored.
     Stored,
+    /// The commit was accepted, but a reading right afterwards did not show it. The coordinator
+    /// ignores a partition that the member has given up. No later reading may show such an offset.
+    Unseen,
     /// The offset is not stored, because the group went on without the member.
     Fenced,
 }

@@ -45,7 +45,9 @@ pub(super) async fn run(scene: Rc<Scene>, client: Rc<Client>) {
         let offsets = BTreeMap::from([(partition(), Offset(offset))]);
         if client.find_coordinator(group).await.is_ok() {
             // The history knows whether it is stored.
-            let _ = client.commit(group, None, &offsets, &scene.recorder).await;
+            let _ = client
+                .commit(group, None, &offsets, false, &scene.recorder)
+                .await;
         }
     }
 }

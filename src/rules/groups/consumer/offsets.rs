@@ -14,19 +14,23 @@ use crate::groups::offsets::{Committer, Retention};
 const EPOCH_FROM: i16 = 9;
 
 impl ConsumerGroup {
-    /// Whether offsets of these partitions may be committed.
+    /// Whether offsets of these partitions may be committed. Returns the partitions to ignore.
+    ///
+    /// Applications commit a whole map of offsets, with partitions that have gone to other members.
+    /// Kafka accepts that from a member in its epoch, and so do we. But the other members' offsets
+    /// stay as they are. A transaction fails whole, because its records depend on every offset.
     pub(crate) fn check_commit(
         &self,
         committer: &Committer<'_>,
         partitions: &[PartitionId],
-    ) -> Result<(), ErrorCode> {
+    ) -> Result<BTreeSet<PartitionId>, ErrorCode> {
         let names_member = !committer.member_id.is_empty() || committer.instance.is_some();
         if committer.generation < 0 {
             // An administrator or a client that manages its partitions itself names no member.
             // Neither do transactions of old clients.
             let is_anonymous = committer.is_transactional && !names_member;
             if self.is_empty() || is_anonymous {
-                return Ok(());
+                return Ok(BTreeSet::new());
             }
         }
         let member = self.members.get(committer.member_id);
@@ -35,33 +39,41 @@ impl ConsumerGroup {
         if !committer.is_transactional && !is_classic && committer.version < EPOCH_FROM {
             return Err(ErrorCode::UnsupportedVersion);
         }
-        if member.may_commit(committer.generation, partitions)
-            && !self.passed_on(member, partitions)
-        {
-            Ok(())
-        } else if is_classic {
-            Err(ErrorCode::IllegalGeneration)
+        let stale = if is_classic {
+            ErrorCode::IllegalGeneration
         } else {
-            Err(ErrorCode::StaleMemberEpoch)
+            ErrorCode::StaleMemberEpoch
+        };
+        if !member.may_commit(committer.generation, partitions) {
+            return Err(stale);
         }
+        let foreign = self.foreign(member, partitions);
+        if !committer.is_transactional {
+            return Ok(foreign);
+        }
+        // A member may stay in its epoch while it gives up one partition after another, and a
+        // commit may arrive late. So a partition without an owner may have had one in between.
+        let is_behind = member.current.epoch < self.target_epoch;
+        let has_passed_on =
+            |(topic, index): &PartitionId| is_behind || self.taken.of(*topic).contains(*index);
+        if foreign.iter().any(has_passed_on) {
+            return Err(stale);
+        }
+        Ok(BTreeSet::new())
     }
 
-    /// Whether another member has one of these partitions, or may have had it after this member.
-    ///
-    /// Kafka accepts any partition from a member in its epoch. But a member may stay in its epoch
-    /// while it gives up one partition after another, and a commit may arrive late.
-    fn passed_on(&self, member: &Member, partitions: &[PartitionId]) -> bool {
-        let is_behind = member.current.epoch < self.target_epoch;
+    /// Those of these partitions that the group assigns, and that the member does not have.
+    fn foreign(&self, member: &Member, partitions: &[PartitionId]) -> BTreeSet<PartitionId> {
         let shared = LazyCell::new(|| {
             let topics = self.interests.topics();
             topics.map(|(_, seen)| seen.id).collect::<BTreeSet<_>>()
         });
-        let mut foreign = partitions
-            .iter()
-            .filter(|one| member.since(**one).is_none());
-        foreign.any(|(topic, index)| {
-            self.taken.of(*topic).contains(*index) || is_behind && shared.contains(topic)
-        })
+        let is_assigned = |(topic, index): &PartitionId| {
+            self.taken.of(*topic).contains(*index) || shared.contains(topic)
+        };
+        let others = partitions.iter().copied();
+        let others = others.filter(|one| member.since(*one).is_none());
+        others.filter(is_assigned).collect()
     }
 
     /// Whether offsets may be read: by a member in its current epoch, or by a client that names no

@@ -323,9 +323,13 @@ impl Groups {
                 entry.end_overdue(turn);
             }
             let allowed = entry.group.check_commit(committer, &known, turn);
-            let stored = commit.store(context, |topic, asked| match allowed {
-                Ok(()) => commit.store_one(topic, asked, &mut entry.offsets, turn),
-                Err(error) => error,
+            let stored = commit.store(context, |topic, asked| match &allowed {
+                // Clients fail the whole commit if one partition has an error.
+                Ok(foreign) if foreign.contains(&(topic.id, asked.partition_index)) => {
+                    ErrorCode::None
+                }
+                Ok(_) => commit.store_one(topic, asked, &mut entry.offsets, turn),
+                Err(error) => *error,
             });
             turn.answer(caller.ticket, answer(stored));
             turn.is_deleted = is_new && entry.offsets.is_empty();

@@ -384,8 +384,13 @@ fn administrators_see_who_has_what() {
     }
 }
 
+/// The committed offset of a partition; -1 for none.
+fn offset_of(stage: &mut Stage, topic: &str, partition: i32) -> i64 {
+    stage.fetch(Some((topic, &[partition])), false)[0].offset
+}
+
 #[test]
-fn a_late_commit_is_refused_while_its_partition_has_no_owner() {
+fn a_late_commit_is_not_stored_while_its_partition_has_no_owner() {
     // The first member stays in its epoch, because it must give up more.
     let mut stage = stage();
     stage.accepted(Beat::joining("one", &["a"]));
@@ -396,12 +401,14 @@ fn a_late_commit_is_refused_while_its_partition_has_no_owner() {
     assert_eq!(stage.accepted(Beat::of("one", 1).owning(&kept)).epoch, 1);
     let given = stage.accepted(Beat::of("two", 2)).assigned.unwrap();
     stage.accepted(Beat::of("two", -1));
+    let late = stage.commit_in_transaction(7, ("one", 1), ("a", given[0].1, 5));
+    assert_eq!(late, ErrorCode::StaleMemberEpoch);
     for (topic, partition, expected) in [
-        ("a", given[0].1, ErrorCode::StaleMemberEpoch),
-        ("a", kept[0].1, ErrorCode::None),
-        ("a", kept[1].1, ErrorCode::None),
+        ("a", given[0].1, -1),
+        ("a", kept[0].1, 5),
+        ("a", kept[1].1, 5),
         // The group does not share this topic.
-        ("b", 0, ErrorCode::None),
+        ("b", 0, 5),
     ] {
         let errors = stage.commit(Commit {
             member: "one",
@@ -411,15 +418,49 @@ fn a_late_commit_is_refused_while_its_partition_has_no_owner() {
             version: 9,
             ..Commit::default()
         });
-        assert_eq!(errors, [expected], "{topic} {partition}");
+        assert_eq!(errors, [ErrorCode::None], "{topic} {partition}");
+        let stored = offset_of(&mut stage, topic, partition);
+        assert_eq!(stored, expected, "{topic} {partition}");
+    }
+}
+
+#[test]
+fn a_commit_with_a_revoked_partition_stores_the_own_offsets() {
+    // Proves that the commit succeeds, that the new owner's offset stays, also in the log, and that
+    // a transaction is refused.
+    let mut stage = stage();
+    stage.accepted(Beat::joining("one", &["a"]));
+    stage.accepted(Beat::joining("two", &["a"]));
+    let kept = stage.accepted(Beat::of("one", 1)).assigned.unwrap();
+    stage.accepted(Beat::of("one", 1).owning(&kept));
+    let given = stage.accepted(Beat::of("two", 2)).assigned.unwrap();
+    let (kept, given, unread) = (kept[0].1, given[0].1, given[1].1);
+    let whole_map = [(given, 3), (kept, 3), (unread, 3)];
+    for (member, offsets) in [("two", &[(given, 9)][..]), ("one", &whole_map)] {
+        let errors = stage.commit(Commit {
+            member,
+            generation: 2,
+            topic: "a",
+            offsets,
+            version: 9,
+            ..Commit::default()
+        });
+        assert_eq!(errors, vec![ErrorCode::None; offsets.len()], "{member}");
+    }
+    let in_transaction = stage.commit_in_transaction(7, ("one", 2), ("a", given, 4));
+    assert_eq!(in_transaction, ErrorCode::StaleMemberEpoch);
+    for _ in 0..2 {
+        let stored = [kept, given, unread].map(|index| offset_of(&mut stage, "a", index));
+        assert_eq!(stored, [3, 9, -1]);
+        stage.restart(GroupSettings::default());
     }
 }
 
 #[test]
 fn offsets_are_committed_for_what_a_member_has() {
     // Proves who may commit. A member may commit in its epoch, or in an earlier one for partitions
-    // that it has owned since then (KIP-1251), but not for those of others. Non-members may not
-    // commit while the group has members.
+    // that it has owned since then (KIP-1251). Non-members may not commit while the group has
+    // members.
     let mut stage = stage();
     stage.accepted(Beat::joining("one", &["a"]));
     stage.accepted(Beat::joining("two", &["a"]));
@@ -429,7 +470,6 @@ fn offsets_are_committed_for_what_a_member_has() {
     let (kept, given) = (kept[0].1, given[0].1);
     for (member, epoch, partition, version, expected) in [
         ("one", 2, kept, 9, ErrorCode::None),
-        ("one", 2, given, 9, ErrorCode::StaleMemberEpoch),
         ("one", 1, kept, 9, ErrorCode::None),
         ("one", 1, given, 9, ErrorCode::StaleMemberEpoch),
         ("one", 3, kept, 9, ErrorCode::StaleMemberEpoch),

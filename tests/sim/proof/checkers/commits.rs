@@ -161,3 +161,24 @@ fn a_replaced_member_commits_nothing() {
     ];
     run(check, cases);
 }
+
+/// The second member commits offset 2. Then a commit of the first is accepted, and not seen.
+fn after_an_ignored_commit(history: &mut History, offset: i64) {
+    replaced(history);
+    history.commits.push(commit(2, 52, Some(CommitEnd::Stored)));
+    history.commits.push(own(1, 60, 1, Some(CommitEnd::Unseen)));
+    read(history, 1, offset);
+}
+
+#[test]
+fn an_ignored_offset_is_never_read() {
+    let cases: &[Case] = &[
+        ("the owner's", |it| after_an_ignored_commit(it, 2), &[]),
+        (
+            "its own",
+            |it| after_an_ignored_commit(it, 1),
+            &[LostCommit],
+        ),
+    ];
+    run(check, cases);
+}
