@@ -4,9 +4,9 @@
 //!
 //! 1. The controller adds the new replicas. The old ones keep everything, so the reassignment can
 //!    be cancelled.
-//! 2. Once all new replicas are in sync, a leader that does not stay asks to hand over. It first
-//!    waits until the others have all records, because one of them may have started with a torn
-//!    tail.
+//! 2. The reassignment waits until all new replicas are in sync, and `min.insync.replicas` of the
+//!    target. Then a leader that does not stay asks to hand over. It first waits until the others
+//!    have all records, because one of them may have started with a torn tail.
 //! 3. The leader asks for an ISR without the old replicas. Only it knows when that is safe:
 //!    one of them may still believe that it leads.
 //! 4. In the same change, the controller removes the old replicas.
@@ -27,6 +27,7 @@ use super::image::{Image, PartitionPlace, Replica, Topic};
 use super::node::NodeId;
 use super::placement::Placement;
 use super::tables::{WantedReplicas, core_moves, wanted_replicas};
+use super::versions::FIRST_VERSION;
 use super::{places, plans};
 
 /// A partition that moves.
@@ -53,7 +54,19 @@ impl Reassignment {
 
     /// The replicas that can be removed now. Some other replica is in sync.
     pub fn unneeded(&self, image: &Image, topic: &Topic, place: &PartitionPlace) -> Vec<NodeId> {
-        if self.target.iter().all(|node| place.in_sync.contains(node)) {
+        self.unneeded_with(image, topic, place, 1)
+    }
+
+    /// As [`Reassignment::unneeded`], for a leader whose `min.insync.replicas` is `in_sync_min`.
+    /// The controller does not know a value in the leader's file.
+    pub fn unneeded_with(
+        &self,
+        image: &Image,
+        topic: &Topic,
+        place: &PartitionPlace,
+        in_sync_min: usize,
+    ) -> Vec<NodeId> {
+        if self.has_caught_up(image, place, in_sync_min.max(minimum(image, topic))) {
             return self.removing(place).collect();
         }
         if !self.has_enough_replicas(image, topic, place) {
@@ -72,10 +85,30 @@ impl Reassignment {
             && complete().filter(stays).count() >= least.min(complete().count())
     }
 
-    /// Whether the target is in sync. A cancelled reassignment does not wait for that.
-    fn has_arrived(&self, place: &PartitionPlace) -> bool {
-        self.target == self.before || self.target.iter().all(|node| place.in_sync.contains(node))
+    /// Whether the target can do without the old replicas: the added ones are in sync, and
+    /// `in_sync_min` in all. A replica that stays and is behind would be as far behind afterwards.
+    fn has_caught_up(&self, image: &Image, place: &PartitionPlace, in_sync_min: usize) -> bool {
+        let is_in_sync = |node: &NodeId| place.in_sync.contains(node);
+        let in_sync = self.target.iter().filter(|node| is_in_sync(node)).count();
+        in_sync == self.target.len()
+            || (in_sync >= in_sync_min.max(1)
+                && self.adding().all(|node| is_in_sync(&node))
+                && ends_without_stragglers(image))
     }
+
+    /// Whether nothing is left to wait for. A reassignment that is cancelled, or that only changes
+    /// the order, waits for no replica.
+    fn has_arrived(&self, image: &Image, topic: &Topic, place: &PartitionPlace) -> bool {
+        let keeps_all = self.target.len() == self.before.len() && self.adding().next().is_none();
+        keeps_all || self.has_caught_up(image, place, minimum(image, topic))
+    }
+}
+
+/// Whether each node in service ends a reassignment while a replica of the target is behind. A
+/// controller of the first release does not, and a leader would ask it again and again.
+fn ends_without_stragglers(image: &Image) -> bool {
+    let mut nodes = image.nodes();
+    nodes.all(|(node, known)| known.versions.newest > FIRST_VERSION || !image.serves(node))
 }
 
 /// A place for a replica, chosen by a client.
@@ -291,8 +324,8 @@ fn advanced(
         // knows.
         place.leader_epoch = LeaderEpoch(place.leader_epoch.0 + 1);
     }
-    let is_over =
-        reassignment.has_arrived(&place) && place.replicas.len() == reassignment.target.len();
+    let is_over = reassignment.has_arrived(image, topic, &place)
+        && place.replicas.len() == reassignment.target.len();
     (place, (!is_over).then_some(reassignment))
 }
 
@@ -523,6 +556,72 @@ mod tests {
         absorb(&mut image, swapped);
         assert_eq!(state(&image), (vec![1, 2], vec![1, 2], (2, 2), false));
         assert_eq!(start(&image, PLACE, &to(&[1, 2])), Ok(Vec::new()));
+    }
+
+    /// The nodes start again with a release that knows these versions.
+    fn install(image: &mut Image, nodes: std::ops::Range<u16>, newest: u8) {
+        let registered = nodes.map(|node| Change::NodeRegistered {
+            node: NodeId(node),
+            registration: Registration {
+                lanes: 2,
+                versions: crate::Versions { oldest: 1, newest },
+                ..Registration::default()
+            },
+        });
+        absorb(image, registered.collect());
+    }
+
+    #[test]
+    fn a_reassignment_waits_only_for_added_replicas_and_the_minimum() {
+        // The replicas are on nodes 0, 1 and 2. Each row: the target, min.insync.replicas, the ISR
+        // that the leader reports, and whether the reassignment ends with that.
+        for (target, least, set, ends) in [
+            (&[0, 1, 3][..], "2", &[0, 3][..], true),
+            (&[0, 1, 3], "3", &[0, 3], false),
+            (&[0, 1, 3], "9", &[0, 1, 3], true),
+            (&[0, 1, 3], "1", &[0, 1], false),
+            (&[0, 1, 2, 3], "2", &[0, 3], true),
+            (&[0, 1, 2, 3], "3", &[0, 3], false),
+            (&[0, 1], "1", &[0], true),
+            (&[0, 1], "2", &[0], false),
+            (&[1, 2], "1", &[0], false),
+            (&[2, 1, 0], "3", &[0], true),
+        ] {
+            let mut image = cluster("t", &[0, 1, 2]);
+            install(&mut image, 0..4, 2);
+            let configs = ConfigMap::from([(IN_SYNC_MIN.to_owned(), least.to_owned())]);
+            let id = TOPIC;
+            absorb(&mut image, vec![Change::TopicConfigsSet { id, configs }]);
+            let started = start(&image, PLACE, &to(target)).unwrap();
+            absorb(&mut image, started);
+            in_sync(&mut image, set);
+            let (replicas, _, _, goes_on) = state(&image);
+            assert_eq!(goes_on, !ends, "{target:?} {least} {set:?}");
+            let lost_one = (0..3).any(|node| !replicas.contains(&node));
+            assert!(if ends { replicas == target } else { !lost_one });
+        }
+    }
+
+    #[test]
+    fn a_stricter_leader_or_an_older_node_makes_a_reassignment_wait() {
+        // Node 1 is behind, and node 3 replaces node 2.
+        let mut image = cluster("t", &[0, 1, 2]);
+        install(&mut image, 0..4, 2);
+        let started = start(&image, PLACE, &to(&[0, 1, 3])).unwrap();
+        absorb(&mut image, started);
+        in_sync(&mut image, &[0, 2, 3]);
+        let unneeded = |image: &Image, in_sync_min| {
+            let topic = image.topic_by_id(TOPIC).unwrap();
+            let reassignment = image.reassignment(TOPIC, 0).unwrap();
+            reassignment.unneeded_with(image, topic, &topic.partitions[0], in_sync_min)
+        };
+        assert_eq!(unneeded(&image, 2), [NodeId(2)]);
+        assert_eq!(unneeded(&image, 3), []);
+        install(&mut image, 1..2, 1);
+        assert_eq!(unneeded(&image, 2), []);
+        let (node, is_fenced) = (NodeId(1), true);
+        absorb(&mut image, vec![Change::NodeFenced { node, is_fenced }]);
+        assert_eq!(unneeded(&image, 2), [NodeId(2)]);
     }
 
     #[test]

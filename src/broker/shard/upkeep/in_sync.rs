@@ -13,7 +13,7 @@ use streambus_shards::{Instant, now, sleep, yield_if_needed};
 use crate::control::Submit;
 use crate::shard::replicas::ReplicaRole;
 use crate::shard::{Shard, gauge};
-use streambus_metadata::{Command, Image, InSyncChange, NodeAvailability, NodeId, NodeView};
+use streambus_metadata::{Command, InSyncChange, NodeAvailability, NodeId, NodeView};
 
 /// How often each partition is looked at. Replicas that may get into a set are not waited for.
 const EVERY: Duration = Duration::from_secs(1);
@@ -23,12 +23,14 @@ const RETRY_AFTER: Duration = Duration::from_millis(100);
 const CHANGES_MAX: usize = 1_000;
 
 /// The replicas of a partition that its reassignment no longer needs.
-fn unneeded(image: &Image, key: PartitionKey) -> Vec<NodeId> {
+fn unneeded(image: &NodeView, key: PartitionKey) -> Vec<NodeId> {
     let unneeded = image
         .reassignment(key.topic, key.index)
         .and_then(|reassignment| {
             let topic = image.topic_by_id(key.topic)?;
-            Some(reassignment.unneeded(image, topic, topic.partition(key.index)?))
+            let place = topic.partition(key.index)?;
+            let in_sync_min = image.topic_settings(topic).min_insync_replicas;
+            Some(reassignment.unneeded_with(image, topic, place, in_sync_min))
         });
     unneeded.unwrap_or_default()
 }
