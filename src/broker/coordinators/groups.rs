@@ -413,6 +413,12 @@ impl GroupRules {
         });
     }
 
+    /// The members in the other partitions of this core, if this one has `own`.
+    fn others_than(&self, own: usize) -> usize {
+        let others = self.core_members.get().checked_sub(own);
+        others.expect("the core counts the members of all its partitions")
+    }
+
     fn turn(
         &mut self,
         event: impl FnOnce(&mut Groups, &Context<'_>) -> Outcome,
@@ -427,8 +433,12 @@ impl GroupRules {
             };
             event(&mut self.groups, &context)
         });
-        let members = self.core_members.get() + self.groups.consumer_members();
-        self.core_members.set(members - members_before);
+        let members = self.others_than(members_before) + self.groups.consumer_members();
+        self.core_members.set(members);
+        assert!(
+            outcome.transaction.is_none() || !outcome.records.is_empty(),
+            "only records belong to a transaction"
+        );
         Effects {
             records: outcome.records,
             transaction: outcome.transaction,
@@ -479,7 +489,7 @@ impl Rules for GroupRules {
     }
 
     fn resign(self) -> Answers {
-        let members = self.core_members.get() - self.groups.consumer_members();
+        let members = self.others_than(self.groups.consumer_members());
         self.core_members.set(members);
         self.groups.resign()
     }

@@ -61,6 +61,7 @@ pub(super) async fn load<R: Rules>(log: &LeaderLog, rules: &mut R) -> Result<(),
                 yield_if_needed().await;
             }
         }
+        assert!(read.next_offset > from, "a read at {from} got no further");
         from = read.next_offset;
     }
 }

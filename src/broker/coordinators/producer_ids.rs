@@ -77,8 +77,13 @@ impl ProducerIds {
             return Err(Refusal::new(ErrorCode::UnknownServerError, message));
         };
         // Another task may have got a block meanwhile. The rest of it is not used.
+        let end = first + i64::from(*count);
+        assert!(
+            *first >= self.end.get() || end <= self.next.get(),
+            "producer ids from {first} are given out twice"
+        );
         self.next.set(*first);
-        self.end.set(first + i64::from(*count));
+        self.end.set(end);
         Ok(())
     }
 }

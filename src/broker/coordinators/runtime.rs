@@ -4,6 +4,9 @@
 //! appended to the partition. Its answers are sent only after these records are committed, so a
 //! crash can't undo what a client knows. If an append fails, the state is dropped and read from the
 //! log again.
+//!
+//! The rules and the runtime each number the batches. If their numbers differed, an answer would be
+//! sent before its records are committed, or never. So each event asserts that they agree.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
@@ -111,7 +114,9 @@ struct LoadedCoordinator<R: Rules> {
     /// Batches that are appended but may not be committed, oldest first. One of them may be several
     /// batches in the log.
     batches: VecDeque<Vec<OpenAppend>>,
-    /// All batches up to this one are committed.
+    /// The last batch that was appended.
+    appended: BatchNumber,
+    /// All batches up to this one are committed. Never after `appended`.
     committed: BatchNumber,
 }
 
@@ -169,14 +174,16 @@ impl<R: Rules> CoordinatorRuntime<R> {
             }
             tracing::debug!(partition = %self.log.key(), elapsed = ?began.elapsed(), "a coordinator read its state");
             self.alarm.set(rules.next_deadline());
-            *self.serving.borrow_mut() = Some(LoadedCoordinator {
+            let before = self.serving.replace(Some(LoadedCoordinator {
                 rules,
                 asked: FxHashMap::default(),
                 held: BTreeMap::new(),
                 later: Vec::new(),
                 batches: VecDeque::new(),
+                appended: BatchNumber(0),
                 committed: BatchNumber(0),
-            });
+            }));
+            assert!(before.is_none(), "a partition has one coordinator");
             // `watch_deadlines` never ends, `await_commits` ends when an append fails.
             either(self.watch_deadlines(), self.await_commits()).await;
             self.give_up();
@@ -211,7 +218,8 @@ impl<R: Rules> CoordinatorRuntime<R> {
                 return Ok(answer);
             }
             let answered = AnswerSlot::default();
-            serving.asked.insert(ticket, Rc::clone(&answered));
+            let other = serving.asked.insert(ticket, Rc::clone(&answered));
+            assert!(other.is_none(), "{ticket:?} is given out twice");
             (ticket, answered)
         };
         let _waiting = OpenRequest {
@@ -251,9 +259,7 @@ impl<R: Rules> CoordinatorRuntime<R> {
         };
         let is_committed = end.marker.kind == ControlKind::Commit;
         serving.rules.end_transaction(end.producer_id, is_committed);
-        serving
-            .batches
-            .push_back(vec![Box::pin(ready(Ok(log_end)))]);
+        serving.push_batch(vec![Box::pin(ready(Ok(log_end)))]);
         self.appended.notify_one();
     }
 
@@ -275,9 +281,19 @@ impl<R: Rules> CoordinatorRuntime<R> {
                     appended.map_err(|refusal| format!("{:?} {}", refusal.code, refusal.message))
                 }) as OpenAppend
             });
-            serving.batches.push_back(appends.collect());
+            serving.push_batch(appends.collect());
             self.appended.notify_one();
+            assert_eq!(
+                effects.after, serving.appended,
+                "answers wait for the records of their event"
+            );
         }
+        assert!(
+            effects.after <= serving.appended,
+            "answers wait for {:?}, and only {:?} is appended",
+            effects.after,
+            serving.appended
+        );
         let mut after = effects.after;
         if planted::on("answer-before-it-is-committed") {
             after = serving.committed;
@@ -292,9 +308,11 @@ impl<R: Rules> CoordinatorRuntime<R> {
         let mut own_answer = None;
         for (ticket, answer) in effects.answers {
             if after > serving.committed {
-                serving.held.insert((after, ticket), answer);
+                let other = serving.held.insert((after, ticket), answer);
+                assert!(other.is_none(), "{ticket:?} is answered twice");
             } else if own == Some(ticket) {
-                own_answer = Some(answer);
+                let other = own_answer.replace(answer);
+                assert!(other.is_none(), "{ticket:?} is answered twice");
             } else {
                 serving.answer(ticket, answer);
             }
@@ -345,8 +363,7 @@ impl<R: Rules> CoordinatorRuntime<R> {
                 }
             }
             if let Some(serving) = self.serving.borrow_mut().as_mut() {
-                serving.committed.0 += 1;
-                serving.release();
+                serving.commit_batch();
             }
         }
     }
@@ -374,6 +391,27 @@ impl<R: Rules> CoordinatorRuntime<R> {
 }
 
 impl<R: Rules> LoadedCoordinator<R> {
+    fn push_batch(&mut self, appends: Vec<OpenAppend>) {
+        assert!(!appends.is_empty(), "a batch has records");
+        self.batches.push_back(appends);
+        self.appended.0 += 1;
+    }
+
+    /// The oldest open batch is committed.
+    fn commit_batch(&mut self) {
+        self.committed.0 += 1;
+        assert_eq!(
+            self.committed.0 + self.batches.len() as u64,
+            self.appended.0,
+            "each batch is committed or waits for that"
+        );
+        self.release();
+        assert!(
+            self.committed < self.appended || (self.held.is_empty() && self.later.is_empty()),
+            "something waits although all batches are committed"
+        );
+    }
+
     fn answer(&mut self, ticket: Ticket, answer: R::Answer) {
         // If the request is not here, its client has disconnected.
         if let Some(slot) = self.asked.remove(&ticket) {

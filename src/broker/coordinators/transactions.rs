@@ -158,6 +158,7 @@ async fn deliver(
     }
     let written = shard.write_markers(markers);
     let outcomes = written.await.into_iter().map(result);
+    assert_eq!(outcomes.len(), waiting.len(), "each marker has one result");
     results.extend(waiting.into_iter().zip(outcomes));
     if let Some(coordinator) = coordinator.upgrade() {
         coordinator.delivered(keeper, &task.transactional_id, &task.end, &results);
@@ -389,7 +390,9 @@ impl Rules for TransactionRules {
 
     fn replay_marker(&mut self, _: ProducerId, _: bool) {}
 
-    fn end_transaction(&mut self, _: ProducerId, _: bool) {}
+    fn end_transaction(&mut self, _: ProducerId, _: bool) {
+        unreachable!("no transaction writes to the topic of transactions");
+    }
 
     fn loaded(&mut self, log_end: Offset) {
         if let Some(coordinator) = self.coordinator.upgrade() {
