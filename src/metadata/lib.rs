@@ -35,6 +35,7 @@ pub mod tables;
 mod takeover;
 #[cfg(test)]
 mod test_cluster;
+mod throttles;
 pub mod topic_name;
 mod versions;
 mod view;

@@ -1,10 +1,10 @@
 //! Settings of the cluster that a node belongs to.
 
 use crate::Effect::Tested;
-use crate::Scope::{Cluster, File, Node};
+use crate::Scope::{Cluster, File, Node, Topic};
 use crate::field::TextList;
 use crate::section::section;
-use crate::value::Bound::{Any, AtLeast, Between, TextBytes};
+use crate::value::Bound::{Any, AtLeast, Between, TextBytes, ThrottledReplicas};
 use crate::value::Kind;
 use crate::{Preset, Setting};
 
@@ -17,6 +17,46 @@ pub const MAINTENANCE: &str = "node.maintenance";
 pub const SLOW_DISK: &str = "node.slow.disk";
 /// The broker setting that keeps the controller from giving a node a vote.
 pub const NO_VOTE: &str = "node.no.vote";
+
+/// The topic setting that lists the leaders whose followers are throttled.
+pub const LEADER_REPLICAS: &str = "leader.replication.throttled.replicas";
+/// The topic setting that lists the throttled followers.
+pub const FOLLOWER_REPLICAS: &str = "follower.replication.throttled.replicas";
+/// The broker setting with the rate of the throttled followers on a node.
+pub const FOLLOWER_RATE: &str = "follower.replication.throttled.rate";
+
+/// Settings of throttles that no file has, because other nodes must know them.
+pub(crate) const THROTTLES: &[Setting] = &[
+    throttled_replicas(
+        LEADER_REPLICAS,
+        "The leaders that leader.replication.throttled.rate limits: PARTITION:BROKER with commas, or * for all.",
+    ),
+    throttled_replicas(
+        FOLLOWER_REPLICAS,
+        "The followers that follower.replication.throttled.rate limits: PARTITION:BROKER with commas, or * for all.",
+    ),
+    Setting {
+        file: None,
+        scope: Cluster(&[FOLLOWER_RATE]),
+        kind: Kind::Long,
+        bound: AtLeast(0),
+        preset: Preset::Text("9223372036854775807"),
+        effect: Tested("a_follower_receives_its_rate_from_all_leaders_together"),
+        description: "How many bytes a second a node receives for its replicas in follower.replication.throttled.replicas, while they are not in sync.",
+    },
+];
+
+const fn throttled_replicas(name: &'static str, description: &'static str) -> Setting {
+    Setting {
+        file: None,
+        scope: Topic(name, &[]),
+        kind: Kind::List,
+        bound: ThrottledReplicas,
+        preset: Preset::Text(""),
+        effect: Tested("only_listed_replicas_are_throttled"),
+        description,
+    }
+}
 
 /// States of one node. They are settings, so that Kafka's tools can show and change them.
 pub(crate) const STATES: &[Setting] = &[
@@ -92,8 +132,8 @@ section! {
         /// How long a replica may lag behind its leader before it leaves the ISR.
         replica_lag_max_ms: i64 = 10_000, AtLeast(1_000), Node(&["replica.lag.time.max.ms"]),
             Tested("a_replica_that_lags_leaves_the_set");
-        /// How many bytes a second a node sends to replicas that are not in sync: those of a
-        /// reassignment, or of a node that was away.
+        /// How many bytes a second a node sends to replicas that are not in sync, for the
+        /// partitions in leader.replication.throttled.replicas of their topics.
         catch_up_bytes_per_second: i64 = i64::MAX, AtLeast(0), Cluster(&["leader.replication.throttled.rate"]),
             Tested("a_throttle_slows_a_reassignment_and_no_producer");
         /// How long it may take to open a connection to another node, and again to greet it.

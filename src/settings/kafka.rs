@@ -14,7 +14,6 @@ const QUORUM: &str = "the settings of [cluster] describe the quorum";
 const QUOTAS: &str = "there are no quotas";
 const REPLICATION: &str =
     "leaders send records as they come, and the settings of [cluster] do the rest";
-const THROTTLE: &str = "leader.replication.throttled.rate limits all replicas that are not in sync";
 const SECURITY: &str = "there is neither TLS, nor SASL, nor an authorizer";
 const DIRECTORIES: &str = "one data directory has logs and sorted tables, no segments";
 const SHARE: &str = "there are no share groups";
@@ -52,7 +51,6 @@ pub(crate) const SHOWN: &[Setting] = &[
 /// group or the cluster are stored and shown.
 #[rustfmt::skip]
 pub(crate) const ABSENT: &[Setting] = &[
-    kept(Scope::Cluster(&["follower.replication.throttled.rate"]), Kind::Long, Bound::AtLeast(0), "9223372036854775807", THROTTLE),
     kept(Scope::Cluster(&["replica.alter.log.dirs.io.max.bytes.per.second"]), Kind::Long, Bound::AtLeast(0), "9223372036854775807", DIRECTORIES),
     kept(Scope::Topic("compression.lz4.level", &["compression.lz4.level"]), Kind::Int, Bound::Between(1, 17), "9",
         "LZ4 compresses at one level here; compression.type=zstd makes smaller batches"),
@@ -60,9 +58,7 @@ pub(crate) const ABSENT: &[Setting] = &[
         "space is freed as soon as nobody reads it"),
     kept(Scope::Topic("flush.messages", &["log.flush.interval.messages"]), Kind::Long, Bound::AtLeast(1), "9223372036854775807", COMMITTED),
     kept(Scope::Topic("flush.ms", &["log.flush.interval.ms", "log.flush.scheduler.interval.ms"]), Kind::Long, Bound::AtLeast(0), "9223372036854775807", COMMITTED),
-    kept(Scope::Topic("follower.replication.throttled.replicas", &[]), Kind::List, Bound::ThrottledReplicas, "", THROTTLE),
     kept(Scope::Topic("index.interval.bytes", &["log.index.interval.bytes"]), Kind::Int, Bound::AtLeast(0), "4096", "the index has one entry a block"),
-    kept(Scope::Topic("leader.replication.throttled.replicas", &[]), Kind::List, Bound::ThrottledReplicas, "", THROTTLE),
     kept(Scope::Topic("local.retention.bytes", &["log.local.retention.bytes"]), Kind::Long, Bound::AtLeast(-2), "-2", TIERED),
     kept(Scope::Topic("local.retention.ms", &["log.local.retention.ms"]), Kind::Long, Bound::AtLeast(-2), "-2", TIERED),
     kept(Scope::Topic("preallocate", &["log.preallocate"]), Kind::Boolean, Bound::Any, "false", "log files are always written in advance"),

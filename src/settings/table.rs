@@ -15,7 +15,7 @@ use crate::value::suggestion;
 use crate::{Effect, Scope, Setting, kafka};
 
 /// The tables. Rows are shown in this order in `streambus.toml`.
-const TABLES: [&[Setting]; 18] = [
+const TABLES: [&[Setting]; 19] = [
     NodeConfig::SETTINGS,
     ClusterConfig::SETTINGS,
     DataConfig::SETTINGS,
@@ -32,6 +32,7 @@ const TABLES: [&[Setting]; 18] = [
     LogConfig::SETTINGS,
     ShutdownConfig::SETTINGS,
     cluster::STATES,
+    cluster::THROTTLES,
     kafka::SHOWN,
     kafka::ABSENT,
 ];

@@ -47,7 +47,6 @@ use std::rc::Rc;
 use streambus_proto::ids::Offset;
 use streambus_proto::partition::{LogEnds, PartitionKey};
 use streambus_proto::records::BatchHeader;
-use streambus_rules::throttle::Throttle;
 use streambus_shards::{CoreId, Mesh, Task};
 use streambus_storage::{CommitMeasurement, Lane, LaneObserver, Snapshot, StorageError};
 use streambus_telemetry::CoreMetrics;
@@ -109,8 +108,8 @@ struct Cluster {
     nodes: NodeConnections,
     departures: Departures,
     lease: NodeLease,
-    /// Limits what this core sends to replicas that are not in sync.
-    throttle: RefCell<Throttle>,
+    /// Limits what the node sends to throttled replicas. Used only on [`asks::THROTTLE_CORE`].
+    throttle: asks::NodeThrottle,
 }
 
 /// How a core reaches its coordinators.

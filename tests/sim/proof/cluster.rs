@@ -250,7 +250,7 @@ fn a_node_comes_back_with_an_empty_disk() {
 
 impl Rig {
     /// How long 300 records take until all are acknowledged.
-    async fn time_to_produce(&self) -> Duration {
+    pub(crate) async fn time_to_produce(&self) -> Duration {
         let began = now();
         assert_eq!(self.produce(300, 30_000).await, 300);
         began.elapsed()
@@ -313,27 +313,6 @@ fn producers_do_not_wait_for_a_slow_disk() {
     for seed in 0..4 {
         clustered(seed, 3, slow_disk);
     }
-}
-
-async fn throttled(rig: Rc<Rig>) {
-    let usual = rig.time_to_produce().await;
-    assert!(rig.node.stop().await);
-    rig.node.invite();
-    rig.node
-        .configure(|config| config.cluster.catch_up_bytes_per_second = 100_000);
-    rig.all_serve().await;
-    let began = now();
-    rig.move_to(&[0, 1, 2]).await;
-    // Two more replicas of 300 KB, of which the first 100 KB need not wait.
-    let took = began.elapsed();
-    assert!((5..8).contains(&took.as_secs()), "{took:?}");
-    assert!(rig.time_to_produce().await < usual * 3);
-    rig.verify().await;
-}
-
-#[test]
-fn a_throttle_slows_a_reassignment_and_no_producer() {
-    growing(0, throttled);
 }
 
 async fn cancelled_reassignments(rig: Rc<Rig>) {

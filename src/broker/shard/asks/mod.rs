@@ -16,6 +16,7 @@ mod find_transactions;
 mod list_producers;
 mod owners;
 mod partition_sizes;
+mod pass_throttle;
 mod read;
 mod read_for_move;
 mod renew_lease;
@@ -50,6 +51,8 @@ pub use find_transactions::{DescribeTransaction, ListTransactions};
 pub use list_producers::ListProducers;
 pub use owners::Question;
 pub use partition_sizes::{PartitionSize, PartitionSizes};
+pub(super) use pass_throttle::NodeThrottle;
+pub use pass_throttle::{PassThrottle, THROTTLE_CORE};
 pub use read::{Read, ReadEnd, ReadFrom, ReadItem, ReadOutcome};
 pub use read_for_move::{MoveObstacle, MovedBatches, ReadForMove};
 pub use renew_lease::RenewLease;
@@ -136,6 +139,7 @@ asks! {
     ListProducers(Vec<ListProducers>),
     ListTransactions(ListTransactions),
     PartitionSizes(PartitionSizes),
+    PassThrottle(Box<PassThrottle>),
     Read(Read),
     ReadForMove(Box<ReadForMove>),
     RenewLease(RenewLease),

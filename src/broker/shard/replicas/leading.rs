@@ -8,11 +8,13 @@ use streambus_proto::partition::PartitionKey;
 use streambus_rules::partition::log_check::LogCheck;
 use streambus_rules::partition::replicas::Replicas;
 use streambus_rules::partition::{Overlap, Partition, compare};
+use streambus_rules::throttle::Rates;
 use streambus_shards::{now, sleep};
 use streambus_storage::{Batches, Lane, ReadPlan, StorageError};
 
 use super::{Comparison, Content, Outbox, Positions, ReplicaRole, ReplicateRequest};
 use crate::shard::Shard;
+use crate::shard::asks::{PassThrottle, THROTTLE_CORE};
 use crate::shard::hosted::HostedPartition;
 use streambus_metadata::{NodeId, PartitionPlace};
 
@@ -69,6 +71,7 @@ struct Stretch {
     leader_epoch: LeaderEpoch,
     from: Offset,
     until: Offset,
+    follower: NodeId,
     /// Whether producers wait for this follower.
     is_awaited: bool,
 }
@@ -285,7 +288,7 @@ impl Shard {
 
     /// As [`Shard::next_request`], but waits for the disk and for the throttle.
     pub async fn catch_up(
-        &self,
+        self: &Rc<Self>,
         outbox: &Rc<Outbox>,
         key: PartitionKey,
         bytes_max: usize,
@@ -297,25 +300,33 @@ impl Shard {
             Err(failed) => Err(failed),
         };
         let bytes = read.as_ref().map_or(0, |batches| batches.bytes);
-        while let Some(rate) = self.throttle(self.next_stretch(outbox, key)?.0) {
-            let taken = self
-                .cluster
-                .throttle
-                .borrow_mut()
-                .take(bytes, rate, now().since_start());
-            let Err(pause) = taken else { break };
+        while let Some(rates) = self.throttle(self.next_stretch(outbox, key)?.0) {
+            let waiting = Box::new(PassThrottle {
+                follower: stretch.follower,
+                bytes,
+                rates,
+            });
+            // The core ends only when the node stops.
+            let passed = self.ask(THROTTLE_CORE, waiting).await.ok()?;
+            let Err(pause) = passed else { break };
             sleep(pause).await;
         }
         self.request_for(outbox, stretch, read)
     }
 
-    /// This core's share of the bytes per second for replicas that catch up, if that limits a read.
-    fn throttle(&self, stretch: Stretch) -> Option<u64> {
+    /// The rates that limit a read, if any does.
+    fn throttle(&self, stretch: Stretch) -> Option<Rates> {
         if stretch.is_awaited || stretch.from >= stretch.until {
             return None;
         }
-        let rate = self.image(|image| image.settings().cluster.catch_up_bytes_per_second);
-        (rate < i64::MAX).then(|| rate.unsigned_abs() / self.cores() as u64)
+        self.image(|image| {
+            let (topic, index) = (image.topic_by_id(stretch.key.topic)?, stretch.key.index);
+            let rates = Rates {
+                in_all: image.sending_rate(topic, index),
+                to_follower: image.receiving_rate(topic, index, stretch.follower),
+            };
+            rates.in_all.or(rates.to_follower).map(|_| rates)
+        })
     }
 
     fn next_stretch(&self, outbox: &Rc<Outbox>, key: PartitionKey) -> Option<(Stretch, Rc<Lane>)> {
@@ -330,6 +341,7 @@ impl Shard {
             leader_epoch,
             from,
             until: led.sendable_end,
+            follower: node,
             is_awaited: led.replicas.counts(node),
         };
         Some((stretch, Rc::clone(&hosted.lane)))

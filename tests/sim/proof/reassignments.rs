@@ -1,0 +1,129 @@
+//! Reassignments: their throttles, what they wait for, and the replicas that they leave.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use streambus_proto::messages::incremental_alter_configs_request::{
+    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
+};
+use streambus_shards::sim::Kill;
+use streambus_shards::{now, sleep};
+
+use crate::rig::{Rig, TOPIC, growing, with_observers};
+
+/// Kafka's numbers for the owners of settings.
+const OF_TOPIC: i8 = 2;
+const OF_BROKER: i8 = 4;
+
+impl Rig {
+    /// Sets a setting of a topic or a broker.
+    async fn set(&self, (resource_type, owner): (i8, &'static str), name: &str, value: &str) {
+        let setting = AlterableConfig {
+            name: name.to_owned().into(),
+            config_operation: 0,
+            value: Some(value.to_owned().into()),
+        };
+        let resource = AlterConfigsResource {
+            resource_type,
+            resource_name: owner.into(),
+            configs: vec![setting].into(),
+        };
+        let request = IncrementalAlterConfigsRequest {
+            resources: vec![resource].into(),
+            validate_only: false,
+        };
+        let client = Rc::clone(&self.client);
+        let setting = async move {
+            for _ in 0..50 {
+                if let Ok(reply) = client.call(None, &request).await
+                    && let Ok(answer) = reply.read()
+                    && answer.responses.iter().all(|one| one.error_code == 0)
+                {
+                    return;
+                }
+                sleep(Duration::from_millis(100)).await;
+            }
+            panic!("{request:?} is refused");
+        };
+        self.on_client(setting).await;
+    }
+
+    /// How many whole seconds it takes to move the topic to these nodes.
+    async fn seconds_to_move(&self, nodes: &[i32]) -> u64 {
+        let began = now();
+        self.move_to(nodes).await;
+        began.elapsed().as_secs()
+    }
+}
+
+async fn throttled(rig: Rc<Rig>) {
+    let usual = rig.time_to_produce().await;
+    assert!(rig.node.stop().await);
+    rig.node.invite();
+    rig.node.configure(|config| {
+        config.cluster.catch_up_bytes_per_second = 100_000;
+        // The partitions stay on the first core, which must get the whole rate.
+        (config.node.cores, config.data.lanes) = (2, 2);
+    });
+    rig.all_serve().await;
+    let took = rig.seconds_to_move(&[0, 1, 2]).await;
+    assert!(took < 2, "no replica is listed, and it took {took} s");
+    rig.move_to(&[0]).await;
+    let list = "leader.replication.throttled.replicas";
+    rig.set((OF_TOPIC, TOPIC), list, "0:0,1:0,2:0").await;
+    // Two more replicas of 300 KB, of which the first 100 KB need not wait.
+    let took = rig.seconds_to_move(&[0, 1, 2]).await;
+    assert!((5..8).contains(&took), "{took}");
+    assert!(rig.time_to_produce().await < usual * 3);
+    rig.verify().await;
+}
+
+#[test]
+fn a_throttle_slows_a_reassignment_and_no_producer() {
+    growing(0, throttled);
+}
+
+async fn throttled_follower(rig: Rc<Rig>) {
+    let follower = &rig.others[2];
+    follower.start();
+    assert_eq!(follower.ready().await, Ok(()));
+    // Each of three leaders has 2 MB.
+    assert_eq!(rig.produce(6_000, 30_000).await, 6_000);
+    let rate = "follower.replication.throttled.rate";
+    rig.set((OF_BROKER, ""), rate, "500000").await;
+    let list = "follower.replication.throttled.replicas";
+    rig.set((OF_TOPIC, TOPIC), list, "*").await;
+    let took = rig.seconds_to_move(&[3]).await;
+    assert!((10..15).contains(&took), "{took}");
+    rig.verify().await;
+}
+
+#[test]
+fn a_follower_receives_its_rate_from_all_leaders_together() {
+    with_observers(0, throttled_follower);
+}
+
+async fn past_a_dead_node(rig: Rc<Rig>) {
+    let new = &rig.others[2];
+    new.start();
+    assert_eq!(new.ready().await, Ok(()));
+    rig.set((OF_TOPIC, TOPIC), "min.insync.replicas", "2").await;
+    assert_eq!(rig.produce(60, 30_000).await, 60);
+    rig.others[0].kill(Kill::Power);
+    // Node 3 replaces node 2, and the dead node keeps its replicas.
+    rig.move_to(&[0, 1, 3]).await;
+    assert_eq!(rig.produce(60, 30_000).await, 60);
+    rig.others[0].start();
+    assert_eq!(rig.others[0].ready().await, Ok(()));
+    sleep(Duration::from_secs(3)).await;
+    rig.node.kill(Kill::Power);
+    assert_eq!(rig.produce(60, 30_000).await, 60);
+    rig.verify().await;
+}
+
+#[test]
+fn a_dead_node_that_keeps_its_replica_blocks_no_reassignment() {
+    for seed in 0..4 {
+        with_observers(seed, past_a_dead_node);
+    }
+}
