@@ -15,6 +15,7 @@
 //! | whose disk slows the cluster down | [`slow_disks`] |
 //! | when deleted topics can be forgotten | [`deletions`] |
 //! | how fast replicas may catch up | [`throttle`] |
+//! | where replicas move to even out nodes and cores | [`rebalance`] |
 //! | how transactions begin, and end in all partitions alike | [`transactions`] |
 
 #![forbid(unsafe_code)]
@@ -24,6 +25,7 @@ pub mod deletions;
 pub mod groups;
 pub mod lease;
 pub mod partition;
+pub mod rebalance;
 pub mod sessions;
 pub mod slow_disks;
 pub mod throttle;
