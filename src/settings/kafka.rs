@@ -43,6 +43,8 @@ pub(crate) const SHOWN: &[Setting] = &[
         "The most partitions that one DescribeTopicPartitions answer describes."),
     shown(&["node.id"], Kind::Int, Preset::Unset, "a_broker_shows_its_own_number_and_addresses",
         "This broker's number, as clients of the listener that was asked see it."),
+    shown(&["node.lanes"], Kind::Int, Preset::Unset, "an_operator_spreads_the_load_and_empties_a_node",
+        "The lanes of this node, if it has fewer than cores. The further cores hold no replicas."),
     shown(&["process.roles"], Kind::List, Preset::Unset, "defaults_of_the_file_are_not_shown_as_given",
         "What this node does."),
 ];

@@ -85,6 +85,7 @@ const UNLISTED: &[&str] = &[
     "cluster.silence.timeout.ms",
     "follower.replication.throttled.rate",
     "leader.replication.throttled.rate",
+    "node.lanes",
     "replica.alter.log.dirs.io.max.bytes.per.second",
     "transaction.completion.wait.max.ms",
 ];

@@ -30,6 +30,7 @@ mod outages;
 mod overload;
 mod peers;
 mod placement;
+mod rebalance;
 mod records;
 mod restore;
 mod scrub;

@@ -22,7 +22,7 @@ const CRATES: &[(&str, &str)] = &[
     ),
     ("ops/telemetry", "proto"),
     ("ops/admin", "telemetry"),
-    ("ops/cli", "client proto settings"),
+    ("ops/cli", "client proto rules settings"),
     ("perf", "proto shards storage"),
     (
         ".",

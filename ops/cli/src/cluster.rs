@@ -5,6 +5,7 @@ mod decommission;
 mod health;
 mod info;
 mod maintenance;
+mod rebalance;
 mod upgrade;
 mod voters;
 
@@ -26,6 +27,7 @@ enum ClusterVerb {
     Info(info::Info),
     Health(health::Health),
     Config(config::ClusterConfig),
+    Rebalance(rebalance::Rebalance),
     Decommission(decommission::Decommission),
     Maintenance(maintenance::Maintenance),
     Recommission(maintenance::Recommission),
@@ -45,6 +47,7 @@ impl ClusterCommand {
             ClusterVerb::Info(info) => info.run().map(|()| true),
             ClusterVerb::Health(health) => health.run(),
             ClusterVerb::Config(config) => config.run().map(|()| true),
+            ClusterVerb::Rebalance(rebalance) => rebalance.run().map(|()| true),
             ClusterVerb::Decommission(decommission) => decommission.run().map(|()| true),
             ClusterVerb::Maintenance(maintenance) => maintenance.run().map(|()| true),
             ClusterVerb::Recommission(recommission) => recommission.run().map(|()| true),

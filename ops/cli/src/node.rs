@@ -129,6 +129,13 @@ pub(crate) fn known_topics(
     Ok(has_controller.then(|| client.list_topics()).transpose()?)
 }
 
+/// The error for a node that does not exist.
+pub(crate) fn no_node(number: i32) -> CliError {
+    CliError::Refused(format!(
+        "there is no node {number}; `streambus node list` shows the nodes"
+    ))
+}
+
 fn to_table(columns: &[&str], rows: &[Value]) -> String {
     let cell = |value: &Value| match value {
         Value::Null => "-".to_owned(),
@@ -191,19 +198,23 @@ impl Node {
         let found = Node::all(client)?
             .into_iter()
             .find(|node| node.number == number);
-        found.ok_or_else(|| {
-            CliError::Refused(format!(
-                "there is no node {number}; `streambus node list` shows the nodes"
-            ))
-        })
+        found.ok_or_else(|| no_node(number))
     }
 
     /// "running", or why it should get no work.
     pub(crate) fn state(&self, client: &mut Client) -> Result<&'static str, CliError> {
+        Ok(self.condition(client)?.0)
+    }
+
+    /// Its [state](Node::state), and how many of its brokers can hold replicas. A core without a
+    /// lane can't.
+    pub(crate) fn condition(&self, client: &mut Client) -> Result<(&'static str, usize), CliError> {
         if self.brokers.is_empty() {
-            return Ok("down");
+            return Ok(("down", 0));
         }
         let settings = client.describe_configs_anywhere(&ConfigResource::Broker(self.ids.start))?;
+        let lanes = settings.iter().find(|one| one.name == "node.lanes");
+        let lanes = lanes.and_then(|one| one.value.as_ref()?.parse().ok());
         let is_set = |name| {
             settings
                 .iter()
@@ -214,9 +225,9 @@ impl Node {
             (MAINTENANCE, "maintenance"),
         ]
         .into_iter();
-        Ok(states
-            .find(|(name, _)| is_set(*name))
-            .map_or("running", |(_, state)| state))
+        let state = states.find(|(name, _)| is_set(*name));
+        let state = state.map_or("running", |(_, state)| state);
+        Ok((state, lanes.unwrap_or(self.brokers.len())))
     }
 
     fn summary(&self, client: &mut Client, topics: &[Topic]) -> Result<Value, CliError> {

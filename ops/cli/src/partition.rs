@@ -9,11 +9,14 @@ use streambus_client::{
     router::Topic,
 };
 use streambus_proto::{error_code::ErrorCode, ids::BrokerId};
+use streambus_rules::rebalance::Site;
 
 use crate::{
     CliError, Format,
     connect::{connect, find_topic, local_broker, no_partition},
+    node::{Node, no_node},
     output::{print, table},
+    survey::Survey,
 };
 
 /// Where partitions are, and who leads them.
@@ -60,6 +63,9 @@ struct ReassignPartition {
     /// the brokers that get the replicas, with commas, the preferred leader first
     #[argh(option)]
     to: Option<String>,
+    /// the same as node numbers; each node uses its least loaded core
+    #[argh(option)]
+    to_nodes: Option<String>,
     /// cancel the reassignment that is under way
     #[argh(switch)]
     cancel: bool,
@@ -80,7 +86,10 @@ struct TransferLeader {
     partition: i32,
     /// the broker that leads afterwards; it must have a replica
     #[argh(option)]
-    to: i32,
+    to: Option<i32>,
+    /// the same as a node number
+    #[argh(option)]
+    to_node: Option<i32>,
     /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
     #[argh(option, short = 'b', default = "local_broker()")]
     bootstrap: String,
@@ -170,16 +179,20 @@ impl ListPartitions {
 
 impl ReassignPartition {
     fn run(&self) -> Result<(), CliError> {
-        let to = match (&self.to, self.cancel) {
-            (Some(text), false) => Some(brokers(text)?),
-            (None, true) => None,
+        let wanted = match (&self.to, &self.to_nodes, self.cancel) {
+            (Some(text), None, false) => Some(Holders::Brokers(brokers(text)?)),
+            (None, Some(text), false) => Some(Holders::Nodes(nodes(text)?)),
+            (None, None, true) => None,
             _ => {
-                let message = "give either --to with the brokers, or --cancel";
+                let message =
+                    "give either --to with the brokers, --to-nodes with the nodes, or --cancel";
                 return Err(CliError::Refused(message.to_owned()));
             }
         };
         let mut client = connect(&self.bootstrap)?;
         let partition = find_partition(&mut client, &self.topic, self.partition)?;
+        let to = wanted.map(|wanted| wanted.brokers(&Survey::take(&mut client)?, &partition.1));
+        let to = to.transpose()?;
         let verb = if to.is_some() { "moves" } else { "stays" };
         check(client.move_partitions(vec![(partition.0.clone(), to)])?)?;
         eprintln!(
@@ -192,12 +205,20 @@ impl ReassignPartition {
 
 impl TransferLeader {
     fn run(&self) -> Result<(), CliError> {
+        let (wanted, flag) = match (self.to, self.to_node) {
+            (Some(id), None) => (Holders::Brokers(vec![BrokerId(id)]), format!("--to {id}")),
+            (None, Some(node)) => (Holders::Nodes(vec![node]), format!("--to-node {node}")),
+            _ => {
+                let message = "give either --to with a broker, or --to-node with a node";
+                return Err(CliError::Refused(message.to_owned()));
+            }
+        };
         let mut client = connect(&self.bootstrap)?;
         let (partition, replicas) = find_partition(&mut client, &self.topic, self.partition)?;
-        let leader = BrokerId(self.to);
+        let leader = wanted.brokers(&Survey::take(&mut client)?, &replicas)?[0];
         if !replicas.contains(&leader) {
             return Err(CliError::Refused(format!(
-                "--to {leader} is refused: {partition} has its replicas on {}",
+                "{flag} is refused: {partition} has its replicas on {}; --to takes such a broker id, --to-node the number of its node",
                 ids(&replicas)
             )));
         }
@@ -215,6 +236,45 @@ impl TransferLeader {
         check(elected)?;
         eprintln!("broker {leader} leads {partition}");
         Ok(())
+    }
+}
+
+/// Where replicas should be. Number 1 may be a core of node 0, or node 1, so the flag says which.
+enum Holders {
+    Brokers(Vec<BrokerId>),
+    Nodes(Vec<i32>),
+}
+
+impl Holders {
+    /// Their brokers, for a partition with these replicas. A replica that stays keeps its core.
+    fn brokers(self, survey: &Survey, replicas: &[BrokerId]) -> Result<Vec<BrokerId>, CliError> {
+        let numbers = match self {
+            Holders::Nodes(numbers) => numbers,
+            Holders::Brokers(brokers) => {
+                let mut nodes = survey.nodes.iter();
+                let own = |node: &&Node| brokers.iter().filter(|id| node.ids.contains(id)).count();
+                return match nodes.find(|node| own(node) > 1) {
+                    None => Ok(brokers),
+                    Some(node) => Err(CliError::Refused(format!(
+                        "--to {} is refused: it names node {} more than once, and a node holds one replica; --to-nodes takes node numbers",
+                        ids(&brokers),
+                        node.number
+                    ))),
+                };
+            }
+        };
+        let loads = survey.layout.loads();
+        let broker = |number: i32| {
+            let node = survey.nodes.iter().position(|node| node.number == number);
+            let node = node.ok_or_else(|| no_node(number))?;
+            let own = replicas
+                .iter()
+                .find(|id| survey.nodes[node].ids.contains(id));
+            let core = (0..loads[node].len()).min_by_key(|core| loads[node][*core].replicas);
+            let core = core.unwrap_or(0);
+            Ok(own.map_or_else(|| survey.broker(Site { node, core }), |own| *own))
+        };
+        numbers.into_iter().map(broker).collect()
     }
 }
 
@@ -249,7 +309,19 @@ fn brokers(text: &str) -> Result<Vec<BrokerId>, CliError> {
     })
 }
 
-fn ids(brokers: &[BrokerId]) -> String {
+fn nodes(text: &str) -> Result<Vec<i32>, CliError> {
+    let numbers = text.split(',').map(|number| number.trim().parse().ok());
+    let numbers: Option<Vec<i32>> = numbers.collect();
+    let differ = |all: &Vec<i32>| (1..all.len()).all(|at| !all[..at].contains(&all[at]));
+    numbers.filter(differ).ok_or_else(|| {
+        CliError::Refused(format!(
+            "--to-nodes {text} is refused: it must be different node numbers with commas, for instance 0,1"
+        ))
+    })
+}
+
+/// Broker ids with commas.
+pub(crate) fn ids(brokers: &[BrokerId]) -> String {
     let ids: Vec<String> = brokers.iter().map(BrokerId::to_string).collect();
     ids.join(",")
 }
@@ -257,6 +329,31 @@ fn ids(brokers: &[BrokerId]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn nodes_and_brokers_are_never_confused() {
+        // Node 1 has a replica on its second core, and node 0 has work on its first.
+        let on = |replicas| [replicas, &[][..], &[]];
+        let survey = crate::survey::tests::survey(&[2, 2], &[on(&[1_001]), on(&[0])]);
+        let found = |holders: Result<Holders, CliError>| {
+            let brokers = holders.and_then(|it| it.brokers(&survey, &[BrokerId(1_001)]));
+            brokers.map_or_else(|error| error.to_string(), |brokers| ids(&brokers))
+        };
+        assert_eq!(found(nodes("1, 0").map(Holders::Nodes)), "1001,1");
+        assert_eq!(found(brokers("1,1000").map(Holders::Brokers)), "1,1000");
+        for (holders, part) in [
+            (
+                brokers("0,1").map(Holders::Brokers),
+                "node 0 more than once",
+            ),
+            (nodes("1000").map(Holders::Nodes), "there is no node 1000"),
+            (nodes("1,1").map(Holders::Nodes), "different node numbers"),
+            (nodes("").map(Holders::Nodes), "different node numbers"),
+        ] {
+            let error = found(holders);
+            assert!(error.contains(part), "{error}");
+        }
+    }
 
     #[test]
     fn brokers_are_numbers_with_commas() {

@@ -7,6 +7,7 @@ mod consume;
 mod consume_group;
 mod delivery;
 mod describe;
+mod factor;
 mod layout;
 mod produce;
 mod separator;

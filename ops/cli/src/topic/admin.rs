@@ -7,6 +7,7 @@ use streambus_client::{
 };
 use streambus_proto::error_code::ErrorCode;
 
+use super::factor;
 use crate::{
     CliError,
     confirm::confirm_deletion,
@@ -85,7 +86,7 @@ impl Create {
     }
 }
 
-/// Change a topic: add partitions, change settings.
+/// Change a topic: add partitions, change settings or the number of replicas.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "alter")]
 pub(super) struct Alter {
@@ -95,6 +96,9 @@ pub(super) struct Alter {
     /// the new number of partitions, more than now
     #[argh(option, short = 'p')]
     partitions: Option<i32>,
+    /// the new number of replicas of each; waits until they are copied
+    #[argh(option, short = 'r')]
+    replication_factor: Option<i16>,
     /// a setting as NAME=VALUE; may be repeated; -c and --config are the same
     #[argh(option, short = 's')]
     set: Vec<String>,
@@ -123,17 +127,24 @@ impl Alter {
             name: name.clone(),
             operation: ConfigOperation::Delete,
         }));
-        if changes.is_empty() && self.partitions.is_none() {
+        if changes.is_empty() && self.partitions.is_none() && self.replication_factor.is_none() {
             return Err(CliError::Refused(
-                "nothing to alter: give --partitions, --set or --unset".to_owned(),
+                "nothing to alter: give --partitions, --replication-factor, --set or --unset"
+                    .to_owned(),
             ));
         }
         let mut client = connect(&self.bootstrap)?;
+        if let Some(replicas) = self.replication_factor {
+            factor::check(&mut client, &self.name, replicas)?;
+        }
         if !changes.is_empty() {
             client.alter_configs(&ConfigResource::Topic(self.name.clone()), &changes, false)?;
         }
         if let Some(partitions) = self.partitions {
             client.create_partitions(&self.name, partitions, &[])?;
+        }
+        if let Some(replicas) = self.replication_factor {
+            factor::change(&mut client, &self.name, replicas)?;
         }
         eprintln!("topic {} altered", self.name);
         Ok(())

@@ -270,6 +270,8 @@ fn broker_entries(
                 .iter()
                 .find(|broker| broker.id.0.to_string() == name);
             file.extend(broker.map(identity).unwrap_or_default());
+            let short = cluster.registration(node).filter(|it| it.lanes < it.cores);
+            file.extend(short.map(|it| ("node.lanes".to_owned(), it.lanes.to_string())));
             let shown = cluster.shown_settings(node);
             let layers = shown.over(&file);
             let sources = [layers.node, layers.cluster, Some(layers.file)];

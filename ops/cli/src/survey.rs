@@ -1,0 +1,276 @@
+//! Where all replicas are, in the form that plans take.
+
+use std::collections::BTreeMap;
+
+use streambus_client::{
+    blocking::{Client, MovingPartition},
+    partition::TopicPartition,
+    router::Topic,
+};
+use streambus_proto::ids::BrokerId;
+use streambus_rules::rebalance::{ClusterLayout, LayoutNode, LayoutPartition, PlannedMove, Site};
+
+use crate::{CliError, node::Node};
+
+/// The nodes and partitions of a cluster at one moment. The layout has them in the same order.
+pub(crate) struct Survey {
+    pub(crate) nodes: Vec<Node>,
+    pub(crate) partitions: Vec<Surveyed>,
+    pub(crate) layout: ClusterLayout,
+}
+
+/// One partition.
+pub(crate) struct Surveyed {
+    pub(crate) name: TopicPartition,
+    /// All its replicas, also those that a reassignment removes.
+    pub(crate) replicas: Vec<BrokerId>,
+    /// Those that it has after its reassignment.
+    pub(crate) target: Vec<BrokerId>,
+    /// Those that its reassignment adds, and that are not in sync yet.
+    pub(crate) awaited: Vec<BrokerId>,
+    pub(crate) is_moving: bool,
+    pub(crate) has_leader: bool,
+}
+
+/// A partition, as an index into [`Survey::partitions`], and the brokers that it should be on.
+pub(crate) type Move = (usize, Vec<BrokerId>);
+
+impl Survey {
+    /// Asks the cluster.
+    pub(crate) fn take(client: &mut Client) -> Result<Survey, CliError> {
+        // A reassignment may begin or end in between. Its extra replicas must not count as settled.
+        let mut moving = client.moving_partitions()?;
+        let topics = client.list_topics()?;
+        moving.extend(client.moving_partitions()?);
+        let mut nodes = Vec::new();
+        for mut node in Node::all(client)? {
+            let (state, holders) = node.condition(client)?;
+            node.brokers.sort_by_key(|broker| broker.id);
+            node.brokers.truncate(holders);
+            nodes.push((node, state == "running"));
+        }
+        Survey::of(nodes, &topics, &moving)
+    }
+
+    /// Each node comes with whether it takes work.
+    pub(crate) fn of(
+        nodes: Vec<(Node, bool)>,
+        topics: &[Topic],
+        moving: &[MovingPartition],
+    ) -> Result<Survey, CliError> {
+        let planned = nodes.iter().map(|(node, is_open)| LayoutNode {
+            rack: node.brokers.first().and_then(|broker| broker.rack.clone()),
+            cores: node.brokers.len().max(1),
+            is_open: *is_open,
+        });
+        let mut survey = Survey {
+            layout: ClusterLayout {
+                nodes: planned.collect(),
+                ..ClusterLayout::default()
+            },
+            nodes: nodes.into_iter().map(|(node, _)| node).collect(),
+            partitions: Vec::new(),
+        };
+        let moving: BTreeMap<_, _> = moving.iter().map(|one| (&one.partition, one)).collect();
+        for (number, topic) in topics.iter().enumerate() {
+            for partition in topic.partitions.values() {
+                let name = TopicPartition::new(&*topic.name, partition.index);
+                let moves = moving.get(&name);
+                let replicas = partition.replicas.iter();
+                let target = replicas.filter_map(|id| survey.after(*id, moves.copied()));
+                let is_behind = |id: &BrokerId| !partition.in_sync.contains(id);
+                let adding = moves.iter().flat_map(|moves| &moves.adding).copied();
+                let surveyed = Surveyed {
+                    replicas: partition.replicas.clone(),
+                    target: target.collect(),
+                    awaited: adding.filter(is_behind).collect(),
+                    is_moving: moves.is_some(),
+                    has_leader: partition.leader.is_some(),
+                    name,
+                };
+                survey.add(number, surveyed, is_behind)?;
+            }
+        }
+        Ok(survey)
+    }
+
+    /// The broker that has a replica after its reassignment. It may be another core of its node.
+    fn after(&self, replica: BrokerId, moves: Option<&MovingPartition>) -> Option<BrokerId> {
+        let Some(moves) = moves.filter(|moves| moves.removing.contains(&replica)) else {
+            return Some(replica);
+        };
+        let mut adding = moves.adding.iter().copied();
+        adding.find(|id| self.node_of(*id) == self.node_of(replica))
+    }
+
+    fn add(
+        &mut self,
+        topic: usize,
+        partition: Surveyed,
+        is_behind: impl Fn(&BrokerId) -> bool,
+    ) -> Result<(), CliError> {
+        let (mut replicas, mut behind) = (Vec::new(), Vec::new());
+        for broker in &partition.target {
+            let node = self.node_of(*broker).ok_or_else(|| {
+                let name = &partition.name;
+                CliError::Refused(format!(
+                    "{name} has a replica on broker {broker}, which belongs to no node; try again"
+                ))
+            })?;
+            let core = (broker.0 - self.nodes[node].ids.start.0).unsigned_abs() as usize;
+            // A node that is down lists no cores.
+            let cores = &mut self.layout.nodes[node].cores;
+            *cores = (*cores).max(core + 1);
+            replicas.push(Site { node, core });
+            behind.extend(is_behind(broker).then_some(node));
+        }
+        if !replicas.is_empty() {
+            self.layout.partitions.push(LayoutPartition {
+                topic,
+                replicas,
+                is_pinned: partition.is_moving || !partition.has_leader || !behind.is_empty(),
+                behind,
+            });
+            self.partitions.push(partition);
+        }
+        Ok(())
+    }
+
+    /// The node of a broker, as an index into [`Survey::nodes`].
+    pub(crate) fn node_of(&self, broker: BrokerId) -> Option<usize> {
+        let mut nodes = self.nodes.iter();
+        nodes.position(|node| node.ids.contains(&broker))
+    }
+
+    /// Whether the node of a broker is down.
+    pub(crate) fn is_down(&self, broker: BrokerId) -> bool {
+        let node = self.node_of(broker);
+        node.is_some_and(|node| self.nodes[node].brokers.is_empty())
+    }
+
+    /// The broker of a core.
+    pub(crate) fn broker(&self, site: Site) -> BrokerId {
+        let core = i32::try_from(site.core).expect("it came from a broker id");
+        BrokerId(self.nodes[site.node].ids.start.0 + core)
+    }
+
+    /// The brokers of a plan. A replica that was about to leave its node stays on its core.
+    pub(crate) fn moves(&self, plan: Vec<PlannedMove>) -> Vec<Move> {
+        let with_brokers = |PlannedMove { partition, to }| {
+            let Surveyed {
+                replicas, target, ..
+            }: &Surveyed = &self.partitions[partition];
+            let brokers = to.into_iter().map(|site: Site| {
+                let node = &self.nodes[site.node];
+                let own = replicas.iter().find(|id| node.ids.contains(id)).copied();
+                let kept = own.filter(|_| !node.is_among(target));
+                kept.unwrap_or_else(|| self.broker(site))
+            });
+            (partition, brokers.collect())
+        };
+        plan.into_iter().map(with_brokers).collect()
+    }
+
+    /// Adds the partitions to a plan that it leaves alone and that one must wait for.
+    pub(crate) fn with_waiting(
+        &self,
+        mut moves: Vec<Move>,
+        waits: impl Fn(&Surveyed) -> bool,
+    ) -> Vec<Move> {
+        let planned = moves.len();
+        for (at, partition) in self.partitions.iter().enumerate() {
+            let found = moves[..planned].binary_search_by_key(&at, |(planned, _)| *planned);
+            if found.is_err() && partition.is_moving && waits(partition) {
+                moves.push((at, partition.target.clone()));
+            }
+        }
+        moves
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use streambus_client::router::{Broker, Partition};
+    use streambus_proto::ids::{LeaderEpoch, TopicId};
+
+    use super::*;
+
+    pub(crate) fn ids(ids: &[i32]) -> Vec<BrokerId> {
+        ids.iter().copied().map(BrokerId).collect()
+    }
+
+    /// Nodes with this many cores each, none if they are down, and one topic. Each partition has
+    /// its replicas, and those that a reassignment adds and removes. Added ones are behind.
+    pub(crate) fn survey(cores: &[i32], partitions: &[[&[i32]; 3]]) -> Survey {
+        let node = |(number, cores): (i32, &i32)| {
+            let broker = |core| Broker {
+                id: BrokerId(number * 1_000 + core),
+                host: "a".to_owned(),
+                port: 1,
+                rack: None,
+            };
+            let node = Node {
+                number,
+                ids: BrokerId(number * 1_000)..BrokerId(number * 1_000 + 1_000),
+                role: "voter",
+                brokers: (0..*cores).map(broker).collect(),
+            };
+            (node, *cores > 0)
+        };
+        let mut topic = Topic {
+            name: "t".into(),
+            id: TopicId::ZERO,
+            is_internal: false,
+            partitions: BTreeMap::new(),
+        };
+        let mut moving = Vec::new();
+        for (index, [replicas, adding, removing]) in (0..).zip(partitions) {
+            let runs = |id: &BrokerId| cores[id.0.unsigned_abs() as usize / 1_000] > 0;
+            let mut in_sync = ids(replicas);
+            in_sync.retain(|id| runs(id) && !adding.contains(&id.0));
+            let partition = Partition {
+                index,
+                leader: in_sync.first().copied(),
+                leader_epoch: LeaderEpoch(0),
+                replicas: ids(replicas),
+                in_sync,
+            };
+            topic.partitions.insert(index, partition);
+            if adding.len() + removing.len() > 0 {
+                moving.push(MovingPartition {
+                    partition: TopicPartition::new("t", index),
+                    adding: ids(adding),
+                    removing: ids(removing),
+                });
+            }
+        }
+        Survey::of((0..).zip(cores).map(node).collect(), &[topic], &moving).unwrap()
+    }
+
+    #[test]
+    fn a_partition_counts_where_it_moves_to() {
+        // Also proves which partitions a rebalance leaves alone. Node 2 is down.
+        let survey = survey(
+            &[2, 2, 0],
+            &[
+                [&[1, 1_000], &[], &[]],
+                [&[1_001, 0], &[1_001], &[0]],
+                [&[0, 2_003], &[], &[]],
+                [&[0, 1_000], &[1], &[0]],
+            ],
+        );
+        let partitions = survey.layout.partitions.iter();
+        let found = partitions.map(|one| {
+            let brokers = one.replicas.iter().map(|site| survey.broker(*site).0);
+            (brokers.collect(), one.is_pinned)
+        });
+        let expected = [
+            (vec![1, 1_000], false),
+            (vec![1_001], true),
+            (vec![0, 2_003], true),
+            (vec![1, 1_000], true),
+        ];
+        assert_eq!(found.collect::<Vec<(Vec<i32>, bool)>>(), expected);
+        assert_eq!(survey.layout.loads()[2].len(), 4);
+    }
+}

@@ -1,0 +1,59 @@
+//! Changes the replication factor of a topic.
+
+use streambus_client::blocking::Client;
+
+use crate::{
+    CliError,
+    connect::find_topic,
+    output::count,
+    reassign::carry_out,
+    survey::{Move, Survey},
+};
+
+/// Checks that a topic can get this many replicas.
+pub(super) fn check(client: &mut Client, topic: &str, factor: i16) -> Result<(), CliError> {
+    find_topic(client, topic)?;
+    left(&Survey::take(client)?, topic, factor).map(drop)
+}
+
+/// Adds or removes replicas, and waits until that is done.
+pub(super) fn change(client: &mut Client, topic: &str, factor: i16) -> Result<(), CliError> {
+    carry_out(client, |survey| left(survey, topic, factor))
+}
+
+fn left(survey: &Survey, topic: &str, factor: i16) -> Result<Vec<Move>, CliError> {
+    let refused =
+        |why| CliError::Refused(format!("--replication-factor {factor} is refused: {why}"));
+    let replicas = usize::try_from(factor).ok().filter(|factor| *factor > 0);
+    let replicas = replicas.ok_or_else(|| refused("it must be at least 1".to_owned()))?;
+    let mut partitions = survey.partitions.iter().zip(&survey.layout.partitions);
+    let Some((_, first)) = partitions.find(|(one, _)| *one.name.topic == *topic) else {
+        return Err(refused(format!("topic {topic} was deleted")));
+    };
+    let planned = survey.layout.resized(first.topic, replicas).map_err(|_| {
+        let open = survey.layout.nodes.iter().filter(|node| node.is_open);
+        refused(format!(
+            "each replica needs a node of its own, and the cluster has {} in full service; add or start nodes, or ask for fewer",
+            count(open.count() as u64, "node")
+        ))
+    })?;
+    Ok(survey.with_waiting(survey.moves(planned), |one| *one.name.topic == *topic))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::survey::tests::{ids, survey};
+
+    #[test]
+    fn a_factor_needs_as_many_running_nodes() {
+        // Node 2 is down, and its replica is the one to go.
+        let survey = survey(&[2, 2, 0], &[[&[1], &[], &[]], [&[2_000, 1_000], &[], &[]]]);
+        assert_eq!(left(&survey, "t", 1).unwrap(), [(1, ids(&[1_000]))]);
+        assert_eq!(left(&survey, "t", 2).unwrap(), [(0, ids(&[1, 1_001]))]);
+        for (factor, part) in [(0, "at least 1"), (-1, "at least 1"), (3, "has 2 nodes")] {
+            let error = left(&survey, "t", factor).unwrap_err().to_string();
+            assert!(error.contains(part), "{error}");
+        }
+    }
+}
