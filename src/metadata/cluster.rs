@@ -258,6 +258,7 @@ pub(super) fn register(
             is_fenced: true,
         },
     ];
+    changes.extend(image.rebalance_for(node, image.version()));
     changes.extend(places(image).filter_map(|(id, index, place)| {
         if planted::on("reuse-the-leader-epoch") && is_whole {
             return None;

@@ -5,6 +5,7 @@
 
 mod suspect_node;
 
+use crate::tables::auto_rebalance;
 use crate::tables::core_moves;
 use crate::tables::longest_lease;
 #[cfg(test)]
@@ -12,6 +13,7 @@ use crate::tables::tests;
 
 crate::command::commands! {
     10 => core_moves::AdvanceCoreMove since 2;
+    20 => auto_rebalance::NoteRebalance since 2;
     30 => longest_lease::LongestLease since 2;
     32 => suspect_node::SuspectNode since 2;
     #[cfg(test)]

@@ -3,6 +3,7 @@
 //! A line has the kind's type in the metadata log, and the first cluster version that writes it. A
 //! number is never used again.
 
+pub mod auto_rebalance;
 pub mod clean_stops;
 pub mod core_moves;
 pub mod group_configs;
@@ -17,6 +18,7 @@ crate::table::tables! {
     110 => core_moves::CoreMove since 2;
     111 => wanted_replicas::WantedReplicas since 2;
     112 => clean_stops::CleanStop since 2;
+    120 => auto_rebalance::AutoRebalance since 2;
     130 => longest_lease::LongestLease since 2;
     132 => unclean_elections::UncleanElection since 2;
     #[cfg(test)]

@@ -2,6 +2,7 @@
 //!
 //! A topic lists replicas as `PARTITION:BROKER`, and a node has a rate. A replica that is not in
 //! sync is throttled if its leader is in the leaders' list, or if it is in the followers' list.
+//! Replicas that the automatic rebalance adds have a rate of their own.
 
 use streambus_settings::cluster::{FOLLOWER_RATE, FOLLOWER_REPLICAS, LEADER_REPLICAS};
 
@@ -27,7 +28,16 @@ impl NodeView {
         let mut scopes = [ConfigScope::Node(follower), ConfigScope::Cluster].into_iter();
         let rate = scopes.find_map(|scope| self.broker_configs(scope)?.get(FOLLOWER_RATE));
         let rate = rate.and_then(|rate| limit(rate.trim().parse().ok()?));
-        rate.filter(|_| self.lists(topic, FOLLOWER_REPLICAS, index, follower))
+        let rate = rate.filter(|_| self.lists(topic, FOLLOWER_REPLICAS, index, follower));
+        let of_rebalance = self.rebalance_rate(topic, index, follower);
+        rate.into_iter().chain(of_rebalance).min()
+    }
+
+    fn rebalance_rate(&self, topic: &Topic, index: i32, follower: NodeId) -> Option<u64> {
+        let mut adding = self.reassignment(topic.id, index)?.adding();
+        let is_moved = self.auto_rebalance()?.moving.contains(&(topic.id, index));
+        let rate = limit(self.settings().cluster.rebalance_bytes_per_second);
+        rate.filter(|_| is_moved && adding.any(|node| node == follower))
     }
 }
 

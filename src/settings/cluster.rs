@@ -136,6 +136,13 @@ section! {
         /// partitions in leader.replication.throttled.replicas of their topics.
         catch_up_bytes_per_second: i64 = i64::MAX, AtLeast(0), Cluster(&["leader.replication.throttled.rate"]),
             Tested("a_throttle_slows_a_reassignment_and_no_producer");
+        /// Whether partitions move by themselves after a node has joined, until all nodes and cores
+        /// have equally many. If unset: yes, unless the cluster began with cluster version 1.
+        auto_rebalance: Option<bool> = None, Any, Cluster(&["cluster.auto.rebalance.enable"]),
+            Tested("only_new_clusters_rebalance_unless_a_setting_says_otherwise");
+        /// How many bytes a second a node receives for the replicas that such a rebalance adds.
+        rebalance_bytes_per_second: i64 = 64 << 20, AtLeast(1), Cluster(&["cluster.rebalance.bytes.per.second"]),
+            Tested("a_new_node_gets_its_share_at_the_set_rate");
         /// How long it may take to open a connection to another node, and again to greet it.
         connect_timeout_ms: i32 = 1_000, Between(1_000, 60_000), Cluster(&["cluster.connect.timeout.ms"]),
             Tested("a_node_that_does_not_greet_opens_the_breaker");

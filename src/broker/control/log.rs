@@ -269,6 +269,7 @@ impl MetadataLog {
         if version > image.version() {
             changes.push(Change::VersionFinalized { version });
         }
+        changes.extend(image.rebalance_for(node, version));
         let delta = Delta {
             after: image.index(),
             index,

@@ -16,6 +16,7 @@ mod inbox;
 mod leading;
 mod message;
 mod publisher;
+mod rebalancer;
 mod search;
 mod serving;
 mod session;
@@ -364,6 +365,15 @@ impl Quorum {
         if let Some(leading) = self.leading.as_mut().filter(|_| is_due) {
             leading.next_balance = now() + BALANCE_EVERY;
             let forgotten = leading.forgotten();
+            let rebalance = leading
+                .rebalancer
+                .next(&leading.image, &file, now().since_start());
+            for command in rebalance {
+                if self.decide(&command, &file).is_err() {
+                    // The next plan has what is dropped here.
+                    break;
+                }
+            }
             // They are refused if there is nothing to do.
             let _ = self.decide(&Command::BalanceLeaders, &file);
             let _ = self.decide(&Command::SpreadInternalTopics, &file);

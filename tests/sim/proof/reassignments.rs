@@ -3,12 +3,14 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_proto::ids::BrokerId;
 use streambus_proto::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
 use streambus_shards::sim::Kill;
 use streambus_shards::{now, sleep};
 
+use crate::cluster::draw;
 use crate::rig::{Rig, TOPIC, growing, with_observers};
 
 /// Kafka's numbers for the owners of settings.
@@ -125,5 +127,78 @@ async fn past_a_dead_node(rig: Rc<Rig>) {
 fn a_dead_node_that_keeps_its_replica_blocks_no_reassignment() {
     for seed in 0..4 {
         with_observers(seed, past_a_dead_node);
+    }
+}
+
+impl Rig {
+    /// How many replicas of the topic each of four nodes has in sync, and how many it leads.
+    async fn shares(&self) -> Option<[(usize, usize); 4]> {
+        let client = Rc::clone(&self.client);
+        let topics = self.on_client(async move { client.all_topics().await });
+        let mut shares = [(0, 0); 4];
+        let node = |broker: &BrokerId| broker.0.unsigned_abs() as usize / 1_000;
+        for partition in topics.await.ok()?[0].partitions.values() {
+            for broker in &partition.in_sync {
+                shares[node(broker)].0 += 1;
+            }
+            shares[node(&partition.leader?)].1 += 1;
+        }
+        Some(shares)
+    }
+
+    /// The seconds until the fourth node has two of the nine replicas, and no node leads two.
+    async fn seconds_until_even(&self) -> u64 {
+        let began = now();
+        let is_even = |shares: [(usize, usize); 4]| {
+            let replicas: usize = shares.iter().map(|share| share.0).sum();
+            replicas == 9 && shares.iter().all(|share| share.0 >= 2 && share.1 <= 1)
+        };
+        while !self.shares().await.is_some_and(is_even) {
+            assert!(
+                began.elapsed() < Duration::from_secs(90),
+                "{:?}",
+                self.shares().await
+            );
+            sleep(Duration::from_millis(250)).await;
+        }
+        began.elapsed().as_secs()
+    }
+}
+
+async fn new_node(rig: Rc<Rig>, loses_nodes: bool) {
+    assert_eq!(rig.produce(3_000, 30_000).await, 3_000);
+    let all = (OF_BROKER, "");
+    rig.set(all, "cluster.auto.rebalance.enable", "true").await;
+    rig.set(all, "cluster.rebalance.bytes.per.second", "100000")
+        .await;
+    rig.others[2].start();
+    assert_eq!(rig.others[2].ready().await, Ok(()));
+    if loses_nodes {
+        // One of them is the controller, before or during the moves.
+        for node in rig.nodes().take(3) {
+            sleep(Duration::from_millis(draw(20_000))).await;
+            node.kill(Kill::Power);
+            assert_eq!(rig.produce(30, 30_000).await, 30);
+            node.start();
+            assert_eq!(node.ready().await, Ok(()));
+        }
+    }
+    // It begins after 10 to 15 s. Two replicas have 2 MB, of which the last 250 KB need not wait.
+    let took = rig.seconds_until_even().await;
+    assert!(loses_nodes || (25..45).contains(&took), "{took}");
+    assert_eq!(rig.produce(60, 30_000).await, 60);
+    rig.verify().await;
+    rig.same_metadata();
+}
+
+#[test]
+fn a_new_node_gets_its_share_at_the_set_rate() {
+    with_observers(0, |rig| new_node(rig, false));
+}
+
+#[test]
+fn a_rebalance_outlives_its_controller() {
+    for seed in 0..3 {
+        with_observers(seed, |rig| new_node(rig, true));
     }
 }

@@ -41,6 +41,8 @@ fn one_lane(address: IpAddr, id: u32) -> Config {
     let mut config = small_config(address, id);
     config.node.cores = 1;
     config.data.lanes = 1;
+    // Tests say where the partitions are.
+    config.cluster.auto_rebalance = Some(false);
     config.storage.min_free_bytes = 1 << 20;
     config
 }

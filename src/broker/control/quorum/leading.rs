@@ -17,6 +17,7 @@ use streambus_shards::{Instant, now};
 
 use super::events::ClusterEvents;
 use super::heartbeats::{Grant, Heartbeat};
+use super::rebalancer::Rebalancer;
 
 /// How often leadership returns to the preferred replicas.
 pub(super) const BALANCE_EVERY: Duration = Duration::from_secs(5);
@@ -37,6 +38,7 @@ pub(super) struct ControllerState {
     rounds: BTreeMap<u64, Vec<(NodeId, Grant)>>,
     last_round: u64,
     disks: SlowDisks<NodeId>,
+    pub(super) rebalancer: Rebalancer,
     /// When the partitions next get their best leaders.
     pub(super) next_balance: Instant,
     pub(super) events: ClusterEvents,
@@ -58,6 +60,7 @@ impl ControllerState {
             rounds: BTreeMap::new(),
             last_round: 0,
             disks: SlowDisks::default(),
+            rebalancer: Rebalancer::default(),
             next_balance: now() + BALANCE_EVERY,
             events: ClusterEvents::new(),
         }

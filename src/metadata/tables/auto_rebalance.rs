@@ -1,0 +1,101 @@
+//! Whether the cluster rebalances by itself, and which reassignments belong to that.
+
+use rkyv::{Archive, Deserialize, Serialize};
+use streambus_proto::ids::TopicId;
+
+use crate::derived::AsPlain;
+use crate::{Change, Decide, Image, NodeFile, NodeId, Record, Refusal, SECOND_VERSION};
+
+/// The state of the automatic rebalance. There is at most one such record.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct AutoRebalance {
+    /// Whether it runs if no setting says so. A cluster that was upgraded behaves as it always did.
+    pub is_default: bool,
+    /// Whether a node has joined, and the cluster is not even yet.
+    pub is_due: bool,
+    /// The partitions that it moves now. Their new replicas are throttled.
+    #[rkyv(with = AsPlain)]
+    pub moving: Vec<(TopicId, i32)>,
+}
+
+impl Record for AutoRebalance {
+    type Key = ();
+}
+
+impl Image {
+    /// The state of the automatic rebalance, if the cluster is new or a node has joined it.
+    pub fn auto_rebalance(&self) -> Option<&AutoRebalance> {
+        self.table::<AutoRebalance>().get(&())
+    }
+
+    /// What the registration of a node means for the rebalance, in a cluster of `version`.
+    pub fn rebalance_for(&self, node: NodeId, version: u8) -> Option<Change> {
+        if version < SECOND_VERSION || self.registration(node).is_some() {
+            return None;
+        }
+        let before = self.auto_rebalance().cloned().unwrap_or_default();
+        let record = AutoRebalance {
+            is_default: before.is_default || self.nodes().len() == 0,
+            is_due: before.is_due || self.partition_count() > 0,
+            moving: before.moving.clone(),
+        };
+        (record != before).then(|| Change::put((), record))
+    }
+}
+
+/// Records how far the automatic rebalance is. Only the controller asks for this.
+#[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct NoteRebalance {
+    /// See [`AutoRebalance::is_due`].
+    pub is_due: bool,
+    /// See [`AutoRebalance::moving`].
+    #[rkyv(with = AsPlain)]
+    pub moving: Vec<(TopicId, i32)>,
+}
+
+impl Decide for NoteRebalance {
+    const MAY_REPEAT: bool = false;
+
+    fn decide(&self, image: &Image, _: &NodeFile) -> Result<Vec<Change>, Refusal> {
+        let record = AutoRebalance {
+            is_default: image.auto_rebalance().is_some_and(|now| now.is_default),
+            is_due: self.is_due,
+            moving: self.moving.clone(),
+        };
+        Ok(vec![Change::put((), record)])
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Edit;
+    use crate::derived::Golden;
+
+    impl Golden for Edit<AutoRebalance> {
+        const BYTES: &'static [u8] = b"\x78\x00\x1f\x00\x00\x00ten and six more\x02\x00\x00\x00\
+            \x01\x01\x01\xe9\xff\xff\xff\x01\x00\x00\x00";
+
+        fn sample() -> Self {
+            let record = AutoRebalance {
+                is_default: true,
+                is_due: true,
+                moving: NoteRebalance::sample().moving,
+            };
+            let (key, record) = ((), Some(record));
+            Edit { key, record }
+        }
+    }
+
+    impl Golden for NoteRebalance {
+        const BYTES: &'static [u8] = b"\x14\x00\x1d\x00\x00\x00ten and six more\x02\x00\x00\x00\
+            \x01\xeb\xff\xff\xff\x01\x00\x00\x00";
+
+        fn sample() -> NoteRebalance {
+            NoteRebalance {
+                is_due: true,
+                moving: vec![(TopicId(*b"ten and six more"), 2)],
+            }
+        }
+    }
+}
