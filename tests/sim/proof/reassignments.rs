@@ -3,7 +3,10 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::BrokerId;
+use streambus_proto::messages::FetchRequest;
+use streambus_proto::messages::fetch_request::{FetchPartition, FetchTopic};
 use streambus_proto::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
@@ -11,7 +14,7 @@ use streambus_shards::sim::Kill;
 use streambus_shards::{now, sleep};
 
 use crate::cluster::draw;
-use crate::rig::{Rig, TOPIC, growing, with_observers};
+use crate::rig::{Rig, TOPIC, clustered, growing, with_observers};
 
 /// Kafka's numbers for the owners of settings.
 const OF_TOPIC: i8 = 2;
@@ -201,4 +204,54 @@ fn a_rebalance_outlives_its_controller() {
     for seed in 0..3 {
         with_observers(seed, |rig| new_node(rig, true));
     }
+}
+
+async fn compared_replicas(rig: Rc<Rig>) {
+    rig.move_to(&[0, 1]).await;
+    assert_eq!(rig.produce(60, 30_000).await, 60);
+    // The first replicas lead by then, and the followers know the high watermark.
+    sleep(Duration::from_secs(7)).await;
+    let client = Rc::clone(&rig.client);
+    let reading = async move {
+        let log = client.log_of(&TopicPartition::new(TOPIC, 0)).unwrap();
+        // Each row: who is asked, the replica id, and whether it serves its records.
+        for (broker, replica_id, serves) in [
+            (0, -2, true),
+            (1_000, -2, true),
+            (1_000, -1, false),
+            (2_000, -2, false),
+        ] {
+            let partition = FetchPartition {
+                partition_max_bytes: 1 << 20,
+                ..FetchPartition::default()
+            };
+            let topic = FetchTopic {
+                topic_id: log.topic,
+                partitions: vec![partition].into(),
+                ..FetchTopic::default()
+            };
+            let mut request = FetchRequest {
+                max_bytes: 1 << 20,
+                topics: vec![topic].into(),
+                ..FetchRequest::default()
+            };
+            request.replica_state.replica_id = replica_id;
+            let reply = client.call(Some(BrokerId(broker)), &request).await.unwrap();
+            let topic = reply.read().unwrap().responses.iter().next().unwrap();
+            let data = topic.partitions.iter().next().unwrap();
+            let bytes = data.records.bytes().unwrap_or_default().len();
+            let found = (
+                data.error_code == 0,
+                data.high_watermark == 20,
+                bytes > 20_000,
+            );
+            assert_eq!(found, (serves, serves, serves), "{broker} {replica_id}");
+        }
+    };
+    rig.on_client(reading).await;
+}
+
+#[test]
+fn a_tool_that_compares_replicas_reads_each_of_them() {
+    clustered(0, 2, compared_replicas);
 }

@@ -28,7 +28,7 @@ use crate::kafka::fetch_sessions::{LastResponse, Plan, ReadPosition, SessionRequ
 use crate::kafka::host::Host;
 use crate::kafka::request_memory::Steps;
 use crate::kafka::response::{ReplyTo, Slices, pinned_bytes_max};
-use crate::shard::asks::{AwaitItem, ReadItem, ReadOutcome};
+use crate::shard::asks::{AwaitItem, ReadFrom, ReadItem, ReadOutcome};
 use crate::shard::nanos;
 use streambus_rules::partition::Isolation;
 use streambus_rules::partition::refusals::TopicRef;
@@ -38,6 +38,9 @@ use wait::{PartitionRead, Readiness, judge};
 const TOPIC_IDS_FROM: i16 = 13;
 /// The first version that names the leader of a partition that is led elsewhere.
 const LEADERS_FROM: i16 = 16;
+
+/// The replica id of tools that compare replicas, such as `kafka-replica-verification`.
+const DEBUGGING_REPLICA: i32 = -2;
 
 /// One response gets at most this fraction of the memory that is left for fetch responses.
 const ROOM_SHARES: usize = 4;
@@ -53,6 +56,17 @@ struct FetchOptions {
     isolation: Isolation,
     /// The consumer's rack, or nothing.
     rack: Box<str>,
+    /// Whether the client wants this node's replica, leader or not.
+    reads_any_replica: bool,
+}
+
+impl FetchOptions {
+    fn replica(&self, call: &Call, key: PartitionKey) -> ReadFrom {
+        if self.reads_any_replica {
+            return ReadFrom::Here;
+        }
+        call.closest_replica(key, &self.rack)
+    }
 }
 
 /// A decoded fetch request that no longer refers to its frame.
@@ -72,6 +86,9 @@ impl OwnedFetch {
         let asked = FetchOptions {
             wait: Duration::from_millis(wait_ms),
             rack: (&*request.rack_id).into(),
+            // The id has moved to the second field in version 15.
+            reads_any_replica: [request.replica_id, request.replica_state.replica_id]
+                .contains(&DEBUGGING_REPLICA),
             bytes_min: number(request.min_bytes),
             bytes_max: number(request.max_bytes).min(limits.fetch_response_bytes_max),
             isolation: match request.isolation_level {
@@ -257,7 +274,7 @@ async fn read_enough(
                 }),
                 isolation: asked.isolation,
                 bytes_max: found.bytes_left(),
-                replica: call.closest_replica(key.ok()?, &asked.rack),
+                replica: asked.replica(call, key.ok()?),
             })
         });
         let waits = waits.collect();
@@ -345,7 +362,7 @@ async fn reads(
                 bytes_max: usize::try_from(wanted.bytes_max).unwrap_or(0),
                 whole_first: true,
                 isolation: asked.isolation,
-                replica: call.closest_replica(key, &asked.rack),
+                replica: asked.replica(call, key),
                 current_leader_epoch: wanted.current_leader_epoch,
             });
         }

@@ -64,7 +64,7 @@ pub struct ReadItem {
 pub enum ReadFrom {
     /// The leader.
     Leader,
-    /// The replica on this node, which is in sync and in the consumer's rack.
+    /// The replica on this node: it is in the consumer's rack, or a tool compares the replicas.
     Here,
     /// This follower. The leader only names it.
     Follower(Replica),
