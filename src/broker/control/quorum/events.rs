@@ -8,6 +8,7 @@ use std::fmt;
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_metadata::tables::clean_stops::CleanStop;
 use streambus_metadata::{Change, ConfigScope, Delta, Image, Member, NodeId};
 use streambus_settings::cluster::MAINTENANCE;
 use streambus_shards::{Instant, now};
@@ -154,6 +155,7 @@ impl ClusterEvents {
 fn log_nodes(before: &Image, delta: &Delta) {
     // A node is out of service from its registration until its first heartbeat.
     let mut has_started = false;
+    let is_clean = |change: &Change| change.edit::<CleanStop>().is_some();
     for change in &delta.changes {
         match change {
             Change::NodeRegistered { node, .. } => {
@@ -162,6 +164,11 @@ fn log_nodes(before: &Image, delta: &Delta) {
             }
             Change::NodeFenced { node, is_fenced } if !is_fenced => {
                 tracing::info!(node = node.0, "a node is in service");
+            }
+            Change::NodeFenced { node, .. }
+                if delta.changes.iter().any(is_clean) && !has_started =>
+            {
+                tracing::info!(node = node.0, "a node was stopped");
             }
             Change::NodeFenced { node, .. } if !has_started => {
                 tracing::warn!(
