@@ -28,6 +28,10 @@ use crate::shard::Shard;
 
 /// How long each step may take when other nodes take over from one that stops.
 const HAND_OVER_WITHIN: Duration = Duration::from_secs(1);
+/// For how many sessions a node with a new address asks again after a refusal. The node that had
+/// the address counts as running until its session ends. If that one is the controller, it counts
+/// until it has registered again, and it may wait for a third one itself.
+const COLLISIONS_MAX: u32 = 8;
 /// Why a node ends that the cluster no longer has.
 const REMOVED: &str = "this node was removed from the cluster, or another data directory has taken its place; to join again, choose an empty directory";
 
@@ -195,13 +199,13 @@ impl ControlThread {
     /// Submits a command until it is carried out. Fails if the cluster does not accept this node.
     async fn submit_at_start(&self, command: Command) -> Result<(), String> {
         let own = &member(&self.start).own;
-        let mut may_collide = self.handle.has_new_address();
+        let mut collisions = 0;
         while let Err(refusal) = self.handle.submit(command.clone()).await {
             if !refusal.code.is_retriable() {
-                if std::mem::take(&mut may_collide) {
-                    // The node that had this address counts as running until its session ends.
+                if self.handle.has_moved() && collisions < COLLISIONS_MAX {
+                    collisions += 1;
                     let session = self.start.config.cluster.session_timeout_ms;
-                    sleep(Duration::from_millis(session) * 2).await;
+                    sleep(Duration::from_millis(session)).await;
                     continue;
                 }
                 return Err(refusal.message);

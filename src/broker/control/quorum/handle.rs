@@ -60,6 +60,8 @@ pub struct ClusterRules {
 /// See the module.
 pub struct QuorumHandle {
     pub(super) own: OwnNode,
+    /// The address that the metadata had for this node at its start.
+    address_at_start: Option<String>,
     file: NodeFile,
     pub(super) rules: ClusterRules,
     pub(super) controller: Rc<Controller>,
@@ -95,7 +97,9 @@ impl QuorumHandle {
             raft_id: own.raft_id,
             address: own.address.clone(),
         };
+        let stored = image.members().find(|one| one.raft_id == own.raft_id);
         Rc::new(QuorumHandle {
+            address_at_start: stored.map(|member| member.address.clone()),
             peers: Peers::new(network, hello.encode()),
             own,
             file,
@@ -294,8 +298,15 @@ impl QuorumHandle {
             .any(|one| one.address == address)
     }
 
+    /// Whether this node has another address than at its last start.
+    pub fn has_moved(&self) -> bool {
+        self.address_at_start
+            .as_ref()
+            .is_some_and(|old| *old != self.own.address)
+    }
+
     /// Whether the metadata here have another address for this node.
-    pub fn has_new_address(&self) -> bool {
+    pub(super) fn has_new_address(&self) -> bool {
         let image = self.image.borrow();
         let mut members = image.members();
         members.any(|one| one.raft_id == self.own.raft_id && one.address != self.own.address)
