@@ -308,7 +308,7 @@ fn a_leader_changes_the_set_that_it_knows() {
         (1, 0, 2, vec![(0, own), (1, now)], None),
         (0, 1, 2, vec![(0, own), (1, now)], None),
         (0, 0, 1, vec![(0, own), (1, now)], None),
-        (0, 0, 2, vec![(1, now)], None),
+        (0, 0, 2, vec![(1, now), (2, 0)], None),
         (0, 0, 2, vec![(0, own), (1, before)], Some(vec![0])),
         (0, 0, 3, vec![(0, own), (9, now)], Some(vec![0])),
         (0, 0, 4, vec![(0, own), (1, now)], Some(vec![0, 1])),
