@@ -9,9 +9,11 @@ use streambus_proto::ids::BrokerId;
 use streambus_proto::messages::ElectLeadersRequest;
 use streambus_shards::sim::{Backup, Kill};
 use streambus_shards::{now, sleep, timeout};
+use streambus_tests::FIRST_CLUSTER_SEED;
 use streambus_tests::client::{Client, ClientConfig};
 use streambus_tests::cluster::{CORE_PORT, DATA_DIR, Node};
 use streambus_tests::history::ReadValue;
+use streambus_tests::planted::{BUGS, until_caught};
 
 use crate::rig::{Rig, clustered_with, of_releases, with_observers};
 
@@ -132,6 +134,16 @@ fn a_restored_node_that_leads_without_comparing_is_found() {
     clustered_with(0, 3, needing("2"), |rig| {
         all_are_killed(rig, Taken::Running)
     });
+}
+
+#[test]
+fn random_seeds_restore_a_disk_so_that_records_are_at_risk() {
+    let bug = BUGS
+        .iter()
+        .find(|bug| bug.name == "lead-without-comparing")
+        .unwrap();
+    let caught = until_caught(bug, bug.candidates(FIRST_CLUSTER_SEED, 40));
+    println!("seed {}", caught.expect("no seed loses a record").seed);
 }
 
 async fn all_are_stopped(rig: Rc<Rig>, taken: Taken) {

@@ -32,6 +32,22 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// The most partitions in one request to the controller.
 const CHANGES_MAX: usize = 1_000;
 
+/// Whether a bug is planted whose damage these checks would mend, so that no checker found it.
+pub(super) fn would_hide_a_planted_bug() -> bool {
+    for bug in [
+        "commit-without-the-slowest",
+        "report-before-durable",
+        "reuse-the-leader-epoch",
+        "shrink-without-the-controller",
+        "truncate-to-the-high-watermark",
+    ] {
+        if planted::on(bug) {
+            return true;
+        }
+    }
+    false
+}
+
 /// The checks of one core.
 #[derive(Default)]
 pub(in crate::shard) struct LogChecks {
@@ -243,7 +259,7 @@ impl Shard {
         if planted::on("lead-without-comparing") && !is_proven {
             return Some(CheckStep::Lead(Vec::new()));
         }
-        if is_chosen && !is_proven {
+        if (is_chosen || would_hide_a_planted_bug()) && !is_proven {
             return Some(CheckStep::Lead(Vec::new()));
         }
         let others = self.image(|image| other_replicas(image, &place));

@@ -15,6 +15,7 @@ use streambus_proto::partition::PartitionKey;
 use crate::shard::Shard;
 use crate::shard::hosted::HostedPartition;
 use crate::shard::replicas::CommittedLog;
+use crate::shard::replicas::checks::would_hide_a_planted_bug;
 
 impl Shard {
     /// What a replica vouches for. `None` if a repair has left holes in it.
@@ -24,6 +25,9 @@ impl Shard {
         key: PartitionKey,
     ) -> Option<CommittedLog> {
         if planted::on("cut-committed-records") {
+            return None;
+        }
+        if would_hide_a_planted_bug() {
             return None;
         }
         let is_known = self.image(|image| image.version()) >= SECOND_VERSION;
