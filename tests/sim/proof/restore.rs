@@ -9,13 +9,13 @@ use streambus_proto::ids::BrokerId;
 use streambus_proto::messages::ElectLeadersRequest;
 use streambus_shards::sim::{Backup, Kill};
 use streambus_shards::{now, sleep, timeout};
-use streambus_tests::FIRST_CLUSTER_SEED;
 use streambus_tests::client::{Client, ClientConfig};
 use streambus_tests::cluster::{CORE_PORT, DATA_DIR, Node};
 use streambus_tests::history::ReadValue;
 use streambus_tests::planted::{BUGS, until_caught};
 
 use crate::rig::{Rig, clustered_with, of_releases, with_observers};
+use crate::seeds::seeds;
 
 /// The default of `cluster.restart_wait_ms`.
 const WAIT: Duration = Duration::from_secs(5);
@@ -142,7 +142,7 @@ fn random_seeds_restore_a_disk_so_that_records_are_at_risk() {
         .iter()
         .find(|bug| bug.name == "lead-without-comparing")
         .unwrap();
-    let caught = until_caught(bug, bug.candidates(FIRST_CLUSTER_SEED, 40));
+    let caught = until_caught(bug, seeds().into_iter().filter(|seed| (bug.seeds)(*seed)));
     println!("seed {}", caught.expect("no seed loses a record").seed);
 }
 

@@ -13,7 +13,7 @@ const TWICE_ONE_OF: u64 = 10;
 const OTHER_SEEDS: &str = "STREAMBUS_SEEDS";
 
 /// The seeds to run.
-fn seeds() -> Vec<u64> {
+pub(crate) fn seeds() -> Vec<u64> {
     if let Ok(range) = std::env::var(OTHER_SEEDS) {
         let (first, last) = range.split_once('-').expect("two numbers, as in 5000-5999");
         let number = |text: &str| -> u64 { text.parse().expect("a number") };
