@@ -86,6 +86,8 @@ pub struct Quorum {
     next_tick: Instant,
     /// When to stand for election, because the controller's process has ended.
     stands_at: Option<Instant>,
+    /// Whether to stand once more after that, because the votes may split.
+    stands_again: bool,
     /// The nodes that a snapshot was sent to, with the time. Raft sends them nothing else until the
     /// snapshot is reported as delivered, and the snapshot may be lost.
     snapshots: Vec<(u64, Instant)>,
@@ -124,6 +126,7 @@ impl Quorum {
             answers: VecDeque::new(),
             next_tick: now() + TICK,
             stands_at: None,
+            stands_again: false,
             snapshots: Vec::new(),
         };
         quorum.draw_timeout();
@@ -277,6 +280,7 @@ impl Quorum {
     /// election timeout. Each voter does so, and forgets the controller: otherwise it would refuse
     /// its vote until that timeout.
     fn notice_dead_controller(&mut self) {
+        let soon = || now() + Duration::from_millis(rng_u64() % STANDS_WITHIN_MS);
         let leader = self.raft.raft.leader_id;
         let has_ended = self
             .handle
@@ -286,10 +290,12 @@ impl Quorum {
             let term = self.raft.raft.term;
             self.raft.raft.become_follower(term, raft::INVALID_ID);
             self.draw_timeout();
-            self.stands_at = Some(now() + Duration::from_millis(rng_u64() % STANDS_WITHIN_MS));
+            (self.stands_at, self.stands_again) = (Some(soon()), true);
         }
         if self.stands_at.is_some_and(|at| at <= now()) {
-            self.stands_at = None;
+            let election_takes = self.handle.rules().election_timeout / 4;
+            self.stands_at =
+                std::mem::take(&mut self.stands_again).then(|| soon() + election_takes);
             // Raft would let an observer stand, and win.
             if self.raft.raft.leader_id == raft::INVALID_ID && self.raft.raft.promotable() {
                 // After an error, the election timeout follows.

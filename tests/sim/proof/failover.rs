@@ -105,7 +105,10 @@ async fn ended_processes(rig: Rc<Rig>) {
         let took = rig.time_to_write().await;
         // A new controller does not know since when the others have not heard from the old one.
         let limit = SESSION * if controller == nth * 1_000 { 2 } else { 1 } / 2;
-        assert!(took < limit, "{took:?} without node {nth}");
+        assert!(
+            took < limit,
+            "{took:?} without node {nth}, under controller {controller}"
+        );
         rig.recover().await;
     }
     rig.verify().await;
