@@ -454,6 +454,9 @@ fn nothing_is_committed_while_too_few_replicas_are_in_sync() {
     last.kill();
     let last = start(data, 0, ports);
     let mut wire = Wire::connect(last.node);
+    eventually("it has waited for the other replica, and leads", || {
+        list_offset(&mut wire, "lines", -1, 5).0 != i16::from(ErrorCode::NotLeaderOrFollower)
+    });
     for (version, code) in [
         (5, ErrorCode::OffsetNotAvailable),
         (4, ErrorCode::LeaderNotAvailable),
