@@ -280,7 +280,6 @@ impl Quorum {
     /// election timeout. Each voter does so, and forgets the controller: otherwise it would refuse
     /// its vote until that timeout.
     fn notice_dead_controller(&mut self) {
-        let soon = || now() + Duration::from_millis(rng_u64() % STANDS_WITHIN_MS);
         let leader = self.raft.raft.leader_id;
         let has_ended = self
             .handle
@@ -290,12 +289,16 @@ impl Quorum {
             let term = self.raft.raft.term;
             self.raft.raft.become_follower(term, raft::INVALID_ID);
             self.draw_timeout();
-            (self.stands_at, self.stands_again) = (Some(soon()), true);
+            self.stands_at = Some(now() + Duration::from_millis(rng_u64() % STANDS_WITHIN_MS));
+            self.stands_again = true;
         }
         if self.stands_at.is_some_and(|at| at <= now()) {
-            let election_takes = self.handle.rules().election_timeout / 4;
-            self.stands_at =
-                std::mem::take(&mut self.stands_again).then(|| soon() + election_takes);
+            // Voters that have split the votes must not draw the same tick again.
+            let own = self.id();
+            let before = |ticks: u32, voter: &Member| ticks + u32::from(voter.raft_id < own);
+            let rank = self.image.borrow().voters().iter().fold(0, before);
+            let again = now() + self.handle.rules().election_timeout / 4 + TICK * rank;
+            self.stands_at = std::mem::take(&mut self.stands_again).then_some(again);
             // Raft would let an observer stand, and win.
             if self.raft.raft.leader_id == raft::INVALID_ID && self.raft.raft.promotable() {
                 // After an error, the election timeout follows.
