@@ -216,15 +216,15 @@ macro_rules! tables {
                 &'a self,
                 older: Option<&'a Tables>,
             ) -> impl Iterator<Item = $crate::Change> {
-                let changes = std::iter::empty();
-                $(
+                // Boxed, or every future that holds the iterator would grow with each table.
+                let tables: Vec<Box<dyn Iterator<Item = $crate::Change> + 'a>> = vec![$(
                     $(#[$when])*
-                    let changes = changes.chain($crate::table::difference::<$name>(
+                    Box::new($crate::table::difference::<$name>(
                         older.map(|older| &older.$name),
                         &self.$name,
-                    ));
-                )*
-                changes
+                    )),
+                )*];
+                tables.into_iter().flatten()
             }
 
             /// Removes the records of the topics and nodes that these changes end.

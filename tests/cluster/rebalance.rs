@@ -22,24 +22,26 @@ fn replicas(broker: &Broker, topic: &str) -> Vec<Vec<u32>> {
     nodes.collect()
 }
 
+fn start_node(home: &std::path::Path, ports: &[u16], node: usize) -> Broker {
+    let [own, seed] = [node, 0].map(|node| format!("127.0.0.1:{}", ports[node]));
+    let settings = [
+        // The third core of node 2 has no lane, so it must get no replicas.
+        ("STREAMBUS_NODE__CORES", if node == 2 { "3" } else { "2" }),
+        ("STREAMBUS_DATA__LANES", "2"),
+        ("STREAMBUS_CLUSTER__ADDRESS", &*own),
+        ("STREAMBUS_CLUSTER__SEEDS", &*seed),
+        ("STREAMBUS_CLUSTER__AUTO_REBALANCE", "false"),
+    ];
+    Broker::start(&home.join(node.to_string()), &settings)
+}
+
 #[test]
 fn an_operator_spreads_the_load_and_empties_a_node() {
     // Proves `cluster rebalance`, `topic alter --replication-factor`, verbs with node numbers, and
     // that a dead node blocks no decommissioning.
     let home = tempfile::tempdir().unwrap();
     let ports = [free_ports(), free_ports()].concat();
-    let start = |node: usize| {
-        let [own, seed] = [node, 0].map(|node| format!("127.0.0.1:{}", ports[node]));
-        let settings = [
-            // The third core of node 2 has no lane, so it must get no replicas.
-            ("STREAMBUS_NODE__CORES", if node == 2 { "3" } else { "2" }),
-            ("STREAMBUS_DATA__LANES", "2"),
-            ("STREAMBUS_CLUSTER__ADDRESS", &*own),
-            ("STREAMBUS_CLUSTER__SEEDS", &*seed),
-            ("STREAMBUS_CLUSTER__AUTO_REBALANCE", "false"),
-        ];
-        Broker::start(&home.path().join(node.to_string()), &settings)
-    };
+    let start = |node: usize| start_node(home.path(), &ports, node);
     let first = start(0);
     let say = |line: &str| good(first.core, &words(line), b"");
     let refuses = |line: &str, part: &str| {
@@ -49,7 +51,7 @@ fn an_operator_spreads_the_load_and_empties_a_node() {
     let json = |line: &str| serde_json::from_str::<Value>(&say(line).out).unwrap();
     say("topic create lines -p 8 -r 1");
     let lines: BTreeSet<String> = (0..200).map(|line| line.to_string()).collect();
-    let input = Vec::from_iter(lines.iter().cloned()).join("\n");
+    let input = lines.iter().cloned().collect::<Vec<_>>().join("\n");
     good(first.core, &words("topic produce lines"), input.as_bytes());
     refuses("topic alter lines -r 2", "a node of its own");
     let [_second, _third, dead] = [1, 2, 3].map(start);

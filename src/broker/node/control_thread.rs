@@ -103,7 +103,7 @@ async fn run(start: Arc<Start>, file: NodeFile, link: LinkSeed) -> Result<(), St
     spawn(Rc::clone(&handle).keep_searching(seeds, health)).detach();
     let quorum = Quorum::new(Rc::clone(&handle), log.into_journal());
     let quorum = Cell::new(Some(spawn(async move {
-        halt(&Box::pin(quorum.run()).await).await
+        halt::<()>(&Box::pin(quorum.run()).await).await;
     })));
     let thread = Rc::new(ControlThread {
         start,

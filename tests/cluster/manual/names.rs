@@ -28,6 +28,7 @@ const OTHER_NAMES: &[&str] = &[
     "max.partition.fetch.bytes",
     "max.request.size",
     "metadata.max.age.ms",
+    "streambus.replication.factor",
     "streambus.version",
     "transaction.timeout.ms",
     "transaction.version",

@@ -259,9 +259,14 @@ fn broker_entries(
                 cluster: Some(&given),
                 ..Layers::of_file(&none)
             };
-            Ok(settings
-                .map(|setting| broker_entry(&layers, setting, with))
-                .collect())
+            let entries = settings.map(|setting| {
+                let mut entry = broker_entry(&layers, setting, with);
+                let synonyms = entry.synonyms.iter();
+                let own = synonyms.filter(|one| one.source == ConfigSource::Cluster.code());
+                entry.synonyms = own.collect();
+                entry
+            });
+            Ok(entries.collect())
         }
         ConfigScope::Node(node) => {
             let mut file = ConfigMap::clone(&cluster.file().settings);

@@ -83,13 +83,7 @@ pub(crate) async fn create_topics(
         }
     }
     let decisions = if request.validate_only {
-        let mut decisions = Vec::with_capacity(commands.len());
-        for command in commands {
-            steps.take(STEPS_OF_A_COMMAND).await;
-            let decision = call.judge(&command);
-            decisions.push(decision.map(std::sync::Arc::new));
-        }
-        decisions
+        judge_all(call, commands).await
     } else {
         repeated.warn();
         submit_all(call, commands).await
@@ -116,6 +110,19 @@ pub(crate) async fn create_topics(
         topics: topics.finish(),
         ..CreateTopicsResponse::default()
     })
+}
+
+/// What the controller would decide.
+async fn judge_all(
+    call: &Call<impl Host>,
+    commands: Vec<Command>,
+) -> Vec<streambus_metadata::Decision> {
+    let (mut decisions, mut steps) = (Vec::with_capacity(commands.len()), Steps::default());
+    for command in commands {
+        steps.take(STEPS_OF_A_COMMAND).await;
+        decisions.push(call.judge(&command).map(std::sync::Arc::new));
+    }
+    decisions
 }
 
 fn named(name: &str) -> CreatableTopicResult<'static> {

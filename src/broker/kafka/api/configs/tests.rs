@@ -174,6 +174,9 @@ fn the_cluster_always_has_a_min_insync_replicas() {
         let cluster = only(&described(&host, resource(BROKER, "", None), false));
         let found = (&*cluster.name, cluster.value.as_deref());
         assert_eq!((found, cluster.config_source), ((NAME, Some("1")), 3));
+        let cluster = only(&described(&host, resource(BROKER, "", None), true));
+        let sources: Vec<i8> = cluster.synonyms.iter().map(|one| one.source).collect();
+        assert_eq!(sources, [3], "the cluster's entry names no default");
         for (set, expected) in [
             (None, "1 from 3, 1 from 5"),
             (Some(("", "2")), "2 from 3, 1 from 5"),
