@@ -234,8 +234,8 @@ mod tests {
                 rebalancer: Rebalancer::default(),
                 now: Duration::ZERO,
             };
-            stage.register(0, version);
             stage.absorb(vec![Change::VersionFinalized { version: 2 }]);
+            stage.register(0, version);
             stage.decide(&Command::CreateTopic {
                 name: "t".to_owned(),
                 id: TopicId([1; 16]),
