@@ -9,7 +9,8 @@
 //! | [`sync`] | synchronisation between tasks of one core |
 //! | [`Buf`], [`BufMut`], [`stock_log_memory`] | buffers that are shared without copies |
 //! | [`File`], [`disk`] | files, through the core's own `io_uring` |
-//! | [`Listener`], [`Stream`] | TCP |
+//! | [`Listener`], [`Stream`] | TCP and TLS |
+//! | [`off_core()`] | computations that would stall a core |
 //! | [`Mesh`], [`CoreId`] | requests and replies between cores |
 //! | [`run_node`], [`run_alone`], [`spawn_thread`] | starting executors |
 //! | [`probe`], [`try_ring_memory`], [`resources()`] | what the machine allows |
@@ -24,9 +25,10 @@
 //!
 //! `unsafe` is in: `buffer` (raw memory, and its address given to the kernel), `ring` (slots handed
 //! between threads), `uring` and `disk::real` (pointers given to the kernel), `real_task` (a pinned
-//! field), `net::real` (uninitialised receive space), `node`, `time`, `rng`, `dir_lock` and `probe`
-//! (libc calls).
+//! field), `net::real` (uninitialised receive space), `node`, `time`, `rng`, `dir_lock`,
+//! `affinity`, `off_core` and `probe` (libc calls).
 
+mod affinity;
 mod atomics;
 pub mod buffer;
 mod dir_lock;
@@ -35,6 +37,7 @@ mod heartbeat;
 mod mesh;
 mod net;
 mod node;
+mod off_core;
 #[cfg(any(test, feature = "sim"))]
 pub mod polls;
 pub mod probe;
@@ -70,6 +73,7 @@ pub use node::{
     CoreContext, NodePlan, StartFailed, abort_on_panic, give_memory_back, halt,
     keep_large_allocations, online_cpus, run_alone, run_node, spawn_thread,
 };
+pub use off_core::off_core;
 pub use resources::{Resources, memory_bytes, resources};
 pub use ring_memory::try_ring_memory;
 pub use rng::rng_u64;

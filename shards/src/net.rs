@@ -1,10 +1,12 @@
-//! Asynchronous TCP, real or simulated.
+//! Asynchronous TCP, real or simulated, with or without TLS.
 
 mod names;
 mod real;
+mod tls;
 
 use std::io;
 use std::net::SocketAddr;
+use std::rc::Rc;
 use std::time::Duration;
 
 use crate::buffer::{Buf, BufMut};
@@ -12,6 +14,7 @@ use crate::sim::network::socket::{self, SimBound, SimDetached, SimListener, SimS
 use crate::sim::world;
 use crate::time::timeout;
 use real::{RealBound, RealListener, RealStream};
+use tls::{DetachedTls, TlsStream};
 
 /// Accepts connections.
 #[derive(Debug)]
@@ -65,6 +68,7 @@ pub struct Stream(Ends);
 enum Ends {
     Real(RealStream),
     Sim(SimStream),
+    Tls(Rc<TlsStream>),
 }
 
 impl Stream {
@@ -112,6 +116,7 @@ impl Stream {
         match &self.0 {
             Ends::Real(stream) => stream.local_addr(),
             Ends::Sim(stream) => stream.local_addr(),
+            Ends::Tls(stream) => stream.raw.local_addr(),
         }
     }
 
@@ -123,6 +128,7 @@ impl Stream {
         match &self.0 {
             Ends::Real(stream) => stream.peer_addr(),
             Ends::Sim(stream) => stream.peer_addr(),
+            Ends::Tls(stream) => stream.raw.peer_addr(),
         }
     }
 
@@ -136,8 +142,53 @@ impl Stream {
             "a read into no space looks like the end"
         );
         match &self.0 {
+            Ends::Tls(stream) => stream.read(buf).await,
+            Ends::Real(_) | Ends::Sim(_) => self.read_raw(buf).await,
+        }
+    }
+
+    async fn read_raw(&self, buf: BufMut) -> (io::Result<usize>, BufMut) {
+        match &self.0 {
             Ends::Real(stream) => stream.read(buf).await,
             Ends::Sim(stream) => stream.read(buf).await,
+            Ends::Tls(_) => unreachable!("a stream is encrypted once"),
+        }
+    }
+
+    async fn write_raw(&self, slices: &[Buf], skip: usize) -> io::Result<usize> {
+        match &self.0 {
+            Ends::Real(stream) => stream.write(slices, skip).await,
+            Ends::Sim(stream) => stream.write(slices, skip).await,
+            Ends::Tls(_) => unreachable!("a stream is encrypted once"),
+        }
+    }
+
+    /// Makes the handshake of `connection`, and returns the encrypted stream. `first` are the bytes
+    /// that were read from this stream already. This may never end, so use a
+    /// [`timeout`](crate::timeout).
+    ///
+    /// # Errors
+    /// `InvalidData` with the error of TLS, `UnexpectedEof`, or the kernel's error.
+    pub async fn encrypt(
+        self,
+        connection: rustls::Connection,
+        first: Vec<u8>,
+    ) -> io::Result<Stream> {
+        assert!(!self.is_encrypted(), "a stream is encrypted once");
+        let stream = Box::pin(TlsStream::handshake(self, connection, first)).await?;
+        Ok(Stream(Ends::Tls(Rc::new(stream))))
+    }
+
+    /// Whether it has TLS.
+    pub fn is_encrypted(&self) -> bool {
+        matches!(self.0, Ends::Tls(_))
+    }
+
+    /// The other end's certificate in DER, if the handshake has verified one.
+    pub fn peer_certificate(&self) -> Option<Vec<u8>> {
+        match &self.0 {
+            Ends::Tls(stream) => stream.peer_certificate(),
+            Ends::Real(_) | Ends::Sim(_) => None,
         }
     }
 
@@ -154,15 +205,17 @@ impl Stream {
     }
 
     /// Waits until the kernel accepts some of the remaining bytes, and advances `written`. Returns
-    /// the number of accepted bytes. Dropping this while it waits writes nothing.
+    /// the number of accepted bytes. Dropping this while it waits leaves `written` as it is. The
+    /// next write must then begin with the same bytes, because TLS may have sent some of them.
     ///
     /// # Errors
     /// The kernel's error. `written` does not change.
     pub async fn write(&self, slices: &[Buf], written: &mut WriteCursor) -> io::Result<usize> {
         assert!(!written.all(slices), "a write of nothing would never end");
+        let rest = &slices[written.slices..];
         let count = match &self.0 {
-            Ends::Real(stream) => stream.write(&slices[written.slices..], written.skip).await,
-            Ends::Sim(stream) => stream.write(&slices[written.slices..], written.skip).await,
+            Ends::Tls(stream) => stream.write(rest, written.skip).await,
+            Ends::Real(_) | Ends::Sim(_) => self.write_raw(rest, written.skip).await,
         }?;
         written.advance(slices, count);
         Ok(count)
@@ -177,6 +230,7 @@ impl Stream {
         match &self.0 {
             Ends::Real(stream) => stream.unacknowledged(),
             Ends::Sim(stream) => stream.unacknowledged(),
+            Ends::Tls(stream) => stream.unacknowledged(),
         }
     }
 
@@ -185,6 +239,7 @@ impl Stream {
         match &self.0 {
             Ends::Real(stream) => stream.shutdown(),
             Ends::Sim(stream) => stream.shutdown(),
+            Ends::Tls(stream) => stream.shutdown(),
         }
     }
 
@@ -193,6 +248,7 @@ impl Stream {
         match &self.0 {
             Ends::Real(stream) => stream.id(),
             Ends::Sim(stream) => stream.id(),
+            Ends::Tls(stream) => stream.raw.id(),
         }
     }
 }
@@ -205,6 +261,7 @@ pub struct DetachedStream(DetachedEnd);
 enum DetachedEnd {
     Real(socket2::Socket),
     Sim(SimDetached),
+    Tls(Box<(DetachedStream, DetachedTls)>),
 }
 
 impl Stream {
@@ -216,6 +273,11 @@ impl Stream {
         let end = match self.0 {
             Ends::Real(stream) => stream.detach().map(DetachedEnd::Real),
             Ends::Sim(stream) => stream.detach().map(DetachedEnd::Sim),
+            Ends::Tls(stream) => {
+                let stream = Rc::into_inner(stream).ok_or(io::ErrorKind::ResourceBusy)?;
+                let (raw, state) = stream.detach()?;
+                Ok(DetachedEnd::Tls(Box::new((raw.detach()?, state))))
+            }
         };
         end.map(DetachedStream)
     }
@@ -230,6 +292,10 @@ impl DetachedStream {
         match self.0 {
             DetachedEnd::Real(socket) => RealStream::new(socket).map(Ends::Real).map(Stream),
             DetachedEnd::Sim(socket) => Ok(Stream(Ends::Sim(socket.attach()))),
+            DetachedEnd::Tls(parts) => {
+                let (raw, state) = *parts;
+                Ok(Stream(Ends::Tls(Rc::new(state.attach(raw.attach()?)))))
+            }
         }
     }
 }
