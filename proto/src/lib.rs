@@ -5,6 +5,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod acl;
 pub mod api;
 pub mod coordinators;
 pub mod error_code;

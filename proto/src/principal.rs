@@ -7,12 +7,29 @@ use std::sync::Arc;
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Principal {
     name: Arc<str>,
+    is_service: bool,
 }
 
 impl Principal {
     /// The user with this name. The caller has verified that the name is true.
     pub fn user(name: &str) -> Principal {
-        Principal { name: name.into() }
+        Principal {
+            name: name.into(),
+            is_service: false,
+        }
+    }
+
+    /// A service of the cluster that acts for no user. It may do everything, and no login gives it.
+    pub fn service(name: &str) -> Principal {
+        Principal {
+            name: name.into(),
+            is_service: true,
+        }
+    }
+
+    /// Whether [`Principal::service`] made it.
+    pub fn is_service(&self) -> bool {
+        self.is_service
     }
 
     /// A client that has not logged in, by Kafka's name for it.
@@ -29,6 +46,7 @@ impl Principal {
 /// Kafka's form, `User:alice`. The name is escaped, because clients choose it.
 impl fmt::Display for Principal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "User:{}", self.name.escape_debug())
+        let kind = if self.is_service { "Service" } else { "User" };
+        write!(f, "{kind}:{}", self.name.escape_debug())
     }
 }
