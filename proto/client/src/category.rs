@@ -113,6 +113,10 @@ impl TransportError {
     /// What a caller can do about it.
     pub fn category(&self) -> Category {
         match self {
+            // An error of TLS.
+            TransportError::Io(error) if error.kind() == std::io::ErrorKind::InvalidData => {
+                Category::Fatal
+            }
             TransportError::Closed | TransportError::Io(_) => Category::Retriable,
             TransportError::Resolve { .. }
             | TransportError::Connect { .. }

@@ -19,6 +19,7 @@ pub mod producer;
 pub mod reaction;
 pub mod request;
 pub mod router;
+pub mod security;
 pub mod transactional;
 pub mod versions;
 

@@ -42,6 +42,8 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
+use streambus_auth::scram::Hash;
+use streambus_proto::acl::{Acl, AclFilter};
 use streambus_proto::ids::{BrokerId, Offset, ProducerEpoch, ProducerId};
 
 pub use crate::driver::{
@@ -49,17 +51,18 @@ pub use crate::driver::{
     ConfigResource, Election, Feature, FetchBounds, GroupDescription, GroupMember, ListedGroup,
     ListedOffset, ListedTransaction, LogDir, MovingPartition, NewTopic, OffsetSpec,
     OpenTransaction, Outcome, ProduceReceipt, QuorumDescription, RebalanceListener, ReplicaOnDisk,
-    TransactionDescription, TransactionFilter, TransportError,
+    TransactionDescription, TransactionFilter, TransportError, UserDescription,
 };
 pub use consumers::{BlockingConsumer, GroupConsumer};
 pub use producers::{BlockingProducer, TransactionalProducer};
 
 use crate::consumer::Isolation;
-use crate::driver::AsyncClient;
+use crate::driver::{AsyncClient, Secured, Stream};
 use crate::error::ClientError;
 use crate::partition::TopicPartition;
 use crate::request::{Reply, Request};
 use crate::router::{ClusterView, Router, Topic};
+use crate::security::Security;
 use transport::BlockingTcp;
 
 /// A connection to a cluster.
@@ -84,6 +87,20 @@ impl Client {
             config,
             Arc::new(BlockingTcp),
         ))?;
+        Ok(Client { driver })
+    }
+
+    /// As [`Client::connect`], with TLS, a login, or both.
+    ///
+    /// # Errors
+    /// Also [`ClientError::Refused`] if the login fails.
+    pub fn connect_securely(
+        bootstrap: &str,
+        config: ClientConfig,
+        security: Security,
+    ) -> Result<Self, ClientError> {
+        let transport = Arc::new(Secured::new(Arc::new(BlockingTcp), security));
+        let driver = finish(AsyncClient::connect(bootstrap, config, transport))?;
         Ok(Client { driver })
     }
 
@@ -170,8 +187,27 @@ impl Client {
         wait fn open_transactions(
             partitions: &[TopicPartition]
         ) -> Result<Vec<OpenTransaction>, ClientError>;
+        wait fn create_acls(acls: &[Acl]) -> Result<(), ClientError>;
+        wait fn describe_acls(filter: &AclFilter) -> Result<Vec<Acl>, ClientError>;
+        wait fn delete_acls(filters: &[AclFilter]) -> Result<Vec<Acl>, ClientError>;
+        wait fn describe_users() -> Result<Vec<UserDescription>, ClientError>;
+        wait fn set_password(
+            user: &str, password: &str, hashes: &[Hash], iterations: u32
+        ) -> Result<(), ClientError>;
+        wait fn delete_credentials(user: &str, hashes: &[Hash]) -> Result<(), ClientError>;
         wait fn abort_in_partition(open: &OpenTransaction) -> Result<(), ClientError>;
     }
+}
+
+/// See [`driver::open`](crate::driver::open). The futures of the stream are ready when first polled.
+pub fn open(
+    host: &str,
+    port: u16,
+    timeout: std::time::Duration,
+    security: &Security,
+) -> Result<Box<dyn Stream>, ClientError> {
+    let transport = Secured::new(Arc::new(BlockingTcp), security.clone());
+    finish(crate::driver::open(&transport, host, port, timeout))
 }
 
 /// Runs a call of the driver to its end.

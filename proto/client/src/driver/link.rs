@@ -1,5 +1,7 @@
 //! One connection to one broker: a transport, who is waiting on it, and what the broker serves.
 
+mod login;
+
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -11,6 +13,7 @@ use super::transport::{Clock, Stream, Transport, TransportError};
 use crate::connection::{Answer, Connection, ConnectionConfig};
 use crate::error::ClientError;
 use crate::request::{Reply, Request, encode};
+use crate::security::Login;
 use crate::versions::{TransactionVersion, Versions};
 
 /// What a link needs to know.
@@ -33,6 +36,8 @@ pub(super) struct Link {
     /// Answers that came while another was waited for, in the order they came.
     early: VecDeque<Answer>,
     early_max: usize,
+    /// The login, and when it must be repeated, if the broker limits its session.
+    renewal: Option<(Login, u64)>,
 }
 
 /// The version of `ApiVersions` asked first: known to brokers since 2.4, and the first that says
@@ -59,9 +64,18 @@ impl Link {
             clock,
             early: VecDeque::new(),
             early_max: config.connection.in_flight_max,
+            renewal: None,
         };
         link.versions = link.ask_versions().await?;
+        if let Some(login) = transport.login() {
+            link.log_in(login.clone()).await?;
+        }
         Ok(link)
+    }
+
+    /// The stream, for a caller that speaks the protocol itself from here on.
+    pub(super) fn into_stream(self) -> Box<dyn Stream> {
+        self.stream
     }
 
     async fn ask_versions(&mut self) -> Result<Versions, ClientError> {
@@ -138,6 +152,7 @@ impl Link {
         spliced: &[&[u8]],
     ) -> Result<i32, ClientError> {
         let version = self.version_up_to(R::KEY, last)?;
+        self.renew_login().await?;
         self.send_in(request, version, spliced).await
     }
 
@@ -148,6 +163,7 @@ impl Link {
         spliced: &[&[u8]],
     ) -> Result<(), ClientError> {
         let version = self.version(R::KEY)?;
+        self.renew_login().await?;
         let id = self.connection.begin_unanswered();
         self.write(request, version, id, spliced).await
     }

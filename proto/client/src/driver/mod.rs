@@ -9,6 +9,7 @@
 
 #[macro_use]
 mod attempts;
+mod acls;
 mod admin;
 mod configs;
 mod consume;
@@ -25,11 +26,13 @@ mod produce;
 mod producer;
 mod quorum;
 mod replicas;
+mod secured;
 #[cfg(feature = "tokio")]
 mod tcp;
 mod transactional;
 mod transactions;
 pub(crate) mod transport;
+mod users;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -51,11 +54,13 @@ pub use produce::ProduceReceipt;
 pub use producer::AsyncProducer;
 pub use quorum::QuorumDescription;
 pub use replicas::{Election, MovingPartition};
+pub use secured::{Secured, open};
 pub use transactional::AsyncTransactionalProducer;
 pub use transactions::{
     ListedTransaction, OpenTransaction, TransactionDescription, TransactionFilter,
 };
 pub use transport::{Pending, Stream, Transport, TransportError};
+pub use users::UserDescription;
 #[cfg(feature = "tokio")]
 pub use {in_process::InProcess, tcp::Tcp};
 

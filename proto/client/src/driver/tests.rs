@@ -36,7 +36,8 @@ const _: fn() = || {
         list_offsets(_ _) produce_batch(_ _ _) init_producer_id() describe_quorum()
         move_partitions(_) moving_partitions() elect_leaders(_ _) unregister_broker(_)
         list_transactions(_) describe_transaction(_) open_transactions(_) abort_in_partition(_)
-        transactional_producer(_ _ _) wanted_replicas(_)
+        transactional_producer(_ _ _) wanted_replicas(_) create_acls(_) describe_acls(_)
+        delete_acls(_) describe_users() set_password(_ _ _ _) delete_credentials(_ _)
     }
     are_send! { AsyncProducer:
         send(_ _ _) append(_ _) offer(_ _) turn_within(_ _) poll() flush()

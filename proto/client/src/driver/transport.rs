@@ -5,6 +5,8 @@ use std::io::ErrorKind;
 use std::pin::Pin;
 use std::time::{Duration, Instant};
 
+use crate::security::Login;
+
 /// The future of a transport.
 pub type Pending<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
@@ -20,6 +22,11 @@ pub trait Transport: Debug + Send + Sync {
 
     /// Lets the time pass.
     fn sleep(&self, time: Duration) -> Pending<'_, ()>;
+
+    /// How the driver logs in on each connection, if at all.
+    fn login(&self) -> Option<&Login> {
+        None
+    }
 }
 
 /// A connection to a broker. Dropping it closes the connection.
