@@ -3,12 +3,16 @@
 use std::time::{Duration, Instant};
 
 use streambus_client::{
-    blocking::{Client, ClientConfig},
+    blocking::{Client, ClientConfig, TransportError},
     error::ClientError,
     router::Topic,
 };
+use streambus_proto::{
+    error_code::ErrorCode,
+    messages::{MetadataRequest, metadata_request::MetadataRequestTopic},
+};
 
-use crate::CliError;
+use crate::{CliError, profile};
 
 /// The default address of a broker.
 pub(crate) const BOOTSTRAP: &str = "127.0.0.1:9092";
@@ -21,7 +25,12 @@ const METADATA_WITHIN: Duration = Duration::from_secs(3);
 
 /// The default of `--bootstrap`.
 pub(crate) fn local_broker() -> String {
-    from_variable().unwrap_or_else(|| BOOTSTRAP.to_owned())
+    let mut sources = [from_variable(), profile::current_bootstrap()];
+    if profile::is_flagged() {
+        sources.reverse();
+    }
+    let named = sources.into_iter().flatten().next();
+    named.unwrap_or_else(|| BOOTSTRAP.to_owned())
 }
 
 /// An empty variable counts as unset. One that is not text is refused as an address.
@@ -38,11 +47,24 @@ pub(crate) fn connect(bootstrap: &str) -> Result<Client, CliError> {
         patience: PATIENCE,
         ..ClientConfig::default()
     };
-    Ok(Client::connect(bootstrap, config)?)
+    let security = profile::current()?.security;
+    let lacks = match (&security.tls, &security.login) {
+        (None, None) => "TLS or a login",
+        (None, Some(_)) => "TLS",
+        (Some(_), None) => "a login",
+        (Some(_), Some(_)) => "a certificate of the client",
+    };
+    Client::connect_securely(bootstrap, config, security).map_err(|error| match error {
+        // The alert of a listener with TLS looks like the length of a huge answer.
+        ClientError::Transport(TransportError::Closed) | ClientError::Protocol(_) => CliError::Refused(format!(
+            "{error}; if {bootstrap} needs {lacks}, give a --profile with that: see `streambus profile create --help`"
+        )),
+        error => error.into(),
+    })
 }
 
 /// Checks that each address has a host and a port.
-fn check_addresses(bootstrap: &str) -> Result<(), CliError> {
+pub(crate) fn check_addresses(bootstrap: &str) -> Result<(), CliError> {
     let is_address = |address: &str| {
         let parts = address.trim().rsplit_once(':');
         parts.is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok())
@@ -79,10 +101,37 @@ pub(crate) fn find_topic(client: &mut Client, name: &str) -> Result<Topic, CliEr
         )));
     }
     found.into_iter().find(|topic| &*topic.name == name).ok_or_else(|| {
+        if is_denied(client, name) {
+            return CliError::Refused(format!(
+                "the user may not see topic {name}; `streambus acl explain` shows why"
+            ));
+        }
         CliError::Refused(format!(
             "topic {name} does not exist; `streambus topic list` shows those that do, `streambus \
              topic create {name}` makes it"
         ))
+    })
+}
+
+/// A view of the cluster leaves out a topic that is denied, like one that does not exist.
+fn is_denied(client: &mut Client, name: &str) -> bool {
+    let topic = MetadataRequestTopic {
+        name: Some(name.into()),
+        ..Default::default()
+    };
+    let request = MetadataRequest {
+        topics: Some(vec![topic].into()),
+        allow_auto_topic_creation: false,
+        ..Default::default()
+    };
+    let denied = ErrorCode::TopicAuthorizationFailed;
+    client.call(None, &request).is_ok_and(|reply| {
+        reply.read().is_ok_and(|answer| {
+            answer
+                .topics
+                .iter()
+                .any(|topic| ErrorCode::from_i16(topic.error_code) == denied)
+        })
     })
 }
 

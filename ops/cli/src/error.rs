@@ -3,6 +3,7 @@
 use std::io;
 
 use streambus_client::{blocking::TransportError, error::ClientError};
+use streambus_proto::error_code::ErrorCode;
 
 /// Why a command failed.
 #[derive(Debug, thiserror::Error)]
@@ -34,6 +35,29 @@ fn remedy(error: &ClientError) -> &'static str {
             "; is the broker running there? `streambus start` starts one, --bootstrap names another"
         }
         ClientError::Transport(TransportError::Resolve { .. }) => "; see --bootstrap",
+        ClientError::Transport(TransportError::Io(error))
+            if error.kind() == io::ErrorKind::InvalidData =>
+        {
+            "; check ca_file and cert_file in the profile, and that the broker's certificate names this host"
+        }
+        ClientError::Refused { refusal, .. } => match refusal.code {
+            ErrorCode::SecurityDisabled => "; ACLs need security.authorize = true on the nodes",
+            ErrorCode::SaslAuthenticationFailed => {
+                "; check the profile; the node's log has the reason"
+            }
+            ErrorCode::TopicAuthorizationFailed
+            | ErrorCode::GroupAuthorizationFailed
+            | ErrorCode::ClusterAuthorizationFailed
+            | ErrorCode::TransactionalIdAuthorizationFailed
+                if refusal
+                    .message
+                    .as_ref()
+                    .is_none_or(|message| !message.contains("acl explain")) =>
+            {
+                "; the user lacks a right: `streambus acl explain` shows why"
+            }
+            _ => "",
+        },
         _ => "",
     }
 }

@@ -43,6 +43,30 @@ pub fn read_text(path: &str) -> io::Result<String> {
     decode(&fs::read(path)?).map_err(io::Error::other)
 }
 
+/// Writes a file that only its owner can read, whole or not at all. Creates its directory.
+///
+/// # Errors
+/// The path and the reason.
+pub fn write_private(path: &Path, text: &str) -> Result<(), String> {
+    use std::io::Write;
+    use std::os::unix::fs::OpenOptionsExt;
+    let write = || {
+        path.parent().map(fs::create_dir_all).transpose()?;
+        let new = path.with_added_extension("new");
+        // One that was left behind may have other rights.
+        let _ = fs::remove_file(&new);
+        let mut file = fs::File::options()
+            .write(true)
+            .create_new(true)
+            .mode(0o600)
+            .open(&new)?;
+        file.write_all(text.as_bytes())?;
+        file.sync_all()?;
+        fs::rename(&new, path)
+    };
+    write().map_err(|error: io::Error| format!("{} can't be written: {error}", path.display()))
+}
+
 /// Whether these bytes begin with a byte order mark of UTF-16.
 pub(crate) fn is_utf16(bytes: &[u8]) -> bool {
     matches!(bytes, [0xff, 0xfe, ..] | [0xfe, 0xff, ..])

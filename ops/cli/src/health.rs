@@ -9,6 +9,7 @@ use std::{
 
 use argh::{ArgsInfo, FromArgs};
 use serde_json::Value;
+use streambus_auth::{rustls::StreamOwned, tls};
 
 use crate::{
     CliError, Format, as_called,
@@ -26,7 +27,8 @@ const ANSWER_BYTES_MAX: u64 = 64 << 10;
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "health")]
 pub struct HealthCommand {
-    /// the node's admin address as HOST:PORT (default: 127.0.0.1:9644)
+    /// the node's admin address as HOST:PORT, or https://HOST:PORT with the TLS of the profile
+    /// (default: 127.0.0.1:9644)
     #[argh(option, default = "ADMIN.to_owned()")]
     admin: String,
     /// text or json
@@ -58,21 +60,44 @@ impl HealthCommand {
 
 fn ask(admin: &str) -> Result<Value, String> {
     let words = |error: std::io::Error| error.to_string();
+    let secured = admin.strip_prefix("https://");
+    let admin = secured
+        .or(admin.strip_prefix("http://"))
+        .unwrap_or(admin)
+        .trim_end_matches('/');
     let addresses: Vec<SocketAddr> = admin.to_socket_addrs().map_err(words)?.collect();
     let address = addresses.first().ok_or("the name has no address")?;
-    let mut stream = TcpStream::connect_timeout(address, PATIENCE).map_err(words)?;
+    let stream = TcpStream::connect_timeout(address, PATIENCE).map_err(words)?;
     stream.set_read_timeout(Some(PATIENCE)).map_err(words)?;
     stream.set_write_timeout(Some(PATIENCE)).map_err(words)?;
     let request = format!("GET /health HTTP/1.1\r\nHost: {admin}\r\nConnection: close\r\n\r\n");
-    stream.write_all(request.as_bytes()).map_err(words)?;
-    let mut answer = String::new();
-    let mut limited = stream.take(ANSWER_BYTES_MAX);
-    limited.read_to_string(&mut answer).map_err(words)?;
-    let (head, body) = answer.split_once("\r\n\r\n").ok_or("no HTTP answers")?;
+    let answer = if secured.is_some() {
+        let own = crate::profile::current()
+            .map_err(|error| error.to_string())?
+            .security
+            .tls;
+        let config = own.map_or_else(|| tls::client_from_files(None, None), Ok)?;
+        let host = admin.rsplit_once(':').map_or(admin, |(host, _)| host);
+        let connection = tls::connection_to(config, host).map_err(words)?;
+        exchange(StreamOwned::new(connection, stream), &request)
+    } else {
+        exchange(stream, &request)
+    };
+    let answer = answer.map_err(words)?;
+    let (head, body) = answer
+        .split_once("\r\n\r\n")
+        .ok_or("no HTTP answers; with TLS, put https:// in front")?;
     if head.split(' ').nth(1) != Some("200") {
         return Err(format!("it answers {}", head.lines().next().unwrap_or("")));
     }
     serde_json::from_str(body).map_err(|_| "its answer is no health report".to_owned())
+}
+
+fn exchange(mut stream: impl Read + Write, request: &str) -> std::io::Result<String> {
+    stream.write_all(request.as_bytes())?;
+    let mut answer = Vec::new();
+    stream.take(ANSWER_BYTES_MAX).read_to_end(&mut answer)?;
+    Ok(String::from_utf8_lossy(&answer).into_owned())
 }
 
 fn is_good(report: &Value) -> bool {

@@ -10,6 +10,7 @@
 #[macro_use]
 mod stderr;
 
+pub mod acl;
 mod arguments;
 pub mod cluster;
 pub mod completion;
@@ -28,7 +29,9 @@ pub mod output;
 pub mod parse;
 pub mod partition;
 mod partitioner;
+mod password;
 mod position;
+pub mod profile;
 mod program;
 pub mod progress;
 mod reassign;
@@ -37,6 +40,7 @@ mod survey;
 mod time;
 pub mod topic;
 pub mod transaction;
+pub mod user;
 
 pub use error::CliError;
 pub use output::Format;

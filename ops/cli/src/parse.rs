@@ -53,8 +53,9 @@ fn stop(name: &str, line: &CommandLine<'_>, exit: &EarlyExit) -> Stop {
     let flags = line.command.flags.iter().filter(|flag| !flag.hidden);
     let mut known: Vec<String> = flags.map(|flag| flag.long.to_owned()).collect();
     if exit.status.is_ok() {
-        let note =
-            format!("\n{BOOTSTRAP_VARIABLE} in the environment replaces the default of -b.\n");
+        let note = format!(
+            "\n{BOOTSTRAP_VARIABLE} in the environment replaces the default of -b.\n--profile NAME gives the address, TLS and a login; see `{name} profile --help`.\n"
+        );
         let connects = known.iter().any(|flag| flag == "--bootstrap");
         return Stop::Help(exit.output.clone() + if connects { &note } else { "" });
     }

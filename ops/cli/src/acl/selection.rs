@@ -1,0 +1,221 @@
+//! From flags to the ACLs that they mean.
+
+use streambus_proto::acl::{
+    Acl, AclFilter, AclOperation, CLUSTER_NAME, Hosts, PatternType, Permission, ResourceType,
+    USER_PREFIX, WILDCARD,
+};
+
+pub(super) type Resource<'a> = (ResourceType, &'a str);
+
+/// The shortcuts for the usual clients.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Roles {
+    pub(super) produces: bool,
+    pub(super) consumes: bool,
+}
+
+impl Roles {
+    /// What these clients do with a kind of resource. Each of these implies the right to describe.
+    pub(super) fn operations(self, kind: ResourceType) -> Vec<AclOperation> {
+        let writes =
+            self.produces && [ResourceType::Topic, ResourceType::TransactionalId].contains(&kind);
+        let reads = self.consumes && [ResourceType::Topic, ResourceType::Group].contains(&kind);
+        let all = [
+            writes.then_some(AclOperation::Write),
+            reads.then_some(AclOperation::Read),
+        ];
+        all.into_iter().flatten().collect()
+    }
+}
+
+/// The flags that `create`, `list` and `delete` share.
+#[derive(Default)]
+pub(super) struct Selection<'a> {
+    pub(super) users: &'a [String],
+    pub(super) hosts: &'a [String],
+    pub(super) resources: Vec<Resource<'a>>,
+    pub(super) operations: Vec<AclOperation>,
+    pub(super) roles: Roles,
+    pub(super) is_prefix: bool,
+    pub(super) denies: bool,
+}
+
+/// Reads names of operations with commas between them.
+pub(super) fn operations(text: &str) -> Result<Vec<AclOperation>, String> {
+    let one = |name: &str| {
+        let known: Vec<_> = AclOperation::ALL.iter().map(|one| one.as_str()).collect();
+        AclOperation::from_name(name.trim())
+            .ok_or_else(|| format!("expected some of {}", known.join(", ")))
+    };
+    text.split(',').map(one).collect()
+}
+
+pub(super) fn resources<'a>(
+    topics: &'a [String],
+    groups: &'a [String],
+    ids: &'a [String],
+    cluster: bool,
+) -> Vec<Resource<'a>> {
+    let named = [
+        (ResourceType::Topic, topics),
+        (ResourceType::Group, groups),
+        (ResourceType::TransactionalId, ids),
+    ];
+    let named = named
+        .into_iter()
+        .flat_map(|(kind, names)| names.iter().map(move |name| (kind, name.as_str())));
+    named
+        .chain(cluster.then_some((ResourceType::Cluster, CLUSTER_NAME)))
+        .collect()
+}
+
+/// A user's name, also if it is given as `User:NAME`.
+pub(super) fn bare(user: &str) -> &str {
+    user.strip_prefix(USER_PREFIX).unwrap_or(user)
+}
+
+/// Each value, or `None` alone if there is none.
+fn or_any<T: Clone>(values: &[T]) -> Vec<Option<T>> {
+    let some = values.iter().cloned().map(Some);
+    some.chain(values.is_empty().then_some(None)).collect()
+}
+
+impl Selection<'_> {
+    /// The operations on a kind of resource. Empty if no flag names any.
+    pub(super) fn operations_on(&self, kind: ResourceType) -> Result<Vec<AclOperation>, String> {
+        let all = [self.operations.clone(), self.roles.operations(kind)].concat();
+        if all.is_empty() && (self.roles.produces || self.roles.consumes) {
+            return Err("--producer goes with --topic and --transactional-id, --consumer with --topic and --group".to_owned());
+        }
+        Ok(all)
+    }
+
+    /// One filter for each combination of the flags.
+    pub(super) fn filters(&self) -> Result<Vec<AclFilter>, String> {
+        let mut filters = Vec::new();
+        for resource in or_any(&self.resources) {
+            let kind = resource.map_or(ResourceType::Any, |(kind, _)| kind);
+            let of_resource = AclFilter {
+                resource_type: kind,
+                name: resource.map(|(_, name)| name.to_owned()),
+                pattern: match resource {
+                    _ if self.is_prefix && kind != ResourceType::Cluster => PatternType::Prefixed,
+                    Some(_) => PatternType::Literal,
+                    None => PatternType::Any,
+                },
+                permission: match (self.denies, self.operations_on(kind)?.is_empty()) {
+                    (true, _) => Permission::Deny,
+                    (false, true) => Permission::Any,
+                    // Whoever takes a right away must not remove its denial too.
+                    (false, false) => Permission::Allow,
+                },
+                ..AclFilter::default()
+            };
+            for operation in or_any(&self.operations_on(kind)?) {
+                for user in or_any(self.users) {
+                    filters.extend(or_any(self.hosts).into_iter().map(|host| {
+                        AclFilter {
+                            principal: user
+                                .as_ref()
+                                .map(|user| format!("{USER_PREFIX}{}", bare(user))),
+                            operation: operation.unwrap_or_default(),
+                            host,
+                            ..of_resource.clone()
+                        }
+                    }));
+                }
+            }
+        }
+        Ok(filters)
+    }
+
+    /// The ACLs to create.
+    pub(super) fn acls(&self) -> Result<Vec<Acl>, String> {
+        if let Some(host) = self.hosts.iter().find(|host| Hosts::parse(host).is_none()) {
+            return Err(format!(
+                "--host {host:?} would match no client: give an IP address, a range such as 10.1.0.0/16, or *"
+            ));
+        }
+        for (_, name) in &self.resources {
+            if name.ends_with('*') && (self.is_prefix || *name != WILDCARD) {
+                return Err(format!(
+                    "{name:?} would match only names with a *: for a prefix, leave out the * and add --prefix; for all names, give * alone"
+                ));
+            }
+        }
+        let acl = |filter: AclFilter| {
+            let acl = Acl {
+                principal: filter.principal.ok_or("name a --user")?,
+                name: filter
+                    .name
+                    .ok_or("name a --topic, a --group, a --transactional-id or the --cluster")?,
+                host: filter.host.unwrap_or_else(|| WILDCARD.to_owned()),
+                resource_type: filter.resource_type,
+                pattern: filter.pattern,
+                operation: filter.operation,
+                permission: filter.permission,
+            };
+            if acl.operation == AclOperation::Any {
+                return Err("name an --operation, or add --producer or --consumer".to_owned());
+            }
+            acl.check().map(|()| acl)
+        };
+        let mut acls = self
+            .filters()?
+            .into_iter()
+            .map(acl)
+            .collect::<Result<Vec<_>, String>>()?;
+        acls.sort();
+        acls.dedup();
+        Ok(acls)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use argh::FromArgs;
+
+    use super::super::CreateAcls;
+
+    #[test]
+    fn flags_become_acls_or_say_what_is_missing() {
+        for (flags, expected) in [
+            (
+                "--user a --producer --topic t",
+                "allow User:a from * to write topic \"t\"",
+            ),
+            (
+                "--user User:a --consumer --topic t --group g --prefix",
+                "allow User:a from * to read topic with prefix \"t\"; allow User:a from * to read group with prefix \"g\"",
+            ),
+            (
+                "--user * --deny --cluster --prefix --operation DescribeConfigs --host ::1",
+                "deny User:* from ::1 to describe-configs cluster \"kafka-cluster\"",
+            ),
+            ("--producer --topic t", "name a --user"),
+            ("--user a --operation read", "name a --topic"),
+            ("--user a --topic t", "name an --operation"),
+            ("--user a --producer --group g", "--producer goes with"),
+            (
+                "--user a --producer --topic t-*",
+                "\"t-*\" would match only",
+            ),
+            (
+                "--user a --producer --topic t --host web1",
+                "--host \"web1\" would match no client",
+            ),
+        ] {
+            let create = CreateAcls::from_args(&[], &flags.split(' ').collect::<Vec<_>>()).unwrap();
+            match create.selection().acls() {
+                Ok(acls) => assert_eq!(
+                    acls.iter()
+                        .map(ToString::to_string)
+                        .collect::<Vec<_>>()
+                        .join("; "),
+                    expected
+                ),
+                Err(reason) => assert!(reason.starts_with(expected), "{flags}: {reason}"),
+            }
+        }
+    }
+}

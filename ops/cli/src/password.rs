@@ -1,0 +1,52 @@
+//! Gets a password from a file, from standard input, or from a person. Never from an argument,
+//! which other users of the machine can see.
+
+use std::io::{IsTerminal, Read, stdin};
+use std::path::Path;
+
+use console::Term;
+use streambus_auth::files;
+
+use crate::CliError;
+use crate::files::expand_home;
+
+const BYTES_MAX: usize = 4_096;
+
+/// The password of a user. A person types a new one twice.
+pub(crate) fn read(file: Option<&str>, user: &str, is_new: bool) -> Result<String, CliError> {
+    let password = match file.filter(|file| *file != "-") {
+        Some(file) => expand_home(file).and_then(|path| files::read_secret(Path::new(&path))),
+        None if stdin().is_terminal() => typed(user, is_new),
+        None => {
+            let mut bytes = Vec::new();
+            let mut some = stdin().take(2 * BYTES_MAX as u64 + 8);
+            some.read_to_end(&mut bytes).map_err(CliError::Input)?;
+            let read = files::secret(&files::without_mark(bytes)).map(str::to_owned);
+            read.map_err(|reason| {
+                format!("the password on standard input {reason}, or use --password-file")
+            })
+        }
+    };
+    match password.map_err(CliError::Refused)? {
+        long if long.len() > BYTES_MAX => Err(CliError::Refused(format!(
+            "a password may have {BYTES_MAX} bytes"
+        ))),
+        password => Ok(password),
+    }
+}
+
+fn typed(user: &str, is_new: bool) -> Result<String, String> {
+    let ask = |prompt: &str| {
+        eprint!("{prompt}: ");
+        let line = Term::stderr()
+            .read_secure_line()
+            .ok()
+            .filter(|line| !line.is_empty());
+        line.ok_or("no password was typed; --password-file reads one from a file")
+    };
+    let password = ask(&format!("password of {user:?}"))?;
+    if is_new && ask("again")? != password {
+        return Err("the two passwords differ; nothing was changed".to_owned());
+    }
+    Ok(password)
+}

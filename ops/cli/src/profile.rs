@@ -1,0 +1,288 @@
+//! Profiles: files with the address of a cluster and the credentials for it.
+//!
+//! `--profile`, or else `STREAMBUS_PROFILE`, names one. Otherwise the one that `profile use` chose
+//! counts.
+
+mod commands;
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+
+use streambus_auth::files::read_secret;
+use streambus_client::security::{Hash, Login, Mechanism, Security};
+use toml::Table;
+
+use crate::CliError;
+use crate::files::{expand_home, read_text};
+pub use commands::ProfileCommand;
+
+const VARIABLE: &str = "STREAMBUS_PROFILE";
+const FLAG: &str = "--profile";
+/// The file with the name that `profile use` chose.
+const CHOICE: &str = "current-profile";
+/// The keys of a profile.
+const KEYS: [&str; 10] = [
+    "bootstrap",
+    "tls",
+    "ca_file",
+    "cert_file",
+    "key_file",
+    "mechanism",
+    "user",
+    "password",
+    "password_file",
+    "token_file",
+];
+
+static FLAGGED: OnceLock<String> = OnceLock::new();
+
+/// Where a cluster is, and how to connect to it.
+#[derive(Debug, Clone, Default)]
+pub struct Profile {
+    /// The addresses of some of its brokers.
+    pub bootstrap: Option<String>,
+    /// TLS and the login.
+    pub security: Security,
+}
+
+/// Takes `--profile NAME` from anywhere in a command line, and makes it the current profile. This
+/// comes before the parser, because the profile has the default of `--bootstrap`.
+pub fn take_flag(arguments: &mut Vec<OsString>) {
+    let words = arguments
+        .iter()
+        .map(|word| word.to_string_lossy().into_owned());
+    let words: Vec<String> = words.take_while(|word| word != "--").collect();
+    for (at, word) in words.iter().enumerate() {
+        let (name, count) = match word.strip_prefix(FLAG) {
+            Some("") => (words.get(at + 1).map(String::as_str), 2),
+            rest => (rest.and_then(|rest| rest.strip_prefix('=')), 1),
+        };
+        if let Some(name) = name {
+            FLAGGED.get_or_init(|| name.to_owned());
+            arguments.drain(at..at + count);
+            return;
+        }
+    }
+}
+
+fn folder() -> Result<PathBuf, CliError> {
+    let set = |name| {
+        std::env::var_os(name)
+            .filter(|value| !value.is_empty())
+            .map(PathBuf::from)
+    };
+    let base = set("XDG_CONFIG_HOME").or_else(|| Some(set("HOME")?.join(".config")));
+    let unknown =
+        "profiles have no folder: set HOME or XDG_CONFIG_HOME, or name a profile by its path";
+    Ok(base
+        .ok_or_else(|| CliError::Refused(unknown.to_owned()))?
+        .join("streambus"))
+}
+
+/// The file of a profile. A name with a `/` or a `.` is a path.
+fn path_of(name: &str) -> Result<PathBuf, CliError> {
+    if name.contains(['/', '.']) {
+        return expand_home(name)
+            .map(PathBuf::from)
+            .map_err(CliError::Refused);
+    }
+    Ok(folder()?.join("profiles").join(format!("{name}.toml")))
+}
+
+/// Whether the command line names the profile. Its address then beats `STREAMBUS_BOOTSTRAP`.
+pub(crate) fn is_flagged() -> bool {
+    FLAGGED.get().is_some()
+}
+
+fn current_name() -> Option<String> {
+    let chosen = || {
+        Some(
+            std::fs::read_to_string(folder().ok()?.join(CHOICE))
+                .ok()?
+                .trim()
+                .to_owned(),
+        )
+    };
+    let named = FLAGGED
+        .get()
+        .cloned()
+        .or_else(|| std::env::var(VARIABLE).ok());
+    named.or_else(chosen).filter(|name| !name.is_empty())
+}
+
+/// The address in the current profile. An error is left to [`current`].
+pub(crate) fn current_bootstrap() -> Option<String> {
+    let file = ProfileFile::read(&path_of(&current_name()?).ok()?).ok()?;
+    file.text("bootstrap").map(str::to_owned)
+}
+
+/// The current profile, or an empty one.
+///
+/// # Errors
+/// As for [`load`].
+pub fn current() -> Result<Profile, CliError> {
+    current_name().map_or_else(|| Ok(Profile::default()), |name| load(&name))
+}
+
+/// Reads a profile by its name or path, with the files that it names.
+///
+/// # Errors
+/// [`CliError::Refused`] with what is wrong.
+pub fn load(name: &str) -> Result<Profile, CliError> {
+    let path = path_of(name)?;
+    let loaded = ProfileFile::read(&path).and_then(|file| file.profile());
+    loaded.map_err(|reason| CliError::Refused(format!("profile {}: {reason}", path.display())))
+}
+
+/// The keys of a profile. Paths in it begin at its folder.
+struct ProfileFile {
+    values: Table,
+    folder: PathBuf,
+}
+
+impl ProfileFile {
+    fn read(path: &Path) -> Result<ProfileFile, String> {
+        let text = read_text(&path.to_string_lossy());
+        let text =
+            text.map_err(|error| format!("{error}; `streambus profile list` shows the profiles"))?;
+        let values: Table = text.parse().map_err(|error: toml::de::Error| {
+            // The library's own text shows the line, which may hold a password.
+            let before = text
+                .get(..error.span().unwrap_or_default().start)
+                .unwrap_or_default();
+            format!(
+                "line {} is not TOML: write key = \"value\"",
+                1 + before.matches('\n').count()
+            )
+        })?;
+        for (key, value) in &values {
+            if !KEYS.contains(&key.as_str()) {
+                return Err(format!(
+                    "there is no key {key:?}; there are {}",
+                    KEYS.join(", ")
+                ));
+            }
+            match key.as_str() {
+                "tls" if !value.is_bool() => return Err("tls must be true or false".to_owned()),
+                _ if key != "tls" && !value.is_str() => {
+                    return Err(format!("{key} must be in quotes"));
+                }
+                _ => {}
+            }
+        }
+        let folder = path.parent().unwrap_or(Path::new("")).to_owned();
+        Ok(ProfileFile { values, folder })
+    }
+
+    fn text(&self, key: &str) -> Option<&str> {
+        self.values.get(key)?.as_str()
+    }
+
+    fn path(&self, key: &str) -> Result<Option<PathBuf>, String> {
+        let path = self.text(key).map(expand_home).transpose()?;
+        Ok(path.map(|path| self.folder.join(path)))
+    }
+
+    fn has_tls(&self) -> bool {
+        let stated = self.values.get("tls").and_then(toml::Value::as_bool);
+        stated.unwrap_or(self.text("ca_file").or(self.text("cert_file")).is_some())
+    }
+
+    fn profile(&self) -> Result<Profile, String> {
+        let mut security = Security::default();
+        if self.has_tls() {
+            let (certificate, key) = (self.path("cert_file")?, self.path("key_file")?);
+            if certificate.is_some() != key.is_some() {
+                return Err("cert_file and key_file need each other".to_owned());
+            }
+            let own = certificate.as_deref().zip(key.as_deref());
+            security = security.with_tls(self.path("ca_file")?.as_deref(), own)?;
+        }
+        security.login = self.login()?;
+        let bootstrap = self.text("bootstrap").map(str::to_owned);
+        Ok(Profile {
+            bootstrap,
+            security,
+        })
+    }
+
+    fn mechanism(&self) -> Result<Option<Mechanism>, String> {
+        let Some(name) = self.text("mechanism") else {
+            let by_token = self.text("token_file").map(|_| Mechanism::OAuthBearer);
+            let named = ["user", "password", "password_file"]
+                .iter()
+                .find_map(|key| self.text(key));
+            return Ok(by_token.or(named.map(|_| Mechanism::Scram(Hash::Sha256))));
+        };
+        let known = Mechanism::ALL.map(Mechanism::name).join(", ");
+        Mechanism::from_name(name)
+            .map(Some)
+            .ok_or_else(|| format!("mechanism {name:?} is none of {known}"))
+    }
+
+    fn login(&self) -> Result<Option<Login>, String> {
+        let Some(mechanism) = self.mechanism()? else {
+            return Ok(None);
+        };
+        let lacks = |key: &str| format!("{} needs {key}", mechanism.name());
+        if mechanism == Mechanism::OAuthBearer {
+            let path = self
+                .path("token_file")?
+                .ok_or_else(|| lacks("token_file"))?;
+            return Ok(Some(Login::token(move || {
+                Ok(read_secret(&path)?.trim().to_owned())
+            })));
+        }
+        let user = self.text("user").ok_or_else(|| lacks("user"))?;
+        let password = match (self.path("password_file")?, self.text("password")) {
+            (Some(path), _) => read_secret(&path)?,
+            (None, password) => password
+                .ok_or_else(|| lacks("password_file or password"))?
+                .to_owned(),
+        };
+        Ok(Some(match mechanism {
+            Mechanism::Scram(hash) => Login::scram(hash, user, &password),
+            _ => Login::plain(user, &password),
+        }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_profile_is_read_or_refused_without_showing_its_password() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join("pw"), "hush\r\n").unwrap();
+        for (text, expected) in [
+            ("\u{feff}bootstrap = 'a:1'\r\n", "login: None"),
+            (
+                "user = 'a'\npassword_file = 'pw'",
+                "\"a\" with SCRAM-SHA-256",
+            ),
+            (
+                "user = 'a'\npassword = 'hush'\nmechanism = 'plain'",
+                "with PLAIN",
+            ),
+            ("token_file = 'pw'", "with OAUTHBEARER"),
+            ("user = 'a'\npassword = hush", "line 2 is not TOML"),
+            ("user = 'a'", "needs password_file or password"),
+            ("password = 'hush'", "needs user"),
+            ("pasword = 'hush'", "there is no key"),
+            ("mechanism = 'GSSAPI'", "none of PLAIN"),
+            ("cert_file = 'pw'", "need each other"),
+            ("ca_file = 'pw'", "it must be PEM"),
+        ] {
+            let path = dir.path().join("p.toml");
+            std::fs::write(&path, text).unwrap();
+            let found = load(path.to_str().unwrap())
+                .map_or_else(|it| it.to_string(), |it| format!("{it:?}"));
+            assert!(
+                found.contains(expected) && !found.contains("hush"),
+                "{text}: {found}"
+            );
+        }
+    }
+}

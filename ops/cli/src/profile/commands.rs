@@ -1,0 +1,253 @@
+//! `streambus profile`: creates, lists, chooses and deletes profiles.
+
+use std::fs;
+use std::path::PathBuf;
+
+use argh::{ArgsInfo, FromArgs};
+use serde_json::json;
+use toml::Table;
+
+use super::{CHOICE, ProfileFile, current_name, folder, path_of};
+use crate::connect::{BOOTSTRAP, check_addresses};
+use crate::files::{expand_home, write_private};
+use crate::output::{plain, print, table};
+use crate::{CliError, Format, password};
+
+/// Addresses and credentials of clusters, for --profile.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "profile")]
+pub struct ProfileCommand {
+    #[argh(subcommand)]
+    verb: ProfileVerb,
+}
+
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand)]
+enum ProfileVerb {
+    Create(CreateProfile),
+    List(ListProfiles),
+    Use(UseProfile),
+    Delete(DeleteProfile),
+}
+
+/// Create a profile. With --user and no --password-file, it asks for the password and keeps it.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "create")]
+struct CreateProfile {
+    /// its name: letters, digits, - and _
+    #[argh(positional)]
+    name: String,
+    /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
+    #[argh(option, short = 'b', default = "BOOTSTRAP.to_owned()")]
+    bootstrap: String,
+    /// use TLS with the authorities of the system
+    #[argh(switch)]
+    tls: bool,
+    /// use TLS with the authorities in this PEM file
+    #[argh(option)]
+    ca_file: Option<String>,
+    /// the client's own certificate, as PEM
+    #[argh(option)]
+    cert_file: Option<String>,
+    /// the key of that certificate, as PEM
+    #[argh(option)]
+    key_file: Option<String>,
+    /// one of PLAIN, SCRAM-SHA-256 (default), SCRAM-SHA-512 and OAUTHBEARER
+    #[argh(option)]
+    mechanism: Option<String>,
+    /// the user's name
+    #[argh(option)]
+    user: Option<String>,
+    /// a file with the password; it is read at each use
+    #[argh(option)]
+    password_file: Option<String>,
+    /// a file with a token for OAUTHBEARER; it is read at each login
+    #[argh(option)]
+    token_file: Option<String>,
+}
+
+/// List the profiles.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "list")]
+struct ListProfiles {
+    /// text or json
+    #[argh(option, default = "Format::Text")]
+    format: Format,
+}
+
+/// Choose the profile of commands that name none.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "use")]
+struct UseProfile {
+    /// its name or path; without one, commands use no profile
+    #[argh(positional)]
+    name: Option<String>,
+}
+
+/// Delete a profile.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "delete")]
+struct DeleteProfile {
+    /// its name
+    #[argh(positional)]
+    name: String,
+}
+
+impl ProfileCommand {
+    /// Runs the command.
+    ///
+    /// # Errors
+    /// [`CliError`], ready to be printed.
+    pub fn run(&self) -> Result<(), CliError> {
+        match &self.verb {
+            ProfileVerb::Create(create) => create.run(),
+            ProfileVerb::List(ListProfiles { format }) => list(*format),
+            ProfileVerb::Use(UseProfile { name }) => choose(name.as_deref()),
+            ProfileVerb::Delete(DeleteProfile { name }) => delete(name),
+        }
+    }
+}
+
+/// The file of a profile in our folder.
+fn own_path(name: &str) -> Result<PathBuf, CliError> {
+    let is_usable = |letter: char| letter.is_alphanumeric() || "-_".contains(letter);
+    if !(1..=100).contains(&name.len()) || !name.chars().all(is_usable) {
+        let reason =
+            format!("the name {name:?} is refused: use up to 100 letters, digits, - and _");
+        return Err(CliError::Refused(reason));
+    }
+    path_of(name)
+}
+
+fn absolute(path: &str) -> Result<String, CliError> {
+    let path = std::path::absolute(expand_home(path).map_err(CliError::Refused)?);
+    Ok(path
+        .map_err(|error| CliError::Refused(error.to_string()))?
+        .display()
+        .to_string())
+}
+
+impl CreateProfile {
+    fn run(&self) -> Result<(), CliError> {
+        let (path, name) = (own_path(&self.name)?, &self.name);
+        if path.exists() {
+            let reason = format!(
+                "profile {name} exists; edit {}, or delete it first",
+                path.display()
+            );
+            return Err(CliError::Refused(reason));
+        }
+        check_addresses(&self.bootstrap)?;
+        let mut values = Table::new();
+        let mut set = |key: &str, value: Option<String>| {
+            values.extend(value.map(|it| (key.to_owned(), it.into())));
+        };
+        set("bootstrap", Some(self.bootstrap.clone()));
+        set("mechanism", self.mechanism.clone());
+        set("user", self.user.clone());
+        for (key, file) in [
+            ("ca_file", &self.ca_file),
+            ("cert_file", &self.cert_file),
+            ("key_file", &self.key_file),
+            ("password_file", &self.password_file),
+            ("token_file", &self.token_file),
+        ] {
+            set(key, file.as_deref().map(absolute).transpose()?);
+        }
+        if let (Some(user), None) = (&self.user, &self.password_file) {
+            set("password", Some(password::read(None, user, false)?));
+        }
+        values.extend(self.tls.then(|| ("tls".to_owned(), true.into())));
+        let file = ProfileFile {
+            values,
+            folder: PathBuf::new(),
+        };
+        file.profile().map_err(CliError::Refused)?;
+        write_private(&path, &file.values.to_string()).map_err(CliError::Refused)?;
+        eprintln!(
+            "created {}; add --profile {name} to commands, or run `streambus profile use {name}`",
+            path.display()
+        );
+        Ok(())
+    }
+}
+
+fn list(format: Format) -> Result<(), CliError> {
+    let entries = fs::read_dir(folder()?.join("profiles"))
+        .into_iter()
+        .flatten()
+        .flatten();
+    let names =
+        entries.filter_map(|it| Some(it.file_name().to_str()?.strip_suffix(".toml")?.to_owned()));
+    let (mut names, current): (Vec<String>, _) = (names.collect(), current_name());
+    names.extend(current.clone());
+    names.sort();
+    names.dedup();
+    let (mut rows, mut objects) = (Vec::new(), Vec::new());
+    for name in names {
+        let (is_current, file) = (
+            current.as_ref() == Some(&name),
+            ProfileFile::read(&path_of(&name)?),
+        );
+        let text = |key| file.as_ref().ok().and_then(|file| file.text(key));
+        let mechanism = file
+            .as_ref()
+            .ok()
+            .and_then(|file| Some(file.mechanism().ok()??.name()));
+        let (tls, error) = (
+            file.as_ref().is_ok_and(ProfileFile::has_tls),
+            file.as_ref().err(),
+        );
+        objects.push(json!({
+            "name": name, "current": is_current, "bootstrap": text("bootstrap"), "tls": tls,
+            "mechanism": mechanism, "user": text("user"), "error": error,
+        }));
+        let address = text("bootstrap").or(error.map(String::as_str));
+        let cells = [
+            is_current.then_some("*"),
+            Some(&*name),
+            address,
+            tls.then_some("yes"),
+            mechanism,
+            text("user"),
+        ];
+        rows.push(cells.map(|cell| plain(cell.unwrap_or_default())).to_vec());
+    }
+    let text = match format {
+        Format::Text => table(
+            &["", "PROFILE", "BOOTSTRAP", "TLS", "MECHANISM", "USER"],
+            &rows,
+        ),
+        Format::Json => format!("{}\n", json!(objects)),
+    };
+    print(&text).map(drop).map_err(CliError::Output)
+}
+
+fn choose(name: Option<&str>) -> Result<(), CliError> {
+    let mut chosen = name.unwrap_or_default().to_owned();
+    if let Some(name) = name {
+        super::load(name)?;
+        if name.contains(['/', '.']) {
+            chosen = absolute(name)?;
+        }
+    }
+    write_private(&folder()?.join(CHOICE), &chosen).map_err(CliError::Refused)?;
+    eprintln!(
+        "commands use {}",
+        name.map_or("no profile".to_owned(), |name| format!("profile {name}"))
+    );
+    Ok(())
+}
+
+fn delete(name: &str) -> Result<(), CliError> {
+    fs::remove_file(own_path(name)?).map_err(|error| {
+        CliError::Refused(format!(
+            "profile {name} can't be deleted: {error}; see `streambus profile list`"
+        ))
+    })?;
+    eprintln!("deleted profile {name}");
+    if fs::read_to_string(folder()?.join(CHOICE)).is_ok_and(|chosen| chosen == name) {
+        choose(None)?;
+    }
+    Ok(())
+}
