@@ -11,7 +11,9 @@ use std::process::ExitCode;
 
 use argh::{ArgsInfo, FromArgs};
 use streambus_cli::{
-    Format, as_called,
+    Format,
+    acl::AclCommand,
+    as_called,
     cluster::ClusterCommand,
     completion::CompletionCommand,
     group::GroupCommand,
@@ -19,9 +21,11 @@ use streambus_cli::{
     node::NodeCommand,
     parse::{EXIT_USAGE, Stop, parse},
     partition::PartitionCommand,
+    profile::{self, ProfileCommand},
     program,
     topic::TopicCommand,
     transaction::TransactionCommand,
+    user::UserCommand,
 };
 
 use commands::{
@@ -29,6 +33,7 @@ use commands::{
     config::{self, Config},
     dev::Dev,
     outcome, printed,
+    security::SecurityCommand,
     start::StartCommand,
     storage::StorageCommand,
 };
@@ -38,6 +43,10 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// StreamBus: a durable streaming broker that speaks the Kafka protocol.
 #[derive(FromArgs, ArgsInfo)]
 struct Arguments {
+    /// the name or file of a profile, with a cluster's address and the credentials for it; it may
+    /// stand anywhere (default: `STREAMBUS_PROFILE`, or what `profile use` chose)
+    #[argh(option)]
+    profile: Option<String>,
     #[argh(subcommand)]
     command: Command,
 }
@@ -55,6 +64,10 @@ enum Command {
     Cluster(ClusterCommand),
     Node(NodeCommand),
     Partition(PartitionCommand),
+    User(UserCommand),
+    Acl(AclCommand),
+    Profile(ProfileCommand),
+    Security(SecurityCommand),
     Health(HealthCommand),
     Storage(StorageCommand),
     Completion(CompletionCommand),
@@ -77,6 +90,7 @@ fn main() -> ExitCode {
     {
         *only = "version".into();
     }
+    profile::take_flag(&mut arguments);
     let arguments: Arguments = match parse(&program(), arguments) {
         Ok(arguments) => arguments,
         Err(Stop::Help(text)) => return printed(&text),
@@ -85,7 +99,16 @@ fn main() -> ExitCode {
             return ExitCode::from(EXIT_USAGE);
         }
     };
-    match arguments.command {
+    // The first one is not among the arguments any more.
+    if arguments.profile.is_some() {
+        eprintln!("{}: give --profile once", program());
+        return ExitCode::from(EXIT_USAGE);
+    }
+    run(arguments.command)
+}
+
+fn run(command: Command) -> ExitCode {
+    match command {
         Command::Start(start) => outcome(start.run()),
         Command::Dev(dev) => outcome(dev.run()),
         Command::Check(check) => check::run(&check),
@@ -103,6 +126,13 @@ fn main() -> ExitCode {
         Command::Partition(partition) => {
             outcome(partition.run().map_err(|error| error.to_string()))
         }
+        Command::User(user) => outcome(user.run().map_err(|error| error.to_string())),
+        Command::Acl(acl) => match acl.run() {
+            Ok(is_allowed) => ExitCode::from(u8::from(!is_allowed)),
+            Err(error) => outcome(Err(error.to_string())),
+        },
+        Command::Profile(profile) => outcome(profile.run().map_err(|error| error.to_string())),
+        Command::Security(security) => outcome(security.run()),
         Command::Health(health) => match health.run() {
             Ok(good) => ExitCode::from(u8::from(!good)),
             Err(error) => {

@@ -9,6 +9,7 @@ use streambus_shards::{
     BLOCK_BYTES, BufMut, File, OpenOptions, disk, now, probe, run_alone, try_ring_memory,
 };
 
+use streambus_security::{NodeSecurity, advice};
 use streambus_settings::Config;
 use streambus_settings::node::{Advertise, ListenerConfig};
 
@@ -138,6 +139,49 @@ pub fn listeners(config: &Config) -> Vec<Finding> {
     shown
         .map(|(name, listener)| listener_addresses(name, listener))
         .collect()
+}
+
+/// Whether certificates and passwords can be loaded, and which combinations of settings are unsafe.
+pub fn security(config: &Config) -> Vec<Finding> {
+    let finding = |found: String, judged| Finding::new("security", found, judged);
+    let loaded = match NodeSecurity::load(config) {
+        Ok(loaded) => loaded,
+        Err(reason) => {
+            return vec![finding(
+                reason,
+                Some((Verdict::Fail, "correct that setting or file")),
+            )];
+        }
+    };
+    let risks = advice::risks(config).into_iter();
+    let mut findings: Vec<_> = risks
+        .map(|risk| finding(risk.found, Some((Verdict::Warn, risk.remedy))))
+        .collect();
+    let now = std::time::SystemTime::UNIX_EPOCH
+        .elapsed()
+        .unwrap_or_default();
+    for (setting, end) in loaded.expiries() {
+        let verdict = match end.checked_sub(now.as_secs()) {
+            None => Verdict::Fail,
+            Some(left) if left <= config.security.tls_expiry_warning_ms / 1_000 => Verdict::Warn,
+            Some(_) => continue,
+        };
+        let found = format!(
+            "the certificate in {setting} {}",
+            advice::expiry_in_words(end, now)
+        );
+        findings.push(finding(
+            found,
+            Some((verdict, "replace the file; no restart is needed")),
+        ));
+    }
+    if findings.is_empty() {
+        findings.push(finding(
+            "no unsafe combination of settings".to_owned(),
+            None,
+        ));
+    }
+    findings
 }
 
 fn listener_addresses(name: &str, listener: &ListenerConfig) -> Finding {

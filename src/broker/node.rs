@@ -11,10 +11,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use streambus_proto::in_process::Entry;
+use streambus_security::{NodeSecurity, ServerTls, advice};
+use streambus_settings::security::{AuditOutput, WhenFull};
 use streambus_shards::{
     NodePlan, abort_on_panic, catch_stop_signals, keep_large_allocations, now, probe, run_alone,
     run_node, try_ring_memory, watch_stop,
 };
+use streambus_telemetry::audit::{AuditLines, audit_queue};
 use streambus_telemetry::{Health, Registry};
 
 mod control_link;
@@ -31,6 +34,7 @@ use self::prepare::refuse_in_use;
 pub use self::prepare::{LANE_PREFIX, METADATA_DIR, PreparedNode, Start, Surroundings, prepare};
 pub use self::repair::{mark_repaired, repair_lane};
 use crate::config::{CorePlan, executor_count};
+use crate::kafka::Guard;
 use streambus_metadata::{Image, Versions};
 use streambus_settings::Config;
 use streambus_settings::limits::LimitsConfig;
@@ -90,6 +94,8 @@ pub struct Ready {
     pub listeners: Vec<ReadyListener>,
     /// The admin HTTP address, if it is on.
     pub admin: Option<SocketAddr>,
+    /// Whether it speaks HTTPS.
+    pub admin_has_tls: bool,
     /// How long the start took.
     pub started_in: Duration,
 }
@@ -101,6 +107,8 @@ pub struct ReadyListener {
     pub name: String,
     /// The address that it listens on.
     pub address: SocketAddr,
+    /// What clients need, such as `SASL_SSL`.
+    pub protocol: &'static str,
     /// Whether it shows the node or each core as a broker.
     pub advertise: Advertise,
     /// The ports of the cores, if it shows each core as a broker.
@@ -118,6 +126,10 @@ pub struct NodeHandles {
     /// How a service sends Kafka requests to this node: through the client's in-process transport.
     /// It refuses connections until the node serves.
     pub in_process: Arc<dyn Entry>,
+    /// The TLS of the admin HTTP server, if it has any.
+    pub admin_tls: Option<Arc<ServerTls>>,
+    /// The lines of the audit log, if it is on. A service must write them.
+    pub audit: Option<AuditLines>,
 }
 
 /// The services that run beside the cores.
@@ -156,13 +168,16 @@ pub fn run(
     let health = Arc::new(Health::new(cores));
     let drain_timeout = Duration::from_millis(config.shutdown.drain_timeout_ms);
     end_without_cores(Arc::clone(&health), drain_timeout)?;
-    let mut listeners = take_listeners(&config, cores)?;
     let registry = Registry::new();
+    let (guard, audit) = secure(&config, &registry)?;
+    let mut listeners = take_listeners(&config, cores)?;
     let services = start_services(NodeHandles {
         admin_address: admin_address(&config)?,
         registry: registry.clone(),
         health: Arc::clone(&health),
-        in_process: listeners.open_in_process(cores),
+        in_process: listeners.open_in_process(&config, cores),
+        admin_tls: guard.security.http.clone(),
+        audit,
     });
     let services = services.map_err(NodeError::Machine)?;
     let around = Surroundings {
@@ -172,6 +187,7 @@ pub fn run(
         began,
         ready,
         versions: Versions::OWN,
+        guard,
         metadata: Box::new(|_: &Image| {}),
     };
     let plan = NodePlan {
@@ -186,6 +202,21 @@ pub fn run(
     let ended = ended.map_err(|failed| NodeError::Machine(failed.to_string()))?;
     drop(services);
     ended.into_iter().collect()
+}
+
+/// Loads certificates and passwords, and makes the queue of the audit log.
+fn secure(config: &Config, registry: &Registry) -> Result<(Guard, Option<AuditLines>), NodeError> {
+    let security = NodeSecurity::start(config, registry).map_err(NodeError::Machine)?;
+    for risk in advice::risks(config) {
+        tracing::warn!("{}; {}", risk.found, risk.remedy);
+    }
+    let refuses = config.audit.when_full == WhenFull::Refuse;
+    let queue = audit_queue(registry, config.audit.queue_bytes_max, refuses);
+    let (queue, lines) = (config.audit.output != AuditOutput::Off)
+        .then_some(queue)
+        .unzip();
+    let audit = queue.map(Arc::new);
+    Ok((Guard { security, audit }, lines))
 }
 
 /// How many checks in a row, half a second apart, must find a stuck core before the process ends.

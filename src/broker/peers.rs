@@ -8,6 +8,7 @@
 //! Both ends of a connection show regularly that they are there. So a connection that the network
 //! has forgotten is replaced within seconds.
 
+mod encryption;
 mod frames;
 mod handshake;
 mod link;
@@ -24,7 +25,7 @@ pub use frames::{ALIVE_EVERY, FRAME_BYTES_MAX, Frame, FrameReader, Frames, send_
 pub use handshake::CalledCore;
 pub use link::HELLO;
 use link::Link;
-pub use network::{CoreConnection, Network, PeerStream, Timeouts};
+pub use network::{CoreConnection, Network, PeerStream, SERVICE, Timeouts};
 
 /// Sends frames to other nodes.
 pub struct Peers {

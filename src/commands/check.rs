@@ -19,6 +19,9 @@ pub(crate) struct Check {
     /// the settings file
     #[argh(option)]
     config: Option<String>,
+    /// any setting as SECTION.KEY=VALUE; may be repeated
+    #[argh(option)]
+    set: Vec<String>,
     /// text or json
     #[argh(option, default = "Format::Text")]
     format: Format,
@@ -26,7 +29,10 @@ pub(crate) struct Check {
 
 pub(crate) fn run(check: &Check) -> ExitCode {
     let flags = SettingFlags::of("--data-dir", "data.dir", check.data_dir.as_deref());
-    let loaded = match flags.read(check.config.as_deref()) {
+    let loaded = match flags
+        .with_settings(&check.set)
+        .and_then(|flags| flags.read(check.config.as_deref()))
+    {
         Ok(loaded) => loaded,
         Err(line) => return outcome(Err(line)),
     };
@@ -34,6 +40,7 @@ pub(crate) fn run(check: &Check) -> ExitCode {
     let mut findings = check::run(Path::new(&config.data.dir), config::executor_count(config));
     findings.extend(check::resources(&config::CorePlan::here(&config.node)));
     findings.extend(check::listeners(config));
+    findings.extend(check::security(config));
     findings.extend(check::settings(&loaded));
     let text = match check.format {
         Format::Text => check::to_text(&findings),

@@ -16,6 +16,8 @@ use argh::{ArgsInfo, FromArgs};
 use streambus_cli::{files::expand_home, output::count, program};
 use streambus_shards::{ask_to_stop, catch_stop_signals, wait_for_stop_signal};
 
+use super::security::{Init, PROFILE, SETTINGS};
+
 /// The distance between the ports of two nodes.
 const PORT_STEP: u16 = 100;
 /// The distances of a node's other ports from that for clients: by default 9644 and 9093.
@@ -45,6 +47,9 @@ pub(crate) struct Dev {
         from_str_fn(directory)
     )]
     data_dir: PathBuf,
+    /// with TLS, logins, ACLs and an audit log; their files go to `security` in the data directory
+    #[argh(switch)]
+    secure: bool,
 }
 
 fn directory(path: &str) -> Result<PathBuf, String> {
@@ -74,6 +79,9 @@ impl Dev {
                 "--port {} is refused: it must be from 1 to {PORT_MAX}",
                 self.port
             ));
+        }
+        if self.secure {
+            Init::local(&self.security_dir(), self.port).write()?;
         }
         catch_stop_signals().map_err(|error| format!("signals can't be caught: {error}"))?;
         let (events, came) = channel();
@@ -132,14 +140,27 @@ impl Dev {
         outcome.unwrap_or(Ok(()))
     }
 
+    fn security_dir(&self) -> PathBuf {
+        self.data_dir.join("security")
+    }
+
     fn greeting(&self) -> String {
+        let profile = self.security_dir().join(PROFILE);
+        let profile = self.secure.then(|| {
+            format!(
+                " --profile {} -b 127.0.0.1:{}",
+                profile.display(),
+                self.port
+            )
+        });
         let ports = (0..self.nodes).map(|node| self.port + node * PORT_STEP);
         let addresses: Vec<String> = ports.map(|port| format!("127.0.0.1:{port}")).collect();
         format!(
-            "{} at {}; Ctrl-C stops all\n  try  {} topic create hello",
+            "{} at {}; Ctrl-C stops all\n  try  {} topic create hello{}",
             count(self.nodes.into(), "node"),
             addresses.join(", "),
-            program()
+            program(),
+            profile.unwrap_or_default()
         )
     }
 
@@ -168,7 +189,11 @@ impl Dev {
         let settings = settings.into_iter();
         let settings =
             settings.flat_map(|(name, value)| ["--set".to_owned(), format!("{name}={value}")]);
+        let file = self
+            .secure
+            .then(|| format!("--config={}", self.security_dir().join(SETTINGS).display()));
         std::iter::once("start".to_owned())
+            .chain(file)
             .chain(settings)
             .collect()
     }
@@ -222,6 +247,7 @@ mod tests {
             nodes: 3,
             port: 9_092,
             data_dir: PathBuf::from("d"),
+            secure: false,
         };
         let value = |node, name: &str| {
             let arguments = dev.arguments(node);

@@ -74,8 +74,40 @@ impl SettingFlags {
         };
         let mut loaded = config::load(&sources).map_err(|error| error.to_string())?;
         expand_data_dir(&mut loaded)?;
+        locate_files(&mut loaded)?;
         Ok(loaded)
     }
+}
+
+/// Expands `~` in the paths of certificates, passwords and the audit log. A relative path in the
+/// settings file begins at that file's directory, so that the directory can be copied.
+fn locate_files(loaded: &mut LoadedConfig) -> Result<(), String> {
+    let mut paths = Vec::new();
+    for (section, fields) in loaded.config.sections() {
+        for setting in fields.settings() {
+            let key = setting
+                .file
+                .map(|file| file.key)
+                .filter(|key| key.ends_with("file"));
+            let written = key.and_then(|key| Some((key, fields.get(key)?)));
+            paths.extend(written.map(|(key, written)| (section.clone(), setting, key, written)));
+        }
+    }
+    for (section, setting, key, written) in paths {
+        let mut path = expand_home(&written)
+            .map_err(|why| format!("{section}.{key} = {written:?} is refused: {why}"))?;
+        if let config::Origin::File { path: file, .. } = loaded.origin(&format!("{section}.{key}"))
+        {
+            let file = std::path::PathBuf::from(expand_home(&file)?);
+            path = file.with_file_name("").join(path).display().to_string();
+        }
+        let listener = section.strip_prefix("listeners.");
+        match listener.and_then(|name| loaded.config.listeners.get_mut(name)) {
+            Some(listener) => streambus_settings::Section::set(listener, key, &path),
+            None => loaded.config.set(setting, &path),
+        }
+    }
+    Ok(())
 }
 
 fn expand_data_dir(loaded: &mut LoadedConfig) -> Result<(), String> {

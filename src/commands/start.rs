@@ -7,7 +7,7 @@ use streambus::{
     config::CorePlan,
     node::{self, NodeHandles, Ready, Services},
 };
-use streambus_admin::{Handles, OpsConfig, axum::Router};
+use streambus_admin::{CurrentTls, Handles, OpsConfig, axum::Router};
 use streambus_cli::{
     output::{count, print},
     program,
@@ -92,15 +92,20 @@ impl StartCommand {
             // Nobody reads standard output: no reason to stop serving.
             let _ = print(&banner(&ready, &plan, &program()));
         });
-        let ran = node::run(config, &|node| start_services(node, log.dropped()), ready);
+        let ran = node::run(
+            config,
+            &|node| start_services(&loaded.config, node, log.dropped()),
+            ready,
+        );
         // Lines still queued come before the last one, which `main` prints.
         drop(log);
         ran.map_err(|error| error.to_string())
     }
 }
 
-/// Starts the admin HTTP server.
+/// Starts the admin HTTP server and the writer of the audit log.
 fn start_services(
+    settings: &streambus_settings::Config,
     node: NodeHandles,
     log_lines_dropped: logs::DropCount,
 ) -> Result<Services, String> {
@@ -112,11 +117,17 @@ fn start_services(
         health: node.health,
         log_lines_dropped: Some(log_lines_dropped),
         routes: Router::new(),
+        tls: node
+            .admin_tls
+            .map(|tls| Box::new(move || tls.config()) as CurrentTls),
     };
     let ops = streambus_admin::start(&config, handles).map_err(|error| error.to_string())?;
+    let audit = node
+        .audit
+        .map(|lines| streambus_audit::start(settings, lines, node.in_process));
     Ok(Services {
         admin_address: ops.admin_address(),
-        running: Box::new(ops),
+        running: Box::new((ops, audit.transpose()?)),
     })
 }
 
@@ -143,20 +154,28 @@ fn banner(ready: &Ready, plan: &CorePlan, program: &str) -> String {
     );
     for listener in &ready.listeners {
         let _ = write!(out, "  kafka     {} ({}", listener.address, listener.name);
+        if listener.protocol != "PLAINTEXT" {
+            let _ = write!(out, ", {}", listener.protocol);
+        }
         let _ = match listener.advertise {
             Advertise::Core => writeln!(out, ", cores at {})", ports(&listener.core_ports)),
             Advertise::Node => writeln!(out, ", as one broker)"),
         };
     }
     if let Some(address) = ready.admin {
-        let _ = writeln!(out, "  admin     http://{address}/health and /metrics");
+        let scheme = if ready.admin_has_tls { "https" } else { "http" };
+        let _ = writeln!(out, "  admin     {scheme}://{address}/health and /metrics");
     }
-    let bootstrap = ready.listeners.first().map(|listener| listener.address);
-    if let Some(address) = bootstrap {
+    if let Some(listener) = ready.listeners.first() {
+        let profile = if listener.protocol == "PLAINTEXT" {
+            ""
+        } else {
+            " --profile=PROFILE"
+        };
         let _ = writeln!(
             out,
-            "  try       {program} topic create hello --partitions=6 --bootstrap={}",
-            reachable(address)
+            "  try       {program} topic create hello --partitions=6 --bootstrap={}{profile}",
+            reachable(listener.address)
         );
     }
     out
@@ -220,17 +239,20 @@ mod tests {
                 ReadyListener {
                     name: "main".to_owned(),
                     address: ([0, 0, 0, 0], 9092).into(),
+                    protocol: "PLAINTEXT",
                     advertise: Advertise::Core,
                     core_ports: (10092..10097).collect(),
                 },
                 ReadyListener {
                     name: "one".to_owned(),
                     address: ([127, 0, 0, 1], 9093).into(),
+                    protocol: "PLAINTEXT",
                     advertise: Advertise::Node,
                     core_ports: Vec::new(),
                 },
             ],
             admin: Some(([127, 0, 0, 1], 9644).into()),
+            admin_has_tls: false,
             started_in: Duration::from_millis(12),
         };
         let wanted = format!(

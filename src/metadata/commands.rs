@@ -5,17 +5,22 @@
 
 mod suspect_node;
 
+use crate::tables::acls;
 use crate::tables::auto_rebalance;
 use crate::tables::core_moves;
 use crate::tables::longest_lease;
 #[cfg(test)]
 use crate::tables::tests;
+use crate::tables::users;
 
 crate::command::commands! {
     10 => core_moves::AdvanceCoreMove since 2;
     20 => auto_rebalance::NoteRebalance since 2;
     30 => longest_lease::LongestLease since 2;
     32 => suspect_node::SuspectNode since 2;
+    40 => acls::CreateAcls since 2;
+    41 => acls::DeleteAcls since 2;
+    42 => users::AlterUser since 2;
     #[cfg(test)]
     65_535 => tests::WriteNote since 2;
 }

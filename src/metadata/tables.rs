@@ -3,6 +3,7 @@
 //! A line has the kind's type in the metadata log, and the first cluster version that writes it. A
 //! number is never used again.
 
+pub mod acls;
 pub mod auto_rebalance;
 pub mod clean_stops;
 pub mod core_moves;
@@ -11,6 +12,7 @@ pub mod longest_lease;
 #[cfg(test)]
 pub mod tests;
 pub mod unclean_elections;
+pub mod users;
 pub mod wanted_replicas;
 
 crate::table::tables! {
@@ -21,6 +23,9 @@ crate::table::tables! {
     120 => auto_rebalance::AutoRebalance since 2;
     130 => longest_lease::LongestLease since 2;
     132 => unclean_elections::UncleanElection since 2;
+    140 => acls::AclExists since 2;
+    141 => users::User since 2;
+    142 => users::DecoyKey since 2;
     #[cfg(test)]
     65_535 => tests::Note since 2;
 }

@@ -10,6 +10,7 @@
 //! |---|---|
 //! | which batches a partition accepts, and what consumers see of it | [`partition`] |
 //! | which member of a group consumes which partitions | [`groups`] |
+//! | what a user may do | [`access`] |
 //! | which nodes the controller still hears from | [`sessions`] |
 //! | whether a node can be sure that it still leads its partitions | [`lease`] |
 //! | whose disk slows the cluster down | [`slow_disks`] |
@@ -20,6 +21,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod access;
 pub mod breaker;
 pub mod deletions;
 pub mod groups;

@@ -3,6 +3,7 @@
 use crate::Effect::Tested;
 use crate::Scope::{Cluster, File, Node, Topic};
 use crate::field::TextList;
+use crate::node::PATH_BYTES_MAX;
 use crate::section::section;
 use crate::value::Bound::{Any, AtLeast, Between, TextBytes, ThrottledReplicas};
 use crate::value::Kind;
@@ -120,6 +121,23 @@ section! {
         /// value on all nodes.
         session_timeout_ms: u64 = 1_000, Between(100, 600_000), File,
             Tested("three_nodes_make_one_cluster");
+        /// This node's certificate for other nodes, as PEM. It must name the host in `address`, and
+        /// serve as a server's and as a client's. With it, nodes use mutual TLS.
+        tls_cert_file: Option<String> = None, TextBytes(PATH_BYTES_MAX), File,
+            Tested("a_running_cluster_is_secured_node_by_node");
+        /// The key of that certificate, as PEM without a passphrase.
+        tls_key_file: Option<String> = None, TextBytes(PATH_BYTES_MAX), File,
+            Tested("a_running_cluster_is_secured_node_by_node");
+        /// The authorities that sign the certificates of nodes, as PEM.
+        tls_ca_file: Option<String> = None, TextBytes(PATH_BYTES_MAX), File,
+            Tested("a_running_cluster_is_secured_node_by_node");
+        /// A regular expression for the whole subject of a node's certificate. When unset, every
+        /// certificate of `tls_ca_file` is a node, so those authorities must sign no client's.
+        tls_node_subjects: Option<String> = None, TextBytes(PATH_BYTES_MAX), File,
+            Tested("only_a_node_reaches_the_port_of_nodes");
+        /// Whether nodes without TLS are refused. Set it to false only while a running cluster
+        /// turns TLS on.
+        tls_required: bool = true, Any, File, Tested("a_running_cluster_is_secured_node_by_node");
         /// A voter that hears nothing from the controller stands for election after one to two
         /// times this long. Raise it for slow links. Use the same value on all nodes.
         election_timeout_ms: u64 = 500, Between(200, 60_000), File,

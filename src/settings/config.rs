@@ -9,6 +9,7 @@ use crate::limits::LimitsConfig;
 use crate::node::{
     AdminConfig, DataConfig, ListenerConfig, LogConfig, MetricsConfig, NodeConfig, ShutdownConfig,
 };
+use crate::security::{AuditConfig, SecurityConfig};
 use crate::storage::StorageConfig;
 use crate::topics::{DEFAULT_REPLICATION_FACTOR, IN_SYNC_MIN, TopicSettings, TopicsConfig};
 use crate::transactions::TransactionsConfig;
@@ -46,6 +47,10 @@ pub struct Config {
     pub group_defaults: GroupSettings,
     /// Settings of transactions and producers.
     pub transactions: TransactionsConfig,
+    /// Who may connect, and what they may do.
+    pub security: SecurityConfig,
+    /// The audit log.
+    pub audit: AuditConfig,
     /// The admin HTTP address.
     pub admin: AdminConfig,
     /// Settings of `/metrics`.
@@ -97,6 +102,8 @@ impl Default for Config {
             groups: GroupsConfig::default(),
             group_defaults: GroupSettings::default(),
             transactions: TransactionsConfig::default(),
+            security: SecurityConfig::default(),
+            audit: AuditConfig::default(),
             admin: AdminConfig::default(),
             metrics: MetricsConfig::default(),
             log: LogConfig::default(),
@@ -118,7 +125,7 @@ impl Config {
         for (name, listener) in &self.listeners {
             sections.push((format!("{LISTENERS}.{name}"), listener));
         }
-        let rest: [(&str, &dyn Section); 11] = [
+        let rest: [(&str, &dyn Section); 13] = [
             ("storage", &self.storage),
             ("limits", &self.limits),
             ("topics", &self.topics),
@@ -126,6 +133,8 @@ impl Config {
             ("groups", &self.groups),
             ("groups", &self.group_defaults),
             ("transactions", &self.transactions),
+            ("security", &self.security),
+            ("audit", &self.audit),
             ("admin", &self.admin),
             ("metrics", &self.metrics),
             ("log", &self.log),
@@ -141,7 +150,7 @@ impl Config {
     /// If the setting is not in the file, or belongs to a listener.
     pub fn set(&mut self, setting: &Setting, text: &str) {
         let file = setting.file.expect("the file has this setting");
-        let sections: [&mut dyn Section; 14] = [
+        let sections: [&mut dyn Section; 16] = [
             &mut self.node,
             &mut self.cluster,
             &mut self.data,
@@ -152,6 +161,8 @@ impl Config {
             &mut self.groups,
             &mut self.group_defaults,
             &mut self.transactions,
+            &mut self.security,
+            &mut self.audit,
             &mut self.admin,
             &mut self.metrics,
             &mut self.log,

@@ -14,7 +14,8 @@ const QUORUM: &str = "the settings of [cluster] describe the quorum";
 const QUOTAS: &str = "there are no quotas";
 const REPLICATION: &str =
     "leaders send records as they come, and the settings of [cluster] do the rest";
-const SECURITY: &str = "there is neither TLS, nor SASL, nor an authorizer";
+const SECURITY: &str =
+    "TLS, SASL and ACLs are set in streambus.toml, for each listener and in its section security";
 const DIRECTORIES: &str = "one data directory has logs and sorted tables, no segments";
 const SHARE: &str = "there are no share groups";
 const STREAMS: &str = "there are no streams groups";
@@ -104,8 +105,6 @@ pub(crate) const ABSENT: &[Setting] = &[
     absent(&["broker.session.timeout.ms"], Kind::Int, Preset::Text("9000"), QUORUM),
     absent(&["client.quota.callback.class"], Kind::Class, Preset::Unset, QUOTAS),
     absent(&["config.providers"], Kind::List, Preset::Text(""), PLUGINS),
-    absent(&["connection.failed.authentication.delay.ms"], Kind::Int, Preset::Text("100"), SECURITY),
-    absent(&["connections.max.reauth.ms"], Kind::Long, Preset::Text("0"), SECURITY),
     absent(&["controlled.shutdown.enable"], Kind::Boolean, Preset::Text("true"), QUORUM),
     absent(&["controller.listener.names"], Kind::List, Preset::Unset, QUORUM),
     absent(&["controller.quorum.append.linger.ms"], Kind::Int, Preset::Text("25"), QUORUM),
@@ -325,7 +324,6 @@ pub(crate) const ABSENT: &[Setting] = &[
     absent(&["ssl.keystore.location"], Kind::String, Preset::Unset, SECURITY),
     absent(&["ssl.keystore.password"], Kind::Password, Preset::Unset, SECURITY),
     absent(&["ssl.keystore.type"], Kind::String, Preset::Text("JKS"), SECURITY),
-    absent(&["ssl.principal.mapping.rules"], Kind::String, Preset::Text("DEFAULT"), SECURITY),
     absent(&["ssl.protocol"], Kind::String, Preset::Text("TLSv1.3"), SECURITY),
     absent(&["ssl.provider"], Kind::String, Preset::Unset, SECURITY),
     absent(&["ssl.secure.random.implementation"], Kind::String, Preset::Unset, SECURITY),

@@ -29,6 +29,7 @@ pub mod layers;
 pub mod limits;
 pub mod node;
 mod section;
+pub mod security;
 mod setting;
 pub mod storage;
 pub mod table;

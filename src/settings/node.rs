@@ -1,12 +1,13 @@
 //! Settings of a node: its number, data, listeners, and what operators see of it.
 
-use crate::field::choice;
+use crate::field::{TextList, choice};
 use crate::section::section;
+use crate::security::{ClientAuth, MECHANISMS};
 use crate::value::Bound::{Any, Between, OneOf, TextBytes};
 use crate::{Effect::Tested, Scope::File, Scope::Node};
 
 /// The longest path in Linux.
-const PATH_BYTES_MAX: usize = 4_096;
+pub(crate) const PATH_BYTES_MAX: usize = 4_096;
 /// The longest host name in DNS.
 const HOST_BYTES_MAX: usize = 253;
 /// The longest label. Labels appear in responses and in metrics, so they must be short.
@@ -105,10 +106,37 @@ section! {
         /// system chooses if port is 0.
         core_port_first: u16 = 0, Between(0, 65_535), File,
             Tested("every_core_has_a_port_and_one_that_clients_get");
+        /// The listener's certificate and its chain, as PEM. With it, clients must use TLS.
+        tls_cert_file: Option<String> = None, TextBytes(PATH_BYTES_MAX), File,
+            Tested("a_client_logs_in_over_tls_with_each_mechanism");
+        /// The key of that certificate, as PEM without a passphrase.
+        tls_key_file: Option<String> = None, TextBytes(PATH_BYTES_MAX), File,
+            Tested("a_client_logs_in_over_tls_with_each_mechanism");
+        /// Whether clients show a certificate: "none", "optional" or "required". Without SASL, the
+        /// certificate names the user.
+        tls_client_auth: ClientAuth = ClientAuth::None, OneOf(ClientAuth::NAMES), File,
+            Tested("a_certificate_names_its_user");
+        /// The authorities that sign the certificates of clients, as PEM.
+        tls_ca_file: Option<String> = None, TextBytes(PATH_BYTES_MAX), File,
+            Tested("a_certificate_names_its_user");
+        /// The SASL mechanisms: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER. With any, clients
+        /// must log in.
+        sasl: TextList = TextList(Vec::new()), OneOf(MECHANISMS), File,
+            Tested("a_client_logs_in_over_tls_with_each_mechanism");
     }
 }
 
 impl ListenerConfig {
+    /// Kafka's name for what clients need: `security.protocol`.
+    pub fn protocol(&self) -> &'static str {
+        match (self.sasl.0.is_empty(), self.tls_cert_file.is_some()) {
+            (true, false) => "PLAINTEXT",
+            (true, true) => "SSL",
+            (false, false) => "SASL_PLAINTEXT",
+            (false, true) => "SASL_SSL",
+        }
+    }
+
     /// The port that core `core` listens on in core mode. 0 lets the system choose; `None` means
     /// that there is no such port.
     pub fn core_port(&self, core: usize) -> Option<u16> {
@@ -136,6 +164,18 @@ section! {
         /// Its address, as ADDRESS:PORT; port 0 lets the system choose.
         address: String = "127.0.0.1:9644".to_owned(), TextBytes(HOST_BYTES_MAX + 6), File,
             Tested("a_busy_port_is_one_line_with_a_remedy");
+        /// The server's certificate and its chain, as PEM. With it, the server speaks only HTTPS.
+        tls_cert_file: Option<String> = None, TextBytes(PATH_BYTES_MAX), File,
+            Tested("the_admin_port_speaks_https");
+        /// The key of that certificate, as PEM without a passphrase.
+        tls_key_file: Option<String> = None, TextBytes(PATH_BYTES_MAX), File,
+            Tested("the_admin_port_speaks_https");
+        /// Whether clients show a certificate: "none", "optional" or "required".
+        tls_client_auth: ClientAuth = ClientAuth::None, OneOf(ClientAuth::NAMES), File,
+            Tested("the_admin_port_speaks_https");
+        /// The authorities that sign the certificates of clients, as PEM.
+        tls_ca_file: Option<String> = None, TextBytes(PATH_BYTES_MAX), File,
+            Tested("the_admin_port_speaks_https");
     }
 }
 

@@ -8,6 +8,7 @@ use crate::limits::LimitsConfig;
 use crate::node::{
     AdminConfig, DataConfig, ListenerConfig, LogConfig, MetricsConfig, NodeConfig, ShutdownConfig,
 };
+use crate::security::{self, AuditConfig, SecurityConfig};
 use crate::storage::StorageConfig;
 use crate::topics::{TopicSettings, TopicsConfig};
 use crate::transactions::TransactionsConfig;
@@ -15,7 +16,7 @@ use crate::value::suggestion;
 use crate::{Effect, Scope, Setting, kafka};
 
 /// The tables. Rows are shown in this order in `streambus.toml`.
-const TABLES: [&[Setting]; 19] = [
+const TABLES: [&[Setting]; 21] = [
     NodeConfig::SETTINGS,
     ClusterConfig::SETTINGS,
     DataConfig::SETTINGS,
@@ -27,6 +28,8 @@ const TABLES: [&[Setting]; 19] = [
     GroupsConfig::SETTINGS,
     GroupSettings::SETTINGS,
     TransactionsConfig::SETTINGS,
+    SecurityConfig::SETTINGS,
+    AuditConfig::SETTINGS,
     AdminConfig::SETTINGS,
     MetricsConfig::SETTINGS,
     LogConfig::SETTINGS,
@@ -77,6 +80,8 @@ const UNLISTED: &[&str] = &[
     cluster::MAINTENANCE,
     cluster::SLOW_DISK,
     cluster::NO_VOTE,
+    security::ADMIN_USER,
+    security::SUPER_USERS,
     "cluster.auto.rebalance.enable",
     "cluster.breaker.failures",
     "cluster.breaker.open.ms",

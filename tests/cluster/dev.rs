@@ -49,3 +49,33 @@ fn one_command_starts_three_nodes_and_ctrl_c_stops_all() {
     drop(dev);
     assert!(nodes.iter().all(|node| TcpStream::connect(node).is_err()));
 }
+
+#[test]
+fn a_secure_cluster_serves_only_its_admin() {
+    let (home, port) = (tempfile::tempdir().unwrap(), FIRST_PORT + 10);
+    let (log, first) = (
+        home.path().join("log"),
+        SocketAddr::from(([127, 0, 0, 1], port)),
+    );
+    let mut command = Command::new(env!("CARGO_BIN_EXE_streambus"));
+    command.args(["dev", "--secure", "--port", &port.to_string()]);
+    command
+        .current_dir(home.path())
+        .stderr(File::create(&log).unwrap());
+    let _dev = Dev(command.spawn().unwrap());
+    let profile = "streambus-dev/security/admin.profile";
+    eventually(profile, || {
+        fs::read_to_string(&log).unwrap().contains(profile)
+    });
+    let profile = format!("--profile={}", home.path().join(profile).display());
+    good(first, &["topic", "create", "hello", &profile], b"");
+    good(first, &["topic", "produce", "hello", &profile], b"world");
+    assert_eq!(
+        good(first, &["topic", "consume", "hello", &profile], b"").out,
+        "world\n"
+    );
+    assert_eq!(
+        crate::cli::run(first, &["topic", "list"], b"").code,
+        Some(1)
+    );
+}

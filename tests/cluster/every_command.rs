@@ -16,7 +16,7 @@ const PROGRAM: &str = env!("CARGO_BIN_EXE_streambus");
 /// The last words of commands that change something or run a node. All others only read.
 const CHANGING: &str = "start dev completion create alter delete produce abort move \
     transfer-leader decommission maintenance recommission remove add-voter remove-voter finalize \
-    set unset recover-quorum";
+    set unset recover-quorum init certificate use";
 
 /// The arguments of commands that need some.
 const ARGUMENTS: &[(&str, &str)] = &[
@@ -26,6 +26,7 @@ const ARGUMENTS: &[(&str, &str)] = &[
     ("group seek", "g --to=start --dry-run"),
     ("transaction describe", "x"),
     ("node describe", "0"),
+    ("acl explain", "--user a --producer --topic t"),
 ];
 
 /// A command without verbs below it.
@@ -66,6 +67,7 @@ impl Leaf {
         let own = ARGUMENTS.iter().find(|(name, _)| *name == self.name);
         let mut command = Command::new(PROGRAM);
         command.current_dir(home).stdin(Stdio::null());
+        command.env("XDG_CONFIG_HOME", home);
         command.args(self.name.split(' '));
         command.args(own.into_iter().flat_map(|(_, words)| words.split(' ')));
         for (flag, value) in [
@@ -84,7 +86,13 @@ impl Leaf {
 /// A broker with a topic, a group and a transactional id, and the directory of a stopped one.
 fn prepared(home: &Path) -> Broker {
     Broker::start(&home.join("stopped"), &[]).stop();
-    let broker = Broker::start(&home.join("running"), &[]);
+    let broker = Broker::start(
+        &home.join("running"),
+        &[
+            ("STREAMBUS_SECURITY__AUTHORIZE", "true"),
+            ("STREAMBUS_SECURITY__SUPER_USERS", "User:ANONYMOUS"),
+        ],
+    );
     good(broker.core, &["topic", "create", "t"], b"");
     good(broker.core, &["topic", "produce", "t"], b"a\nb\n");
     good(broker.core, &["group", "seek", "g", "--to=end", "-tt"], b"");

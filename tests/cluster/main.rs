@@ -34,6 +34,7 @@ mod rebalance;
 mod records;
 mod restore;
 mod scrub;
+mod security;
 mod services;
 mod settings;
 mod slow_clients;

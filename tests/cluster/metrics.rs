@@ -36,8 +36,24 @@ const VALUE_BYTES: usize = 64 << 10;
 /// Of each topic, one a batch: some tables of a MiB on each lane.
 const BATCHES: usize = 40;
 
+const SECURED: &str = "needs a secured node: tested in `security`";
+
 /// Series that nothing here can move, and why.
-const STILL: [(&str, &str); 6] = [
+const STILL: [(&str, &str); 14] = [
+    ("streambus_logins_total{result=\"success\"}", SECURED),
+    ("streambus_logins_total{result=\"failure\"}", SECURED),
+    (
+        "streambus_tls_handshakes_total{result=\"success\"}",
+        SECURED,
+    ),
+    (
+        "streambus_tls_handshakes_total{result=\"failure\"}",
+        SECURED,
+    ),
+    ("streambus_denials_total", SECURED),
+    ("streambus_security_reload_failures_total", SECURED),
+    ("streambus_audit_events_total{result=\"written\"}", SECURED),
+    ("streambus_audit_events_total{result=\"dropped\"}", SECURED),
     (
         "streambus_damage_restored_total",
         "needs other nodes: tested in `nodes`",

@@ -90,6 +90,7 @@ fn start_services(
         health: node.health,
         log_lines_dropped,
         routes: crate::service::routes(node.in_process),
+        tls: None,
     };
     let ops = streambus_admin::start(&config, handles).map_err(|error| error.to_string())?;
     Ok(Services {

@@ -323,6 +323,7 @@ async fn begin(
         registry,
         health,
         admin: None,
+        guard: streambus::kafka::Guard::default(),
         began: now(),
         ready: Box::new(|_| {}),
         metadata: Box::new(move |image: &Image| {

@@ -41,7 +41,8 @@ const BANNED_IN_PURE: [&str; 8] = [
 ];
 
 /// These files do not run on the cores of a node.
-const AT_THE_EDGE: [&str; 4] = [
+const AT_THE_EDGE: [&str; 5] = [
+    "src/security",
     "src/main.rs",
     "src/commands",
     "src/broker/check.rs",
@@ -109,8 +110,11 @@ fn unsafe_code_stays_in_shards() {
     let crates = [
         "src/broker",
         "src/rules",
+        "src/security",
         "src/settings",
         "src/metadata",
+        "proto/auth/src",
+        "ops/audit/src",
         "shards/planted",
         "proto/src",
         "proto/client/src",

@@ -39,9 +39,10 @@ const KAFKA: Layers = Layers {
     path: "crate::kafka::",
     rows: &[
         &["access", "fetch_sessions", "host", "in_flight", "limits"],
-        &["request_memory", "response", "routing"],
+        &["guard", "request_memory", "response", "routing", "session"],
         &["close_reason", "listener"],
-        &["answer", "broker", "conn"],
+        &["answer", "conn"],
+        &["broker"],
         &["call"],
         &["api"],
         &["dispatch"],
@@ -92,8 +93,8 @@ const SHARDS: Layers = Layers {
     folder: "shards/src",
     path: "crate::",
     rows: &[
-        &["atomics", "probe", "resources", "rng", "sync"],
-        &["polls", "ring"],
+        &["affinity", "atomics", "probe", "resources", "rng", "sync"],
+        &["off_core", "polls", "ring"],
         &["real_task"],
         &["task"],
         &["time"],

@@ -1,4 +1,4 @@
-//! Limits the connections of the admin port: their number, and how long they may last.
+//! Limits the connections of the admin port: their number, and how long they may last. Adds TLS.
 
 use std::{
     io,
@@ -12,10 +12,17 @@ use std::{
 use axum::serve::Listener;
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
-    net::{TcpListener, TcpStream},
+    net::TcpListener,
     sync::{OwnedSemaphorePermit, Semaphore},
     time::{Instant, Sleep, sleep},
 };
+
+use tokio_rustls::{TlsAcceptor, rustls::ServerConfig};
+
+use crate::https::{Bytes, Https};
+
+/// Returns the settings of TLS for the next connection. They change when a certificate does.
+pub type CurrentTls = Box<dyn Fn() -> Arc<ServerConfig> + Send>;
 
 /// The most connections at a time. More than monitoring and people need; further ones wait.
 const CONNECTIONS_MAX: usize = 64;
@@ -30,12 +37,14 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// A listener that accepts a limited number of connections.
 pub(crate) struct Admission {
     listener: TcpListener,
+    tls: Option<CurrentTls>,
     places: Arc<Semaphore>,
 }
 
 impl Admission {
-    pub(crate) fn new(listener: TcpListener) -> Self {
+    pub(crate) fn new(listener: TcpListener, tls: Option<CurrentTls>) -> Self {
         Self {
+            tls,
             listener,
             places: Arc::new(Semaphore::new(CONNECTIONS_MAX)),
         }
@@ -53,7 +62,15 @@ impl Listener for Admission {
                 continue;
             };
             match self.listener.accept().await {
-                Ok((stream, address)) => return (AdmittedStream::new(stream, place), address),
+                Ok((stream, address)) => {
+                    let stream: Box<dyn Bytes> = match &self.tls {
+                        Some(tls) => {
+                            Box::new(Https::Shaking(TlsAcceptor::from(tls()).accept(stream)))
+                        }
+                        None => Box::new(stream),
+                    };
+                    return (AdmittedStream::new(stream, place), address);
+                }
                 Err(error) => {
                     tracing::warn!(%error, "admin connection not accepted");
                     sleep(ACCEPT_PAUSE).await;
@@ -69,14 +86,14 @@ impl Listener for Admission {
 
 /// A connection that counts towards the limit and is closed after its time.
 pub(crate) struct AdmittedStream {
-    stream: TcpStream,
+    stream: Box<dyn Bytes>,
     deadline: Pin<Box<Sleep>>,
     born: Instant,
     _place: OwnedSemaphorePermit,
 }
 
 impl AdmittedStream {
-    fn new(stream: TcpStream, place: OwnedSemaphorePermit) -> Self {
+    fn new(stream: Box<dyn Bytes>, place: OwnedSemaphorePermit) -> Self {
         let born = Instant::now();
         Self {
             stream,

@@ -4,8 +4,10 @@
 mod admission;
 mod error;
 mod http;
+mod https;
 mod thread;
 
+pub use admission::CurrentTls;
 /// Crates that mount routes build them with this version of axum.
 pub use axum;
 pub use error::OpsError;

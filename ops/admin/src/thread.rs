@@ -18,7 +18,7 @@ use tokio::{runtime::Runtime, sync::oneshot};
 
 use crate::{
     OpsError,
-    admission::Admission,
+    admission::{Admission, CurrentTls},
     http::{self, Admin},
 };
 
@@ -47,6 +47,8 @@ pub struct Handles {
     /// Routes of other crates, without a fallback. Their handlers share the ops thread with health
     /// and metrics, so they must not block.
     pub routes: Router,
+    /// With it, the server speaks only HTTPS.
+    pub tls: Option<CurrentTls>,
 }
 
 /// The running thread.
@@ -109,13 +111,13 @@ pub fn start(config: &OpsConfig, handles: Handles) -> Result<OpsThread, OpsError
         log_lines_dropped: handles.log_lines_dropped,
     });
     let router = http::router(Arc::clone(&admin), handles.routes);
-    let (stop, stopped) = oneshot::channel();
+    let (tls, (stop, stopped)) = (handles.tls, oneshot::channel());
     let thread = thread::Builder::new()
         .name("ops".to_owned())
         .spawn(move || {
             run(
                 &runtime,
-                listener.map(|(listener, _)| listener),
+                listener.map(|(listener, _)| (listener, tls)),
                 admin,
                 router,
                 stopped,
@@ -142,7 +144,7 @@ fn bind(address: SocketAddr) -> Result<(TcpListener, SocketAddr), OpsError> {
 
 fn run(
     runtime: &Runtime,
-    listener: Option<TcpListener>,
+    listener: Option<(TcpListener, Option<CurrentTls>)>,
     admin: Arc<Admin>,
     router: Router,
     stopped: oneshot::Receiver<()>,
@@ -161,10 +163,16 @@ fn run(
     });
 }
 
-async fn serve(listener: Option<TcpListener>, router: Router, stopped: oneshot::Receiver<()>) {
-    let Some(listener) = listener else { return };
+async fn serve(
+    listener: Option<(TcpListener, Option<CurrentTls>)>,
+    router: Router,
+    stopped: oneshot::Receiver<()>,
+) {
+    let Some((listener, tls)) = listener else {
+        return;
+    };
     let listener = match tokio::net::TcpListener::from_std(listener) {
-        Ok(listener) => Admission::new(listener),
+        Ok(listener) => Admission::new(listener, tls),
         Err(error) => {
             tracing::error!(%error, "admin HTTP does not listen");
             return;

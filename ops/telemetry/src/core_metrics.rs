@@ -12,6 +12,7 @@ use crate::{
     group_metrics::CoreGroups,
     histogram::Histogram,
     registry::Registry,
+    security_metrics::SecurityMetrics,
     topic_metrics::CoreTopics,
 };
 
@@ -28,6 +29,8 @@ pub struct CoreMetrics {
     pub fetch: FetchMetrics,
     /// Client connections.
     pub connections: ConnectionMetrics,
+    /// Logins and denials.
+    pub security: SecurityMetrics,
     /// Messages to other cores.
     pub mesh: MeshMetrics,
     /// Other nodes, and the replicas on them.
@@ -298,6 +301,7 @@ impl CoreMetrics {
     /// Creates the handles of core `core`. At most `topics_max` topics have their own series.
     pub fn new(registry: &Registry, core: usize, topics_max: usize) -> Self {
         let groups = CoreGroups::new(registry, core);
+        let security = SecurityMetrics::new(registry, core);
         let core = &core.to_string();
         let counter = |family| registry.counter(family, &[("core", core)]);
         let gauge = |family| registry.gauge(family, &[("core", core)]);
@@ -336,6 +340,7 @@ impl CoreMetrics {
                     registry.counter(families::CONNECTIONS_REFUSED, &labels)
                 }),
             },
+            security,
             mesh: MeshMetrics {
                 hops: counter(families::MESH_HOPS),
                 full: counter(families::MESH_FULL),

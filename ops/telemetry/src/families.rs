@@ -142,6 +142,18 @@ families! {
         "Bytes free on the data directory's file system.";
     LOW_SPACE = "streambus_low_space", Kind::Gauge,
         "1 while produce is refused because less than storage.min_free_bytes is free, else 0.";
+    LOGINS = "streambus_logins_total", Kind::Counter,
+        "SASL logins, by result: success, failure.";
+    TLS_HANDSHAKES = "streambus_tls_handshakes_total", Kind::Counter,
+        "TLS handshakes of clients, by result: success, failure.";
+    DENIALS = "streambus_denials_total", Kind::Counter,
+        "Operations on a resource that were denied.";
+    CERTIFICATE_EXPIRY = "streambus_certificate_expiry_timestamp_seconds", Kind::Gauge,
+        "When a certificate in use expires, in seconds since 1970, by the setting that names its file.";
+    RELOAD_FAILURES = "streambus_security_reload_failures_total", Kind::Counter,
+        "New certificates, passwords or signing keys that could not be used; the old ones stay.";
+    AUDIT_EVENTS = "streambus_audit_events_total", Kind::Counter,
+        "Events of the audit log, by result: written, dropped.";
     CORE_STALLS = "streambus_core_stalls_total", Kind::Counter,
         "Times a core gave no sign of life for longer than the stall limit.";
     LOG_LINES_DROPPED = "streambus_log_lines_dropped_total", Kind::Counter,

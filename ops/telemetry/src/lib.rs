@@ -1,10 +1,11 @@
 //! Metrics, health and logs, as the broker emits them. `streambus-admin` serves them over HTTP.
 //!
 //! Cores write to atomics ([`CoreMetrics`], [`Health`]) or to a bounded queue without waiting
-//! ([`logs`]). A core takes a lock only to create a new metric series, and twice a second while it
-//! has problems to report.
+//! ([`logs`], [`audit`]). A core takes a lock only to create a new metric series, and twice a
+//! second while it has problems to report.
 #![forbid(unsafe_code)]
 
+pub mod audit;
 mod core_metrics;
 mod error;
 mod families;
@@ -13,6 +14,7 @@ pub mod health;
 mod histogram;
 pub mod logs;
 mod registry;
+mod security_metrics;
 mod topic_metrics;
 
 pub use core_metrics::{
@@ -25,4 +27,5 @@ pub use group_metrics::{CoreGroups, GroupLags};
 pub use health::{DamageReport, Health, LowSpace, OtherCluster, State, Troubles};
 pub use histogram::Histogram;
 pub use registry::Registry;
+pub use security_metrics::{Outcomes, SecurityMetrics};
 pub use topic_metrics::{CoreTopics, TopicMetrics};

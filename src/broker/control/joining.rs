@@ -173,7 +173,7 @@ mod tests {
                 Duration::from_hours(1),
                 join(&network, &known, &joining, &config),
             );
-            let reason = joined.await.unwrap().unwrap_err();
+            let reason = Box::pin(joined).await.unwrap().unwrap_err();
             assert!(
                 reason.ends_with("with their data: 10.0.0.1:7000"),
                 "{reason}"

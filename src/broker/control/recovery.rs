@@ -37,7 +37,9 @@ pub async fn survey(
     config: &Config,
 ) -> Result<Vec<SurveyedMember>, String> {
     let metrics = BreakerMetrics::new(&Registry::new(), 0);
-    let network = Network::new(Versions::OWN, &config.cluster, metrics);
+    // Without TLS, running members would refuse this node and look lost.
+    let tls = streambus_security::NodeSecurity::load(config)?.cluster;
+    let network = Network::new(Versions::OWN, &config.cluster, tls, metrics);
     let others = image.members().filter(|member| member.node != own.node);
     let asking = others.map(|member| {
         let (network, address) = (Rc::clone(&network), member.address.clone());

@@ -3,6 +3,7 @@
 use std::fmt::Debug;
 
 use streambus_metadata::NodeView;
+use streambus_proto::acl::{AclOperation, CLUSTER_NAME, ResourceType};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::principal::Principal;
 
@@ -11,7 +12,9 @@ use streambus_proto::principal::Principal;
 pub(crate) enum Operation {
     /// Read its description, or see it in a list.
     Describe,
-    /// Read a topic's records or their offsets. Be a member of a group, or commit its offsets.
+    /// Look up offsets of a topic's records.
+    FindOffsets,
+    /// Read a topic's records. Be a member of a group, or commit its offsets.
     Read,
     /// Append records to a topic. Run transactions with a transactional id.
     Write,
@@ -27,6 +30,45 @@ pub(crate) enum Operation {
     DescribeConfigs,
     /// Change its settings.
     AlterConfigs,
+    /// Send what only brokers send in Kafka.
+    ClusterAction,
+    /// Get the id of an idempotent producer.
+    IdempotentWrite,
+}
+
+impl Operation {
+    /// The operation that an ACL must allow.
+    pub(crate) fn in_acls(self) -> AclOperation {
+        match self {
+            Operation::Describe | Operation::FindOffsets => AclOperation::Describe,
+            Operation::Read => AclOperation::Read,
+            Operation::Write => AclOperation::Write,
+            Operation::Create => AclOperation::Create,
+            Operation::Delete | Operation::DeleteRecords => AclOperation::Delete,
+            Operation::Alter => AclOperation::Alter,
+            Operation::DescribeConfigs => AclOperation::DescribeConfigs,
+            Operation::AlterConfigs => AclOperation::AlterConfigs,
+            Operation::ClusterAction => AclOperation::ClusterAction,
+            Operation::IdempotentWrite => AclOperation::IdempotentWrite,
+        }
+    }
+}
+
+/// What a client needs for an API. Each row of the table of APIs has one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Needs {
+    /// Not even a login.
+    Nothing,
+    /// Only a login.
+    Login,
+    /// A right on each resource that it names. The resolver checks them.
+    Resources,
+    /// The same, or this right on the cluster for all of them.
+    ResourcesOr(Operation),
+    /// This right on the cluster, and then no other.
+    Cluster(Operation),
+    /// One of these two rights on the cluster, and then no other.
+    ClusterEither(Operation, Operation),
 }
 
 /// A resource, by the name that the client knows.
@@ -38,7 +80,48 @@ pub(crate) enum ResourceName<'a> {
     Cluster,
 }
 
-impl ResourceName<'_> {
+impl<'a> ResourceName<'a> {
+    /// Its type and name in ACLs.
+    pub(crate) fn in_acls(self) -> (ResourceType, &'a str) {
+        match self {
+            ResourceName::Topic(name) => (ResourceType::Topic, name),
+            ResourceName::Group(name) => (ResourceType::Group, name),
+            ResourceName::TransactionalId(name) => (ResourceType::TransactionalId, name),
+            ResourceName::Cluster => (ResourceType::Cluster, CLUSTER_NAME),
+        }
+    }
+
+    /// The operations that Kafka lists for its type.
+    pub(crate) fn operations(self) -> &'static [Operation] {
+        use Operation::{
+            Alter, AlterConfigs, ClusterAction, Create, Delete, Describe, DescribeConfigs,
+            IdempotentWrite, Read, Write,
+        };
+        match self {
+            ResourceName::Topic(_) => &[
+                Read,
+                Write,
+                Create,
+                Delete,
+                Alter,
+                Describe,
+                DescribeConfigs,
+                AlterConfigs,
+            ],
+            ResourceName::Group(_) => &[Read, Delete, Describe, DescribeConfigs, AlterConfigs],
+            ResourceName::TransactionalId(_) => &[Write, Describe],
+            ResourceName::Cluster => &[
+                Create,
+                Alter,
+                Describe,
+                ClusterAction,
+                DescribeConfigs,
+                AlterConfigs,
+                IdempotentWrite,
+            ],
+        }
+    }
+
     /// The error code for a client that may not use it.
     pub(crate) fn denied(self) -> ErrorCode {
         match self {
@@ -61,4 +144,19 @@ pub(crate) trait Access: Debug {
         operation: Operation,
         resource: ResourceName<'_>,
     ) -> bool;
+
+    /// Whether the principal may write to at least one topic.
+    fn allows_writing(&self, _: &Principal) -> bool {
+        false
+    }
+}
+
+/// The rights of a client that has not logged in yet.
+#[derive(Debug)]
+pub(crate) struct NoAccess;
+
+impl Access for NoAccess {
+    fn allows(&self, _: &NodeView, _: &Principal, _: Operation, _: ResourceName<'_>) -> bool {
+        false
+    }
 }

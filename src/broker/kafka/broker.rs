@@ -1,22 +1,28 @@
 //! What all connections of one core share.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
+use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use streambus_shards::{give_memory_back, rng_u64, sleep, spawn, wall_ms};
 
+use super::conn::{Conn, ConnAudit};
 use super::fetch_sessions::FetchSessions;
+use super::guard::Guard;
 use super::host::Host;
 use super::in_flight::InFlight;
 use super::limits::ConnectionLimits;
+use super::listener::View;
 use crate::control::{QuorumState, Submit};
 use crate::coordinators::groups::GroupCoordinator;
 use crate::coordinators::producer_ids::ProducerIds;
 use crate::coordinators::transactions::TransactionCoordinator;
+use crate::peers::Network;
 use crate::shard::Shard;
 use streambus_metadata::{Command, Decision, NodeView};
+use streambus_proto::principal::Principal;
 use streambus_settings::Config;
 use streambus_settings::limits::LimitsConfig;
 
@@ -40,6 +46,9 @@ pub struct Broker {
     pub transactions: Rc<TransactionCoordinator>,
     pub(super) config: Arc<Config>,
     pub(super) connections: Arc<ConnectionLimits>,
+    pub(super) guard: Guard,
+    /// The way to other nodes, once the node is part of a cluster.
+    pub(super) network: OnceCell<Rc<Network>>,
     pub(super) sessions: RefCell<FetchSessions>,
     producer_ids: Rc<ProducerIds>,
     /// The number of partitions that waiting fetches of this core watch, at least one per fetch.
@@ -66,6 +75,7 @@ impl Broker {
         shard: Rc<Shard>,
         config: Arc<Config>,
         connections: Arc<ConnectionLimits>,
+        guard: Guard,
     ) -> Rc<Broker> {
         let limits = &config.limits;
         // The ids of each core's sessions start at another number. So another core does not mistake
@@ -82,6 +92,8 @@ impl Broker {
             transactions: TransactionCoordinator::start(&shard, Rc::clone(&producer_ids)),
             shard,
             connections,
+            guard,
+            network: OnceCell::new(),
             sessions: RefCell::new(sessions),
             producer_ids,
             parked: Cell::new(0),
@@ -95,6 +107,36 @@ impl Broker {
             closed: streambus_shards::sync::Notify::new(),
             config,
         })
+    }
+
+    /// Lets services reach other nodes through this core. Only the first call counts.
+    pub fn reach_nodes_by(&self, network: Rc<Network>) {
+        self.network.get_or_init(|| network);
+    }
+
+    /// A new connection of a principal, with its rights.
+    pub(super) fn conn(&self, view: View, peer: SocketAddr, principal: Principal) -> Conn {
+        let mut conn = Conn::new(view, peer, principal);
+        let authorizes = self.config.security.authorize;
+        let access = authorizes.then(|| {
+            self.guard
+                .access(self.shard.rights(), &conn.principal, peer)
+        });
+        if let Some(access) = access.flatten() {
+            conn.restrict(access);
+        }
+        // A service that writes the audit log must not wait for it.
+        if let Some(queue) = self
+            .guard
+            .audit
+            .clone()
+            .filter(|_| !conn.principal.is_service())
+        {
+            let logged = RefCell::default();
+            conn.audit = Some(Box::new(ConnAudit { queue, logged }));
+            conn.is_watched |= self.config.audit.grants;
+        }
+        conn
     }
 
     pub(super) fn limits_config(&self) -> &LimitsConfig {
@@ -199,6 +241,10 @@ impl Host for Broker {
 
     fn quorum(&self) -> Option<Arc<QuorumState>> {
         self.shard.quorum()
+    }
+
+    fn count_denial(&self) {
+        self.shard.metrics().security.denials.increment(1);
     }
 
     fn now_ms(&self) -> i64 {

@@ -39,6 +39,15 @@ pub(crate) enum CloseReason {
         "a response of more than {bytes} bytes was not built, because unsent responses have reached limits.fetch_bytes_per_core_max={bytes_max}; the client asks again; look for clients that do not read, or raise the setting"
     )]
     CoreFull { bytes: usize, bytes_max: usize },
+    /// The client sent what it may not send without a valid session.
+    #[error("{0}")]
+    NotLoggedIn(&'static str),
+    /// The session is over, which was logged where that happened.
+    #[error("{0}")]
+    LoggedOut(&'static str),
+    /// A login cannot be logged.
+    #[error("the audit log is behind, and audit.when_full is \"refuse\"")]
+    AuditFull,
     /// The client broke the protocol's order of requests.
     #[error("{0}")]
     Protocol(String),

@@ -5,12 +5,16 @@ use std::fmt;
 use std::hash::BuildHasher;
 use std::net::SocketAddr;
 use std::rc::Rc;
+use std::sync::Arc;
 
-use rustc_hash::FxBuildHasher;
+use rustc_hash::{FxBuildHasher, FxHashMap};
 use streambus_proto::principal::Principal;
+use streambus_shards::Instant;
+use streambus_telemetry::audit::AuditQueue;
 
 use super::access::Access;
 use super::listener::View;
+use super::session::SaslSession;
 use crate::shard::asks::ConnectionKey;
 
 /// The most bytes of a client's id that are kept. The protocol allows 32 KiB, and they are kept as
@@ -26,10 +30,24 @@ pub(crate) struct Conn {
     pub(crate) peer: SocketAddr,
     /// On whose behalf its requests run.
     pub(crate) principal: Principal,
-    /// What the principal may do. `None` allows everything, and costs requests nothing.
+    /// What the principal may do. `None` allows everything.
     pub(crate) access: Option<Box<dyn Access>>,
+    /// Whether its operations are decided or logged. If not, they cost nothing.
+    pub(crate) is_watched: bool,
+    /// Its way to the audit log.
+    pub(crate) audit: Option<Box<ConnAudit>>,
+    /// Its login, if the listener has SASL.
+    pub(crate) session: Option<Rc<SaslSession>>,
     client_id: RefCell<Rc<str>>,
     software: RefCell<Option<Software>>,
+}
+
+/// A connection's way to the audit log.
+#[derive(Debug)]
+pub(crate) struct ConnAudit {
+    pub(crate) queue: Arc<AuditQueue>,
+    /// The decisions that were logged lately, by their hash: the resource's name, and when.
+    pub(crate) logged: RefCell<FxHashMap<u64, (Box<str>, Instant)>>,
 }
 
 /// The client library's name and version, which `ApiVersions` sends from version 3 on (KIP-511).
@@ -47,9 +65,24 @@ impl Conn {
             peer,
             principal,
             access: None,
+            is_watched: false,
+            audit: None,
+            session: None,
             client_id: RefCell::new("".into()),
             software: RefCell::new(None),
         }
+    }
+
+    /// Limits what its principal may do.
+    pub(crate) fn restrict(&mut self, access: Box<dyn Access>) {
+        (self.access, self.is_watched) = (Some(access), true);
+    }
+
+    /// Takes over what the client has said before its login.
+    pub(crate) fn continue_from(&mut self, stranger: &Conn) {
+        self.session.clone_from(&stranger.session);
+        self.client_id.clone_from(&stranger.client_id);
+        self.software.clone_from(&stranger.software);
     }
 
     /// Identifies it on other cores. If two keys are equal by chance, the connections share their

@@ -9,6 +9,7 @@ use streambus_proto::messages::{JoinGroupRequest, Request, SyncGroupRequest};
 use streambus_proto::wire::Reader;
 use streambus_shards::{Buf, now};
 
+use super::access::Needs;
 use super::answer::Answer;
 use super::api::table::{Handler, Row, served};
 use super::api::{features, fetch, produce};
@@ -131,6 +132,10 @@ pub(crate) async fn dispatch(
     let name = row.api.info().name;
     broker.shard.metrics().request(api_key, name);
     conn.set_client_id(header.client_id.as_deref());
+    if let Some(session) = &conn.session {
+        let admitted = session.admits(row.api, row.needs == Needs::Nothing);
+        admitted.map_err(CloseReason::NotLoggedIn)?;
+    }
     let mut reply_to = ReplyTo {
         api: row.api,
         version,

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 use streambus_proto::error_code::ErrorCode;
+use streambus_proto::principal::Principal;
 use streambus_rules::partition::refusals::TopicRef;
 use streambus_shards::Instant;
 
@@ -57,6 +58,8 @@ struct SessionPartition {
 
 #[derive(Debug)]
 struct Session {
+    /// Whose it is. `None` until its first response is planned.
+    owner: Option<Principal>,
     by_id: bool,
     next_epoch: i32,
     last_used: Instant,
@@ -70,6 +73,7 @@ struct Session {
 impl Session {
     fn new(by_id: bool, now: Instant) -> Session {
         Session {
+            owner: None,
             by_id,
             next_epoch: 1,
             last_used: now,
@@ -195,16 +199,36 @@ impl FetchSessions {
         self.sessions.len()
     }
 
+    /// As [`FetchSessions::plan`], where the sessions of other principals do not exist. Their ids
+    /// are easy to guess, and a response names the topics of its session.
+    ///
+    /// # Errors
+    /// Those of [`FetchSessions::plan`].
+    pub(crate) fn plan_for(
+        &mut self,
+        owner: &Principal,
+        mut request: SessionRequest,
+        now: Instant,
+    ) -> Result<Plan, ErrorCode> {
+        let named = self.sessions.get(&request.session_id);
+        if named.is_some_and(|session| session.owner.as_ref() != Some(owner)) {
+            request.session_id = 0;
+        }
+        let plan = self.plan(request, now)?;
+        if !plan.incremental
+            && let Some(session) = self.sessions.get_mut(&plan.session_id)
+        {
+            session.owner = Some(owner.clone());
+        }
+        Ok(plan)
+    }
+
     /// Applies a request to its session and returns what to read.
     ///
     /// # Errors
     /// `FETCH_SESSION_ID_NOT_FOUND`, `INVALID_FETCH_SESSION_EPOCH` or
     /// `FETCH_SESSION_TOPIC_ID_ERROR`. The client starts again with a full fetch.
-    pub(crate) fn plan(
-        &mut self,
-        request: SessionRequest,
-        now: Instant,
-    ) -> Result<Plan, ErrorCode> {
+    fn plan(&mut self, request: SessionRequest, now: Instant) -> Result<Plan, ErrorCode> {
         match request.epoch {
             FINAL_EPOCH => {
                 self.end(request.session_id);

@@ -35,6 +35,9 @@ pub(crate) trait Host: Submit {
         None
     }
 
+    /// Counts an operation that was denied.
+    fn count_denial(&self) {}
+
     /// The settings that the node was started with.
     fn config(&self) -> &Config;
 

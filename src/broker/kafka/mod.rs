@@ -10,7 +10,7 @@
 //! | `api` | the table of APIs, and their handlers |
 //! | `call` | a request as its handler sees it, and the resolver of topics, groups and transactional ids |
 //! | `broker`, `conn` | what a core and a connection know |
-//! | the others | responses, limits, listeners, fetch sessions |
+//! | the others | responses, limits, listeners, rights, SASL and fetch sessions |
 
 mod access;
 mod answer;
@@ -22,6 +22,7 @@ mod conn;
 mod connection;
 mod dispatch;
 mod fetch_sessions;
+mod guard;
 mod host;
 mod in_flight;
 mod limits;
@@ -29,9 +30,11 @@ mod listener;
 mod request_memory;
 mod response;
 mod routing;
+mod session;
 
 pub use broker::Broker;
 pub use connection::accept::accept;
 pub use connection::in_process::InProcessEntry;
+pub use guard::Guard;
 pub use limits::ConnectionLimits;
 pub use listener::{CorePort, ListenerPlan};

@@ -57,6 +57,11 @@ pub(crate) struct RequestMemory {
 }
 
 impl RequestMemory {
+    /// The API of the request.
+    pub(crate) fn api(&self) -> ApiKey {
+        self.api
+    }
+
     /// The limit for a request of this API with `body_bytes` bytes, whose entries cost
     /// `entry_bytes` each.
     ///

@@ -93,6 +93,7 @@ async fn open_and_serve(
         Rc::clone(&shard),
         Arc::clone(&start.config),
         Arc::clone(&start.connections),
+        start.around.guard.clone(),
     );
     let lag = Rc::clone(&broker.groups).keep_lag(start.config.metrics.groups_max);
     spawn_in(Queue::Background, lag).detach();
@@ -104,7 +105,7 @@ async fn open_and_serve(
         )
         .detach();
     }
-    let other_nodes = meet_other_nodes(&start, &shard).await;
+    let other_nodes = meet_other_nodes(&start, &shard, &broker).await;
     spawn(Rc::clone(&shard).keep_moving()).detach();
     serve_until_stop(&start, &shard, &broker).await;
     start.around.health.set(State::Draining);
@@ -156,7 +157,11 @@ fn begin_control(
 }
 
 /// Waits until the cluster has accepted the node, and begins to copy partitions.
-async fn meet_other_nodes(start: &Arc<Start>, shard: &Rc<Shard>) -> Option<Rc<dyn OtherNodes>> {
+async fn meet_other_nodes(
+    start: &Arc<Start>,
+    shard: &Rc<Shard>,
+    broker: &Broker,
+) -> Option<Rc<dyn OtherNodes>> {
     let (member, core) = (start.cluster.as_ref()?, usize::from(shard.core().0));
     shard
         .keep_checkpoints(Path::new(&start.config.data.dir))
@@ -178,6 +183,7 @@ async fn meet_other_nodes(start: &Arc<Start>, shard: &Rc<Shard>) -> Option<Rc<dy
         Duration::from_millis(start.config.cluster.restart_wait_ms),
     );
     let network = start.around.network(&start.config, core);
+    broker.reach_nodes_by(Rc::clone(&network));
     if shard.image(|image| image.version()) == FIRST_VERSION {
         let listener = member.taken.own[core].listen();
         let listener = listener.map_err(|error| format!("{}: {error}", member.taken.address));

@@ -40,11 +40,16 @@ pub struct TakenAddresses {
 impl TakenAddresses {
     /// Creates the entry of services. They see the brokers of the listener `main`, or else of the
     /// first one.
-    pub(super) fn open_in_process(&mut self, cores: usize) -> Arc<InProcessEntry> {
+    pub(super) fn open_in_process(&mut self, config: &Config, cores: usize) -> Arc<InProcessEntry> {
         let main = self.clients.iter().position(|one| one.name == "main");
         let listener = self.clients.get_mut(main.unwrap_or(0));
         let listener = listener.expect("the settings have a listener");
-        let entry = InProcessEntry::new(listener.endpoint(self.cluster.as_ref()), cores);
+        // Where it matters who a caller is, other nodes must learn it too.
+        let needs_callers = config.security.authorize
+            || config.audit.output != streambus_settings::security::AuditOutput::Off
+            || listener.config.protocol() != "PLAINTEXT";
+        let endpoint = listener.endpoint(self.cluster.as_ref());
+        let entry = InProcessEntry::new(endpoint, cores, needs_callers);
         listener.in_process = Some(Arc::clone(&entry));
         entry
     }

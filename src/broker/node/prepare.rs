@@ -20,7 +20,7 @@ use crate::control::joining;
 use crate::control::log::{LogError, MetadataLog, OpenedLog};
 use crate::control::new_address;
 use crate::control::quorum::OwnNode;
-use crate::kafka::ConnectionLimits;
+use crate::kafka::{ConnectionLimits, Guard};
 use crate::peers::Network;
 use streambus_metadata::{
     Endpoint, Identity, Image, JoinRequest, Member, NodeId, Registration, Versions,
@@ -55,6 +55,8 @@ pub struct Surroundings {
     pub metadata: Box<dyn Fn(&Image) + Send + Sync>,
     /// The versions that the node knows. The simulator plays other releases too.
     pub versions: Versions,
+    /// How its connections are secured.
+    pub guard: Guard,
 }
 
 impl Surroundings {
@@ -63,6 +65,7 @@ impl Surroundings {
         Network::new(
             self.versions,
             &config.cluster,
+            self.guard.security.cluster.clone(),
             BreakerMetrics::new(&self.registry, core),
         )
     }
@@ -533,11 +536,13 @@ impl Start {
                 .map(|taken| ReadyListener {
                     name: taken.name.clone(),
                     address: taken.address,
+                    protocol: taken.config.protocol(),
                     advertise: taken.config.advertise,
                     core_ports: taken.core_ports.clone(),
                 })
                 .collect(),
             admin: self.around.admin,
+            admin_has_tls: self.around.guard.security.http.is_some(),
             started_in: self.around.began.elapsed(),
         }
     }

@@ -151,9 +151,14 @@ pub struct FrameReader {
 impl FrameReader {
     /// Reads from the beginning of a connection.
     pub fn new(stream: PeerStream) -> FrameReader {
+        FrameReader::after(stream, None)
+    }
+
+    /// Reads on after these bytes.
+    pub(super) fn after(stream: PeerStream, buf: Option<BufMut>) -> FrameReader {
         FrameReader {
             stream,
-            buf: None,
+            buf,
             read_bytes: READ_BYTES,
         }
     }

@@ -1,7 +1,6 @@
 //! What two nodes do on every connection before anything else: they tell each other their versions.
 //!
-//! Authentication belongs here too, because no other code sees a connection before these functions
-//! have accepted it. The greeting begins with the same bytes in all versions.
+//! Only TLS comes earlier. The greeting begins with the same bytes in all versions.
 //!
 //! From cluster version 2 on, the caller's greeting may also name a core. That core then gets the
 //! socket, and answers. The caller sends nothing until then, so no byte stays behind.
@@ -12,6 +11,7 @@ use rkyv::{Archive, Deserialize, Serialize};
 use streambus_metadata::codec::Bytes;
 use streambus_metadata::derived::Numbered;
 use streambus_metadata::{NodeId, Versions};
+use streambus_shards::BufMut;
 
 use super::{FrameReader, PeerStream, send_frame};
 
@@ -67,7 +67,7 @@ impl Greeting {
 /// The part of the node that has connected. Returns the versions of the other node.
 pub(super) async fn call(stream: &PeerStream, own: Greeting) -> io::Result<Versions> {
     send_frame(stream, GREETING, &[own.encode().into()]).await?;
-    let other = greeting(stream).await?.versions;
+    let other = greeting(stream, None).await?.versions;
     agree(own.versions, other).map(|()| other)
 }
 
@@ -82,9 +82,10 @@ pub(super) async fn answer(stream: &PeerStream, own: Versions, other: Versions) 
     agree(own, other)
 }
 
-/// Reads nothing but the greeting, because the other node waits for its turn.
-pub(super) async fn greeting(stream: &PeerStream) -> io::Result<Greeting> {
-    let frame = FrameReader::new(stream.clone()).first().await?;
+/// Reads nothing but the greeting, because the other node waits for its turn. `begun` has its
+/// bytes that were read already.
+pub(super) async fn greeting(stream: &PeerStream, begun: Option<BufMut>) -> io::Result<Greeting> {
+    let frame = FrameReader::after(stream.clone(), begun).first().await?;
     let greeting = Greeting::take(&frame.body).filter(|_| frame.kind == GREETING);
     Ok(greeting.ok_or(io::ErrorKind::InvalidData)?)
 }

@@ -9,14 +9,19 @@ use std::mem::discriminant;
 use std::ops::Deref;
 use std::pin::Pin;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use streambus_metadata::Versions;
 use streambus_rules::breaker::{Breaker, BreakerSettings};
+use streambus_security::NodeTls;
 use streambus_settings::cluster::ClusterConfig;
-use streambus_shards::{DetachedStream, Instant, Listener, Stream, now, sleep, spawn, timeout};
+use streambus_shards::{
+    Buf, DetachedStream, Instant, Listener, Stream, now, sleep, spawn, timeout,
+};
 use streambus_telemetry::BreakerMetrics;
 
+use super::encryption;
 use super::handshake::{self, CalledCore, Greeting};
 use super::outages::Outages;
 
@@ -26,6 +31,9 @@ const OUT_OF_DESCRIPTORS_PAUSE: Duration = Duration::from_millis(100);
 const CONNECTIONS_MAX: usize = 4_096;
 /// An address that was not called for this long loses its breaker.
 const FORGOTTEN_AFTER: Duration = Duration::from_mins(1);
+
+/// The kind of the first frame on a connection that carries the requests of a service to a core.
+pub const SERVICE: u8 = 251;
 
 /// The timeouts of calls to other nodes. [`ClusterConfig`] describes them.
 #[derive(Debug, Clone, Copy)]
@@ -68,7 +76,9 @@ pub struct Network {
     /// The newest version that the node at each address knew when it was last called, and when.
     greetings: RefCell<BTreeMap<String, (u8, Instant)>>,
     outages: RefCell<Outages>,
+    tls: Option<Arc<NodeTls>>,
     to_cores: OnceCell<WayToCores>,
+    to_services: OnceCell<WayToServices>,
     /// Each connection from [`Network::adopt`] has a reference.
     adopted: Rc<()>,
     metrics: BreakerMetrics,
@@ -82,6 +92,15 @@ type Passing = Pin<Box<dyn Future<Output = ()>>>;
 impl fmt::Debug for WayToCores {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("WayToCores")
+    }
+}
+
+/// See [`Network::serve_services`].
+struct WayToServices(Box<dyn Fn(PeerStream, Buf)>);
+
+impl fmt::Debug for WayToServices {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("WayToServices")
     }
 }
 
@@ -121,6 +140,13 @@ impl PeerStream {
     pub fn timeouts(&self) -> Timeouts {
         self.network.timeouts()
     }
+
+    /// Passes on a connection whose first frame is of the kind [`SERVICE`], with that frame's body.
+    pub fn pass_to_services(self, hello: Buf) {
+        if let Some(way) = Rc::clone(&self.network).to_services.get() {
+            way.0(self, hello);
+        }
+    }
 }
 
 impl Deref for PeerStream {
@@ -133,9 +159,16 @@ impl Deref for PeerStream {
 
 impl Network {
     /// The network of a node that knows these versions.
-    pub fn new(versions: Versions, config: &ClusterConfig, metrics: BreakerMetrics) -> Rc<Network> {
+    pub fn new(
+        versions: Versions,
+        config: &ClusterConfig,
+        tls: Option<Arc<NodeTls>>,
+        metrics: BreakerMetrics,
+    ) -> Rc<Network> {
         Rc::new(Network {
             versions,
+            tls,
+            to_services: OnceCell::new(),
             timeouts: Cell::new(Timeouts::of(config)),
             failures: RefCell::default(),
             greetings: RefCell::default(),
@@ -196,7 +229,8 @@ impl Network {
     async fn open(self: &Rc<Self>, to: &str, core: Option<CalledCore>) -> io::Result<PeerStream> {
         use io::ErrorKind::{ConnectionRefused, TimedOut, UnexpectedEof};
         let (within, versions) = (self.timeouts().connect, self.versions);
-        let stream = self.peer(Stream::connect_to(to, within).await?);
+        let stream =
+            self.peer(Box::pin(encryption::connect(to, within, self.tls.as_deref())).await?);
         let greeted = timeout(
             within,
             handshake::call(&stream, Greeting { versions, core }),
@@ -229,7 +263,7 @@ impl Network {
                 address,
                 %error,
                 seconds = length.as_secs(),
-                "can't reach another node; check that it runs, and that no firewall blocks this port"
+                "can't reach another node; check that it runs, that no firewall blocks this port, and that both have the same settings for TLS"
             );
         }
     }
@@ -276,8 +310,23 @@ impl Network {
     /// The handshake of an accepted connection. Returns it if this thread serves it. The caller
     /// logs why it was refused.
     async fn welcome(self: &Rc<Self>, stream: Stream) -> Option<PeerStream> {
+        let (stream, begun) = match &self.tls {
+            None => (stream, None),
+            Some(tls) => {
+                let peer = stream.peer_addr().ok()?;
+                let accepted = timeout(
+                    self.timeouts().silence,
+                    Box::pin(encryption::accept(stream, tls)),
+                );
+                accepted
+                    .await
+                    .ok()?
+                    .inspect_err(|error| log_refusal(peer, error))
+                    .ok()?
+            }
+        };
         let stream = self.peer(stream);
-        let Greeting { versions, core } = handshake::greeting(&stream).await.ok()?;
+        let Greeting { versions, core } = handshake::greeting(&stream, begun).await.ok()?;
         let Some(called) = core else {
             let greeted = handshake::answer(&stream, self.versions, versions).await;
             return greeted.ok().map(|()| stream);
@@ -301,6 +350,13 @@ impl Network {
     ) {
         let way = WayToCores(Box::new(move |connection| Box::pin(pass(connection))));
         self.to_cores.get_or_init(|| way);
+    }
+
+    /// From now on, `serve` gets the connections of [`PeerStream::pass_to_services`]. Until then
+    /// they are closed. Only the first call counts.
+    pub fn serve_services(&self, serve: impl Fn(PeerStream, Buf) + 'static) {
+        self.to_services
+            .get_or_init(|| WayToServices(Box::new(serve)));
     }
 
     /// Ends the handshake of a connection that is for this core, and serves it in its own task.
@@ -388,6 +444,13 @@ impl Network {
             }
         }
         result
+    }
+}
+
+/// The caller cannot learn why its certificate is not enough, so this node says it.
+fn log_refusal(peer: std::net::SocketAddr, error: &io::Error) {
+    if [io::ErrorKind::InvalidData, io::ErrorKind::PermissionDenied].contains(&error.kind()) {
+        tracing::warn!(%peer, %error, "refused a connection at cluster.address");
     }
 }
 

@@ -18,7 +18,7 @@ use super::*;
 /// A network with the default settings.
 pub(crate) fn network() -> Rc<Network> {
     let metrics = BreakerMetrics::new(&Registry::new(), 0);
-    Network::new(Versions::OWN, &ClusterConfig::default(), metrics)
+    Network::new(Versions::OWN, &ClusterConfig::default(), None, metrics)
 }
 
 /// A connection without its handshake.
@@ -56,7 +56,12 @@ fn a_node_that_does_not_greet_opens_the_breaker() {
             ..ClusterConfig::default()
         };
         let registry = Registry::new();
-        let own = Network::new(Versions::OWN, &config, BreakerMetrics::new(&registry, 0));
+        let own = Network::new(
+            Versions::OWN,
+            &config,
+            None,
+            BreakerMetrics::new(&registry, 0),
+        );
         let shows = |line: &str| assert!(registry.render().contains(line), "{line}");
         // Refusals do not count.
         for _ in 0..3 {
@@ -250,7 +255,7 @@ fn a_link_recovers_and_sends_nothing_old() {
             let serving = async move {
                 let listener = Listener::bind(to, false).unwrap();
                 let stream = peer(listener.accept().await.unwrap());
-                let other = handshake::greeting(&stream).await.unwrap().versions;
+                let other = handshake::greeting(&stream, None).await.unwrap().versions;
                 handshake::answer(&stream, Versions::OWN, other)
                     .await
                     .unwrap();

@@ -33,6 +33,9 @@ const BACKLOG_BYTES_MAX: usize = 16 << 20;
 pub(super) async fn serve(shard: Rc<Shard>, stream: PeerStream) {
     let mut reader = FrameReader::new(stream.clone());
     let hello = match reader.first().await {
+        Ok(frame) if frame.kind == crate::peers::SERVICE => {
+            return stream.pass_to_services(frame.body);
+        }
         Ok(frame) => Hello::take(&frame),
         Err(_) => return,
     };

@@ -170,6 +170,7 @@ impl Shard {
             ids.filter_map(|id| image.topic_by_id(id).cloned())
                 .collect()
         };
+        self.rights.absorb(&self.image.borrow(), delta);
         self.image.borrow_mut().absorb(delta);
         self.cluster.departures.learn(&delta.changes);
         self.moves.learn(delta);

@@ -11,6 +11,7 @@
 //! | how a partition gets to other nodes | [`replicas`] |
 //! | how a replica gets to another core | `core_moves` |
 //! | what other nodes are asked | [`remote`] |
+//! | which ACLs there are | `rights` |
 //! | who waits for a commit or for records | `waiters` |
 //! | what a core does in the background | `upkeep` |
 //! | how long work lets other clients through | `long_work` |
@@ -32,6 +33,7 @@ mod refused;
 pub mod remote;
 pub mod remote_asks;
 pub mod replicas;
+mod rights;
 mod roles;
 mod scans;
 mod upkeep;
@@ -68,6 +70,7 @@ use producers::KnownProducers;
 pub(crate) use refused::RefusedBatches;
 use remote::NodeConnections;
 use replicas::{LogChecks, Outbox, ReplicaSources};
+pub use rights::Rights;
 use roles::Observers;
 pub use roles::{AnswerFuture, LeadershipObserver};
 use streambus_metadata::{NodeView, Topic};
@@ -80,6 +83,7 @@ use verify::Verifications;
 pub struct Shard {
     mesh: Mesh<AnyAsk, AnyAnswer>,
     image: RefCell<NodeView>,
+    rights: Rc<Rights>,
     lanes: Lanes,
     partitions: Partitions,
     cluster: Cluster,
@@ -177,6 +181,7 @@ impl Shard {
         };
         let shard = Rc::new(Shard {
             mesh,
+            rights: Rc::new(Rights::of(&image)),
             image: RefCell::new(image),
             lanes,
             partitions: Partitions::default(),

@@ -14,6 +14,7 @@ fn started(health: &Arc<Health>) -> OpsThread {
         admin_address: Some(([127, 0, 0, 1], 0).into()),
     };
     let handles = Handles {
+        tls: None,
         registry: Registry::new(),
         health: health.clone(),
         log_lines_dropped: Some(DropCount::default()),
@@ -115,10 +116,14 @@ fn every_family_has_a_series_from_the_start() {
     lags.add(&"orders".into(), 0, 1);
     core.groups.show(lags);
     streambus_telemetry::BreakerMetrics::new(&registry, 0);
+    streambus_telemetry::audit::audit_queue(&registry, 1, false);
+    registry.count_reload_failures(0);
+    registry.set_certificate_expiry("admin.tls_cert_file", 1);
     let config = OpsConfig {
         admin_address: Some(([127, 0, 0, 1], 0).into()),
     };
     let handles = Handles {
+        tls: None,
         registry,
         health: Arc::new(Health::new(1)),
         log_lines_dropped: Some(DropCount::default()),
@@ -178,6 +183,7 @@ fn a_busy_port_is_one_line_with_a_remedy() {
         admin_address: ops.admin_address(),
     };
     let handles = Handles {
+        tls: None,
         registry: Registry::new(),
         health: Arc::new(Health::new(1)),
         log_lines_dropped: None,
@@ -212,6 +218,7 @@ fn a_stop_does_not_wait_for_idle_connections() {
 fn without_an_address_nothing_listens() {
     // Proves: admin.enabled = false leaves a thread that still stops.
     let handles = Handles {
+        tls: None,
         registry: Registry::new(),
         health: Arc::new(Health::new(1)),
         log_lines_dropped: None,

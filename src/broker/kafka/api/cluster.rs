@@ -10,6 +10,7 @@ use streambus_proto::messages::unregister_broker_request::UnregisterBrokerReques
 use streambus_proto::messages::unregister_broker_response::UnregisterBrokerResponse;
 
 use super::topics::code_and_message;
+use crate::kafka::access::ResourceName;
 use crate::kafka::call::Call;
 use crate::kafka::close_reason::CloseReason;
 use crate::kafka::host::Host;
@@ -19,10 +20,6 @@ use streambus_metadata::{Command, NodeId, Refusal};
 /// The endpoint types that a request may ask for, by Kafka's numbers.
 const ENDPOINT_BROKERS: i8 = 1;
 const ENDPOINT_CONTROLLERS: i8 = 2;
-
-/// Create, alter, describe, cluster action, describe and alter configs, idempotent write. Clients
-/// are allowed every operation, because there are no ACLs.
-pub(super) const CLUSTER_OPERATIONS: i32 = 0b1_1111_1010_0000;
 
 /// `DescribeCluster`.
 pub(crate) async fn describe_cluster(
@@ -86,7 +83,7 @@ pub(crate) async fn describe_cluster(
         controller_id: controller.0,
         brokers: brokers.collect(),
         cluster_authorized_operations: if wants_operations {
-            CLUSTER_OPERATIONS
+            call.authorized_operations(ResourceName::Cluster)
         } else {
             i32::MIN
         },

@@ -32,7 +32,7 @@ use streambus_proto::wire::ArrayBuilder;
 
 use super::admin::{STEPS_OF_A_COMMAND, carry_out, check_settings, duplicates, shown};
 use super::topics::code_and_message;
-use crate::kafka::access::Operation;
+use crate::kafka::access::{Operation, ResourceName};
 use crate::kafka::call::{Call, ClusterFacts};
 use crate::kafka::close_reason::CloseReason;
 use crate::kafka::host::Host;
@@ -135,6 +135,12 @@ fn describe(
     with: Details,
 ) -> Result<Vec<DescribeConfigsResourceResult<'static>>, Refusal> {
     let name = &*resource.resource_name;
+    authorize(
+        call,
+        Operation::DescribeConfigs,
+        resource.resource_type,
+        name,
+    )?;
     match resource.resource_type {
         TOPIC => {
             let topic = call
@@ -150,7 +156,11 @@ fn describe(
             }
             Ok(entries)
         }
-        BROKER => broker_entries(cluster, &cluster.routing(), name, asked, with),
+        BROKER => {
+            let listener = call.config().listeners.get(call.conn.view.listener());
+            let protocol = listener.map_or("PLAINTEXT", |listener| listener.protocol());
+            broker_entries(cluster, protocol, name, asked, with)
+        }
         BROKER_LOGGER => {
             scope(&cluster.routing(), name)?;
             let root = logger_entry(&call.config().log.level);
@@ -174,6 +184,23 @@ fn describe(
         CLIENT_METRICS => Ok(Vec::new()),
         other => Err(unexpected_type(other)),
     }
+}
+
+/// Checks the right to a resource before anything else of it.
+fn authorize(
+    call: &Call<impl Host>,
+    operation: Operation,
+    resource_type: i8,
+    name: &str,
+) -> Result<(), Refusal> {
+    let resource = match resource_type {
+        TOPIC => ResourceName::Topic(name),
+        GROUP => ResourceName::Group(name),
+        BROKER | BROKER_LOGGER | CLIENT_METRICS => ResourceName::Cluster,
+        other => return Err(unexpected_type(other)),
+    };
+    call.authorize(operation, resource)
+        .map_err(|code| call.denial(code))
 }
 
 fn unexpected_type(resource_type: i8) -> Refusal {
@@ -216,13 +243,13 @@ fn scope(routing: &impl Routing, name: &str) -> Result<ConfigScope, Refusal> {
 /// The settings that identify a broker to the clients of one listener.
 ///
 /// Kafka names a listener after its security protocol by default.
-fn identity(broker: &BrokerAddress) -> ConfigMap {
+fn identity(broker: &BrokerAddress, protocol: &str) -> ConfigMap {
     let id = broker.id.0.to_string();
     let address = |host: &str, port: u16| {
         if host.contains(':') {
-            format!("PLAINTEXT://[{host}]:{port}")
+            format!("{protocol}://[{host}]:{port}")
         } else {
-            format!("PLAINTEXT://{host}:{port}")
+            format!("{protocol}://{host}:{port}")
         }
     };
     let listens = &broker.listens;
@@ -243,11 +270,12 @@ fn identity(broker: &BrokerAddress) -> ConfigMap {
 /// The requested settings of the cluster or of a broker.
 fn broker_entries(
     cluster: ClusterFacts<'_>,
-    routing: &impl Routing,
+    protocol: &str,
     name: &str,
     asked: &dyn Fn(&str) -> bool,
     with: Details,
 ) -> Result<Vec<DescribeConfigsResourceResult<'static>>, Refusal> {
+    let routing = &cluster.routing();
     match scope(routing, name)? {
         ConfigScope::Cluster => {
             // For the cluster: only the values that were set for it, not a node's own.
@@ -274,7 +302,11 @@ fn broker_entries(
             let broker = brokers
                 .iter()
                 .find(|broker| broker.id.0.to_string() == name);
-            file.extend(broker.map(identity).unwrap_or_default());
+            file.extend(
+                broker
+                    .map(|broker| identity(broker, protocol))
+                    .unwrap_or_default(),
+            );
             let short = cluster.registration(node).filter(|it| it.lanes < it.cores);
             file.extend(short.map(|it| ("node.lanes".to_owned(), it.lanes.to_string())));
             let shown = cluster.shown_settings(node);
@@ -512,6 +544,7 @@ async fn alter(
     let twice = duplicates(wishes.iter().map(|(resource, _)| resource)).await;
     let twice: BTreeSet<Resource> = twice.into_iter().cloned().collect();
     let judge = |resource: &Resource, alteration| {
+        authorize(call, Operation::AlterConfigs, resource.0, &resource.1)?;
         if twice.contains(resource) {
             let message = "Each resource must appear at most once.";
             return Err(Refusal::new(ErrorCode::InvalidRequest, message));

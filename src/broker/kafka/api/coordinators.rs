@@ -8,7 +8,7 @@ use streambus_proto::messages::init_producer_id_response::InitProducerIdResponse
 use streambus_proto::wire::ArrayBuilder;
 
 use super::topics::code_and_message;
-use crate::kafka::access::Operation;
+use crate::kafka::access::{Operation, ResourceName};
 use crate::kafka::call::Call;
 use crate::kafka::call::coordinators::{GROUP, StatePartitions};
 use crate::kafka::close_reason::CloseReason;
@@ -46,7 +46,13 @@ pub(crate) async fn find_coordinator(
         call.state_partitions(key_type).await
     };
     let find = |key: &str| {
-        Lookup::new(match &partitions {
+        let resource = match key_type {
+            GROUP => ResourceName::Group(key),
+            _ => ResourceName::TransactionalId(key),
+        };
+        let allowed = call.authorize(Operation::Describe, resource);
+        let allowed = allowed.map_err(|code| call.denial(code));
+        Lookup::new(match allowed.as_ref().and(partitions.as_ref()) {
             Ok(partitions) => coordinator(call, partitions, key),
             Err(refusal) => Err(refusal.clone()),
         })

@@ -20,7 +20,7 @@ use streambus_shards::{Buf, now, timeout};
 use streambus_storage::PartitionKey;
 
 use super::leaders::Leaders;
-use crate::kafka::access::Operation;
+use crate::kafka::access::{Operation, ResourceName};
 use crate::kafka::call::Call;
 use crate::kafka::call::topics::partition;
 use crate::kafka::close_reason::CloseReason;
@@ -58,6 +58,8 @@ struct FetchOptions {
     rack: Box<str>,
     /// Whether the client wants this node's replica, leader or not.
     reads_any_replica: bool,
+    /// Whether the client claims to be a broker.
+    is_follower: bool,
 }
 
 impl FetchOptions {
@@ -89,6 +91,7 @@ impl OwnedFetch {
             // The id has moved to the second field in version 15.
             reads_any_replica: [request.replica_id, request.replica_state.replica_id]
                 .contains(&DEBUGGING_REPLICA),
+            is_follower: request.replica_id.max(request.replica_state.replica_id) >= 0,
             bytes_min: number(request.min_bytes),
             bytes_max: number(request.max_bytes).min(limits.fetch_response_bytes_max),
             isolation: match request.isolation_level {
@@ -109,7 +112,8 @@ pub(crate) async fn fetch(
 ) -> Result<Slices, CloseReason> {
     let began = now();
     let OwnedFetch { asked, session } = wish;
-    let planned = call.sessions().borrow_mut().plan(session, began);
+    let owner = &call.conn.principal;
+    let planned = call.sessions().borrow_mut().plan_for(owner, session, began);
     let plan = match planned {
         Ok(plan) => plan,
         Err(code) => {
@@ -232,7 +236,7 @@ async fn read_enough(
     let limits = &call.config().limits;
     let figures = &call.metrics().fetch;
     loop {
-        let crowded = call.in_flight().crowded();
+        let crowded = either(call.in_flight().crowded(), call.rights_changed());
         let (keys, items) = reads(call, wanted, asked).await;
         let bytes_max = asked.bytes_max.min(answer_bytes_max(call));
         let reading = now();
@@ -351,9 +355,17 @@ async fn reads(
     let mut keys = Keys::with_capacity(wanted.len());
     let mut items = Vec::new();
     let mut steps = Steps::default();
+    let is_denied = asked.is_follower
+        && call
+            .authorize(Operation::ClusterAction, ResourceName::Cluster)
+            .is_err();
     for wanted in wanted {
         steps.next().await;
-        let topic = call.resolve(Operation::Read, &wanted.topic);
+        let topic = if is_denied {
+            Err(ErrorCode::TopicAuthorizationFailed)
+        } else {
+            call.resolve(Operation::Read, &wanted.topic)
+        };
         let key = topic.and_then(|topic| partition(&topic, wanted.index));
         if let Ok(key) = key {
             items.push(ReadItem {

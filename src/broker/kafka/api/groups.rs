@@ -21,13 +21,11 @@ use streambus_shards::sync::either;
 use super::response_room::{LISTING_BYTES, ResponseRoom};
 use super::together::{describe_each, together, without_repeats};
 use crate::coordinators::requests::GroupRequest;
+use crate::kafka::access::ResourceName;
 use crate::kafka::call::Call;
 use crate::kafka::close_reason::CloseReason;
 use crate::kafka::request_memory::Steps;
 
-/// Read, delete, describe, and describe and alter configs. Clients are allowed every operation,
-/// because there are no ACLs.
-const GROUP_OPERATIONS: i32 = 0b1101_0100_1000;
 /// The most groups of one request that are handled at once.
 pub(super) const GROUPS_AT_ONCE: usize = 32;
 
@@ -185,7 +183,7 @@ pub(crate) async fn describe_groups<'a>(
             ..DescribedGroup::default()
         });
         if request.include_authorized_operations && described.error_code == 0 {
-            described.authorized_operations = GROUP_OPERATIONS;
+            described.authorized_operations = call.authorized_operations(ResourceName::Group(&id));
         }
         described
     };
@@ -214,7 +212,7 @@ pub(crate) async fn consumer_group_describe<'a>(
             ..DescribedConsumerGroup::default()
         });
         if request.include_authorized_operations && described.error_code == 0 {
-            described.authorized_operations = GROUP_OPERATIONS;
+            described.authorized_operations = call.authorized_operations(ResourceName::Group(&id));
         }
         described
     };

@@ -15,10 +15,8 @@ use streambus_proto::messages::metadata_response::{
 use streambus_proto::messages::Message;
 use streambus_proto::wire::{Array, ArrayBuilder};
 
-use super::cluster::CLUSTER_OPERATIONS;
 use super::response_room::ResponseRoom;
-use super::topic_partitions::TOPIC_OPERATIONS;
-use crate::kafka::access::Operation;
+use crate::kafka::access::{Operation, ResourceName};
 use crate::kafka::call::Call;
 use crate::kafka::close_reason::CloseReason;
 use crate::kafka::request_memory::Steps;
@@ -54,6 +52,7 @@ pub(super) async fn metadata(
     }
     let may_create = version < MAY_FORBID_CREATION_FROM || request.allow_auto_topic_creation;
     let mut answer = Topics {
+        call,
         with_operations: request.include_topic_authorized_operations,
         room: ResponseRoom::new(call),
         steps: Steps::default(),
@@ -85,7 +84,7 @@ pub(super) async fn metadata(
         }
     }
     let cluster_authorized_operations = if request.include_cluster_authorized_operations {
-        CLUSTER_OPERATIONS
+        call.authorized_operations(ResourceName::Cluster)
     } else {
         i32::MIN
     };
@@ -103,6 +102,7 @@ pub(super) async fn metadata(
 
 /// Builds the topics of a response.
 struct Topics<'a> {
+    call: &'a Call,
     with_operations: bool,
     room: ResponseRoom<'a>,
     steps: Steps,
@@ -111,8 +111,14 @@ struct Topics<'a> {
 
 impl Topics<'_> {
     async fn push(&mut self, mut topic: MetadataResponseTopic<'static>) -> Result<(), CloseReason> {
-        if self.with_operations && topic.name.is_some() {
-            topic.topic_authorized_operations = TOPIC_OPERATIONS;
+        let is_denied = topic.error_code == ErrorCode::TopicAuthorizationFailed.code();
+        if let Some(name) = topic
+            .name
+            .as_ref()
+            .filter(|_| self.with_operations && !is_denied)
+        {
+            topic.topic_authorized_operations =
+                self.call.authorized_operations(ResourceName::Topic(name));
         }
         let partitions = topic.partitions.len();
         self.steps.take(1 + partitions).await;

@@ -6,6 +6,7 @@
     reason = "all handlers have one signature, and some never wait"
 )]
 
+mod acls;
 mod admin;
 mod cluster;
 mod configs;
@@ -22,7 +23,7 @@ pub(super) mod produce;
 mod quorum;
 mod replicas;
 mod response_room;
-mod security;
+mod sasl;
 pub(super) mod table;
 #[cfg(test)]
 pub(super) mod test_host;
@@ -30,4 +31,5 @@ mod together;
 mod topic_partitions;
 mod topics;
 mod transactions;
+mod users;
 mod whole_topics;

@@ -3,6 +3,7 @@
 use rustc_hash::FxHashSet;
 use std::time::Duration;
 
+use serde_json::json;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::messages::Message;
@@ -27,7 +28,7 @@ use streambus_shards::now;
 use streambus_storage::PartitionKey;
 
 use super::response_room::ResponseRoom;
-use crate::kafka::access::Operation;
+use crate::kafka::access::{Operation, ResourceName};
 use crate::kafka::call::Call;
 use crate::kafka::call::topics::{self as resolve, NOWHERE};
 use crate::kafka::close_reason::CloseReason;
@@ -219,7 +220,7 @@ async fn repeated(call: &Call, request: &ListOffsetsRequest<'_>) -> FxHashSet<Pa
     let mut steps = Steps::default();
     for topic in &request.topics {
         steps.next().await;
-        let Ok(found) = call.resolve(Operation::Read, &*topic.name) else {
+        let Ok(found) = call.resolve(Operation::FindOffsets, &*topic.name) else {
             continue;
         };
         for partition in &topic.partitions {
@@ -271,7 +272,7 @@ pub(super) async fn list_offsets(
     };
     let mut answer = ResponseBuilder::new::<ListOffsetsResponse<'_>>(
         call,
-        Operation::Read,
+        Operation::FindOffsets,
         |partition_index, found: Result<FoundOffset, ErrorCode>| match found {
             Ok(found) => ListOffsetsPartitionResponse {
                 partition_index,
@@ -320,7 +321,7 @@ pub(super) async fn offset_for_leader_epoch(
     let ask = async |items| call.ask_each(items).await;
     let mut answer = ResponseBuilder::new::<OffsetForLeaderEpochResponse<'_>>(
         call,
-        Operation::Read,
+        Operation::FindOffsets,
         |partition, found: Result<(LeaderEpoch, Offset), ErrorCode>| match found {
             Ok((leader_epoch, end_offset)) => EpochEndOffset {
                 partition,
@@ -358,10 +359,12 @@ pub(super) async fn offset_for_leader_epoch(
 }
 
 /// `DeleteRecords`.
-pub(super) async fn delete_records(
+pub(super) async fn delete_records<'a>(
     call: &Call,
-    request: &DeleteRecordsRequest<'_>,
-) -> Result<DeleteRecordsResponse<'static>, CloseReason> {
+    request: &DeleteRecordsRequest<'a>,
+) -> Result<DeleteRecordsResponse<'a>, CloseReason> {
+    /// More than a topic can have.
+    const LOGGED_PARTITIONS_MAX: usize = 10_000;
     let ask = async |items| call.ask_each(items).await;
     let deadline = now() + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     let mut answer = ResponseBuilder::new::<DeleteRecordsResponse<'_>>(
@@ -377,6 +380,18 @@ pub(super) async fn delete_records(
             partitions,
         },
     );
+    let mut changes = Vec::new();
+    for topic in request.topics.iter().filter(|_| call.conn.audit.is_some()) {
+        let offsets = topic.partitions.iter().take(LOGGED_PARTITIONS_MAX);
+        let offsets =
+            offsets.map(|one| json!({"partition": one.partition_index, "before": one.offset}));
+        let details = || json!({"partitions": offsets.collect::<Vec<_>>()});
+        match call.begin_change("delete_records", ResourceName::Topic(&topic.name), details) {
+            Ok(change) => changes.push(change),
+            Err(refusal) => return call.refuse(request, refusal.code, None).await,
+        }
+        Steps::default().take(1 + topic.partitions.len()).await;
+    }
     for topic in &request.topics {
         let partitions = topic.partitions.iter().map(|partition| {
             let item = DeleteRecords {
@@ -389,8 +404,15 @@ pub(super) async fn delete_records(
         let item = |key, item| DeleteRecords { key, ..item };
         answer.topic(&topic.name, partitions, item, ask).await?;
     }
+    let topics = answer.finish(ask).await?;
+    for (change, topic) in changes.into_iter().zip(&topics) {
+        let mut codes = topic.partitions.iter().map(|one| one.error_code);
+        change.end(ErrorCode::from_i16(
+            codes.find(|code| *code != 0).unwrap_or(0),
+        ));
+    }
     Ok(DeleteRecordsResponse {
-        topics: answer.finish(ask).await?,
+        topics,
         ..DeleteRecordsResponse::default()
     })
 }

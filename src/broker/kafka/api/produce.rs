@@ -12,6 +12,7 @@ use streambus_proto::messages::produce_response::{
     BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse,
     ProduceResponse, TopicProduceResponse,
 };
+use streambus_proto::records::BatchView;
 use streambus_proto::wire::ArrayBuilder;
 use streambus_shards::{Buf, Instant, now};
 use streambus_storage::PartitionKey;
@@ -155,6 +156,14 @@ fn acks(request: &ProduceRequest<'_>) -> Acks {
     }
 }
 
+/// Whether a batch without a transactional id is part of a transaction. It could continue the open
+/// transaction of another client, without a right to its id.
+fn hides_its_id(call: &Call, records: &[u8]) -> bool {
+    call.is_restricted()
+        && BatchView::split_first(records)
+            .is_ok_and(|(batch, _)| batch.attributes().is_transactional())
+}
+
 /// Decides which partitions can be appended to, and turns their batches into items.
 async fn places(
     call: &Call,
@@ -187,6 +196,9 @@ async fn places(
             let place = match (&writer, key, partition.records.bytes()) {
                 _ if !valid_acks => PartitionResult::Refused(ErrorCode::InvalidRequiredAcks),
                 (Err(code), ..) => PartitionResult::Refused(*code),
+                (Ok(None), _, Some(records)) if hides_its_id(call, records) => {
+                    PartitionResult::Refused(ErrorCode::TransactionalIdAuthorizationFailed)
+                }
                 (_, Err(code), records) => {
                     if remembered < REMEMBERED_MAX {
                         call.remember_refused(

@@ -10,8 +10,14 @@ use streambus_proto::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use streambus_proto::wire::Array;
 
 use super::{
-    cluster, configs, coordinators, features, group_offsets, groups, log_dirs, metadata, offsets,
-    quorum, replicas, security, topic_partitions, topics, transactions,
+    acls, cluster, configs, coordinators, features, group_offsets, groups, log_dirs, metadata,
+    offsets, quorum, replicas, sasl, topic_partitions, topics, transactions, users,
+};
+use crate::kafka::access::Needs::{
+    self, Cluster, ClusterEither, Login, Nothing, Resources, ResourcesOr,
+};
+use crate::kafka::access::Operation::{
+    Alter, ClusterAction, Create, Delete, Describe, DescribeConfigs,
 };
 use crate::kafka::answer::ResponseFuture;
 use crate::kafka::call::{Body, Call};
@@ -30,6 +36,8 @@ pub(crate) struct Row {
     /// The most memory that one entry of a request costs, from the request's structs to the encoded
     /// response, but without the request itself. `tests/cluster/entries.rs` measures it.
     pub(crate) entry_bytes: usize,
+    /// What a client needs for it.
+    pub(crate) needs: Needs,
     pub(crate) handler: Handler,
 }
 
@@ -67,17 +75,22 @@ const MEMBER: usize = 3 * STRUCTS;
 
 /// Builds the table. A handler is an `async fn(&Call, &Request) -> Result<Response, CloseReason>`.
 macro_rules! table {
-    ($($api:ident $first:literal-$last:literal $entry_bytes:ident $how:ident $($handler:path)?;)*) => {
+    ($($api:ident $first:literal-$last:literal $entry_bytes:ident [$needs:expr] $how:ident $($handler:path)?;)*) => {
         &[$(Row {
             api: ApiKey::$api,
             first: $first,
             last: $last,
             entry_bytes: $entry_bytes,
-            handler: Handler::$how$((|call, body, reply_to| {
+            needs: $needs,
+            handler: Handler::$how$((|mut call, body, reply_to| {
                 Box::pin(async move {
                     let (request, entries) = body.read(&call)?;
                     // The handler goes through the entries again.
                     Steps::default().take(entries).await;
+                    if let Err(code) = call.gate($needs) {
+                        let refused = Box::pin(call.refuse(&request, code, None)).await?;
+                        return Ok(reply_to.with(&refused)?);
+                    }
                     let response = $handler(&call, &request).await?;
                     Ok(reply_to.with(&response)?)
                 })
@@ -86,64 +99,67 @@ macro_rules! table {
     };
 }
 
-/// One row per API: its versions, the cost of an entry, when it is handled, and its handler.
+/// One row per API: its versions, the cost of an entry, what a client needs for it, when it is
+/// handled, and its handler.
 ///
 /// Produce is announced from version 0, although versions below 3 are refused (KAFKA-18659):
 /// librdkafka disables features if the range starts later.
 pub(crate) const TABLE: &[Row] = table! {
-    Produce                      0-13  BATCH    Produce;
-    Fetch                        4-18  READ     Fetch;
-    ListOffsets                  1-11  PLACE    InTurn offsets::list_offsets;
-    Metadata                     0-13  NAMED    InTurn metadata::metadata;
-    OffsetCommit                 2-10  NAMED    InTurn group_offsets::offset_commit;
-    OffsetFetch                  1-10  NAMED    InTurn group_offsets::offset_fetch;
-    FindCoordinator              0-6   STRUCTS  InTurn coordinators::find_coordinator;
-    JoinGroup                    0-9   STRUCTS  InTurn groups::join_group;
-    Heartbeat                    0-4   STRUCTS  InTurn groups::heartbeat;
-    LeaveGroup                   0-5   MEMBER   InTurn groups::leave_group;
-    SyncGroup                    0-5   STRUCTS  InTurn groups::sync_group;
-    DescribeGroups               0-6   STRUCTS  InTurn groups::describe_groups;
-    ListGroups                   0-5   STRUCTS  InTurn groups::list_groups;
-    SaslHandshake                0-1   STRUCTS  AtOnce security::sasl_handshake;
-    ApiVersions                  0-4   STRUCTS  AtOnce api_versions;
-    CreateTopics                 2-7   STRUCTS  InTurn topics::create_topics;
-    DeleteTopics                 1-6   NAMED    InTurn topics::delete_topics;
-    DeleteRecords                0-2   PLACE    InTurn offsets::delete_records;
-    InitProducerId               0-5   STRUCTS  InTurn transactions::init_producer_id;
-    OffsetForLeaderEpoch         2-4   PLACE    InTurn offsets::offset_for_leader_epoch;
-    AddPartitionsToTxn           0-5   BATCH    InTurn transactions::add_partitions_to_txn;
-    AddOffsetsToTxn              0-4   STRUCTS  InTurn transactions::add_offsets_to_txn;
-    EndTxn                       0-5   STRUCTS  InTurn transactions::end_txn;
-    WriteTxnMarkers              1-2   STRUCTS  InTurn transactions::write_txn_markers;
-    TxnOffsetCommit              0-5   STRUCTS  InTurn transactions::txn_offset_commit;
-    DescribeAcls                 1-3   STRUCTS  InTurn security::describe_acls;
-    CreateAcls                   1-3   STRUCTS  InTurn security::create_acls;
-    DeleteAcls                   1-3   STRUCTS  InTurn security::delete_acls;
-    DescribeConfigs              1-4   NAMED    InTurn configs::describe_configs;
-    AlterConfigs                 0-2   STRUCTS  InTurn configs::alter_configs;
-    AlterReplicaLogDirs          1-2   STRUCTS  InTurn replicas::alter_replica_log_dirs;
-    DescribeLogDirs              1-5   STRUCTS  InTurn log_dirs::describe_log_dirs;
-    SaslAuthenticate             0-2   STRUCTS  AtOnce security::sasl_authenticate;
-    CreatePartitions             0-3   STRUCTS  InTurn topics::create_partitions;
-    DeleteGroups                 0-2   STRUCTS  InTurn groups::delete_groups;
-    ElectLeaders                 0-2   STRUCTS  InTurn replicas::elect_leaders;
-    IncrementalAlterConfigs      0-1   STRUCTS  InTurn configs::incremental_alter_configs;
-    AlterPartitionReassignments  0-1   STRUCTS  InTurn replicas::alter_partition_reassignments;
-    ListPartitionReassignments   0-0   STRUCTS  InTurn replicas::list_partition_reassignments;
-    OffsetDelete                 0-0   STRUCTS  InTurn group_offsets::offset_delete;
-    DescribeQuorum               0-2   STRUCTS  InTurn quorum::describe_quorum;
-    UpdateFeatures               0-2   STRUCTS  InTurn features::update_features;
-    DescribeCluster              0-2   STRUCTS  InTurn cluster::describe_cluster;
-    DescribeProducers            0-0   PLACE    InTurn offsets::describe_producers;
-    UnregisterBroker             0-0   STRUCTS  InTurn cluster::unregister_broker;
-    DescribeTransactions         0-0   STRUCTS  InTurn transactions::describe_transactions;
-    ListTransactions             0-2   STRUCTS  InTurn transactions::list_transactions;
-    ConsumerGroupHeartbeat       0-1   NAMED    InTurn groups::consumer_group_heartbeat;
-    ConsumerGroupDescribe        0-1   STRUCTS  InTurn groups::consumer_group_describe;
-    ListConfigResources          0-1   STRUCTS  InTurn configs::list_config_resources;
-    DescribeTopicPartitions      0-0   STRUCTS  InTurn topic_partitions::describe_topic_partitions;
-    AddRaftVoter                 0-1   STRUCTS  InTurn quorum::add_raft_voter;
-    RemoveRaftVoter              0-0   STRUCTS  InTurn quorum::remove_raft_voter;
+    Produce                      0-13  BATCH    [Resources]                   Produce;
+    Fetch                        4-18  READ     [Resources]                   Fetch;
+    ListOffsets                  1-11  PLACE    [Resources]                   InTurn offsets::list_offsets;
+    Metadata                     0-13  NAMED    [Resources]                   InTurn metadata::metadata;
+    OffsetCommit                 2-10  NAMED    [Resources]                   InTurn group_offsets::offset_commit;
+    OffsetFetch                  1-10  NAMED    [Resources]                   InTurn group_offsets::offset_fetch;
+    FindCoordinator              0-6   STRUCTS  [Resources]                   InTurn coordinators::find_coordinator;
+    JoinGroup                    0-9   STRUCTS  [Resources]                   InTurn groups::join_group;
+    Heartbeat                    0-4   STRUCTS  [Resources]                   InTurn groups::heartbeat;
+    LeaveGroup                   0-5   MEMBER   [Resources]                   InTurn groups::leave_group;
+    SyncGroup                    0-5   STRUCTS  [Resources]                   InTurn groups::sync_group;
+    DescribeGroups               0-6   STRUCTS  [Resources]                   InTurn groups::describe_groups;
+    ListGroups                   0-5   STRUCTS  [ResourcesOr(Describe)]       InTurn groups::list_groups;
+    SaslHandshake                0-1   STRUCTS  [Nothing]                     AtOnce sasl::sasl_handshake;
+    ApiVersions                  0-4   STRUCTS  [Nothing]                     AtOnce api_versions;
+    CreateTopics                 2-7   STRUCTS  [ResourcesOr(Create)]         InTurn topics::create_topics;
+    DeleteTopics                 1-6   NAMED    [ResourcesOr(Delete)]         InTurn topics::delete_topics;
+    DeleteRecords                0-2   PLACE    [Resources]                   InTurn offsets::delete_records;
+    InitProducerId               0-5   STRUCTS  [Resources]                   InTurn transactions::init_producer_id;
+    OffsetForLeaderEpoch         2-4   PLACE    [ResourcesOr(ClusterAction)]  InTurn offsets::offset_for_leader_epoch;
+    AddPartitionsToTxn           0-5   BATCH    [Resources]                   InTurn transactions::add_partitions_to_txn;
+    AddOffsetsToTxn              0-4   STRUCTS  [Resources]                   InTurn transactions::add_offsets_to_txn;
+    EndTxn                       0-5   STRUCTS  [Resources]                   InTurn transactions::end_txn;
+    WriteTxnMarkers              1-2   STRUCTS  [ClusterEither(Alter, ClusterAction)] InTurn transactions::write_txn_markers;
+    TxnOffsetCommit              0-5   STRUCTS  [Resources]                   InTurn transactions::txn_offset_commit;
+    DescribeAcls                 1-3   STRUCTS  [Cluster(Describe)]           InTurn acls::describe_acls;
+    CreateAcls                   1-3   STRUCTS  [Cluster(Alter)]              InTurn acls::create_acls;
+    DeleteAcls                   1-3   STRUCTS  [Cluster(Alter)]              InTurn acls::delete_acls;
+    DescribeConfigs              1-4   NAMED    [Resources]                   InTurn configs::describe_configs;
+    AlterConfigs                 0-2   STRUCTS  [Resources]                   InTurn configs::alter_configs;
+    AlterReplicaLogDirs          1-2   STRUCTS  [Cluster(Alter)]              InTurn replicas::alter_replica_log_dirs;
+    DescribeLogDirs              1-5   STRUCTS  [Cluster(Describe)]           InTurn log_dirs::describe_log_dirs;
+    SaslAuthenticate             0-2   STRUCTS  [Nothing]                     AtOnce sasl::sasl_authenticate;
+    CreatePartitions             0-3   STRUCTS  [Resources]                   InTurn topics::create_partitions;
+    DeleteGroups                 0-2   STRUCTS  [Resources]                   InTurn groups::delete_groups;
+    ElectLeaders                 0-2   STRUCTS  [Cluster(Alter)]              InTurn replicas::elect_leaders;
+    IncrementalAlterConfigs      0-1   STRUCTS  [Resources]                   InTurn configs::incremental_alter_configs;
+    AlterPartitionReassignments  0-1   STRUCTS  [Cluster(Alter)]              InTurn replicas::alter_partition_reassignments;
+    ListPartitionReassignments   0-0   STRUCTS  [Cluster(Describe)]           InTurn replicas::list_partition_reassignments;
+    OffsetDelete                 0-0   STRUCTS  [Resources]                   InTurn group_offsets::offset_delete;
+    DescribeUserScramCredentials 0-0   NAMED    [Cluster(Describe)]           InTurn users::describe_users;
+    AlterUserScramCredentials    0-0   STRUCTS  [Cluster(Alter)]              InTurn users::alter_users;
+    DescribeQuorum               0-2   STRUCTS  [Cluster(Describe)]           InTurn quorum::describe_quorum;
+    UpdateFeatures               0-2   STRUCTS  [Cluster(Alter)]              InTurn features::update_features;
+    DescribeCluster              0-2   STRUCTS  [Login]                       InTurn cluster::describe_cluster;
+    DescribeProducers            0-0   PLACE    [Resources]                   InTurn offsets::describe_producers;
+    UnregisterBroker             0-0   STRUCTS  [Cluster(Alter)]              InTurn cluster::unregister_broker;
+    DescribeTransactions         0-0   STRUCTS  [Resources]                   InTurn transactions::describe_transactions;
+    ListTransactions             0-2   STRUCTS  [Resources]                   InTurn transactions::list_transactions;
+    ConsumerGroupHeartbeat       0-1   NAMED    [Resources]                   InTurn groups::consumer_group_heartbeat;
+    ConsumerGroupDescribe        0-1   STRUCTS  [Resources]                   InTurn groups::consumer_group_describe;
+    ListConfigResources          0-1   STRUCTS  [Cluster(DescribeConfigs)]    InTurn configs::list_config_resources;
+    DescribeTopicPartitions      0-0   STRUCTS  [Resources]                   InTurn topic_partitions::describe_topic_partitions;
+    AddRaftVoter                 0-1   STRUCTS  [Cluster(Alter)]              InTurn quorum::add_raft_voter;
+    RemoveRaftVoter              0-0   STRUCTS  [Cluster(Alter)]              InTurn quorum::remove_raft_voter;
 };
 
 /// The rows as `ApiVersions` lists them.
@@ -207,6 +223,18 @@ mod tests {
             );
         }
         assert!(TABLE.is_sorted_by(|left, right| left.api < right.api));
+    }
+
+    #[test]
+    fn a_stranger_gets_only_what_is_answered_at_once() {
+        // Proves what the login relies on, and that no other handler lacks the gate.
+        for row in TABLE {
+            match row.handler {
+                Handler::AtOnce(_) => assert_eq!(row.needs, Nothing),
+                Handler::InTurn(_) => assert_ne!(row.needs, Nothing),
+                Handler::Produce | Handler::Fetch => assert_eq!(row.needs, Resources),
+            }
+        }
     }
 
     #[test]

@@ -133,7 +133,7 @@ impl Access for NoSecrets {
 /// As [`conn`], with the rights of [`NoSecrets`].
 pub(crate) fn restricted_conn() -> Rc<Conn> {
     let mut conn = conn();
-    conn.access = Some(Box::new(NoSecrets));
+    conn.restrict(Box::new(NoSecrets));
     Rc::new(conn)
 }
 

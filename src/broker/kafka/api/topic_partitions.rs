@@ -12,7 +12,7 @@ use streambus_proto::messages::describe_topic_partitions_response::{
 };
 use streambus_proto::wire::Array;
 
-use crate::kafka::access::Operation;
+use crate::kafka::access::{Operation, ResourceName};
 use crate::kafka::call::Call;
 use crate::kafka::close_reason::CloseReason;
 use crate::kafka::host::Host;
@@ -22,10 +22,6 @@ use streambus_metadata::{Refusal, Topic};
 
 /// The most partitions per response, as Kafka's `max.request.partition.size.limit`.
 const PARTITIONS_MAX: usize = 2_000;
-
-/// Read, write, create, delete, alter, describe, and describe and alter configs. Clients are
-/// allowed every operation, because there are no ACLs.
-pub(super) const TOPIC_OPERATIONS: i32 = 0b1101_1111_1000;
 
 /// `DescribeTopicPartitions`.
 pub(crate) async fn describe_topic_partitions(
@@ -158,7 +154,9 @@ impl<H: Host> Page<'_, H> {
             topic_id: topic.id,
             is_internal: topic.is_internal(),
             partitions: partitions.into(),
-            topic_authorized_operations: TOPIC_OPERATIONS,
+            topic_authorized_operations: self
+                .call
+                .authorized_operations(ResourceName::Topic(&topic.name)),
             ..DescribeTopicPartitionsResponseTopic::default()
         });
         end >= topic.partitions.len() || self.full(&topic.name, end)
@@ -172,7 +170,10 @@ impl<H: Host> Page<'_, H> {
         self.topics.push(DescribeTopicPartitionsResponseTopic {
             error_code: code.into(),
             name: Some(name.to_owned().into()),
-            topic_authorized_operations: TOPIC_OPERATIONS,
+            topic_authorized_operations: match code {
+                ErrorCode::TopicAuthorizationFailed => i32::MIN,
+                _ => self.call.authorized_operations(ResourceName::Topic(name)),
+            },
             ..DescribeTopicPartitionsResponseTopic::default()
         });
         true

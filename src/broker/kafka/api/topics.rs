@@ -25,7 +25,7 @@ use super::admin::{
     self, RepeatedNodes, STEPS_OF_A_COMMAND, carry_out, check_settings, duplicates, repeats, shown,
     submit_all,
 };
-use crate::kafka::access::Operation;
+use crate::kafka::access::{Operation, ResourceName};
 use crate::kafka::call::{Call, ClusterFacts};
 use crate::kafka::close_reason::CloseReason;
 use crate::kafka::host::Host;
@@ -62,6 +62,10 @@ pub(crate) async fn create_topics(
         let command = if twice.contains(&*topic.name) {
             let message = "Duplicate topic name.";
             Err(Refusal::new(ErrorCode::InvalidRequest, message))
+        } else if let Err(code) =
+            call.authorize(Operation::Create, ResourceName::Topic(&topic.name))
+        {
+            Err(call.denial(code))
         } else if topic_name::is_reserved(&topic.name) {
             Err(reserved(&topic.name))
         } else {
@@ -236,6 +240,7 @@ fn created(
     with_configs: bool,
 ) -> CreatableTopicResult<'static> {
     let Some(Change::TopicCreated {
+        name,
         id,
         partitions,
         configs,
@@ -244,6 +249,14 @@ fn created(
     else {
         return result;
     };
+    let topic_id = if validate_only { TopicId::ZERO } else { *id };
+    if !call.may(Operation::DescribeConfigs, ResourceName::Topic(name)) {
+        return CreatableTopicResult {
+            topic_id,
+            topic_config_error_code: ErrorCode::TopicAuthorizationFailed.into(),
+            ..result
+        };
+    }
     let configs = if with_configs {
         call.cluster(|cluster| topic_configs(cluster, configs))
     } else {
@@ -251,7 +264,7 @@ fn created(
     };
     let replicas = partitions.first().map_or(0, |place| place.replicas.len());
     CreatableTopicResult {
-        topic_id: if validate_only { TopicId::ZERO } else { *id },
+        topic_id,
         num_partitions: i32::try_from(partitions.len()).unwrap_or(-1),
         replication_factor: i16::try_from(replicas).unwrap_or(-1),
         configs: Some(configs.into()),
@@ -365,19 +378,23 @@ async fn identified(
         None if id == TopicId::ZERO => invalid("Neither topic name nor id were specified."),
         Some(name) if names_twice.contains(name) => invalid("Duplicate topic name."),
         None if ids_twice.contains(&id) => invalid("Duplicate topic id."),
-        Some(name) => match call.resolve(Operation::Delete, name) {
+        Some(name) => match call.resolve_to_delete(name.into()) {
             Ok(topic) if by_id.contains(&topic.id) => {
                 invalid("The provided topic name maps to an ID that was already supplied.")
             }
             Ok(topic) => Ok(topic),
+            Err(code @ ErrorCode::TopicAuthorizationFailed) => Err(call.denial(code)),
             Err(code) => {
                 let message = format!("The topic '{}' does not exist.", shown(name));
                 Err(Refusal::new(code, message))
             }
         },
         None => call
-            .resolve(Operation::Delete, id)
-            .map_err(|code| Refusal::new(code, "This server does not host this topic ID.")),
+            .resolve_to_delete(id.into())
+            .map_err(|code| match code {
+                ErrorCode::TopicAuthorizationFailed => call.denial(code),
+                _ => Refusal::new(code, "This server does not host this topic ID."),
+            }),
     };
     let one = |name: &Option<String>, id: TopicId| {
         let topic = resolve(name.as_deref(), id);
@@ -423,6 +440,8 @@ pub(crate) async fn create_partitions(
                 "Duplicate topic in request.",
             ));
         }
+        let allowed = call.authorize(Operation::Alter, ResourceName::Topic(&topic.name));
+        allowed.map_err(|code| call.denial(code))?;
         let command = growth(call, topic).await?;
         if request.validate_only {
             call.judge(&command)?;

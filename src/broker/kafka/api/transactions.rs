@@ -6,6 +6,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use serde_json::json;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{ProducerEpoch, ProducerId};
 use streambus_proto::messages::add_partitions_to_txn_request::AddPartitionsToTxnTransaction;
@@ -46,7 +47,7 @@ use super::together::describe_each;
 use super::whole_topics::WholeTopics;
 use crate::coordinators::requests::GroupRequest;
 use crate::coordinators::topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
-use crate::kafka::access::Operation;
+use crate::kafka::access::{Needs, Operation, ResourceName};
 use crate::kafka::call::Call;
 use crate::kafka::call::coordinators::GROUP;
 use crate::kafka::call::topics::partition;
@@ -69,6 +70,14 @@ async fn ask(
         TransactionAnswer::Refused(refusal) => Err(refusal.code(asker)),
         answer => Ok(answer),
     }
+}
+
+/// The right to the transactional id comes before all other checks.
+fn authorize(call: &Call, transactional_id: &str) -> Result<(), ErrorCode> {
+    call.authorize(
+        Operation::Write,
+        ResourceName::TransactionalId(transactional_id),
+    )
 }
 
 fn code_of<T>(outcome: Result<T, ErrorCode>) -> i16 {
@@ -95,7 +104,7 @@ pub(crate) async fn init_producer_id(
         };
         ask(call, id, wanted, Asker::InitProducerId(call.version)).await
     } else {
-        Err(ErrorCode::InvalidRequest)
+        authorize(call, id).and(Err(ErrorCode::InvalidRequest))
     };
     Ok(match answer {
         Ok(TransactionAnswer::Producer(producer)) => InitProducerIdResponse {
@@ -158,6 +167,13 @@ pub(crate) async fn add_partitions_to_txn(
             ..AddPartitionsToTxnResponse::default()
         });
     }
+    let call = &mut call.clone();
+    if let Err(code) = call.gate(Needs::Cluster(Operation::ClusterAction)) {
+        return Ok(AddPartitionsToTxnResponse {
+            error_code: code.into(),
+            ..AddPartitionsToTxnResponse::default()
+        });
+    }
     let flexible_from = AddPartitionsToTxnResponse::FLEXIBLE_FROM;
     let mut results = ArrayBuilder::new(call.version, flexible_from);
     for transaction in &request.transactions {
@@ -184,9 +200,10 @@ async fn add_partitions(
 ) -> Result<Array<'static, AddPartitionsToTxnTopicResult<'static>>, CloseReason> {
     let mut partitions = Vec::new();
     let mut codes: Vec<i16> = Vec::new();
+    let allowed = authorize(call, &transaction.transactional_id);
     for topic in &transaction.topics {
         steps.next().await;
-        let found = call.resolve(Operation::Write, &*topic.name);
+        let found = allowed.and_then(|()| call.resolve(Operation::Write, &*topic.name));
         let name: Arc<str> = (&*topic.name).into();
         for index in &topic.partitions {
             steps.next().await;
@@ -288,6 +305,8 @@ pub(crate) async fn add_offsets_to_txn(
     request: &AddOffsetsToTxnRequest<'_>,
 ) -> Result<AddOffsetsToTxnResponse, CloseReason> {
     let added = async {
+        authorize(call, &request.transactional_id)?;
+        call.authorize(Operation::Read, ResourceName::Group(&request.group_id))?;
         // The group may not have a coordinator yet, and its topic may not exist.
         let partitions = call.state_partitions(GROUP).await;
         let partitions = partitions.map_err(|refusal| refusal.code)?;
@@ -317,6 +336,11 @@ pub(crate) async fn txn_offset_commit<'a>(
     call: &Call,
     request: &TxnOffsetCommitRequest<'a>,
 ) -> Result<TxnOffsetCommitResponse<'a>, CloseReason> {
+    let group = ResourceName::Group(&request.group_id);
+    let allowed = authorize(call, &request.transactional_id);
+    if let Err(code) = allowed.and_then(|()| call.authorize(Operation::Read, group)) {
+        return call.refuse(request, code, None).await;
+    }
     // A group without a name has no members, and only commits outside of transactions.
     if request.group_id.is_empty() {
         let code = ErrorCode::InvalidGroupId;
@@ -353,16 +377,32 @@ pub(crate) async fn txn_offset_commit<'a>(
 
 /// `WriteTxnMarkers`, which administrators send to abort a hanging transaction. This cluster's own
 /// coordinators do not use it.
-pub(crate) async fn write_txn_markers(
+pub(crate) async fn write_txn_markers<'a>(
     call: &Call,
-    request: &WriteTxnMarkersRequest<'_>,
-) -> Result<WriteTxnMarkersResponse<'static>, CloseReason> {
+    request: &WriteTxnMarkersRequest<'a>,
+) -> Result<WriteTxnMarkersResponse<'a>, CloseReason> {
     let mut steps = Steps::default();
     let flexible_from = WriteTxnMarkersResponse::FLEXIBLE_FROM;
     let mut markers = ArrayBuilder::new(call.version, flexible_from);
     for marker in &request.markers {
         steps.take(1 + marker.topics.len()).await;
-        markers.push(write_marker(call, &marker, &mut steps).await?)?;
+        let details =
+            || json!({"producer_id": marker.producer_id, "commits": marker.transaction_result});
+        let change = match call.begin_change("end_transaction", ResourceName::Cluster, details) {
+            Ok(change) => change,
+            Err(refusal) => return call.refuse(request, refusal.code, None).await,
+        };
+        let written = write_marker(call, &marker, &mut steps).await?;
+        let topics = written.topics.iter().filter(|_| call.conn.audit.is_some());
+        let codes = |topic: WritableTxnMarkerTopicResult<'_>| {
+            topic
+                .partitions
+                .iter()
+                .map(|one| one.error_code)
+                .find(|code| *code != 0)
+        };
+        change.end(ErrorCode::from_i16({ topics }.find_map(codes).unwrap_or(0)));
+        markers.push(written)?;
     }
     Ok(WriteTxnMarkersResponse {
         markers: markers.finish(),

@@ -12,7 +12,14 @@ impl<H: Host> Call<H> {
     /// Has the controller decide a command. Returns once every core has the change.
     pub(crate) async fn submit(&self, command: Command) -> Decision {
         self.authorize_command(&command)?;
-        self.broker.submit(command).await
+        let change = self.begin_command(&command)?;
+        let decision = self.broker.submit(command).await;
+        change.end(
+            decision
+                .as_ref()
+                .map_or_else(|refusal| refusal.code, |_| ErrorCode::None),
+        );
+        decision
     }
 
     /// Decides a command like the controller, without changing anything.
@@ -45,8 +52,10 @@ impl<H: Host> Call<H> {
     /// An id that no other producer ever gets.
     ///
     /// # Errors
-    /// The controller's refusal of a new block of ids.
+    /// A denial, or the controller's refusal of a new block of ids.
     pub(crate) async fn draw_producer_id(&self) -> Result<ProducerId, Refusal> {
+        self.authorize_idempotence()
+            .map_err(|code| self.denial(code))?;
         self.broker.producer_ids().draw(&*self.broker).await
     }
 
@@ -58,7 +67,9 @@ impl<H: Host> Call<H> {
             return Ok(());
         }
         let allowed = match command {
-            Command::CreateTopic { name, .. } => self.authorize(Create, Topic(name)),
+            Command::CreateTopic { name, .. } => {
+                self.authorize_here_or_on_cluster(Create, Topic(name))
+            }
             Command::DeleteTopic { id } => self.resolve(Delete, *id).map(drop),
             Command::CreatePartitions { topic, .. } => self.authorize(Alter, Topic(topic)),
             Command::AlterTopicConfig { topic, .. } => self.authorize(AlterConfigs, Topic(topic)),
@@ -66,9 +77,13 @@ impl<H: Host> Call<H> {
             Command::AlterBrokerConfig { .. } => self.authorize(AlterConfigs, Cluster),
             _ => self.authorize(Alter, Cluster),
         };
-        allowed.map_err(|code| {
-            let message = format!("{} may not make this change", self.conn.principal);
-            Refusal::new(code, message)
-        })
+        allowed.map_err(|code| self.denial(code))
+    }
+
+    /// The refusal for a code of [`Call::authorize`].
+    pub(crate) fn denial(&self, code: ErrorCode) -> Refusal {
+        let user = &self.conn.principal;
+        let message = format!("Authorization failed for {user}; `streambus acl explain` shows why");
+        Refusal::new(code, message)
     }
 }

@@ -2,11 +2,13 @@
 
 use std::rc::Rc;
 
+use serde_json::json;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::messages::ListGroupsRequest;
 use streambus_proto::messages::list_groups_response::ListedGroup;
 use streambus_rules::groups::Answer;
 use streambus_settings::layers::ConfigMap;
+use streambus_shards::sync::either;
 
 use super::Call;
 use crate::coordinators::groups::Client;
@@ -30,15 +32,48 @@ impl Call {
                 async |client: &Client<'_>| self.broker.groups.call(group, client, request).await;
             with_client(self, ask).await
         };
-        if !self.is_restricted() {
+        if !self.is_restricted() && self.conn.audit.is_none() {
             return ask(request).await;
         }
+        // Boxed, so that a request of an unrestricted connection does not pay for its size.
+        Box::pin(self.ask_group_guarded(group, request, ask)).await
+    }
+
+    async fn ask_group_guarded(
+        &self,
+        group: &str,
+        request: GroupRequest<'_>,
+        ask: impl AsyncFn(GroupRequest<'_>) -> Result<Answer, ErrorCode>,
+    ) -> Result<Answer, ErrorCode> {
         if let GroupRequest::TxnOffsetCommit(commit) = request {
             self.authorize(Operation::Write, TransactionalId(&commit.transactional_id))?;
         }
         self.authorize(operation(request), Group(group))?;
-        // Boxed, so that a request of an unrestricted connection does not pay for its size.
-        Box::pin(self.ask_about_allowed_topics(request, ask)).await
+        let action = match request {
+            GroupRequest::DeleteGroups(_) => Some("delete_group"),
+            GroupRequest::OffsetDelete(_) => Some("delete_offsets"),
+            _ => None,
+        };
+        let change = action.map(|action| self.begin_change(action, Group(group), || json!({})));
+        let change = change.transpose().map_err(|refusal| refusal.code)?;
+        let (mut answer, mut denial) = (None, ErrorCode::None);
+        // A member may wait for the others for minutes.
+        let revoked = async {
+            while denial == ErrorCode::None {
+                self.rights_changed().await;
+                denial = self
+                    .authorize(operation(request), Group(group))
+                    .err()
+                    .unwrap_or(denial);
+            }
+        };
+        let asking = async { answer = Some(self.ask_about_allowed_topics(request, ask).await) };
+        either(asking, revoked).await;
+        let answer = answer.unwrap_or(Err(denial));
+        if let Some(change) = change {
+            change.end(answer.as_ref().map_or_else(|code| *code, deletion_code));
+        }
+        answer
     }
 
     /// The groups of this broker that match a request, and that the connection may see.
@@ -79,6 +114,15 @@ impl<H: Host> Call<H> {
             seen.map(Rc::from).collect()
         })
     }
+}
+
+/// The result of a request that deletes a group or its offsets.
+fn deletion_code(answer: &Answer) -> ErrorCode {
+    ErrorCode::from_i16(match answer {
+        Answer::Deleted(result) => result.error_code,
+        Answer::OffsetDelete(response) => response.error_code,
+        _ => 0,
+    })
 }
 
 /// What a request does with its group.

@@ -14,15 +14,21 @@
 //! | the coordinator of either | `coordinators.rs` |
 //! | to change the metadata | `commands.rs` |
 //! | nodes and their settings | `cluster.rs` |
+//! | a decision on a right, or the ACLs | `rights.rs` |
+//! | a login, or the users | `logins.rs` |
+//! | to log a change that is no command | `audit.rs` |
 //! | the limits, counts and metrics of its core | `this_core.rs` |
 
+mod audit;
 mod cluster;
 mod commands;
 pub(crate) mod coordinators;
 mod group_topics;
 mod groups;
+mod logins;
 mod partitions;
 mod racks;
+mod rights;
 mod this_core;
 pub(crate) mod topics;
 mod transactions;
@@ -34,16 +40,15 @@ use streambus_proto::messages::{Message, Request};
 use streambus_proto::wire::{DecodeError, Reader};
 use streambus_shards::Buf;
 
-use super::access::{Operation, ResourceName};
 use super::broker::Broker;
 use super::close_reason::CloseReason;
 use super::conn::Conn;
-use super::host::Host;
 use super::request_memory::{RequestMemory, Steps};
 
 pub(crate) use cluster::ClusterFacts;
+pub(crate) use logins::SaslReply;
 
-/// The context of a request. Handlers that need no more of the core than [`Host`] are generic over
+/// The context of a request. Handlers that need no more of the core than a `Host` are generic over
 /// it, so that their tests can use a simple host.
 #[derive(Debug)]
 pub(crate) struct Call<H = Broker> {
@@ -55,12 +60,18 @@ pub(crate) struct Call<H = Broker> {
     pub(crate) version: i16,
     /// How much memory it may use.
     pub(crate) memory: RequestMemory,
+    /// Whether a right on the cluster covers all that it names.
+    is_cleared: bool,
 }
 
 impl<H> Clone for Call<H> {
     fn clone(&self) -> Call<H> {
         let (broker, conn) = (Rc::clone(&self.broker), Rc::clone(&self.conn));
-        Call::new(broker, conn, self.version, self.memory)
+        Call {
+            broker,
+            conn,
+            ..*self
+        }
     }
 }
 
@@ -77,6 +88,7 @@ impl<H> Call<H> {
             conn,
             version,
             memory,
+            is_cleared: false,
         }
     }
 
@@ -92,52 +104,6 @@ impl<H> Call<H> {
         let pause = async || steps.next().await;
         let refused = request.refused(self.version, code, message.into(), pause);
         Ok(refused.await?)
-    }
-}
-
-impl<H: Host> Call<H> {
-    /// Decides whether the connection may do this.
-    ///
-    /// # Errors
-    /// The code for a client that may not. It does not tell whether the resource exists.
-    #[inline]
-    fn authorize(&self, operation: Operation, resource: ResourceName<'_>) -> Result<(), ErrorCode> {
-        let Some(access) = &self.conn.access else {
-            return Ok(());
-        };
-        let principal = &self.conn.principal;
-        if self
-            .broker
-            .image(|image| access.allows(image, principal, operation, resource))
-        {
-            return Ok(());
-        }
-        Err(resource.denied())
-    }
-
-    /// Whether a list may show the resource to this connection.
-    fn may_see(&self, resource: ResourceName<'_>) -> bool {
-        self.authorize(Operation::Describe, resource).is_ok()
-    }
-
-    /// The entries of a long list that the connection may see.
-    async fn visible<T>(&self, all: Vec<T>, resource: fn(&T) -> ResourceName<'_>) -> Vec<T> {
-        if !self.is_restricted() {
-            return all;
-        }
-        let (mut seen, mut steps) = (Vec::new(), Steps::default());
-        for one in all {
-            steps.next().await;
-            if self.may_see(resource(&one)) {
-                seen.push(one);
-            }
-        }
-        seen
-    }
-
-    /// Whether anything may be denied. If not, nobody needs to search a message for names.
-    fn is_restricted(&self) -> bool {
-        self.conn.access.is_some()
     }
 }
 

@@ -7,6 +7,7 @@ use streambus_metadata::{Reassignment, Topic, topic_name};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
 use streambus_rules::partition::refusals::TopicRef;
+use streambus_settings::security::AuditOutput;
 use streambus_storage::PartitionKey;
 
 use super::Call;
@@ -75,6 +76,14 @@ impl<H: Host> Call<H> {
         if changes && found.is_internal() {
             return Err(ErrorCode::InvalidTopicException);
         }
+        // Nobody may forge events.
+        if operation == Operation::Write && self.conn.audit.is_some() {
+            let audit = &self.broker.config().audit;
+            if audit.output == AuditOutput::Topic && *found.name == audit.topic {
+                self.log_decision(false, operation, ResourceName::Topic(&found.name))?;
+                return Err(ErrorCode::TopicAuthorizationFailed);
+            }
+        }
         if operation == Operation::DeleteRecords {
             let policy = self
                 .broker
@@ -85,6 +94,18 @@ impl<H: Host> Call<H> {
             }
         }
         Ok(found)
+    }
+
+    /// As [`Call::resolve`] for a deletion. As in Kafka, it also needs the right to describe the
+    /// topic, and with that alone a client learns that a topic does not exist.
+    ///
+    /// # Errors
+    /// The error code for the entry of this topic.
+    pub(crate) fn resolve_to_delete(&self, topic: TopicName<'_>) -> Result<Rc<Topic>, ErrorCode> {
+        if self.is_restricted() {
+            self.resolve(Operation::FindOffsets, topic)?;
+        }
+        self.resolve(Operation::Delete, topic)
     }
 
     /// All topics that the connection may see, sorted by name.

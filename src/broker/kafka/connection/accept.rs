@@ -1,19 +1,24 @@
 //! Accepting connections, within the limits.
 
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use streambus_proto::principal::Principal;
+use streambus_security::ListenerSecurity;
 use streambus_shards::{Listener, Stream, sleep, spawn};
 use streambus_telemetry::RefusalReason;
 
+use super::entrance::enter;
 use super::socket::Socket;
 use super::{ConnectionEnd, serve};
+use crate::kafka::access::NoAccess;
 use crate::kafka::broker::Broker;
-use crate::kafka::close_reason::CloseReason::Unanswered;
+use crate::kafka::close_reason::CloseReason::{AuditFull, LoggedOut, Unanswered};
 use crate::kafka::conn::Conn;
 use crate::kafka::limits::ConnectionRefusal;
 use crate::kafka::listener::{ListenerPlan, View};
+use crate::kafka::session::SaslSession;
 
 /// How long to wait if the process has no file descriptor left for a connection.
 const OUT_OF_DESCRIPTORS_PAUSE: Duration = Duration::from_millis(100);
@@ -37,12 +42,50 @@ fn admit_stream(broker: &Rc<Broker>, stream: Stream, plan: &Rc<ListenerPlan>) {
         return;
     };
     let view = View::new(plan, local.ip(), broker.shard.core().0);
-    let conn = Conn::new(view, peer, Principal::anonymous());
-    admit(broker, Socket::Tcp(stream), conn);
+    let mut conn = broker.conn(view, peer, Principal::anonymous());
+    let security = broker.guard.security.listener(&plan.name).cloned();
+    if let Some(security) = &security {
+        conn.restrict(Box::new(NoAccess));
+        let has_sasl = !security.mechanisms.is_empty();
+        conn.session = has_sasl.then(|| Rc::new(SaslSession::new(Arc::clone(security))));
+    }
+    admit(broker, Socket::Tcp(stream), conn, security);
+}
+
+/// Serves a connection, after what its listener asks for. Replaces `conn` once the client is known.
+async fn enter_and_serve(
+    broker: &Rc<Broker>,
+    mut socket: Socket,
+    conn: &mut Rc<Conn>,
+    security: Option<Arc<ListenerSecurity>>,
+) -> ConnectionEnd {
+    let mut begun = None;
+    if let Some(security) = security {
+        let Socket::Tcp(stream) = socket else {
+            unreachable!("listeners accept TCP");
+        };
+        // Boxed, so that the task of every connection does not grow by it.
+        match Box::pin(enter(broker, stream, conn, &security)).await {
+            Ok(entered) => {
+                (socket, *conn, begun) = (
+                    Socket::Tcp(entered.stream),
+                    Rc::new(entered.conn),
+                    entered.begun,
+                );
+            }
+            Err(ended) => return ended,
+        }
+    }
+    serve(Rc::clone(broker), socket, Rc::clone(conn), begun).await
 }
 
 /// Serves a connection in its own task, or closes it if a limit is reached.
-pub(super) fn admit(broker: &Rc<Broker>, stream: Socket, conn: Conn) {
+pub(super) fn admit(
+    broker: &Rc<Broker>,
+    stream: Socket,
+    conn: Conn,
+    security: Option<Arc<ListenerSecurity>>,
+) {
     let peer = conn.peer;
     let admitted = match broker.connections.admit(peer.ip()) {
         Ok(admitted) => admitted,
@@ -55,24 +98,27 @@ pub(super) fn admit(broker: &Rc<Broker>, stream: Socket, conn: Conn) {
             return;
         }
     };
-    let conn = Rc::new(conn);
+    let mut conn = Rc::new(conn);
     let broker = Rc::clone(broker);
     spawn(async move {
         broker.opened();
         let figures = &broker.shard.metrics().connections;
         figures.accepted.increment(1);
         figures.open.increment(1.0);
-        let ended = serve(Rc::clone(&broker), stream, Rc::clone(&conn)).await;
+        let ended = enter_and_serve(&broker, stream, &mut conn, security).await;
         figures.open.decrement(1.0);
         drop(admitted);
         broker.closed();
         match &ended {
             ConnectionEnd::Idle(_) => figures.refused(RefusalReason::Idle),
-            ConnectionEnd::SlowRequest(_) => figures.refused(RefusalReason::SlowRequest),
+            ConnectionEnd::SlowRequest(_) | ConnectionEnd::SlowLogin(_) => {
+                figures.refused(RefusalReason::SlowRequest);
+            }
             ConnectionEnd::Closed
             | ConnectionEnd::Draining
             | ConnectionEnd::Socket(_)
-            | ConnectionEnd::Refused(Unanswered { .. }) => {}
+            | ConnectionEnd::Handshake(_)
+            | ConnectionEnd::Refused(Unanswered { .. } | LoggedOut(_) | AuditFull) => {}
             ConnectionEnd::Frame(_) | ConnectionEnd::Refused(_) => {
                 figures.refused(RefusalReason::BadFrame);
             }
@@ -81,7 +127,8 @@ pub(super) fn admit(broker: &Rc<Broker>, stream: Socket, conn: Conn) {
             ConnectionEnd::Refused(Unanswered { .. }) => {
                 tracing::info!(client = %conn, reason = %ended, "a connection was closed");
             }
-            ConnectionEnd::Frame(_) | ConnectionEnd::Refused(_) => {
+            ConnectionEnd::Refused(LoggedOut(_)) => {}
+            ConnectionEnd::Frame(_) | ConnectionEnd::Refused(_) | ConnectionEnd::Handshake(_) => {
                 tracing::warn!(client = %conn, reason = %ended, "a connection was closed");
             }
             _ => tracing::debug!(client = %conn, reason = %ended, "a connection ended"),

@@ -16,13 +16,13 @@ use atomic_waker::AtomicWaker;
 use streambus_metadata::Endpoint;
 use streambus_proto::in_process::{Caller, Channel, Entry, THIS_NODE};
 use streambus_proto::principal::Principal;
-use streambus_shards::yield_if_needed;
+use streambus_shards::{spawn, yield_if_needed};
 
 use super::accept::admit;
 use super::pipe::{PipeEnd, pipe};
 use super::socket::Socket;
+use super::tunnel;
 use crate::kafka::broker::Broker;
-use crate::kafka::conn::Conn;
 use crate::kafka::listener::{ListenerPlan, View};
 
 /// Connections that wait for one core to accept them, like the backlog of a listener.
@@ -36,22 +36,34 @@ pub struct InProcessEntry {
     cores: Vec<CoreBacklog>,
     /// Counts connections. It spreads them over the cores, and stands for the client's port.
     opened: AtomicU16,
+    /// Whether connections to other nodes go through a core too, so that they keep their caller.
+    has_tunnels: bool,
+}
+
+/// A connection that waits for its core.
+#[derive(Debug)]
+struct Arrival {
+    caller: (Principal, SocketAddr),
+    end: PipeEnd,
+    /// The advertised address of its broker, if that is on another node.
+    elsewhere: Option<(String, u16)>,
 }
 
 #[derive(Debug, Default)]
 struct CoreBacklog {
     /// Set once the core serves.
-    arrivals: OnceLock<SyncSender<(Principal, SocketAddr, PipeEnd)>>,
+    arrivals: OnceLock<SyncSender<Arrival>>,
     accepting: AtomicWaker,
 }
 
 impl InProcessEntry {
     /// An entry that refuses connections until the cores run [`InProcessEntry::accept`].
-    pub fn new(endpoint: Endpoint, cores: usize) -> Arc<InProcessEntry> {
+    pub fn new(endpoint: Endpoint, cores: usize, has_tunnels: bool) -> Arc<InProcessEntry> {
         Arc::new(InProcessEntry {
             endpoint,
             cores: (0..cores).map(|_| CoreBacklog::default()).collect(),
             opened: AtomicU16::new(0),
+            has_tunnels,
         })
     }
 
@@ -66,6 +78,7 @@ impl InProcessEntry {
         // A service has connected to no address that could be advertised instead.
         plan.advertised_host = Some(self.endpoint.host.clone());
         let view = View::new(&Rc::new(plan), Ipv4Addr::LOCALHOST.into(), core);
+        tunnel::accept_tunnels(&broker, view.clone());
         let (sender, arrivals) = sync_channel(BACKLOG);
         let opened = self.cores[usize::from(core)].arrivals.set(sender);
         assert!(opened.is_ok(), "core {core} accepts only once");
@@ -75,9 +88,24 @@ impl InProcessEntry {
                     self.cores[usize::from(core)].accepting.register(cx.waker());
                     arrivals.try_recv().map_or(Poll::Pending, Poll::Ready)
                 });
-                let (principal, peer, end) = next.await;
-                let conn = Conn::new(view.clone(), peer, principal);
-                admit(&broker, Socket::InProcess(Rc::new(end)), conn);
+                let Arrival {
+                    caller,
+                    end,
+                    elsewhere,
+                } = next.await;
+                if let Some(to) = elsewhere {
+                    spawn(tunnel::carry(
+                        Rc::clone(&broker),
+                        view.clone(),
+                        to,
+                        caller,
+                        end,
+                    ))
+                    .detach();
+                } else {
+                    let conn = broker.conn(view.clone(), caller.1, caller.0);
+                    admit(&broker, Socket::InProcess(Rc::new(end)), conn, None);
+                }
                 yield_if_needed().await;
             }
         }
@@ -88,37 +116,51 @@ impl Entry for InProcessEntry {
     fn open(&self, caller: &Caller, host: &str, port: u16) -> Option<io::Result<Box<dyn Channel>>> {
         let own = &self.endpoint;
         let number = self.opened.fetch_add(1, Ordering::Relaxed);
-        let core = if host == THIS_NODE || (host == own.host && port == own.port) {
-            // During a start, some cores serve before others.
-            let cores = self
-                .cores
-                .iter()
-                .cycle()
-                .skip(usize::from(number) % self.cores.len());
-            let mut cores = cores.take(self.cores.len());
-            cores
-                .find(|core| core.arrivals.get().is_some())
-                .unwrap_or(&self.cores[0])
-        } else {
-            let mut ports = own.core_ports.iter();
-            &self.cores[ports.position(|one| host == own.host && port == *one)?]
-        };
-        Some(core.open(
+        let own_core = own
+            .core_ports
+            .iter()
+            .position(|one| host == own.host && port == *one);
+        let is_here =
+            own_core.is_some() || host == THIS_NODE || (host == own.host && port == own.port);
+        if !is_here && !self.has_tunnels {
+            return None;
+        }
+        // During a start, some cores serve before others.
+        let cores = self
+            .cores
+            .iter()
+            .cycle()
+            .skip(usize::from(number) % self.cores.len());
+        let serving = cores
+            .take(self.cores.len())
+            .find(|core| core.arrivals.get().is_some());
+        let core = own_core.map(|core| &self.cores[core]).or(serving);
+        let caller = (
             caller.principal.clone(),
             SocketAddr::new(caller.address, number),
-        ))
+        );
+        let elsewhere = (!is_here).then(|| (host.to_owned(), port));
+        Some(core.unwrap_or(&self.cores[0]).open(caller, elsewhere))
     }
 }
 
 impl CoreBacklog {
-    fn open(&self, principal: Principal, peer: SocketAddr) -> io::Result<Box<dyn Channel>> {
+    fn open(
+        &self,
+        caller: (Principal, SocketAddr),
+        elsewhere: Option<(String, u16)>,
+    ) -> io::Result<Box<dyn Channel>> {
         let refused = |why: &str| io::Error::new(io::ErrorKind::ConnectionRefused, why);
         let arrivals = self
             .arrivals
             .get()
             .ok_or_else(|| refused("it does not serve yet"))?;
-        let (service, core) = pipe();
-        let sent = arrivals.try_send((principal, peer, core));
+        let (service, end) = pipe();
+        let sent = arrivals.try_send(Arrival {
+            caller,
+            end,
+            elsewhere,
+        });
         sent.map_err(|error| match error {
             TrySendError::Full(_) => refused("too many connections wait for the core"),
             TrySendError::Disconnected(_) => refused("it stops"),

@@ -6,11 +6,13 @@
 //! If a client does not read its responses, the queue fills up and the client is not read either.
 
 pub(super) mod accept;
+mod entrance;
 pub(super) mod in_process;
 mod pipe;
 mod progress_deadline;
 mod sending;
 mod socket;
+mod tunnel;
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -132,6 +134,10 @@ pub(super) enum ConnectionEnd {
         "a request was not complete, and less than {READ_STEP_BYTES} bytes of it came within {0:?}"
     )]
     SlowRequest(Duration),
+    #[error("no login within security.login_timeout_ms, {0:?}")]
+    SlowLogin(Duration),
+    #[error("TLS failed: {0}")]
+    Handshake(String),
     #[error("{0}")]
     Frame(#[from] streambus_proto::frame::FrameError),
     #[error("{0}")]
@@ -140,8 +146,14 @@ pub(super) enum ConnectionEnd {
     Socket(#[from] std::io::Error),
 }
 
-/// Serves a connection until it ends.
-async fn serve(broker: Rc<Broker>, stream: Socket, conn: Rc<Conn>) -> ConnectionEnd {
+/// Serves a connection until it ends. `begun` has the bytes that were read from it already.
+async fn serve(
+    broker: Rc<Broker>,
+    stream: Socket,
+    conn: Rc<Conn>,
+    begun: Option<BufMut>,
+) -> ConnectionEnd {
+    let _watching = entrance::watch_user(&broker, &conn, &stream);
     let shared = Rc::new(ConnectionState {
         queue: RefCell::new(VecDeque::new()),
         in_flight: Cell::new(0),
@@ -160,7 +172,7 @@ async fn serve(broker: Rc<Broker>, stream: Socket, conn: Rc<Conn>) -> Connection
     ));
     let mut reader = RequestReader {
         stream: stream.clone(),
-        buf: None,
+        buf: begun,
         grown: None,
         progress_deadline: None,
         sends_much: false,
@@ -177,6 +189,8 @@ async fn serve(broker: Rc<Broker>, stream: Socket, conn: Rc<Conn>) -> Connection
         ConnectionEnd::Closed
         | ConnectionEnd::Idle(_)
         | ConnectionEnd::SlowRequest(_)
+        | ConnectionEnd::SlowLogin(_)
+        | ConnectionEnd::Handshake(_)
         | ConnectionEnd::Socket(_) => drop(writer),
     }
     stream.shutdown();
@@ -191,6 +205,13 @@ async fn read(
     shared: &Rc<ConnectionState>,
 ) -> ConnectionEnd {
     loop {
+        if let Some(reason) = conn
+            .session
+            .as_ref()
+            .and_then(|session| session.ended.get())
+        {
+            return CloseReason::LoggedOut(reason).into();
+        }
         if let Err(ended) = has_room(broker, shared).await {
             return ended;
         }

@@ -141,6 +141,7 @@ fn accepting(shard: Rc<Shard>, config: Config, address: SocketAddr) -> Rc<Broker
         shard,
         Arc::new(config),
         ConnectionLimits::new(2 * ASKERS, 1_000),
+        crate::kafka::Guard::default(),
     );
     let plan = Rc::new(plan(address));
     let listener = Listener::bind(address, false).unwrap();

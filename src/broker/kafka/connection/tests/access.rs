@@ -19,7 +19,12 @@ fn core() -> Rc<Broker> {
     let (mesh, image) = (mesh_seeds(1).remove(0).grow(), test_host::image(&topics));
     let space = Space::new(streambus_shards::CoreId(0), "/nowhere".into(), 0);
     let shard = Shard::new(mesh, image, Vec::new(), None, metrics, space);
-    Broker::new(shard, Arc::new(config()), ConnectionLimits::new(1, 1))
+    Broker::new(
+        shard,
+        Arc::new(config()),
+        ConnectionLimits::new(1, 1),
+        crate::kafka::Guard::default(),
+    )
 }
 
 /// The response as text.

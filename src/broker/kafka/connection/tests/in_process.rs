@@ -16,7 +16,7 @@ fn entry() -> Arc<InProcessEntry> {
         port: 9_092,
         core_ports: vec![10_092],
     };
-    InProcessEntry::new(endpoint, 1)
+    InProcessEntry::new(endpoint, 1, false)
 }
 
 fn open(entry: &InProcessEntry, host: &str, port: u16) -> Option<io::Result<Box<dyn Channel>>> {

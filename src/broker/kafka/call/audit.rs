@@ -1,0 +1,298 @@
+//! Writes what a request did to the audit log.
+
+use std::hash::BuildHasher;
+use std::time::Duration;
+
+use rustc_hash::FxBuildHasher;
+use serde_json::{Value, json};
+use streambus_metadata::commands::{AlterUser, DerivedCommand};
+use streambus_metadata::{Alteration, Command, ConfigScope, Refusal};
+use streambus_proto::acl::Acl;
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::ids::TopicId;
+use streambus_settings::table;
+use streambus_settings::value::Kind;
+use streambus_shards::now;
+use streambus_telemetry::audit::{Actor, AuditEvent};
+
+use super::Call;
+use crate::kafka::access::{Operation, ResourceName};
+use crate::kafka::host::Host;
+
+/// How long a connection's grant or denial is not logged again. A fetch asks for each partition.
+const QUIET_AFTER: [Duration; 2] = [Duration::from_secs(1), Duration::from_mins(1)];
+/// The most decisions that a connection remembers for that.
+const REMEMBERED_MAX: usize = 256;
+/// The most bytes of a client's text in an event.
+const TEXT_BYTES_MAX: usize = 1_024;
+
+/// The code for a request that cannot be logged. Clients try again later.
+const NO_ROOM: ErrorCode = ErrorCode::BrokerNotAvailable;
+
+fn short(text: &str) -> &str {
+    &text[..text.floor_char_boundary(TEXT_BYTES_MAX)]
+}
+
+fn with_resource(mut fields: Value, resource: ResourceName<'_>) -> Value {
+    let (kind, name) = resource.in_acls();
+    fields["resource_type"] = kind.as_str().into();
+    fields["resource"] = short(name).into();
+    fields
+}
+
+/// A change that has begun. It is logged with its result. If it is dropped without one, because its
+/// client has gone, it is logged anyway: it may still take effect.
+pub(crate) struct PendingChange<'a, H: Host> {
+    call: &'a Call<H>,
+    /// `None` without an audit log.
+    fields: Option<Value>,
+    code: Option<ErrorCode>,
+}
+
+impl<H: Host> PendingChange<'_, H> {
+    /// Logs the change with its result.
+    pub(crate) fn end(mut self, code: ErrorCode) {
+        self.code = Some(code);
+    }
+}
+
+impl<H: Host> Drop for PendingChange<'_, H> {
+    fn drop(&mut self) {
+        let (Some(mut fields), call) = (self.fields.take(), self.call) else {
+            return;
+        };
+        let (result, error) = match self.code {
+            None => ("unknown", None),
+            Some(ErrorCode::None) => ("success", None),
+            Some(code) => ("failure", Some(code.name())),
+        };
+        fields["api"] = call.memory.api().info().name.into();
+        fields["result"] = result.into();
+        fields["error"] = error.into();
+        call.log("change", Some(call.conn.principal.name()), true, fields);
+    }
+}
+
+impl<H: Host> Call<H> {
+    /// Logs an event of this connection. `is_admitted` says that the queue had room for it.
+    pub(super) fn log(
+        &self,
+        kind: &'static str,
+        user: Option<&str>,
+        is_admitted: bool,
+        fields: Value,
+    ) {
+        let Some(audit) = &self.conn.audit else {
+            return;
+        };
+        let event = AuditEvent {
+            time_ms: self.broker.now_ms(),
+            kind,
+            actor: Actor {
+                node: self.broker.image(|image| image.node().0),
+                user,
+                address: self.conn.peer,
+                listener: self.conn.view.listener(),
+                client_id: &self.conn.client_id(),
+            },
+            fields,
+        };
+        if is_admitted {
+            audit.queue.record_admitted(event);
+        } else {
+            audit.queue.record(event);
+        }
+    }
+
+    /// Logs a denial, or a grant if the settings ask for that.
+    ///
+    /// # Errors
+    /// The code for a request whose grant cannot be logged.
+    pub(super) fn log_decision(
+        &self,
+        is_allowed: bool,
+        operation: Operation,
+        resource: ResourceName<'_>,
+    ) -> Result<(), ErrorCode> {
+        let audit = self.conn.audit.as_ref();
+        let Some(audit) = audit.filter(|_| !is_allowed || self.broker.config().audit.grants) else {
+            return Ok(());
+        };
+        let (operation, (kind, name)) = (operation.in_acls(), resource.in_acls());
+        let (name, mut logged) = (short(name), audit.logged.borrow_mut());
+        let what = (is_allowed, operation, kind);
+        // The name is compared too, so that no client can hide a resource behind another.
+        let key = FxBuildHasher.hash_one((what, name));
+        let quiet = QUIET_AFTER[usize::from(is_allowed)];
+        let earlier = logged.get(&key);
+        if earlier.is_some_and(|(other, at)| **other == *name && at.elapsed() < quiet) {
+            return Ok(());
+        }
+        if is_allowed && !audit.queue.admits() {
+            return Err(NO_ROOM);
+        }
+        if logged.len() >= REMEMBERED_MAX {
+            logged.clear();
+        }
+        logged.insert(key, (name.into(), now()));
+        let fields = json!({"api": self.memory.api().info().name, "operation": operation.as_str()});
+        let kind = if is_allowed { "grant" } else { "denial" };
+        let user = Some(self.conn.principal.name());
+        self.log(kind, user, is_allowed, with_resource(fields, resource));
+        Ok(())
+    }
+
+    /// Call this before a change that is no command.
+    ///
+    /// # Errors
+    /// The refusal of a change that cannot be logged.
+    pub(crate) fn begin_change(
+        &self,
+        action: &'static str,
+        resource: ResourceName<'_>,
+        details: impl FnOnce() -> Value,
+    ) -> Result<PendingChange<'_, H>, Refusal> {
+        self.begin(|| event(action, resource, details()))
+    }
+
+    fn begin(&self, fields: impl FnOnce() -> Value) -> Result<PendingChange<'_, H>, Refusal> {
+        let pending = |fields| PendingChange {
+            call: self,
+            fields,
+            code: None,
+        };
+        match &self.conn.audit {
+            None => Ok(pending(None)),
+            Some(audit) if audit.queue.admits() => Ok(pending(Some(fields()))),
+            Some(_) => {
+                let message = "the audit log is behind, and audit.when_full is \"refuse\"; try again, and see the node's log";
+                Err(Refusal::new(NO_ROOM, message))
+            }
+        }
+    }
+
+    /// As [`Call::begin_change`], for a command.
+    pub(super) fn begin_command(&self, command: &Command) -> Result<PendingChange<'_, H>, Refusal> {
+        self.begin(|| self.described(command))
+    }
+
+    fn described(&self, command: &Command) -> Value {
+        use ResourceName::{Cluster, Group, Topic};
+        let of_topic = |action, id: &TopicId, details| {
+            let name = self
+                .broker
+                .image(|image| Some(image.topic_by_id(*id)?.name.to_string()));
+            let name = name.unwrap_or_else(|| id.to_string());
+            event(action, Topic(&name), details)
+        };
+        match command {
+            Command::CreateTopic { name, configs, .. } => {
+                event("create_topic", Topic(name), replaced(configs))
+            }
+            Command::DeleteTopic { id } => of_topic("delete_topic", id, json!({})),
+            Command::CreatePartitions { topic, count, .. } => {
+                event("create_partitions", Topic(topic), json!({"count": count}))
+            }
+            Command::AlterTopicConfig { topic, alteration } => {
+                event("alter_settings", Topic(topic), altered(alteration))
+            }
+            Command::AlterGroupConfig { group, alteration } => {
+                event("alter_settings", Group(group), altered(alteration))
+            }
+            Command::AlterBrokerConfig { scope, alteration } => {
+                let mut details = altered(alteration);
+                if let ConfigScope::Node(node) = scope {
+                    details["node"] = node.0.into();
+                }
+                event("alter_settings", Cluster, details)
+            }
+            Command::ReassignPartition {
+                id,
+                index,
+                destinations,
+            } => {
+                let nodes = destinations
+                    .as_ref()
+                    .map(|all| all.iter().map(|to| to.node.0).collect::<Vec<_>>());
+                of_topic(
+                    "reassign_partition",
+                    id,
+                    json!({"partition": index, "nodes": nodes}),
+                )
+            }
+            Command::ElectLeader {
+                id,
+                index,
+                election,
+            } => {
+                let details = json!({"partition": index, "election": format!("{election:?}")});
+                of_topic("elect_leader", id, details)
+            }
+            Command::Derived(DerivedCommand::CreateAcls(it)) => {
+                event("create_acls", Cluster, sentences(&it.acls))
+            }
+            Command::Derived(DerivedCommand::DeleteAcls(it)) => {
+                event("delete_acls", Cluster, sentences(&it.acls))
+            }
+            Command::Derived(DerivedCommand::AlterUser(command)) => user_altered(command),
+            // Commands hide their secrets when they are printed.
+            other => event(
+                "alter_cluster",
+                Cluster,
+                json!({"command": short(&format!("{other:?}"))}),
+            ),
+        }
+    }
+}
+
+fn event(action: &str, resource: ResourceName<'_>, details: Value) -> Value {
+    let mut fields = with_resource(json!({"action": action}), resource);
+    fields["details"] = details;
+    fields
+}
+
+fn user_altered(it: &AlterUser) -> Value {
+    let name = |code: i8| {
+        if code == 1 {
+            "SCRAM-SHA-256"
+        } else {
+            "SCRAM-SHA-512"
+        }
+    };
+    let set: Vec<_> = it.set.iter().map(|one| name(one.mechanism)).collect();
+    let deleted: Vec<_> = it.deleted.iter().copied().map(name).collect();
+    let details = json!({"set": set, "deleted": deleted});
+    json!({"action": "alter_user", "resource_type": "user", "resource": it.name, "details": details})
+}
+
+fn sentences(acls: &[Acl]) -> Value {
+    json!({"acls": acls.iter().map(Acl::to_string).collect::<Vec<_>>()})
+}
+
+/// A value as the log may show it. That of an unknown setting could be a secret.
+fn shown_value<'a>(name: &str, value: Option<&'a str>) -> Option<&'a str> {
+    let setting = table::topic(name)
+        .or_else(|| table::broker(name))
+        .or_else(|| table::group(name));
+    let is_public = setting.is_some_and(|setting| setting.kind != Kind::Password);
+    value.map(|value| if is_public { short(value) } else { "(hidden)" })
+}
+
+fn replaced(configs: &[(String, Option<String>)]) -> Value {
+    let entry = |(name, value): &(String, Option<String>)| json!({"name": short(name), "operation": "set", "value": shown_value(name, value.as_deref())});
+    json!({"settings": configs.iter().map(entry).collect::<Vec<_>>(), "replaces_all": true})
+}
+
+fn altered(alteration: &Alteration) -> Value {
+    match alteration {
+        Alteration::Replace(configs) => replaced(configs),
+        Alteration::Edit(edits) => {
+            let entries = edits.iter().map(|edit| {
+                let operation = format!("{:?}", edit.op).to_lowercase();
+                let value = shown_value(&edit.name, edit.value.as_deref());
+                json!({"name": short(&edit.name), "operation": operation, "value": value})
+            });
+            json!({"settings": entries.collect::<Vec<_>>(), "replaces_all": false})
+        }
+    }
+}

@@ -1,0 +1,188 @@
+//! What a connection may do.
+
+use std::future::pending;
+use std::ops::Bound;
+
+use streambus_metadata::tables::AclExists;
+use streambus_proto::acl::{Acl, AclFilter};
+use streambus_proto::error_code::ErrorCode;
+
+use super::Call;
+use crate::kafka::access::{Needs, Operation, ResourceName};
+use crate::kafka::host::Host;
+use crate::kafka::request_memory::Steps;
+
+/// The comparisons of an ACL with a filter that count as one entry of a request.
+const COMPARED_PER_STEP: usize = 16;
+/// The comparisons between two looks at the time.
+const COMPARED_AT_ONCE: usize = 4_096;
+
+impl<H: Host> Call<H> {
+    /// Applies what the request's row in the table of APIs needs of the cluster.
+    ///
+    /// # Errors
+    /// The code that refuses the whole request.
+    pub(crate) fn gate(&mut self, needs: Needs) -> Result<(), ErrorCode> {
+        let on_cluster = |operation: &Operation| self.may(*operation, ResourceName::Cluster);
+        match needs {
+            _ if !self.is_restricted() => {}
+            Needs::Nothing | Needs::Login | Needs::Resources => {}
+            Needs::ResourcesOr(operation) if !on_cluster(&operation) => {}
+            Needs::ResourcesOr(operation) | Needs::Cluster(operation) => {
+                self.authorize(operation, ResourceName::Cluster)?;
+                self.is_cleared = true;
+            }
+            Needs::ClusterEither(one, other) => {
+                let operation = Some(other).filter(on_cluster).unwrap_or(one);
+                return self.gate(Needs::Cluster(operation));
+            }
+        }
+        Ok(())
+    }
+
+    /// Decides whether the connection may do this, and counts and logs a denial. The resolver calls
+    /// it. A handler calls it too if it would otherwise judge a request before the resolver does.
+    ///
+    /// # Errors
+    /// The code for a client that may not. It does not tell whether the resource exists.
+    #[inline]
+    pub(crate) fn authorize(
+        &self,
+        operation: Operation,
+        resource: ResourceName<'_>,
+    ) -> Result<(), ErrorCode> {
+        if self.conn.is_watched && !self.is_cleared {
+            return self.decide(operation, resource);
+        }
+        Ok(())
+    }
+
+    fn decide(&self, operation: Operation, resource: ResourceName<'_>) -> Result<(), ErrorCode> {
+        let is_allowed = self.may(operation, resource);
+        self.log_decision(is_allowed, operation, resource)?;
+        if is_allowed {
+            return Ok(());
+        }
+        self.broker.count_denial();
+        Err(resource.denied())
+    }
+
+    /// As [`Call::authorize`], if a right on the cluster allows it too.
+    pub(super) fn authorize_here_or_on_cluster(
+        &self,
+        operation: Operation,
+        resource: ResourceName<'_>,
+    ) -> Result<(), ErrorCode> {
+        if self.is_restricted() && self.may(operation, ResourceName::Cluster) {
+            return self.authorize(operation, ResourceName::Cluster);
+        }
+        self.authorize(operation, resource)
+    }
+
+    /// Decides whether the connection may have the id of an idempotent producer.
+    ///
+    /// # Errors
+    /// The code for a client that may not.
+    pub(super) fn authorize_idempotence(&self) -> Result<(), ErrorCode> {
+        let access = self.conn.access.as_ref();
+        if access.is_none_or(|access| access.allows_writing(&self.conn.principal)) {
+            return Ok(());
+        }
+        self.authorize(Operation::IdempotentWrite, ResourceName::Cluster)
+    }
+
+    /// Whether the connection has a right. Nothing is logged.
+    pub(crate) fn may(&self, operation: Operation, resource: ResourceName<'_>) -> bool {
+        self.conn.access.as_ref().is_none_or(|access| {
+            let principal = &self.conn.principal;
+            self.broker
+                .image(|image| access.allows(image, principal, operation, resource))
+        })
+    }
+
+    /// The operations that the connection may do with a resource, one bit each (KIP-430).
+    pub(crate) fn authorized_operations(&self, resource: ResourceName<'_>) -> i32 {
+        if resource == ResourceName::Cluster && !self.may(Operation::Describe, resource) {
+            return 0;
+        }
+        let allowed = resource
+            .operations()
+            .iter()
+            .filter(|one| self.may(**one, resource));
+        allowed.map(|one| 1 << one.in_acls().code()).sum()
+    }
+
+    /// Whether a list may show the resource to this connection.
+    pub(super) fn may_see(&self, resource: ResourceName<'_>) -> bool {
+        self.is_cleared || self.may(Operation::Describe, resource)
+    }
+
+    /// The entries of a long list that the connection may see.
+    pub(super) async fn visible<T>(
+        &self,
+        all: Vec<T>,
+        resource: fn(&T) -> ResourceName<'_>,
+    ) -> Vec<T> {
+        if !self.is_restricted() {
+            return all;
+        }
+        let (mut seen, mut steps) = (Vec::new(), Steps::default());
+        for one in all {
+            steps.next().await;
+            if self.may_see(resource(&one)) {
+                seen.push(one);
+            }
+        }
+        seen
+    }
+
+    /// Whether anything may be denied or logged. If not, nobody needs to search a message for names.
+    pub(crate) fn is_restricted(&self) -> bool {
+        self.conn.is_watched
+    }
+
+    /// The ACLs that any of the filters selects, in order. Only for a request that has passed a gate
+    /// on the cluster.
+    pub(crate) async fn acls(&self, filters: &[AclFilter]) -> Vec<Acl> {
+        assert!(
+            self.is_cleared || !self.is_restricted(),
+            "ACLs are not for everybody"
+        );
+        let (mut found, mut after, mut steps) = (Vec::new(), Bound::Unbounded, Steps::default());
+        let at_once = COMPARED_AT_ONCE.div_ceil(filters.len().max(1)).min(256);
+        loop {
+            let last = self.broker.image(|image| {
+                let rest = image
+                    .table::<AclExists>()
+                    .range((after.as_ref(), Bound::Unbounded));
+                let some = rest.take(at_once).map(|(acl, _)| acl);
+                let selected = some
+                    .clone()
+                    .filter(|acl| filters.iter().any(|one| one.selects(acl)));
+                found.extend(selected.cloned());
+                some.last().cloned()
+            });
+            let Some(last) = last else {
+                return found;
+            };
+            after = Bound::Excluded(last);
+            steps
+                .take(at_once + at_once * filters.len() / COMPARED_PER_STEP)
+                .await;
+        }
+    }
+}
+
+impl Call {
+    /// Waits until the connection may have lost a right, from this call on.
+    pub(crate) fn rights_changed(&self) -> impl Future<Output = ()> {
+        let has_acls = self.conn.access.is_some();
+        let changed = has_acls.then(|| self.broker.shard.rights().acls_changed());
+        async move {
+            match changed {
+                Some(changed) => changed.await,
+                None => pending().await,
+            }
+        }
+    }
+}

@@ -1,0 +1,79 @@
+//! What a core needs to secure its connections: the node's settings, the ACLs and the audit queue.
+
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use streambus_metadata::NodeView;
+use streambus_proto::acl::{AclOperation, ClientAddress, ResourceType};
+use streambus_proto::principal::Principal;
+use streambus_rules::access::Requester;
+use streambus_security::NodeSecurity;
+use streambus_telemetry::audit::AuditQueue;
+
+use super::access::{Access, Operation, ResourceName};
+use crate::shard::Rights;
+
+/// How a node secures its connections. The default asks nothing of anybody, and logs nothing.
+#[derive(Debug, Clone, Default)]
+pub struct Guard {
+    /// Certificates, the first admin and super users.
+    pub security: Arc<NodeSecurity>,
+    /// The way to the audit log, if it is on.
+    pub audit: Option<Arc<AuditQueue>>,
+}
+
+impl Guard {
+    /// The restrictions of a principal under ACLs. `None` if it has none.
+    pub(super) fn access(
+        &self,
+        rights: &Rc<Rights>,
+        principal: &Principal,
+        peer: SocketAddr,
+    ) -> Option<Box<dyn Access>> {
+        if principal.is_service() || self.security.is_super_user(principal.name()) {
+            return None;
+        }
+        Some(Box::new(ByAcls {
+            rights: Rc::clone(rights),
+            address: peer.ip().into(),
+        }))
+    }
+}
+
+#[derive(Debug)]
+struct ByAcls {
+    rights: Rc<Rights>,
+    address: ClientAddress,
+}
+
+impl ByAcls {
+    fn who<'a>(&self, principal: &'a Principal) -> Requester<'a> {
+        Requester {
+            user: principal.name(),
+            address: self.address,
+        }
+    }
+}
+
+impl Access for ByAcls {
+    fn allows(
+        &self,
+        _: &NodeView,
+        principal: &Principal,
+        operation: Operation,
+        resource: ResourceName<'_>,
+    ) -> bool {
+        let acls = self.rights.acls();
+        acls.allows(self.who(principal), operation.in_acls(), resource.in_acls())
+    }
+
+    fn allows_writing(&self, principal: &Principal) -> bool {
+        let acls = self.rights.acls();
+        acls.allows_some(
+            self.who(principal),
+            AclOperation::Write,
+            ResourceType::Topic,
+        )
+    }
+}

@@ -1,0 +1,133 @@
+//! A small certificate authority, for clusters that have none.
+
+use std::time::{Duration, SystemTime};
+
+use rcgen::{
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
+    Issuer, KeyPair, KeyUsagePurpose,
+};
+
+/// The value of `cluster.tls_node_subjects` for the nodes of such an authority.
+pub const NODE_SUBJECTS: &str = "CN=[^,]*,OU=StreamBus nodes";
+const NODE_UNIT: &str = "StreamBus nodes";
+const AUTHORITY_DAYS: u32 = 3_650;
+/// Certificates begin a little earlier, because clocks differ.
+const SKEW: Duration = Duration::from_hours(1);
+
+/// A certificate and its key, as PEM.
+pub struct PemPair {
+    /// The certificate.
+    pub certificate: String,
+    /// The key.
+    pub key: String,
+}
+
+/// Signs certificates.
+pub struct Authority(Issuer<'static, KeyPair>);
+
+fn parameters(
+    name: &str,
+    unit: Option<&str>,
+    hosts: &[String],
+    days: u32,
+) -> Result<CertificateParams, String> {
+    let mut params = CertificateParams::new(hosts).map_err(|error| error.to_string())?;
+    params.distinguished_name = DistinguishedName::new();
+    if let Some(unit) = unit {
+        params
+            .distinguished_name
+            .push(DnType::OrganizationalUnitName, unit);
+    }
+    params.distinguished_name.push(DnType::CommonName, name);
+    let now = time::OffsetDateTime::from(SystemTime::now());
+    params.not_before = now - SKEW;
+    params.not_after = now + Duration::from_hours(24) * days;
+    Ok(params)
+}
+
+/// The name follows from the key, so that the key alone can sign again later.
+fn own_parameters(key: &KeyPair) -> Result<CertificateParams, String> {
+    let digest = aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, key.public_key_raw());
+    let id = u32::from_be_bytes(*digest.as_ref().first_chunk().expect("it has 32 bytes"));
+    let mut params = parameters(
+        &format!("StreamBus authority {id:08x}"),
+        None,
+        &[],
+        AUTHORITY_DAYS,
+    )?;
+    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+    Ok(params)
+}
+
+impl Authority {
+    /// Makes a new authority. Returns its certificate and key.
+    ///
+    /// # Errors
+    /// Only if the library fails.
+    pub fn create() -> Result<PemPair, String> {
+        let key = KeyPair::generate().map_err(|error| error.to_string())?;
+        let certificate = own_parameters(&key)?.self_signed(&key);
+        Ok(PemPair {
+            certificate: certificate.map_err(|error| error.to_string())?.pem(),
+            key: key.serialize_pem(),
+        })
+    }
+
+    /// The authority that [`Authority::create`] has made.
+    ///
+    /// # Errors
+    /// If the pair is of another authority, or does not belong together.
+    pub fn open(pair: &PemPair) -> Result<Authority, String> {
+        let key = KeyPair::from_pem(&pair.key).map_err(|_| "its key is not PEM")?;
+        let params = own_parameters(&key)?;
+        let expected = params
+            .self_signed(&key)
+            .map_err(|error| error.to_string())?;
+        let found = streambus_auth::tls::certificates(pair.certificate.as_bytes())?;
+        if !found
+            .iter()
+            .any(|one| crate::subject::of(one) == crate::subject::of(expected.der()))
+        {
+            return Err(
+                "its certificate and key are not a pair that StreamBus has made".to_owned(),
+            );
+        }
+        Ok(Authority(Issuer::new(params, key)))
+    }
+
+    /// The certificate of a node, as a server for all `hosts` and as a client of other nodes.
+    ///
+    /// # Errors
+    /// If a host is neither a name nor an address.
+    pub fn node(&self, name: &str, hosts: &[String], days: u32) -> Result<PemPair, String> {
+        let mut params = parameters(name, Some(NODE_UNIT), hosts, days)?;
+        params
+            .extended_key_usages
+            .push(ExtendedKeyUsagePurpose::ServerAuth);
+        self.sign(params)
+    }
+
+    /// The certificate of a client, with the subject `CN=name`.
+    ///
+    /// # Errors
+    /// Only if the library fails.
+    pub fn client(&self, name: &str, days: u32) -> Result<PemPair, String> {
+        self.sign(parameters(name, None, &[], days)?)
+    }
+
+    fn sign(&self, mut params: CertificateParams) -> Result<PemPair, String> {
+        params
+            .extended_key_usages
+            .push(ExtendedKeyUsagePurpose::ClientAuth);
+        params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+        params.is_ca = IsCa::ExplicitNoCa;
+        params.use_authority_key_identifier_extension = true;
+        let key = KeyPair::generate().map_err(|error| error.to_string())?;
+        let certificate = params.signed_by(&key, &self.0);
+        Ok(PemPair {
+            certificate: certificate.map_err(|error| error.to_string())?.pem(),
+            key: key.serialize_pem(),
+        })
+    }
+}

@@ -1,0 +1,242 @@
+//! The TLS settings of listeners, of the admin port and of connections between nodes.
+
+use std::io;
+use std::sync::Arc;
+
+use regex::Regex;
+use rustls::{ClientConfig, Connection, RootCertStore, ServerConfig, ServerConnection};
+use streambus_auth::tls::{self, Ciphers};
+use streambus_settings::cluster::ClusterConfig;
+use streambus_settings::node::{AdminConfig, ListenerConfig};
+use streambus_settings::security::ClientAuth;
+
+use crate::subject;
+use crate::watched::{Content, NamedFile, Watched};
+
+/// The settings of one section that name files for TLS.
+pub(crate) struct TlsFiles<'a> {
+    pub(crate) section: String,
+    pub(crate) certificate: Option<&'a str>,
+    pub(crate) key: Option<&'a str>,
+    pub(crate) authorities: Option<&'a str>,
+}
+
+macro_rules! files_of {
+    ($section:expr, $config:expr) => {
+        TlsFiles {
+            section: $section,
+            certificate: $config.tls_cert_file.as_deref(),
+            key: $config.tls_key_file.as_deref(),
+            authorities: $config.tls_ca_file.as_deref(),
+        }
+    };
+}
+
+impl<'a> TlsFiles<'a> {
+    pub(crate) fn of_listener(name: &str, config: &'a ListenerConfig) -> TlsFiles<'a> {
+        files_of!(format!("listeners.{name}"), config)
+    }
+
+    pub(crate) fn of_admin(config: &'a AdminConfig) -> TlsFiles<'a> {
+        files_of!("admin".to_owned(), config)
+    }
+
+    pub(crate) fn of_cluster(config: &'a ClusterConfig) -> TlsFiles<'a> {
+        files_of!("cluster".to_owned(), config)
+    }
+
+    /// Loads them, if there is a certificate.
+    fn watch(
+        &self,
+        clients: ClientAuth,
+        ciphers: &Ciphers,
+    ) -> Result<Option<Watched<LoadedTls>>, String> {
+        if self.certificate.is_none() {
+            return Ok(None);
+        }
+        let authorities = self.authorities.filter(|_| clients != ClientAuth::None);
+        let all = [
+            ("cert", self.certificate),
+            ("key", self.key),
+            ("ca", authorities),
+        ];
+        let files = all.into_iter().filter_map(|(part, path)| {
+            Some(NamedFile {
+                setting: format!("{}.tls_{part}_file", self.section),
+                path: path?.into(),
+            })
+        });
+        let ciphers = ciphers.clone();
+        let make = move |contents: &[Content<'_>]| LoadedTls::new(contents, clients, &ciphers);
+        Watched::load(files.collect(), make).map(Some)
+    }
+}
+
+/// What was made of a certificate, its key and the authorities of the other end.
+pub(crate) struct LoadedTls {
+    server: Arc<ServerConfig>,
+    /// For connections to other nodes.
+    client: Arc<ClientConfig>,
+    authorities: RootCertStore,
+    /// The subject of the own certificate.
+    subject: String,
+    /// By setting, in seconds since 1970.
+    pub(crate) expiries: Vec<(String, u64)>,
+}
+
+impl LoadedTls {
+    fn new(
+        contents: &[Content<'_>],
+        clients: ClientAuth,
+        ciphers: &Ciphers,
+    ) -> Result<Self, String> {
+        let [own, key, authorities @ ..] = contents else {
+            unreachable!("a certificate has a key");
+        };
+        let chain = own.parse(tls::certificates)?;
+        let ends = chain.iter().filter_map(|one| subject::expiry(one));
+        let mut expiries = Vec::from_iter(ends.min().map(|end| (own.file.setting.clone(), end)));
+        let subject = subject::of(&chain[0]).unwrap_or_default();
+        let identity = ciphers.identity(chain, key.parse(tls::private_key)?);
+        let identity = identity
+            .map_err(|reason| format!("{} and {}: {reason}", own.file.setting, key.file.setting))?;
+        let mut roots = RootCertStore::empty();
+        if let Some(file) = authorities.first() {
+            roots = file.parse(tls::authorities)?;
+            // While an authority is replaced, the file has the old one too.
+            let all = file.parse(tls::certificates)?;
+            let end = all.iter().filter_map(|one| subject::expiry(one)).max();
+            expiries.extend(end.map(|end| (file.file.setting.clone(), end)));
+        }
+        let verified =
+            (!roots.is_empty()).then(|| (roots.clone(), clients == ClientAuth::Required));
+        Ok(LoadedTls {
+            server: Arc::new(ciphers.server(Arc::clone(&identity), verified)?),
+            client: Arc::new(ciphers.client(roots.clone(), Some(identity))),
+            authorities: roots,
+            subject,
+            expiries,
+        })
+    }
+
+    fn accept(&self) -> io::Result<Connection> {
+        let connection = ServerConnection::new(Arc::clone(&self.server));
+        Ok(connection.map_err(io::Error::other)?.into())
+    }
+}
+
+/// The TLS of a listener or of the admin port.
+#[derive(Debug)]
+pub struct ServerTls {
+    section: String,
+    pub(crate) loaded: Watched<LoadedTls>,
+}
+
+impl ServerTls {
+    pub(crate) fn load(
+        files: &TlsFiles<'_>,
+        clients: ClientAuth,
+        ciphers: &Ciphers,
+    ) -> Result<Option<Arc<ServerTls>>, String> {
+        let section = files.section.clone();
+        let loaded = files.watch(clients, ciphers)?;
+        Ok(loaded.map(|loaded| Arc::new(ServerTls { section, loaded })))
+    }
+
+    /// The settings for the next connection.
+    pub fn config(&self) -> Arc<ServerConfig> {
+        Arc::clone(&self.loaded.get().server)
+    }
+
+    /// Begins a connection that a client has opened.
+    ///
+    /// # Errors
+    /// Only if the library refuses its own settings.
+    pub fn accept(&self) -> io::Result<Connection> {
+        self.loaded.get().accept()
+    }
+}
+
+/// Mutual TLS between nodes.
+#[derive(Debug)]
+pub struct NodeTls {
+    pub(crate) loaded: Watched<LoadedTls>,
+    subjects: Option<Regex>,
+    /// Whether nodes without TLS are refused.
+    pub is_required: bool,
+}
+
+impl NodeTls {
+    pub(crate) fn load(
+        config: &ClusterConfig,
+        ciphers: &Ciphers,
+    ) -> Result<Option<Arc<NodeTls>>, String> {
+        let Some(loaded) = TlsFiles::of_cluster(config).watch(ClientAuth::Required, ciphers)?
+        else {
+            return Ok(None);
+        };
+        let subjects = config.tls_node_subjects.as_deref().map(|pattern| {
+            crate::principal_rules::whole(pattern)
+                .map_err(|reason| format!("cluster.tls_node_subjects: {reason}"))
+        });
+        let (subjects, own) = (subjects.transpose()?, loaded.get().subject.clone());
+        if subjects
+            .as_ref()
+            .is_some_and(|subjects| !subjects.is_match(&own))
+        {
+            return Err(format!(
+                "cluster.tls_node_subjects does not match this node's own subject, {own:?}, so other nodes would refuse it"
+            ));
+        }
+        Ok(Some(Arc::new(NodeTls {
+            loaded,
+            subjects,
+            is_required: config.tls_required,
+        })))
+    }
+
+    /// Refuses settings with which any client of `server` could pose as a node.
+    pub(crate) fn check_apart_from(&self, server: &ServerTls) -> Result<(), String> {
+        let (own, other) = (self.loaded.get(), server.loaded.get());
+        let is_shared = |root| other.authorities.roots.contains(root);
+        if self.subjects.is_none() && own.authorities.roots.iter().any(is_shared) {
+            return Err(format!(
+                "cluster.tls_ca_file and {}.tls_ca_file share an authority, so any client could act as a node; set cluster.tls_node_subjects, for instance to {:?}",
+                server.section,
+                regex::escape(&own.subject)
+            ));
+        }
+        Ok(())
+    }
+
+    /// Begins a connection that another node has opened.
+    ///
+    /// # Errors
+    /// Only if the library refuses its own settings.
+    pub fn accept(&self) -> io::Result<Connection> {
+        self.loaded.get().accept()
+    }
+
+    /// Begins a connection to the node at this host.
+    ///
+    /// # Errors
+    /// If the host is neither a name nor an address.
+    pub fn connect(&self, host: &str) -> io::Result<Connection> {
+        Ok(tls::connection_to(Arc::clone(&self.loaded.get().client), host)?.into())
+    }
+
+    /// Checks that the verified certificate of the other end is that of a node.
+    ///
+    /// # Errors
+    /// `PermissionDenied`, with the subject.
+    pub fn check_node(&self, certificate: Option<&[u8]>) -> io::Result<()> {
+        let subject = certificate.and_then(subject::of);
+        let is_node = |subject: &str| self.subjects.as_ref().is_none_or(|it| it.is_match(subject));
+        if subject.as_deref().is_some_and(is_node) {
+            return Ok(());
+        }
+        let subject = subject.unwrap_or_default();
+        let reason = format!("cluster.tls_node_subjects does not match {subject:?}");
+        Err(io::Error::new(io::ErrorKind::PermissionDenied, reason))
+    }
+}

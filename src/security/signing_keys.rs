@@ -1,0 +1,222 @@
+//! The keys that sign tokens: a JSON Web Key Set from a file or from an address. Only the settings
+//! say where it is, never a token.
+
+use std::net::IpAddr;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use arc_swap::ArcSwap;
+use jsonwebtoken::DecodingKey;
+use jsonwebtoken::jwk::{AlgorithmParameters, Jwk, PublicKeyUse};
+use serde_json::Value;
+use streambus_auth::files;
+use streambus_auth::tls::{self, Ciphers};
+use streambus_settings::security::SecurityConfig;
+use streambus_telemetry::Registry;
+use ureq::Agent;
+use ureq::http::Uri;
+use ureq::tls::{Certificate, RootCerts, TlsConfig};
+
+use crate::watched::{Content, NamedFile, Watched};
+
+const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
+/// Hundreds of keys.
+const SET_BYTES_MAX: u64 = 1 << 20;
+/// The least time between two fetches, so that tokens with invented keys cannot flood the issuer.
+const FETCH_PAUSE: Duration = Duration::from_secs(if cfg!(test) { 0 } else { 10 });
+const LOOK_EVERY: Duration = Duration::from_millis(200);
+
+/// One key of the set.
+pub(crate) struct SigningKey {
+    pub(crate) id: Option<String>,
+    /// The algorithm that the set allows for it, if it names one.
+    pub(crate) algorithm: Option<String>,
+    pub(crate) key: DecodingKey,
+}
+
+/// The public keys for signatures in a set. Others are left out: with a symmetric one, whoever can
+/// read the set could sign.
+fn parse(bytes: &[u8]) -> Result<Vec<SigningKey>, String> {
+    let set: Value =
+        serde_json::from_slice(bytes).map_err(|error| format!("is not JSON: {error}"))?;
+    let key = |entry: &Value| {
+        let jwk: Jwk = serde_json::from_value(entry.clone()).ok()?;
+        let is_secret = matches!(jwk.algorithm, AlgorithmParameters::OctetKey(_));
+        if is_secret || jwk.common.public_key_use == Some(PublicKeyUse::Encryption) {
+            return None;
+        }
+        Some(SigningKey {
+            key: DecodingKey::from_jwk(&jwk).ok()?,
+            algorithm: entry["alg"].as_str().map(str::to_owned),
+            id: jwk.common.key_id,
+        })
+    };
+    let keys: Vec<_> = set["keys"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(key)
+        .collect();
+    if keys.is_empty() {
+        return Err("has no public RSA, EC or OKP key for signatures under \"keys\"".to_owned());
+    }
+    Ok(keys)
+}
+
+pub(crate) enum SigningKeys {
+    File(Watched<Vec<SigningKey>>),
+    Address(Arc<RemoteKeys>),
+}
+
+pub(crate) struct RemoteKeys {
+    address: Uri,
+    agent: Agent,
+    every: Duration,
+    keys: ArcSwap<Vec<SigningKey>>,
+    /// Whether a key was missing since the last fetch.
+    is_stale: AtomicBool,
+}
+
+impl SigningKeys {
+    pub(crate) fn load(config: &SecurityConfig) -> Result<Option<SigningKeys>, String> {
+        if let Some(path) = &config.oauth_jwks_file {
+            let file = NamedFile {
+                setting: "security.oauth_jwks_file".to_owned(),
+                path: path.into(),
+            };
+            let keys = Watched::load(vec![file], |contents: &[Content<'_>]| {
+                contents[0].parse(parse)
+            })?;
+            return Ok(Some(SigningKeys::File(keys)));
+        }
+        let Some(address) = &config.oauth_jwks_url else {
+            return Ok(None);
+        };
+        Ok(Some(SigningKeys::Address(Arc::new(RemoteKeys {
+            address: safe_address(address)?,
+            agent: agent(config.oauth_ca_file.as_deref())?,
+            every: Duration::from_millis(config.oauth_refresh_ms),
+            keys: ArcSwap::default(),
+            is_stale: AtomicBool::new(false),
+        }))))
+    }
+
+    pub(crate) fn get(&self) -> Arc<Vec<SigningKey>> {
+        match self {
+            SigningKeys::File(file) => file.get(),
+            SigningKeys::Address(remote) => remote.keys.load_full(),
+        }
+    }
+
+    /// Has the keys fetched soon, because a token names one that is unknown.
+    pub(crate) fn miss_one(&self) {
+        if let SigningKeys::Address(remote) = self {
+            remote.is_stale.store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// See [`Watched::reload`].
+    pub(crate) fn reload(&self) -> bool {
+        match self {
+            SigningKeys::File(file) => file.reload(),
+            SigningKeys::Address(_) => true,
+        }
+    }
+
+    /// Fetches the keys now, and from then on in a thread. A node starts while the issuer is down:
+    /// it refuses tokens until then, and serves everybody else.
+    pub(crate) fn keep_fetching(&self, registry: &Registry) -> Result<(), String> {
+        let SigningKeys::Address(remote) = self else {
+            return Ok(());
+        };
+        remote.refresh(registry);
+        let (remote, registry) = (Arc::downgrade(remote), registry.clone());
+        let builder = thread::Builder::new().name("signing-keys".to_owned());
+        let started = builder.spawn(move || keep_refreshing(&remote, &registry));
+        started
+            .map(drop)
+            .map_err(|error| format!("the thread for signing keys can't start: {error}"))
+    }
+}
+
+fn keep_refreshing(remote: &Weak<RemoteKeys>, registry: &Registry) {
+    let mut last = Instant::now();
+    while let Some(remote) = remote.upgrade() {
+        let is_stale = remote.is_stale.load(Ordering::Relaxed) && last.elapsed() >= FETCH_PAUSE;
+        if is_stale || last.elapsed() >= remote.every {
+            remote.refresh(registry);
+            last = Instant::now();
+        }
+        thread::sleep(LOOK_EVERY);
+    }
+}
+
+impl RemoteKeys {
+    fn refresh(&self, registry: &Registry) {
+        self.is_stale.store(false, Ordering::Relaxed);
+        let answer = self.agent.get(&self.address).call();
+        let bytes = answer.and_then(|mut it| {
+            it.body_mut()
+                .with_config()
+                .limit(SET_BYTES_MAX)
+                .read_to_vec()
+        });
+        let bytes = bytes.map_err(|error| error.to_string());
+        match bytes.and_then(|bytes| parse(&bytes).map_err(|reason| format!("the answer {reason}")))
+        {
+            Ok(keys) => self.keys.store(Arc::new(keys)),
+            Err(error) => {
+                self.is_stale.store(true, Ordering::Relaxed);
+                registry.count_reload_failures(1);
+                tracing::warn!(
+                    error,
+                    known_keys = self.keys.load().len(),
+                    "the keys at security.oauth_jwks_url can't be fetched; the known ones stay in use"
+                );
+            }
+        }
+    }
+}
+
+/// Without TLS, anybody on the way could put in a key of their own.
+fn safe_address(text: &str) -> Result<Uri, String> {
+    let is_local = |host: &str| {
+        let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
+        host == "localhost" || address.is_ok_and(|address| address.is_loopback())
+    };
+    let is_safe = |address: &Uri| match (address.scheme_str(), address.host()) {
+        (Some("https"), Some(_)) => true,
+        (Some("http"), Some(host)) => is_local(host),
+        _ => false,
+    };
+    text.parse().ok().filter(is_safe).ok_or_else(|| {
+        format!(
+            "security.oauth_jwks_url = {text:?} is refused: it must begin with https://, or with http:// for this machine; security.oauth_jwks_file takes a file"
+        )
+    })
+}
+
+fn agent(ca_file: Option<&str>) -> Result<Agent, String> {
+    let own = ca_file.map(|path| {
+        let all = files::read(Path::new(path))?;
+        tls::certificates(&all).map_err(|reason| format!("{path} {reason}"))
+    });
+    let own = own
+        .transpose()
+        .map_err(|reason| format!("security.oauth_ca_file: {reason}"))?;
+    let roots = own.unwrap_or_else(tls::system_certificates);
+    let roots = roots
+        .iter()
+        .map(|one| Certificate::from_der(one).to_owned());
+    let tls = TlsConfig::builder()
+        .root_certs(RootCerts::Specific(Arc::new(roots.collect())))
+        .unversioned_rustls_crypto_provider(Ciphers::default().provider());
+    let config = Agent::config_builder()
+        .tls_config(tls.build())
+        .max_redirects(0)
+        .timeout_global(Some(FETCH_TIMEOUT));
+    Ok(config.build().into())
+}

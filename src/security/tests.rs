@@ -1,0 +1,312 @@
+//! Settings and files, through [`NodeSecurity`].
+
+mod logins;
+
+use std::fs;
+use std::os::unix::fs::symlink;
+
+use rustls::Connection;
+use streambus_auth::tls;
+use streambus_settings::{Section, table};
+use tempfile::TempDir;
+
+use super::*;
+use crate::authority::{Authority, NODE_SUBJECTS, PemPair};
+
+/// A folder with an authority, a node's certificate and the admin's password.
+struct Folder {
+    dir: TempDir,
+    authority: Authority,
+}
+
+impl Folder {
+    fn new() -> Folder {
+        let own = Authority::create().unwrap();
+        let folder = Folder {
+            dir: tempfile::tempdir().unwrap(),
+            authority: Authority::open(&own).unwrap(),
+        };
+        folder.save("ca", &own);
+        folder.save("node", &folder.node(100));
+        folder.write("password", "first\r\n");
+        folder
+    }
+
+    fn node(&self, days: u32) -> PemPair {
+        self.authority
+            .node("n", &["localhost".to_owned()], days)
+            .unwrap()
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        fs::write(self.dir.path().join(name), text).unwrap();
+    }
+
+    fn save(&self, name: &str, pair: &PemPair) {
+        self.write(&format!("{name}.pem"), &pair.certificate);
+        self.write(&format!("{name}.key"), &pair.key);
+    }
+
+    /// Settings from words such as `admin.tls_cert_file=@node.pem`, where `@` is this folder.
+    fn config(&self, settings: &str) -> Config {
+        let mut config = Config::default();
+        let settings = settings.replace('@', &format!("{}/", self.dir.path().display()));
+        for (path, value) in settings
+            .split_whitespace()
+            .map(|one| one.split_once('=').unwrap())
+        {
+            match path.split_once('.').unwrap() {
+                ("main", key) => config.listeners.get_mut("main").unwrap().set(key, value),
+                (section, key) => config.set(table::in_file(section, key).unwrap(), value),
+            }
+        }
+        config
+    }
+
+    fn load(&self, settings: &str) -> Result<NodeSecurity, String> {
+        NodeSecurity::load(&self.config(settings))
+    }
+
+    fn client(&self, ciphers: &Ciphers, own: Option<&PemPair>) -> Connection {
+        let roots = tls::authorities(&fs::read(self.dir.path().join("ca.pem")).unwrap()).unwrap();
+        let identity = own.map(|own| {
+            let chain = tls::certificates(own.certificate.as_bytes()).unwrap();
+            ciphers
+                .identity(chain, tls::private_key(own.key.as_bytes()).unwrap())
+                .unwrap()
+        });
+        tls::connection_to(ciphers.client(roots, identity).into(), "localhost")
+            .unwrap()
+            .into()
+    }
+}
+
+const TLS: &str = "main.tls_cert_file=@node.pem main.tls_key_file=@node.key";
+const ADMIN: &str = "security.admin_user=admin security.admin_password_file=@password";
+const NODES: &str =
+    "cluster.tls_cert_file=@node.pem cluster.tls_key_file=@node.key cluster.tls_ca_file=@ca.pem";
+
+/// Returns the server's end.
+fn shake(client: Connection, server: Connection) -> Result<Connection, rustls::Error> {
+    let mut ends = [client, server];
+    for turn in 0..6 {
+        let mut bytes = Vec::new();
+        while ends[turn % 2].write_tls(&mut bytes).unwrap() > 0 {}
+        let mut rest = &bytes[..];
+        while !rest.is_empty() {
+            ends[1 - turn % 2].read_tls(&mut rest).unwrap();
+            ends[1 - turn % 2].process_new_packets()?;
+        }
+    }
+    let [_, server] = ends;
+    assert!(!server.is_handshaking());
+    Ok(server)
+}
+
+fn accept(security: &NodeSecurity) -> Connection {
+    security.listeners["main"]
+        .tls
+        .as_ref()
+        .unwrap()
+        .accept()
+        .unwrap()
+}
+
+#[test]
+#[expect(clippy::too_many_lines, reason = "a table of cases")]
+fn wrong_settings_and_files_are_named_with_the_remedy() {
+    let folder = Folder::new();
+    folder.write("locked.key", "-----BEGIN ENCRYPTED PRIVATE KEY-----\n");
+    let key = "main.tls_cert_file=@node.pem main.tls_key_file";
+    let oauth = "main.sasl=OAUTHBEARER security.oauth_jwks_url";
+    let claims = "security.oauth_issuer=i security.oauth_audience=a";
+    let mutual = "main.tls_client_auth=optional main.tls_ca_file=@ca.pem";
+    for (settings, part) in [
+        (
+            "main.tls_cert_file=@node.pem".to_owned(),
+            "needs listeners.main.tls_key_file",
+        ),
+        (
+            format!("{key}=@ca.key"),
+            "not that of the first certificate",
+        ),
+        (format!("{key}=@locked.key"), "passphrase"),
+        (format!("{key}=@missing"), "missing can't be read"),
+        (
+            format!("{key}=@node.pem"),
+            "no complete `BEGIN PRIVATE KEY`",
+        ),
+        (
+            format!("{TLS} main.tls_client_auth=required"),
+            "needs listeners.main.tls_ca_file",
+        ),
+        (
+            format!("{TLS} main.tls_ca_file=@ca.pem"),
+            "needs listeners.main.tls_client_auth",
+        ),
+        (
+            format!("{TLS} {mutual} {NODES}"),
+            "any client could act as a node",
+        ),
+        (
+            format!("{NODES} cluster.tls_node_subjects=CN=x"),
+            "own subject",
+        ),
+        (
+            "cluster.tls_ca_file=@ca.pem".to_owned(),
+            "needs cluster.tls_cert_file",
+        ),
+        (
+            "security.admin_user=a".to_owned(),
+            "needs security.admin_password_file",
+        ),
+        (
+            "security.tls_cipher_suites=RC4".to_owned(),
+            "TLS_AES_128_GCM_SHA256",
+        ),
+        (
+            "security.tls_principal_rules=RULE:x".to_owned(),
+            "is no rule",
+        ),
+        (
+            "main.sasl=OAUTHBEARER".to_owned(),
+            "needs security.oauth_jwks_url",
+        ),
+        (
+            format!("{oauth}=https://localhost"),
+            "needs security.oauth_issuer",
+        ),
+        (
+            format!("{oauth}=https://localhost security.oauth_issuer=i"),
+            "oauth_audience",
+        ),
+        (
+            format!("{oauth}=http://issuer.invalid/ {claims}"),
+            "must begin with https://",
+        ),
+        ("audit.file=a".to_owned(), "audit.output"),
+    ] {
+        let error = folder.load(&settings).unwrap_err();
+        assert!(error.contains(part), "{settings}: {error}");
+    }
+}
+
+#[test]
+fn unsafe_combinations_are_named() {
+    let folder = Folder::new();
+    let public = "main.host=0.0.0.0";
+    let guarded = "security.authorize=true security.super_users=User:a";
+    for (settings, expected) in [
+        (String::new(), &[][..]),
+        (public.to_owned(), &["is open"]),
+        (format!("{public} {guarded}"), &[]),
+        (format!("main.sasl=PLAIN {guarded}"), &["clear text"]),
+        (
+            format!("{public} main.sasl=SCRAM-SHA-256"),
+            &["no TLS", "every user may"],
+        ),
+        (
+            "security.authorize=true".to_owned(),
+            &["no user is a super user"],
+        ),
+        (format!("{guarded};User:ANONYMOUS"), &["ANONYMOUS"]),
+        ("cluster.address=10.0.0.1:9".to_owned(), &["act as a node"]),
+        (format!("admin.address=0.0.0.0:1 {guarded}"), &["metrics"]),
+    ] {
+        let risks = advice::risks(&folder.config(&settings));
+        let mut found = risks.iter().zip(expected);
+        let are_named = found.all(|(risk, part)| risk.found.contains(part));
+        assert!(
+            are_named && risks.len() == expected.len(),
+            "{settings}: {risks:?}"
+        );
+    }
+}
+
+#[test]
+fn versions_and_suites_are_those_of_the_settings() {
+    let folder = Folder::new();
+    let old = "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384";
+    for (settings, client, expected) in [
+        (String::new(), "TLSv1.3", Some("TLS13_AES_128_GCM_SHA256")),
+        (
+            String::new(),
+            "TLSv1.2",
+            Some("TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256"),
+        ),
+        ("security.tls_versions=TLSv1.3".to_owned(), "TLSv1.2", None),
+        (
+            format!("security.tls_cipher_suites={old}"),
+            "TLSv1.2",
+            Some(old),
+        ),
+        (format!("security.tls_cipher_suites={old}"), "TLSv1.3", None),
+    ] {
+        let security = folder.load(&format!("{TLS} {settings}")).unwrap();
+        let ciphers = Ciphers::named(&[client.to_owned()], &[]).unwrap();
+        let server = shake(folder.client(&ciphers, None), accept(&security)).ok();
+        let suite = server.and_then(|it| it.negotiated_cipher_suite()?.suite().as_str());
+        assert_eq!(suite, expected, "{settings} {client}");
+    }
+}
+
+#[test]
+fn a_client_of_the_same_authority_is_no_node() {
+    let folder = Folder::new();
+    let mut config = folder.config(NODES);
+    config.cluster.tls_node_subjects = Some(NODE_SUBJECTS.to_owned());
+    let nodes = NodeSecurity::load(&config).unwrap().cluster.unwrap();
+    let disguised = folder.authority.client("n,OU=StreamBus nodes", 1).unwrap();
+    for (own, is_node) in [(folder.node(1), true), (disguised, false)] {
+        let client = folder.client(&Ciphers::default(), Some(&own));
+        let server = shake(client, nodes.accept().unwrap()).unwrap();
+        let shown = &server.peer_certificates().unwrap()[0];
+        assert_eq!(nodes.check_node(Some(shown)).is_ok(), is_node);
+    }
+    for stranger in [None, Some(Folder::new().node(1))] {
+        let client = folder.client(&Ciphers::default(), stranger.as_ref());
+        assert!(shake(client, nodes.accept().unwrap()).is_err());
+    }
+}
+
+#[test]
+fn files_are_read_again_and_a_bad_one_keeps_the_old() {
+    // The files are behind a link that is replaced, as in Kubernetes.
+    let folder = Folder::new();
+    let swap = |version: &str, pair: &PemPair| {
+        let dir = folder.dir.path();
+        fs::create_dir(dir.join(version)).unwrap();
+        folder.save(&format!("{version}/node"), pair);
+        symlink(version, dir.join("next")).unwrap();
+        fs::rename(dir.join("next"), dir.join("data")).unwrap();
+    };
+    swap("1", &folder.node(100));
+    let security = folder
+        .load(&format!("{ADMIN} {}", TLS.replace('@', "@data/")))
+        .unwrap();
+    let mut upkeep = Upkeep {
+        registry: Registry::new(),
+        warns_within: Duration::from_hours(24 * 30),
+        warned: BTreeMap::new(),
+    };
+    let first = security.expiries();
+    let (certificate, key) = (folder.node(3).certificate, folder.node(3).key);
+    swap("2", &PemPair { certificate, key });
+    folder.write("password", "");
+    assert_eq!([security.reload(), security.reload()], [2, 0]);
+    upkeep.report(&security);
+    assert!(security.expiries() == first && upkeep.warned.is_empty());
+    assert!(shake(folder.client(&Ciphers::default(), None), accept(&security)).is_ok());
+    assert!(logins::plain(&security, "\0admin\0first").is_ok());
+
+    swap("3", &folder.node(3));
+    folder.write("password", "second");
+    assert_eq!(security.reload(), 0);
+    upkeep.report(&security);
+    let (setting, end) = security.expiries().remove(0);
+    assert!(end < first[0].1 && upkeep.warned.contains_key(&setting));
+    let series = format!("{{setting=\"listeners.main.tls_cert_file\"}} {end}");
+    assert!(upkeep.registry.render().contains(&series));
+    assert!(logins::plain(&security, "\0admin\0first").is_err());
+    assert!(logins::plain(&security, "\0admin\0second").is_ok());
+}

@@ -1,0 +1,174 @@
+//! The audit log.
+
+use serde_json::Value;
+use streambus_client::blocking::{ConfigChange, ConfigOperation, ConfigResource};
+use streambus_proto::ids::Offset;
+
+use super::*;
+use crate::nodes::free_ports;
+
+/// An event in a few words.
+fn summary(line: &str) -> String {
+    let event: Value = serde_json::from_str(line).unwrap();
+    let fields = [
+        "event",
+        "principal",
+        "mechanism",
+        "action",
+        "operation",
+        "resource",
+        "result",
+    ];
+    fields
+        .iter()
+        .filter_map(|field| event[field].as_str())
+        .collect::<Vec<_>>()
+        .join(" ")
+}
+
+#[test]
+fn the_audit_log_has_logins_denials_and_changes() {
+    let site = Site::new();
+    for (grants, file) in [(false, "data-0/audit/audit.log"), (true, "own/audit")] {
+        let own = if grants { "audit.file=@own/audit" } else { "" };
+        let broker = site.start(
+            usize::from(grants),
+            &format!("{SECURED} audit.output=file audit.grants={grants} {own}"),
+        );
+        let mut admin = site.admin(&broker, &["alice"]);
+        admin.create_topic("t", 1, 1).unwrap();
+        admin
+            .create_acls(&[acl("allow alice write topic t")])
+            .unwrap();
+        let mut alice = site.client(&broker, "alice");
+        for _ in 0..3 {
+            produce(&mut alice, "t", b"1").unwrap();
+        }
+        assert!(alice.create_topic("u\n", 1, 1).is_err());
+        assert_eq!(
+            plain(&mut Wire::connect(broker.node), "eve\"\n", PASSWORD).0,
+            58
+        );
+        let set = |name: &str, value: &str| ConfigChange {
+            name: name.to_owned(),
+            operation: ConfigOperation::Set(value.to_owned()),
+        };
+        admin
+            .alter_configs(
+                &ConfigResource::Topic("t".to_owned()),
+                &[set("retention.ms", "9000000")],
+                false,
+            )
+            .unwrap();
+        assert!(
+            admin
+                .alter_configs(
+                    &ConfigResource::AllBrokers,
+                    &[set("ssl.key.password", PASSWORD)],
+                    false
+                )
+                .is_err()
+        );
+        admin
+            .delete_records(&TopicPartition::new("t", 0), Offset(1))
+            .unwrap();
+        admin.delete_topics(&["t"]).unwrap();
+        broker.stop();
+
+        let text = fs::read_to_string(site.path(file)).unwrap();
+        let events: Vec<String> = text.lines().map(summary).collect();
+        for expected in [
+            "login User:alice SCRAM-SHA-256 success",
+            "login User:eve\"\n PLAIN failure",
+            "denial User:alice create u\n",
+            "change User:admin alter_user alice success",
+            "change User:admin create_topic t success",
+            "change User:admin create_acls kafka-cluster success",
+            "change User:admin alter_settings t success",
+            "change User:admin alter_settings kafka-cluster failure",
+            "change User:admin delete_records t success",
+            "change User:admin delete_topic t success",
+        ] {
+            assert!(
+                events.iter().any(|one| one == expected),
+                "{expected}: {events:#?}"
+            );
+        }
+        let granted = events
+            .iter()
+            .filter(|one| *one == "grant User:alice write t");
+        assert_eq!(granted.count(), usize::from(grants));
+        assert!(text.contains("9000000") && !text.contains(PASSWORD));
+    }
+}
+
+#[test]
+fn a_log_that_cannot_be_written_drops_events_or_stops_changes() {
+    for (node, when_full) in ["drop", "refuse"].into_iter().enumerate() {
+        let site = Site::new();
+        let full = format!(
+            "audit.output=file audit.file=@own/log audit.queue_bytes_max=4KiB audit.when_full={when_full}"
+        );
+        let broker = site.start(node, &format!("{SECURED} {full}"));
+        let mut admin = site.admin(&broker, &[]);
+        fs::rename(site.path("own"), site.path("moved")).unwrap();
+        fs::write(site.path("own"), "a file in the way").unwrap();
+        let made = (0..40).take_while(|one| {
+            admin
+                .set_password(&format!("u{one}"), "p", &[Hash::Sha256], 4_096)
+                .is_ok()
+        });
+        let (made, refuses) = (made.count(), when_full == "refuse");
+        assert_eq!(made < 40, refuses, "{made}");
+        assert_eq!(
+            connect(broker.core, site.tls().with_login(scram("admin"))).is_err(),
+            refuses
+        );
+        let has_dropped =
+            !streambus_harness::metrics::scrape(broker.admin).contains("{result=\"dropped\"} 0\n");
+        assert_eq!(has_dropped, !refuses);
+
+        fs::remove_file(site.path("own")).unwrap();
+        let logged = || {
+            fs::read_to_string(site.path("own/log"))
+                .unwrap_or_default()
+                .matches("alter_user")
+                .count()
+        };
+        eventually("the waiting events are written", || {
+            logged() > 0 && (logged() == made || !refuses)
+        });
+        site.client(&broker, "admin");
+        assert!(site.logs().contains("the audit log can't be written"));
+    }
+}
+
+#[test]
+fn all_nodes_write_the_audit_topic_and_no_client_does() {
+    // Two of the nodes reach the leader through the port between nodes.
+    let site = Site::new();
+    let nodes = site.cluster(
+        free_ports(),
+        &format!("{SECURED} {NODE_TLS} audit.output=topic"),
+    );
+    let mut admins: Vec<Client> = nodes
+        .iter()
+        .map(|node| site.client(node, "admin"))
+        .collect();
+    admins[0].wait_for_topic("_audit").unwrap();
+    eventually("each node has logged a login", || {
+        let events = consume(&mut admins[0], "_audit").into_iter();
+        let events: Vec<Value> = events
+            .map(|line| serde_json::from_slice(&line).unwrap())
+            .collect();
+        (0..3).all(|node| {
+            events
+                .iter()
+                .any(|event| event["node"] == node && event["event"] == "login")
+        })
+    });
+    let error = produce(&mut admins[0], "_audit", b"{}")
+        .unwrap_err()
+        .to_string();
+    assert!(error.contains("TOPIC_AUTHORIZATION_FAILED"), "{error}");
+}
