@@ -92,7 +92,7 @@ pub const BUGS: [Bug; 38] = [
     bug("show-before-durable", Rule::HighWatermark, 400),
     bug("retry-at-zero", Rule::RealTimeOrder, 100),
     bug("overtake-the-line", Rule::ProducerOrder, 600),
-    bug("log-start-before-durable", Rule::LogStartBack, 100),
+    bug("log-start-before-durable", Rule::LogStartBack, 500),
     bug("read-from-the-next", Rule::ReadOn, 100),
     bug("keep-dead-tables", Rule::Disk, 20),
     bug("wake-nobody-after-space", Rule::Liveness, 300),

@@ -25,6 +25,7 @@ use crate::control::log::OpenedLog;
 use crate::control::quorum::{ClusterRules, Quorum, QuorumHandle};
 use crate::control::{Controller, Leaseholder};
 use crate::shard::Shard;
+use crate::shard::replicas::Holes;
 
 /// How long each step may take when other nodes take over from one that stops.
 const HAND_OVER_WITHIN: Duration = Duration::from_secs(1);
@@ -150,6 +151,7 @@ impl ControlThread {
             tracing::warn!(
                 "this data directory is an older copy: the node has run from a later one; its replicas copy what they lack before they count again"
             );
+            self.note_lost_ends().await?;
             let node = member.own.node;
             let raft_id = member.own.raft_id;
             self.submit_at_start(SuspectNode { node, raft_id }.into())
@@ -159,6 +161,17 @@ impl ControlThread {
             .add(member.registration.incarnation, registered)
             .await;
         added.map_err(|error| format!("{error}; check the disk, and start the node again"))
+    }
+
+    /// Has compacted replicas copied again, also if the node crashes before that is done.
+    async fn note_lost_ends(&self) -> Result<(), String> {
+        for lane in 0..self.start.lanes {
+            let keys = self.handle.own_replicas(lane).into_iter();
+            let lost = keys.map(|key| (key, Holes::AT_THE_END)).collect();
+            let holes = Holes::of(&super::core::lane_directory(&self.start, lane)).await?;
+            holes.add(&lost).await?;
+        }
+        Ok(())
     }
 
     async fn stay_registered(&self, cores: &CoresLink) -> Result<(), String> {

@@ -161,14 +161,22 @@ async fn meet_other_nodes(start: &Arc<Start>, shard: &Rc<Shard>) -> Option<Rc<dy
     shard
         .keep_checkpoints(Path::new(&start.config.data.dir))
         .await;
-    let mut holes = Vec::new();
-    for lane in lanes_of(start, core) {
-        holes.push(or_halt(Holes::of(&lane_directory(start, lane)).await).await);
-    }
+    let read_holes = async || {
+        let mut holes = Vec::new();
+        for lane in lanes_of(start, core) {
+            holes.push(or_halt(Holes::of(&lane_directory(start, lane)).await).await);
+        }
+        holes
+    };
+    let mut holes = read_holes().await;
     let accepted = shard.in_service(member.registration.incarnation);
     either(accepted, shard.lifecycle().stop_began()).await;
     if shard.lifecycle().is_stopping() {
         return None;
+    }
+    if member.is_suspect.load(Ordering::Acquire) {
+        // The control thread has added some.
+        holes = read_holes().await;
     }
     for of_lane in holes {
         shard.cut_out(of_lane);
@@ -358,7 +366,7 @@ fn lanes_of(start: &Start, core: usize) -> impl Iterator<Item = u16> {
     (0..start.lanes).filter(move |lane| usize::from(*lane) % start.cores == core)
 }
 
-fn lane_directory(start: &Start, number: u16) -> PathBuf {
+pub(super) fn lane_directory(start: &Start, number: u16) -> PathBuf {
     Path::new(&start.config.data.dir).join(format!("{LANE_PREFIX}{number}"))
 }
 

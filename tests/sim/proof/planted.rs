@@ -28,6 +28,7 @@ fn every_planted_bug_is_caught() {
             let last = last_caught_by(bug.name);
             seeds.sort_by_key(|seed| Some(*seed) != last);
             let Some(caught) = until_caught(bug, seeds.into_iter()) else {
+                println!("{}: not caught in {} seeds", bug.name, bug.within);
                 missed.lock().expect("nobody panics with it").push(bug.name);
                 continue;
             };

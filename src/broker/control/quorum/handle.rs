@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use streambus_metadata::{Change, Command, Decision, Delta, Image, Member, NodeFile, NodeId};
+use streambus_proto::partition::PartitionKey;
 use streambus_shards::sync::{Notified, Slot};
 use streambus_shards::{Buf, sleep};
 
@@ -143,6 +144,18 @@ impl QuorumHandle {
         let image = self.image.borrow();
         let registered = image.registration(self.own.node);
         (image.version(), registered.map(|one| one.incarnation))
+    }
+
+    /// The partitions with a replica in this lane of this node.
+    pub fn own_replicas(&self, lane: u16) -> Vec<PartitionKey> {
+        let (image, mut keys) = (self.image.borrow(), Vec::new());
+        for topic in image.topics() {
+            let places = (0..).zip(&topic.partitions);
+            let own = places.filter(|(_, place)| place.lane_on(self.own.node) == Some(lane));
+            let topic = topic.id;
+            keys.extend(own.map(|(index, _)| PartitionKey { topic, index }));
+        }
+        keys
     }
 
     pub(super) fn own(&self) -> &OwnNode {

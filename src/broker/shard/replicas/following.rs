@@ -348,7 +348,7 @@ impl Shard {
             }
             Step::Asked if continues => {
                 if let Some(hole) = hole {
-                    tracing::info!(partition = %key, from = hole.0, "copying records again that a repair has dropped");
+                    tracing::info!(partition = %key, from = hole.0, "copying records again after a repair or a restore");
                     self.begin_cut(&mut hosted, key, Cut::From(hole));
                     return false;
                 }

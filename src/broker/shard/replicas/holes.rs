@@ -5,7 +5,8 @@
 //! the repair notes its holes, and the follower cuts its log at the first once a leader answers.
 //!
 //! A compacted log is copied again from its start, also if it lost only its end. The leader may
-//! have cleaned away the tombstones and markers that belong to the records before the hole.
+//! have cleaned away the tombstones and markers that belong to the records before the hole. The
+//! same holds for a directory that is an older copy: each of its replicas has [`Holes::AT_THE_END`].
 //!
 //! A replica that counts as complete keeps its holes: it is the only one, or won an unclean
 //! election.
@@ -38,6 +39,9 @@ pub struct Holes {
 }
 
 impl Holes {
+    /// The hole of a replica that has lost only its end. It still vouches for its records.
+    pub const AT_THE_END: Offset = Offset(i64::MAX);
+
     /// Reads the holes of the lane in this directory. Their file is next to the directory.
     ///
     /// # Errors
@@ -63,6 +67,9 @@ impl Holes {
     pub async fn add(mut self, more: &BTreeMap<PartitionKey, Offset>) -> Result<(), String> {
         for (key, start) in more {
             note_hole(&mut self.first, *key, *start);
+        }
+        if self.first.is_empty() {
+            return Ok(());
         }
         let written = disk::replace_file(&self.path, encode(&self.first)).await;
         written.map_err(|error| format!("{error}; make it writable and try again"))

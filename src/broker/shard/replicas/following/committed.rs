@@ -14,8 +14,8 @@ use streambus_proto::partition::PartitionKey;
 
 use crate::shard::Shard;
 use crate::shard::hosted::HostedPartition;
-use crate::shard::replicas::CommittedLog;
 use crate::shard::replicas::checks::would_hide_a_planted_bug;
+use crate::shard::replicas::{CommittedLog, Holes};
 
 impl Shard {
     /// What a replica vouches for. `None` if a repair has left holes in it.
@@ -31,7 +31,8 @@ impl Shard {
             return None;
         }
         let is_known = self.image(|image| image.version()) >= SECOND_VERSION;
-        (is_known && self.hole(hosted, key).is_none()).then(|| CommittedLog {
+        let is_whole = self.hole(hosted, key).is_none() || hosted.hole == Some(Holes::AT_THE_END);
+        (is_known && is_whole).then(|| CommittedLog {
             log_start: hosted.partition.log_start(),
             tail: hosted.tail_at(key, hosted.partition.high_watermark()),
         })
