@@ -85,6 +85,7 @@ impl TransactionalProducer<'_> {
         wait fn send_offsets(
             group: GroupMetadata, offsets: BTreeMap<TopicPartition, Offset>
         ) -> Result<(), ClientError>;
+        wait fn flush() -> Result<(), ClientError>;
         wait fn commit() -> Result<(), ClientError>;
         wait fn abort() -> Result<(), ClientError>;
         look fn is_in_doubt() -> bool;

@@ -131,16 +131,25 @@ impl AsyncTransactionalProducer<'_> {
         self.coordinate().await
     }
 
+    /// Waits until all records of the transaction are stored. The transaction stays open.
+    ///
+    /// # Errors
+    /// [`ClientError::Transaction`], with [`TransactionError::Abortable`] if a record is refused.
+    pub async fn flush(&mut self) -> Result<(), ClientError> {
+        while !self.batches.core.is_idle() {
+            self.batches.turn(true).await?;
+            self.check_batches()?;
+        }
+        Ok(())
+    }
+
     /// Commits the transaction once all its records are stored.
     ///
     /// # Errors
     /// [`ClientError::Transaction`]. After [`TransactionError::Abortable`] nothing is committed.
     /// After other errors see [`AsyncTransactionalProducer::is_in_doubt`].
     pub async fn commit(&mut self) -> Result<(), ClientError> {
-        while !self.batches.core.is_idle() {
-            self.batches.turn(true).await?;
-            self.check_batches()?;
-        }
+        self.flush().await?;
         self.core.end(true)?;
         self.coordinate().await
     }
