@@ -2,6 +2,8 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::SystemTime;
 
 use regex::Regex;
 use rustls::{ClientConfig, Connection, RootCertStore, ServerConfig, ServerConnection};
@@ -67,7 +69,15 @@ impl<'a> TlsFiles<'a> {
             })
         });
         let ciphers = ciphers.clone();
-        let make = move |contents: &[Content<'_>]| LoadedTls::new(contents, clients, &ciphers);
+        // At the start, an expired certificate only causes a warning: other listeners may work.
+        let has_one = AtomicBool::new(false);
+        let make = move |contents: &[Content<'_>]| {
+            let loaded = LoadedTls::new(contents, clients, &ciphers)?;
+            if has_one.swap(true, Ordering::Relaxed) {
+                loaded.check_unexpired()?;
+            }
+            Ok(loaded)
+        };
         Watched::load(files.collect(), make).map(Some)
     }
 }
@@ -117,6 +127,14 @@ impl LoadedTls {
             subject,
             expiries,
         })
+    }
+
+    fn check_unexpired(&self) -> Result<(), String> {
+        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+        match self.expiries.iter().find(|(_, end)| *end <= now.as_secs()) {
+            Some((setting, _)) => Err(format!("{setting}: the certificate has expired")),
+            None => Ok(()),
+        }
     }
 
     fn accept(&self) -> io::Result<Connection> {

@@ -299,6 +299,9 @@ fn files_are_read_again_and_a_bad_one_keeps_the_old() {
     assert!(shake(folder.client(&Ciphers::default(), None), accept(&security)).is_ok());
     assert!(logins::plain(&security, "\0admin\0first").is_ok());
 
+    swap("expired", &folder.node(0));
+    assert_eq!((security.reload(), security.expiries()), (1, first.clone()));
+
     swap("3", &folder.node(3));
     folder.write("password", "second");
     assert_eq!(security.reload(), 0);

@@ -11,6 +11,7 @@ use super::page::Page;
 
 /// Dotted names that are no settings of the broker: settings of clients, and features.
 const OTHER_NAMES: &[&str] = &[
+    "allow.everyone.if.no.acl.found",
     "auto.offset.reset",
     "batch.size",
     "bootstrap.servers",
@@ -28,6 +29,8 @@ const OTHER_NAMES: &[&str] = &[
     "max.partition.fetch.bytes",
     "max.request.size",
     "metadata.max.age.ms",
+    "security.protocol",
+    "ssl.ca.location",
     "streambus.replication.factor",
     "streambus.version",
     "transaction.timeout.ms",
@@ -36,7 +39,7 @@ const OTHER_NAMES: &[&str] = &[
 ];
 /// A dotted name with such an end is a file or a host.
 const OTHER_ENDS: &[&str] = &[
-    "com", "csv", "gz", "json", "md", "new", "pem", "rs", "service", "sh", "tbl", "toml", "txt",
+    "com", "csv", "gz", "json", "key", "log", "md", "new", "password", "pem", "profile", "properties", "rs", "service", "sh", "tbl", "toml", "txt",
     "yaml",
 ];
 
