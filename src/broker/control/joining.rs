@@ -47,7 +47,11 @@ pub async fn join(
     let began = now();
     let mut is_logged = false;
     let sessions = Duration::from_millis(config.session_timeout_ms) * 3;
+    // Since when each round has found the number in use. Time without a controller does not count:
+    // a new one gives the former node a whole session.
+    let mut in_use_since = None;
     while began.elapsed() < Duration::from_millis(config.seeds_timeout_ms) {
+        let earlier = in_use_since.take();
         // If this node has lost its directory, it may be among the voters.
         let others = known.voters.iter();
         for voter in others.filter(|voter| voter.address != joining.address) {
@@ -60,7 +64,9 @@ pub async fn join(
                 Some(Err(refusal)) => refusal,
             };
             let may_pass = match refusal.code {
-                ErrorCode::DuplicateBrokerRegistration => began.elapsed() < sessions,
+                ErrorCode::DuplicateBrokerRegistration => {
+                    in_use_since.insert(earlier.unwrap_or_else(now)).elapsed() < sessions
+                }
                 code => code.is_retriable(),
             };
             if !may_pass {
