@@ -1,6 +1,7 @@
 //! Tests what a core knows of producers and their transactions.
 
 use streambus_proto::records::{set_base_offset, set_partition_leader_epoch};
+use streambus_rules::partition::Overlap;
 
 use super::*;
 use crate::shard::replicas::{Content, Positions, ReplicateRequest};
@@ -94,7 +95,11 @@ async fn aborted(shard: &Rc<Shard>, key: PartitionKey) -> Vec<(i64, i64)> {
             return found.into_iter().collect();
         }
         let aborted = read.aborted.iter();
-        found.extend(aborted.map(|one| (one.producer_id.0, one.first_offset.0)));
+        let listed: BTreeSet<_> = aborted
+            .map(|one| (one.producer_id.0, one.first_offset.0))
+            .collect();
+        assert_eq!(listed.len(), read.aborted.len(), "one is listed twice");
+        found.extend(listed);
         from = read.next_offset;
     }
 }
@@ -208,7 +213,8 @@ fn a_follower_evicts_producers_too() {
     on_a_core(too_many_copied_producers);
 }
 
-async fn restarts(_: Rc<Shard>) {
+/// Starts a core that leads one partition, in a lane that flushes often.
+async fn core_with_small_memtables() -> (Rc<Shard>, PartitionKey) {
     let mut view = view();
     let (topic, created) = created("data", &[0]);
     view.absorb(&Delta {
@@ -216,21 +222,25 @@ async fn restarts(_: Rc<Shard>) {
         index: view.index().next(),
         changes: vec![created],
     });
-    let key = PartitionKey { topic, index: 0 };
+    let config = LaneConfig {
+        memtable_bytes: 64 << 10,
+        ..LaneConfig::default()
+    };
+    let opened = Lane::open(Path::new("/data/other"), config).await;
+    let (lane, recovery) = opened.unwrap();
+    let lane = OpenedLane {
+        number: 0,
+        lane,
+        partitions: recovery.partitions,
+    };
+    let shard = core_knowing(view, mesh_seeds(1).remove(0), vec![lane]);
+    (shard, PartitionKey { topic, index: 0 })
+}
+
+async fn restarts(_: Rc<Shard>) {
     let mut expected = Vec::new();
     for start in 0..4 {
-        let config = LaneConfig {
-            memtable_bytes: 64 << 10,
-            ..LaneConfig::default()
-        };
-        let opened = Lane::open(Path::new("/data/other"), config).await;
-        let (lane, recovery) = opened.unwrap();
-        let lane = OpenedLane {
-            number: 0,
-            lane,
-            partitions: recovery.partitions,
-        };
-        let shard = core_knowing(view.clone(), mesh_seeds(1).remove(0), vec![lane]);
+        let (shard, key) = core_with_small_memtables().await;
         assert_eq!(aborted(&shard, key).await, expected, "start {start}");
         for nth in 0..2 {
             let id = ProducerId(start * 2 + nth);
@@ -252,4 +262,39 @@ fn readers_hear_of_aborted_transactions_after_any_restart() {
     // Proves that each aborted transaction is returned once, whether it is in the leader's memory,
     // in a table, or in the unflushed WAL.
     on_a_core(restarts);
+}
+
+/// The cut takes the table's snapshot of the producers away, so the table's batches are replayed.
+async fn cut_within_a_table(_: Rc<Shard>) {
+    let (shard, key) = core_with_small_memtables().await;
+    let first = abort(&shard, key, ProducerId(1)).await;
+    flush(&shard, key).await;
+    let leader_epoch = LeaderEpoch(4);
+    move_to(&shard, key.topic, 0, &[1, 0], leader_epoch);
+    let source = shard.next_source().await;
+    assert!(shard.next_ack(&source, key).is_some(), "it compares");
+    // The record, its marker and one more record stay.
+    let (epoch, end) = (LeaderEpoch(3), Offset(3));
+    let request = ReplicateRequest {
+        key,
+        leader_epoch,
+        content: Content::Differs(Overlap::Until { epoch, end }),
+    };
+    shard.follow(&source, request).await.unwrap();
+    sleep(Duration::from_secs(1)).await;
+    assert_eq!(shard.partitions.get(key).unwrap().partition.log_end(), end);
+    move_to(&shard, key.topic, 0, &[0, 1], LeaderEpoch(5));
+    assert_eq!(aborted(&shard, key).await, [(1, first.0)]);
+}
+
+#[test]
+fn a_replica_that_was_cut_lists_an_aborted_transaction_once() {
+    on_a_core(cut_within_a_table);
+}
+
+#[test]
+#[should_panic(expected = "one is listed twice")]
+fn a_cut_that_repeats_an_aborted_transaction_is_found() {
+    streambus_planted::plant(Some("cut-repeats-aborted"));
+    on_a_core(cut_within_a_table);
 }
