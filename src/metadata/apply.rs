@@ -68,6 +68,9 @@ fn decide(image: &Image, command: &Command, file: &NodeFile) -> Result<Vec<Chang
             count,
             manual,
         } => create_partitions(image, topic, *count, manual.as_deref(), file)?,
+        Command::AlterTopicConfig { topic, alteration } if wanted_replicas::ends(alteration) => {
+            Vec::from_iter(wanted_replicas::forget(image, existing(image, topic)?.id))
+        }
         Command::AlterTopicConfig { topic, alteration } => {
             vec![alter_topic_config(image, topic, alteration, file)?]
         }

@@ -26,7 +26,7 @@ use super::eligible::{IN_SYNC_MIN, minimum};
 use super::image::{Image, PartitionPlace, Replica, Topic};
 use super::node::NodeId;
 use super::placement::Placement;
-use super::tables::{WantedReplicas, core_moves, wanted_replicas};
+use super::tables::{core_moves, wanted_replicas};
 use super::versions::FIRST_VERSION;
 use super::{places, plans};
 
@@ -170,10 +170,9 @@ pub(super) fn start(
     let key = PartitionKey { topic: id, index };
     let choose = |destination: &Destination| free_lane(image, destination);
     core_moves::redirect(image, (key, place), destinations, choose, &mut changes);
-    let is_smaller = asked.len() < planned_replicas(image, id, index);
-    if is_smaller && image.wanted_replicas(id).is_some() {
+    if asked.len() < planned_replicas(image, id, index) {
         // Otherwise the controller would add the replicas again.
-        changes.push(Change::remove::<WantedReplicas>(id));
+        changes.extend(wanted_replicas::forget(image, id));
     }
     changes.extend(wanted_replicas::store(
         image,

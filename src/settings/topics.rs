@@ -15,6 +15,8 @@ use crate::{Scope::Cluster, Scope::Node, Scope::Topic};
 pub const DEFAULT_REPLICATION_FACTOR: &str = "default.replication.factor";
 /// The setting that says how many replicas must be in sync.
 pub const IN_SYNC_MIN: &str = "min.insync.replicas";
+/// The replication factor of a topic that waits for nodes. A client can only read or delete it.
+pub const WANTED_REPLICAS: &str = "streambus.replication.factor";
 
 section! {
     /// How topics are created and deleted, and how often old records are removed.

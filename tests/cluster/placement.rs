@@ -33,6 +33,11 @@ fn a_factor_up_to_the_listed_brokers_is_kept_and_its_shortfall_is_shown() {
             .unwrap()
             .contains("schemas has 1 of 2")
     });
+    let refused = run(broker.core, &["topic", "alter", "plain", "-r", "2"], b"");
+    assert!(refused.errors.contains("only a new topic"), "{refused:?}");
+    on("topic alter schemas -r 1");
+    let text = on("topic describe schemas").out;
+    assert!(!text.contains("of 2 replicas"), "{text}");
 }
 
 #[test]

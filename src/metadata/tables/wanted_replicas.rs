@@ -9,7 +9,9 @@ use std::ops::RangeInclusive;
 use rkyv::{Archive, Deserialize, Serialize};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
+use streambus_settings::topics::WANTED_REPLICAS;
 
+use crate::alteration::{Alteration, ConfigOp};
 use crate::{Change, Image, NodeFile, Record, Refusal, SECOND_VERSION, replication};
 
 /// The replication factor of a topic, until each of its partitions has reached it.
@@ -56,6 +58,21 @@ pub(crate) fn store(
     })?;
     let factor = u16::try_from(factor).unwrap_or(u16::MAX);
     Ok(Some(Change::put(id, WantedReplicas { factor })))
+}
+
+/// Whether a client asks a topic to stop waiting. A reassignment to the present replicas can't say
+/// so, because a change of the preferred leader looks the same.
+pub(crate) fn ends(alteration: &Alteration) -> bool {
+    let Alteration::Edit(edits) = alteration else {
+        return false;
+    };
+    matches!(&edits[..], [edit] if edit.name == WANTED_REPLICAS && edit.op == ConfigOp::Delete)
+}
+
+/// Removes the stored factor of a topic, if it has one.
+pub(crate) fn forget(image: &Image, id: TopicId) -> Option<Change> {
+    let wanted = image.wanted_replicas(id);
+    wanted.map(|_| Change::remove::<WantedReplicas>(id))
 }
 
 /// Adds what follows when topics grow by `changes`: with three replicas, a topic gets the
@@ -156,6 +173,29 @@ mod tests {
                 (2, wanted)
             );
         }
+    }
+
+    #[test]
+    fn a_client_may_delete_the_factor_but_not_set_it() {
+        let alter = |op, value: Option<&str>| Command::AlterTopicConfig {
+            topic: "t".to_owned(),
+            alteration: Alteration::Edit(vec![crate::alteration::ConfigEdit {
+                name: WANTED_REPLICAS.to_owned(),
+                op,
+                value: value.map(str::to_owned),
+            }]),
+        };
+        let mut cluster = TestCluster::new(2, 2, &[]);
+        cluster.create(auto(3), &[]).unwrap();
+        assert!(cluster.decide(&alter(ConfigOp::Set, Some("4"))).is_err());
+        assert_eq!(cluster.0.wanted_replicas(ID), Some(3));
+        // A client may ask again if the answer was lost.
+        for _ in 0..2 {
+            cluster.decide(&alter(ConfigOp::Delete, None)).unwrap();
+            assert_eq!(cluster.0.wanted_replicas(ID), None);
+        }
+        cluster.add(2);
+        assert!(cluster.decide(&Command::SpreadInternalTopics).is_err());
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Changes the replication factor of a topic.
 
-use streambus_client::blocking::Client;
+use streambus_client::blocking::{Client, ConfigChange, ConfigOperation, ConfigResource};
+use streambus_settings::topics::WANTED_REPLICAS;
 
 use crate::{
     CliError,
@@ -18,6 +19,15 @@ pub(super) fn check(client: &mut Client, topic: &str, factor: i16) -> Result<(),
 
 /// Adds or removes replicas, and waits until that is done.
 pub(super) fn change(client: &mut Client, topic: &str, factor: i16) -> Result<(), CliError> {
+    let wanted = client.wanted_replicas(&[topic])?.remove(topic);
+    if wanted > usize::try_from(factor).ok() {
+        // Otherwise the controller would add replicas as nodes join.
+        let end = ConfigChange {
+            name: WANTED_REPLICAS.to_owned(),
+            operation: ConfigOperation::Delete,
+        };
+        client.alter_configs(&ConfigResource::Topic(topic.to_owned()), &[end], false)?;
+    }
     carry_out(client, |survey| left(survey, topic, factor))
 }
 
@@ -33,7 +43,7 @@ fn left(survey: &Survey, topic: &str, factor: i16) -> Result<Vec<Move>, CliError
     let planned = survey.layout.resized(first.topic, replicas).map_err(|_| {
         let open = survey.layout.nodes.iter().filter(|node| node.is_open);
         refused(format!(
-            "each replica needs a node of its own, and the cluster has {} in full service; add or start nodes, or ask for fewer",
+            "each replica needs a node of its own, and the cluster has {} in full service; add or start nodes, or ask for fewer; only a new topic may wait for nodes, because some tools that create topics take each core for a broker",
             count(open.count() as u64, "node")
         ))
     })?;
