@@ -18,6 +18,7 @@
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{LeaderEpoch, TopicId};
 use streambus_proto::partition::PartitionKey;
+use streambus_settings::cluster::MAINTENANCE;
 
 use super::availability::NodeAvailability;
 use super::command::Refusal;
@@ -428,7 +429,8 @@ pub(super) fn elect(
     Ok(vec![Change::PartitionChanged { id, index, place }])
 }
 
-/// A replica in service, preferably one with all committed records.
+/// A replica in service, preferably one with all committed records. The controller does not know
+/// which of the others has the most. An operator who does puts the rest into maintenance.
 pub(super) fn any_leader(image: &Image, place: &PartitionPlace) -> Option<NodeId> {
     let replicas = place.replicas.iter().map(|replica| replica.node);
     let serving = replicas.filter(|node| image.serves(*node));
@@ -439,13 +441,13 @@ pub(super) fn any_leader(image: &Image, place: &PartitionPlace) -> Option<NodeId
             !place.is_complete_on(*node),
             *node != place.leader,
             complete.position(|other| other == node),
+            image.is_set(*node, MAINTENANCE),
         )
     })
 }
 
 #[cfg(test)]
 mod tests {
-    use streambus_settings::cluster::MAINTENANCE;
     use streambus_settings::layers::ConfigMap;
 
     use super::*;
@@ -779,6 +781,32 @@ mod tests {
         absorb(&mut image, vec![Change::NodeFenced { node, is_fenced }]);
         let place = find(&image, TOPIC, 0).unwrap();
         assert_eq!(any_leader(&image, place), Some(NodeId(2)));
+    }
+
+    #[test]
+    fn maintenance_chooses_among_replicas_that_may_all_lack_records() {
+        // Node 0 has led, and is down. Each row: the ISR, the nodes in maintenance, and the leader.
+        for (set, resting, expected) in [
+            (&[0][..], &[][..], 1),
+            (&[0], &[1], 2),
+            (&[0], &[1, 2], 1),
+            (&[0, 1], &[1], 1),
+        ] {
+            let mut image = cluster("t", &[0, 1, 2]);
+            in_sync(&mut image, set);
+            let (node, is_fenced) = (NodeId(0), true);
+            absorb(&mut image, vec![Change::NodeFenced { node, is_fenced }]);
+            for node in resting {
+                let scope = crate::ConfigScope::Node(NodeId(*node));
+                let configs = ConfigMap::from([(MAINTENANCE.to_owned(), "true".to_owned())]);
+                absorb(
+                    &mut image,
+                    vec![Change::BrokerConfigsSet { scope, configs }],
+                );
+            }
+            let leader = any_leader(&image, find(&image, TOPIC, 0).unwrap());
+            assert_eq!(leader, Some(NodeId(expected)), "{set:?} {resting:?}");
+        }
     }
 
     #[test]
