@@ -1,4 +1,5 @@
-//! Settings of groups: the simplest way to put and remove a record of the metadata.
+//! Settings of topics and groups. A group's is the simplest way to put and remove a record of the
+//! metadata.
 
 use streambus_proto::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
@@ -6,7 +7,8 @@ use streambus_proto::messages::incremental_alter_configs_request::{
 
 use super::{CallError, Client};
 
-/// Kafka's number for the settings of a group.
+/// Kafka's numbers for the settings of a topic, and of a group.
+const TOPIC: i8 = 2;
 const GROUP: i8 = 32;
 
 impl Client {
@@ -20,9 +22,34 @@ impl Client {
             config_operation: i8::from(!is_set),
             value: is_set.then(|| "50000".into()),
         };
+        self.configure((GROUP, group), setting).await
+    }
+
+    /// Gives a topic a setting of its own.
+    ///
+    /// # Errors
+    /// [`CallError`]: the request may have had its effect or not.
+    pub async fn configure_topic(
+        &self,
+        topic: &str,
+        (name, value): (&str, &str),
+    ) -> Result<(), CallError> {
+        let setting = AlterableConfig {
+            name: name.into(),
+            config_operation: 0,
+            value: Some(value.into()),
+        };
+        self.configure((TOPIC, topic), setting).await
+    }
+
+    async fn configure<'a>(
+        &self,
+        (resource_type, name): (i8, &'a str),
+        setting: AlterableConfig<'a>,
+    ) -> Result<(), CallError> {
         let resource = AlterConfigsResource {
-            resource_type: GROUP,
-            resource_name: group.into(),
+            resource_type,
+            resource_name: name.into(),
             configs: vec![setting].into(),
         };
         let request = IncrementalAlterConfigsRequest {

@@ -14,7 +14,7 @@ use streambus_tests::cluster::{CORE_PORT, DATA_DIR, Node};
 use streambus_tests::history::ReadValue;
 use streambus_tests::planted::{BUGS, until_caught};
 
-use crate::rig::{Rig, clustered_with, of_releases, with_observers};
+use crate::rig::{Rig, TOPIC, clustered_with, of_releases, with_observers};
 use crate::seeds::seeds;
 
 /// The default of `cluster.restart_wait_ms`.
@@ -90,6 +90,26 @@ impl Rig {
         sleep(SETTLED).await;
         let isrs = self.isrs().await;
         assert!(isrs.iter().all(|isr| isr.len() == replicas), "{isrs:?}");
+    }
+
+    async fn elect_uncleanly(&self) {
+        let client = self.new_client();
+        let electing = async move {
+            let unclean = ElectLeadersRequest {
+                election_type: 1,
+                topic_partitions: None,
+                timeout_ms: 1_000,
+            };
+            client.call(None, &unclean).await.unwrap();
+        };
+        self.on_client(electing).await;
+    }
+
+    async fn set_in_sync_min(&self, replicas: &'static str) {
+        let client = self.new_client();
+        let setting = ("min.insync.replicas", replicas);
+        let set = self.on_client(async move { client.configure_topic(TOPIC, setting).await });
+        set.await.unwrap();
     }
 
     /// The number of records of each producer.
@@ -267,19 +287,44 @@ fn an_operator_chooses_between_two_replicas_with_committed_records() {
         assert_eq!(rig.records(700).await, [(1, 60), (3, 30)]);
         // The other replica has kept its records.
         assert!(rig.nth(0).stop().await);
-        let client = rig.new_client();
-        let electing = async move {
-            let unclean = ElectLeadersRequest {
-                election_type: 1,
-                topic_partitions: None,
-                timeout_ms: 1_000,
-            };
-            client.call(None, &unclean).await.unwrap();
-        };
-        rig.on_client(electing).await;
+        rig.elect_uncleanly().await;
         rig.all_serve().await;
         sleep(2 * SETTLED).await;
         assert!(rig.isrs().await.iter().all(|isr| isr.len() == 2));
+        assert_eq!(rig.records(800).await, [(1, 60), (2, 60)]);
+    });
+}
+
+#[test]
+fn an_operator_keeps_the_records_of_one_replica_of_three_without_losing_the_quorum() {
+    // The steps are those of the manual.
+    clustered_with(0, 3, needing("2"), |rig| async move {
+        rig.write(60).await;
+        sleep(SETTLED).await;
+        let backups = [0, 1].map(|nth| rig.world.disk(rig.nth(nth).host()).back_up(DATA_DIR));
+        rig.write(60).await;
+        sleep(SETTLED).await;
+        rig.nth(2).kill(Kill::Power);
+        put_back(&rig, &backups);
+        rig.nth(0).start();
+        rig.nth(1).start();
+        sleep(3 * WAIT).await;
+        rig.write(30).await;
+        rig.all_serve().await;
+        sleep(3 * WAIT).await;
+        assert!(!rig.isrs().await.concat().contains(&BrokerId(2_000)));
+        assert_eq!(rig.records(700).await, [(1, 60), (3, 30)]);
+
+        rig.set_in_sync_min("1").await;
+        rig.move_to(&[0, 2]).await;
+        assert!(rig.nth(0).stop().await);
+        sleep(WAIT).await;
+        rig.elect_uncleanly().await;
+        rig.all_serve().await;
+        rig.move_to(&[0, 1, 2]).await;
+        rig.set_in_sync_min("2").await;
+        sleep(2 * SETTLED).await;
+        assert!(rig.isrs().await.iter().all(|isr| isr.len() == 3));
         assert_eq!(rig.records(800).await, [(1, 60), (2, 60)]);
     });
 }
@@ -354,7 +399,9 @@ async fn newest_is_late(rig: Rc<Rig>, version: u8) {
             .await
             .unwrap()
             .unwrap_err();
-        assert!(said.contains("start all nodes together"), "{said}");
+        let remedies = ["start all nodes together", "aside", "unclean election"];
+        let places = remedies.map(|remedy| said.find(remedy).expect(&said));
+        assert!(places.is_sorted(), "{said}");
         assert!(rig.nth(0).is_alive() && rig.nth(1).is_alive());
     }
     // The remedy, without another restore of the newest node.

@@ -31,7 +31,7 @@ pub(super) enum HistoryFault {
     #[error("the message is malformed")]
     Malformed,
     #[error(
-        "the metadata of this node and of its cluster have different histories ({0}), because nodes were restored from backups of different ages; no records were removed here; to keep this node's history, stop all nodes, restore the others again, and start all nodes together; to keep the cluster's, start this node with an empty directory"
+        "the metadata of this node and of its cluster have different histories ({0}), because nodes were restored from backups of different ages; no records were removed here; to lose nothing that the backups have, stop all nodes, restore the others again, and start all nodes together; only if what the others have taken since matters more, move this node's directory aside and do not delete it, run an unclean election for partitions without a leader, which gives up the records that only this node has, and start this node with an empty directory; see ops/manual/restore.md"
     )]
     Split(String),
     #[error(

@@ -52,7 +52,7 @@ impl Shard {
             partition = self.name_of(key),
             from = from.0,
             high_watermark = kept_until.0,
-            "the leader lacks committed records of this replica and has others in their place, as after a restore from a backup; this replica keeps its records and stays out of the ISR; to drop them, set unclean.leader.election.enable=true for the topic until it is in sync; to keep them, stop the nodes of the other replicas and run an unclean election"
+            "the leader lacks committed records of this replica and has others in their place, as after a restore from a backup; this replica keeps its records and stays out of the ISR; to drop them, set unclean.leader.election.enable=true for the topic until it is in sync; to keep them and drop the leader's, set min.insync.replicas=1 for the topic, move the partition to the leader's node and this one, stop the leader's node, and run an unclean election; see ops/manual/restore.md"
         );
     }
 }
