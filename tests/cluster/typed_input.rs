@@ -152,6 +152,8 @@ fn settings_of_the_cluster_and_of_a_node_are_set_and_shown() {
     assert_eq!(get(" --node=0"), json!(["86400000", "cluster"]));
     let half = "cluster config set retention.ms=2d num.partitions=3";
     assert!(refused(&broker, half, b"").contains("streambus.toml"));
+    let said = refused(&broker, "cluster config set retention.ms=soon", b"");
+    assert!(said.starts_with("streambus: the cluster: "), "{said}");
     assert_eq!(get(""), json!(["86400000", "cluster"]));
 }
 

@@ -2,8 +2,9 @@
 
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
-use streambus_client::blocking::{
-    Client, ConfigChange, ConfigEntry, ConfigOperation, ConfigResource,
+use streambus_client::{
+    blocking::{Client, ConfigChange, ConfigEntry, ConfigOperation, ConfigResource},
+    error::ClientError,
 };
 use streambus_settings::{Setting, layers::ConfigSource, table};
 
@@ -215,7 +216,14 @@ fn alter(
         }
         None => (ConfigResource::AllBrokers, "the cluster".to_owned()),
     };
-    client.alter_configs(&resource, &changes, false)?;
+    match client.alter_configs(&resource, &changes, false) {
+        // Kafka's name for the cluster is empty, and that for a node is a broker id.
+        Err(ClientError::Refused { refusal, .. }) => {
+            let what = whose;
+            return Err(ClientError::Refused { what, refusal }.into());
+        }
+        altered => altered?,
+    }
     let names: Vec<&str> = changes.iter().map(|change| &*change.name).collect();
     eprintln!("{} changed for {whose}", names.join(", "));
     Ok(())

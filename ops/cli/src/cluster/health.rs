@@ -178,7 +178,7 @@ impl HealthReport {
             down => format!("{} down, ", count(down as u64, "node")),
         };
         let summary = format!(
-            "{word}: {cause}{}, {} without a leader, {} with incomplete copies, {} moving\n",
+            "{word}: {cause}{}, {} without a leader, {} with replicas out of sync, {} moving\n",
             count(self.partitions as u64, "partition"),
             self.leaderless.count(),
             self.incomplete.count(),
@@ -259,7 +259,7 @@ mod tests {
         assert_eq!(
             ill.to_text().lines().collect::<Vec<_>>(),
             [
-                "not healthy: 12 nodes down, 3 partitions, 1 without a leader, 2 with incomplete copies, 1 moving",
+                "not healthy: 12 nodes down, 3 partitions, 1 without a leader, 2 with replicas out of sync, 1 moving",
                 "  nodes down: 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, and 2 more",
                 "  without a leader: t (2)",
                 "  with replicas out of sync: t (1, 2)",
