@@ -6,7 +6,7 @@
 //!
 //! A compacted log is copied again from its start, also if it lost only its end. The leader may
 //! have cleaned away the tombstones and markers that belong to the records before the hole. The
-//! same holds for a directory that is an older copy: each of its replicas has [`Holes::AT_THE_END`].
+//! same holds for a directory that is an older copy: its replicas have [`Holes::AT_THE_END`].
 //!
 //! A replica that counts as complete keeps its holes: it is the only one, or won an unclean
 //! election.
