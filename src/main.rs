@@ -23,6 +23,7 @@ use streambus_cli::{
     topic::TopicCommand,
     transaction::TransactionCommand,
 };
+use streambus_runner::PerfCommand;
 
 use commands::{
     check::{self, Check},
@@ -57,6 +58,7 @@ enum Command {
     Partition(PartitionCommand),
     Health(HealthCommand),
     Storage(StorageCommand),
+    Perf(PerfCommand),
     Completion(CompletionCommand),
     Version(Version),
 }
@@ -111,6 +113,7 @@ fn main() -> ExitCode {
             }
         },
         Command::Storage(storage) => storage.run(),
+        Command::Perf(perf) => perf.run(),
         Command::Completion(completion) => printed(&completion.text::<Arguments>()),
         Command::Version(Version { format }) => printed(&match format {
             Format::Text => format!("streambus {VERSION}\n"),

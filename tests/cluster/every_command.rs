@@ -18,6 +18,9 @@ const CHANGING: &str = "start dev completion create alter delete produce abort m
     transfer-leader decommission maintenance recommission remove add-voter remove-voter finalize \
     set unset recover-quorum";
 
+/// Commands that run for long without arguments. `perf.rs` tests those that measure.
+const LONG: &str = "start, dev, perf run, perf suite, perf compare, perf probe, perf agent";
+
 /// The arguments of commands that need some.
 const ARGUMENTS: &[(&str, &str)] = &[
     ("topic describe", "t"),
@@ -56,9 +59,13 @@ impl Leaf {
         self.help.contains(&format!(" {flag} "))
     }
 
+    fn is_long(&self) -> bool {
+        LONG.split(", ").any(|name| name == self.name)
+    }
+
     fn only_reads(&self) -> bool {
         let verb = self.name.rsplit(' ').next();
-        !CHANGING.split(' ').any(|changing| Some(changing) == verb)
+        !self.is_long() && !CHANGING.split(' ').any(|changing| Some(changing) == verb)
     }
 
     /// The command for the broker of a test, or for the stopped node in `home`.
@@ -134,7 +141,7 @@ fn a_closed_pipe_changes_no_exit_code() {
     let broker = prepared(home.path());
     for leaf in leaves("") {
         let mut runs = vec![&["--help"][..], &["--no-such-flag"]];
-        if !["start", "dev"].contains(&&*leaf.name) {
+        if !leaf.is_long() {
             runs.push(&[]);
         }
         for more in runs {

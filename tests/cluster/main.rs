@@ -29,6 +29,7 @@ mod offsets;
 mod outages;
 mod overload;
 mod peers;
+mod perf;
 mod placement;
 mod rebalance;
 mod records;

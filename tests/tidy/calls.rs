@@ -118,6 +118,7 @@ fn unsafe_code_stays_in_shards() {
         "ops/admin/src",
         "ops/telemetry/src",
         "ops/cli/src",
+        "perf/runner/src",
     ];
     let breaches: Vec<String> = crates
         .iter()

@@ -11,6 +11,7 @@ const CRATES: &[(&str, &str)] = &[
     ("proto/tests", ""),
     ("proto/client", "proto"),
     ("shards", ""),
+    ("shards/mapped", ""),
     ("shards/planted", ""),
     ("storage", "planted proto shards"),
     ("src/rules", "planted proto"),
@@ -24,9 +25,10 @@ const CRATES: &[(&str, &str)] = &[
     ("ops/admin", "telemetry"),
     ("ops/cli", "client proto rules settings"),
     ("perf", "proto shards storage"),
+    ("perf/runner", "cli client mapped proto settings"),
     (
         ".",
-        "admin broker cli features metadata proto settings shards storage telemetry",
+        "admin broker cli features metadata proto runner settings shards storage telemetry",
     ),
     (
         "tests",

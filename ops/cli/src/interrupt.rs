@@ -11,7 +11,10 @@ use signal_hook::{
 };
 
 /// From now on, the first signal only sets the returned flag. The second one ends the process.
-pub(crate) fn stop_flag() -> io::Result<Arc<AtomicBool>> {
+///
+/// # Errors
+/// The system refuses a handler.
+pub fn stop_flag() -> io::Result<Arc<AtomicBool>> {
     let stop = Arc::new(AtomicBool::new(false));
     for signal in [SIGINT, SIGTERM] {
         // The order of these calls matters: the first signal must find the flag unset.

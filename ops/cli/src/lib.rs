@@ -20,7 +20,7 @@ pub mod files;
 pub mod group;
 pub mod health;
 mod input;
-mod interrupt;
+pub mod interrupt;
 mod line;
 pub mod node;
 mod offsets_file;

@@ -1,0 +1,331 @@
+//! The flags that `run`, `suite` and `compare` share, and the plan that follows from them.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use streambus_cli::Format;
+
+use crate::error::PerfError;
+use crate::load::{Lines, Window};
+use crate::run::Plan;
+use crate::scenarios::{Background, Scenario, Stress};
+use crate::units::nanos;
+use crate::workload::Workload;
+
+/// Calls `$declare!` with its arguments and the shared flags. argh cannot nest structs of flags.
+macro_rules! with_shared_flags {
+    ($declare:ident $arguments:tt) => {
+        $declare! { $arguments
+            /// how long to measure (default: 10s)
+            #[argh(option, from_str_fn(units::duration))]
+            duration: Option<Duration>,
+            /// how long the load runs before that (default: a fifth of the duration, at most 5s)
+            #[argh(option, from_str_fn(units::duration))]
+            warm_up: Option<Duration>,
+            /// records a second of all producers, such as 50k, in an open loop; 0 for a closed loop
+            #[argh(option, from_str_fn(units::count))]
+            rate: Option<u64>,
+            /// how many producers write, on each agent
+            #[argh(option)]
+            producers: Option<u32>,
+            /// how often each record is read during the run
+            #[argh(option)]
+            readers: Option<u32>,
+            /// how many consumers share the partitions of one reader, on each agent
+            #[argh(option)]
+            consumers: Option<u32>,
+            /// make each reader a consumer group (KIP-848) that commits its offsets
+            #[argh(switch)]
+            groups: bool,
+            /// the partitions of the topic
+            #[argh(option)]
+            partitions: Option<u32>,
+            /// the replicas of each partition (default: the broker's)
+            #[argh(option)]
+            replicas: Option<u16>,
+            /// the size of a value, or a range such as 100..10KiB
+            #[argh(option, from_str_fn(units::size_range))]
+            record_size: Option<(u64, u64)>,
+            /// take the values from the lines of this file, which must not change meanwhile
+            #[argh(option)]
+            lines: Option<PathBuf>,
+            /// how many different keys the records have; 0 for none
+            #[argh(option, from_str_fn(units::count))]
+            keys: Option<u64>,
+            /// none, gzip, snappy, lz4 or zstd
+            #[argh(option)]
+            compression: Option<String>,
+            /// the size of a batch before compression (default: 64KiB)
+            #[argh(option, from_str_fn(units::size))]
+            batch_size: Option<u64>,
+            /// send one batch in each request, with at most this many records
+            #[argh(option)]
+            batch_records: Option<u32>,
+            /// how long a record of an open loop waits for its batch to fill
+            #[argh(option, from_str_fn(units::duration))]
+            linger: Option<Duration>,
+            /// requests that a connection has in flight (default: 5)
+            #[argh(option)]
+            in_flight: Option<u32>,
+            /// all (the default) or 1
+            #[argh(option, from_str_fn(units::acks))]
+            acks: Option<i16>,
+            /// produce without a producer id; a retry may then double a record, and void the run
+            #[argh(switch)]
+            no_idempotence: bool,
+            /// write in transactions of this many records
+            #[argh(option)]
+            transaction_records: Option<u32>,
+            /// write this much before the run, for consumers to read
+            #[argh(option, from_str_fn(units::size))]
+            fill: Option<u64>,
+            /// for cold reads, write this much to another topic after that (default: 4GiB)
+            #[argh(option, from_str_fn(units::size))]
+            displace: Option<u64>,
+            /// end a run after this many bytes (default: half of the broker's free disk)
+            #[argh(option, from_str_fn(units::size))]
+            bytes_max: Option<u64>,
+            /// measure again beside a load: bulk, compaction, cold-readers, connections or memory
+            #[argh(option)]
+            beside: Option<Background>,
+            /// the most idle connections that exhaust-connections opens (default: 20000)
+            #[argh(option)]
+            connections: Option<u32>,
+            /// for failover, a shell command that kills the broker at $LEADER
+            #[argh(option)]
+            fault: Option<String>,
+            /// send the load from the `perf agent` at this HOST:PORT; may be repeated
+            #[argh(option)]
+            agent: Vec<String>,
+            /// the file with the token of the agents
+            #[argh(option)]
+            token_file: Option<PathBuf>,
+            /// the nodes of a broker that this command starts (default: 1, and 3 for failover)
+            #[argh(option)]
+            nodes: Option<usize>,
+            /// a folder on the disk to measure, for started brokers and the probe (default: .)
+            #[argh(option)]
+            dir: Option<PathBuf>,
+            /// take the machine's limits from this JSON file of `perf probe`
+            #[argh(option)]
+            limits: Option<PathBuf>,
+            /// do not probe the machine's limits, as is done for a local broker
+            #[argh(switch)]
+            no_probe: bool,
+            /// exit with 1 if a headline is worse than in this JSON file of an earlier call
+            #[argh(option)]
+            baseline: Option<PathBuf>,
+            /// by how many percent a headline may be worse than the baseline (default: 10)
+            #[argh(option)]
+            tolerance: Option<u8>,
+            /// write the report to this file, as JSON
+            #[argh(option)]
+            json: Option<PathBuf>,
+            /// write the report to this file, as HTML with charts
+            #[argh(option)]
+            html: Option<PathBuf>,
+            /// text or json
+            #[argh(option)]
+            format: Option<Format>,
+        }
+    };
+}
+
+/// Declares a verb with its own flags and the shared ones.
+macro_rules! verb {
+    (
+        { $(#[$($head:tt)*])* struct $verb:ident { $($own:tt)* } }
+        $($(#[$($about:tt)*])* $name:ident: $outer:ident $(<$inner:ty>)?,)*
+    ) => {
+        #[derive(Debug, FromArgs, ArgsInfo)]
+        $(#[$($head)*])*
+        pub(super) struct $verb {
+            $($own)*
+            $($(#[$($about)*])* $name: $outer $(<$inner>)?,)*
+        }
+
+        impl $verb {
+            fn shared(&self) -> SharedFlags {
+                SharedFlags { $($name: self.$name.clone(),)* }
+            }
+        }
+    };
+}
+
+macro_rules! plain_struct {
+    ({} $($(#[$($about:tt)*])* $name:ident: $outer:ident $(<$inner:ty>)?,)*) => {
+        #[derive(Debug, Clone, Default)]
+        pub(super) struct SharedFlags { $(pub(super) $name: $outer $(<$inner>)?,)* }
+    };
+}
+
+with_shared_flags!(plain_struct {});
+
+const DURATION: Duration = Duration::from_secs(10);
+const WARM_UP_MAX: Duration = Duration::from_secs(5);
+/// The default for a run that ends when a backlog is read or a disk is full.
+const DURATION_TO_AN_END: Duration = Duration::from_mins(2);
+
+fn set<T>(field: &mut T, flag: Option<T>) {
+    if let Some(value) = flag {
+        *field = value;
+    }
+}
+
+impl SharedFlags {
+    /// The scenario as the flags change it.
+    pub(super) fn plan(
+        &self,
+        mut scenario: Scenario,
+        lines: Option<&Arc<Lines>>,
+    ) -> Result<Plan, PerfError> {
+        let usage = |why: &str| Err(PerfError::Usage(why.to_owned()));
+        if self.beside.is_some()
+            && matches!(scenario.stress, Some(Stress::Failover | Stress::FullDisk))
+        {
+            return usage("--beside is refused: failover and exhaust-disk run alone");
+        }
+        set(
+            &mut scenario.stress,
+            self.beside.map(|load| Some(Stress::Beside(load))),
+        );
+        let mut workload = scenario.workload();
+        self.change_load(&mut workload);
+        if let Some(lines) = lines {
+            if self.record_size.is_some() {
+                return usage("--record-size is refused: the lines of --lines have their sizes");
+            }
+            workload.records.lines_checksum = Some(lines.checksum);
+            (workload.records.bytes_min, workload.records.bytes_max) = lines.sizes();
+        }
+        let background = match scenario.stress {
+            Some(Stress::Beside(load)) => Some(self.background(load)?),
+            _ => None,
+        };
+        // Beside a background with a backlog, --fill is meant for that one.
+        if background
+            .as_ref()
+            .is_none_or(|load| load.topic.fill_bytes == 0)
+        {
+            set(&mut workload.topic.fill_bytes, self.fill);
+        }
+        workload.check()?;
+        let window = self.window(&workload, scenario.stress);
+        if window.duration < Duration::from_millis(100) {
+            return usage("--duration is refused: it must be at least 100ms");
+        }
+        Ok(Plan {
+            scenario,
+            workload,
+            background,
+            window,
+            bytes_max: self.bytes_max,
+            lines: lines.cloned(),
+            fault: self.fault.clone(),
+        })
+    }
+
+    /// The plans of several scenarios. Then `--fill` gives a backlog to none that has none.
+    pub(super) fn plans(
+        &self,
+        scenarios: &[Scenario],
+        lines: Option<&Arc<Lines>>,
+    ) -> Result<Vec<Plan>, PerfError> {
+        let unfilled = SharedFlags {
+            fill: None,
+            ..self.clone()
+        };
+        let plan = |scenario: &Scenario| {
+            let fills = |load: &Workload| load.topic.fill_bytes > 0;
+            match unfilled.plan(*scenario, lines) {
+                Ok(plan)
+                    if scenarios.len() > 1
+                        && !plan.background.iter().chain([&plan.workload]).any(fills) =>
+                {
+                    Ok(plan)
+                }
+                _ => self.plan(*scenario, lines),
+            }
+        };
+        scenarios.iter().map(plan).collect()
+    }
+
+    fn change_load(&self, workload: &mut Workload) {
+        self.change_topic(workload);
+        let (records, produce) = (&mut workload.records, &mut workload.produce);
+        set(&mut workload.topic.partitions, self.partitions);
+        set(
+            &mut records.bytes_min,
+            self.record_size.map(|range| range.0),
+        );
+        set(
+            &mut records.bytes_max,
+            self.record_size.map(|range| range.1),
+        );
+        set(&mut records.keys, self.keys);
+        set(&mut records.compression, self.compression.clone());
+        set(&mut produce.producers, self.producers);
+        set(
+            &mut produce.rate,
+            self.rate.map(|rate| (rate > 0).then_some(rate)),
+        );
+        set(&mut produce.batch_bytes, self.batch_size);
+        set(&mut produce.batch_records, self.batch_records.map(Some));
+        set(
+            &mut produce.linger_us,
+            self.linger.map(|time| nanos(time) / 1_000),
+        );
+        set(&mut produce.in_flight, self.in_flight);
+        set(&mut produce.acks, self.acks);
+        set(
+            &mut produce.transaction_records,
+            self.transaction_records.map(Some),
+        );
+        produce.is_idempotent &= !self.no_idempotence;
+        set(&mut workload.consume.readers, self.readers);
+        set(&mut workload.consume.consumers, self.consumers);
+        workload.consume.in_groups |= self.groups;
+    }
+
+    /// What the measured load and a background have in common.
+    fn change_topic(&self, workload: &mut Workload) {
+        set(&mut workload.topic.replicas, self.replicas.map(Some));
+        if workload.topic.displace_bytes > 0 {
+            set(&mut workload.topic.displace_bytes, self.displace);
+        }
+    }
+
+    fn background(&self, load: Background) -> Result<Workload, PerfError> {
+        let mut workload = load.workload();
+        self.change_topic(&mut workload);
+        if workload.topic.fill_bytes > 0 {
+            set(
+                &mut workload.topic.fill_bytes,
+                self.fill.map(|bytes| bytes.max(1)),
+            );
+        }
+        if workload.connections.idle > 0 {
+            set(&mut workload.connections.idle, self.connections);
+        }
+        workload.check_ranges().map(|()| workload)
+    }
+
+    fn window(&self, workload: &Workload, stress: Option<Stress>) -> Window {
+        let has_backlog = workload.topic.fill_bytes > 0 && workload.consume.readers > 0;
+        let ends_itself = has_backlog && !workload.rereads() || stress == Some(Stress::FullDisk);
+        let usual = if ends_itself {
+            DURATION_TO_AN_END
+        } else {
+            DURATION
+        };
+        let duration = self.duration.unwrap_or(usual);
+        // Work that is used up must not be spent on a warm-up.
+        let is_limited = ends_itself || workload.connections.loops > 0;
+        let warm_up = self.warm_up.unwrap_or((duration / 5).min(WARM_UP_MAX));
+        Window {
+            warm_up: if is_limited { Duration::ZERO } else { warm_up },
+            duration,
+        }
+    }
+}

@@ -1,0 +1,224 @@
+//! `perf run`, `perf suite` and `perf compare`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use argh::{ArgsInfo, FromArgs};
+use streambus_cli::Format;
+
+use super::Delivery;
+use super::flags::SharedFlags;
+use super::session::{Session, Side};
+use crate::compare::compare;
+use crate::error::PerfError;
+use crate::launch::{Target, is_address};
+use crate::scenarios::{Background, SCENARIOS, Scenario};
+use crate::search::find_max;
+use crate::units::{self, number};
+
+const PAIRS_MAX: u32 = 1_000;
+
+with_shared_flags!(verb {
+    /// Measure one scenario on one broker, and verify every record.
+    #[argh(subcommand, name = "run")]
+    struct RunVerb {
+        /// the scenario; `streambus perf list` shows all
+        #[argh(positional)]
+        scenario: Scenario,
+        /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
+        #[argh(option, short = 'b')]
+        bootstrap: Option<String>,
+        /// start a broker for the run: streambus, kafka, kafka-synced or discard
+        #[argh(option)]
+        start: Option<Target>,
+        /// the admin address of each StreamBus node, for the stages of requests
+        #[argh(option)]
+        admin: Vec<String>,
+        /// search the highest rate that keeps --p99
+        #[argh(switch)]
+        find_max: bool,
+        /// the bound of the search on latency, such as 5ms; end to end if there are readers
+        #[argh(option, from_str_fn(units::duration))]
+        p99: Option<Duration>,
+    }
+});
+
+with_shared_flags!(verb {
+    /// Measure all scenarios on one broker.
+    #[argh(subcommand, name = "suite")]
+    struct SuiteVerb {
+        /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
+        #[argh(option, short = 'b')]
+        bootstrap: Option<String>,
+        /// start a broker for the runs: streambus, kafka, kafka-synced or discard
+        #[argh(option)]
+        start: Option<Target>,
+        /// the admin address of each StreamBus node, for the stages of requests
+        #[argh(option)]
+        admin: Vec<String>,
+        /// measure only this scenario; may be repeated
+        #[argh(option)]
+        scenario: Vec<Scenario>,
+        /// leave this scenario out; may be repeated
+        #[argh(option)]
+        skip: Vec<Scenario>,
+    }
+});
+
+with_shared_flags!(verb {
+    /// Measure two brokers in turn, and compare them pair by pair.
+    #[argh(subcommand, name = "compare")]
+    struct CompareVerb {
+        /// a broker: HOST:PORT, or one to start: streambus, kafka or kafka-synced, each perhaps
+        /// with =PATH and ,SETTING=VALUE
+        #[argh(positional)]
+        first: Target,
+        /// the broker that it is compared with
+        #[argh(positional)]
+        second: Target,
+        /// the scenario (default: high-throughput); may be repeated
+        #[argh(option)]
+        scenario: Vec<Scenario>,
+        /// how often each broker is measured (default: 7)
+        #[argh(option, default = "7")]
+        pairs: u32,
+        /// the admin address of each node of the first broker, for the stages of requests
+        #[argh(option)]
+        admin: Vec<String>,
+        /// the same for the second broker
+        #[argh(option)]
+        second_admin: Vec<String>,
+    }
+});
+
+fn usage<T>(why: impl Into<String>) -> Result<T, PerfError> {
+    Err(PerfError::Usage(why.into()))
+}
+
+/// The broker of `run` and `suite`.
+fn one_side(
+    bootstrap: Option<&String>,
+    start: Option<&Target>,
+    admins: &[String],
+) -> Result<Side, PerfError> {
+    let target = match (bootstrap, start) {
+        (Some(_), Some(_)) => return usage("use either --bootstrap or --start"),
+        (None, Some(Target::Running(address))) => {
+            return usage(format!(
+                "--start {address} is refused: use --bootstrap for an address"
+            ));
+        }
+        (None, Some(target)) => target.clone(),
+        (bootstrap, None) => {
+            let bootstrap = bootstrap.cloned().unwrap_or_else(default_bootstrap);
+            if !bootstrap.split(',').all(is_address) {
+                return usage(format!(
+                    "--bootstrap {bootstrap} is refused: it must be HOST:PORT"
+                ));
+            }
+            Target::Running(bootstrap)
+        }
+    };
+    let admins = admins.to_vec();
+    Ok(Side { target, admins })
+}
+
+fn default_bootstrap() -> String {
+    let named = std::env::var("STREAMBUS_BOOTSTRAP").ok();
+    named
+        .filter(|one| !one.is_empty())
+        .unwrap_or_else(|| "127.0.0.1:9092".to_owned())
+}
+
+/// Each scenario once, in the order in which they were named.
+fn distinct(named: &[Scenario]) -> Vec<Scenario> {
+    let is_first = |(place, one): &(usize, &Scenario)| !has(&named[..*place], one);
+    named
+        .iter()
+        .enumerate()
+        .filter(is_first)
+        .map(|(_, one)| *one)
+        .collect()
+}
+
+fn has(scenarios: &[Scenario], wanted: &Scenario) -> bool {
+    scenarios.iter().any(|one| one.name == wanted.name)
+}
+
+impl RunVerb {
+    pub(super) fn run(&self) -> Result<Delivery, PerfError> {
+        if self.find_max != self.p99.is_some() {
+            return usage("--find-max and --p99 go together, as in --find-max --p99 5ms");
+        }
+        let side = one_side(self.bootstrap.as_ref(), self.start.as_ref(), &self.admin)?;
+        let mut session = Session::new(self.shared(), &[self.scenario], false)?;
+        let plan = &session.plans[0];
+        if self.find_max && (plan.workload.produce.producers == 0 || Session::needs_own_nodes(plan))
+        {
+            return usage("--find-max is refused: this scenario has no rate to search");
+        }
+        session.each_plan(&[side], |runner, [subject], plan, report| {
+            report.runs.push(match self.p99 {
+                Some(bound) => find_max(runner, subject, plan, bound)?,
+                None => runner.measure(subject, plan)?,
+            });
+            Ok(())
+        })?;
+        session.finish()
+    }
+}
+
+impl SuiteVerb {
+    pub(super) fn run(&self) -> Result<Delivery, PerfError> {
+        let side = one_side(self.bootstrap.as_ref(), self.start.as_ref(), &self.admin)?;
+        let mut scenarios = distinct(if self.scenario.is_empty() {
+            SCENARIOS
+        } else {
+            &self.scenario
+        });
+        scenarios.retain(|one| !has(&self.skip, one));
+        if scenarios.is_empty() {
+            return usage("--skip leaves no scenario");
+        }
+        let mut session = Session::new(self.shared(), &scenarios, false)?;
+        session.each_plan(&[side], |runner, [subject], plan, report| {
+            let run = runner.measure(subject, plan)?;
+            let value = run.headline_value().map_or("none".to_owned(), number);
+            runner.say(&format!("{}: {} {value}", run.scenario, run.headline));
+            report.runs.push(run);
+            Ok(())
+        })?;
+        session.finish()
+    }
+}
+
+impl CompareVerb {
+    pub(super) fn run(&self) -> Result<Delivery, PerfError> {
+        let pairs = self.pairs;
+        if !(1..=PAIRS_MAX).contains(&pairs) {
+            return usage(format!(
+                "--pairs {pairs} is refused: it must be from 1 to {PAIRS_MAX}"
+            ));
+        }
+        let scenarios = distinct(if self.scenario.is_empty() {
+            &SCENARIOS[..1]
+        } else {
+            &self.scenario
+        });
+        let sides = [
+            (&self.first, &self.admin),
+            (&self.second, &self.second_admin),
+        ];
+        let sides = sides.map(|(target, admins)| Side {
+            target: target.clone(),
+            admins: admins.clone(),
+        });
+        let mut session = Session::new(self.shared(), &scenarios, true)?;
+        session.each_plan(&sides, |runner, subjects, plan, report| {
+            let comparison = compare(runner, subjects, plan, pairs, &mut report.runs)?;
+            report.comparisons.push(comparison);
+            Ok(())
+        })?;
+        session.finish()
+    }
+}

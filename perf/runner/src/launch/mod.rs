@@ -1,0 +1,293 @@
+//! Starts brokers on this machine, for the length of a command.
+
+mod kafka;
+mod small_disk;
+mod target;
+
+use std::fs::{self, File};
+use std::net::{TcpListener, TcpStream};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+
+use streambus_client::blocking::NewTopic;
+use tempfile::TempDir;
+
+use crate::connect::Endpoint;
+use crate::error::{Context, PerfError};
+use crate::load::mix;
+use crate::run::{Runner, Subject};
+pub(crate) use small_disk::SmallDisk;
+pub(crate) use target::{Product, Recipe, Target, is_address};
+
+/// Kafka takes this long on a small, busy machine.
+const READY_PATIENCE: Duration = Duration::from_mins(3);
+/// Ports below the system's range for outgoing connections, which could take one before its node.
+const PORTS: std::ops::Range<u16> = 29_000..32_700;
+/// A node's ports are those for clients, peers and metrics, and then one for each core.
+const FIXED_PORTS: u16 = 3;
+
+/// The folder and the ports of a node.
+#[derive(Debug)]
+struct NodePlace {
+    home: PathBuf,
+    ports: std::ops::Range<u16>,
+}
+
+impl NodePlace {
+    fn clients(&self) -> String {
+        format!("127.0.0.1:{}", self.ports.start)
+    }
+
+    fn peers(&self) -> String {
+        format!("127.0.0.1:{}", self.ports.start + 1)
+    }
+
+    fn admin(&self) -> String {
+        format!("127.0.0.1:{}", self.ports.start + 2)
+    }
+}
+
+#[derive(Debug)]
+struct Node {
+    place: NodePlace,
+    command: Command,
+    /// `None` while it is down.
+    process: Option<Child>,
+}
+
+impl Node {
+    fn start(&mut self) -> Result<(), PerfError> {
+        let log = File::create(self.place.home.join("log"));
+        let both = log.and_then(|log| Ok((log.try_clone()?, log)));
+        let (out, errors) = both.cannot("create the broker's log")?;
+        let command = self.command.stdin(Stdio::null()).stdout(out).stderr(errors);
+        let (started, program) = (command.spawn(), command.get_program().display());
+        self.process = Some(started.cannot(format_args!("start {program}"))?);
+        Ok(())
+    }
+
+    fn kill(&mut self) {
+        if let Some(mut process) = self.process.take() {
+            // It may have ended already.
+            let _ = process.kill();
+            let _ = process.wait();
+        }
+    }
+
+    /// Fails with the end of its log if it has ended.
+    fn check(&mut self, name: &str) -> Result<(), PerfError> {
+        let ended = self.process.as_mut().and_then(|one| one.try_wait().ok()?);
+        let Some(status) = ended else { return Ok(()) };
+        let log = last_words(&fs::read(self.place.home.join("log")).unwrap_or_default());
+        Err(PerfError::Failed(format!(
+            "{name} ended with {status}: {log}"
+        )))
+    }
+}
+
+impl Drop for Node {
+    /// Its data is deleted next, so it need not stop in good order.
+    fn drop(&mut self) {
+        self.kill();
+    }
+}
+
+/// Nodes that are killed, and whose data is deleted, when this is dropped.
+#[derive(Debug)]
+pub(crate) struct LocalCluster {
+    name: String,
+    nodes: Vec<Node>,
+    /// After `nodes`, so that they end first.
+    _home: TempDir,
+}
+
+impl LocalCluster {
+    /// Starts `count` nodes below `dir`, and waits until they serve.
+    pub(crate) fn start(
+        runner: &Runner,
+        recipe: &Recipe,
+        count: usize,
+        dir: &Path,
+    ) -> Result<Subject, PerfError> {
+        let home = tempfile::Builder::new()
+            .prefix("streambus-perf-")
+            .tempdir_in(dir);
+        let home = home.cannot(format_args!("create a folder in {}", dir.display()))?;
+        let places = places(home.path(), count)?;
+        let path = match (&recipe.path, recipe.product) {
+            (Some(path), _) => {
+                fs::canonicalize(path).cannot(format_args!("use {}", path.display()))
+            }
+            (None, Product::StreamBus) => std::env::current_exe().cannot("find this program"),
+            (None, Product::Kafka) => kafka::jars(runner),
+        }?;
+        runner.bar.set_message(format!("starting {}", recipe.name));
+        let commands = (0..count).map(|id| match recipe.product {
+            Product::StreamBus => Ok(streambus_node(&path, &places, id, &recipe.settings)),
+            Product::Kafka => kafka::node(&path, &places, id, &recipe.settings),
+        });
+        let commands: Vec<_> = commands.collect::<Result<_, _>>()?;
+        let admins = places.iter().map(NodePlace::admin);
+        let admins = admins
+            .filter(|_| recipe.product == Product::StreamBus)
+            .collect();
+        let nodes = places
+            .into_iter()
+            .zip(commands)
+            .map(|(place, command)| Node {
+                place,
+                command,
+                process: None,
+            });
+        let mut cluster = LocalCluster {
+            name: recipe.name.clone(),
+            nodes: nodes.collect(),
+            _home: home,
+        };
+        cluster.revive(runner)?;
+        Ok(Subject {
+            name: recipe.name.clone(),
+            endpoint: cluster.endpoint(),
+            admins,
+            cluster: Some(cluster),
+            disk: None,
+            keeps_records: true,
+        })
+    }
+
+    fn endpoint(&self) -> Endpoint {
+        let addresses: Vec<_> = self.nodes.iter().map(|node| node.place.clients()).collect();
+        Endpoint::plain(addresses.join(","))
+    }
+
+    pub(crate) fn process_ids(&self) -> Vec<u32> {
+        let processes = self.nodes.iter().filter_map(|node| node.process.as_ref());
+        processes.map(Child::id).collect()
+    }
+
+    /// Kills the node that has this port.
+    pub(crate) fn kill(&mut self, port: u16) -> Result<(), PerfError> {
+        let node = self
+            .nodes
+            .iter_mut()
+            .find(|node| node.place.ports.contains(&port));
+        let node = node.ok_or(format!("no node has the port {port}"));
+        node.map(Node::kill).cannot("kill the leader")
+    }
+
+    /// Starts the nodes that are down, and waits until all of them serve.
+    pub(crate) fn revive(&mut self, runner: &Runner) -> Result<(), PerfError> {
+        if self.nodes.iter().all(|node| node.process.is_some()) {
+            return Ok(());
+        }
+        let mut down = self.nodes.iter_mut().filter(|node| node.process.is_none());
+        down.try_for_each(Node::start)?;
+        let began = Instant::now();
+        loop {
+            if runner.is_stopped() {
+                return Err(PerfError::Interrupted);
+            }
+            let name = &self.name;
+            self.nodes
+                .iter_mut()
+                .try_for_each(|node| node.check(name))?;
+            match self.serves() {
+                Err(_) if began.elapsed() < READY_PATIENCE => {}
+                outcome => return outcome.cannot(format_args!("start {name}")),
+            }
+            std::thread::sleep(Duration::from_millis(100));
+        }
+    }
+
+    /// Succeeds if each node is listed, and a topic could have a replica on each.
+    fn serves(&self) -> Result<(), Box<dyn std::error::Error>> {
+        for node in &self.nodes {
+            TcpStream::connect(node.place.clients())?;
+        }
+        let mut client = self.endpoint().client()?;
+        for node in &self.nodes {
+            let mut ports = client.router().brokers().map(|broker| broker.port);
+            if !ports.any(|port| node.place.ports.contains(&port)) {
+                return Err("a node has not joined".into());
+            }
+        }
+        let topic = NewTopic {
+            name: "streambus-perf-ready".to_owned(),
+            partitions: Some(1),
+            replication_factor: i16::try_from(self.nodes.len()).ok(),
+            ..NewTopic::default()
+        };
+        let outcomes = client.create_topics(&[topic], true)?;
+        Ok(outcomes.into_iter().try_for_each(|(_, outcome)| outcome)?)
+    }
+}
+
+fn cpus() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from)
+}
+
+/// A folder and a block of free ports for each node.
+fn places(home: &Path, count: usize) -> Result<Vec<NodePlace>, PerfError> {
+    static TRIED: AtomicU64 = AtomicU64::new(0);
+    let each = FIXED_PORTS + (cpus() / count).clamp(8, 512) as u16;
+    let blocks = u64::from((PORTS.end - PORTS.start) / each);
+    // Each process begins somewhere else, so two that start at once do not choose the same ports.
+    let first = mix(std::process::id().into()) % blocks;
+    let block = |_| PORTS.start + ((first + TRIED.fetch_add(1, Relaxed)) % blocks) as u16 * each;
+    let is_free = |port| TcpListener::bind(("127.0.0.1", port)).is_ok();
+    let all = (0..blocks).map(block).map(|start| start..start + each);
+    let mut free = all.filter(|ports| ports.clone().all(is_free));
+    let place = |id| {
+        let ports = free
+            .next()
+            .ok_or("too few ports from 29000 to 32700 are free");
+        let home = std::path::absolute(home.join(format!("node-{id}")));
+        let home = home.and_then(|home| fs::create_dir(&home).map(|()| home));
+        Ok(NodePlace {
+            home: home.cannot("create the folder of a node")?,
+            ports: ports.cannot("start a broker")?,
+        })
+    };
+    (0..count).map(place).collect()
+}
+
+/// A node with its default settings. The nodes of a cluster divide the machine's CPUs.
+fn streambus_node(binary: &Path, places: &[NodePlace], id: usize, settings: &[String]) -> Command {
+    let own = &places[id];
+    let mut defaults = vec![
+        "data.dir=data".to_owned(),
+        "log.format=text".to_owned(),
+        format!("listeners.main.port={}", own.ports.start),
+        format!(
+            "listeners.main.core_port_first={}",
+            own.ports.start + FIXED_PORTS
+        ),
+        format!("admin.address={}", own.admin()),
+    ];
+    if places.len() > 1 {
+        let seeds: Vec<_> = places.iter().map(NodePlace::peers).collect();
+        defaults.extend([
+            format!("node.id={id}"),
+            format!("node.cores={}", (cpus() / places.len()).max(1)),
+            "node.pin=false".to_owned(),
+            format!("cluster.address={}", own.peers()),
+            format!("cluster.seeds={}", seeds.join(",")),
+        ]);
+    }
+    let name = |setting: &String| setting.split('=').next().map(str::to_owned);
+    defaults.retain(|default| !settings.iter().any(|given| name(given) == name(default)));
+    let mut command = Command::new(binary);
+    command.current_dir(&own.home).arg("start");
+    for setting in defaults.iter().chain(settings) {
+        command.args(["--set", setting]);
+    }
+    command
+}
+
+/// The end of a program's output, on one line.
+fn last_words(output: &[u8]) -> String {
+    let end = String::from_utf8_lossy(&output[output.len().saturating_sub(600)..]);
+    end.split_whitespace().collect::<Vec<_>>().join(" ")
+}

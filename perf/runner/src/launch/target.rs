@@ -1,0 +1,107 @@
+//! How a command line names a broker.
+
+use std::path::PathBuf;
+
+use argh::FromArgValue;
+
+/// A broker that runs, or one to start.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Target {
+    /// Its bootstrap addresses.
+    Running(String),
+    Start(Recipe),
+    Discard,
+}
+
+/// `KIND[=PATH][,SETTING=VALUE]...`
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Recipe {
+    /// As it was typed.
+    pub(crate) name: String,
+    pub(crate) product: Product,
+    /// A binary of StreamBus, or the folder of Kafka's jars.
+    pub(crate) path: Option<PathBuf>,
+    pub(crate) settings: Vec<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Product {
+    StreamBus,
+    Kafka,
+}
+
+impl FromArgValue for Target {
+    fn from_arg_value(text: &str) -> Result<Self, String> {
+        let mut parts = text.split(',');
+        let first = parts.next().unwrap_or_default();
+        let (kind, path) = first
+            .split_once('=')
+            .map_or((first, None), |(a, b)| (a, Some(b)));
+        let (product, mut settings) = match kind {
+            "streambus" => (Product::StreamBus, Vec::new()),
+            "kafka" => (Product::Kafka, Vec::new()),
+            "kafka-synced" => (
+                Product::Kafka,
+                vec!["log.flush.interval.messages=1".to_owned()],
+            ),
+            _ if text == "discard" => return Ok(Target::Discard),
+            _ if text.split(',').all(is_address) => return Ok(Target::Running(text.to_owned())),
+            _ => {
+                let expected = "expected HOST:PORT, streambus, kafka, kafka-synced or discard";
+                return Err(expected.to_owned());
+            }
+        };
+        for part in parts {
+            match (part.contains('='), settings.last_mut()) {
+                (true, _) => settings.push(part.to_owned()),
+                // A value that is a list has commas of its own.
+                (false, Some(last)) => *last = format!("{last},{part}"),
+                (false, None) => return Err(format!("expected SETTING=VALUE in place of {part}")),
+            }
+        }
+        Ok(Target::Start(Recipe {
+            name: text.to_owned(),
+            product,
+            path: path.map(PathBuf::from),
+            settings,
+        }))
+    }
+}
+
+pub(crate) fn is_address(text: &str) -> bool {
+    let parts = text.trim().rsplit_once(':');
+    parts.is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_target_is_an_address_or_a_recipe() {
+        for text in ["kafka:9092", "a:1,b:2", "[::1]:9092"] {
+            assert_eq!(
+                Target::from_arg_value(text),
+                Ok(Target::Running(text.into()))
+            );
+        }
+        let text = "streambus=old/streambus,node.cores=1,list=a,b";
+        let recipe = Recipe {
+            name: text.to_owned(),
+            product: Product::StreamBus,
+            path: Some("old/streambus".into()),
+            settings: vec!["node.cores=1".to_owned(), "list=a,b".to_owned()],
+        };
+        assert_eq!(Target::from_arg_value(text), Ok(Target::Start(recipe)));
+        for text in [
+            "",
+            "localhost",
+            "a:1,b",
+            "a:99999",
+            "kafka,fast",
+            "discard,a=b",
+        ] {
+            assert!(Target::from_arg_value(text).is_err(), "{text}");
+        }
+    }
+}

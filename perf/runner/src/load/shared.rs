@@ -1,0 +1,282 @@
+//! What the threads of a crew share: the job, the clock and a few counters.
+
+use std::collections::BTreeMap;
+use std::num::NonZeroU64;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::Ordering::{Relaxed, SeqCst};
+use std::sync::atomic::{AtomicU64, AtomicUsize};
+use std::sync::{Arc, OnceLock};
+use std::thread::sleep;
+use std::time::{Duration, Instant, SystemTime};
+
+use streambus_client::error::ClientError;
+
+use super::payload::{Lines, Payload};
+use super::{Job, Tally, Volume};
+use crate::connect::{Address, Endpoint, Link, REQUEST_TIMEOUT, Routes};
+use crate::error::PerfError;
+use crate::units::nanos;
+
+/// How long a thread goes on without progress. Kafka needs 10 s to notice a dead node.
+pub(super) const PATIENCE: Duration = Duration::from_mins(1);
+/// The longest wait of a thread before it looks whether the run has ended.
+pub(super) const NAP: Duration = Duration::from_millis(50);
+/// The pause before a retry. It bounds how exactly a failover is timed.
+const RETRY_PAUSE: Duration = Duration::from_millis(10);
+
+/// A [`Volume`] that threads add to.
+#[derive(Debug, Default)]
+pub(super) struct Counter {
+    records: AtomicU64,
+    bytes: AtomicU64,
+}
+
+impl Counter {
+    fn add(&self, volume: Volume) {
+        self.records.fetch_add(volume.records, Relaxed);
+        self.bytes.fetch_add(volume.bytes, Relaxed);
+    }
+
+    pub(super) fn load(&self) -> Volume {
+        Volume {
+            records: self.records.load(Relaxed),
+            bytes: self.bytes.load(Relaxed),
+        }
+    }
+}
+
+/// Times are nanoseconds since `start`.
+#[derive(Debug)]
+pub(super) struct Shared {
+    pub(super) job: Job,
+    pub(super) endpoint: Endpoint,
+    /// The leaders before the start.
+    pub(super) routes: Routes,
+    pub(super) payload: Payload,
+    pub(super) start: OnceLock<Instant>,
+    /// The window. Its end only ever moves to an earlier time.
+    pub(super) from_ns: u64,
+    until_ns: AtomicU64,
+    step_ns: u64,
+    /// The end offsets of the partitions, once the producers of all machines have ended.
+    pub(super) ends: OnceLock<Vec<i64>>,
+    pub(super) failure: OnceLock<PerfError>,
+    pub(super) preparing: AtomicUsize,
+    pub(super) producing: AtomicUsize,
+    /// Partitions whose backlog a reader has not read yet.
+    pub(super) behind: AtomicUsize,
+    sent_bytes: AtomicU64,
+    pub(super) produced: Counter,
+    pub(super) consumed: Counter,
+}
+
+impl Shared {
+    pub(super) fn new(
+        job: Job,
+        endpoint: Endpoint,
+        routes: Routes,
+        lines: Option<Arc<Lines>>,
+    ) -> Self {
+        Shared {
+            payload: Payload::new(&job.workload, job.keys_each, lines),
+            start: OnceLock::new(),
+            from_ns: nanos(job.window.warm_up),
+            until_ns: nanos(job.window.warm_up + job.window.duration).into(),
+            step_ns: job.window.step_ns(),
+            ends: OnceLock::new(),
+            failure: OnceLock::new(),
+            preparing: 0.into(),
+            producing: 0.into(),
+            behind: 0.into(),
+            sent_bytes: 0.into(),
+            produced: Counter::default(),
+            consumed: Counter::default(),
+            job,
+            endpoint,
+            routes,
+        }
+    }
+
+    /// Ends all threads. The first failure is the one that is reported.
+    pub(super) fn fail(&self, error: PerfError) {
+        let _ = self.failure.set(error);
+    }
+
+    /// Does a thread's work. An error or a panic ends all threads.
+    pub(super) fn guard(&self, work: impl FnOnce(&mut Tally) -> Result<(), PerfError>) -> Tally {
+        // Otherwise the kernel wakes a sleeper up to 50 µs late, which would count as latency.
+        let _ = rustix::thread::set_current_timer_slack(Some(NonZeroU64::MIN));
+        let mut tally = Tally::default();
+        let panicked = |_| {
+            Err(PerfError::Failed(
+                "a thread of the load panicked".to_owned(),
+            ))
+        };
+        let outcome = catch_unwind(AssertUnwindSafe(|| work(&mut tally)));
+        if let Err(error) = outcome.unwrap_or_else(panicked) {
+            self.fail(error);
+        }
+        tally
+    }
+
+    pub(super) fn go_on(&self) -> Result<(), PerfError> {
+        self.failure
+            .get()
+            .map_or(Ok(()), |_| Err(PerfError::Interrupted))
+    }
+
+    /// Reports this thread as ready, and returns at the start.
+    pub(super) fn wait_for_start(&self) -> Result<(), PerfError> {
+        self.preparing.fetch_sub(1, SeqCst);
+        loop {
+            self.go_on()?;
+            if let Some(start) = self.start.get() {
+                sleep(start.saturating_duration_since(Instant::now()));
+                return Ok(());
+            }
+            sleep(RETRY_PAUSE);
+        }
+    }
+
+    pub(super) fn now_ns(&self) -> u64 {
+        self.start.get().map_or(0, |start| nanos(start.elapsed()))
+    }
+
+    pub(super) fn until_ns(&self) -> u64 {
+        self.until_ns.load(Relaxed)
+    }
+
+    pub(super) fn is_over(&self) -> bool {
+        self.start.get().is_some() && self.now_ns() >= self.until_ns()
+    }
+
+    pub(super) fn end_window(&self) {
+        self.until_ns.fetch_min(self.now_ns(), SeqCst);
+    }
+
+    pub(super) fn end_window_if_drained(&self) {
+        if self.behind.load(SeqCst) == 0 {
+            self.end_window();
+        }
+    }
+
+    #[inline]
+    pub(super) fn measures(&self, time_ns: u64) -> bool {
+        (self.from_ns..self.until_ns()).contains(&time_ns)
+    }
+
+    /// Counts bytes against the job's limit. Returns false if they reach it.
+    pub(super) fn may_send_more(&self, bytes: u64) -> bool {
+        let sent = self.sent_bytes.fetch_add(bytes, Relaxed) + bytes;
+        let is_below = sent < self.job.bytes_max / u64::from(self.job.share.1);
+        if !is_below {
+            self.end_window();
+        }
+        is_below
+    }
+
+    fn step_of(&self, time_ns: u64) -> Option<usize> {
+        let step = || ((time_ns - self.from_ns) / self.step_ns) as usize;
+        self.measures(time_ns).then(step)
+    }
+
+    /// Counts records that were acknowledged now. The first of them was due at `due_ns`.
+    pub(super) fn count_produced(&self, tally: &mut Tally, volume: Volume, due_ns: u64, now: u64) {
+        self.produced.add(volume);
+        if let Some(step) = self.step_of(now) {
+            let slice = tally.slice(step);
+            slice.produced += volume;
+            slice.latency_max_ns = slice.latency_max_ns.max(now.saturating_sub(due_ns));
+        }
+    }
+
+    pub(super) fn count_consumed(&self, tally: &mut Tally, volume: Volume, now: u64) {
+        self.consumed.add(volume);
+        if let Some(step) = self.step_of(now) {
+            tally.slice(step).consumed += volume;
+        }
+    }
+}
+
+/// The timestamp of a new record.
+pub(super) fn wall_clock_ms() -> i64 {
+    let since_1970 = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    i64::try_from(since_1970.as_millis()).unwrap_or(i64::MAX)
+}
+
+/// One thread's connections. It has one, until a failover spreads its partitions.
+#[derive(Debug)]
+pub(super) struct Links<'s> {
+    shared: &'s Shared,
+    /// The leader of each of the thread's partitions.
+    leaders: BTreeMap<u32, Address>,
+    open: BTreeMap<Address, Link>,
+}
+
+impl<'s> Links<'s> {
+    pub(super) fn open(shared: &'s Shared, partitions: &[u32]) -> Result<Self, PerfError> {
+        let leader = |partition: &u32| shared.routes.leaders[*partition as usize].clone();
+        let mut links = Links {
+            shared,
+            leaders: partitions.iter().map(|one| (*one, leader(one))).collect(),
+            open: BTreeMap::new(),
+        };
+        links.of(partitions[0])?;
+        Ok(links)
+    }
+
+    pub(super) fn leader(&self, partition: u32) -> &Address {
+        &self.leaders[&partition]
+    }
+
+    /// The connection to the leader of a partition.
+    pub(super) fn of(&mut self, partition: u32) -> Result<&mut Link, ClientError> {
+        let leader = &self.leaders[&partition];
+        if !self.open.contains_key(leader) {
+            let link = self.shared.endpoint.link(leader, REQUEST_TIMEOUT)?;
+            self.open.insert(leader.clone(), link);
+        }
+        Ok(self.open.get_mut(leader).expect("it was inserted above"))
+    }
+
+    /// Closes all connections after `error`, and looks for the leaders again. Fails if a retry
+    /// cannot help, or if the trouble that began at `since` has lasted too long.
+    pub(super) fn renew(&mut self, error: ClientError, since: Instant) -> Result<(), PerfError> {
+        let shared = self.shared;
+        shared.go_on()?;
+        let may_pass = match &error {
+            ClientError::Refused { refusal, .. } => refusal.code.is_retriable(),
+            ClientError::Transport(_) => true,
+            _ => false,
+        };
+        if !may_pass || since.elapsed() > PATIENCE {
+            return Err(error.into());
+        }
+        self.open.clear();
+        sleep(RETRY_PAUSE);
+        // Without an answer the old leaders stay, and the next attempt fails and comes back here.
+        let known = &shared.routes.leaders;
+        if let Ok(routes) = shared.endpoint.routes(&shared.job.topic, known) {
+            for (partition, leader) in &mut self.leaders {
+                if let Some(new) = routes.leaders.get(*partition as usize) {
+                    leader.clone_from(new);
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The error for a code in an answer, if it is one.
+pub(super) fn refusal(partition: i32, code: i16, message: Option<&str>) -> Result<(), ClientError> {
+    if code == 0 {
+        return Ok(());
+    }
+    Err(ClientError::Refused {
+        what: format!("partition {partition}"),
+        refusal: streambus_client::error::Refusal {
+            code: streambus_proto::error_code::ErrorCode::from_i16(code),
+            message: message.map(str::to_owned),
+        },
+    })
+}

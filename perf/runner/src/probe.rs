@@ -1,0 +1,183 @@
+//! Measures what the machine allows, without any broker.
+
+use std::fs::{File, OpenOptions};
+use std::hint::black_box;
+use std::io::{self, Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use crc_fast::{CrcAlgorithm, checksum};
+use rustix::fs::{Advice, OFlags, fadvise};
+
+use crate::error::{Context, PerfError};
+use crate::load::mix;
+use crate::report::Figures;
+use crate::statistics::Spread;
+
+const SMALL_BYTES: usize = 4 << 10;
+const LARGE_BYTES: usize = 1 << 20;
+const FILE_BYTES: usize = 64 << 20;
+/// Bulk transfers on the disk keep it busy with this many requests, as a broker's lanes do.
+const DISK_THREADS: usize = 4;
+
+/// Runs each test for `each`. The tests of the disk use a file in `dir`.
+pub(crate) fn machine_limits(dir: &Path, each: Duration) -> Result<Figures, PerfError> {
+    let mut memory: Vec<u8> = (0..(LARGE_BYTES + SMALL_BYTES) as u64 / 8)
+        .flat_map(|place| mix(place).to_le_bytes())
+        .collect();
+    let block = aligned(&mut memory);
+    let mut limits = Figures::new();
+    let disk = probe_disk(dir, block, each);
+    let disk = disk.cannot(format_args!("probe the disk in {}", dir.display()))?;
+    let loopback = probe_loopback(block, each).cannot("probe loopback")?;
+    let mut copy = vec![0; LARGE_BYTES];
+    let checked = megabytes_per_second(each, |_| {
+        black_box(checksum(CrcAlgorithm::Crc32Iscsi, black_box(block)));
+        Ok(())
+    });
+    let copied = megabytes_per_second(each, |_| {
+        black_box(&mut copy).copy_from_slice(block);
+        Ok(())
+    });
+    let cpu = [
+        ("checksum_mb_per_second", checked.unwrap_or(0.0)),
+        ("copy_mb_per_second", copied.unwrap_or(0.0)),
+    ];
+    let all = disk.into_iter().chain(loopback).chain(cpu);
+    limits.extend(all.map(|(name, value)| (name.to_owned(), value)));
+    Ok(limits)
+}
+
+/// A large block whose address suits direct I/O.
+fn aligned(memory: &mut [u8]) -> &mut [u8] {
+    let start = memory.as_ptr().align_offset(SMALL_BYTES);
+    &mut memory[start..start + LARGE_BYTES]
+}
+
+/// The median time of a step, in milliseconds.
+fn median_ms(each: Duration, mut step: impl FnMut(usize) -> io::Result<()>) -> io::Result<f64> {
+    let (began, mut times) = (Instant::now(), Vec::new());
+    while times.is_empty() || began.elapsed() < each {
+        let before = Instant::now();
+        step(times.len())?;
+        times.push(before.elapsed().as_secs_f64() * 1e3);
+    }
+    Ok(Spread::of(&times).map_or(0.0, |spread| spread.median))
+}
+
+/// The rate of a step that moves a large block.
+fn megabytes_per_second(
+    each: Duration,
+    mut step: impl FnMut(usize) -> io::Result<()>,
+) -> io::Result<f64> {
+    let (began, mut steps) = (Instant::now(), 0);
+    while steps == 0 || began.elapsed() < each {
+        step(steps)?;
+        steps += 1;
+    }
+    Ok((steps * LARGE_BYTES) as f64 / 1e6 / began.elapsed().as_secs_f64())
+}
+
+fn probe_disk(dir: &Path, block: &[u8], each: Duration) -> io::Result<[(&'static str, f64); 3]> {
+    let mut temporary = tempfile::Builder::new()
+        .prefix("streambus-probe-")
+        .tempfile_in(dir)?;
+    // Overwriting needs no new blocks, so a sync waits for no journal. The broker's log does so.
+    for _ in 0..FILE_BYTES / LARGE_BYTES {
+        temporary.write_all(block)?;
+    }
+    temporary.as_file().sync_all()?;
+    fadvise(temporary.as_file(), 0, None, Advice::DontNeed)?;
+    let open = |flags: OFlags| {
+        let flags = flags.bits().cast_signed();
+        let mut options = OpenOptions::new();
+        options
+            .read(true)
+            .write(true)
+            .custom_flags(flags)
+            .open(temporary.path())
+    };
+    // Some file systems have no direct I/O. Their reads then come from the page cache.
+    let file = open(OFlags::DSYNC | OFlags::DIRECT).or_else(|_| open(OFlags::DSYNC))?;
+    let small = median_ms(each, |step| {
+        let position = step * SMALL_BYTES % FILE_BYTES;
+        file.write_all_at(&block[..SMALL_BYTES], position as u64)
+    })?;
+    let write = |file: &File, own: &mut [u8], position| file.write_all_at(own, position);
+    Ok([
+        ("synced_write_ms", small),
+        (
+            "synced_write_mb_per_second",
+            in_parallel(&file, block, each, write)?,
+        ),
+        (
+            "disk_read_mb_per_second",
+            in_parallel(&file, block, each, File::read_exact_at)?,
+        ),
+    ])
+}
+
+/// The rate of large transfers by several threads, each in its own part of the file.
+fn in_parallel(
+    file: &File,
+    block: &[u8],
+    each: Duration,
+    transfer: fn(&File, &mut [u8], u64) -> io::Result<()>,
+) -> io::Result<f64> {
+    const PART_BYTES: usize = FILE_BYTES / DISK_THREADS;
+    let work = |part: usize| {
+        let mut memory = vec![0; LARGE_BYTES + SMALL_BYTES];
+        let own = aligned(&mut memory);
+        own.copy_from_slice(block);
+        megabytes_per_second(each, |step| {
+            let position = part * PART_BYTES + step * LARGE_BYTES % PART_BYTES;
+            transfer(file, own, position as u64)
+        })
+    };
+    std::thread::scope(|scope| {
+        let threads: [_; DISK_THREADS] =
+            std::array::from_fn(|part| scope.spawn(move || work(part)));
+        let rates = threads.into_iter().map(std::thread::ScopedJoinHandle::join);
+        rates.map(|rate| rate.expect("it does not panic")).sum()
+    })
+}
+
+fn probe_loopback(block: &[u8], each: Duration) -> io::Result<[(&'static str, f64); 2]> {
+    let round_trip = with_peer(true, |stream| {
+        median_ms(each, |_| {
+            stream.write_all(&[0])?;
+            stream.read_exact(&mut [0])
+        })
+    })?;
+    let bulk = with_peer(false, |stream| {
+        megabytes_per_second(each, |_| stream.write_all(block))
+    })?;
+    Ok([
+        ("round_trip_ms", round_trip),
+        ("loopback_mb_per_second", bulk),
+    ])
+}
+
+/// Measures on a connection whose other end reads everything, and perhaps answers each read.
+fn with_peer(
+    answers: bool,
+    measure: impl FnOnce(&mut TcpStream) -> io::Result<f64>,
+) -> io::Result<f64> {
+    let listener = TcpListener::bind("127.0.0.1:0")?;
+    let mut stream = TcpStream::connect(listener.local_addr()?)?;
+    let mut peer = listener.accept()?.0;
+    stream.set_nodelay(true)?;
+    peer.set_nodelay(true)?;
+    // It ends when `stream` is closed.
+    std::thread::spawn(move || {
+        let mut space = vec![0; LARGE_BYTES];
+        while matches!(peer.read(&mut space), Ok(1..)) {
+            if answers && peer.write_all(&[0]).is_err() {
+                break;
+            }
+        }
+    });
+    measure(&mut stream)
+}

@@ -1,0 +1,148 @@
+//! What the processes of a local broker use, as `/proc` shows it.
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::net::{ToSocketAddrs, UdpSocket};
+use std::path::PathBuf;
+
+use rustix::fs::{Advice, fadvise};
+
+use crate::connect::Address;
+
+/// A tick is a hundredth of a second wherever Linux shows one.
+const TICKS_PER_SECOND: f64 = 100.0;
+const ADMIN_DEFAULT: &str = "127.0.0.1:9644";
+
+/// The ids of processes. Empty for a broker on another machine.
+#[derive(Debug, Default)]
+pub(crate) struct Processes(pub(crate) Vec<u32>);
+
+/// Sums since the processes started.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Usage {
+    pub(crate) cpu_seconds: f64,
+    /// Read from and written to disks, if the kernel counts them.
+    pub(crate) disk_bytes: Option<(u64, u64)>,
+}
+
+impl Usage {
+    pub(crate) fn since(self, before: Usage) -> Usage {
+        let both = self.disk_bytes.zip(before.disk_bytes);
+        Usage {
+            cpu_seconds: self.cpu_seconds - before.cpu_seconds,
+            disk_bytes: both.map(|(a, b)| (a.0.saturating_sub(b.0), a.1.saturating_sub(b.1))),
+        }
+    }
+}
+
+impl Processes {
+    pub(crate) fn own() -> Self {
+        Processes(vec![std::process::id()])
+    }
+
+    /// The processes that listen on these addresses. Empty unless each is found on this machine.
+    pub(crate) fn listening_on(addresses: impl Iterator<Item = Address>) -> Self {
+        let sockets = addresses.map(|one| is_local(&one).then(|| listening_socket(one.1))?);
+        let Some(mut missing) = sockets.collect::<Option<BTreeSet<PathBuf>>>() else {
+            return Processes::default();
+        };
+        let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+        let ids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+        let mut found = Vec::new();
+        for id in ids.filter(|id| *id != std::process::id()) {
+            if open_files(id).filter(|file| missing.remove(file)).count() > 0 {
+                found.push(id);
+            }
+            if missing.is_empty() {
+                return Processes(found);
+            }
+        }
+        Processes::default()
+    }
+
+    /// The admin address of each process, if each is a StreamBus node that listens on the default
+    /// one, or on the one in its command line.
+    pub(crate) fn admins(&self) -> Vec<String> {
+        let admin = |id: &u32| {
+            let line = fs::read_to_string(format!("/proc/{id}/cmdline")).ok()?;
+            let words: Vec<&str> = line.split(['\0', '=']).collect();
+            let names_it = |pair: &&[&str]| ["--admin-address", "admin.address"].contains(&pair[0]);
+            let named = words.windows(2).rfind(names_it).map(|pair| pair[1]);
+            let address = named.unwrap_or(ADMIN_DEFAULT);
+            let socket = listening_socket(address.rsplit_once(':')?.1.parse().ok()?)?;
+            let is_own = words.contains(&"start") && open_files(*id).any(|file| file == socket);
+            is_own.then(|| address.to_owned())
+        };
+        let all: Option<_> = self.0.iter().map(admin).collect();
+        all.unwrap_or_default()
+    }
+
+    /// `None` without processes, or if one has ended.
+    pub(crate) fn usage(&self) -> Option<Usage> {
+        self.0.first()?;
+        let (mut ticks, mut disk_bytes) = (0, Some((0, 0)));
+        for id in &self.0 {
+            let stat = fs::read_to_string(format!("/proc/{id}/stat")).ok()?;
+            // The name before the parenthesis may have spaces. User and system time follow.
+            let fields = stat.rsplit_once(") ")?.1.split(' ').skip(11).take(2);
+            ticks += fields
+                .filter_map(|one| one.parse::<u64>().ok())
+                .sum::<u64>();
+            let io = fs::read_to_string(format!("/proc/{id}/io")).unwrap_or_default();
+            let own = field(&io, "read_bytes:").zip(field(&io, "write_bytes:"));
+            disk_bytes = disk_bytes.zip(own).map(|(a, b)| (a.0 + b.0, a.1 + b.1));
+        }
+        Some(Usage {
+            cpu_seconds: ticks as f64 / TICKS_PER_SECOND,
+            disk_bytes,
+        })
+    }
+
+    pub(crate) fn resident_bytes(&self) -> u64 {
+        let status = |id| fs::read_to_string(format!("/proc/{id}/status")).ok();
+        let kibibytes = self.0.iter().filter_map(|id| field(&status(id)?, "VmRSS:"));
+        kibibytes.sum::<u64>() << 10
+    }
+
+    /// Drops the open files of a topic from the page cache, which is where Kafka keeps records.
+    /// The report shows what came from the disk, so a failure here needs no error.
+    pub(crate) fn evict(&self, topic: &str) {
+        let folder = format!("/{topic}-");
+        let paths = self.0.iter().flat_map(|id| open_files(*id));
+        let paths = paths.filter(|path| path.to_string_lossy().contains(&folder));
+        for file in paths.filter_map(|path| File::open(path).ok()) {
+            let _ = file.sync_data();
+            let _ = fadvise(&file, 0, None, Advice::DontNeed);
+        }
+    }
+}
+
+/// The number after `name` on the line that starts with it.
+pub(crate) fn field(text: &str, name: &str) -> Option<u64> {
+    let rest = text.lines().find_map(|line| line.strip_prefix(name))?;
+    rest.split_whitespace().next()?.parse().ok()
+}
+
+/// Whether the address is one of this machine: only then can a socket be bound to it.
+fn is_local((host, _): &Address) -> bool {
+    let found = (host.as_str(), 0).to_socket_addrs();
+    found.is_ok_and(|mut all| all.any(|one| UdpSocket::bind(one).is_ok()))
+}
+
+/// The name that a listening socket has among the open files of its process.
+fn listening_socket(port: u16) -> Option<PathBuf> {
+    const LISTEN: &str = "0A";
+    let port = format!(":{port:04X}");
+    ["/proc/net/tcp", "/proc/net/tcp6"].iter().find_map(|path| {
+        fs::read_to_string(path).ok()?.lines().find_map(|line| {
+            let words: Vec<_> = line.split_whitespace().collect();
+            let (local, state, inode) = (words.get(1)?, words.get(3)?, words.get(9)?);
+            (local.ends_with(&port) && *state == LISTEN).then(|| format!("socket:[{inode}]").into())
+        })
+    })
+}
+
+fn open_files(id: u32) -> impl Iterator<Item = PathBuf> {
+    let entries = fs::read_dir(format!("/proc/{id}/fd")).into_iter().flatten();
+    entries.filter_map(|entry| fs::read_link(entry.ok()?.path()).ok())
+}

@@ -1,0 +1,192 @@
+//! Turns what was counted into the figures of a report.
+
+use super::Observation;
+use crate::error::PerfError;
+use crate::load::{Job, Latencies, Tally, Volume};
+use crate::report::{Curve, Moment, RunResult};
+use crate::units::{nanos, number, whole};
+use crate::workload::MIB;
+
+const PERCENTILES: [(&str, f64); 5] = [
+    ("p50", 0.5),
+    ("p99", 0.99),
+    ("p999", 0.999),
+    ("p9999", 0.999_9),
+    ("max", 1.0),
+];
+/// A curve has ten points from one nine to the next, up to p99.99.
+const CURVE_POINTS: u32 = 40;
+/// CPU time comes in steps of 10 ms. Less than this gives no figure.
+const CPU_SECONDS_MIN: f64 = 0.03;
+const OBSERVED_SECONDS_MIN: f64 = 0.1;
+
+pub(super) fn fill_in(
+    result: &mut RunResult,
+    job: &Job,
+    tally: &Tally,
+    seen: &Observation,
+) -> Result<(), PerfError> {
+    if tally.measured_ns == 0 {
+        return Err(PerfError::Failed(format!(
+            "the run reached its limit of {} during the warm-up; raise --bytes-max, free some disk, \
+             or shorten --warm-up",
+            streambus_cli::output::bytes(job.bytes_max)
+        )));
+    }
+    let (seconds, total) = (tally.measured_ns as f64 / 1e9, tally.total());
+    result.seconds = seconds;
+    let (produce, consume) = (&job.workload.produce, &job.workload.consume);
+    for (verb, volume, clients) in [
+        ("produce", total.produced, produce.producers),
+        ("consume", total.consumed, consume.readers),
+    ] {
+        if clients > 0 {
+            let (records, megabytes) = rates(volume, seconds);
+            result.set(&format!("{verb}_records_per_second"), records);
+            result.set(&format!("{verb}_mb_per_second"), megabytes);
+        }
+    }
+    add_latencies(result, "produce", &tally.produce);
+    add_latencies(result, "end_to_end", &tally.end_to_end);
+    add_latencies(result, "connect", &tally.connect);
+    let events = &tally.events;
+    let refused_after = seen.last.status.produced.bytes as f64 / 1e6;
+    for (name, value) in [
+        (
+            "connections_per_second",
+            tally.connect.0.len() as f64 / seconds,
+        ),
+        (
+            "transactions_per_second",
+            events.transactions as f64 / seconds,
+        ),
+        ("retries", events.retries as f64),
+        ("unsent_records", events.unsent as f64),
+    ] {
+        if value > 0.0 {
+            result.set(name, value);
+        }
+    }
+    if events.refusals > 0 {
+        result.set("refused_after_mb", refused_after);
+    }
+    add_timeline(result, job, tally);
+    add_costs(result, seen);
+    add_notes(result, job, tally);
+    result.stages = seen.last.stages.since(&seen.first.stages);
+    Ok(())
+}
+
+/// Records a second, and megabytes a second.
+fn rates(volume: Volume, seconds: f64) -> (f64, f64) {
+    let megabytes = volume.bytes as f64 / 1e6;
+    (volume.records as f64 / seconds, megabytes / seconds)
+}
+
+fn add_latencies(result: &mut RunResult, name: &str, latencies: &Latencies) {
+    let histogram = &latencies.0;
+    if histogram.is_empty() {
+        return;
+    }
+    let ms = |quantile: f64| histogram.value_at_quantile(quantile) as f64 / 1e6;
+    for (percentile, quantile) in PERCENTILES {
+        result.set(&format!("{name}_{percentile}_ms"), ms(quantile));
+    }
+    let quantiles = (0..=CURVE_POINTS).map(|step| 1.0 - 0.1_f64.powf(f64::from(step) / 10.0));
+    let curve = Curve {
+        count: histogram.len(),
+        percentile_ms: quantiles.map(|share| (100.0 * share, ms(share))).collect(),
+    };
+    result.latencies.insert(name.to_owned(), curve);
+}
+
+fn add_timeline(result: &mut RunResult, job: &Job, tally: &Tally) {
+    let step_ns = job.window.step_ns();
+    // A last step that is not whole would show as a dip.
+    for step in 0..tally.measured_ns / step_ns {
+        let slice = tally
+            .timeline
+            .get(step as usize)
+            .copied()
+            .unwrap_or_default();
+        let produced = rates(slice.produced, step_ns as f64 / 1e9);
+        let consumed = rates(slice.consumed, step_ns as f64 / 1e9);
+        result.timeline.push(Moment {
+            seconds: ((step + 1) * step_ns) as f64 / 1e9,
+            produce_records_per_second: produced.0,
+            produce_mb_per_second: produced.1,
+            consume_records_per_second: consumed.0,
+            consume_mb_per_second: consumed.1,
+            produce_max_ms: slice.latency_max_ns as f64 / 1e6,
+        });
+    }
+}
+
+/// What the load cost the broker and the generator.
+fn add_costs(result: &mut RunResult, seen: &Observation) {
+    let (first, last) = (&seen.first, &seen.last);
+    let seconds = (last.time - first.time).as_secs_f64();
+    if seconds < OBSERVED_SECONDS_MIN {
+        return;
+    }
+    if let (Some(before), Some(after)) = (first.generator, last.generator) {
+        result.set(
+            "generator_cpu_cores",
+            after.since(before).cpu_seconds / seconds,
+        );
+    }
+    let (Some(before), Some(after)) = (first.broker, last.broker) else {
+        return;
+    };
+    let used = after.since(before);
+    let (then, now) = (&first.status, &last.status);
+    let produced = (now.produced.bytes - then.produced.bytes) as f64;
+    let consumed = (now.consumed.bytes - then.consumed.bytes) as f64;
+    let records = now.produced.records + now.consumed.records;
+    let records = (records - then.produced.records - then.consumed.records) as f64;
+    result.set(
+        "broker_memory_mib",
+        seen.resident_bytes_max as f64 / MIB as f64,
+    );
+    result.set("broker_cpu_cores", used.cpu_seconds / seconds);
+    // With a background, the broker's costs are not those of the measured records.
+    if result.background.is_some() {
+        return;
+    }
+    if used.cpu_seconds >= CPU_SECONDS_MIN {
+        let gigabytes = (produced + consumed) / 1e9;
+        result.set("broker_cpu_seconds_per_gb", used.cpu_seconds / gigabytes);
+        result.set("broker_cpu_us_per_record", used.cpu_seconds * 1e6 / records);
+    }
+    if let Some((read, written)) = used.disk_bytes {
+        result.set("broker_written_bytes_per_byte", written as f64 / produced);
+        result.set("broker_read_bytes_per_byte", read as f64 / consumed);
+    }
+}
+
+fn add_notes(result: &mut RunResult, job: &Job, tally: &Tally) {
+    let mut notes = tally.notes.clone();
+    let is_early = tally.measured_ns < nanos(job.window.duration);
+    if job.drains() && is_early {
+        result.set("drain_seconds", result.seconds);
+    } else if job.drains() {
+        notes.push("the backlog was not read within --duration".to_owned());
+    } else if is_early && job.workload.produce.producers > 0 && tally.events.refusals == 0 {
+        notes.push(format!(
+            "the run ended after {} s, at its limit of {} (--bytes-max)",
+            number(result.seconds),
+            streambus_cli::output::bytes(job.bytes_max)
+        ));
+    }
+    if tally.events.unsent > 0 {
+        notes.push(format!(
+            "the rate was not reached: {} records were never sent, and count with their wait so far",
+            whole(tally.events.unsent)
+        ));
+    }
+    let read = result.figures.get("broker_read_bytes_per_byte");
+    if job.workload.topic.displace_bytes > 0 && read.is_some_and(|share| *share < 0.8) {
+        notes.push("some records came from memory; raise --displace".to_owned());
+    }
+    result.notes.extend(notes);
+}

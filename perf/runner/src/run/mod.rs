@@ -1,0 +1,330 @@
+//! One measurement: a scenario on one broker.
+
+mod figures;
+mod team;
+mod topic;
+
+use std::process::Command;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+
+use indicatif::ProgressBar;
+
+use crate::connect::{Endpoint, address_text};
+use crate::error::{Context, PerfError};
+use crate::launch::{LocalCluster, SmallDisk};
+use crate::load::{Lines, Order, Status, Tally, Window};
+use crate::process::{Processes, Usage};
+use crate::report::RunResult;
+use crate::scenarios::{Scenario, Stress};
+use crate::stages::{self, StageSums};
+use crate::units::{number, whole};
+use crate::workload::Workload;
+use team::Team;
+use topic::LoadedTopic;
+
+/// How long a background load runs before the measurement, so that it is in full swing.
+const BACKGROUND_LEAD: Duration = Duration::from_millis(300);
+/// How long a broker may take to serve again after an exhaustion.
+const RECOVERY_PATIENCE: Duration = Duration::from_mins(1);
+
+/// What to measure.
+#[derive(Debug, Clone)]
+pub(crate) struct Plan {
+    pub(crate) scenario: Scenario,
+    pub(crate) workload: Workload,
+    /// The load of [`Stress::Beside`].
+    pub(crate) background: Option<Workload>,
+    pub(crate) window: Window,
+    /// `None` for half of the broker's free disk.
+    pub(crate) bytes_max: Option<u64>,
+    pub(crate) lines: Option<Arc<Lines>>,
+    /// A shell command that kills a leader.
+    pub(crate) fault: Option<String>,
+}
+
+/// The broker that is measured.
+#[derive(Debug)]
+pub(crate) struct Subject {
+    pub(crate) name: String,
+    pub(crate) endpoint: Endpoint,
+    /// The addresses of StreamBus's metrics.
+    pub(crate) admins: Vec<String>,
+    /// Its nodes, if the runner has started them.
+    pub(crate) cluster: Option<LocalCluster>,
+    /// If its nodes were started to meet a full disk.
+    pub(crate) disk: Option<SmallDisk>,
+    /// False for the server that discards.
+    pub(crate) keeps_records: bool,
+}
+
+impl Subject {
+    pub(crate) fn running(endpoint: Endpoint) -> Self {
+        Subject {
+            name: endpoint.bootstrap.clone(),
+            endpoint,
+            admins: Vec::new(),
+            cluster: None,
+            disk: None,
+            keeps_records: true,
+        }
+    }
+
+    /// Its processes, if all of them run on this machine.
+    pub(crate) fn processes(&self) -> Processes {
+        if let Some(cluster) = &self.cluster {
+            return Processes(cluster.process_ids());
+        }
+        let Ok(client) = self.endpoint.client() else {
+            return Processes::default();
+        };
+        let brokers = client.router().brokers();
+        Processes::listening_on(brokers.map(|broker| (broker.host.clone(), broker.port)))
+    }
+}
+
+/// What all measurements of a command share.
+#[derive(Debug)]
+pub(crate) struct Runner {
+    pub(crate) agents: Vec<String>,
+    pub(crate) token: String,
+    /// Set by Ctrl-C.
+    pub(crate) stop: Arc<AtomicBool>,
+    pub(crate) bar: ProgressBar,
+}
+
+/// The state of the broker and of the load at one moment.
+struct Sample {
+    time: Instant,
+    status: Status,
+    broker: Option<Usage>,
+    generator: Option<Usage>,
+    stages: StageSums,
+}
+
+/// What was seen from the start of the window to its end.
+struct Observation {
+    first: Sample,
+    last: Sample,
+    resident_bytes_max: u64,
+}
+
+impl Runner {
+    pub(crate) fn is_stopped(&self) -> bool {
+        self.stop.load(Relaxed)
+    }
+
+    /// Writes a line to standard error, above the line of progress.
+    pub(crate) fn say(&self, line: &str) {
+        self.bar.suspend(|| eprintln!("{line}"));
+    }
+
+    /// Measures once. A run that fails verification is a result, which says that it is void.
+    pub(crate) fn measure(
+        &self,
+        subject: &mut Subject,
+        plan: &Plan,
+    ) -> Result<RunResult, PerfError> {
+        let measured = match (&plan.background, plan.scenario.stress) {
+            (Some(background), _) => self.measure_beside(subject, plan, background),
+            (None, Some(Stress::FullDisk)) => self.measure_full_disk(subject, plan),
+            (None, _) => self.measure_load(subject, plan, None),
+        };
+        if let (Some(cluster), Ok(_) | Err(PerfError::Void(_))) = (&mut subject.cluster, &measured)
+        {
+            cluster.revive(self)?;
+        }
+        match measured {
+            Err(PerfError::Void(why)) => Ok(RunResult {
+                void: Some(why),
+                ..RunResult::empty(&subject.name, plan)
+            }),
+            other => other,
+        }
+    }
+
+    /// Measures the plan's load. A background team works for as long as the window lasts.
+    fn measure_load(
+        &self,
+        subject: &mut Subject,
+        plan: &Plan,
+        mut background: Option<&mut Team<'_>>,
+    ) -> Result<RunResult, PerfError> {
+        let mut topic = LoadedTopic::create(self, subject, plan, &plan.workload, plan.window)?;
+        let stress = plan.scenario.stress;
+        if stress == Some(Stress::FullDisk) {
+            topic.job.expects_refusal = true;
+            topic.job.bytes_max = plan.bytes_max.unwrap_or(u64::MAX);
+        }
+        let processes = subject.processes();
+        let mut team = topic.team()?;
+        if let Some(background) = &mut background {
+            let lead = background.start()? + BACKGROUND_LEAD;
+            background.wait("starting the background", |_| Ok(Instant::now() > lead))?;
+        }
+        let seen = self.observe(subject, &processes, plan, &topic.job.topic, &mut team)?;
+        let (mut result, mut recovery) = (RunResult::empty(&subject.name, plan), None);
+        if let Some(background) = background {
+            if background.order(|| Order::Status)?.measuring == 0 {
+                let note = "the background ended before the run, at its limit (--bytes-max)";
+                result.notes.push(note.to_owned());
+            }
+            background.order(|| Order::Stop)?;
+            background.wait("ending the background", |status| Ok(status.producing == 0))?;
+            if plan
+                .background
+                .as_ref()
+                .is_some_and(|load| load.connections.idle > 0)
+            {
+                recovery = Some(time_until_ok(|| {
+                    Ok(subject.endpoint.client().map(drop)?)
+                })?);
+            }
+        }
+        let (tally, verified) = topic.finish(team)?;
+        result.verified_records = subject.keeps_records.then_some(verified);
+        result
+            .figures
+            .extend(recovery.map(|ms| ("recovery_ms".to_owned(), ms)));
+        figures::fill_in(&mut result, &topic.job, &tally, &seen)?;
+        Ok(result)
+    }
+
+    /// Starts the team, and watches the broker until the window ends.
+    fn observe(
+        &self,
+        subject: &mut Subject,
+        processes: &Processes,
+        plan: &Plan,
+        topic: &str,
+        team: &mut Team<'_>,
+    ) -> Result<Observation, PerfError> {
+        let admins = subject.admins.clone();
+        let sample = |team: &mut Team<'_>| -> Result<Sample, PerfError> {
+            Ok(Sample {
+                status: team.order(|| Order::Status)?,
+                time: Instant::now(),
+                broker: processes.usage(),
+                generator: Processes::own().usage().filter(|_| self.agents.is_empty()),
+                stages: stages::scrape(&admins),
+            })
+        };
+        let mut first = sample(team)?;
+        let from = team.start()? + plan.window.warm_up;
+        let is_over = |status: &Status| status.measuring == 0 || status.running == 0;
+        if !plan.window.warm_up.is_zero() {
+            team.wait("warming up", |now| {
+                Ok(is_over(now) || Instant::now() >= from)
+            })?;
+            first = sample(team)?;
+        }
+        let fails_over = plan.scenario.stress == Some(Stress::Failover);
+        let mut fault_due = fails_over.then_some(from + plan.window.duration / 3);
+        let mut resident_bytes_max = 0;
+        let phase = format!("measuring for {} s", plan.window.duration.as_secs_f64());
+        team.wait(&phase, |status| {
+            resident_bytes_max = resident_bytes_max.max(processes.resident_bytes());
+            if fault_due.take_if(|due| Instant::now() >= *due).is_some() {
+                kill_leader(subject, plan, topic)?;
+            }
+            Ok(is_over(status))
+        })?;
+        Ok(Observation {
+            first,
+            last: sample(team)?,
+            resident_bytes_max,
+        })
+    }
+
+    /// Measures the load alone, and then beside the background.
+    fn measure_beside(
+        &self,
+        subject: &mut Subject,
+        plan: &Plan,
+        background: &Workload,
+    ) -> Result<RunResult, PerfError> {
+        let quiet = self.measure_load(subject, plan, None)?;
+        let mut topic = LoadedTopic::create(self, subject, plan, background, Window::OPEN)?;
+        let mut team = topic.team()?;
+        let mut result = self.measure_load(subject, plan, Some(&mut team))?;
+        let (tally, verified) = topic.finish(team)?;
+        let p99 = |run: &RunResult| run.figures.get("produce_p99_ms").copied();
+        if let (Some(alone), Some(beside)) = (p99(&quiet), p99(&result)) {
+            result.set("quiet_produce_p99_ms", alone);
+            result.set("produce_p99_to_quiet", beside / alone);
+        }
+        let alone = quiet.latencies.into_iter();
+        let alone = alone.map(|(name, curve)| (format!("quiet_{name}"), curve));
+        result.latencies.extend(alone);
+        if background.connections.idle > 0 {
+            result.set("connections_held", tally.events.connections_held as f64);
+        } else {
+            result.notes.push(background_note(&tally, verified));
+        }
+        result.notes.extend(tally.notes);
+        Ok(result)
+    }
+
+    /// Writes until the broker refuses. After the topic is deleted, times the next good write.
+    fn measure_full_disk(
+        &self,
+        subject: &mut Subject,
+        plan: &Plan,
+    ) -> Result<RunResult, PerfError> {
+        let ballast = subject.disk.as_ref().map(SmallDisk::fill).transpose()?;
+        let mut result = self.measure_load(subject, plan, None)?;
+        drop(ballast);
+        if !result.figures.contains_key("refused_after_mb") {
+            let note = "the broker refused no write; raise --duration or --bytes-max";
+            result.notes.push(note.to_owned());
+            return Ok(result);
+        }
+        let mut one_write = Workload::base();
+        one_write.topic.partitions = 1;
+        one_write.topic.fill_bytes = 1;
+        let write = || LoadedTopic::create(self, subject, plan, &one_write, Window::OPEN).map(drop);
+        result.set("recovery_ms", time_until_ok(write)?);
+        Ok(result)
+    }
+}
+
+fn background_note(tally: &Tally, verified: u64) -> String {
+    let rate = |bytes: u64| number(bytes as f64 * 1e3 / tally.measured_ns.max(1) as f64);
+    let total = tally.total();
+    format!(
+        "the background produced {} MB/s and consumed {} MB/s; its {} records are verified",
+        rate(total.produced.bytes),
+        rate(total.consumed.bytes),
+        whole(verified)
+    )
+}
+
+/// The milliseconds until an attempt succeeds.
+fn time_until_ok(mut attempt: impl FnMut() -> Result<(), PerfError>) -> Result<f64, PerfError> {
+    let began = Instant::now();
+    loop {
+        match attempt() {
+            Ok(()) => return Ok(began.elapsed().as_secs_f64() * 1e3),
+            Err(PerfError::Failed(_)) if began.elapsed() < RECOVERY_PATIENCE => {
+                std::thread::sleep(Duration::from_millis(10));
+            }
+            Err(error) => return Err(error),
+        }
+    }
+}
+
+/// Kills the leader of the first partition.
+fn kill_leader(subject: &mut Subject, plan: &Plan, topic: &str) -> Result<(), PerfError> {
+    let leader = subject.endpoint.routes(topic, &[])?.leaders.swap_remove(0);
+    if let Some(fault) = &plan.fault {
+        let mut command = Command::new("sh");
+        command.args(["-c", fault]).stdout(std::io::stderr());
+        let status = command.env("LEADER", address_text(&leader)).status();
+        let status = status.cannot("run the command of --fault")?;
+        let failed = || PerfError::Failed(format!("the command of --fault ended with {status}"));
+        return status.success().then_some(()).ok_or_else(failed);
+    }
+    let cluster = subject.cluster.as_mut();
+    cluster.expect("the plan was checked").kill(leader.1)
+}

@@ -1,0 +1,245 @@
+//! A topic for the length of one load: its creation, its backlog, its verification, its deletion.
+
+use std::sync::atomic::AtomicU32;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, Instant, SystemTime};
+
+use streambus_client::blocking::{Client, NewTopic, OffsetSpec};
+use streambus_client::consumer::Isolation;
+use streambus_client::error::ClientError;
+use streambus_client::partition::TopicPartition;
+use streambus_client::router::Topic;
+
+use super::team::Team;
+use super::{Plan, Runner, Subject};
+use crate::connect::Endpoint;
+use crate::error::PerfError;
+use crate::load::{Job, Order, Tally, Window, group_name};
+use crate::verify::{Written, settle};
+use crate::workload::{KIB, MIB, Workload};
+
+/// With `acks=1` the high watermark follows the acknowledgements. It gets this long to catch up.
+const WATERMARK_PATIENCE: Duration = Duration::from_secs(10);
+
+/// A topic that is deleted when this is dropped.
+pub(super) struct LoadedTopic<'r> {
+    runner: &'r Runner,
+    plan: &'r Plan,
+    endpoint: Endpoint,
+    keeps_records: bool,
+    is_temporary_broker: bool,
+    client: Client,
+    pub(super) job: Job,
+    /// What has filled it.
+    written: Vec<Written>,
+}
+
+impl<'r> LoadedTopic<'r> {
+    /// Creates a topic for a workload, and fills it if the workload says so.
+    pub(super) fn create(
+        runner: &'r Runner,
+        subject: &Subject,
+        plan: &'r Plan,
+        workload: &Workload,
+        window: Window,
+    ) -> Result<Self, PerfError> {
+        runner.bar.set_message("creating the topic");
+        let machines = runner.agents.len().max(1) as u32;
+        let (mut client, new) = (subject.endpoint.client()?, new_topic(workload));
+        for (name, outcome) in client.create_topics(std::slice::from_ref(&new), false)? {
+            let what = format!("cannot create topic {name}");
+            outcome.map_err(|refusal| ClientError::Refused { what, refusal })?;
+        }
+        let mut topic = LoadedTopic {
+            runner,
+            plan,
+            endpoint: subject.endpoint.clone(),
+            keeps_records: subject.keeps_records,
+            is_temporary_broker: subject.cluster.is_some(),
+            client,
+            job: Job {
+                bootstrap: subject.endpoint.bootstrap.clone(),
+                topic: new.name,
+                workload: workload.clone(),
+                window,
+                share: (0, machines),
+                first_writer: 0,
+                keys_each: workload.keys_each(machines * workload.produce.producers),
+                backlog: Vec::new(),
+                bytes_max: u64::MAX,
+                expects_refusal: false,
+            },
+            written: Vec::new(),
+        };
+        let found = topic.client.wait_for_topic(&topic.job.topic)?;
+        // A leader that is named may not serve yet. Once it gives its offsets, it does.
+        topic.ends()?;
+        if workload.topic.fill_bytes > 0 {
+            topic.fill()?;
+        }
+        if workload.topic.displace_bytes > 0 {
+            let mut other = Workload::base();
+            other.topic.replicas = workload.topic.replicas;
+            other.topic.fill_bytes = workload.topic.displace_bytes;
+            LoadedTopic::create(runner, subject, plan, &other, Window::OPEN)?;
+            subject.processes().evict(&topic.job.topic);
+        }
+        let room = || topic.room(&found).unwrap_or(u64::MAX);
+        topic.job.bytes_max = plan.bytes_max.unwrap_or_else(room);
+        Ok(topic)
+    }
+
+    /// How many bytes of records take half of the free disk, if the broker tells.
+    fn room(&mut self, topic: &Topic) -> Option<u64> {
+        let first = topic.partitions.get(&0)?;
+        let dirs = self
+            .client
+            .describe_log_dirs(first.leader?, &topic.name, &[0]);
+        let free = dirs.ok()?.iter().filter_map(|dir| dir.usable_bytes).min()?;
+        let brokers = self.client.router().brokers();
+        let hosts: std::collections::BTreeSet<_> = brokers.map(|broker| &broker.host).collect();
+        let replicas = first.replicas.len().max(1);
+        Some(free as u64 / 2 / replicas as u64 * hosts.len().max(1) as u64)
+    }
+
+    fn fill(&mut self) -> Result<(), PerfError> {
+        let mut job = self.side_job();
+        job.workload.produce.producers = 1;
+        job.bytes_max = job.workload.topic.fill_bytes;
+        let mut team = Team::prepare(self.runner, &self.endpoint, self.plan, job)?;
+        team.start()?;
+        self.written = team.finish("filling the topic")?.written;
+        self.job.backlog = self.ends()?;
+        self.job.first_writer = self.job.share.1 as u16;
+        Ok(())
+    }
+
+    /// A job on this topic that is not measured, and has no clients yet.
+    fn side_job(&self) -> Job {
+        Job {
+            workload: self.job.workload.without_clients(),
+            window: Window::OPEN,
+            backlog: Vec::new(),
+            ..self.job.clone()
+        }
+    }
+
+    fn ends(&mut self) -> Result<Vec<i64>, PerfError> {
+        let latest = |index: u32| {
+            let partition = TopicPartition::new(self.job.topic.as_str(), index.cast_signed());
+            (partition, OffsetSpec::Latest)
+        };
+        let wanted: Vec<_> = (0..self.job.workload.topic.partitions)
+            .map(latest)
+            .collect();
+        let found = self
+            .client
+            .list_offsets(&wanted, Isolation::ReadUncommitted)?;
+        let end = |partition| found.get(partition)?.offset;
+        let ends = wanted.iter().map(|(one, _)| end(one).unwrap_or_default().0);
+        Ok(ends.collect())
+    }
+
+    /// The ends of the partitions, once they cover the records that the job has produced.
+    fn final_ends(&mut self, produced: u64) -> Result<Vec<i64>, PerfError> {
+        let filled: i64 = self.job.backlog.iter().sum();
+        let (began, may_lag) = (Instant::now(), self.job.workload.produce.acks == 1);
+        loop {
+            let ends = self.ends()?;
+            let is_short = ends.iter().sum::<i64>() < filled + produced.cast_signed();
+            if !(may_lag && is_short && began.elapsed() < WATERMARK_PATIENCE) {
+                return Ok(ends);
+            }
+            std::thread::sleep(WATERMARK_PATIENCE / 500);
+        }
+    }
+
+    pub(super) fn team(&self) -> Result<Team<'r>, PerfError> {
+        Team::prepare(self.runner, &self.endpoint, self.plan, self.job.clone())
+    }
+
+    /// Lets the team end, and verifies the topic. Returns the tally, and the number of records
+    /// that were verified.
+    pub(super) fn finish(&mut self, mut team: Team<'_>) -> Result<(Tally, u64), PerfError> {
+        team.wait("waiting for answers", |status| Ok(status.producing == 0))?;
+        let produced = team.order(|| Order::Status)?.produced.records;
+        let ends = self.final_ends(produced)?;
+        team.order(|| Order::ReadTo(ends.clone()))?;
+        let mut tally = team.finish("reading the rest")?;
+        if !self.keeps_records {
+            return Ok((tally, 0));
+        }
+        let mut written = std::mem::take(&mut tally.written);
+        written.extend(&self.written);
+        let workload = &self.job.workload;
+        let (read, readers) = match workload.consume.readers {
+            0 => (self.read_back(&ends)?.read, 1),
+            readers => (std::mem::take(&mut tally.read), readers),
+        };
+        let verified = settle(&written, &read, readers, self.job.keys_each)?;
+        Ok((tally, verified))
+    }
+
+    fn read_back(&self, ends: &[i64]) -> Result<Tally, PerfError> {
+        let mut job = self.side_job();
+        job.workload.consume.readers = 1;
+        job.workload.consume.consumers = 2;
+        // The consumers then read only what is committed.
+        job.workload.produce.transaction_records = self.job.workload.produce.transaction_records;
+        let mut team = Team::prepare(self.runner, &self.endpoint, self.plan, job)?;
+        team.order(|| Order::ReadTo(ends.to_vec()))?;
+        team.start()?;
+        team.finish("verifying")
+    }
+}
+
+impl Drop for LoadedTopic<'_> {
+    fn drop(&mut self) {
+        // Ctrl-C has also reached the brokers that the runner started.
+        if self.is_temporary_broker && self.runner.is_stopped() {
+            return;
+        }
+        let (name, consume) = (&self.job.topic, &self.job.workload.consume);
+        for reader in (0..consume.readers).filter(|_| consume.in_groups) {
+            // A group that stays expires by itself.
+            let _ = self.client.delete_group(&group_name(name, reader));
+        }
+        let outcomes = self.client.delete_topics(&[name]);
+        if !outcomes.is_ok_and(|all| all.iter().all(|(_, outcome)| outcome.is_ok())) {
+            self.runner.say(&format!(
+                "streambus: topic {name} was not deleted; `streambus topic delete {name}` does it"
+            ));
+        }
+    }
+}
+
+fn new_topic(workload: &Workload) -> NewTopic {
+    static CREATED: AtomicU32 = AtomicU32::new(0);
+    let since_1970 = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    let number = CREATED.fetch_add(1, Relaxed);
+    let mut configs = Vec::new();
+    let mut set = |name: &str, value: &dyn ToString| {
+        configs.push((name.to_owned(), value.to_string()));
+    };
+    let (records, produce) = (&workload.records, &workload.produce);
+    // With different sizes, a batch may exceed its limit by one record.
+    let uneven = records.bytes_max - records.bytes_min;
+    let batch_bytes = produce.batch_bytes.max(records.bytes_max) + uneven + KIB;
+    if batch_bytes > MIB {
+        set("max.message.bytes", &batch_bytes);
+    }
+    if workload.topic.is_compacted {
+        set("cleanup.policy", &"compact");
+        set("min.cleanable.dirty.ratio", &0.1);
+        // Kafka compacts only segments that are closed.
+        set("segment.bytes", &(16 * MIB));
+    }
+    let replicas = workload.topic.replicas;
+    NewTopic {
+        name: format!("streambus-perf-{:x}-{number}", since_1970.as_micros()),
+        partitions: Some(workload.topic.partitions.cast_signed()),
+        replication_factor: replicas.map(u16::cast_signed),
+        configs,
+        ..NewTopic::default()
+    }
+}

@@ -1,0 +1,124 @@
+//! Where requests spend their time inside StreamBus, from its metrics.
+
+use std::collections::BTreeMap;
+use std::io::{Read, Write};
+use std::net::{TcpStream, ToSocketAddrs};
+use std::time::Duration;
+
+use serde::Serialize;
+
+const TIMEOUT: Duration = Duration::from_secs(5);
+const METRICS_BYTES_MAX: u64 = 64 << 20;
+/// The stages in the order in which a request passes them.
+const STAGES: [(&str, &str); 8] = [
+    ("produce", "parse"),
+    ("produce", "queue"),
+    ("produce", "sync"),
+    ("produce", "respond"),
+    ("fetch", "parse"),
+    ("fetch", "wait"),
+    ("fetch", "read"),
+    ("fetch", "respond"),
+];
+
+/// The mean time of a request in one stage.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+pub(crate) struct Stage {
+    pub(crate) request: &'static str,
+    pub(crate) name: &'static str,
+    pub(crate) mean_ms: f64,
+}
+
+/// Seconds and requests for each place in [`STAGES`], over all cores and nodes.
+#[derive(Debug, Default)]
+pub(crate) struct StageSums(BTreeMap<usize, (f64, f64)>);
+
+/// Empty if a node does not answer, because sums over different nodes cannot be compared.
+pub(crate) fn scrape(admins: &[String]) -> StageSums {
+    let pages: std::io::Result<String> = admins.iter().map(|admin| metrics(admin)).collect();
+    StageSums::parse(&pages.unwrap_or_default())
+}
+
+/// The page of metrics at an admin address.
+pub(crate) fn metrics(admin: &str) -> std::io::Result<String> {
+    let address = admin.to_socket_addrs()?.next();
+    let address = address.ok_or(std::io::ErrorKind::AddrNotAvailable)?;
+    let mut stream = TcpStream::connect_timeout(&address, TIMEOUT)?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
+    stream.write_all(format!("GET /metrics HTTP/1.0\r\nHost: {admin}\r\n\r\n").as_bytes())?;
+    let mut page = String::new();
+    stream.take(METRICS_BYTES_MAX).read_to_string(&mut page)?;
+    if page.split(' ').nth(1) != Some("200") {
+        return Err(std::io::Error::other("the answer is not a page of metrics"));
+    }
+    Ok(page)
+}
+
+impl StageSums {
+    fn parse(page: &str) -> Self {
+        let mut sums = StageSums::default();
+        for line in page.lines() {
+            sums.add(line);
+        }
+        sums
+    }
+
+    fn add(&mut self, line: &str) -> Option<()> {
+        let (request, rest) = line
+            .strip_prefix("streambus_")?
+            .split_once("_stage_seconds_")?;
+        let (kind, rest) = rest.split_once('{')?;
+        let stage = rest.split_once("stage=\"")?.1.split('"').next()?;
+        let place = STAGES.iter().position(|one| *one == (request, stage))?;
+        let value: f64 = rest.rsplit(' ').next()?.parse().ok()?;
+        let (seconds, requests) = self.0.entry(place).or_default();
+        match kind {
+            "sum" => *seconds += value,
+            "count" => *requests += value,
+            _ => {}
+        }
+        Some(())
+    }
+
+    /// The means of the requests since an earlier scrape.
+    pub(crate) fn since(&self, before: &StageSums) -> Vec<Stage> {
+        let stages = self.0.iter().filter_map(|(place, (seconds, requests))| {
+            let earlier = before.0.get(place).copied().unwrap_or_default();
+            let ((request, name), requests) = (STAGES[*place], requests - earlier.1);
+            (requests > 0.0).then(|| Stage {
+                request,
+                name,
+                mean_ms: (seconds - earlier.0) * 1e3 / requests,
+            })
+        });
+        stages.collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stage_is_the_mean_over_all_cores_between_two_scrapes() {
+        let page = |sums: [(f64, u32); 2]| {
+            let cores = sums.iter().enumerate().map(|(core, (sum, count))| {
+                let name = "streambus_produce_stage_seconds";
+                let labels = format!("core=\"{core}\",stage=\"sync\"");
+                format!(
+                    "{name}_bucket{{{labels},le=\"1\"}} 77\n{name}_sum{{{labels}}} {sum}\n\
+                     {name}_count{{{labels}}} {count}\n"
+                )
+            });
+            StageSums::parse(&cores.collect::<Vec<_>>().concat())
+        };
+        let expected = Stage {
+            request: "produce",
+            name: "sync",
+            mean_ms: 2.0,
+        };
+        let before = page([(9.0, 10), (0.0, 0)]);
+        assert_eq!(page([(9.5, 410), (1.5, 600)]).since(&before), [expected]);
+        assert_eq!(before.since(&before), []);
+    }
+}

@@ -1,0 +1,199 @@
+//! What a load consists of. Scenarios are presets of it, and flags change single fields.
+
+use serde::{Deserialize, Serialize};
+use streambus_proto::records::Codec;
+
+use crate::error::PerfError;
+
+pub(crate) const KIB: u64 = 1 << 10;
+pub(crate) const MIB: u64 = 1 << 20;
+pub(crate) const GIB: u64 = 1 << 30;
+/// The largest record or batch. Brokers take requests of 100 MiB at most.
+pub(crate) const RECORD_BYTES_MAX: u64 = 32 * MIB;
+
+/// The load on one topic.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Workload {
+    pub(crate) topic: TopicShape,
+    pub(crate) records: RecordShape,
+    pub(crate) produce: Producing,
+    pub(crate) consume: Consuming,
+    pub(crate) connections: Connecting,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct TopicShape {
+    pub(crate) partitions: u32,
+    /// `None` for the broker's default.
+    pub(crate) replicas: Option<u16>,
+    pub(crate) is_compacted: bool,
+    /// Written before the measurement.
+    pub(crate) fill_bytes: u64,
+    /// Written to another topic after that, to push the records out of the broker's memory.
+    pub(crate) displace_bytes: u64,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct RecordShape {
+    /// The sizes of values are spread evenly from here to `bytes_max`.
+    pub(crate) bytes_min: u64,
+    pub(crate) bytes_max: u64,
+    /// If the values are the lines of a file: its checksum, so that agents use the same file.
+    pub(crate) lines_checksum: Option<u32>,
+    /// How many different keys there are; 0 for records without keys.
+    pub(crate) keys: u64,
+    /// Kafka's name of the codec.
+    pub(crate) compression: String,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Producing {
+    /// Each has a thread and a connection for each broker that leads a partition.
+    pub(crate) producers: u32,
+    /// Records a second of all producers, in an open loop. `None` for a closed loop.
+    pub(crate) rate: Option<u64>,
+    /// Whether the records of each second come in its first tenth.
+    pub(crate) in_bursts: bool,
+    pub(crate) batch_bytes: u64,
+    /// If set, a request has one batch, with at most this many records.
+    pub(crate) batch_records: Option<u32>,
+    pub(crate) linger_us: u64,
+    /// Requests that a connection sends without waiting for an answer.
+    pub(crate) in_flight: u32,
+    /// As on the wire: -1 for all replicas in sync, or 1.
+    pub(crate) acks: i16,
+    pub(crate) is_idempotent: bool,
+    /// If set, records are written in transactions of this many.
+    pub(crate) transaction_records: Option<u32>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Consuming {
+    /// How often each record is read during the measurement.
+    pub(crate) readers: u32,
+    /// The consumers that share the partitions of one reader.
+    pub(crate) consumers: u32,
+    /// Whether a reader is a consumer group. Otherwise its consumers have fixed partitions.
+    pub(crate) in_groups: bool,
+    /// Whether readers start again at the end of a filled topic. Otherwise the run ends there.
+    pub(crate) repeats: bool,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Connecting {
+    /// Threads that connect, ask for the broker's versions, and close.
+    pub(crate) loops: u32,
+    /// Idle connections to open, unless the broker refuses earlier.
+    pub(crate) idle: u32,
+    /// Connections that fetch and never read the answer.
+    pub(crate) stalled: u32,
+}
+
+impl Workload {
+    /// One producer that writes 1 KiB records to 16 partitions as fast as it can.
+    pub(crate) fn base() -> Self {
+        Workload {
+            topic: TopicShape {
+                partitions: 16,
+                ..TopicShape::default()
+            },
+            records: RecordShape {
+                bytes_min: KIB,
+                bytes_max: KIB,
+                compression: Codec::None.name().to_owned(),
+                ..RecordShape::default()
+            },
+            produce: Producing {
+                producers: 1,
+                batch_bytes: 64 * KIB,
+                // Brokers remember five batches of an idempotent producer.
+                in_flight: 5,
+                acks: -1,
+                is_idempotent: true,
+                ..Producing::default()
+            },
+            consume: Consuming {
+                consumers: 1,
+                ..Consuming::default()
+            },
+            connections: Connecting::default(),
+        }
+    }
+
+    /// The same topic and records, without any clients.
+    pub(crate) fn without_clients(&self) -> Self {
+        let mut idle = Workload {
+            topic: self.topic.clone(),
+            records: self.records.clone(),
+            ..Workload::base()
+        };
+        idle.produce.producers = 0;
+        idle.produce.batch_bytes = self.produce.batch_bytes;
+        idle.produce.batch_records = self.produce.batch_records;
+        idle
+    }
+
+    /// Whether readers start again at the end. They cannot if the end moves.
+    pub(crate) fn rereads(&self) -> bool {
+        self.consume.repeats && self.produce.producers == 0
+    }
+
+    pub(crate) fn codec(&self) -> Codec {
+        Codec::from_name(&self.records.compression).unwrap_or(Codec::None)
+    }
+
+    /// How many keys one producer uses in one partition; 0 without keys.
+    pub(crate) fn keys_each(&self, producers: u32) -> u64 {
+        let shares = u64::from(self.topic.partitions) * u64::from(producers.max(1));
+        self.records.keys.div_ceil(shares)
+    }
+
+    pub(crate) fn check_ranges(&self) -> Result<(), PerfError> {
+        let (records, produce, consume) = (&self.records, &self.produce, &self.consume);
+        let or_one = |count: Option<u32>| u64::from(count.unwrap_or(1));
+        let replicas = self.topic.replicas.unwrap_or(1);
+        let transaction = or_one(produce.transaction_records);
+        for (flag, value, least, most) in [
+            ("--partitions", self.topic.partitions.into(), 1, 100_000),
+            ("--replicas", replicas.into(), 1, 100),
+            ("--record-size", records.bytes_max, 1, RECORD_BYTES_MAX),
+            ("--record-size", records.bytes_min, 1, records.bytes_max),
+            ("--producers", produce.producers.into(), 0, 500),
+            ("--rate", produce.rate.unwrap_or(1), 1, 1_000_000_000),
+            ("--batch-size", produce.batch_bytes, 1, RECORD_BYTES_MAX),
+            ("--batch-records", or_one(produce.batch_records), 1, MIB),
+            ("--in-flight", produce.in_flight.into(), 1, 1_000),
+            ("--transaction-records", transaction, 1, MIB),
+            ("--readers", consume.readers.into(), 0, 500),
+            ("--consumers", consume.consumers.into(), 1, 500),
+            ("--connections", self.connections.idle.into(), 0, MIB),
+        ] {
+            if !(least..=most).contains(&value) {
+                return Err(PerfError::Usage(format!(
+                    "{flag} {value} is refused: it must be from {least} to {most}"
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Refuses numbers out of range, and combinations that measure nothing.
+    pub(crate) fn check(&self) -> Result<(), PerfError> {
+        self.check_ranges()?;
+        let (records, produce, consume) = (&self.records, &self.produce, &self.consume);
+        let has_backlog = consume.readers > 0 && self.topic.fill_bytes > 0;
+        let refusal = if Codec::from_name(&records.compression).is_none() {
+            let name = &records.compression;
+            format!("--compression {name} is refused: it must be none, gzip, snappy, lz4 or zstd")
+        } else if self.topic.is_compacted && records.keys == 0 {
+            "--keys 0 is refused: a compacted topic needs keys".to_owned()
+        } else if produce.producers == 0 && !has_backlog && self.connections.loops == 0 {
+            "nothing would be measured: use --producers, or --readers with --fill".to_owned()
+        } else if produce.transaction_records.is_some() && !produce.is_idempotent {
+            "--no-idempotence is refused: transactions need idempotence".to_owned()
+        } else {
+            return Ok(());
+        };
+        Err(PerfError::Usage(refusal))
+    }
+}

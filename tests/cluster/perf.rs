@@ -1,0 +1,148 @@
+//! `streambus perf` against real brokers. `perf/runner` tests what needs none. No test asserts a
+//! speed.
+
+use std::io::{BufRead, BufReader};
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+
+use serde_json::Value;
+
+use crate::cli::{CommandOutput, client};
+use crate::process::{Broker, eventually};
+
+const PROGRAM: &str = env!("CARGO_BIN_EXE_streambus");
+/// Ends a closed loop by its bytes, so that a slow machine measures some records too.
+const BY_BYTES: &str = "--warm-up 0 --duration 1m --bytes-max 30MB";
+
+/// Runs a command in `home`, which must succeed. Returns its report.
+fn perf(home: &Path, words: &str) -> Value {
+    let mut command = Command::new(PROGRAM);
+    command.current_dir(home).arg("perf").args(words.split(' '));
+    let ran = CommandOutput::from(command.arg("--format=json").output().unwrap());
+    assert_eq!(ran.code, Some(0), "{words}: {}", ran.errors);
+    serde_json::from_str(&ran.out).unwrap()
+}
+
+fn positive(value: &Value) -> bool {
+    value.as_f64().is_some_and(|number| number > 0.0)
+}
+
+#[test]
+fn a_run_reports_latencies_costs_and_stages_and_leaves_nothing_behind() {
+    let home = tempfile::tempdir().unwrap();
+    let broker = Broker::start(&home.path().join("data"), &[]);
+    let (bootstrap, admin) = (broker.core, broker.admin);
+    let words = format!(
+        "run end-to-end --bootstrap {bootstrap} --admin {admin} --duration 2s --rate 200 \
+         --json report.json --html report.html"
+    );
+    let report = perf(home.path(), &words);
+    let run = &report["runs"][0];
+    assert_eq!(report["version"], 1);
+    assert!(positive(&run["verified_records"]), "{run}");
+    for name in ["produce_p9999_ms", "end_to_end_p50_ms", "broker_memory_mib"] {
+        assert!(positive(&run["figures"][name]), "{name}: {run}");
+    }
+    assert!(positive(&run["shares"]["produce_p50_ms"]["value"]), "{run}");
+    let read = |name| std::fs::read_to_string(home.path().join(name)).unwrap();
+    assert_eq!(report, read("report.json").parse::<Value>().unwrap());
+    assert!(read("report.html").contains("Stages of a produce request"));
+    let topics = client(broker.core).list_topics().unwrap();
+    assert!(topics.iter().all(|topic| topic.is_internal), "{topics:?}");
+    assert_eq!(std::fs::read_dir(&home).unwrap().count(), 3);
+}
+
+#[test]
+fn a_comparison_of_two_listeners_has_a_ratio() {
+    let home = tempfile::tempdir().unwrap();
+    let broker = Broker::start(home.path(), &[]);
+    let (core, node) = (broker.core, broker.node);
+    let words =
+        format!("compare {core} {node} --scenario high-throughput --pairs 2 --no-probe {BY_BYTES}");
+    let report = perf(home.path(), &words);
+    let ratio = ["min", "median", "max"].map(|name| report["ratio"][name].as_f64().unwrap());
+    assert!(ratio[0] > 0.0 && ratio.is_sorted(), "{ratio:?}");
+    assert_eq!(report["comparisons"][0]["pairs"], 2);
+}
+
+#[test]
+fn groups_transactions_backlogs_and_backgrounds_are_verified() {
+    let home = tempfile::tempdir().unwrap();
+    let limit = [("STREAMBUS_LIMITS__CONNECTIONS_MAX", "100")];
+    let broker = Broker::start(home.path(), &limit);
+    let light = "--rate 200 --warm-up 0 --duration 500ms --partitions 4";
+    let table = [
+        format!("consumer-groups {light} --readers 2 --consumers 2"),
+        format!("transactions {light} --producers 2 --transaction-records 5 --readers 1 --groups"),
+        format!("transactions {light} --producers 1 --transaction-records 5"),
+        format!("compaction {light} --keys 10 --compression zstd"),
+        format!("beside-cold-readers {light} --fill 1MB --displace 1MB"),
+        format!("exhaust-connections {light} --connections 200"),
+        "backlog-drain --fill 4MB --rate 200".to_owned(),
+        "large-messages --record-size 2MB --warm-up 0 --duration 1m --bytes-max 8MB".to_owned(),
+    ];
+    for words in table {
+        let line = format!("run {words} --no-probe --bootstrap {}", broker.core);
+        let run = &perf(home.path(), &line)["runs"][0];
+        assert!(positive(&run["verified_records"]), "{words}: {run}");
+        let held = run["figures"]["connections_held"].as_f64();
+        assert!(held.is_none_or(|count| count < 100.0), "{run}");
+    }
+}
+
+#[test]
+fn a_failover_of_started_nodes_loses_nothing() {
+    let home = tempfile::tempdir().unwrap();
+    let words = "run failover --start streambus,node.cores=1,node.spin_us=0 --duration 3s \
+                 --rate 100 --no-probe";
+    let run = &perf(home.path(), words)["runs"][0];
+    assert!(positive(&run["figures"]["retries"]), "{run}");
+    assert!(positive(&run["verified_records"]), "{run}");
+    assert_eq!(std::fs::read_dir(&home).unwrap().count(), 0);
+}
+
+/// A process that is killed when this is dropped.
+struct Running(Child);
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        // It may have ended already.
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+fn spawn(words: &str) -> Running {
+    let mut command = Command::new(PROGRAM);
+    command.arg("perf").args(words.split(' '));
+    Running(command.stdout(Stdio::piped()).spawn().unwrap())
+}
+
+#[test]
+fn an_agent_sends_the_load_and_an_interrupted_run_deletes_its_topic() {
+    let home = tempfile::tempdir().unwrap();
+    let broker = Broker::start(home.path(), &[]);
+    let mut agent = spawn("agent --listen 127.0.0.1:0");
+    let (mut said, mut output) = (
+        String::new(),
+        BufReader::new(agent.0.stdout.take().unwrap()),
+    );
+    output.read_line(&mut said).unwrap();
+    let address = said.trim().rsplit(' ').next().unwrap();
+    let bootstrap = broker.core;
+    let words = format!("run end-to-end --rate 100 --no-probe -b {bootstrap} --agent {address}");
+    let report = perf(home.path(), &format!("{words} --duration 500ms"));
+    assert!(positive(&report["runs"][0]["verified_records"]), "{report}");
+
+    let mut client = client(broker.core);
+    let mut has_topic = || {
+        let topics = client.list_topics().unwrap();
+        topics.iter().any(|topic| !topic.is_internal)
+    };
+    eventually("the first topic is deleted", || !has_topic());
+    let mut run = spawn(&format!("{words} --duration 1h"));
+    eventually("the run creates its topic", &mut has_topic);
+    streambus_shards::ask_to_stop(run.0.id());
+    assert_eq!(run.0.wait().unwrap().code(), Some(1));
+    eventually("the second topic is deleted", || !has_topic());
+}
