@@ -45,8 +45,6 @@ class Broker:
         self.name, self.bootstrap, self.log = name, f"127.0.0.1:{port}", home / "log"
         # The last port of its block, if it has one.
         self.admin = f"127.0.0.1:{port + PORT_STEP - 1}"
-        # What it did beside the rows.
-        self.work = {}
         self._started_with = command, home, port, environment
         self.start()
 

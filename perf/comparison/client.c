@@ -1,23 +1,15 @@
 /* What rdkafka_performance can't do for a comparison: make and remove a topic, count what is in it,
- * produce one record at a time, time each record of a producer that sends all it can, and work at a
- * bounded pace in the background.
+ * and produce one record at a time.
  *
  * usage: client BROKERS create TOPIC PARTITIONS [copies=N] [SETTING=VALUE ...]
  *        client BROKERS delete TOPIC
  *        client BROKERS count TOPIC PARTITIONS      prints the records that a consumer got, and their bytes
  *        client BROKERS one TOPIC BYTES COUNT       prints the microseconds of each, a line each
- *        client BROKERS load TOPIC BYTES COUNT      the same, from produce to delivery
- *        client BROKERS feed TOPIC BYTES RATE       produces RATE records a second to all partitions
- *        client BROKERS reread TOPIC PARTITIONS RATE consumes all, again and again, RATE MB a second
- *        client BROKERS bounds TOPIC PARTITIONS     prints the sums of log starts and of log ends
- *
- * `feed` and `reread` print a line when they are at it, and go on until they get SIGTERM.
  *
  * Exit code 0 when all went well, else 1 and a line on stderr.
  */
 #include <inttypes.h>
 #include <librdkafka/rdkafka.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -169,15 +161,11 @@ static double now_us(void) {
 }
 
 static int delivered;
-/* If it is there: the microseconds of each delivery. */
-static int64_t *latencies;
 
 static void on_delivery(rd_kafka_t *rk, const rd_kafka_message_t *message, void *opaque) {
         (void)rk, (void)opaque;
         if (message->err)
                 fail("delivery", rd_kafka_err2str(message->err));
-        if (latencies)
-                latencies[delivered] = rd_kafka_message_latency(message);
         delivered++;
 }
 
@@ -231,114 +219,11 @@ static void one(rd_kafka_conf_t *conf, const char *topic, size_t bytes, int want
         end_producer(&to);
 }
 
-/* As kafka-producer-perf-test does: the client's buffer of 32 MiB is always full. */
-static void load(rd_kafka_conf_t *conf, const char *topic, size_t bytes, int wanted) {
-        int all   = WARM_UP + wanted;
-        latencies = calloc((size_t)all, sizeof(*latencies));
-        set(conf, "batch.size", "65536");
-        set(conf, "queue.buffering.max.kbytes", "32768");
-        struct producer to = start_producer(conf, topic, bytes, "50");
-        for (int i = 0; i < all;) {
-                if (produce(&to, RD_KAFKA_PARTITION_UA))
-                        i++;
-                else
-                        rd_kafka_poll(to.rk, 1);
-                rd_kafka_poll(to.rk, 0);
-        }
-        while (delivered < all)
-                rd_kafka_poll(to.rk, 1000);
-        for (int i = WARM_UP; i < all; i++)
-                printf("%" PRId64 "\n", latencies[i]);
-        end_producer(&to);
-        free(latencies);
-}
-
-static volatile sig_atomic_t stopped;
-
-static void on_term(int number) {
-        (void)number;
-        stopped = 1;
-}
-
-/* Says that the work is under way. */
-static void going(void) {
-        puts("going");
-        fflush(stdout);
-}
-
-/* Sleeps until `done` of `rate` a second are due, by a clock that began at `began`. */
-static void pace(double began, double done, double rate) {
-        double early = began + done / rate * 1e6 - now_us();
-        if (early > 1000) {
-                struct timespec rest = {(time_t)(early / 1e6), (long)early % 1000000 * 1000};
-                nanosleep(&rest, NULL);
-        }
-}
-
-/* Does not wait for room: what a full buffer does not take is not sent later, so the pace holds. */
-static void feed(rd_kafka_conf_t *conf, const char *topic, size_t bytes, int rate) {
-        set(conf, "sticky.partitioning.linger.ms", "0");
-        struct producer to = start_producer(conf, topic, bytes, "50");
-        double began       = now_us();
-        for (int64_t i = 0; !stopped; i++) {
-                int before = delivered;
-                produce(&to, RD_KAFKA_PARTITION_UA);
-                rd_kafka_poll(to.rk, 0);
-                if (!before && delivered)
-                        going();
-                if (i % 100 == 99)
-                        pace(began, (double)i, rate);
-        }
-        rd_kafka_flush(to.rk, TIMEOUT_MS);
-        end_producer(&to);
-}
-
-static void reread(rd_kafka_conf_t *conf, const char *topic, int partitions, int mb_per_second) {
-        set(conf, "queued.max.messages.kbytes", "16384");
-        rd_kafka_t *rk = start_consumer(conf);
-        double bytes = 0, began = now_us();
-        int ended = partitions;
-        while (!stopped) {
-                if (ended == partitions) {
-                        assign_from_beginning(rk, topic, partitions);
-                        ended = 0;
-                }
-                rd_kafka_message_t *message = rd_kafka_consumer_poll(rk, 100);
-                if (!message)
-                        continue;
-                if (message->err == RD_KAFKA_RESP_ERR__PARTITION_EOF)
-                        ended++;
-                else if (message->err)
-                        fail("reread", rd_kafka_message_errstr(message));
-                else if (bytes == 0)
-                        going();
-                bytes += (double)message->len;
-                rd_kafka_message_destroy(message);
-                pace(began, bytes, mb_per_second * 1e6);
-        }
-        rd_kafka_consumer_close(rk);
-        rd_kafka_destroy(rk);
-}
-
-static void bounds(rd_kafka_conf_t *conf, const char *topic, int partitions) {
-        rd_kafka_t *rk = start(RD_KAFKA_CONSUMER, conf);
-        int64_t low, high, lows = 0, highs = 0;
-        for (int i = 0; i < partitions; i++) {
-                if (rd_kafka_query_watermark_offsets(rk, topic, i, &low, &high, TIMEOUT_MS))
-                        fail("bounds", topic);
-                lows += low;
-                highs += high;
-        }
-        printf("%" PRId64 " %" PRId64 "\n", lows, highs);
-        rd_kafka_destroy(rk);
-}
-
 int main(int argc, char **argv) {
         rd_kafka_conf_t *conf = rd_kafka_conf_new();
         const char *verb      = argc > 3 ? argv[2] : "";
         if (argc > 3)
                 set(conf, "bootstrap.servers", argv[1]);
-        signal(SIGTERM, on_term);
         if (argc >= 5 && !strcmp(verb, "create"))
                 create(conf, argv[3], atoi(argv[4]), argv + 5);
         else if (argc == 4 && !strcmp(verb, "delete"))
@@ -347,14 +232,6 @@ int main(int argc, char **argv) {
                 count(conf, argv[3], atoi(argv[4]));
         else if (argc == 6 && !strcmp(verb, "one"))
                 one(conf, argv[3], (size_t)atol(argv[4]), atoi(argv[5]));
-        else if (argc == 6 && !strcmp(verb, "load"))
-                load(conf, argv[3], (size_t)atol(argv[4]), atoi(argv[5]));
-        else if (argc == 6 && !strcmp(verb, "feed"))
-                feed(conf, argv[3], (size_t)atol(argv[4]), atoi(argv[5]));
-        else if (argc == 6 && !strcmp(verb, "reread"))
-                reread(conf, argv[3], atoi(argv[4]), atoi(argv[5]));
-        else if (argc == 5 && !strcmp(verb, "bounds"))
-                bounds(conf, argv[3], atoi(argv[4]));
         else
                 fail("usage", "client BROKERS VERB TOPIC ...; see client.c");
         return 0;
