@@ -35,6 +35,7 @@ mod rebalance;
 mod records;
 mod restore;
 mod scrub;
+mod security;
 mod services;
 mod settings;
 mod slow_clients;
