@@ -7,6 +7,7 @@ mod audit;
 mod commands;
 mod logins;
 mod nodes;
+mod perf;
 
 use std::fs;
 use std::net::SocketAddr;

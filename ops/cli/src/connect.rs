@@ -24,7 +24,7 @@ const PATIENCE: Duration = Duration::from_secs(10);
 const METADATA_WITHIN: Duration = Duration::from_secs(3);
 
 /// The default of `--bootstrap`.
-pub(crate) fn local_broker() -> String {
+pub fn local_broker() -> String {
     let mut sources = [from_variable(), profile::current_bootstrap()];
     if profile::is_flagged() {
         sources.reverse();

@@ -15,7 +15,7 @@ mod arguments;
 pub mod cluster;
 pub mod completion;
 mod confirm;
-mod connect;
+pub mod connect;
 mod error;
 pub mod files;
 pub mod group;

@@ -5,15 +5,18 @@
 
 use std::io::{ErrorKind, IoSlice, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
+use std::pin::pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use streambus_client::blocking::{Client, ClientConfig};
 use streambus_client::connection::ConnectionError;
-use streambus_client::driver::{Pending, Stream, TransportError};
+use streambus_client::driver::{Pending, Secured, Stream, Transport, TransportError, open};
 use streambus_client::error::ClientError;
 use streambus_client::request::{Request, encode};
+use streambus_client::security::Security;
 use streambus_client::versions::Versions;
 use streambus_proto::frame::LENGTH_BYTES;
 use streambus_proto::ids::TopicId;
@@ -35,6 +38,7 @@ pub(crate) type Address = (String, u16);
 #[derive(Debug, Clone)]
 pub(crate) struct Endpoint {
     pub(crate) bootstrap: String,
+    pub(crate) security: Security,
 }
 
 /// The leader of each partition of a topic.
@@ -48,6 +52,7 @@ impl Endpoint {
     pub(crate) fn plain(bootstrap: impl Into<String>) -> Self {
         Endpoint {
             bootstrap: bootstrap.into(),
+            security: Security::default(),
         }
     }
 
@@ -60,7 +65,7 @@ impl Endpoint {
             client_id: CLIENT_ID.to_owned(),
             ..ClientConfig::default()
         };
-        Client::connect(bootstrap, config)
+        Client::connect_securely(bootstrap, config, self.security.clone())
     }
 
     /// Asks for the leaders of a topic. If the bootstrap broker has died, one of `known` answers.
@@ -83,9 +88,15 @@ impl Endpoint {
 
     /// Connects to one broker, and learns its versions.
     pub(crate) fn link(&self, address: &Address, timeout: Duration) -> Result<Link, ClientError> {
+        let transport = Secured::new(Arc::new(PlainTransport), self.security.clone());
+        let (host, port) = (address.0.as_str(), address.1);
+        let stream = match self.security.login {
+            Some(_) => ready(open(&transport, host, port, timeout))?,
+            None => ready(transport.connect(host, port, timeout))?,
+        };
         let mut link = Link {
             outbox: Outbox {
-                stream: Box::new(PlainStream::connect(address, timeout)?),
+                stream,
                 versions: Versions::default(),
                 sent: 0,
             },
@@ -235,10 +246,32 @@ impl Inbox {
 }
 
 /// The result of a call of a stream that blocks.
-fn ready<T>(mut call: Pending<'_, T>) -> T {
-    match call.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
+fn ready<T>(call: impl Future<Output = T>) -> T {
+    match pin!(call).poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(done) => done,
         Poll::Pending => unreachable!("the stream blocks"),
+    }
+}
+
+/// Opens a [`PlainStream`]. The client puts TLS and the login on top of it.
+#[derive(Debug)]
+struct PlainTransport;
+
+impl Transport for PlainTransport {
+    fn connect<'a>(
+        &'a self,
+        host: &'a str,
+        port: u16,
+        timeout: Duration,
+    ) -> Pending<'a, Result<Box<dyn Stream>, TransportError>> {
+        Box::pin(async move {
+            let stream = PlainStream::connect(&(host.to_owned(), port), timeout)?;
+            Ok(Box::new(stream) as Box<dyn Stream>)
+        })
+    }
+
+    fn sleep(&self, time: Duration) -> Pending<'_, ()> {
+        Box::pin(async move { std::thread::sleep(time) })
     }
 }
 
@@ -268,6 +301,8 @@ impl PlainStream {
     fn write_all(&mut self, parts: &[&[u8]]) -> Result<(), TransportError> {
         let mut slices: Vec<_> = parts.iter().map(|part| IoSlice::new(part)).collect();
         let mut left = slices.as_mut_slice();
+        // Skips empty parts, whose write would look like a closed connection.
+        IoSlice::advance_slices(&mut left, 0);
         while !left.is_empty() {
             match self.0.write_vectored(left) {
                 Ok(0) => return Err(TransportError::Closed),

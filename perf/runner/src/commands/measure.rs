@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
 use streambus_cli::Format;
+use streambus_cli::connect::local_broker;
 
 use super::Delivery;
 use super::flags::SharedFlags;
@@ -88,6 +89,12 @@ with_shared_flags!(verb {
         /// the same for the second broker
         #[argh(option)]
         second_admin: Vec<String>,
+        /// the profile with TLS and the login for the first broker (default: the current one)
+        #[argh(option)]
+        first_profile: Option<String>,
+        /// the same for the second broker
+        #[argh(option)]
+        second_profile: Option<String>,
     }
 });
 
@@ -110,7 +117,7 @@ fn one_side(
         }
         (None, Some(target)) => target.clone(),
         (bootstrap, None) => {
-            let bootstrap = bootstrap.cloned().unwrap_or_else(default_bootstrap);
+            let bootstrap = bootstrap.cloned().unwrap_or_else(local_broker);
             if !bootstrap.split(',').all(is_address) {
                 return usage(format!(
                     "--bootstrap {bootstrap} is refused: it must be HOST:PORT"
@@ -119,15 +126,7 @@ fn one_side(
             Target::Running(bootstrap)
         }
     };
-    let admins = admins.to_vec();
-    Ok(Side { target, admins })
-}
-
-fn default_bootstrap() -> String {
-    let named = std::env::var("STREAMBUS_BOOTSTRAP").ok();
-    named
-        .filter(|one| !one.is_empty())
-        .unwrap_or_else(|| "127.0.0.1:9092".to_owned())
+    Side::new(target, admins, None)
 }
 
 /// Each scenario once, in the order in which they were named.
@@ -206,13 +205,17 @@ impl CompareVerb {
             &self.scenario
         });
         let sides = [
-            (&self.first, &self.admin),
-            (&self.second, &self.second_admin),
+            Side::new(
+                self.first.clone(),
+                &self.admin,
+                self.first_profile.as_deref(),
+            )?,
+            Side::new(
+                self.second.clone(),
+                &self.second_admin,
+                self.second_profile.as_deref(),
+            )?,
         ];
-        let sides = sides.map(|(target, admins)| Side {
-            target: target.clone(),
-            admins: admins.clone(),
-        });
         let mut session = Session::new(self.shared(), &scenarios, true)?;
         session.each_plan(&sides, |runner, subjects, plan, report| {
             let comparison = compare(runner, subjects, plan, pairs, &mut report.runs)?;

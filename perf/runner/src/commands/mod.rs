@@ -12,9 +12,10 @@ use std::time::Duration;
 use argh::{ArgsInfo, FromArgValue, FromArgs};
 use serde_json::json;
 use streambus_cli::parse::EXIT_USAGE;
-use streambus_cli::{CliError, Format, as_called, output};
+use streambus_cli::{CliError, Format, as_called, output, profile};
 
 use crate::agent::{Agent, read_token};
+use crate::connect::Endpoint;
 use crate::error::{Context, PerfError};
 use crate::load::Lines;
 use crate::probe::machine_limits;
@@ -205,13 +206,31 @@ impl AgentVerb {
         let agent = Agent {
             token: self.token_file.as_deref().map(read_token).transpose()?,
             lines: self.lines.as_deref().map(Lines::open).transpose()?,
-            endpoint: None,
+            endpoint: secured_endpoint(profile::current()?)?,
         };
         let listener = agent.listen(&self.listen)?;
-        session::raise_descriptor_limit();
+        session::prepare_process();
         let address = listener.local_addr().cannot("listen")?;
         output::print(&format!("agent listens on {address}\n")).map_err(CliError::Output)?;
         agent.serve(&listener);
         Ok(Delivery::default())
     }
+}
+
+/// The only cluster that an agent with credentials talks to. Otherwise a run could have them sent
+/// to any address.
+fn secured_endpoint(profile: profile::Profile) -> Result<Option<Endpoint>, PerfError> {
+    let profile::Profile {
+        bootstrap,
+        security,
+    } = profile;
+    if security.tls.is_none() && security.login.is_none() {
+        return Ok(None);
+    }
+    let why = "the agent's profile has credentials, so it must name their cluster in `bootstrap`";
+    let bootstrap = bootstrap.ok_or_else(|| PerfError::Usage(why.to_owned()))?;
+    Ok(Some(Endpoint {
+        bootstrap,
+        security,
+    }))
 }

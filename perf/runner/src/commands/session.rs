@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use streambus_cli::{CliError, Format, interrupt};
+use streambus_cli::{CliError, Format, interrupt, profile};
+use streambus_client::security::Security;
 
 use super::Delivery;
 use super::flags::SharedFlags;
@@ -72,7 +73,7 @@ impl Outputs {
 
 /// A runner that shows its progress on a terminal, and stops at Ctrl-C.
 pub(super) fn runner(agents: Vec<String>, token: String) -> Result<Runner, PerfError> {
-    raise_descriptor_limit();
+    prepare_process();
     let bar = ProgressBar::new_spinner();
     if let Ok(style) = ProgressStyle::with_template("{spinner} {prefix}: {wide_msg}") {
         bar.set_style(style);
@@ -88,8 +89,12 @@ pub(super) fn runner(agents: Vec<String>, token: String) -> Result<Runner, PerfE
     })
 }
 
-/// Many connections need more than the usual 1,024. If this fails, they report it.
-pub(super) fn raise_descriptor_limit() {
+/// Makes this process fit to send load.
+pub(super) fn prepare_process() {
+    // glibc returns freed batches to the kernel, and faults them in again, which halves the
+    // generator's rate. After it has freed one block of this size, it keeps twice as much.
+    drop(std::hint::black_box(Vec::<u8>::with_capacity(30 << 20)));
+    // Many connections need more than the usual 1,024. If this fails, they report it.
     let maximum = getrlimit(Resource::Nofile).maximum;
     let current = maximum;
     let _ = setrlimit(Resource::Nofile, Rlimit { current, maximum });
@@ -100,9 +105,28 @@ pub(super) fn raise_descriptor_limit() {
 pub(super) struct Side {
     pub(super) target: Target,
     pub(super) admins: Vec<String>,
+    pub(super) security: Security,
 }
 
 impl Side {
+    /// The current profile is that of a running cluster, so a started broker gets only a named one.
+    pub(super) fn new(
+        target: Target,
+        admins: &[String],
+        profile: Option<&str>,
+    ) -> Result<Self, PerfError> {
+        let profile = match (profile, &target) {
+            (Some(name), _) => profile::load(name)?,
+            (None, Target::Running(_)) => profile::current()?,
+            (None, _) => profile::Profile::default(),
+        };
+        Ok(Side {
+            target,
+            admins: admins.to_vec(),
+            security: profile.security,
+        })
+    }
+
     /// Why a plan cannot run on this broker.
     pub(super) fn obstacle(&self, plan: &Plan) -> Option<&'static str> {
         let is_ours =
@@ -204,7 +228,10 @@ impl Session {
         self.runner.bar.set_prefix(plan.scenario.name);
         let subject = match &side.target {
             Target::Running(bootstrap) => {
-                let mut subject = Subject::running(Endpoint::plain(bootstrap));
+                let mut subject = Subject::running(Endpoint {
+                    bootstrap: bootstrap.clone(),
+                    security: side.security.clone(),
+                });
                 subject.endpoint.client()?;
                 for admin in &side.admins {
                     stages::metrics(admin).cannot(format_args!("read the metrics at {admin}"))?;
@@ -215,7 +242,7 @@ impl Session {
                 };
                 subject
             }
-            Target::Start(recipe) => self.start(recipe.clone(), plan)?,
+            Target::Start(recipe) => self.start(recipe.clone(), plan, &side.security)?,
             Target::Discard => {
                 let (subject, sink) = discarding()?;
                 self.sinks.push(sink);
@@ -236,7 +263,12 @@ impl Session {
         Ok(subject)
     }
 
-    fn start(&self, mut recipe: Recipe, plan: &Plan) -> Result<Subject, PerfError> {
+    fn start(
+        &self,
+        mut recipe: Recipe,
+        plan: &Plan,
+        security: &Security,
+    ) -> Result<Subject, PerfError> {
         let stress = plan.scenario.stress;
         let least = if stress == Some(Stress::Failover) {
             3
@@ -251,7 +283,7 @@ impl Session {
         recipe
             .settings
             .extend(disk.as_ref().map(SmallDisk::setting));
-        let subject = LocalCluster::start(&self.runner, &recipe, nodes, self.dir())?;
+        let subject = LocalCluster::start(&self.runner, &recipe, nodes, self.dir(), security)?;
         Ok(Subject { disk, ..subject })
     }
 

@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use streambus_client::blocking::NewTopic;
+use streambus_client::security::Security;
 use tempfile::TempDir;
 
 use crate::connect::Endpoint;
@@ -99,6 +100,7 @@ impl Drop for Node {
 pub(crate) struct LocalCluster {
     name: String,
     nodes: Vec<Node>,
+    security: Security,
     /// After `nodes`, so that they end first.
     _home: TempDir,
 }
@@ -110,6 +112,7 @@ impl LocalCluster {
         recipe: &Recipe,
         count: usize,
         dir: &Path,
+        security: &Security,
     ) -> Result<Subject, PerfError> {
         let home = tempfile::Builder::new()
             .prefix("streambus-perf-")
@@ -144,6 +147,7 @@ impl LocalCluster {
         let mut cluster = LocalCluster {
             name: recipe.name.clone(),
             nodes: nodes.collect(),
+            security: security.clone(),
             _home: home,
         };
         cluster.revive(runner)?;
@@ -159,7 +163,10 @@ impl LocalCluster {
 
     fn endpoint(&self) -> Endpoint {
         let addresses: Vec<_> = self.nodes.iter().map(|node| node.place.clients()).collect();
-        Endpoint::plain(addresses.join(","))
+        Endpoint {
+            bootstrap: addresses.join(","),
+            security: self.security.clone(),
+        }
     }
 
     pub(crate) fn process_ids(&self) -> Vec<u32> {

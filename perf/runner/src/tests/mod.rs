@@ -10,12 +10,14 @@ use argh::FromArgs;
 use serde_json::Value;
 
 use crate::PerfCommand;
-use crate::agent::Agent;
+use crate::agent::{Agent, RemoteCrew};
+use crate::connect::Endpoint;
 use crate::error::PerfError;
-use crate::load::Lines;
+use crate::load::{Job, Lines, Order, Window};
 use crate::report::figure;
 use crate::scenarios::SCENARIOS;
 use crate::sink::Sink;
+use crate::workload::Workload;
 use store::{Fault, FaultyStore};
 
 /// One record at a time, until there are 200. However slow the machine is, all faults happen.
@@ -278,11 +280,14 @@ fn the_search_reports_a_rate_that_held() {
 }
 
 fn start_agent(token: Option<&str>, lines: Option<Arc<Lines>>) -> String {
-    let agent = Agent {
+    serve(Agent {
         token: token.map(str::to_owned),
         lines,
         endpoint: None,
-    };
+    })
+}
+
+fn serve(agent: Agent) -> String {
     let listener = agent.listen("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
     std::thread::spawn(move || agent.serve(&listener));
@@ -337,6 +342,37 @@ fn an_agent_needs_its_token_and_its_own_copy_of_a_file() {
         server.run(&format!("{lines} {agent}")).unwrap().good()["verified_records"],
         10
     );
+}
+
+#[test]
+fn an_agent_with_a_cluster_of_its_own_ignores_the_address_in_a_job() {
+    let (named, own) = (Server::new(Fault::None), Server::new(Fault::None));
+    let mut client = Endpoint::plain(own.sink.address.to_string())
+        .client()
+        .unwrap();
+    client.create_topic("t", 16, 1).unwrap();
+    let endpoint = Some(Endpoint::plain(own.sink.address.to_string()));
+    let agent = serve(Agent {
+        token: None,
+        lines: None,
+        endpoint,
+    });
+    let job = Job {
+        bootstrap: named.sink.address.to_string(),
+        topic: "t".to_owned(),
+        workload: Workload::base(),
+        window: Window::OPEN,
+        share: (0, 1),
+        first_writer: 0,
+        keys_each: 0,
+        backlog: Vec::new(),
+        bytes_max: 1,
+        expects_refusal: false,
+    };
+    let mut crew = RemoteCrew::prepare(&agent, "", &job).unwrap();
+    crew.obey(Order::Start(Duration::ZERO)).unwrap();
+    crew.finish().unwrap();
+    assert!(named.store.values().is_empty() && !own.store.values().is_empty());
 }
 
 #[test]
@@ -422,7 +458,7 @@ fn text_of_users_stays_text_in_the_page_and_on_the_terminal() {
         scenario,
         workload: scenario.workload(),
         background: None,
-        window: crate::load::Window::OPEN,
+        window: Window::OPEN,
         bytes_max: None,
         lines: None,
         fault: None,

@@ -1,0 +1,23 @@
+//! `streambus perf` on secured listeners.
+
+use serde_json::Value;
+
+use super::*;
+
+#[test]
+fn each_side_of_a_comparison_connects_with_its_own_profile() {
+    let site = Site::new();
+    let broker = site.start(0, SECURED);
+    site.admin(&broker, &[]);
+    let login = "user = 'admin'\npassword_file = 'admin.password'\n";
+    fs::write(site.path("sasl.toml"), login).unwrap();
+    fs::write(site.path("tls.toml"), format!("{login}ca_file = 'ca.pem'")).unwrap();
+    let (tls, sasl) = (broker.core, broker.node);
+    let load = "end-to-end --rate 100 --duration 300ms --no-probe --format json";
+    let profiles = "--first-profile tls.toml --second-profile sasl.toml";
+    let line = format!("perf compare {tls} {sasl} {profiles} --pairs 1 --scenario {load}");
+    let compared: Value = site.good(&line).out.parse().unwrap();
+    assert_eq!(compared["comparisons"][0]["pairs"], 1, "{compared}");
+    site.good(&format!("perf run {load} -b {tls} --profile tls.toml"));
+    assert_eq!(site.run(&format!("perf run {load} -b {tls}")).code, Some(1));
+}
