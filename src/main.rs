@@ -27,6 +27,7 @@ use streambus_cli::{
     transaction::TransactionCommand,
     user::UserCommand,
 };
+use streambus_runner::PerfCommand;
 
 use commands::{
     check::{self, Check},
@@ -70,6 +71,7 @@ enum Command {
     Security(SecurityCommand),
     Health(HealthCommand),
     Storage(StorageCommand),
+    Perf(PerfCommand),
     Completion(CompletionCommand),
     Version(Version),
 }
@@ -141,6 +143,7 @@ fn run(command: Command) -> ExitCode {
             }
         },
         Command::Storage(storage) => storage.run(),
+        Command::Perf(perf) => perf.run(),
         Command::Completion(completion) => printed(&completion.text::<Arguments>()),
         Command::Version(Version { format }) => printed(&match format {
             Format::Text => format!("streambus {VERSION}\n"),

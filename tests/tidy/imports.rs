@@ -12,6 +12,7 @@ const CRATES: &[(&str, &str)] = &[
     ("proto/auth", ""),
     ("proto/client", "auth proto"),
     ("shards", ""),
+    ("shards/mapped", ""),
     ("shards/planted", ""),
     ("storage", "planted proto shards"),
     ("src/rules", "planted proto"),
@@ -27,9 +28,10 @@ const CRATES: &[(&str, &str)] = &[
     ("ops/audit", "client proto settings telemetry"),
     ("ops/cli", "auth client proto rules settings"),
     ("perf", "proto shards storage"),
+    ("perf/runner", "cli client mapped proto settings"),
     (
         ".",
-        "admin audit auth broker cli features metadata proto security settings shards storage telemetry",
+        "admin audit auth broker cli features metadata proto runner security settings shards storage telemetry",
     ),
     (
         "tests",
