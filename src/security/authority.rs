@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
-    Issuer, KeyPair, KeyUsagePurpose,
+    Issuer, KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256,
 };
 
 /// The value of `cluster.tls_node_subjects` for the nodes of such an authority.
@@ -66,7 +66,7 @@ impl Authority {
     /// # Errors
     /// Only if the library fails.
     pub fn create() -> Result<PemPair, String> {
-        let key = KeyPair::generate().map_err(|error| error.to_string())?;
+        let key = new_key()?;
         let certificate = own_parameters(&key)?.self_signed(&key);
         Ok(PemPair {
             certificate: certificate.map_err(|error| error.to_string())?.pem(),
@@ -123,11 +123,16 @@ impl Authority {
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.is_ca = IsCa::ExplicitNoCa;
         params.use_authority_key_identifier_extension = true;
-        let key = KeyPair::generate().map_err(|error| error.to_string())?;
+        let key = new_key()?;
         let certificate = params.signed_by(&key, &self.0);
         Ok(PemPair {
             certificate: certificate.map_err(|error| error.to_string())?.pem(),
             key: key.serialize_pem(),
         })
     }
+}
+
+/// Every client knows P-256, and its handshakes are the fastest.
+fn new_key() -> Result<KeyPair, String> {
+    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(|error| error.to_string())
 }

@@ -85,7 +85,7 @@ pub enum ConsumeError {
     #[error("offset {} is not in the log", .0.0)]
     OutOfRange(Offset),
     /// The broker refused for good.
-    #[error("refused: {0:?}")]
+    #[error("refused: {0}")]
     Refused(ErrorCode),
     /// The records cannot be read.
     #[error("records behind offset {}: {error}", .position.0)]

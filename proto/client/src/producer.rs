@@ -111,7 +111,7 @@ pub enum BatchResult {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum DeliveryError {
     /// The broker refused it for good: it is not stored.
-    #[error("refused: {0:?}")]
+    #[error("refused: {0}")]
     Refused(ErrorCode),
     /// Time ran out before it was sent: it is not stored.
     #[error("not sent in time")]

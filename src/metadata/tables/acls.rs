@@ -118,7 +118,7 @@ mod tests {
     }
 
     impl Golden for Edit<AclExists> {
-        const BYTES: &'static [u8] = b"";
+        const BYTES: &'static [u8] = b"\x8c\x00\x1d\x00\x00\x00\x02\x04\x05\x03t\xff\xff\xff\xff\xff\xff\xffUser:a\xff\xff*\xff\xff\xff\xff\xff\xff\xff\x01";
 
         fn sample() -> Self {
             let (key, record) = (acl(), Some(AclExists));
@@ -127,7 +127,7 @@ mod tests {
     }
 
     impl Golden for CreateAcls {
-        const BYTES: &'static [u8] = b"";
+        const BYTES: &'static [u8] = b"(\x00$\x00\x00\x00\x02\x04\x05\x03t\xff\xff\xff\xff\xff\xff\xffUser:a\xff\xff*\xff\xff\xff\xff\xff\xff\xff\xe4\xff\xff\xff\x01\x00\x00\x00";
 
         fn sample() -> Self {
             CreateAcls { acls: vec![acl()] }
@@ -135,7 +135,7 @@ mod tests {
     }
 
     impl Golden for DeleteAcls {
-        const BYTES: &'static [u8] = b"";
+        const BYTES: &'static [u8] = b")\x00$\x00\x00\x00\x02\x04\x05\x03t\xff\xff\xff\xff\xff\xff\xffUser:a\xff\xff*\xff\xff\xff\xff\xff\xff\xff\xe4\xff\xff\xff\x01\x00\x00\x00";
 
         fn sample() -> Self {
             DeleteAcls { acls: vec![acl()] }

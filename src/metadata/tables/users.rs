@@ -109,7 +109,7 @@ mod tests {
     use crate::derived::Golden;
 
     impl Golden for AlterUser {
-        const BYTES: &'static [u8] = b"";
+        const BYTES: &'static [u8] = b"*\x00S\x00\x00\x00\x01saltstoredserver\x02\x00\x10\x00\x00\xeb\xff\xff\xff\x04\x00\x00\x00\xe7\xff\xff\xff\x06\x00\x00\x00\xe5\xff\xff\xff\x06\x00\x00\x00decoya\xff\xff\xff\xff\xff\xff\xff\xc5\xff\xff\xff\x01\x00\x00\x00\xce\xff\xff\xff\x01\x00\x00\x00\xe3\xff\xff\xff\x05\x00\x00\x00";
 
         fn sample() -> Self {
             let credential = StoredCredential {
@@ -129,7 +129,7 @@ mod tests {
     }
 
     impl Golden for Edit<User> {
-        const BYTES: &'static [u8] = b"";
+        const BYTES: &'static [u8] = b"\x8d\x00>\x00\x00\x00saltstoredserver\x02\x00\x10\x00\x00\xeb\xff\xff\xff\x04\x00\x00\x00\xe7\xff\xff\xff\x06\x00\x00\x00\xe5\xff\xff\xff\x06\x00\x00\x00a\xff\xff\xff\xff\xff\xff\xff\x01\xda\xff\xff\xff\x01\x00\x00\x00";
 
         fn sample() -> Self {
             let credentials = AlterUser::sample().set;
@@ -139,7 +139,8 @@ mod tests {
     }
 
     impl Golden for Edit<DecoyKey> {
-        const BYTES: &'static [u8] = b"";
+        const BYTES: &'static [u8] =
+            b"\x8e\x00\x0e\x00\x00\x00decoy\x01\xfa\xff\xff\xff\x05\x00\x00\x00";
 
         fn sample() -> Self {
             let (key, record) = ((), Some(AlterUser::sample().decoy_key));

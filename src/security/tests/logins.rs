@@ -137,7 +137,11 @@ struct Issuer {
 
 impl Issuer {
     fn new(id: &'static str) -> Issuer {
-        let key = EncodingKey::from_ec_der(&rcgen::KeyPair::generate().unwrap().serialize_der());
+        let key = EncodingKey::from_ec_der(
+            &rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+                .unwrap()
+                .serialize_der(),
+        );
         Issuer { key, id }
     }
 

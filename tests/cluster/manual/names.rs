@@ -39,7 +39,24 @@ const OTHER_NAMES: &[&str] = &[
 ];
 /// A dotted name with such an end is a file or a host.
 const OTHER_ENDS: &[&str] = &[
-    "com", "csv", "gz", "json", "key", "log", "md", "new", "password", "pem", "profile", "properties", "rs", "service", "sh", "tbl", "toml", "txt",
+    "com",
+    "csv",
+    "gz",
+    "json",
+    "key",
+    "log",
+    "md",
+    "new",
+    "password",
+    "pem",
+    "profile",
+    "properties",
+    "rs",
+    "service",
+    "sh",
+    "tbl",
+    "toml",
+    "txt",
     "yaml",
 ];
 

@@ -199,7 +199,7 @@ impl Client {
     }
 }
 
-/// See [`driver::open`](crate::driver::open). The futures of the stream are ready when first polled.
+/// See [`driver::open`](crate::driver::open). The stream's futures are ready when first polled.
 pub fn open(
     host: &str,
     port: u16,

@@ -42,7 +42,7 @@ use streambus_metadata::{
     Alteration, Command, ConfigEdit, ConfigOp, ConfigScope, Refusal, topic_name,
 };
 use streambus_settings::layers::{Candidate, ConfigMap, ConfigSource, Layers};
-use streambus_settings::topics::DEFAULT_REPLICATION_FACTOR;
+use streambus_settings::topics::{DEFAULT_REPLICATION_FACTOR, WANTED_REPLICAS};
 use streambus_settings::value::Kind;
 use streambus_settings::{Setting, table};
 
@@ -52,10 +52,6 @@ const BROKER: i8 = 4;
 const BROKER_LOGGER: i8 = 8;
 const CLIENT_METRICS: i8 = 16;
 const GROUP: i8 = 32;
-
-/// The replication factor of a topic that waits for more nodes. Only a request that names it gets
-/// it, because tools copy all settings of a topic to other clusters.
-const WANTED_REPLICAS: &str = "streambus.replication.factor";
 
 /// `DescribeConfigs`. A resource that is named twice is described once. A response is many times as
 /// long as its request, so once it reaches its size limit, the remaining resources are refused.
@@ -151,6 +147,7 @@ fn describe(
                 })?;
             let mut entries = own_entries(cluster, table::topics(), &topic.configs, asked, with);
             let keys = resource.configuration_keys.as_ref();
+            // Only a request that names it gets it, because tools copy all settings of a topic.
             if keys.is_some_and(|keys| !keys.is_empty()) && asked(WANTED_REPLICAS) {
                 entries.extend(cluster.wanted_replicas(&topic).map(wanted_replicas_entry));
             }

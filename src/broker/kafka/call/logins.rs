@@ -192,8 +192,8 @@ impl Call {
         SaslReply::Welcome(reply, lifetime_ms.unwrap_or(0))
     }
 
-    /// Counts and logs a failed login, and waits. The wait begins with the request, so that it hides
-    /// how long the check took.
+    /// Counts and logs a failed login, and waits. The wait begins with the request, so that it
+    /// hides how long the check took.
     pub(crate) async fn refuse_login(
         &self,
         session: &SaslSession,

@@ -136,13 +136,13 @@ impl<H: Host> Call<H> {
         seen
     }
 
-    /// Whether anything may be denied or logged. If not, nobody needs to search a message for names.
+    /// Whether anything may be denied or logged. If not, no message is searched for names.
     pub(crate) fn is_restricted(&self) -> bool {
         self.conn.is_watched
     }
 
-    /// The ACLs that any of the filters selects, in order. Only for a request that has passed a gate
-    /// on the cluster.
+    /// The ACLs that any of the filters selects, in order. Only for a request that has passed a
+    /// gate on the cluster.
     pub(crate) async fn acls(&self, filters: &[AclFilter]) -> Vec<Acl> {
         assert!(
             self.is_cleared || !self.is_restricted(),

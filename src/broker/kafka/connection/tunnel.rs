@@ -156,7 +156,7 @@ async fn serve(broker: Rc<Broker>, view: View, stream: PeerStream, hello: Buf) {
 
 #[cfg(test)]
 impl streambus_metadata::derived::Golden for TunnelCaller {
-    const BYTES: &'static [u8] = b"";
+    const BYTES: &'static [u8] = b"\x01\x00\x19\x00\x00\x00c\xff\xff\xff\xff\xff\xff\xffa\xff\xff\xff\xff\xff\xff\xff\x01[::1]:2\xff";
 
     fn sample() -> TunnelCaller {
         TunnelCaller {
