@@ -46,6 +46,7 @@ enum AgentRequest {
 pub(crate) fn read_token(path: &Path) -> Result<String, PerfError> {
     let name = path.display();
     let text = std::fs::read_to_string(path).cannot(format_args!("read the token in {name}"))?;
+    let text = text.trim_start_matches('\u{feff}');
     if !TOKEN_BYTES.contains(&text.trim().len()) {
         return Err(PerfError::Usage(format!(
             "the token in {name} must have 16 to 1,024 characters; `openssl rand -hex 16` makes one"

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
-use std::net::{ToSocketAddrs, UdpSocket};
+use std::net::{IpAddr, SocketAddr, ToSocketAddrs, UdpSocket};
 use std::path::PathBuf;
 
 use rustix::fs::{Advice, fadvise};
@@ -42,7 +42,7 @@ impl Processes {
 
     /// The processes that listen on these addresses. Empty unless each is found on this machine.
     pub(crate) fn listening_on(addresses: impl Iterator<Item = Address>) -> Self {
-        let sockets = addresses.map(|one| is_local(&one).then(|| listening_socket(one.1))?);
+        let sockets = addresses.map(|one| listening_socket(&one));
         let Some(mut missing) = sockets.collect::<Option<BTreeSet<PathBuf>>>() else {
             return Processes::default();
         };
@@ -69,7 +69,7 @@ impl Processes {
             let names_it = |pair: &&[&str]| ["--admin-address", "admin.address"].contains(&pair[0]);
             let named = words.windows(2).rfind(names_it).map(|pair| pair[1]);
             let address = named.unwrap_or(ADMIN_DEFAULT);
-            let socket = listening_socket(address.rsplit_once(':')?.1.parse().ok()?)?;
+            let socket = listening_socket(&address)?;
             let is_own = words.contains(&"start") && open_files(*id).any(|file| file == socket);
             is_own.then(|| address.to_owned())
         };
@@ -123,21 +123,48 @@ pub(crate) fn field(text: &str, name: &str) -> Option<u64> {
     rest.split_whitespace().next()?.parse().ok()
 }
 
-/// Whether the address is one of this machine: only then can a socket be bound to it.
-fn is_local((host, _): &Address) -> bool {
-    let found = (host.as_str(), 0).to_socket_addrs();
-    found.is_ok_and(|mut all| all.any(|one| UdpSocket::bind(one).is_ok()))
+/// An address as `/proc/net/tcp` writes it.
+fn in_proc(address: SocketAddr) -> String {
+    let bytes = match address.ip() {
+        IpAddr::V4(ip) => ip.octets().to_vec(),
+        IpAddr::V6(ip) => ip.octets().to_vec(),
+    };
+    let words = bytes
+        .as_chunks()
+        .0
+        .iter()
+        .map(|word| format!("{:08X}", u32::from_ne_bytes(*word)));
+    format!(
+        "{}:{:04X}",
+        words.collect::<Vec<_>>().concat(),
+        address.port()
+    )
 }
 
-/// The name that a listening socket has among the open files of its process.
-fn listening_socket(port: u16) -> Option<PathBuf> {
+/// The name that the socket which listens on this address has among the open files of its process.
+/// `None` for an address of another machine.
+fn listening_socket(address: &impl ToSocketAddrs) -> Option<PathBuf> {
     const LISTEN: &str = "0A";
-    let port = format!(":{port:04X}");
+    // Only an address of this machine can be bound.
+    let local = address
+        .to_socket_addrs()
+        .ok()?
+        .filter(|one| UdpSocket::bind((one.ip(), 0)).is_ok());
+    let any = [IpAddr::from([0; 4]), IpAddr::from([0_u8; 16])];
+    let all = local.flat_map(|one| {
+        [
+            one,
+            (any[0], one.port()).into(),
+            (any[1], one.port()).into(),
+        ]
+    });
+    let names: Vec<String> = all.map(in_proc).collect();
     ["/proc/net/tcp", "/proc/net/tcp6"].iter().find_map(|path| {
         fs::read_to_string(path).ok()?.lines().find_map(|line| {
             let words: Vec<_> = line.split_whitespace().collect();
             let (local, state, inode) = (words.get(1)?, words.get(3)?, words.get(9)?);
-            (local.ends_with(&port) && *state == LISTEN).then(|| format!("socket:[{inode}]").into())
+            let is_it = names.iter().any(|name| name == local) && *state == LISTEN;
+            is_it.then(|| format!("socket:[{inode}]").into())
         })
     })
 }
@@ -145,4 +172,20 @@ fn listening_socket(port: u16) -> Option<PathBuf> {
 fn open_files(id: u32) -> impl Iterator<Item = PathBuf> {
     let entries = fs::read_dir(format!("/proc/{id}/fd")).into_iter().flatten();
     entries.filter_map(|entry| fs::read_link(entry.ok()?.path()).ok())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::TcpListener;
+
+    use super::*;
+
+    #[test]
+    fn nodes_that_share_a_port_are_told_apart() {
+        let first = TcpListener::bind("127.0.0.2:0").unwrap();
+        let port = first.local_addr().unwrap().port();
+        let _second = TcpListener::bind(("127.0.0.3", port)).unwrap();
+        let found = ["127.0.0.2", "127.0.0.3"].map(|host| listening_socket(&(host, port)).unwrap());
+        assert_ne!(found[0], found[1]);
+    }
 }

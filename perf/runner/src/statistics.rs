@@ -6,6 +6,8 @@ use serde::{Deserialize, Serialize};
 const FALSE_ALARM: f64 = 0.05;
 /// Two processes of one build differ by this much, through the layout of memory and files alone.
 const DIFFERENCE_MIN: f64 = 0.03;
+/// What fewer than six pairs must show. The tails of equal brokers often differ by a half.
+const FEW_PAIRS_RATIO_MIN: f64 = 1.75;
 /// Makes a median absolute deviation comparable to a standard deviation.
 const DEVIATION_SCALE: f64 = 1.482_6;
 
@@ -76,7 +78,9 @@ impl Verdict {
         let noise = (DEVIATION_SCALE * deviation).max(DIFFERENCE_MIN.ln_1p());
         if !pairs_agree || all.median.abs() <= noise {
             Verdict::NoDifference
-        } else if allowed.is_none() && all.median.abs() <= 3.0 * (all.max - all.min) {
+        } else if allowed.is_none()
+            && all.median.abs() <= (3.0 * (all.max - all.min)).max(FEW_PAIRS_RATIO_MIN.ln())
+        {
             // Below six pairs even full agreement may be chance. So the size must convince.
             Verdict::TooFewPairs
         } else if (all.median > 0.0) == more_is_better {
@@ -148,6 +152,7 @@ mod tests {
         assert_eq!(found(7, 0.95, Verdict::Better), 0);
         assert_eq!(found(2, 0.1, Verdict::TooFewPairs), 1_000);
         assert_eq!(Verdict::of(&[2.1, 2.4, 3.3], true), Verdict::TooFewPairs);
+        assert_eq!(Verdict::of(&[1.4, 1.41, 1.42], false), Verdict::TooFewPairs);
         assert_eq!(Verdict::of(&[0.5; 7], false), Verdict::Better);
         assert_eq!(Verdict::of(&[1.01; 7], true), Verdict::NoDifference);
     }

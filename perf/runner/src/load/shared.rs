@@ -249,8 +249,22 @@ impl<'s> Links<'s> {
             ClientError::Transport(_) => true,
             _ => false,
         };
-        if !may_pass || since.elapsed() > PATIENCE {
+        // Batches are sent again in their order, so only a broker that has lost some finds a gap.
+        if let ClientError::Refused { refusal, .. } = &error
+            && refusal.code == streambus_proto::error_code::ErrorCode::OutOfOrderSequenceNumber
+        {
+            return Err(PerfError::Void(format!(
+                "the broker has lost acknowledged records: {error}"
+            )));
+        }
+        if !may_pass {
             return Err(error.into());
+        }
+        if since.elapsed() > PATIENCE {
+            let seconds = PATIENCE.as_secs();
+            return Err(PerfError::Failed(format!(
+                "the broker stopped serving during the run, and was not back after {seconds} s: {error}"
+            )));
         }
         self.open.clear();
         sleep(RETRY_PAUSE);
