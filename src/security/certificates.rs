@@ -74,7 +74,7 @@ impl<'a> TlsFiles<'a> {
         let make = move |contents: &[Content<'_>]| {
             let loaded = LoadedTls::new(contents, clients, &ciphers)?;
             if has_one.swap(true, Ordering::Relaxed) {
-                loaded.check_unexpired()?;
+                loaded.check_dates()?;
             }
             Ok(loaded)
         };
@@ -90,6 +90,8 @@ pub(crate) struct LoadedTls {
     authorities: RootCertStore,
     /// The subject of the own certificate.
     subject: String,
+    /// When its whole chain is valid, in seconds since 1970.
+    start: u64,
     /// By setting, in seconds since 1970.
     pub(crate) expiries: Vec<(String, u64)>,
 }
@@ -106,6 +108,7 @@ impl LoadedTls {
         let chain = own.parse(tls::certificates)?;
         let ends = chain.iter().filter_map(|one| subject::expiry(one));
         let mut expiries = Vec::from_iter(ends.min().map(|end| (own.file.setting.clone(), end)));
+        let start = chain.iter().filter_map(|one| subject::start(one)).max();
         let subject = subject::of(&chain[0]).unwrap_or_default();
         let identity = ciphers.identity(chain, key.parse(tls::private_key)?);
         let identity = identity
@@ -125,12 +128,20 @@ impl LoadedTls {
             client: Arc::new(ciphers.client(roots.clone(), Some(identity))),
             authorities: roots,
             subject,
+            start: start.unwrap_or_default(),
             expiries,
         })
     }
 
-    fn check_unexpired(&self) -> Result<(), String> {
+    fn check_dates(&self) -> Result<(), String> {
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+        if self.start > now.as_secs() {
+            return Err(format!(
+                "the certificate of {} is valid only in {} s; it is taken then",
+                self.subject,
+                self.start - now.as_secs()
+            ));
+        }
         match self.expiries.iter().find(|(_, end)| *end <= now.as_secs()) {
             Some((setting, _)) => Err(format!("{setting}: the certificate has expired")),
             None => Ok(()),

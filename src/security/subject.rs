@@ -29,6 +29,12 @@ pub(crate) fn expiry(der: &[u8]) -> Option<u64> {
     Some(end.to_unix_duration().as_secs())
 }
 
+/// The start of a certificate's validity, in seconds since 1970.
+pub(crate) fn start(der: &[u8]) -> Option<u64> {
+    let start = parsed(der)?.tbs_certificate().validity().not_before;
+    Some(start.to_unix_duration().as_secs())
+}
+
 /// The subject of a certificate in DER, the last part first.
 pub(crate) fn of(der: &[u8]) -> Option<String> {
     let certificate = parsed(der)?;

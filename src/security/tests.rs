@@ -313,3 +313,56 @@ fn files_are_read_again_and_a_bad_one_keeps_the_old() {
     assert!(logins::plain(&security, "\0admin\0first").is_err());
     assert!(logins::plain(&security, "\0admin\0second").is_ok());
 }
+
+/// A certificate for localhost that is its own authority, as `openssl req -x509` makes it.
+fn self_signed(valid_in: Duration) -> PemPair {
+    let mut params = rcgen::CertificateParams::new(["localhost".to_owned()]).unwrap();
+    params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+    params.not_before = (SystemTime::now() + valid_in).into();
+    let key = rcgen::KeyPair::generate().unwrap();
+    PemPair {
+        certificate: params.self_signed(&key).unwrap().pem(),
+        key: key.serialize_pem(),
+    }
+}
+
+#[test]
+fn a_new_certificate_waits_for_its_start() {
+    let folder = Folder::new();
+    folder.save("node", &folder.node(100));
+    let security = folder.load(TLS).unwrap();
+    let first = security.expiries();
+    folder.save("node", &self_signed(Duration::from_hours(1)));
+    assert_eq!((security.reload(), security.expiries()), (1, first.clone()));
+    folder.save("node", &self_signed(Duration::from_secs(2)));
+    let began = Instant::now();
+    while security.expiries() == first {
+        assert!(began.elapsed() < Duration::from_mins(1));
+        security.reload();
+        std::thread::sleep(Duration::from_millis(50));
+    }
+}
+
+#[test]
+fn a_client_trusts_a_self_signed_certificate_only_if_it_has_that_one() {
+    let folder = Folder::new();
+    for (valid_in, trusted, is_accepted) in [
+        (0, "node.pem", true),
+        (0, "other.pem", false),
+        (1, "node.pem", false),
+    ] {
+        folder.save("node", &self_signed(Duration::from_hours(valid_in)));
+        folder.save("other", &self_signed(Duration::ZERO));
+        let security = folder.load(TLS).unwrap();
+        let config = tls::client_from_files(Some(&folder.dir.path().join(trusted)), None).unwrap();
+        for (host, is_named) in [("localhost", true), ("other.example", false)] {
+            let client = tls::connection_to(Arc::clone(&config), host).unwrap();
+            let shaken = shake(client.into(), accept(&security));
+            assert_eq!(
+                shaken.is_ok(),
+                is_accepted && is_named,
+                "{valid_in} {trusted} {host}"
+            );
+        }
+    }
+}

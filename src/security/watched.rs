@@ -6,6 +6,7 @@
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use arc_swap::ArcSwap;
 use streambus_auth::files;
@@ -43,6 +44,8 @@ pub(crate) struct Watched<T> {
     make: Make<T>,
     current: ArcSwap<T>,
     seen: ArcSwap<Seen>,
+    /// What was seen could not be used. It is tried again, because a certificate may become valid.
+    is_pending: AtomicBool,
 }
 
 /// Shows no content.
@@ -77,6 +80,7 @@ impl<T> Watched<T> {
         Ok(Watched {
             current: ArcSwap::from_pointee(made(&make, &files, &seen)?),
             seen: ArcSwap::from_pointee(seen),
+            is_pending: AtomicBool::new(false),
             files,
             make,
         })
@@ -91,11 +95,13 @@ impl<T> Watched<T> {
     /// change.
     pub(crate) fn reload(&self) -> bool {
         let seen = read_all(&self.files);
-        if seen == **self.seen.load() {
+        let is_same = seen == **self.seen.load();
+        if is_same && !self.is_pending.load(Ordering::Relaxed) {
             return true;
         }
         let made = made(&self.make, &self.files, &seen);
         self.seen.store(Arc::new(seen));
+        self.is_pending.store(made.is_err(), Ordering::Relaxed);
         match made {
             Ok(value) => {
                 self.current.store(Arc::new(value));
@@ -105,6 +111,7 @@ impl<T> Watched<T> {
                 );
                 true
             }
+            Err(_) if is_same => true,
             Err(error) => {
                 tracing::warn!(
                     error,

@@ -5,6 +5,7 @@
 
 pub mod files;
 pub mod scram;
+mod self_signed;
 pub mod tls;
 
 /// Other crates build their connections with this version of rustls.

@@ -16,6 +16,7 @@ use rustls::{
 };
 
 use crate::files;
+use crate::self_signed::SelfSigned;
 
 /// The certificates in a PEM text, at least one.
 ///
@@ -224,7 +225,14 @@ pub fn client_from_files(
         let own = ciphers.identity(parsed(chain, certificates)?, parsed(key, private_key)?);
         own.map_err(|reason| format!("{} and {}: {reason}", chain.display(), key.display()))
     });
-    Ok(Arc::new(ciphers.client(roots, identity.transpose()?)))
+    let mut config = ciphers.client(roots.clone(), identity.transpose()?);
+    if let Some(path) = ca_file {
+        let verifier = SelfSigned::new(roots, parsed(path, certificates)?, ciphers.provider())?;
+        config
+            .dangerous()
+            .set_certificate_verifier(Arc::new(verifier));
+    }
+    Ok(Arc::new(config))
 }
 
 /// Begins a connection to a server whose certificate must name `host`.
