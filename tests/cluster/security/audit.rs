@@ -26,6 +26,13 @@ fn summary(line: &str) -> String {
         .join(" ")
 }
 
+fn set(name: &str, value: &str) -> ConfigChange {
+    ConfigChange {
+        name: name.to_owned(),
+        operation: ConfigOperation::Set(value.to_owned()),
+    }
+}
+
 #[test]
 fn the_audit_log_has_logins_denials_and_changes() {
     let site = Site::new();
@@ -49,10 +56,6 @@ fn the_audit_log_has_logins_denials_and_changes() {
             plain(&mut Wire::connect(broker.node), "eve\"\n", PASSWORD).0,
             58
         );
-        let set = |name: &str, value: &str| ConfigChange {
-            name: name.to_owned(),
-            operation: ConfigOperation::Set(value.to_owned()),
-        };
         admin
             .alter_configs(
                 &ConfigResource::Topic("t".to_owned()),
@@ -171,4 +174,57 @@ fn all_nodes_write_the_audit_topic_and_no_client_does() {
         .unwrap_err()
         .to_string();
     assert!(error.contains("TOPIC_AUTHORIZATION_FAILED"), "{error}");
+}
+
+#[test]
+fn a_large_change_is_logged_or_refused() {
+    use streambus_proto::messages::delete_records_request::{
+        DeleteRecordsPartition, DeleteRecordsTopic,
+    };
+    use streambus_proto::messages::write_txn_markers_request::{
+        WritableTxnMarker, WritableTxnMarkerTopic,
+    };
+    use streambus_proto::messages::{DeleteRecordsRequest, WriteTxnMarkersRequest};
+    let site = Site::new();
+    let broker = site.start(0, "audit.output=file");
+    let mut wire = Wire::connect(broker.node);
+    for (count, code) in [(5_000, 3), (20_000, 42)] {
+        let partitions = vec![DeleteRecordsPartition::default(); count].into();
+        let topics = vec![DeleteRecordsTopic {
+            name: "t".into(),
+            partitions,
+        }]
+        .into();
+        let request = DeleteRecordsRequest {
+            topics,
+            timeout_ms: 1_000,
+        };
+        let answered = wire.ask(&request, 2, |it| {
+            it.topics
+                .iter()
+                .find_map(|one| one.partitions.iter().next())
+                .unwrap()
+                .error_code
+        });
+        assert_eq!(answered, code);
+    }
+    let topic = WritableTxnMarkerTopic {
+        name: "t".into(),
+        partition_indexes: vec![0; 5_000].into(),
+    };
+    let marker = WritableTxnMarker {
+        topics: vec![topic].into(),
+        ..Default::default()
+    };
+    wire.ask(
+        &WriteTxnMarkersRequest {
+            markers: vec![marker].into(),
+        },
+        1,
+        |_| (),
+    );
+    eventually("both failures are logged", || {
+        let log = fs::read_to_string(site.path("data-0/audit/audit.log")).unwrap_or_default();
+        log.matches("UNKNOWN_TOPIC_OR_PARTITION").count() == 2
+    });
 }

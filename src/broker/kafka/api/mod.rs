@@ -21,6 +21,7 @@ mod metadata;
 mod offsets;
 pub(super) mod produce;
 mod quorum;
+mod quotas;
 mod replicas;
 mod response_room;
 mod sasl;

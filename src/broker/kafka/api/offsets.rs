@@ -82,6 +82,8 @@ struct ResponseBuilder<'c, T, F, P, R> {
     found_bytes: usize,
     /// Once results take this many bytes, the remaining partitions are refused.
     found_bytes_max: usize,
+    /// If it is `Some`, it gets the first error of each topic. A written response can't be read.
+    first_errors: Option<Vec<Option<ErrorCode>>>,
 }
 
 impl<'c, T, F, P, R> ResponseBuilder<'c, T, F, P, R>
@@ -113,6 +115,7 @@ where
             bytes_of: |_| 0,
             found_bytes: 0,
             found_bytes_max: usize::MAX,
+            first_errors: None,
         }
     }
 
@@ -182,10 +185,14 @@ where
                     self.close_topic()?;
                     let partitions = ArrayBuilder::new(self.call.version, self.flexible_from);
                     self.open = Some((name, partitions));
+                    self.first_errors.iter_mut().for_each(|all| all.push(None));
                 }
                 Entry::Partition(index, place) => {
                     let found = place.and_then(|place| found[place].clone());
                     self.found_bytes += found.as_ref().map_or(0, self.bytes_of);
+                    if let Some(first) = self.first_errors.as_mut().and_then(|all| all.last_mut()) {
+                        *first = first.or(found.as_ref().err().copied());
+                    }
                     let (_, partitions) = self.open.as_mut().expect("its topic came before");
                     partitions.push((self.partition)(index, found))?;
                 }
@@ -363,8 +370,8 @@ pub(super) async fn delete_records<'a>(
     call: &Call,
     request: &DeleteRecordsRequest<'a>,
 ) -> Result<DeleteRecordsResponse<'a>, CloseReason> {
-    /// More than a topic can have.
-    const LOGGED_PARTITIONS_MAX: usize = 10_000;
+    /// The most topics and partitions of a request whose events wait for their results.
+    const LOGGED_MAX: usize = 20_000;
     let ask = async |items| call.ask_each(items).await;
     let deadline = now() + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     let mut answer = ResponseBuilder::new::<DeleteRecordsResponse<'_>>(
@@ -380,9 +387,16 @@ pub(super) async fn delete_records<'a>(
             partitions,
         },
     );
-    let mut changes = Vec::new();
+    let (mut changes, mut logged) = (Vec::new(), 0);
     for topic in request.topics.iter().filter(|_| call.conn.audit.is_some()) {
-        let offsets = topic.partitions.iter().take(LOGGED_PARTITIONS_MAX);
+        logged += 1 + topic.partitions.len();
+        if logged > LOGGED_MAX {
+            return call.refuse(request, ErrorCode::InvalidRequest, None).await;
+        }
+    }
+    answer.first_errors = call.conn.audit.is_some().then(Vec::new);
+    for topic in request.topics.iter().filter(|_| call.conn.audit.is_some()) {
+        let offsets = topic.partitions.iter();
         let offsets =
             offsets.map(|one| json!({"partition": one.partition_index, "before": one.offset}));
         let details = || json!({"partitions": offsets.collect::<Vec<_>>()});
@@ -404,13 +418,14 @@ pub(super) async fn delete_records<'a>(
         let item = |key, item| DeleteRecords { key, ..item };
         answer.topic(&topic.name, partitions, item, ask).await?;
     }
-    let topics = answer.finish(ask).await?;
-    for (change, topic) in changes.into_iter().zip(&topics) {
-        let mut codes = topic.partitions.iter().map(|one| one.error_code);
-        change.end(ErrorCode::from_i16(
-            codes.find(|code| *code != 0).unwrap_or(0),
-        ));
+    answer.write(ask).await?;
+    for (change, error) in changes
+        .into_iter()
+        .zip(answer.first_errors.iter().flatten())
+    {
+        change.end(error.unwrap_or(ErrorCode::None));
     }
+    let topics = answer.finish(ask).await?;
     Ok(DeleteRecordsResponse {
         topics,
         ..DeleteRecordsResponse::default()

@@ -171,7 +171,6 @@ async fn places(
     request: &ProduceRequest<'_>,
 ) -> Result<(Vec<TopicPlaces>, Vec<AppendItem>), RequestTooLarge> {
     let mut memory = call.memory;
-    let valid_acks = matches!(request.acks, -1..=1);
     let (acks, connection) = (acks(request), call.conn.key());
     let writer = request.transactional_id.as_deref();
     let writer = writer.map(|id| call.transactional_writer(id)).transpose();
@@ -185,6 +184,8 @@ async fn places(
         memory.copy(data.name.len())?;
         let named = named(call.version, &data.name, data.topic_id);
         let found = call.resolve(Operation::Write, named);
+        let is_denied = matches!(found, Err(ErrorCode::TopicAuthorizationFailed));
+        let refuses_acks = !is_denied && !matches!(request.acks, -1..=1);
         let mut partitions = Vec::with_capacity(data.partition_data.len());
         steps.next().await;
         for partition in &data.partition_data {
@@ -194,19 +195,15 @@ async fn places(
                 Err(code) => Err(*code),
             };
             let place = match (&writer, key, partition.records.bytes()) {
-                _ if !valid_acks => PartitionResult::Refused(ErrorCode::InvalidRequiredAcks),
+                _ if refuses_acks => PartitionResult::Refused(ErrorCode::InvalidRequiredAcks),
                 (Err(code), ..) => PartitionResult::Refused(*code),
                 (Ok(None), _, Some(records)) if hides_its_id(call, records) => {
                     PartitionResult::Refused(ErrorCode::TransactionalIdAuthorizationFailed)
                 }
                 (_, Err(code), records) => {
                     if remembered < REMEMBERED_MAX {
-                        call.remember_refused(
-                            code,
-                            named,
-                            partition.index,
-                            records.unwrap_or_default(),
-                        );
+                        let records = records.unwrap_or_default();
+                        call.remember_refused(code, named, partition.index, records);
                         remembered += 1;
                     }
                     PartitionResult::Refused(code)

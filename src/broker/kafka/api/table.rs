@@ -11,7 +11,7 @@ use streambus_proto::wire::Array;
 
 use super::{
     acls, cluster, configs, coordinators, features, group_offsets, groups, log_dirs, metadata,
-    offsets, quorum, replicas, sasl, topic_partitions, topics, transactions, users,
+    offsets, quorum, quotas, replicas, sasl, topic_partitions, topics, transactions, users,
 };
 use crate::kafka::access::Needs::{
     self, Cluster, ClusterEither, Login, Nothing, Resources, ResourcesOr,
@@ -145,6 +145,7 @@ pub(crate) const TABLE: &[Row] = table! {
     AlterPartitionReassignments  0-1   STRUCTS  [Cluster(Alter)]              InTurn replicas::alter_partition_reassignments;
     ListPartitionReassignments   0-0   STRUCTS  [Cluster(Describe)]           InTurn replicas::list_partition_reassignments;
     OffsetDelete                 0-0   STRUCTS  [Resources]                   InTurn group_offsets::offset_delete;
+    DescribeClientQuotas         0-1   STRUCTS  [Cluster(DescribeConfigs)]    InTurn quotas::describe_client_quotas;
     DescribeUserScramCredentials 0-0   NAMED    [Cluster(Describe)]           InTurn users::describe_users;
     AlterUserScramCredentials    0-0   STRUCTS  [Cluster(Alter)]              InTurn users::alter_users;
     DescribeQuorum               0-2   STRUCTS  [Cluster(Describe)]           InTurn quorum::describe_quorum;

@@ -392,16 +392,8 @@ pub(crate) async fn write_txn_markers<'a>(
             Ok(change) => change,
             Err(refusal) => return call.refuse(request, refusal.code, None).await,
         };
-        let written = write_marker(call, &marker, &mut steps).await?;
-        let topics = written.topics.iter().filter(|_| call.conn.audit.is_some());
-        let codes = |topic: WritableTxnMarkerTopicResult<'_>| {
-            topic
-                .partitions
-                .iter()
-                .map(|one| one.error_code)
-                .find(|code| *code != 0)
-        };
-        change.end(ErrorCode::from_i16({ topics }.find_map(codes).unwrap_or(0)));
+        let (written, first_error) = write_marker(call, &marker, &mut steps).await?;
+        change.end(first_error.unwrap_or(ErrorCode::None));
         markers.push(written)?;
     }
     Ok(WriteTxnMarkersResponse {
@@ -409,11 +401,12 @@ pub(crate) async fn write_txn_markers<'a>(
     })
 }
 
+/// Also returns the first error of a partition.
 async fn write_marker(
     call: &Call,
     marker: &WritableTxnMarker<'_>,
     steps: &mut Steps,
-) -> Result<WritableTxnMarkerResult<'static>, CloseReason> {
+) -> Result<(WritableTxnMarkerResult<'static>, Option<ErrorCode>), CloseReason> {
     let end = TransactionEnd {
         producer_id: ProducerId(marker.producer_id),
         producer_epoch: ProducerEpoch(marker.producer_epoch),
@@ -456,7 +449,7 @@ async fn write_marker(
     let written = call.write_markers(markers).await;
     // One result for each partition that exists, in the order of the partitions.
     let mut written = written.into_iter();
-    let mut keys = keys.into_iter();
+    let (mut keys, mut first_error) = (keys.into_iter(), None);
     let flexible_from = WriteTxnMarkersResponse::FLEXIBLE_FROM;
     let mut topics = ArrayBuilder::new(call.version, flexible_from);
     for topic in &marker.topics {
@@ -465,6 +458,7 @@ async fn write_marker(
         for (partition_index, key) in topic.partition_indexes.iter().zip(keys.by_ref()) {
             steps.next().await;
             let outcome = key.and_then(|_| written.next().unwrap_or(Ok(())));
+            first_error = first_error.or(outcome.err());
             partitions.push(WritableTxnMarkerPartitionResult {
                 partition_index,
                 error_code: code_of(outcome),
@@ -478,10 +472,11 @@ async fn write_marker(
             },
         )?;
     }
-    Ok(WritableTxnMarkerResult {
+    let result = WritableTxnMarkerResult {
         producer_id: marker.producer_id,
         topics: topics.finish(),
-    })
+    };
+    Ok((result, first_error))
 }
 
 /// `DescribeTransactions`. Describes a transactional id once, even if it is named twice.
@@ -490,6 +485,7 @@ pub(crate) async fn describe_transactions<'a>(
     request: &DescribeTransactionsRequest<'a>,
 ) -> Result<DescribeTransactionsResponse<'a>, CloseReason> {
     let view = async |id: &str| match call.describe_transaction(id).await {
+        Err(denied @ ErrorCode::TransactionalIdAuthorizationFailed) => Err(denied),
         _ if id.is_empty() => Err(ErrorCode::InvalidRequest),
         Ok(Some(view)) => Ok(described(view)),
         Ok(None) => Err(ErrorCode::TransactionalIdNotFound),

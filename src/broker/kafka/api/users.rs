@@ -175,6 +175,10 @@ fn command_for(call: &Call<impl Host>, name: &str) -> Result<AlterUser, Refusal>
             format!("Username must have 1 to {USER_BYTES_MAX} bytes, and no control character");
         return Err(unacceptable(message));
     }
+    if ["*", "ANONYMOUS"].contains(&name) {
+        let message = format!("in ACLs, User:{name} means other clients; choose another name");
+        return Err(unacceptable(message));
+    }
     if call.admin_user() == Some(name) {
         let message = "this is security.admin_user; change its password in security.admin_password_file on each node";
         return Err(unacceptable(message.to_owned()));

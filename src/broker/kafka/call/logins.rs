@@ -204,7 +204,8 @@ impl Call {
         session.ended.set(Some("the login failed"));
         self.metrics().security.logins.count(false);
         self.log_login(mechanism, failure.user.as_deref(), Some(&failure.reason));
-        tracing::warn!(client = %self.conn, mechanism, user = ?failure.user, reason = failure.reason, "a login failed");
+        let user = failure.user.as_deref();
+        tracing::warn!(client = %self.conn, mechanism, user, reason = failure.reason, "a login failed");
         let delay = Duration::from_millis(self.config().security.failed_login_delay_ms.into());
         sleep(delay.saturating_sub(began.elapsed())).await;
     }

@@ -151,10 +151,16 @@ fn lists_leave_out_denied_topics() {
             for text in [
                 Box::pin(response(Rc::clone(&conn), 9, &metadata)).await,
                 Box::pin(response(Rc::clone(&conn), 0, &page)).await,
+            ] {
+                assert!(text.contains("open"), "{text}");
+                assert_eq!(text.contains(SECRET), sees, "{text}");
+            }
+            // These need a right on the cluster.
+            for text in [
                 Box::pin(response(Rc::clone(&conn), 1, &resources)).await,
                 Box::pin(response(Rc::clone(&conn), 2, &elections)).await,
             ] {
-                assert!(text.contains("open"), "{text}");
+                assert_eq!(text.contains("error_code: 31"), !sees, "{text}");
                 assert_eq!(text.contains(SECRET), sees, "{text}");
             }
         }
