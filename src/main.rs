@@ -54,6 +54,10 @@ struct Arguments {
 
 #[derive(FromArgs, ArgsInfo)]
 #[argh(subcommand)]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "there is one, and argh takes no box"
+)]
 enum Command {
     Start(StartCommand),
     Dev(Dev),

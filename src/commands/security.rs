@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
+use std::fs::{self, Permissions};
 use std::net::IpAddr;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
@@ -54,7 +56,7 @@ pub(super) struct Init {
     /// how long the certificates of the nodes last (default: 825)
     #[argh(option, default = "DAYS", from_str_fn(days))]
     days: u32,
-    /// replace the certificates of the hosts
+    /// replace the certificates of the --hosts, or of all
     #[argh(switch)]
     renew: bool,
 }
@@ -99,21 +101,59 @@ fn with_port(host: &str, port: u16) -> String {
 /// The directory of the files.
 struct Folder(PathBuf);
 
+/// A path as one word of a shell.
+fn quoted(path: &Path) -> String {
+    let text = path.display().to_string();
+    if text
+        .chars()
+        .all(|it| it.is_alphanumeric() || "/._-".contains(it))
+    {
+        return text;
+    }
+    format!("'{}'", text.replace('\'', r"'\''"))
+}
+
 impl Folder {
+    /// Only files with a secret are private.
+    fn write(&self, name: &str, text: &str) -> Result<(), String> {
+        let path = self.0.join(name);
+        write_private(&path, text)?;
+        if path
+            .extension()
+            .is_some_and(|end| end == "pem" || end == "toml")
+        {
+            let opened = fs::set_permissions(&path, Permissions::from_mode(0o644));
+            opened.map_err(|error| format!("{}: {error}", path.display()))?;
+        }
+        eprintln!("wrote {}", path.display());
+        Ok(())
+    }
+
+    /// The hosts that have a certificate.
+    fn hosts(&self) -> BTreeSet<String> {
+        let files = fs::read_dir(&self.0).into_iter().flatten().flatten();
+        let host = |file: fs::DirEntry| {
+            let name = file.file_name().into_string().ok()?;
+            let name = name.strip_prefix("node-")?.strip_suffix(".pem")?;
+            let address = Some(name.replace('_', ":")).filter(|it| it.parse::<IpAddr>().is_ok());
+            Some(address.unwrap_or_else(|| name.to_owned()))
+        };
+        files.filter_map(host).collect()
+    }
+
     /// Writes a file unless it exists.
     fn add(&self, name: &str, text: &str) -> Result<(), String> {
-        let path = self.0.join(name);
-        if path.exists() {
+        if self.0.join(name).exists() {
             Ok(())
         } else {
-            write_private(&path, text)
+            self.write(name, text)
         }
     }
 
     /// The key comes first, so a certificate is never there without it.
     fn save(&self, name: &str, pair: &PemPair) -> Result<(), String> {
-        write_private(&self.0.join(format!("{name}.key")), &pair.key)?;
-        write_private(&self.0.join(format!("{name}.pem")), &pair.certificate)
+        self.write(&format!("{name}.key"), &pair.key)?;
+        self.write(&format!("{name}.pem"), &pair.certificate)
     }
 
     fn has(&self, name: &str) -> bool {
@@ -124,7 +164,8 @@ impl Folder {
         let read = |name| {
             files::read(&self.0.join(name)).map(|it| String::from_utf8_lossy(&it).into_owned())
         };
-        let (certificate, key) = (read("ca.pem")?, read("ca.key")?);
+        let (certificate, key) = (read("ca.pem")?, read("ca.key"));
+        let key = key.map_err(|reason| format!("{reason}; put it back while this command runs"))?;
         let opened = Authority::open(&PemPair { certificate, key });
         opened
             .map_err(|reason| format!("the authority in {} can't sign: {reason}", self.0.display()))
@@ -135,12 +176,18 @@ impl SecurityCommand {
     pub(crate) fn run(&self) -> Result<(), String> {
         match &self.verb {
             SecurityVerb::Init(init) => {
-                let (dir, program) = (init.write()?, program());
+                let (folder, program) = (Folder(init.write()?), program());
+                let (hosts, path) = (folder.hosts(), |name: &str| quoted(&folder.0.join(name)));
+                let start = match hosts.first().filter(|_| hosts.len() > 1) {
+                    Some(host) => {
+                        let file = path(&format!("{}.toml", node_file(host)));
+                        format!("{file} --node-id 0, and likewise on each other host")
+                    }
+                    None => path(SETTINGS),
+                };
                 eprintln!(
-                    "wrote {0}; keep ca.key away from the nodes\n  start  {program} start --config {1}\n  try    {program} --profile {2} user list",
-                    dir.display(),
-                    dir.join(SETTINGS).display(),
-                    dir.join(PROFILE).display(),
+                    "all files are there; keep ca.key away from the nodes\n  start  {program} start --config {start}\n  try    {program} --profile {} user list",
+                    path(PROFILE),
                 );
                 Ok(())
             }
@@ -152,10 +199,7 @@ impl SecurityCommand {
                 }
                 let (folder, file) = (Folder(expand_home(dir)?.into()), format!("client-{name}"));
                 folder.save(&file, &folder.authority()?.client(name, *days)?)?;
-                eprintln!(
-                    "wrote {}.pem and .key, for the user CN={name}",
-                    folder.0.join(file).display()
-                );
+                eprintln!("its user is CN={name}");
                 Ok(())
             }
         }
@@ -183,7 +227,7 @@ impl Init {
             .filter(|host| !host.is_empty())
             .map(|host| host.trim_matches(['[', ']']).to_lowercase());
         let mut seen = BTreeSet::new();
-        let mut hosts: Vec<String> = all.filter(|host| seen.insert(host.clone())).collect();
+        let hosts: Vec<String> = all.filter(|host| seen.insert(host.clone())).collect();
         let is_host = |host: &&String| {
             host.parse::<IpAddr>()
                 .map_or_else(|_| is_plain(host), |it| !it.is_unspecified())
@@ -198,13 +242,20 @@ impl Init {
                 "give at most {HOSTS_MAX} hosts, and a --port from 1 to 65534"
             ));
         }
-        hosts.extend(hosts.is_empty().then(|| "localhost".to_owned()));
         Ok(hosts)
     }
 
     /// Writes the files that are missing. Returns their directory.
     pub(super) fn write(&self) -> Result<PathBuf, String> {
-        let (hosts, folder) = (self.hosts()?, Folder(expand_home(&self.dir)?.into()));
+        let (given, folder) = (self.hosts()?, Folder(expand_home(&self.dir)?.into()));
+        let mut hosts = given.clone();
+        hosts.extend(
+            folder
+                .hosts()
+                .into_iter()
+                .filter(|host| !given.contains(host)),
+        );
+        hosts.extend(hosts.is_empty().then(|| "localhost".to_owned()));
         if !folder.has("ca") {
             if folder.0.join(SETTINGS).exists() || folder.0.join("admin.password").exists() {
                 return Err(format!(
@@ -220,7 +271,8 @@ impl Init {
         let names = Vec::from_iter(hosts.iter().cloned().chain(local).collect::<BTreeSet<_>>());
         for host in &hosts {
             let file = node_file(host);
-            if self.renew || !folder.has(&file) {
+            let renews = self.renew && (given.is_empty() || given.contains(host));
+            if renews || !folder.has(&file) {
                 folder.save(&file, &authority.node(host, &names, self.days)?)?;
             }
             if hosts.len() > 1 {

@@ -48,6 +48,7 @@ pub(crate) fn connect(bootstrap: &str) -> Result<Client, CliError> {
         ..ClientConfig::default()
     };
     let security = profile::current()?.security;
+    let has_tls = security.tls.is_some();
     let lacks = match (&security.tls, &security.login) {
         (None, None) => "TLS or a login",
         (None, Some(_)) => "TLS",
@@ -56,6 +57,9 @@ pub(crate) fn connect(bootstrap: &str) -> Result<Client, CliError> {
     };
     Client::connect_securely(bootstrap, config, security).map_err(|error| match error {
         // The alert of a listener with TLS looks like the length of a huge answer.
+        ClientError::Protocol(_) if !has_tls => CliError::Refused(format!(
+            "{bootstrap} speaks TLS, or is no Kafka broker; for TLS, give a --profile: see `streambus profile create --help`"
+        )),
         ClientError::Transport(TransportError::Closed) | ClientError::Protocol(_) => CliError::Refused(format!(
             "{error}; if {bootstrap} needs {lacks}, give a --profile with that: see `streambus profile create --help`"
         )),
@@ -103,7 +107,7 @@ pub(crate) fn find_topic(client: &mut Client, name: &str) -> Result<Topic, CliEr
     found.into_iter().find(|topic| &*topic.name == name).ok_or_else(|| {
         if is_denied(client, name) {
             return CliError::Refused(format!(
-                "the user may not see topic {name}; `streambus acl explain` shows why"
+                "the user may not see topic {name}; an admin's `streambus acl explain` shows why"
             ));
         }
         CliError::Refused(format!(

@@ -2,7 +2,10 @@
 
 use std::io;
 
-use streambus_client::{blocking::TransportError, error::ClientError};
+use streambus_client::{
+    blocking::TransportError, consumer::ConsumeError, error::ClientError, member::GroupError,
+    producer::DeliveryError,
+};
 use streambus_proto::error_code::ErrorCode;
 
 /// Why a command failed.
@@ -40,24 +43,30 @@ fn remedy(error: &ClientError) -> &'static str {
         {
             "; check ca_file and cert_file in the profile, and that the broker's certificate names this host"
         }
-        ClientError::Refused { refusal, .. } => match refusal.code {
-            ErrorCode::SecurityDisabled => "; ACLs need security.authorize = true on the nodes",
-            ErrorCode::SaslAuthenticationFailed => {
-                "; check the profile; the node's log has the reason"
+        ClientError::Refused { refusal, .. } | ClientError::Group(GroupError::Refused(refusal)) => {
+            let message = refusal.message.as_deref().unwrap_or_default();
+            if message.contains("acl explain") {
+                ""
+            } else {
+                remedy_of(refusal.code)
             }
-            ErrorCode::TopicAuthorizationFailed
-            | ErrorCode::GroupAuthorizationFailed
-            | ErrorCode::ClusterAuthorizationFailed
-            | ErrorCode::TransactionalIdAuthorizationFailed
-                if refusal
-                    .message
-                    .as_ref()
-                    .is_none_or(|message| !message.contains("acl explain")) =>
-            {
-                "; the user lacks a right: `streambus acl explain` shows why"
-            }
-            _ => "",
-        },
+        }
+        ClientError::Consume(ConsumeError::Refused(code))
+        | ClientError::Delivery(DeliveryError::Refused(code)) => remedy_of(*code),
+        _ => "",
+    }
+}
+
+fn remedy_of(code: ErrorCode) -> &'static str {
+    match code {
+        ErrorCode::SecurityDisabled => "; ACLs need security.authorize = true on the nodes",
+        ErrorCode::SaslAuthenticationFailed => "; check the profile; the node's log has the reason",
+        ErrorCode::TopicAuthorizationFailed
+        | ErrorCode::GroupAuthorizationFailed
+        | ErrorCode::ClusterAuthorizationFailed
+        | ErrorCode::TransactionalIdAuthorizationFailed => {
+            "; the user lacks a right: the audit log names it, and an admin's `streambus acl explain` shows why"
+        }
         _ => "",
     }
 }

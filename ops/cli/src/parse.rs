@@ -83,7 +83,11 @@ fn stop(name: &str, line: &CommandLine<'_>, exit: &EarlyExit) -> Stop {
         Some(known) => format!("did you mean {known}?"),
         None => format!("see `{command} --help`"),
     };
-    Stop::Usage(format!("{command}: unknown {kind} {wrong}; {remedy}"))
+    let is_secret = ["pass", "secret", "token"]
+        .iter()
+        .any(|one| word.contains(one));
+    let shown = if is_secret { word } else { wrong };
+    Stop::Usage(format!("{command}: unknown {kind} {shown}; {remedy}"))
 }
 
 /// The known word that is most similar to `word`, if any is similar enough.

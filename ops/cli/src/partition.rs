@@ -138,7 +138,15 @@ impl ListPartitions {
             let found = names.map(|name| find_topic(&mut client, name));
             found.collect::<Result<_, _>>()?
         };
-        let moving = client.moving_partitions()?;
+        let moving = match client.moving_partitions() {
+            Err(ClientError::Refused { refusal, .. })
+                if refusal.code == ErrorCode::ClusterAuthorizationFailed =>
+            {
+                eprintln!("reassignments are left out: the user may not describe the cluster");
+                Vec::new()
+            }
+            moving => moving?,
+        };
         let adding = |topic: &Topic, index| {
             let mut moving = moving.iter();
             let own = TopicPartition::new(&*topic.name, index);

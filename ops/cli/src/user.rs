@@ -173,8 +173,9 @@ impl CreateUser {
             return Err(CliError::Refused(reason));
         }
         if find(&mut client, name)?.is_some() {
-            let reason =
-                format!("user {name:?} exists; `streambus user alter` changes the password");
+            let reason = format!(
+                "user {name:?} exists; `streambus user alter` changes a password, except that of security.admin_user"
+            );
             return Err(CliError::Refused(reason));
         }
         let password = password::read(self.password_file.as_deref(), name, true)?;

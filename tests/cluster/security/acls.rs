@@ -222,9 +222,8 @@ fn continue_transaction(
     })
 }
 
-#[test]
-fn no_side_door_leads_past_a_missing_right() {
-    let site = Site::new();
+/// Starts a node with the topic `t`, and connects users who may write, read and describe it.
+fn three_users(site: &Site) -> (Broker, Client, [Wire; 3]) {
     let broker = site.start(0, SECURED);
     let mut admin = site.admin(&broker, &["writer", "reader", "looker"]);
     admin.create_topic("t", 1, 1).unwrap();
@@ -234,9 +233,14 @@ fn no_side_door_leads_past_a_missing_right() {
         "allow looker describe topic t",
     ];
     admin.create_acls(&rules.map(acl)).unwrap();
-    let [mut writer, mut reader, mut looker] =
-        ["writer", "reader", "looker"].map(|user| wire_of(&broker, user));
+    let wires = ["writer", "reader", "looker"].map(|user| wire_of(&broker, user));
+    (broker, admin, wires)
+}
 
+#[test]
+fn nobody_continues_the_transaction_of_another() {
+    let site = Site::new();
+    let (broker, mut admin, [mut writer, ..]) = three_users(&site);
     let mut owner = site.client(&broker, "admin");
     let mut producer = owner
         .transactional_producer("x", 3 * PATIENCE, ProducerConfig::default())
@@ -254,7 +258,12 @@ fn no_side_door_leads_past_a_missing_right() {
     }
     producer.commit().unwrap();
     assert_eq!(consume(&mut admin, "t"), [b"own"]);
+}
 
+#[test]
+fn no_side_door_leads_past_a_missing_right() {
+    let site = Site::new();
+    let (_broker, _, [mut writer, mut reader, mut looker]) = three_users(&site);
     assert_eq!(reader.ask(&fetch(0), 12, fetched).0, 0);
     assert_eq!(
         reader
@@ -305,7 +314,12 @@ fn no_side_door_leads_past_a_missing_right() {
         [&mut writer, &mut reader].map(|wire| wire.ask(&idempotent, 4, |it| it.error_code)),
         [0, 31]
     );
-    // Neither a wrong setting nor a wrong name is looked at.
+}
+
+#[test]
+fn neither_a_wrong_setting_nor_a_wrong_name_is_looked_at_before_the_right() {
+    let site = Site::new();
+    let (broker, _, [_, mut reader, _]) = three_users(&site);
     for (resource_type, name, code) in [
         (2, "t", 29),
         (2, "no name", 29),
@@ -338,5 +352,5 @@ fn no_side_door_leads_past_a_missing_right() {
         );
     }
     let text = streambus_harness::metrics::scrape(broker.admin);
-    assert!(streambus_harness::metrics::counter(&text, "streambus_denials_total") >= 9);
+    assert!(streambus_harness::metrics::counter(&text, "streambus_denials_total") >= 5);
 }

@@ -13,8 +13,18 @@ fn init_writes_safe_settings_and_keeps_what_exists() {
     let read = |name: &str| fs::read(site.path("pki").join(name)).unwrap();
     let kept = ["ca.key", "admin.password", "node-a.example.pem"];
     let before = kept.map(read);
-    site.good("security init --dir pki --hosts a.example,10.0.0.2,::2");
+    site.good("security init --dir pki --hosts ::2");
     assert_eq!(kept.map(read), before);
+    assert!(
+        String::from_utf8(read("node-__2.toml"))
+            .unwrap()
+            .contains("a.example:9093")
+    );
+    let other = read("node-__2.pem");
+    site.good("security init --dir pki --renew --days 10");
+    assert!(read("node-__2.pem") != other && !site.path("pki/node-localhost.pem").exists());
+    let refused = site.run("user create a --password=hush-hush");
+    assert!(refused.code == Some(2) && !refused.errors.contains(PASSWORD));
     assert_eq!(
         fs::metadata(site.path("pki/ca.key"))
             .unwrap()
@@ -31,8 +41,9 @@ fn init_writes_safe_settings_and_keeps_what_exists() {
             .unwrap()
             .iter()
             .filter(|one| one["name"] == "security");
-        own.map(|one| format!("{} {}\n", one["verdict"], one["found"]))
-            .collect::<String>()
+        own.map(|one| format!("{} {}", one["verdict"], one["found"]))
+            .collect::<Vec<_>>()
+            .join("\n")
     };
     assert!(findings("--config pki/node-10.0.0.2.toml").contains("expires in 9 days"));
     site.good("security init --dir pki --hosts a.example,10.0.0.2 --renew");
@@ -101,6 +112,36 @@ fn an_admin_gives_rights_and_explains_them() {
             .out,
         "p w\n"
     );
+    assert!(
+        typed("user create ANONYMOUS")
+            .errors
+            .contains("choose another name")
+    );
+    explains_and_deletes_acls(&site);
+    site.good("user alter app --password-file admin.password");
+    assert!(
+        site.run("topic list --profile app")
+            .errors
+            .contains("invalid credentials")
+    );
+    site.good("user delete app");
+    site.good("profile delete admin");
+    assert!(
+        site.run(&format!("user list -b {at}"))
+            .errors
+            .contains("--profile")
+    );
+}
+
+fn explains_and_deletes_acls(site: &Site) {
+    for line in [
+        "topic describe orders",
+        "partition list orders --profile app",
+        "cluster health",
+        "node list",
+    ] {
+        site.good(line);
+    }
     for (question, code, part) in [
         (
             "app --producer --topic orders",
@@ -136,18 +177,4 @@ fn an_admin_gives_rights_and_explains_them() {
     assert_eq!(count("acl list --format json"), 2);
     assert_eq!(count("user list --format json"), 2);
     assert_eq!(count("profile list --format json"), 2);
-
-    site.good("user alter app --password-file admin.password");
-    assert!(
-        site.run("topic list --profile app")
-            .errors
-            .contains("invalid credentials")
-    );
-    site.good("user delete app");
-    site.good("profile delete admin");
-    assert!(
-        site.run(&format!("user list -b {at}"))
-            .errors
-            .contains("--profile")
-    );
 }

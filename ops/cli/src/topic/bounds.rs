@@ -13,6 +13,8 @@ use streambus_client::{
 };
 use streambus_proto::ids::BrokerId;
 
+use crate::{CliError, profile};
+
 /// How long leaders are asked again. A new one knows its offsets within this time.
 const ASK_FOR: Duration = Duration::from_millis(1_500);
 const ASK_EVERY: Duration = Duration::from_millis(100);
@@ -33,14 +35,14 @@ pub(super) struct PartitionBounds {
 type ByIndex = BTreeMap<i32, PartitionBounds>;
 
 /// The bounds of the partitions that have a leader. Says on standard error which leaders fail.
-pub(super) fn ask_leaders(bootstrap: &str, topic: &Topic) -> Result<ByIndex, ClientError> {
+pub(super) fn ask_leaders(bootstrap: &str, topic: &Topic) -> Result<ByIndex, CliError> {
     let config = ClientConfig {
         client_id: "streambus-cli".to_owned(),
         connect_timeout: CONNECT_WITHIN,
         patience: Duration::ZERO,
         ..ClientConfig::default()
     };
-    let mut client = Client::connect(bootstrap, config)?;
+    let mut client = Client::connect_securely(bootstrap, config, profile::current()?.security)?;
     let mut by_leader: BTreeMap<BrokerId, Vec<i32>> = BTreeMap::new();
     for partition in topic.partitions.values() {
         if let Some(leader) = partition.leader {
