@@ -76,7 +76,8 @@ async function runGroups(kafka, equal) {
     rounds++
   }
 
-  for (const step of [join, join, round, leave, round, join, round, leave, leave, join, round, leave]) await step()
+  const whole = [join, join, round, leave, round, join, round, leave, leave, join, round, leave]
+  for (const step of process.env.CLIENT_BRIEF ? [join, round, leave, join, round, leave] : whole) await step()
   await Promise.all([admin.disconnect(), producer.disconnect()])
 }
 

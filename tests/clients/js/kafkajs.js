@@ -5,6 +5,7 @@
 // The records are those of ../python/records.py, less the header with a null value: kafkajs has none.
 'use strict'
 
+const { readFileSync } = require('node:fs')
 const { Kafka, CompressionTypes, CompressionCodecs, logLevel } = require('kafkajs')
 const Cluster = require('kafkajs/src/cluster')
 const socketFactory = require('kafkajs/src/network/socketFactory')
@@ -139,6 +140,19 @@ async function consume(cluster, topic, offsets, count) {
   return got
 }
 
+// TLS and the login. ../lib/secured.py describes the variables.
+function security() {
+  const { CLIENT_CA_FILE, CLIENT_CERT_FILE, CLIENT_KEY_FILE, CLIENT_MECHANISM, CLIENT_USER, CLIENT_SECRET_FILE } = process.env
+  if (!CLIENT_CA_FILE) return {}
+  const read = file => readFileSync(file, 'utf8')
+  const ca = read(CLIENT_CA_FILE)
+  // The default is 1 s, and includes the TLS handshake.
+  const patient = { connectionTimeout: DEADLINE_MS, authenticationTimeout: DEADLINE_MS }
+  if (!CLIENT_MECHANISM) return { ...patient, ssl: { ca, cert: read(CLIENT_CERT_FILE), key: read(CLIENT_KEY_FILE) } }
+  const sasl = { mechanism: CLIENT_MECHANISM.toLowerCase(), username: CLIENT_USER, password: read(CLIENT_SECRET_FILE) }
+  return { ...patient, ssl: { ca }, sasl }
+}
+
 // The layer below the public consumer.
 function below(kafka, bootstrap) {
   return new Cluster({
@@ -153,6 +167,7 @@ function below(kafka, bootstrap) {
     retry: {},
     allowAutoTopicCreation: false,
     isolationLevel: 0,
+    ...security(),
   })
 }
 
@@ -190,7 +205,7 @@ async function roundTrip(kafka, bootstrap, codec) {
 
 async function main(bootstrap, part) {
   await zstd.init()
-  const kafka = new Kafka({ clientId: 'clients', brokers: [bootstrap], logLevel: logLevel.NOTHING })
+  const kafka = new Kafka({ clientId: 'clients', brokers: [bootstrap], logLevel: logLevel.NOTHING, ...security() })
   if (part === 'groups') return runGroups(kafka, equal)
   if (part === 'transactions') return runTransactions(kafka, below(kafka, bootstrap), equal)
   for (const codec of Object.keys(CODECS)) await roundTrip(kafka, bootstrap, codec)

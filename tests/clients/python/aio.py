@@ -6,19 +6,33 @@ import time
 
 import aiokafka
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, TopicPartition
+from aiokafka.abc import AbstractTokenProvider
 from aiokafka.admin import AIOKafkaAdminClient, NewTopic
 from aiokafka.coordinator.assignors.range import RangePartitionAssignor
 from aiokafka.coordinator.assignors.roundrobin import RoundRobinPartitionAssignor
 
 import groups
 import records
+import security
 import transactions
+
+
+class Token(AbstractTokenProvider):
+    """What OAUTHBEARER sends."""
+
+    async def token(self):
+        return security.SECRET
+
+
+def server(bootstrap):
+    """The arguments with which a client connects."""
+    return {"bootstrap_servers": bootstrap, **security.keywords(Token())}
 
 
 async def produce(bootstrap, topic, codec, expected):
     """Sends all records; each answer must name the partition and offset we expect."""
     compression = None if codec == "none" else codec
-    async with AIOKafkaProducer(bootstrap_servers=bootstrap, enable_idempotence=True, acks="all",
+    async with AIOKafkaProducer(**server(bootstrap), enable_idempotence=True, acks="all",
                                 compression_type=compression, linger_ms=5) as producer:
         sent = [await producer.send(topic, value=r.value, key=r.key, partition=r.partition,
                                     timestamp_ms=r.timestamp_ms, headers=list(r.headers)) for r in expected]
@@ -44,14 +58,14 @@ async def consume(consumer, topic, offsets, count):
 async def round_trip(bootstrap, codec):
     """One codec, from topic creation to deletion."""
     topic, base = records.topic_name("aiokafka", codec), records.base_ms()
-    admin = AIOKafkaAdminClient(bootstrap_servers=bootstrap)
+    admin = AIOKafkaAdminClient(**server(bootstrap))
     await admin.start()
     try:
         answer = await admin.create_topics([NewTopic(topic, records.PARTITIONS, -1, {})])
         records.equal("errors of CreateTopics", [(topic, 0)], [entry[:2] for entry in answer.topic_errors])
         expected = records.records(base, codec)
         await produce(bootstrap, topic, codec, expected)
-        async with AIOKafkaConsumer(bootstrap_servers=bootstrap, auto_offset_reset="none",
+        async with AIOKafkaConsumer(**server(bootstrap), auto_offset_reset="none",
                                     enable_auto_commit=False) as consumer:
             beginning = {p: 0 for p in range(records.PARTITIONS)}
             records.compare(expected, await consume(consumer, topic, beginning, records.COUNT))
@@ -88,7 +102,7 @@ class Member:
 
     @staticmethod
     async def _start(bootstrap, topic, strategy):
-        consumer = AIOKafkaConsumer(topic, bootstrap_servers=bootstrap, group_id=topic, enable_auto_commit=False,
+        consumer = AIOKafkaConsumer(topic, **server(bootstrap), group_id=topic, enable_auto_commit=False,
                                     auto_offset_reset="earliest", heartbeat_interval_ms=500,
                                     partition_assignment_strategy=[strategy])
         await consumer.start()
@@ -114,14 +128,14 @@ class Member:
 
 async def write(bootstrap, topic, partitions, count):
     """Records of a round."""
-    async with AIOKafkaProducer(bootstrap_servers=bootstrap) as producer:
+    async with AIOKafkaProducer(**server(bootstrap)) as producer:
         sent = [await producer.send(topic, b"v", partition=p) for p in range(partitions) for _ in range(count)]
         await asyncio.gather(*sent)
 
 
 async def create(bootstrap, topic, partitions):
     """A topic."""
-    admin = AIOKafkaAdminClient(bootstrap_servers=bootstrap)
+    admin = AIOKafkaAdminClient(**server(bootstrap))
     await admin.start()
     answer = await admin.create_topics([NewTopic(topic, partitions, -1, {})])
     await admin.close()
@@ -148,7 +162,7 @@ class Transactional:
 
     @staticmethod
     async def _start(bootstrap, topic):
-        producer = AIOKafkaProducer(bootstrap_servers=bootstrap, transactional_id=topic)
+        producer = AIOKafkaProducer(**server(bootstrap), transactional_id=topic)
         await producer.start()
         return producer
 
@@ -204,7 +218,7 @@ class Transactions:
         return self._loop.run_until_complete(self._offset())
 
     async def _offset(self):
-        async with AIOKafkaConsumer(bootstrap_servers=self._bootstrap, group_id=self._topic, enable_auto_commit=False) as consumer:
+        async with AIOKafkaConsumer(**server(self._bootstrap), group_id=self._topic, enable_auto_commit=False) as consumer:
             partition = TopicPartition(self._topic, 0)
             consumer.assign([partition])
             return await consumer.committed(partition)
@@ -214,7 +228,7 @@ class Transactions:
         return self._loop.run_until_complete(self._read(isolation))
 
     async def _read(self, isolation):
-        async with AIOKafkaConsumer(bootstrap_servers=self._bootstrap, isolation_level=isolation, fetch_max_wait_ms=100) as consumer:
+        async with AIOKafkaConsumer(**server(self._bootstrap), isolation_level=isolation, fetch_max_wait_ms=100) as consumer:
             partition = TopicPartition(self._topic, 0)
             consumer.assign([partition])
             await consumer.seek_to_beginning(partition)

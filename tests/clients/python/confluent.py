@@ -9,7 +9,13 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 import groups
 import records
+import security
 import transactions
+
+
+def server(bootstrap):
+    """The settings with which a client connects."""
+    return {"bootstrap.servers": bootstrap, **security.librdkafka()}
 
 
 def produce(bootstrap, topic, codec, expected):
@@ -24,7 +30,7 @@ def produce(bootstrap, topic, codec, expected):
                 wrong.append(f"{want} was reported at {message.partition()}/{message.offset()}")
         return check
 
-    producer = Producer({"bootstrap.servers": bootstrap, "enable.idempotence": True,
+    producer = Producer({**server(bootstrap), "enable.idempotence": True,
                          "compression.type": codec, "linger.ms": 5})
     for want in expected:
         producer.produce(topic, partition=want.partition, key=want.key, value=want.value,
@@ -55,13 +61,13 @@ def consume(consumer, topic, offsets, count):
 
 def round_trip(bootstrap, codec):
     """One codec, from topic creation to deletion."""
-    admin = AdminClient({"bootstrap.servers": bootstrap})
+    admin = AdminClient(server(bootstrap))
     topic, base = records.topic_name("confluent", codec), records.base_ms()
     admin.create_topics([NewTopic(topic, records.PARTITIONS, -1)], operation_timeout=30)[topic].result()
     expected = records.records(base, codec)
     produce(bootstrap, topic, codec, expected)
 
-    consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": topic, "enable.auto.commit": False,
+    consumer = Consumer({**server(bootstrap), "group.id": topic, "enable.auto.commit": False,
                          "enable.partition.eof": True, "auto.offset.reset": "error", "fetch.wait.max.ms": 100})
     beginning = {p: 0 for p in range(records.PARTITIONS)}
     records.compare(expected, consume(consumer, topic, beginning, records.COUNT))
@@ -97,7 +103,7 @@ class Member:
 
     def __init__(self, bootstrap, topic, settings):
         self.assignments = 0  # how often the group gave it partitions
-        self._consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": topic, "enable.auto.commit": False,
+        self._consumer = Consumer({**server(bootstrap), "group.id": topic, "enable.auto.commit": False,
                                    "auto.offset.reset": "earliest", "fetch.wait.max.ms": 100, **settings})
         self._consumer.subscribe([topic], on_assign=self._assigned)
 
@@ -134,9 +140,9 @@ PROTOCOLS = {"range": {**CLASSIC, "partition.assignment.strategy": "range"},
 def group_topic(bootstrap, name):
     """A topic, and how to write to it."""
     topic = records.topic_name("confluent-group", name)
-    admin = AdminClient({"bootstrap.servers": bootstrap})
+    admin = AdminClient(server(bootstrap))
     admin.create_topics([NewTopic(topic, groups.PARTITIONS, -1)], operation_timeout=30)[topic].result()
-    producer = Producer({"bootstrap.servers": bootstrap})
+    producer = Producer(server(bootstrap))
 
     def write(partitions, count):
         for partition in range(partitions):
@@ -169,8 +175,9 @@ def main_groups(bootstrap):
     for protocol, settings in PROTOCOLS.items():
         topic, write = group_topic(bootstrap, protocol)
         groups.run(lambda: Member(bootstrap, topic, settings), write)
-    static(bootstrap, "range")
-    static(bootstrap, "consumer")
+    if not groups.BRIEF:
+        static(bootstrap, "range")
+        static(bootstrap, "consumer")
 
 
 class Transactional:
@@ -178,7 +185,7 @@ class Transactional:
 
     def __init__(self, bootstrap, topic, group):
         self._topic, self._group = topic, group
-        self._producer = Producer({"bootstrap.servers": bootstrap, "transactional.id": topic})
+        self._producer = Producer({**server(bootstrap), "transactional.id": topic})
         self._producer.init_transactions(records.DEADLINE_S)
 
     def begin(self):
@@ -205,9 +212,9 @@ class Transactions:
 
     def __init__(self, bootstrap):
         self._bootstrap, self._topic = bootstrap, records.topic_name("confluent", "transactions")
-        admin = AdminClient({"bootstrap.servers": bootstrap})
+        admin = AdminClient(server(bootstrap))
         admin.create_topics([NewTopic(self._topic, 1, -1)], operation_timeout=30)[self._topic].result()
-        self._group = Consumer({"bootstrap.servers": bootstrap, "group.id": self._topic + "-group"})
+        self._group = Consumer({**server(bootstrap), "group.id": self._topic + "-group"})
 
     def producer(self):
         """One more with the same id."""
@@ -224,7 +231,7 @@ class Transactions:
 
     def read(self, isolation):
         """All values that a reader of this isolation sees."""
-        consumer = Consumer({"bootstrap.servers": self._bootstrap, "group.id": self._topic, "enable.partition.eof": True,
+        consumer = Consumer({**server(self._bootstrap), "group.id": self._topic, "enable.partition.eof": True,
                              "isolation.level": isolation, "fetch.wait.max.ms": 100})
         consumer.assign([TopicPartition(self._topic, 0, 0)])
         values, deadline = [], time.monotonic() + records.DEADLINE_S

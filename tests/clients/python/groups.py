@@ -2,9 +2,11 @@
 
 A topic has 6 partitions. In each round all members settle, 50 records are written to each partition, and the members
 must read each record once and commit it. Two members begin, one leaves, a third joins, all leave, and one comes back.
+With CLIENT_BRIEF set, one member reads, leaves and comes back.
 """
 
 import itertools
+import os
 import time
 
 import records
@@ -12,6 +14,7 @@ import records
 PARTITIONS = 6
 # Records that a round writes to each partition.
 ROUND = 50
+BRIEF = "CLIENT_BRIEF" in os.environ
 
 
 class Group:
@@ -65,13 +68,16 @@ def run(join, write, each=map):
     """The whole story with one way to assign partitions."""
     group = Group(join, write, each)
     group.join()
-    group.join()
-    group.round()
-    group.leave()
-    group.round()
-    group.join()
-    group.round()
-    group.leave()
+    if BRIEF:
+        group.round()
+    else:
+        group.join()
+        group.round()
+        group.leave()
+        group.round()
+        group.join()
+        group.round()
+        group.leave()
     group.leave()
     group.join()
     group.round()

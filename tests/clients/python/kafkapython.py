@@ -12,12 +12,18 @@ from kafka.coordinator.assignors.range import RangePartitionAssignor
 
 import groups
 import records
+import security
 import transactions
+
+
+def server(bootstrap):
+    """The arguments with which a client connects."""
+    return {"bootstrap_servers": bootstrap, **security.keywords()}
 
 
 def produce(bootstrap, topic, codec, expected):
     """Sends all records; each answer must name the partition and offset we expect."""
-    producer = KafkaProducer(bootstrap_servers=bootstrap, enable_idempotence=True, acks="all",
+    producer = KafkaProducer(**server(bootstrap), enable_idempotence=True, acks="all",
                              compression_type=None if codec == "none" else codec, linger_ms=5)
     sent = [producer.send(topic, value=r.value, key=r.key, partition=r.partition,
                           timestamp_ms=r.timestamp_ms, headers=list(r.headers)) for r in expected]
@@ -44,11 +50,11 @@ def consume(consumer, topic, offsets, count):
 def round_trip(bootstrap, codec):
     """One codec, from topic creation to deletion."""
     topic, base = records.topic_name("kafka-python", codec), records.base_ms()
-    admin = KafkaAdminClient(bootstrap_servers=bootstrap)
+    admin = KafkaAdminClient(**server(bootstrap))
     admin.create_topics([NewTopic(topic, records.PARTITIONS, -1)])
     expected = records.records(base, codec, null_header=False)
     produce(bootstrap, topic, codec, expected)
-    consumer = KafkaConsumer(bootstrap_servers=bootstrap, auto_offset_reset="none", enable_auto_commit=False)
+    consumer = KafkaConsumer(**server(bootstrap), auto_offset_reset="none", enable_auto_commit=False)
     beginning = {p: 0 for p in range(records.PARTITIONS)}
     records.compare(expected, consume(consumer, topic, beginning, records.COUNT))
     when, offsets = records.middle(base)
@@ -77,7 +83,7 @@ class Member:
 
     def __init__(self, bootstrap, topic, assignor):
         self._consumer = KafkaConsumer(
-            topic, bootstrap_servers=bootstrap, group_id=topic, enable_auto_commit=False, auto_offset_reset="earliest",
+            topic, **server(bootstrap), group_id=topic, enable_auto_commit=False, auto_offset_reset="earliest",
             heartbeat_interval_ms=500, partition_assignment_strategy=[assignor])
 
     def poll(self):
@@ -100,7 +106,7 @@ class Member:
 
 def main_groups(bootstrap):
     """Each way to assign partitions."""
-    producer = KafkaProducer(bootstrap_servers=bootstrap)
+    producer = KafkaProducer(**server(bootstrap))
 
     def write(topic, partitions, count):
         sent = [producer.send(topic, b"v", partition=p) for p in range(partitions) for _ in range(count)]
@@ -111,7 +117,7 @@ def main_groups(bootstrap):
     threads = ThreadPoolExecutor()
     for assignor in (RangePartitionAssignor, CooperativeStickyAssignor):
         topic = records.topic_name("kafka-python-group", assignor.name)
-        KafkaAdminClient(bootstrap_servers=bootstrap).create_topics([NewTopic(topic, groups.PARTITIONS, -1)])
+        KafkaAdminClient(**server(bootstrap)).create_topics([NewTopic(topic, groups.PARTITIONS, -1)])
         groups.run(lambda: Member(bootstrap, topic, assignor),
                    lambda partitions, count: write(topic, partitions, count), threads.map)
     producer.close()
@@ -122,7 +128,7 @@ class Transactional:
 
     def __init__(self, bootstrap, topic):
         self._topic = topic
-        self._producer = KafkaProducer(bootstrap_servers=bootstrap, transactional_id=topic)
+        self._producer = KafkaProducer(**server(bootstrap), transactional_id=topic)
         self._producer.init_transactions()
 
     def begin(self):
@@ -149,7 +155,7 @@ class Transactions:
 
     def __init__(self, bootstrap):
         self._bootstrap, self._topic = bootstrap, records.topic_name("kafka-python", "transactions")
-        KafkaAdminClient(bootstrap_servers=bootstrap).create_topics([NewTopic(self._topic, 1, -1)])
+        KafkaAdminClient(**server(bootstrap)).create_topics([NewTopic(self._topic, 1, -1)])
 
     def producer(self):
         """One more with the same id."""
@@ -161,7 +167,7 @@ class Transactions:
         return isinstance(error, (kafka.errors.ProducerFencedError, kafka.errors.InvalidProducerEpochError))
 
     def _consumer(self, **more):
-        consumer = KafkaConsumer(bootstrap_servers=self._bootstrap, enable_auto_commit=False, fetch_max_wait_ms=100, **more)
+        consumer = KafkaConsumer(**server(self._bootstrap), enable_auto_commit=False, fetch_max_wait_ms=100, **more)
         partition = TopicPartition(self._topic, 0)
         consumer.assign([partition])
         return consumer, partition

@@ -18,6 +18,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 import confluent
 import groups
 import records
+import security
 
 # Fields apart by \x01 (a key or value here never holds it), records by lines.
 FORMAT = "%p\x01%o\x01%T\x01%k\x01%s\x01%h\n"
@@ -44,7 +45,7 @@ def consume(bootstrap, topic, start):
 def round_trip(bootstrap, codec):
     """One codec, from topic creation to deletion."""
     topic = records.topic_name("kcat", codec)
-    admin = AdminClient({"bootstrap.servers": bootstrap})
+    admin = AdminClient(confluent.server(bootstrap))
     admin.create_topics([NewTopic(topic, records.PARTITIONS, -1)], operation_timeout=30)[topic].result()
     expected = [r for r in records.records(records.base_ms(), codec) if r.key and r.value]
     started = int(time.time() * 1000)
@@ -107,7 +108,7 @@ class Member:
             ["kcat", "-b", bootstrap, "-u", "-f", "%p %o\n", "-X", "partition.assignment.strategy=roundrobin",
              "-X", "auto.offset.reset=earliest", "-X", "heartbeat.interval.ms=500",
              "-G", topic, topic], stdin=subprocess.DEVNULL, stdout=self._output, stderr=self._log)
-        self._offsets = Consumer({"bootstrap.servers": bootstrap, "group.id": topic})
+        self._offsets = Consumer({**confluent.server(bootstrap), "group.id": topic})
         self._topic = topic
 
     def poll(self):
@@ -149,6 +150,23 @@ def main_groups(bootstrap):
     groups.run(lambda: Member(bootstrap, topic), write)
 
 
+def one_transaction(bootstrap):
+    """kcat writes all its input in one transaction. The marker takes the offset behind the records."""
+    topic, values = records.topic_name("kcat", "transaction"), ["a", "b", "c"]
+    admin = AdminClient(confluent.server(bootstrap))
+    admin.create_topics([NewTopic(topic, 1, -1)], operation_timeout=30)[topic].result()
+    kcat(["-b", bootstrap, "-P", "-t", topic, "-X", f"transactional.id={topic}"], "\n".join(values).encode())
+    read = kcat(["-b", bootstrap, "-C", "-t", topic, "-X", "isolation.level=read_committed", "-c", str(len(values)), "-q"])
+    records.equal("committed values", values, read.split())
+    records.equal("end of the partition", str(len(values) + 1), kcat(["-b", bootstrap, "-Q", "-t", f"{topic}:0:-1"]).split()[-1])
+
+
 if __name__ == "__main__":
     found = re.search(r"Version (\S+) .*librdkafka (\S+)", kcat(["-V"]), re.S)
-    records.report("kcat", f"{found[1]}-librdkafka-{found[2]}", {"records": main, "groups": main_groups})
+    # A file keeps the password out of kcat's arguments.
+    with tempfile.NamedTemporaryFile("w") as settings:
+        settings.writelines(f"{key}={value}\n" for key, value in security.librdkafka().items())
+        settings.flush()
+        os.environ["KCAT_CONFIG"] = settings.name
+        records.report("kcat", f"{found[1]}-librdkafka-{found[2]}",
+                       {"records": main, "groups": main_groups, "one-transaction": one_transaction})

@@ -50,7 +50,7 @@ func join(bootstrap, topic string, protocol []kgo.GroupOpt) (groups.Member, erro
 	for _, option := range protocol {
 		options = append(options, option)
 	}
-	client, err := kgo.NewClient(options...)
+	client, err := newClient(options...)
 	m.client = client
 	return m, err
 }
@@ -87,7 +87,7 @@ func (m *member) Close() error {
 }
 
 func runGroups(bootstrap string) error {
-	client, err := kgo.NewClient(kgo.SeedBrokers(bootstrap), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	client, err := newClient(kgo.SeedBrokers(bootstrap), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	if err != nil {
 		return err
 	}

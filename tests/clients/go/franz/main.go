@@ -19,7 +19,7 @@ var codecs = map[string]kgo.CompressionCodec{
 }
 
 func produce(ctx context.Context, bootstrap, topic, codec string, all []records.Record) error {
-	client, err := kgo.NewClient(kgo.SeedBrokers(bootstrap), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+	client, err := newClient(kgo.SeedBrokers(bootstrap), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerBatchCompression(codecs[codec]), kgo.ProducerLinger(5*time.Millisecond))
 	if err != nil {
 		return err
@@ -51,7 +51,7 @@ func consume(ctx context.Context, bootstrap, topic string, start func(int32) kgo
 	for p := int32(0); p < records.Partitions; p++ {
 		offsets[p] = start(p)
 	}
-	client, err := kgo.NewClient(kgo.SeedBrokers(bootstrap),
+	client, err := newClient(kgo.SeedBrokers(bootstrap),
 		kgo.FetchMaxWait(100*time.Millisecond), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: offsets}))
 	if err != nil {
 		return nil, err
@@ -133,7 +133,7 @@ func deleteTopic(ctx context.Context, admin *kadm.Client, topic string) error {
 }
 
 func run(bootstrap string) error {
-	client, err := kgo.NewClient(kgo.SeedBrokers(bootstrap))
+	client, err := newClient(kgo.SeedBrokers(bootstrap))
 	if err != nil {
 		return err
 	}

@@ -23,7 +23,7 @@ const (
 // copyAll copies a topic into another, a few records in each transaction, with the offset of its group. Every third one is
 // aborted: what it has read comes again. Returns how many records it has written.
 func copyAll(ctx context.Context, bootstrap, from, to string) (written int, err error) {
-	session, err := kgo.NewGroupTransactSession(kgo.SeedBrokers(bootstrap), kgo.TransactionalID(to), kgo.ConsumerGroup(to),
+	session, err := newSession(kgo.SeedBrokers(bootstrap), kgo.TransactionalID(to), kgo.ConsumerGroup(to),
 		kgo.ConsumeTopics(from), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.FetchMaxWait(100*time.Millisecond))
 	if err != nil {
@@ -67,7 +67,7 @@ func read(ctx context.Context, admin *kadm.Client, bootstrap, topic string, isol
 	}
 	end, _ := ends.Lookup(topic, 0)
 	// The marker of the last transaction is the last record.
-	client, err := kgo.NewClient(kgo.SeedBrokers(bootstrap), kgo.FetchIsolationLevel(isolation), kgo.KeepControlRecords(),
+	client, err := newClient(kgo.SeedBrokers(bootstrap), kgo.FetchIsolationLevel(isolation), kgo.KeepControlRecords(),
 		kgo.FetchMaxWait(100*time.Millisecond), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().AtStart()}}))
 	if err != nil {
 		return nil, err
@@ -103,7 +103,7 @@ func stableOffsets(ctx context.Context, admin *kadm.Client, group string) (kadm.
 func takeOver(ctx context.Context, bootstrap, topic string) error {
 	var producers [2]*kgo.Client
 	for i, value := range []string{"fenced", "last"} {
-		producer, err := kgo.NewClient(kgo.SeedBrokers(bootstrap), kgo.TransactionalID(topic))
+		producer, err := newClient(kgo.SeedBrokers(bootstrap), kgo.TransactionalID(topic))
 		if err != nil {
 			return err
 		}
@@ -129,7 +129,7 @@ func takeOver(ctx context.Context, bootstrap, topic string) error {
 func runTransactions(bootstrap string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), records.Deadline)
 	defer cancel()
-	client, err := kgo.NewClient(kgo.SeedBrokers(bootstrap))
+	client, err := newClient(kgo.SeedBrokers(bootstrap))
 	if err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"time"
 
@@ -45,9 +46,13 @@ type group struct {
 // Run tells the whole story. `join` makes a member, `write` writes this many records to each partition.
 func Run(join func() (Member, error), write func(count int) error) error {
 	g := &group{join: join, write: write}
-	for _, step := range []func() error{
+	steps := []func() error{
 		g.enter, g.enter, g.round, g.leave, g.round, g.enter, g.round, g.leave, g.leave, g.enter, g.round, g.leave,
-	} {
+	}
+	if os.Getenv("CLIENT_BRIEF") != "" {
+		steps = []func() error{g.enter, g.round, g.leave, g.enter, g.round, g.leave}
+	}
+	for _, step := range steps {
 		if err := step(); err != nil {
 			return fmt.Errorf("round %d: %w", g.rounds, err)
 		}

@@ -22,6 +22,7 @@ var codecs = map[string]sarama.CompressionCodec{
 
 func configuration(codec string) *sarama.Config {
 	config := sarama.NewConfig()
+	secure(config)
 	config.Version = sarama.MaxVersion
 	config.Producer.Idempotent = true
 	config.Net.MaxOpenRequests = 1 // sarama asks for it with idempotence

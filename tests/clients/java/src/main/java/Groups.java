@@ -1,6 +1,5 @@
 import java.time.Duration;
 import java.util.ArrayList;
-import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.TreeSet;
@@ -32,7 +31,7 @@ final class Groups {
     private Groups(String bootstrap, String topic, Map<String, Object> protocol, KafkaProducer<byte[], byte[]> producer) {
         this.topic = topic;
         this.producer = producer;
-        config = new HashMap<>(protocol);
+        config = Security.with(protocol);
         config.putAll(Map.of("bootstrap.servers", bootstrap, "group.id", topic, "enable.auto.commit", false,
             "auto.offset.reset", "earliest", "fetch.max.wait.ms", 100));
     }
@@ -104,13 +103,17 @@ final class Groups {
 
     private void story() throws Exception {
         join();
-        join();
-        round();
-        leave();
-        round();
-        join();
-        round();
-        leave();
+        if (System.getenv("CLIENT_BRIEF") == null) {
+            join();
+            round();
+            leave();
+            round();
+            join();
+            round();
+            leave();
+        } else {
+            round();
+        }
         leave();
         join();
         round();
@@ -118,7 +121,7 @@ final class Groups {
     }
 
     static void run(String bootstrap, Admin admin) throws Exception {
-        Map<String, Object> config = Map.of("bootstrap.servers", bootstrap);
+        Map<String, Object> config = Security.with(Map.of("bootstrap.servers", bootstrap));
         try (var producer = new KafkaProducer<>(config, new ByteArraySerializer(), new ByteArraySerializer())) {
             for (var protocol : PROTOCOLS.entrySet()) {
                 String topic = "clients-java-group-" + protocol.getKey() + "-" + System.nanoTime();

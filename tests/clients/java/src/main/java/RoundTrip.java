@@ -81,7 +81,7 @@ public final class RoundTrip {
     private static void produce(String bootstrap, String topic, String codec, List<Item> all) throws Exception {
         Map<String, Object> config = Map.of("bootstrap.servers", bootstrap, "compression.type", codec,
             "enable.idempotence", true, "acks", "all", "linger.ms", 5);
-        try (var producer = new KafkaProducer<>(config, new ByteArraySerializer(), new ByteArraySerializer())) {
+        try (var producer = new KafkaProducer<>(Security.with(config), new ByteArraySerializer(), new ByteArraySerializer())) {
             List<Future<RecordMetadata>> sent = new ArrayList<>();
             for (Item item : all) {
                 sent.add(producer.send(new ProducerRecord<>(topic, item.partition, item.timestampMs, item.key, item.value, item.headers)));
@@ -115,7 +115,7 @@ public final class RoundTrip {
         produce(bootstrap, topic, codec, all);
 
         Map<String, Object> config = Map.of("bootstrap.servers", bootstrap, "enable.auto.commit", false, "auto.offset.reset", "none");
-        try (var consumer = new KafkaConsumer<>(config, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
+        try (var consumer = new KafkaConsumer<>(Security.with(config), new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
             Map<TopicPartition, Long> beginning = new HashMap<>();
             Map<TopicPartition, Long> times = new HashMap<>();
             Map<TopicPartition, Long> middle = new HashMap<>();
@@ -145,11 +145,13 @@ public final class RoundTrip {
 
     public static void main(String[] arguments) {
         String name = "java " + AppInfoParser.getVersion();
-        try (Admin admin = Admin.create(Map.of("bootstrap.servers", arguments[0]))) {
+        try (Admin admin = Admin.create(Security.with(Map.of("bootstrap.servers", arguments[0])))) {
             if (arguments[1].equals("groups")) {
                 Groups.run(arguments[0], admin);
             } else if (arguments[1].equals("transactions")) {
                 Transactions.run(arguments[0], admin);
+            } else if (arguments[1].equals("reauthentication")) {
+                Reauthentication.run(arguments[0], admin);
             } else {
                 for (String codec : List.of("none", "gzip", "snappy", "lz4", "zstd")) {
                     roundTrip(arguments[0], admin, codec);

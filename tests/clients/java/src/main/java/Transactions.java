@@ -24,14 +24,14 @@ final class Transactions {
     private Transactions() { }
 
     private static KafkaProducer<String, String> producer(String bootstrap, String id) {
-        var producer = new KafkaProducer<>(Map.<String, Object>of("bootstrap.servers", bootstrap, "transactional.id", id),
+        var producer = new KafkaProducer<>(Security.with(Map.of("bootstrap.servers", bootstrap, "transactional.id", id)),
             new StringSerializer(), new StringSerializer());
         producer.initTransactions();
         return producer;
     }
 
     private static List<String> read(String bootstrap, TopicPartition partition, String isolation) {
-        var config = Map.<String, Object>of("bootstrap.servers", bootstrap, "isolation.level", isolation, "fetch.max.wait.ms", 100);
+        var config = Security.with(Map.of("bootstrap.servers", bootstrap, "isolation.level", isolation, "fetch.max.wait.ms", 100));
         try (var consumer = new KafkaConsumer<>(config, new StringDeserializer(), new StringDeserializer())) {
             consumer.assign(List.of(partition));
             consumer.seekToBeginning(List.of(partition));
@@ -56,7 +56,7 @@ final class Transactions {
     }
 
     static void run(String bootstrap, Admin admin) throws Exception {
-        String topic = "java-transactions-" + System.nanoTime();
+        String topic = "clients-java-transactions-" + System.nanoTime();
         var partition = new TopicPartition(topic, 0);
         admin.createTopics(List.of(new NewTopic(topic, 1, (short) -1))).all().get(30, TimeUnit.SECONDS);
         var expected = new ArrayList<String>();
