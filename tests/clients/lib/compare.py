@@ -12,7 +12,7 @@ import time
 
 from lib import batches, tools, wire
 from lib.compare_allowed import ALLOWED
-from lib.compare_cases import CASES, RECORDS, TOPICS
+from lib.compare_cases import CASES, CREDENTIAL, RECORDS, TOPICS
 from lib.compare_groups import GROUP_CASES, GROUP_SEQUENCES
 from lib.compare_steps import SEQUENCES
 from lib.compare_transactions import TRANSACTION_CASES, TRANSACTION_SEQUENCES
@@ -28,7 +28,8 @@ OWN_VALUES = {"last_timestamp": "time", "last_fetch_timestamp": "time", "last_ca
 TEXTS = {"error_message", "batch_index_error_message", "documentation"}
 # What tells the entries of a list apart.
 KEYS = ("group_id", "member_id", "transactional_id", "name", "topic", "topic_name", "resource_name", "resource_type", "key", "feature",
-        "partition_index", "partition", "index", "partition_id", "node_id", "broker_id", "replica_id", "api_key", "log_dir", "source")
+        "partition_index", "partition", "index", "partition_id", "node_id", "broker_id", "replica_id", "api_key", "log_dir", "source",
+        "user", "mechanism")
 # A busy machine is slow to schedule.
 READY_S = 60
 # COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE, NOT_COORDINATOR: Kafka creates what is behind some requests when
@@ -83,6 +84,8 @@ class Side:
 
     def prepare(self):
         """Topics and records that the requests are about, and what this broker calls them."""
+        # Kafka applies changes in order, so it knows the user once it serves the topics.
+        self.ask("AlterUserScramCredentials", 0, {"upsertions": [CREDENTIAL]})
         made = self.ask("CreateTopics", 7, {"topics": TOPICS, "timeout_ms": 10_000})
         refused = [topic for topic in made["topics"] if topic["error_code"]]
         assert not refused, f"{self.address} refused {refused}"
@@ -204,13 +207,13 @@ def flat(path, value, found):
         found[path] = value
 
 
-def differences(name, case, theirs, own, allowed):
+def differences(name, case, theirs, own, allowed, rows=ALLOWED):
     """What differs in two answers and is not allowed to; rows that allow something are added to `allowed`."""
     for path in sorted({*theirs, *own}):
         left, right = theirs.get(path, "<absent>"), own.get(path, "<absent>")
         if left == right:
             continue
-        row = next((row for row in ALLOWED if row.covers(name, case, path)), None)
+        row = next((row for row in rows if row.covers(name, case, path)), None)
         if row:
             allowed.add(row)
         else:

@@ -96,5 +96,7 @@ ALLOWED = [
             "the answer includes the marker at the end of the log; Kafka's stops before it, also when asked again (cause unknown)"),
     Allowed("Fetch|ListOffsets|DescribeProducers", "markers: (aborted again|unknown producer): .*", ".*",
             "an operator's marker is written only where a transaction is open"),
+    Allowed("DescribeUserScramCredentials", ".*", r"(results\[a\]\.)?error_message",
+            "a success has null, as in every other answer; Kafka sends ''"),
     Allowed("AlterPartitionReassignments", "none", "error_message", "null as in every other answer; Kafka sends ''"),
 ]

@@ -142,6 +142,8 @@ ACL = {"resource_type": 2, "resource_name": "data", "resource_pattern_type": 3, 
        "operation": 3, "permission_type": 3}
 ACL_FILTER = {"resource_type_filter": 1, "pattern_type_filter": 1, "resource_name_filter": None,
               "principal_filter": None, "host_filter": None, "operation": 1, "permission_type": 1}
+SCRAM_256, SCRAM_512 = 1, 2
+CREDENTIAL = {"name": "a", "mechanism": SCRAM_256, "iterations": 4_096, "salt": bytes(16), "salted_password": bytes(32)}
 NAMELESS = {"client_software_name": "", "client_software_version": ""}
 NAMED = {"client_software_name": "compare", "client_software_version": "1"}
 
@@ -357,6 +359,22 @@ CASES = [
     ("CreateAcls", "two", {"creations": [ACL, ACL]}, 1),
     ("CreateAcls", "none", {"creations": []}, 1),
     ("DeleteAcls", "two", {"filters": [ACL_FILTER, ACL_FILTER]}, 1),
+
+    ("DescribeUserScramCredentials", "unknown user", {"users": [{"name": "no"}]}, 0),
+    ("DescribeUserScramCredentials", "twice", {"users": [{"name": "a"}] * 2}, 0),
+    ("DescribeUserScramCredentials", "by name", {"users": [{"name": "a"}]}, 0),
+    ("DescribeUserScramCredentials", "all", {"users": None}, 0),
+    ("DescribeUserScramCredentials", "empty list", {"users": []}, 0),
+    ("AlterUserScramCredentials", "none", {}, 0),
+    ("AlterUserScramCredentials", "new user", {"upsertions": [{**CREDENTIAL, "name": "new"}]}, 0),
+    ("AlterUserScramCredentials", "second mechanism", {"upsertions": [
+        {**CREDENTIAL, "mechanism": SCRAM_512, "iterations": 8_192, "salted_password": bytes(64)}]}, 0),
+    ("AlterUserScramCredentials", "twice", {"upsertions": [{**CREDENTIAL, "name": "b"}] * 2}, 0),
+    ("AlterUserScramCredentials", "no name", {"upsertions": [{**CREDENTIAL, "name": ""}]}, 0),
+    ("AlterUserScramCredentials", "unknown mechanism", {"upsertions": [{**CREDENTIAL, "mechanism": 9}]}, 0),
+    ("AlterUserScramCredentials", "too few iterations", {"upsertions": [{**CREDENTIAL, "iterations": 4_095}]}, 0),
+    ("AlterUserScramCredentials", "too many iterations", {"upsertions": [{**CREDENTIAL, "iterations": 16_385}]}, 0),
+    ("AlterUserScramCredentials", "delete an unknown user", {"deletions": [{"name": "no", "mechanism": SCRAM_256}]}, 0),
 
     # Last: Kafka creates its internal topics when a coordinator is looked for.
     ("FindCoordinator", "group", {"key": "g", "key_type": 0, "coordinator_keys": ["g"]}, 0),
