@@ -55,18 +55,18 @@ def shared_classes():
 
 
 class Kafka:
-    """`bootstrap` is its listener. Use it in a `with`."""
+    """`bootstrap` is its listener. Use it in a `with`. The lines in `more` add to SETTINGS, and replace those of it."""
 
-    def __init__(self, logs):
+    def __init__(self, logs, name="kafka", more=""):
         self._classpath = classpath()
         first = free_block()
         self.bootstrap = f"127.0.0.1:{first}"
         self._address = ("127.0.0.1", first)
-        self._log = pathlib.Path(logs) / "kafka.log"
+        self._log = pathlib.Path(logs) / f"{name}.log"
         self._home = pathlib.Path(tempfile.mkdtemp(prefix="streambus-kafka-"))
         self._process = None
         settings = SETTINGS.format(broker=first, controller=first + 1, data=self._home / "data")
-        (self._home / "server.properties").write_text(settings)
+        (self._home / "server.properties").write_text(settings + more)
         (self._home / "log4j2.xml").write_text(LOGGING)
 
     def _java(self, *words):

@@ -51,16 +51,18 @@ def run_row(work, bootstrap, logs, test, part, protocols):
     return outcome
 
 
-def run_test(work, bootstrap, logs, test, part, protocol, whole=False, scenario="default"):
-    """A result and, when it did not pass, why. `whole` leaves out no slow part of the test."""
+def run_test(work, bootstrap, logs, test, part, protocol, whole=False, scenario="default", client="", variables=None):
+    """A result and, when it did not pass, why. `whole` leaves out no slow part of the test. `client` has
+    more lines for its settings, and `variables` adds to its environment."""
     name = test if part is None else f"{test} {part}"
     place = logs / re.sub(r"\W+", "-", f"{name} {protocol}")
     place.mkdir(parents=True, exist_ok=True)
     # The library would replace the runner's seed by one of only 1,000. Two runs could then draw the same topics.
     settings = f"bootstrap.servers={bootstrap}\nenable.random.seed=false\n"
-    (place / "test.conf").write_text(settings + CLIENT_SETTINGS.get(test, ""))
+    (place / "test.conf").write_text(settings + CLIENT_SETTINGS.get(test, "") + client)
     environment = {
         **os.environ,
+        **(variables or {}),
         "BROKERS": bootstrap,
         "RDKAFKA_TEST_CONF": str(place / "test.conf"),
         "TEST_KAFKA_VERSION": "4.0.0",

@@ -18,6 +18,7 @@ APT_TIMEOUT_S = 600
 APT_PACKAGES = {
     "cargo": "cargo", "gcc": "gcc", "g++": "g++", "go": "golang-go", "java": "openjdk-17-jdk-headless",
     "javac": "openjdk-17-jdk-headless", "kcat": "kcat", "make": "make", "mvn": "maven", "node": "nodejs", "npm": "npm",
+    "openssl": "openssl",
 }
 # The oldest Go that the modules in go.mod build with, and the oldest Node that kafkajs supports.
 GO_MIN = (1, 26)

@@ -252,9 +252,11 @@ def response(api, version, frame):
 class Connection:
     """One connection; each call is one request. A broker that closes it raises ConnectionError."""
 
-    def __init__(self, address):
+    def __init__(self, address, tls=None):
         host, port = re.fullmatch(r"(.*):(\d+)", address).groups()
         self.socket = socket.create_connection((host, int(port)), TIMEOUT_S)
+        if tls:
+            self.socket = tls.wrap_socket(self.socket, server_hostname=host)
 
     def __enter__(self):
         return self
