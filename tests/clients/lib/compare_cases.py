@@ -360,6 +360,9 @@ CASES = [
     ("CreateAcls", "none", {"creations": []}, 1),
     ("DeleteAcls", "two", {"filters": [ACL_FILTER, ACL_FILTER]}, 1),
 
+    ("DescribeClientQuotas", "all", {"components": []}, 0),
+    ("DescribeClientQuotas", "of a user", {"strict": True, "components": [
+        {"entity_type": "user", "match_type": 0, "match": "a"}]}, 0),
     ("DescribeUserScramCredentials", "unknown user", {"users": [{"name": "no"}]}, 0),
     ("DescribeUserScramCredentials", "twice", {"users": [{"name": "a"}] * 2}, 0),
     ("DescribeUserScramCredentials", "by name", {"users": [{"name": "a"}]}, 0),

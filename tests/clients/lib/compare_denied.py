@@ -55,7 +55,6 @@ ALL_CASES = [*CASES, *groups.GROUP_CASES, *transactions.TRANSACTION_CASES, *OWN_
 FOR_KAFKA = {("DescribeUserScramCredentials", "all"): {"users": []}}
 CODE = r"(.*\.)?error_code"
 DENIED_FIRST = "the request is invalid too; the denial comes first here, and last in Kafka"
-INVALID_FIRST = "the value is invalid for every user and resource, so that refusal reveals nothing"
 REPEATED = "the denial of the whole request is repeated for each entry that it names"
 ALLOWED = [
     Allowed(".*", ".*", r"(.*\.)?error_message", "each broker has its own words"),
@@ -68,8 +67,6 @@ ALLOWED = [
     Allowed("CreateTopics", "reserved name", CODE, DENIED_FIRST),
     Allowed("SyncGroup", "no protocol", CODE, DENIED_FIRST),
     Allowed("FindCoordinator", "unknown kind", CODE, DENIED_FIRST),
-    Allowed("Produce", "acks 2", CODE, INVALID_FIRST),
-    Allowed("DescribeTransactions", "some", r"transaction_states\[None\]\.error_code", INVALID_FIRST),
     Allowed("OffsetFetch|OffsetDelete|DescribeQuorum", ".*", "topics.*", REPEATED),
     Allowed("LeaveGroup", ".*", "members.*", REPEATED),
     Allowed("UpdateFeatures", ".*", "results.*", REPEATED),
@@ -78,6 +75,7 @@ ALLOWED = [
     Allowed("ListPartitionReassignments", "some", r"topics(\[data\].*)?", "Kafka's denial repeats the request's names"),
     Allowed("WriteTxnMarkers", "no partitions", "markers.*", "Kafka leaves out a topic without partitions"),
     Allowed("Fetch", ".*", r".*\.aborted_transactions", "null for Kafka's empty list; no client reads it in a refusal"),
+    Allowed("DescribeClientQuotas", ".*", "entries", "empty for Kafka's null; no client reads it in a refusal"),
     Allowed("JoinGroup", ".*", "protocol_name", "empty for Kafka's null; no client reads it in a refusal"),
     Allowed("Metadata", "internal.*", r".*\.is_internal", "it follows from the name, whether the topic exists or not"),
 ]

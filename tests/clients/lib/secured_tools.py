@@ -1,6 +1,5 @@
 """kafka-configs and kafka-acls manage a user over SASL_SSL. That user's console clients show each change."""
 
-from lib import secured
 from lib.java_tools import CONFIGS, CONSUMER, NO_ERROR, Call, Tools, judge
 from lib.outcome import Outcome
 
@@ -39,12 +38,5 @@ def run(files, address, log):
     password, tools = files.password("app"), Tools(log)
     files.put("credential.properties", f"SCRAM-SHA-512=iterations=8192,password={password}\n")
     files.java_login("app", "app", "SCRAM-SHA-512", password)
-    with secured.log_in(address, files.tls(), secured.ADMIN, files.password(secured.ADMIN)) as admin:
-        served = {row["api_key"] for row in admin.ask(secured.APIS["ApiVersions"], 0, {})["api_keys"]}
-    names = {"server": address, "work": str(files.home)}
     for call in CALLS:
-        name = f"secured-tools: {call.name}"
-        if call.name == "describe the user" and secured.APIS["DescribeClientQuotas"].key not in served:
-            yield Outcome(name, "SKIP", "the tool first asks DescribeClientQuotas, which is not served")
-        else:
-            yield Outcome(name, *judge(call, names, tools))
+        yield Outcome(f"secured-tools: {call.name}", *judge(call, {"server": address, "work": str(files.home)}, tools))
