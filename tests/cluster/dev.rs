@@ -64,8 +64,9 @@ fn a_secure_cluster_serves_only_its_admin() {
         .stderr(File::create(&log).unwrap());
     let _dev = Dev(command.spawn().unwrap());
     let profile = "streambus-dev/security/admin.profile";
-    eventually(profile, || {
-        fs::read_to_string(&log).unwrap().contains(profile)
+    let hint = format!("--profile {profile}");
+    eventually(&hint, || {
+        fs::read_to_string(&log).unwrap().contains(&hint)
     });
     let profile = format!("--profile={}", home.path().join(profile).display());
     good(first, &["topic", "create", "hello", &profile], b"");
