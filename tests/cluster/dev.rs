@@ -65,9 +65,7 @@ fn a_secure_cluster_serves_only_its_admin() {
     let _dev = Dev(command.spawn().unwrap());
     let profile = "streambus-dev/security/admin.profile";
     let hint = format!("--profile {profile}");
-    eventually(&hint, || {
-        fs::read_to_string(&log).unwrap().contains(&hint)
-    });
+    eventually(&hint, || fs::read_to_string(&log).unwrap().contains(&hint));
     let profile = format!("--profile={}", home.path().join(profile).display());
     good(first, &["topic", "create", "hello", &profile], b"");
     good(first, &["topic", "produce", "hello", &profile], b"world");

@@ -45,8 +45,11 @@ fn init_writes_safe_settings_and_keeps_what_exists() {
             .collect::<Vec<_>>()
             .join("\n")
     };
-    assert!(findings("--config pki/node-10.0.0.2.toml").contains("expires in 9 days"));
-    site.good("security init --dir pki --hosts a.example,10.0.0.2 --renew");
+    // In its first second, it still has ten whole days.
+    eventually("the check warns", || {
+        findings("--config pki/node-10.0.0.2.toml").contains("expires in 9 days")
+    });
+    site.good("security init --dir pki --hosts a.example,10.0.0.2,::2 --renew");
     for file in ["streambus.toml", "node-10.0.0.2.toml", "node-__2.toml"] {
         assert!(
             findings(&format!("--config pki/{file}")).starts_with("\"ok\""),
