@@ -181,7 +181,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nodes_that_share_a_port_are_told_apart() {
+    fn nodes_that_share_a_port_have_different_sockets() {
         let first = TcpListener::bind("127.0.0.2:0").unwrap();
         let port = first.local_addr().unwrap().port();
         let _second = TcpListener::bind(("127.0.0.3", port)).unwrap();
