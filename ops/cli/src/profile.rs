@@ -218,7 +218,7 @@ impl ProfileFile {
         let known = Mechanism::ALL.map(Mechanism::name).join(", ");
         Mechanism::from_name(name)
             .map(Some)
-            .ok_or_else(|| format!("mechanism {name:?} is none of {known}"))
+            .ok_or_else(|| format!("mechanism {name:?} is not one of {known}"))
     }
 
     fn login(&self) -> Result<Option<Login>, String> {
