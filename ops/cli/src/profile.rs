@@ -271,7 +271,7 @@ mod tests {
             ("user = 'a'", "needs password_file or password"),
             ("password = 'hush'", "needs user"),
             ("pasword = 'hush'", "there is no key"),
-            ("mechanism = 'GSSAPI'", "none of PLAIN"),
+            ("mechanism = 'GSSAPI'", "not one of PLAIN"),
             ("cert_file = 'pw'", "need each other"),
             ("ca_file = 'pw'", "it must be PEM"),
         ] {
