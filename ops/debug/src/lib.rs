@@ -1,0 +1,1 @@
+//! Exports traces, and serves profiles and slow requests.

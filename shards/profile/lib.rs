@@ -1,0 +1,1 @@
+//! Samples the stacks of CPU time and of allocations.

@@ -1,0 +1,1 @@
+//! Parses, compares, validates, encodes and decodes Avro, Protobuf and JSON Schema.
