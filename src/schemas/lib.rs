@@ -1,1 +1,30 @@
 //! Parses, compares, validates, encodes and decodes Avro, Protobuf and JSON Schema.
+//!
+//! Start at [`Schema`]. Each format has a folder, with a file for each of these jobs. Nothing here
+//! does I/O: a `$ref` or an import finds only the [`Dependency`] values that the caller passes.
+//! Every recursion has a limit of depth, and every loop over untrusted input draws on a budget.
+
+mod avro;
+mod budget;
+mod catalog;
+mod compatibility;
+mod error;
+mod framing;
+mod guid;
+mod json;
+mod json_schema;
+mod protobuf;
+mod references;
+mod schema;
+#[cfg(test)]
+mod tests;
+mod varint;
+
+pub use budget::PAYLOAD_BYTES_MAX;
+pub use catalog::{Catalog, Registered};
+pub use compatibility::{Incompatibility, Level, Policy};
+pub use error::{DataError, SchemaError};
+pub use framing::{Framed, KEY_HEADER, SchemaId, VALUE_HEADER};
+pub use guid::Guid;
+pub use references::{DEPENDENCIES_MAX, Dependency, Reference, TOTAL_BYTES_MAX, dependencies};
+pub use schema::{Format, Schema, TEXT_BYTES_MAX};

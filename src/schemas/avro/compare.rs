@@ -1,0 +1,177 @@
+//! Whether one Avro schema reads the data of another: the specification's schema resolution. As in
+//! Avro's Java library, namespaces and logical types do not count.
+
+use std::collections::HashSet;
+use std::mem::discriminant;
+
+use super::{AvroSchema, AvroType, Fields, Shape, Symbols, TypeIndex, split_name};
+use crate::Incompatibility;
+use crate::budget::Budget;
+use crate::compatibility::{COMPARE_DEPTH_MAX, COMPARE_UNITS, FINDINGS_MAX, Roles};
+use crate::error::{brief, extended};
+
+impl AvroSchema {
+    /// Why this schema cannot read all data of `writer`.
+    pub(crate) fn reads(&self, writer: &AvroSchema, roles: Roles) -> Vec<Incompatibility> {
+        let mut resolution = Resolution {
+            reader: self,
+            writer,
+            roles,
+            seen: HashSet::new(),
+            budget: Budget::of_units(COMPARE_UNITS),
+            found: Vec::new(),
+        };
+        resolution.compare(self.root, writer.root, "", 0);
+        resolution.found
+    }
+}
+
+struct Resolution<'a> {
+    reader: &'a AvroSchema,
+    writer: &'a AvroSchema,
+    roles: Roles,
+    /// Pairs of named types. Each is compared once, which also ends recursion.
+    seen: HashSet<(TypeIndex, TypeIndex)>,
+    budget: Budget,
+    found: Vec<Incompatibility>,
+}
+
+impl Resolution<'_> {
+    fn report(&mut self, rule: &'static str, path: &str, message: String) {
+        if self.found.len() < FINDINGS_MAX {
+            let path = if path.is_empty() { "/" } else { path }.to_owned();
+            self.found.push(Incompatibility {
+                rule,
+                path,
+                message,
+            });
+        }
+    }
+
+    fn compare(&mut self, ours: TypeIndex, theirs: TypeIndex, path: &str, depth: usize) {
+        if self.budget.is_spent() || self.found.len() >= FINDINGS_MAX {
+            return;
+        }
+        let (read, written) = (&self.reader.types[ours], &self.writer.types[theirs]);
+        if read.name.is_some() && written.name.is_some() && !self.seen.insert((ours, theirs)) {
+            return;
+        }
+        if depth > COMPARE_DEPTH_MAX || self.budget.spend(breadth(read)).is_err() {
+            self.budget.give_up("");
+            return self.found.push(Incompatibility::too_complex(path));
+        }
+        let Roles { reader, writer } = self.roles;
+        let (our_label, their_label) = (brief(read.label()), brief(written.label()));
+        match (&read.shape, &written.shape) {
+            (_, Shape::Union(branches)) => {
+                for branch in branches {
+                    self.compare(ours, *branch, path, depth + 1);
+                }
+            }
+            (Shape::Union(branches), _) => {
+                let rank =
+                    |index: &TypeIndex| Some((fit(&self.reader.types[*index], written)?, *index));
+                if let Some((_, branch)) = branches.iter().filter_map(rank).min() {
+                    return self.compare(branch, theirs, path, depth + 1);
+                }
+                let message = format!(
+                    "{writer} can write `{their_label}`, which the union of {reader} lacks"
+                );
+                self.report("MISSING_UNION_BRANCH", path, message);
+            }
+            _ if fit(read, written).is_none() => {
+                if discriminant(&read.shape) == discriminant(&written.shape) {
+                    let message = format!(
+                        "{reader} calls the type `{our_label}`, and has no alias for `{their_label}` of {writer}"
+                    );
+                    return self.report("NAME_MISMATCH", path, message);
+                }
+                let message =
+                    format!("`{our_label}` in {reader} cannot read `{their_label}` of {writer}");
+                self.report("TYPE_MISMATCH", path, message);
+            }
+            (Shape::Array(ours), Shape::Array(theirs)) => {
+                self.compare(*ours, *theirs, &extended(path, "items"), depth + 1);
+            }
+            (Shape::Map(ours), Shape::Map(theirs)) => {
+                self.compare(*ours, *theirs, &extended(path, "values"), depth + 1);
+            }
+            (Shape::Fixed(ours), Shape::Fixed(theirs)) if ours != theirs => {
+                let message =
+                    format!("`{our_label}` has {ours} bytes in {reader}, and {theirs} in {writer}");
+                self.report("FIXED_SIZE_MISMATCH", path, message);
+            }
+            (Shape::Enum(ours), Shape::Enum(theirs)) => self.symbols(ours, theirs, path),
+            (Shape::Record(ours), Shape::Record(theirs)) => self.fields(ours, theirs, path, depth),
+            _ => {}
+        }
+    }
+
+    fn symbols(&mut self, ours: &Symbols, theirs: &Symbols, path: &str) {
+        if ours.default.is_some() {
+            return;
+        }
+        let lacking = theirs
+            .list
+            .iter()
+            .filter(|symbol| !ours.places.contains_key(*symbol));
+        let lacking: Vec<_> = lacking.take(FINDINGS_MAX).map(|one| brief(one)).collect();
+        if !lacking.is_empty() {
+            let (Roles { reader, writer }, lacking) = (self.roles, brief(&lacking.join(", ")));
+            let message =
+                format!("the enum of {reader} has no default, and lacks {lacking} of {writer}");
+            self.report("MISSING_ENUM_SYMBOLS", path, message);
+        }
+    }
+
+    fn fields(&mut self, ours: &Fields, theirs: &Fields, path: &str, depth: usize) {
+        let (Roles { reader, writer }, path) = (self.roles, extended(path, "fields"));
+        for field in &ours.list {
+            let path = extended(&path, &field.name);
+            let mut names = std::iter::once(&field.name).chain(&field.aliases);
+            if let Some(place) = names.find_map(|name| theirs.places.get(name)) {
+                self.compare(field.kind, theirs.list[*place].kind, &path, depth + 1);
+            } else if field.default.is_none() {
+                let name = brief(&field.name);
+                let message = format!(
+                    "{reader} has the field `{name}` without a default, and {writer} lacks it"
+                );
+                self.report("READER_FIELD_MISSING_DEFAULT_VALUE", &path, message);
+            }
+        }
+    }
+}
+
+/// The work of comparing a type, without its parts.
+fn breadth(kind: &AvroType) -> usize {
+    1 + match &kind.shape {
+        Shape::Union(branches) => branches.len(),
+        Shape::Enum(symbols) => symbols.list.len(),
+        Shape::Record(fields) => fields.list.iter().map(|one| 1 + one.aliases.len()).sum(),
+        _ => 0,
+    }
+}
+
+/// How well two types match, without looking at their parts. A union reads with its lowest.
+fn fit(read: &AvroType, written: &AvroType) -> Option<u8> {
+    if discriminant(&read.shape) != discriminant(&written.shape) {
+        let is_promoted = matches!(
+            (&written.shape, &read.shape),
+            (Shape::Int, Shape::Long)
+                | (Shape::Int | Shape::Long, Shape::Float)
+                | (Shape::Int | Shape::Long | Shape::Float, Shape::Double)
+                | (Shape::String, Shape::Bytes)
+                | (Shape::Bytes, Shape::String)
+        );
+        return is_promoted.then_some(3);
+    }
+    match (&read.name, &written.name) {
+        (Some(ours), Some(theirs)) if ours.full != theirs.full => {
+            if ours.aliases.contains(&theirs.full) {
+                return Some(1);
+            }
+            (split_name(&ours.full).1 == split_name(&theirs.full).1).then_some(2)
+        }
+        _ => Some(0),
+    }
+}

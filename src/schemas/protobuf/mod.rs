@@ -1,0 +1,208 @@
+//! Protocol Buffers. `protox` parses the text, and `prost-reflect` resolves the names and maps
+//! messages to JSON. Printing, comparing and validating are ours.
+
+mod builtin;
+mod compare;
+mod descriptor;
+mod imports;
+mod options;
+mod print;
+mod wire;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use prost::Message;
+use prost_reflect::prost_types::{DescriptorProto, FileDescriptorProto};
+use prost_reflect::{DynamicMessage, FileDescriptor, SerializeOptions};
+
+use crate::budget::Budget;
+use crate::error::{brief, sentence};
+use crate::{DataError, Dependency};
+use imports::Imports;
+use wire::WireTables;
+
+/// The name of the schema's own file, as in Confluent's registry.
+const OWN_FILE: &str = "default";
+
+pub(crate) struct ProtobufSchema {
+    /// With names as they were written, and options uninterpreted.
+    written: FileDescriptorProto,
+    file: FileDescriptor,
+    /// The messages that message indexes select from.
+    declared: Vec<Declared>,
+    tables: WireTables,
+}
+
+/// A message of the schema's own file.
+struct Declared {
+    full_name: String,
+    /// Its place in the tables.
+    table: usize,
+    nested: Vec<Declared>,
+    /// Whether it is the entry of a `map<…>` field, which the text does not show.
+    is_implied: bool,
+}
+
+impl ProtobufSchema {
+    /// Returns the schema and its printed text.
+    pub(crate) fn parse(
+        text: &str,
+        dependencies: &[Dependency],
+    ) -> Result<(ProtobufSchema, String), String> {
+        let mut imports = Imports::new(dependencies);
+        let mut written = match descriptor::decode(text) {
+            Some(bytes) => {
+                imports::parse_text(OWN_FILE, &descriptor::to_text(&bytes, &mut imports)?)
+            }
+            None => imports::parse_text(OWN_FILE, text),
+        }?;
+        imports.load(&written.dependency)?;
+        let text = print::print(&written, None);
+        let file = imports.add(written.clone())?;
+        written.source_code_info = None;
+        let tables = WireTables::new(file.parent_pool());
+        let declared = declared(&written.message_type, written.package(), &tables);
+        let schema = ProtobufSchema {
+            written,
+            file,
+            declared,
+            tables,
+        };
+        Ok((schema, text))
+    }
+
+    pub(crate) fn normalized(&self) -> String {
+        print::print(&self.written, Some(self.file.parent_pool()))
+    }
+
+    pub(crate) fn serialized(&self) -> String {
+        STANDARD.encode(descriptor::encode(&self.file))
+    }
+
+    fn message(&self, indexes: &[i32]) -> Option<&Declared> {
+        let (mut choices, mut found) = (&self.declared, None);
+        for index in if indexes.is_empty() { &[0] } else { indexes } {
+            let index = usize::try_from(*index).ok()?;
+            // Java counts the messages in the text. Other clients also count those of maps.
+            let mut shown = choices.iter().filter(|one| !one.is_implied);
+            let message = shown.nth(index).or_else(|| choices.get(index))?;
+            (choices, found) = (&message.nested, Some(message));
+        }
+        found
+    }
+
+    fn selected(&self, indexes: &[i32]) -> Result<&Declared, DataError> {
+        self.message(indexes).ok_or_else(|| {
+            DataError::new(format!(
+                "the schema has no message at the indexes {indexes:?}"
+            ))
+        })
+    }
+
+    pub(crate) fn message_name(&self, indexes: &[i32]) -> Option<&str> {
+        self.message(indexes)
+            .map(|message| message.full_name.as_str())
+    }
+
+    pub(crate) fn message_indexes(&self, name: &str) -> Result<Vec<i32>, DataError> {
+        let mut all = Vec::new();
+        list(&self.declared, &[], &mut all);
+        let (full, suffix) = (name.trim_start_matches('.'), format!(".{name}"));
+        let exact = all.iter().find(|(one, _)| *one == full);
+        let short: Vec<_> = all
+            .iter()
+            .filter(|(one, _)| one.ends_with(&suffix))
+            .collect();
+        if let (Some((_, indexes)), _) | (None, &[(_, indexes)]) = (exact, short.as_slice()) {
+            return Ok(indexes.clone());
+        }
+        let names: Vec<_> = all.iter().map(|(name, _)| *name).collect();
+        let (name, names) = (brief(name), sentence(&names.join(", ")));
+        Err(DataError::new(format!(
+            "`{name}` does not name one message; the schema has {names}"
+        )))
+    }
+
+    pub(crate) fn validate(
+        &self,
+        indexes: &[i32],
+        body: &[u8],
+        budget: &mut Budget,
+    ) -> Result<(), DataError> {
+        self.tables
+            .validate(self.selected(indexes)?.table, body, budget)
+    }
+
+    pub(crate) fn decode(
+        &self,
+        indexes: &[i32],
+        body: &[u8],
+        budget: &mut Budget,
+    ) -> Result<String, DataError> {
+        self.validate(indexes, body, budget)?;
+        let kind = self.tables.descriptor(self.selected(indexes)?.table);
+        let message = DynamicMessage::decode(kind, body).map_err(data_error)?;
+        let options = SerializeOptions::new()
+            .use_proto_field_name(true)
+            .skip_default_fields(false);
+        let mut json = serde_json::Serializer::new(Vec::new());
+        message
+            .serialize_with_options(&mut json, &options)
+            .map_err(data_error)?;
+        String::from_utf8(json.into_inner()).map_err(data_error)
+    }
+
+    pub(crate) fn encode(&self, indexes: &[i32], json: &str) -> Result<Vec<u8>, DataError> {
+        let kind = self.tables.descriptor(self.selected(indexes)?.table);
+        let mut json = serde_json::Deserializer::from_str(json);
+        let message = DynamicMessage::deserialize(kind, &mut json).map_err(data_error)?;
+        json.end().map_err(data_error)?;
+        let body = message.encode_to_vec();
+        // The library does not look for required fields.
+        self.validate(indexes, &body, &mut Budget::of_message(body.len())?)?;
+        Ok(body)
+    }
+}
+
+fn declared(messages: &[DescriptorProto], scope: &str, tables: &WireTables) -> Vec<Declared> {
+    let one = |message: &DescriptorProto| {
+        let full_name = joined(scope, message.name());
+        Some(Declared {
+            table: tables.place(&full_name)?,
+            nested: declared(&message.nested_type, &full_name, tables),
+            is_implied: is_implied(message),
+            full_name,
+        })
+    };
+    messages.iter().filter_map(one).collect()
+}
+
+/// Collects the names and the indexes of messages and of those inside them.
+fn list<'a>(messages: &'a [Declared], outer: &[i32], all: &mut Vec<(&'a str, Vec<i32>)>) {
+    for (index, message) in (0..).zip(messages.iter().filter(|one| !one.is_implied)) {
+        let indexes = [outer, &[index]].concat();
+        all.push((&message.full_name, indexes.clone()));
+        list(&message.nested, &indexes, all);
+    }
+}
+
+/// Whether the parser made this message for a `map<…>` field. An option in the text stays
+/// uninterpreted.
+fn is_implied(message: &DescriptorProto) -> bool {
+    message
+        .options
+        .as_ref()
+        .is_some_and(|options| options.map_entry == Some(true))
+}
+
+fn joined(scope: &str, name: &str) -> String {
+    if scope.is_empty() {
+        name.to_owned()
+    } else {
+        format!("{scope}.{name}")
+    }
+}
+
+fn data_error(error: impl std::fmt::Display) -> DataError {
+    DataError::new(sentence(&error.to_string()))
+}

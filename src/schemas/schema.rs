@@ -1,0 +1,314 @@
+//! A parsed schema of any format.
+
+use std::fmt;
+use std::sync::Arc;
+
+use crate::avro::AvroSchema;
+use crate::budget::Budget;
+use crate::compatibility::{FINDINGS_MAX, Roles, named_enum};
+use crate::json_schema::JsonSchema;
+use crate::protobuf::ProtobufSchema;
+use crate::references::check_total;
+use crate::{DataError, Dependency, Framed, Incompatibility, Level, Policy, SchemaError, framing};
+
+/// The most bytes of one schema's text.
+pub const TEXT_BYTES_MAX: usize = 1 << 20;
+
+named_enum! {
+    /// The language of a schema.
+    Format, "schema type":
+    /// Apache Avro.
+    #[default]
+    Avro = "AVRO",
+    /// JSON Schema.
+    Json = "JSON",
+    /// Protocol Buffers.
+    Protobuf = "PROTOBUF",
+}
+
+/// A parsed schema, with all that it refers to. Clones share it.
+///
+/// Methods with a parameter `message` take the indexes that lead to a Protobuf message in its file.
+/// No indexes mean the first message. The other formats ignore them.
+#[derive(Clone)]
+pub struct Schema(Arc<Parsed>);
+
+struct Parsed {
+    text: String,
+    model: Model,
+}
+
+enum Model {
+    Avro(AvroSchema),
+    Json(JsonSchema),
+    Protobuf(Box<ProtobufSchema>),
+}
+
+impl Schema {
+    /// Parses a new schema. Protobuf may be text, or a file descriptor in base64. This can take
+    /// milliseconds, so do not call it on a data core.
+    ///
+    /// # Errors
+    /// If the schema is invalid or too large.
+    pub fn parse(
+        format: Format,
+        text: &str,
+        dependencies: &[Dependency],
+    ) -> Result<Schema, SchemaError> {
+        let too_large = |bytes: usize| {
+            SchemaError::TooLarge(format!(
+                "the schema has {bytes} bytes, and the limit is {TEXT_BYTES_MAX}; move parts of it into references"
+            ))
+        };
+        if text.len() > TEXT_BYTES_MAX {
+            return Err(too_large(text.len()));
+        }
+        let schema = Schema::build(format, text, dependencies, true)?;
+        // The printed text must be accepted too, for example by an import.
+        match schema.text().len() {
+            bytes if bytes > TEXT_BYTES_MAX => Err(too_large(bytes)),
+            _ => Ok(schema),
+        }
+    }
+
+    /// Parses a schema that a registry has accepted before. It tolerates Avro defaults of the wrong
+    /// type, odd Avro names, and a text above [`TEXT_BYTES_MAX`].
+    ///
+    /// # Errors
+    /// As [`Schema::parse`].
+    pub fn parse_stored(
+        format: Format,
+        text: &str,
+        dependencies: &[Dependency],
+    ) -> Result<Schema, SchemaError> {
+        Schema::build(format, text, dependencies, false)
+    }
+
+    fn build(
+        format: Format,
+        text: &str,
+        dependencies: &[Dependency],
+        is_new: bool,
+    ) -> Result<Schema, SchemaError> {
+        let bytes: usize = dependencies.iter().map(|one| one.text.len()).sum();
+        check_total(dependencies.len(), bytes + text.len())?;
+        let text = without_bom(text);
+        let parsed = match format {
+            Format::Avro => AvroSchema::parse(text, dependencies, is_new)
+                .map(|schema| (schema.print(false), Model::Avro(schema))),
+            Format::Json => JsonSchema::parse(text, dependencies)
+                .map(|(schema, text)| (text, Model::Json(schema))),
+            Format::Protobuf => ProtobufSchema::parse(text, dependencies)
+                .map(|(schema, text)| (text, Model::Protobuf(Box::new(schema)))),
+        };
+        let (text, model) = parsed.map_err(SchemaError::Invalid)?;
+        Ok(Schema(Arc::new(Parsed { text, model })))
+    }
+
+    /// The language of the schema.
+    pub fn format(&self) -> Format {
+        match self.0.model {
+            Model::Avro(_) => Format::Avro,
+            Model::Json(_) => Format::Json,
+            Model::Protobuf(_) => Format::Protobuf,
+        }
+    }
+
+    /// The text as Confluent's registry prints it. This is what a registry stores and hashes.
+    pub fn text(&self) -> &str {
+        &self.0.text
+    }
+
+    /// The text with everything sorted whose order has no meaning.
+    pub fn normalized(&self) -> String {
+        match &self.0.model {
+            Model::Avro(schema) => schema.print(true),
+            Model::Json(_) => JsonSchema::normalize(self.text()),
+            Model::Protobuf(schema) => schema.normalized(),
+        }
+    }
+
+    /// The file descriptor of a Protobuf schema, in base64.
+    pub fn serialized(&self) -> Option<String> {
+        match &self.0.model {
+            Model::Protobuf(schema) => Some(schema.serialized()),
+            _ => None,
+        }
+    }
+
+    /// Avro's full name, the full name of the first Protobuf message, or JSON Schema's `title`.
+    pub fn record_name(&self) -> Option<&str> {
+        self.message_name(&[])
+    }
+
+    /// As [`Schema::record_name`], for any message of a Protobuf schema.
+    pub fn message_name(&self, message: &[i32]) -> Option<&str> {
+        match &self.0.model {
+            Model::Avro(schema) => schema.record_name(),
+            Model::Json(schema) => schema.title(),
+            Model::Protobuf(schema) => schema.message_name(message),
+        }
+    }
+
+    /// Why this schema may not follow `old`. Empty if it may. For a transitive level, call this
+    /// with each earlier version.
+    pub fn incompatibilities(
+        &self,
+        old: &Schema,
+        level: Level,
+        policy: Policy,
+    ) -> Vec<Incompatibility> {
+        let mut found = Vec::new();
+        if level.is_backward() {
+            found = self.reads(old, Roles::BACKWARD, policy);
+        }
+        if level.is_forward() && (found.is_empty() || self.format() == old.format()) {
+            found.extend(old.reads(self, Roles::FORWARD, policy));
+        }
+        found
+    }
+
+    fn reads(&self, writer: &Schema, roles: Roles, policy: Policy) -> Vec<Incompatibility> {
+        let mut found = match (&self.0.model, &writer.0.model) {
+            (Model::Avro(reader), Model::Avro(writer)) => reader.reads(writer, roles),
+            (Model::Json(reader), Model::Json(writer)) => reader.reads(writer, roles, policy),
+            (Model::Protobuf(reader), Model::Protobuf(writer)) => reader.reads(writer, roles),
+            _ => vec![Incompatibility {
+                rule: "SCHEMA_TYPE_CHANGED",
+                path: "/".to_owned(),
+                message: format!(
+                    "{} is {}, and {} is {}",
+                    roles.reader,
+                    self.format(),
+                    roles.writer,
+                    writer.format()
+                ),
+            }],
+        };
+        found.truncate(FINDINGS_MAX);
+        found
+    }
+
+    /// Checks that `body` is exactly one message of this schema. It has no schema id in front.
+    ///
+    /// # Errors
+    /// With the place and the reason.
+    pub fn validate(&self, message: &[i32], body: &[u8]) -> Result<(), DataError> {
+        self.validate_within(message, body, &mut Budget::of_message(body.len())?)
+    }
+
+    /// As [`Schema::validate`], for a data core. Returns the verdict and the units of work that it
+    /// took, or `None` if it needs more than about 100 µs.
+    pub fn validate_briefly(
+        &self,
+        message: &[i32],
+        body: &[u8],
+    ) -> Option<(Result<(), DataError>, usize)> {
+        let mut budget = Budget::brief();
+        let units = budget.units();
+        let verdict = self.validate_within(message, body, &mut budget);
+        (!budget.is_spent()).then(|| (verdict, units - budget.units()))
+    }
+
+    fn validate_within(
+        &self,
+        message: &[i32],
+        body: &[u8],
+        budget: &mut Budget,
+    ) -> Result<(), DataError> {
+        // Pays for checking that strings are UTF-8.
+        budget.spend(body.len() / 32)?;
+        match &self.0.model {
+            Model::Avro(schema) => schema.validate(body, budget),
+            Model::Json(schema) => schema.read(body, budget).map(drop),
+            Model::Protobuf(schema) => schema.validate(message, body, budget),
+        }
+    }
+
+    /// Turns a message into compact JSON.
+    ///
+    /// # Errors
+    /// As [`Schema::validate`].
+    pub fn decode(&self, message: &[i32], body: &[u8]) -> Result<String, DataError> {
+        let budget = &mut Budget::of_message(body.len())?;
+        match &self.0.model {
+            Model::Avro(schema) => schema.decode(body, budget),
+            Model::Json(schema) => schema.read(body, budget).map(|value| value.to_string()),
+            Model::Protobuf(schema) => schema.decode(message, body, budget),
+        }
+    }
+
+    /// Turns JSON into a message, without a schema id in front.
+    ///
+    /// # Errors
+    /// If it is not JSON, or does not fit the schema.
+    pub fn encode(&self, message: &[i32], json: &str) -> Result<Vec<u8>, DataError> {
+        let json = without_bom(json);
+        let budget = &mut Budget::of_message(json.len())?;
+        match &self.0.model {
+            Model::Avro(schema) => schema.encode(json, budget),
+            Model::Json(schema) => {
+                let value = schema.read(json.as_bytes(), budget)?;
+                Ok(value.to_string().into_bytes())
+            }
+            Model::Protobuf(schema) => schema.encode(message, json),
+        }
+    }
+
+    /// The indexes of the Protobuf message with this full or short name.
+    ///
+    /// # Errors
+    /// If the schema has no such message.
+    pub fn message_indexes(&self, name: &str) -> Result<Vec<i32>, DataError> {
+        match &self.0.model {
+            Model::Protobuf(schema) => schema.message_indexes(name),
+            _ => Err(DataError::new(format!(
+                "only a Protobuf schema has messages to choose from, and this one is {}",
+                self.format()
+            ))),
+        }
+    }
+
+    /// As [`Schema::validate`], for the key or the value of a record.
+    ///
+    /// # Errors
+    /// As [`Schema::validate`].
+    pub fn validate_framed(&self, framed: &Framed<'_>) -> Result<(), DataError> {
+        let (message, body) = framed.parts(self.format())?;
+        self.validate(&message, body)
+    }
+
+    /// As [`Schema::decode`], for the key or the value of a record.
+    ///
+    /// # Errors
+    /// As [`Schema::validate`].
+    pub fn decode_framed(&self, framed: &Framed<'_>) -> Result<String, DataError> {
+        let (message, body) = framed.parts(self.format())?;
+        self.decode(&message, body)
+    }
+
+    /// As [`Schema::encode`], with the schema id in front.
+    ///
+    /// # Errors
+    /// As [`Schema::encode`].
+    pub fn encode_framed(
+        &self,
+        id: i32,
+        message: &[i32],
+        json: &str,
+    ) -> Result<Vec<u8>, DataError> {
+        let mut out = framing::prefix(id, self.format(), message);
+        out.extend(self.encode(message, json)?);
+        Ok(out)
+    }
+}
+
+impl fmt::Debug for Schema {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{} {}", self.format(), self.text())
+    }
+}
+
+pub(crate) fn without_bom(text: &str) -> &str {
+    text.strip_prefix('\u{feff}').unwrap_or(text)
+}
