@@ -61,6 +61,7 @@ mod task;
 mod time;
 mod timers;
 mod uring;
+mod usage;
 
 pub use buffer::{
     BLOCK_BYTES, Buf, BufMut, LOG_PIECE_BYTES, log_memory_is_short, stock_log_memory,
@@ -83,3 +84,4 @@ pub use task::{
     LastingTask, Queue, Task, spawn, spawn_begun, spawn_in, yield_if_needed, yield_now,
 };
 pub use time::{Elapsed, Instant, now, sleep, timeout, wall_ms};
+pub use usage::ThreadUsage;

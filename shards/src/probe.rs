@@ -79,7 +79,6 @@ pub fn raise_open_files() -> u64 {
 }
 
 /// The CPU time that the calling thread has used.
-#[cfg(any(test, feature = "sim"))]
 pub fn thread_cpu_time() -> std::time::Duration {
     time_of(libc::CLOCK_THREAD_CPUTIME_ID)
 }
@@ -92,7 +91,6 @@ pub(crate) fn thread_tick_time() -> std::time::Duration {
     time_of((!0 << 3) | 4)
 }
 
-#[cfg(any(test, feature = "sim"))]
 fn time_of(clock: libc::clockid_t) -> std::time::Duration {
     let mut time = libc::timespec {
         tv_sec: 0,

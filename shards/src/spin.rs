@@ -26,6 +26,7 @@ use crate::sockets::Sockets;
 use crate::task::{Queue, Task, spawn_in};
 use crate::time::{Instant, now};
 use crate::uring::Uring;
+use crate::usage;
 
 /// The time between two checks of the sockets, each of which is a system call. Another core often
 /// answers sooner.
@@ -223,19 +224,31 @@ impl Spin {
     /// Looks until there is work or the time is up.
     async fn look(&self) {
         let began = now();
-        while began.elapsed() < self.limit {
-            if self.glommio_looked.get().elapsed() >= GLOMMIO_LOOKS_EVERY {
+        let mut at = began;
+        while at.since(began) < self.limit {
+            if at.since(self.glommio_looked.get()) >= GLOMMIO_LOOKS_EVERY {
+                let polls = POLLS.get();
                 glommio_looks().await;
                 self.glommio_looked.set(now());
+                // One poll is this task's own. Any other one was work.
+                if POLLS.get() == polls.wrapping_add(1) {
+                    spun_since(at);
+                }
             } else if self.look_for(SOCKETS_EVERY) {
+                spun_since(at);
                 return;
-            } else if !Sockets::wake_own() {
-                continue;
+            } else {
+                let woke = Sockets::wake_own();
+                at = spun_since(at);
+                if !woke {
+                    continue;
+                }
             }
             while others_ran().await {}
             if self.came.get() {
                 return;
             }
+            at = now();
         }
     }
 
@@ -252,6 +265,13 @@ impl Spin {
             spin_loop();
         }
     }
+}
+
+/// Counts the time since `at` as idle. Returns the present time.
+fn spun_since(at: Instant) -> Instant {
+    let present = now();
+    usage::spun(present.since(at));
+    present
 }
 
 /// Lets glommio check its rings once. A timer keeps it from sleeping.

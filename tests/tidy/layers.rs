@@ -94,7 +94,7 @@ const SHARDS: Layers = Layers {
     path: "crate::",
     rows: &[
         &["affinity", "atomics", "probe", "resources", "rng", "sync"],
-        &["off_core", "polls", "ring"],
+        &["off_core", "polls", "ring", "usage"],
         &["real_task"],
         &["task"],
         &["time"],

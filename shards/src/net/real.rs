@@ -13,6 +13,7 @@ use crate::buffer::{Buf, BufMut};
 use crate::sockets::WatchedSocket;
 use crate::spin;
 use crate::time::now;
+use crate::usage;
 
 /// How many connections the kernel keeps for a listener until they are accepted.
 const BACKLOG: i32 = 1_024;
@@ -112,6 +113,7 @@ impl RealStream {
             };
             match self.socket.recv(room) {
                 Ok(count) => {
+                    usage::received(count);
                     buf.advance(count);
                     return (Ok(count), buf);
                 }
@@ -139,7 +141,10 @@ impl RealStream {
                 .socket
                 .send_vectored_with_flags(&pieces, libc::MSG_NOSIGNAL)
             {
-                Ok(count) => return Ok(count),
+                Ok(count) => {
+                    usage::sent(count);
+                    return Ok(count);
+                }
                 Err(error) if waits(&error) => {
                     self.socket.writable().await;
                     spin::work_came();
