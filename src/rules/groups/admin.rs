@@ -53,6 +53,20 @@ impl Groups {
         Some((id, entry.offsets.positions()))
     }
 
+    /// The groups after `after` in the order of their ids: id, state and number of members. The
+    /// state of a group may take a look at each member.
+    pub fn summaries(
+        &self,
+        after: Option<&str>,
+    ) -> impl Iterator<Item = (&Rc<str>, &'static str, usize)> {
+        let after = after.map_or(Bound::Unbounded, Bound::Excluded);
+        let behind = self.by_id.range::<str, _>((after, Bound::Unbounded));
+        behind.map(|(id, entry)| {
+            let (state, members) = entry.group.summary();
+            (id, state, members)
+        })
+    }
+
     /// A part of `ListGroups`: the groups after `after`.
     pub fn list(
         &self,

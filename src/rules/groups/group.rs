@@ -231,6 +231,14 @@ impl Group {
         }
     }
 
+    /// The group's state in Kafka's words, and the number of its members.
+    pub(crate) fn summary(&self) -> (&'static str, usize) {
+        match self {
+            Group::Classic(group) => (group.state_name(), group.size()),
+            Group::Consumer(group) => (group.state_name(), group.size()),
+        }
+    }
+
     /// The memory that the members take.
     pub(crate) fn bytes(&self) -> usize {
         match self {

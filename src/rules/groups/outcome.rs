@@ -88,6 +88,8 @@ pub struct Outcome {
     /// Send the answers once this batch and all earlier ones are committed, so that a crash cannot
     /// undo what clients have seen. Batch 0 is always committed.
     pub after: BatchNumber,
+    /// Whether the group has begun a new generation or epoch.
+    pub has_rebalanced: bool,
 }
 
 /// Answers with the tickets of their requests. A single answer needs no allocation, so that

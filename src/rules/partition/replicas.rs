@@ -97,6 +97,15 @@ impl<N: Copy + Ord> Replicas<N> {
         self.in_sync.len()
     }
 
+    /// The records that the slowest of this many followers has not synced. One that has not
+    /// reported lacks at least those of this leader epoch.
+    pub fn lag(&self, followers: usize, log_end: Offset) -> u64 {
+        let ends = self.followers.values().filter_map(|one| one.durable_end);
+        let silent = (ends.clone().count() < followers).then_some(self.epoch_start);
+        let slowest = ends.chain(silent).min().unwrap_or(log_end);
+        u64::try_from(log_end.0.saturating_sub(slowest.0)).unwrap_or(0)
+    }
+
     /// Whether the high watermark waits for this replica.
     pub fn counts(&self, node: N) -> bool {
         self.in_sync.contains(&node) || self.asked.contains(&node)
@@ -391,6 +400,17 @@ mod tests {
         replicas.joined(node, u64::from(node) * 7, Offset(100), seconds(0));
         let ends = (Offset(100), Offset(80));
         replicas.reported(node, Offset(end), ends, seconds(0))
+    }
+
+    #[test]
+    fn the_lag_is_that_of_the_slowest_follower() {
+        let mut replicas = replicas(&[0, 1, 2]);
+        assert_eq!(replicas.lag(0, Offset(130)), 0);
+        join(&mut replicas, 1, 120);
+        assert_eq!(replicas.lag(1, Offset(130)), 10);
+        assert_eq!(replicas.lag(2, Offset(130)), 30, "one has not reported");
+        join(&mut replicas, 2, 60);
+        assert_eq!(replicas.lag(2, Offset(130)), 70);
     }
 
     #[test]

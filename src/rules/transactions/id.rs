@@ -347,6 +347,8 @@ impl TransactionalId {
         self.transaction.prepare(commits, version, new_id, now_ms);
         self.times_out_at = None;
         turn.is_changed = true;
+        turn.outcome.decided.committed += u32::from(commits);
+        turn.outcome.decided.aborted += u32::from(!commits);
     }
 
     /// Applies the results of markers. Ignores those of earlier transactions.
@@ -375,9 +377,12 @@ impl TransactionalId {
             let refused = TransactionAnswer::Refused(Refusal::StillCompleting);
             turn.answer(wait.ticket, refused);
         }
-        if self.times_out_at.is_some_and(|at| at <= now) && self.abort(turn).is_err() {
-            // There is no producer id now. Try again soon.
-            self.times_out_at = Some(now + Duration::from_secs(1));
+        if self.times_out_at.is_some_and(|at| at <= now) {
+            match self.abort(turn) {
+                Ok(()) => turn.outcome.decided.timed_out += 1,
+                // There is no producer id now. Try again soon.
+                Err(_) => self.times_out_at = Some(now + Duration::from_secs(1)),
+            }
         }
     }
 

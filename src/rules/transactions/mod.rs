@@ -46,7 +46,9 @@ use crate::groups::{CoreMemory, ID_BYTES_MAX, MemoryShare};
 use crate::partition::producers::TransactionEnd;
 pub use admin::{TransactionFilter, TransactionListing, TransactionView};
 use id::{TransactionTurn, TransactionalId};
-pub use outcome::{MarkerResult, MarkerTask, TransactionAnswer, TransactionOutcome};
+pub use outcome::{
+    DecisionCounts, MarkerResult, MarkerTask, TransactionAnswer, TransactionOutcome,
+};
 pub use refusal::{Asker, Refusal};
 pub use request::TransactionRequest;
 pub use settings::TransactionSettings;
@@ -102,6 +104,8 @@ pub struct Transactions {
     expiry: ExpirySearch,
     /// The memory that all ids take. One request may exceed the limits.
     memory: MemoryShare,
+    /// The number of ids whose transaction is ongoing.
+    open: usize,
 }
 
 /// The search for expired transactional ids.
@@ -125,6 +129,7 @@ impl Transactions {
             last_batch: BatchNumber(0),
             expiry: ExpirySearch::default(),
             memory: MemoryShare::default(),
+            open: 0,
         }
     }
 
@@ -141,6 +146,11 @@ impl Transactions {
     /// Changes the settings.
     pub fn set_settings(&mut self, settings: TransactionSettings) {
         self.settings = settings;
+    }
+
+    /// The number of transactions that have begun and are not decided.
+    pub fn open(&self) -> usize {
+        self.open
     }
 
     /// Answers a request about a transactional id, or makes it wait.
@@ -255,8 +265,10 @@ impl Transactions {
             is_full: self.memory.core_bytes() >= BYTES_MAX,
             is_changed: false,
         };
+        self.open -= open_count(&entry.transaction);
         act(entry, &mut turn);
         entry.follow_up(&mut turn);
+        self.open += open_count(&entry.transaction);
         if turn.is_changed {
             if entry.transaction.state.is_prepared() {
                 entry.transaction.decision = Some(Decision {
@@ -294,7 +306,9 @@ impl Transactions {
 
     /// Adds a transactional id, or replaces its state by a newer one from the log.
     fn insert(&mut self, id: &str, transaction: Transaction) {
+        self.open += open_count(&transaction);
         if let Some(entry) = self.by_id.get_mut(id) {
+            self.open -= open_count(&entry.transaction);
             entry.transaction = transaction;
             entry.count_bytes(&mut self.memory);
             return;
@@ -309,6 +323,7 @@ impl Transactions {
         self.set_alarm(id, None);
         if let Some(removed) = self.by_id.remove(id) {
             self.memory.resize(removed.bytes, 0);
+            self.open -= open_count(&removed.transaction);
         }
     }
 
@@ -358,4 +373,9 @@ impl Transactions {
         outcome.after = self.last_batch;
         outcome
     }
+}
+
+/// What a transaction adds to [`Transactions::open`].
+fn open_count(transaction: &Transaction) -> usize {
+    usize::from(transaction.state == TransactionState::Ongoing)
 }

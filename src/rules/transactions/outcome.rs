@@ -60,4 +60,17 @@ pub struct TransactionOutcome {
     /// Send the answers and markers once this batch and all earlier ones are committed, so that a
     /// crash cannot undo what clients and partitions have seen. Batch 0 is always committed.
     pub after: BatchNumber,
+    /// The transactions that the event has decided.
+    pub decided: DecisionCounts,
+}
+
+/// Counts the decisions of one event, for the metrics. Requests that waited may add to it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct DecisionCounts {
+    /// Decisions to commit.
+    pub committed: u32,
+    /// Decisions to abort.
+    pub aborted: u32,
+    /// Those of them that a timeout has caused.
+    pub timed_out: u32,
 }

@@ -77,6 +77,12 @@ impl Rig {
         let reloaded = self.reloaded(self.coordinator.epoch);
         assert_eq!(reloaded.log_end(), self.coordinator.log_end());
         assert_eq!(kept(&reloaded), kept(&self.coordinator));
+        let ids = self.coordinator.by_id.values();
+        let open = ids.filter(|id| id.transaction.state == TransactionState::Ongoing);
+        assert_eq!(
+            [self.coordinator.open(), reloaded.open()],
+            [open.count(); 2]
+        );
     }
 
     /// A coordinator of this epoch, as the log gives it.

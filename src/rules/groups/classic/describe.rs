@@ -16,6 +16,11 @@ impl ClassicGroup {
         }
     }
 
+    /// The number of members.
+    pub(crate) fn size(&self) -> usize {
+        self.members.len()
+    }
+
     fn protocol_type(&self) -> String {
         self.protocol_type.as_deref().unwrap_or_default().to_owned()
     }

@@ -130,6 +130,7 @@ impl ClassicGroup {
             return;
         }
         self.generation = self.generation.wrapping_add(1) & i32::MAX;
+        turn.outcome.has_rebalanced = true;
         self.protocol = self.members.elect_protocol().map(Box::from);
         if self.members.is_empty() {
             self.enter(GroupState::Empty, turn);

@@ -17,7 +17,7 @@ const CONSUMER_MEMBER: i8 = 1;
 
 impl ConsumerGroup {
     /// The group's state, in Kafka's words.
-    fn state_name(&self) -> &'static str {
+    pub(crate) fn state_name(&self) -> &'static str {
         let mut members = self.members.values();
         if self.is_empty() {
             "Empty"

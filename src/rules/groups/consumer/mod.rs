@@ -305,6 +305,7 @@ impl ConsumerGroup {
         let hash = self.interests.hash();
         if std::mem::take(&mut self.has_changed) || hash != self.metadata_hash {
             self.epoch += 1;
+            turn.outcome.has_rebalanced = true;
             self.metadata_hash = hash;
             record::put_epoch(self.epoch, hash, turn);
         }

@@ -355,3 +355,29 @@ fn members_of_consumer_groups_read_offsets_by_their_epoch() {
     assert_eq!(fetch(Some("who"), epoch), ErrorCode::UnknownMemberId);
     assert_eq!(fetch(None, -1), ErrorCode::None);
 }
+
+#[test]
+fn groups_report_their_state_members_and_rebalances() {
+    let summaries = |stage: &Stage, after| -> Vec<(&'static str, usize)> {
+        let found = stage.groups.summaries(after);
+        found.map(|(_, state, members)| (state, members)).collect()
+    };
+    let mut classic = stage();
+    settled(&mut classic, 2);
+    assert_eq!(summaries(&classic, None), [("Stable", 2)]);
+    assert_eq!(summaries(&classic, Some("~")), []);
+    enter(&mut classic, MemberJoin::default());
+    assert_eq!(summaries(&classic, None), [("PreparingRebalance", 3)]);
+    assert_eq!(classic.rebalances, 1, "the second one has not completed");
+
+    let mut consumer = stage();
+    let epoch = consumer.accepted(Beat::joining("a", &["topic"])).epoch;
+    consumer.accepted(Beat::of("a", epoch));
+    assert_eq!(consumer.rebalances, 1, "a heartbeat is no rebalance");
+    consumer.accepted(Beat::joining("b", &["topic"]));
+    assert_eq!(consumer.rebalances, 2);
+    assert!(matches!(
+        summaries(&consumer, None)[..],
+        [("Assigning" | "Reconciling", 2)]
+    ));
+}

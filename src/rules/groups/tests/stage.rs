@@ -99,6 +99,8 @@ pub(crate) struct Stage {
     answers: BTreeMap<Ticket, Answer>,
     /// All that was appended to the partition, in order.
     pub(crate) log: Vec<LogEntry>,
+    /// The outcomes that have reported a rebalance.
+    pub(crate) rebalances: usize,
 }
 
 /// The wall clock when monotonic time is 0.
@@ -114,6 +116,7 @@ impl Stage {
             tickets: 0,
             answers: BTreeMap::new(),
             log: Vec::new(),
+            rebalances: 0,
         }
     }
 
@@ -145,6 +148,7 @@ impl Stage {
     }
 
     fn take_in(&mut self, outcome: Outcome) {
+        self.rebalances += usize::from(outcome.has_rebalanced);
         let producer = outcome.transaction.map(|(producer, _)| producer);
         for (key, value) in outcome.records.iter().filter(|_| producer.is_some()) {
             let record = GroupRecord::decode(key, value).unwrap();
