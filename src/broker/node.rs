@@ -24,6 +24,7 @@ mod control_link;
 mod control_thread;
 mod core;
 mod listeners;
+mod metrics;
 mod prepare;
 mod repair;
 mod starts;
@@ -168,7 +169,7 @@ pub fn run(
     let health = Arc::new(Health::new(cores));
     let drain_timeout = Duration::from_millis(config.shutdown.drain_timeout_ms);
     end_without_cores(Arc::clone(&health), drain_timeout)?;
-    let registry = Registry::new();
+    let registry = metrics::registry(&config);
     let (guard, audit) = secure(&config, &registry)?;
     let mut listeners = take_listeners(&config, cores)?;
     let services = start_services(NodeHandles {

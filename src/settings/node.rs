@@ -187,6 +187,9 @@ section! {
             Tested("topics_have_figures_of_their_own_within_a_limit");
         /// How many consumer groups each core shows the lag of; 0 for none.
         groups_max: usize = 1_000, Between(0, 10_000), File, Tested("the_lag_of_groups_is_shown");
+        /// How many partitions of groups have a series of their lag: those with the largest lag.
+        lag_partitions_max: usize = 1_000, Between(0, 1_000_000), File,
+            Tested("a_scrape_stays_small_with_ten_thousand_partitions");
     }
 }
 

@@ -24,6 +24,7 @@ mod listeners;
 mod manual;
 mod members;
 mod metrics;
+mod monitoring;
 mod nodes;
 mod offsets;
 mod outages;

@@ -38,6 +38,15 @@ const BATCHES: usize = 40;
 
 const SECURED: &str = "needs a secured node: tested in `security`";
 
+/// How the names of series begin that `nodes` and `monitoring` test.
+const ELSEWHERE: [&str; 5] = [
+    "streambus_cluster_",
+    "streambus_groups{",
+    "streambus_group_members",
+    "streambus_group_rebalances_",
+    "streambus_transactions_",
+];
+
 /// Series that nothing here can move, and why.
 const STILL: [(&str, &str); 14] = [
     ("streambus_logins_total{result=\"success\"}", SECURED),
@@ -111,8 +120,8 @@ impl SeriesPeaks {
         let series = self.0.iter().filter(|(_, value)| **value == 0.0);
         let series = series.map(|(series, _)| series.as_str());
         let known = |series: &&str| !STILL.iter().any(|(known, _)| known == series);
-        // Those of clusters are tested in `nodes`.
-        let series = series.filter(|series| !series.starts_with("streambus_cluster_"));
+        let is_elsewhere = |series: &str| ELSEWHERE.iter().any(|start| series.starts_with(start));
+        let series = series.filter(|series| !is_elsewhere(series));
         series.filter(known).collect()
     }
 

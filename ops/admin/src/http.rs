@@ -10,7 +10,9 @@ use axum::{
     routing::get,
 };
 use serde_json::{Value, json};
-use streambus_telemetry::{Health, LowSpace, Registry, State, Troubles, logs::DropCount};
+use streambus_telemetry::{Health, Registry, logs::DropCount};
+
+use crate::health_report::report;
 
 /// The content type of Prometheus's text format, which [`Registry::render`] returns.
 const METRICS_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
@@ -37,6 +39,7 @@ pub(crate) fn router(admin: Arc<Admin>, mounted: Router) -> Router {
 
 async fn metrics(Shared(admin): Shared<Arc<Admin>>) -> Response {
     admin.registry.set_ready(admin.health.is_ready());
+    admin.registry.observe_process();
     if let Some(dropped) = &admin.log_lines_dropped {
         admin.registry.set_log_lines_dropped(dropped.get());
     }
@@ -49,75 +52,24 @@ async fn metrics(Shared(admin): Shared<Arc<Admin>>) -> Response {
 
 /// The health report. The status is 200 in every state.
 async fn health(Shared(admin): Shared<Arc<Admin>>) -> Json<Value> {
-    Json(report(&admin.health))
+    Json(report(&admin.health, &admin.registry))
 }
 
 async fn live(Shared(admin): Shared<Arc<Admin>>) -> Response {
-    verdict(&admin.health, admin.health.is_live())
+    verdict(&admin, admin.health.is_live())
 }
 
 async fn ready(Shared(admin): Shared<Arc<Admin>>) -> Response {
-    verdict(&admin.health, admin.health.is_ready())
+    verdict(&admin, admin.health.is_ready())
 }
 
-fn verdict(health: &Health, good: bool) -> Response {
+fn verdict(admin: &Admin, good: bool) -> Response {
     let status = if good {
         StatusCode::OK
     } else {
         StatusCode::SERVICE_UNAVAILABLE
     };
-    (status, Json(report(health))).into_response()
-}
-
-fn report(health: &Health) -> Value {
-    let Troubles { damage, low_space } = health.troubles();
-    let other_cluster = health.other_cluster();
-    json!({
-        "state": health.state().as_str(),
-        "live": health.is_live(),
-        "ready": health.is_ready(),
-        "reason": reason(health, low_space.as_ref())
-            .or_else(|| other_cluster.as_ref().map(ToString::to_string)),
-        "cores": health.cores(),
-        "cores_stalled": health.stalled(),
-        "degraded": damage.is_some() || low_space.is_some() || other_cluster.is_some(),
-        "other_cluster": other_cluster.map(|other| json!({
-            "cluster_id": other.cluster_id,
-            "address": other.address,
-        })),
-        "damage": damage.map(|damage| json!({
-            "places": damage.places,
-            "file": damage.file,
-            "position": damage.position,
-        })),
-        "low_space": low_space.map(|low| json!({
-            "directory": low.directory,
-            "free_bytes": low.free_bytes,
-            "min_free_bytes": low.min_free_bytes,
-            "resume_bytes": low.resume_bytes,
-        })),
-        "version": env!("CARGO_PKG_VERSION"),
-    })
-}
-
-/// Why the node is not ready or refuses produce. `None` if it is ready and accepts produce.
-fn reason(health: &Health, low_space: Option<&LowSpace>) -> Option<String> {
-    let stalled = health.stalled();
-    match health.state() {
-        _ if !stalled.is_empty() => Some(format!("cores {stalled:?} do not respond")),
-        State::Starting => Some("starting".to_owned()),
-        State::AwaitingSeeds => Some("waiting for the nodes of cluster.seeds and their controller: check the network, and that they run".to_owned()),
-        State::AwaitingController => Some("waiting for a controller: more than half of the voters must run and reach each other".to_owned()),
-        State::Recovering => Some("reading the disk".to_owned()),
-        State::Draining => Some("stopping: finishing requests that have begun".to_owned()),
-        State::CutOff => Some("no controller answers: check the network, and that most voters run".to_owned()),
-        State::Ready => low_space.map(|low| {
-            format!(
-                "produce is refused: {} has {} bytes free, and storage.min_free_bytes={} must stay free; produce resumes at {}: delete topics, shorten retention, or make room",
-                low.directory, low.free_bytes, low.min_free_bytes, low.resume_bytes
-            )
-        }),
-    }
+    (status, Json(report(&admin.health, &admin.registry))).into_response()
 }
 
 async fn no_such_address(uri: Uri) -> Response {

@@ -3,6 +3,7 @@
 
 mod admission;
 mod error;
+mod health_report;
 mod http;
 mod https;
 mod thread;

@@ -125,6 +125,19 @@ fn to_text(report: &Value) -> String {
             count(places, "damaged place")
         );
     }
+    // The first line says why a node does not serve, and the components would only repeat it.
+    let components = report["components"].as_object();
+    for (name, component) in components
+        .filter(|_| report["ready"] == true)
+        .into_iter()
+        .flatten()
+    {
+        if let (Some(status), Some(reason)) =
+            (component["status"].as_str(), component["reason"].as_str())
+        {
+            let _ = writeln!(text, "{name} is {status}: {reason}");
+        }
+    }
     text
 }
 
@@ -159,6 +172,12 @@ mod tests {
         });
         let expected = ("ready: produce is refused: no space\n", false);
         assert_eq!((to_text(&low).as_str(), is_good(&low)), expected);
+        let short = json!({"state": "ready", "ready": true, "components": {
+            "cluster": {"status": "degraded", "reason": "a node is down"},
+            "storage": {"status": "healthy", "reason": null},
+        }});
+        let expected = ("ready\ncluster is degraded: a node is down\n", true);
+        assert_eq!((to_text(&short).as_str(), is_good(&short)), expected);
         let stopping = json!({"state": "draining", "ready": false, "reason": "stopping"});
         let expected = ("draining: stopping\n", false);
         assert_eq!((to_text(&stopping).as_str(), is_good(&stopping)), expected);

@@ -6,11 +6,13 @@
 use std::{cell::RefCell, collections::BTreeMap, sync::Arc};
 
 use metrics::{Counter, Gauge};
+use streambus_proto::api::ApiKey;
 
 use crate::{
     families::{self, Family},
     group_metrics::CoreGroups,
     histogram::Histogram,
+    load_metrics::{CoordinatorMetrics, LoadMetrics},
     registry::Registry,
     security_metrics::SecurityMetrics,
     topic_metrics::CoreTopics,
@@ -43,7 +45,13 @@ pub struct CoreMetrics {
     pub topics: CoreTopics,
     /// Consumer groups.
     pub groups: CoreGroups,
+    /// The groups and transactions that the core coordinates.
+    pub coordinators: CoordinatorMetrics,
+    /// Its time, traffic and partitions.
+    pub load: LoadMetrics,
     requests: ByName,
+    /// The times of requests by the key of their API. Only APIs that are served have responses.
+    durations: RefCell<BTreeMap<i16, Arc<Histogram>>>,
     errors: ByName,
 }
 
@@ -162,6 +170,21 @@ pub struct ClusterMetrics {
     pub under_minimum: Gauge,
     /// Messages to followers.
     pub sends: Counter,
+    /// Records that the slowest follower of any led partition lacks.
+    pub replica_lag: Gauge,
+}
+
+impl ClusterMetrics {
+    fn new(registry: &Registry, core: &str) -> Self {
+        let labels = [("core", core)];
+        Self {
+            cut_off: registry.gauge(families::CLUSTER_CUT_OFF, &labels),
+            under_replicated: registry.readable_gauge(families::CLUSTER_UNDER_REPLICATED, &labels),
+            under_minimum: registry.readable_gauge(families::CLUSTER_UNDER_MINIMUM, &labels),
+            sends: registry.counter(families::CLUSTER_SENDS, &labels),
+            replica_lag: registry.gauge(families::REPLICA_LAG, &labels),
+        }
+    }
 }
 
 /// The circuit breakers for the addresses of other nodes. Those of the control thread count for
@@ -181,8 +204,8 @@ impl BreakerMetrics {
     pub fn new(registry: &Registry, core: usize) -> BreakerMetrics {
         let labels = [("core", &*core.to_string())];
         BreakerMetrics {
-            open: registry.gauge(families::BREAKERS_OPEN, &labels),
-            half_open: registry.gauge(families::BREAKERS_HALF_OPEN, &labels),
+            open: registry.readable_gauge(families::BREAKERS_OPEN, &labels),
+            half_open: registry.readable_gauge(families::BREAKERS_HALF_OPEN, &labels),
             changes: registry.counter(families::BREAKER_CHANGES, &labels),
         }
     }
@@ -208,6 +231,8 @@ pub struct StorageMetrics {
     pub disk_bytes: Gauge,
     /// Free bytes on the file system.
     pub disk_free_bytes: Gauge,
+    /// The size of the file system.
+    pub disk_capacity_bytes: Gauge,
     /// 1 while produce is refused because the disk is almost full.
     pub low_space: Gauge,
     /// Reads of tables served from the block cache.
@@ -270,6 +295,7 @@ impl StorageMetrics {
             memtable_bytes: gauge(families::MEMTABLE_BYTES),
             disk_bytes: gauge(families::DISK_BYTES),
             disk_free_bytes: gauge(families::DISK_FREE_BYTES),
+            disk_capacity_bytes: gauge(families::DISK_CAPACITY_BYTES),
             low_space: gauge(families::LOW_SPACE),
             cache_hits: counter(families::CACHE_HITS),
             cache_misses: counter(families::CACHE_MISSES),
@@ -333,7 +359,7 @@ impl CoreMetrics {
                 bytes: counter(families::FETCH_BYTES),
             },
             connections: ConnectionMetrics {
-                open: gauge(families::CONNECTIONS_OPEN),
+                open: registry.readable_gauge(families::CONNECTIONS_OPEN, &[("core", core)]),
                 accepted: counter(families::CONNECTIONS_ACCEPTED),
                 refused: RefusalReason::ALL.map(|reason| {
                     let labels = [("core", core.as_str()), ("reason", reason.as_str())];
@@ -345,12 +371,7 @@ impl CoreMetrics {
                 hops: counter(families::MESH_HOPS),
                 full: counter(families::MESH_FULL),
             },
-            cluster: ClusterMetrics {
-                cut_off: gauge(families::CLUSTER_CUT_OFF),
-                under_replicated: gauge(families::CLUSTER_UNDER_REPLICATED),
-                under_minimum: gauge(families::CLUSTER_UNDER_MINIMUM),
-                sends: counter(families::CLUSTER_SENDS),
-            },
+            cluster: ClusterMetrics::new(registry, core),
             wal: WalMetrics {
                 sync_ns: histogram(families::WAL_SYNC),
                 commit_bytes: histogram(families::WAL_COMMIT),
@@ -360,6 +381,9 @@ impl CoreMetrics {
             storage: StorageMetrics::new(registry, core),
             topics: CoreTopics::new(registry, topics_max),
             groups,
+            coordinators: CoordinatorMetrics::new(registry, core),
+            load: LoadMetrics::new(registry, core),
+            durations: RefCell::default(),
             requests: ByName::new(registry, families::REQUESTS, "api", core),
             errors: ByName::new(registry, families::ERRORS, "code", core),
         }
@@ -368,6 +392,16 @@ impl CoreMetrics {
     /// Counts a request of the API with this key and name.
     pub fn request(&self, api_key: i16, name: &'static str) {
         self.requests.increment(api_key, name, 1);
+    }
+
+    /// Records the time until the response to a request of an API that is served.
+    pub fn responded(&self, api: ApiKey, nanos: u64) {
+        let mut durations = self.durations.borrow_mut();
+        let histogram = durations.entry(api as i16).or_insert_with(|| {
+            let (registry, labels) = (&self.requests.registry, [("api", api.info().name)]);
+            registry.histogram_part(families::REQUEST_DURATION, &labels)
+        });
+        histogram.record(nanos);
     }
 
     /// Counts occurrences of a Kafka error code in responses. Success (0) is not counted.
@@ -450,6 +484,25 @@ mod tests {
             );
         }
         assert!(!text.contains("NONE"), "success is no error");
+    }
+
+    #[test]
+    fn the_times_of_an_api_are_one_series_for_all_cores() {
+        let registry = Registry::new();
+        for core in 0..3 {
+            let metrics = CoreMetrics::new(&registry, core, 1);
+            metrics.responded(ApiKey::Metadata, 50_000 << core);
+            metrics.load.busy.add(std::time::Duration::from_millis(250));
+        }
+        let text = registry.render();
+        for line in [
+            "streambus_request_duration_seconds_bucket{api=\"Metadata\",le=\"0.000128\"} 2",
+            "streambus_request_duration_seconds_sum{api=\"Metadata\"} 0.00035",
+            "streambus_request_duration_seconds_count{api=\"Metadata\"} 3",
+            "streambus_core_busy_seconds_total{core=\"2\"} 0.25",
+        ] {
+            assert_eq!(text.lines().filter(|one| *one == line).count(), 1, "{line}");
+        }
     }
 
     #[test]

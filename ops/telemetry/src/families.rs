@@ -67,17 +67,47 @@ families! {
     GROUP_LAG_MAX = "streambus_group_lag_max", Kind::Gauge,
         "The same of the partition in which the group is furthest behind.";
     GROUP_LAG = "streambus_group_lag", Kind::Gauge,
-        "The same of each partition.";
+        "The same of each partition; at most metrics.lag_partitions_max, those with the largest lag.";
+    GROUPS = "streambus_groups", Kind::Gauge,
+        "Groups that a core coordinates, by state.";
+    GROUP_MEMBERS = "streambus_group_members", Kind::Gauge,
+        "Members of those groups.";
+    GROUP_REBALANCES = "streambus_group_rebalances_total", Kind::Counter,
+        "Rebalances: new generations of classic groups, and new epochs of consumer groups.";
+    TRANSACTIONS_OPEN = "streambus_transactions_open", Kind::Gauge,
+        "Transactions that have begun and are not decided.";
+    TRANSACTIONS_COMMITTED = "streambus_transactions_committed_total", Kind::Counter,
+        "Transactions committed.";
+    TRANSACTIONS_ABORTED = "streambus_transactions_aborted_total", Kind::Counter,
+        "Transactions aborted: by their producer, by its successor, or after their timeout.";
+    TRANSACTIONS_TIMED_OUT = "streambus_transactions_timed_out_total", Kind::Counter,
+        "Aborted transactions that had exceeded their timeout.";
+    TOPICS = "streambus_topics", Kind::Gauge,
+        "Topics of the cluster, internal ones included.";
+    PARTITIONS = "streambus_partitions", Kind::Gauge,
+        "Partitions of those topics.";
+    REPLICAS = "streambus_replicas", Kind::Gauge,
+        "Replicas on a core, leaders included.";
+    LEADERS = "streambus_leaders", Kind::Gauge,
+        "Partitions that a core leads.";
     REQUESTS = "streambus_requests_total", Kind::Counter,
         "Requests by API.";
+    REQUEST_DURATION = "streambus_request_duration_seconds", Kind::Histogram(Scale::CoarseNanoseconds),
+        "Time from a complete request to its encoded response, by API, over all cores.";
     ERRORS = "streambus_errors_total", Kind::Counter,
         "Kafka error codes in responses, by code: of requests, topics, partitions and resources.";
     CONNECTIONS_OPEN = "streambus_connections_open", Kind::Gauge,
         "Client connections open now.";
+    CONNECTIONS_MAX = "streambus_connections_max", Kind::Gauge,
+        "The most client connections that the node accepts.";
     CONNECTIONS_ACCEPTED = "streambus_connections_accepted_total", Kind::Counter,
         "Client connections accepted.";
     CONNECTIONS_REFUSED = "streambus_connections_refused_total", Kind::Counter,
         "Client connections refused or closed by a limit, by reason.";
+    NETWORK_RECEIVED = "streambus_network_received_bytes_total", Kind::Counter,
+        "Bytes that a core read from clients and other nodes, TLS included.";
+    NETWORK_SENT = "streambus_network_sent_bytes_total", Kind::Counter,
+        "Bytes that a core wrote to clients and other nodes, TLS included.";
     MESH_HOPS = "streambus_mesh_hops_total", Kind::Counter,
         "Requests to other cores, for their partitions or for metadata.";
     MESH_FULL = "streambus_mesh_full_total", Kind::Counter,
@@ -96,6 +126,38 @@ families! {
         "Partitions led here with fewer replicas in sync than min.insync.replicas.";
     CLUSTER_SENDS = "streambus_cluster_sends_total", Kind::Counter,
         "Messages to cores that copy from this one. Each may have batches of many partitions.";
+    REPLICA_LAG = "streambus_cluster_replica_lag_records", Kind::Gauge,
+        "Records that the slowest follower of any partition led here has not synced.";
+    REPLICAS_OUT_OF_SYNC = "streambus_cluster_replicas_out_of_sync", Kind::Gauge,
+        "Replicas of this node that are outside their ISR.";
+    OFFLINE_PARTITIONS = "streambus_cluster_offline_partitions", Kind::Gauge,
+        "Partitions of the cluster without a leader.";
+    ISR_CHANGES = "streambus_cluster_isr_changes_total", Kind::Counter,
+        "Changes of the ISR of partitions led here: shrink, expand.";
+    LEADER_CHANGES = "streambus_cluster_leader_changes_total", Kind::Counter,
+        "Partitions that this node took over from another leader.";
+    REASSIGNMENTS = "streambus_cluster_reassignments", Kind::Gauge,
+        "Partitions of the cluster that move to other nodes.";
+    NODES = "streambus_cluster_nodes", Kind::Gauge,
+        "Nodes of the cluster.";
+    NODES_DOWN = "streambus_cluster_nodes_down", Kind::Gauge,
+        "Nodes that are out of service: stopped, or not heard by the controller.";
+    NODES_IN_MAINTENANCE = "streambus_cluster_nodes_in_maintenance", Kind::Gauge,
+        "Nodes in service that are in maintenance.";
+    NODES_WITH_SLOW_DISK = "streambus_cluster_nodes_with_slow_disk", Kind::Gauge,
+        "Nodes in service that the controller spares because their disk is slow.";
+    SLOW_DISK = "streambus_cluster_slow_disk", Kind::Gauge,
+        "1 while this node is one of those, else 0.";
+    ACTIVE_CONTROLLER = "streambus_cluster_active_controller", Kind::Gauge,
+        "1 on the controller and on a node that is alone, else 0.";
+    VOTERS = "streambus_cluster_voters", Kind::Gauge,
+        "Nodes that vote in Raft; 0 on a node that is alone.";
+    RAFT_TERM = "streambus_cluster_raft_term", Kind::Gauge,
+        "The term of Raft on this node.";
+    RAFT_COMMIT = "streambus_cluster_raft_commit_index", Kind::Gauge,
+        "The last entry of the metadata log that this node knows to be committed.";
+    ELECTIONS = "streambus_cluster_elections_total", Kind::Counter,
+        "Elected controllers that this node has seen, the first one included.";
     WAL_SYNC = "streambus_wal_sync_seconds", LATENCY,
         "Time of one write-ahead log commit, from the write to the end of its sync.";
     WAL_COMMIT = "streambus_wal_commit_bytes", SIZE,
@@ -140,6 +202,8 @@ families! {
         "Bytes of table data in the block cache.";
     DISK_FREE_BYTES = "streambus_disk_free_bytes", Kind::Gauge,
         "Bytes free on the data directory's file system.";
+    DISK_CAPACITY_BYTES = "streambus_disk_capacity_bytes", Kind::Gauge,
+        "Size of the data directory's file system.";
     LOW_SPACE = "streambus_low_space", Kind::Gauge,
         "1 while produce is refused because less than storage.min_free_bytes is free, else 0.";
     LOGINS = "streambus_logins_total", Kind::Counter,
@@ -154,10 +218,26 @@ families! {
         "New certificates, passwords or signing keys that could not be used; the old ones stay.";
     AUDIT_EVENTS = "streambus_audit_events_total", Kind::Counter,
         "Events of the audit log, by result: written, dropped.";
+    CORE_BUSY = "streambus_core_busy_seconds_total", Kind::Counter,
+        "CPU time that a core has used for work, without the time that it spun idle.";
     CORE_STALLS = "streambus_core_stalls_total", Kind::Counter,
         "Times a core gave no sign of life for longer than the stall limit.";
     LOG_LINES_DROPPED = "streambus_log_lines_dropped_total", Kind::Counter,
         "Log lines dropped because standard error was read too slowly.";
+    PROCESS_CPU = "process_cpu_seconds_total", Kind::Counter,
+        "CPU time of the process, user and system.";
+    PROCESS_RESIDENT = "process_resident_memory_bytes", Kind::Gauge,
+        "Resident memory of the process.";
+    PROCESS_VIRTUAL = "process_virtual_memory_bytes", Kind::Gauge,
+        "Virtual memory of the process.";
+    PROCESS_OPEN_FDS = "process_open_fds", Kind::Gauge,
+        "Open file descriptors.";
+    PROCESS_MAX_FDS = "process_max_fds", Kind::Gauge,
+        "The most file descriptors that the process may open.";
+    PROCESS_START = "process_start_time_seconds", Kind::Gauge,
+        "When the node started, in seconds since 1970.";
+    MEMORY_LIMIT = "streambus_memory_limit_bytes", Kind::Gauge,
+        "Memory of the machine, or the limit of the control group, at the start.";
     READY = "streambus_ready", Kind::Gauge,
         "1 while the node serves clients, else 0.";
     BUILD = "streambus_build_info", Kind::Gauge,
@@ -174,10 +254,10 @@ mod tests {
         let page = include_str!("../../manual/metrics.md");
         let (_, table) = page.split_once("## All metrics").expect("the heading");
         let rows = table.lines().filter_map(|line| {
-            let name = line.strip_prefix("| `streambus_")?.split('`').next()?;
-            Some(format!("streambus_{name}"))
+            let name = line.strip_prefix("| `")?;
+            name.split('`').next()
         });
-        let rows: Vec<String> = rows.collect();
+        let rows: Vec<&str> = rows.collect();
         let names: Vec<&str> = ALL.iter().map(|family| family.name).collect();
         assert_eq!(rows, names);
     }
@@ -189,7 +269,9 @@ mod tests {
             let good = match family.kind {
                 Kind::Counter => family.name.ends_with("_total"),
                 Kind::Gauge => !family.name.ends_with("_total"),
-                Kind::Histogram(Scale::Nanoseconds) => family.name.ends_with("_seconds"),
+                Kind::Histogram(Scale::Nanoseconds | Scale::CoarseNanoseconds) => {
+                    family.name.ends_with("_seconds")
+                }
                 Kind::Histogram(Scale::Bytes) => family.name.ends_with("_bytes"),
             };
             assert!(good, "{}", family.name);

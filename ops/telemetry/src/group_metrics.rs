@@ -2,9 +2,10 @@
 //! groups and partitions disappear.
 
 use std::{
+    cmp::Reverse,
     collections::BTreeMap,
     fmt::Write,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
 };
 
 use crate::{
@@ -82,16 +83,25 @@ impl CoreGroups {
 
 /// The groups of all cores.
 #[derive(Default)]
-pub(crate) struct GroupRegistry(Mutex<BTreeMap<usize, Arc<GroupLags>>>);
+pub(crate) struct GroupRegistry {
+    cores: Mutex<BTreeMap<usize, Arc<GroupLags>>>,
+    /// The most partitions that a scrape shows, of all cores.
+    partitions_max: OnceLock<usize>,
+}
 
 impl GroupRegistry {
+    /// Shows only this many partitions, those with the largest lag. The first limit stays.
+    pub(crate) fn limit_partitions(&self, partitions_max: usize) {
+        self.partitions_max.get_or_init(|| partitions_max);
+    }
+
     fn replace(&self, core: usize, lags: GroupLags) -> Option<Arc<GroupLags>> {
         self.lock().insert(core, Arc::new(lags))
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<usize, Arc<GroupLags>>> {
         // Each change is a single insert, so a panic can't leave it half done.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.cores.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Appends all series in Prometheus's text format.
@@ -125,15 +135,25 @@ impl GroupRegistry {
             }
             out.push('\n');
         }
+        let of_groups = named.iter().flat_map(|(name, group)| {
+            let partitions = group.partitions.iter();
+            partitions.map(move |(topic, partition, lag)| (Reverse(*lag), name, topic, *partition))
+        });
+        let mut partitions: Vec<_> = of_groups.collect();
+        let shown = self.partitions_max.get();
+        if let Some(shown) = shown.copied().filter(|shown| *shown < partitions.len()) {
+            // Names decide between equal lags, so that the same series stay.
+            partitions.select_nth_unstable(shown);
+            partitions.truncate(shown);
+        }
+        partitions.sort_unstable_by_key(|(_, name, topic, partition)| (*name, *topic, *partition));
         head(out, families::GROUP_LAG);
-        for (name, group) in &named {
-            for (topic, partition, lag) in &group.partitions {
-                let _ = writeln!(
-                    out,
-                    "{}{{group=\"{name}\",topic=\"{topic}\",partition=\"{partition}\"}} {lag}",
-                    families::GROUP_LAG.name
-                );
-            }
+        for (Reverse(lag), name, topic, partition) in partitions {
+            let _ = writeln!(
+                out,
+                "{}{{group=\"{name}\",topic=\"{topic}\",partition=\"{partition}\"}} {lag}",
+                families::GROUP_LAG.name
+            );
         }
         out.push('\n');
     }
@@ -212,5 +232,26 @@ mod tests {
         let lines = lines(&registry);
         assert_eq!(lines.len(), 2 + 10_000);
         assert_eq!(lines[0], "streambus_group_lag_sum{group=\"a\"} 10001");
+    }
+
+    #[test]
+    fn a_scrape_shows_the_partitions_with_the_largest_lag() {
+        // Proves that the limit holds for all cores together, and leaves the sums complete.
+        let registry = Registry::new();
+        registry.groups().limit_partitions(3);
+        for (core, group, lags) in [(0, "a", [0, 9, 1]), (1, "b", [1, 0, 5])] {
+            let mut found = GroupLags::default();
+            found.begin(group);
+            for (partition, lag) in (0..).zip(lags) {
+                found.add(&"t".into(), partition, lag);
+            }
+            CoreGroups::new(&registry, core).show(found);
+        }
+        let lines = lines(&registry);
+        assert_eq!(lines[1], "streambus_group_lag_sum{group=\"b\"} 6");
+        let expected = [("a", 1, 9), ("a", 2, 1), ("b", 2, 5)].map(|(group, partition, lag)| {
+            format!("streambus_group_lag{{group=\"{group}\",topic=\"t\",partition=\"{partition}\"}} {lag}")
+        });
+        assert_eq!(lines[4..], expected);
     }
 }

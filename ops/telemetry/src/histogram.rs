@@ -5,7 +5,10 @@
 
 use std::{
     fmt::Write,
-    sync::atomic::{AtomicU64, Ordering::Relaxed},
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
 };
 
 /// What a histogram counts. Decides its buckets and its unit.
@@ -13,6 +16,8 @@ use std::{
 pub(crate) enum Scale {
     /// Nanoseconds, shown as seconds.
     Nanoseconds,
+    /// The same with fewer buckets, for metrics with many series.
+    CoarseNanoseconds,
     /// Bytes.
     Bytes,
 }
@@ -34,16 +39,22 @@ const LATENCY_BOUNDS: [u64; 48] = {
     bounds
 };
 
+/// Upper bounds for the times of all APIs: 32 µs to 67 s, one per doubling. A group's members may
+/// wait that long for each other.
+const COARSE_BOUNDS: [u64; 22] = doublings(32_000);
+
 /// Upper bounds for sizes: 512 B to 1 GiB, one per doubling.
-const SIZE_BOUNDS: [u64; 22] = {
+const SIZE_BOUNDS: [u64; 22] = doublings(512);
+
+const fn doublings(first: u64) -> [u64; 22] {
     let mut bounds = [0; 22];
     let mut index = 0;
     while index < 22 {
-        bounds[index] = 512 << index;
+        bounds[index] = first << index;
         index += 1;
     }
     bounds
-};
+}
 
 const _: () = assert!(
     LATENCY_BOUNDS[47] > 10_000_000_000,
@@ -55,6 +66,7 @@ impl Scale {
     const fn bounds(self) -> &'static [u64] {
         match self {
             Self::Nanoseconds => &LATENCY_BOUNDS,
+            Self::CoarseNanoseconds => &COARSE_BOUNDS,
             Self::Bytes => &SIZE_BOUNDS,
         }
     }
@@ -66,7 +78,7 @@ impl Scale {
     )]
     fn shown(self, value: u64) -> f64 {
         match self {
-            Self::Nanoseconds => value as f64 / 1e9,
+            Self::Nanoseconds | Self::CoarseNanoseconds => value as f64 / 1e9,
             Self::Bytes => value as f64,
         }
     }
@@ -108,6 +120,18 @@ impl Histogram {
         self.counts.iter().map(|count| count.load(Relaxed)).sum()
     }
 
+    /// The sum of this histogram and others of its scale.
+    pub(crate) fn plus(&self, others: &[Arc<Histogram>]) -> Histogram {
+        let total = Histogram::new(self.scale);
+        for one in others.iter().map(Arc::as_ref).chain([self]) {
+            for (total, count) in total.counts.iter().zip(&one.counts) {
+                total.fetch_add(count.load(Relaxed), Relaxed);
+            }
+            total.sum.fetch_add(one.sum.load(Relaxed), Relaxed);
+        }
+        total
+    }
+
     /// Writes this series in Prometheus's text format. `labels` is `key="value",…` or empty.
     pub(crate) fn render(&self, name: &str, labels: &str, out: &mut String) {
         let comma = if labels.is_empty() { "" } else { "," };
@@ -135,7 +159,7 @@ mod tests {
     #[test]
     fn every_value_falls_into_the_bucket_at_or_above_it() {
         // Proves: bounds are inclusive, and nothing is lost below the first or above the last.
-        for scale in [Scale::Nanoseconds, Scale::Bytes] {
+        for scale in [Scale::Nanoseconds, Scale::CoarseNanoseconds, Scale::Bytes] {
             let bounds = scale.bounds();
             assert!(bounds.is_sorted(), "cumulative counts need rising bounds");
             for (index, bound) in bounds.iter().enumerate() {

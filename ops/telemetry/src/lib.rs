@@ -6,17 +6,24 @@
 #![forbid(unsafe_code)]
 
 pub mod audit;
+mod cells;
+mod components;
 mod core_metrics;
 mod error;
 mod families;
 mod group_metrics;
 pub mod health;
 mod histogram;
+mod load_metrics;
 pub mod logs;
+mod node_metrics;
+mod process_metrics;
 mod registry;
 mod security_metrics;
 mod topic_metrics;
 
+pub use cells::Seconds;
+pub use components::{Component, ComponentStatus, components};
 pub use core_metrics::{
     BreakerMetrics, ClusterMetrics, ConnectionMetrics, CoreMetrics, FetchMetrics, MeshMetrics,
     ProduceMetrics, RefusalReason, StorageMetrics, WalMetrics, WrittenMetrics,
@@ -26,6 +33,8 @@ pub use families::metric_names;
 pub use group_metrics::{CoreGroups, GroupLags};
 pub use health::{DamageReport, Health, LowSpace, OtherCluster, State, Troubles};
 pub use histogram::Histogram;
+pub use load_metrics::{CoordinatorMetrics, GROUP_STATES, LoadMetrics};
+pub use node_metrics::{MetadataMetrics, NodeLimits, QuorumMetrics};
 pub use registry::Registry;
 pub use security_metrics::{Outcomes, SecurityMetrics};
 pub use topic_metrics::{CoreTopics, TopicMetrics};

@@ -11,6 +11,7 @@ use metrics::{Counter, Gauge, Key, KeyName, Label, Level, Metadata, Recorder};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle, PrometheusRecorder};
 
 use crate::{
+    cells::{ReadableGauge, Seconds},
     families::{self, Family, Kind},
     group_metrics::GroupRegistry,
     histogram::Histogram,
@@ -30,14 +31,20 @@ struct Shared {
     recorder: PrometheusRecorder,
     handle: PrometheusHandle,
     histograms: Mutex<BTreeMap<&'static str, Vec<Series>>>,
+    /// Counters of seconds, by family and formatted labels.
+    seconds: Mutex<BTreeMap<&'static str, BTreeMap<String, Arc<Seconds>>>>,
+    readable: Mutex<Vec<(&'static str, Arc<ReadableGauge>)>>,
     topics: TopicRegistry,
     groups: GroupRegistry,
 }
 
 /// A histogram with its formatted labels.
+#[derive(Clone)]
 struct Series {
     labels: String,
     histogram: Arc<Histogram>,
+    /// The histograms of further cores that are added to it.
+    parts: Vec<Arc<Histogram>>,
 }
 
 impl Default for Registry {
@@ -66,6 +73,8 @@ impl Registry {
                 recorder,
                 handle,
                 histograms: Mutex::default(),
+                seconds: Mutex::default(),
+                readable: Mutex::default(),
                 topics: TopicRegistry::default(),
                 groups: GroupRegistry::default(),
             }),
@@ -90,28 +99,73 @@ impl Registry {
             .register_gauge(&key(family, labels), &METADATA)
     }
 
+    /// A gauge that [`Registry::total`] includes. Only one thread may write to it.
+    pub(crate) fn readable_gauge(&self, family: Family, labels: &[(&'static str, &str)]) -> Gauge {
+        let gauge = Arc::new(ReadableGauge::new(self.gauge(family, labels)));
+        locked(&self.shared.readable).push((family.name, Arc::clone(&gauge)));
+        Gauge::from_arc(gauge)
+    }
+
+    /// The sum of the readable gauges of a family.
+    #[expect(
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "these gauges count things"
+    )]
+    pub(crate) fn total(&self, family: Family) -> u64 {
+        let readable = locked(&self.shared.readable);
+        let own = readable.iter().filter(|(name, _)| *name == family.name);
+        own.map(|(_, gauge)| gauge.get() as u64).sum()
+    }
+
+    pub(crate) fn seconds(&self, family: Family, labels: &[(&'static str, &str)]) -> Arc<Seconds> {
+        debug_assert_eq!(family.kind, Kind::Counter);
+        let mut seconds = locked(&self.shared.seconds);
+        let series = seconds.entry(family.name).or_default();
+        Arc::clone(series.entry(formatted(labels)).or_default())
+    }
+
     pub(crate) fn histogram(
         &self,
         family: Family,
         labels: &[(&'static str, &str)],
     ) -> Arc<Histogram> {
+        self.histogram_with(family, labels, |known, _| Arc::clone(&known.histogram))
+    }
+
+    /// A histogram for one core alone. Those of all cores with the same labels are shown as one
+    /// series, so that the size of a scrape does not grow with the cores.
+    pub(crate) fn histogram_part(
+        &self,
+        family: Family,
+        labels: &[(&'static str, &str)],
+    ) -> Arc<Histogram> {
+        self.histogram_with(family, labels, |known, new| {
+            known.parts.push(Arc::clone(&new));
+            new
+        })
+    }
+
+    /// Creates a series. If it exists, `again` gets it with a new histogram, and picks the result.
+    fn histogram_with(
+        &self,
+        family: Family,
+        labels: &[(&'static str, &str)],
+        again: impl FnOnce(&mut Series, Arc<Histogram>) -> Arc<Histogram>,
+    ) -> Arc<Histogram> {
         let Kind::Histogram(scale) = family.kind else {
             panic!("{} is not a histogram", family.name);
         };
-        let labels = labels
-            .iter()
-            .map(|(key, value)| format!("{key}=\"{value}\""))
-            .collect::<Vec<_>>()
-            .join(",");
-        let mut histograms = self.histograms();
+        let (labels, histogram) = (formatted(labels), Arc::new(Histogram::new(scale)));
+        let mut histograms = locked(&self.shared.histograms);
         let series = histograms.entry(family.name).or_default();
-        if let Some(known) = series.iter().find(|known| known.labels == labels) {
-            return known.histogram.clone();
+        if let Some(known) = series.iter_mut().find(|known| known.labels == labels) {
+            return again(known, histogram);
         }
-        let histogram = Arc::new(Histogram::new(scale));
         series.push(Series {
             labels,
             histogram: histogram.clone(),
+            parts: Vec::new(),
         });
         histogram
     }
@@ -119,19 +173,31 @@ impl Registry {
     /// All metrics in Prometheus's text format.
     pub fn render(&self) -> String {
         let mut out = self.shared.handle.render();
-        let histograms = self.histograms();
+        // A core may wait for these locks, so formatting happens outside them.
+        let histograms = locked(&self.shared.histograms).clone();
+        let seconds = locked(&self.shared.seconds).clone();
         for family in families::ALL {
-            let Some(series) = histograms.get(family.name) else {
-                continue;
-            };
-            let _ = writeln!(out, "# HELP {} {}", family.name, family.help);
-            let _ = writeln!(out, "# TYPE {} histogram", family.name);
-            for one in series {
-                one.histogram.render(family.name, &one.labels, &mut out);
+            let name = family.name;
+            let head = |kind| format!("# HELP {name} {}\n# TYPE {name} {kind}\n", family.help);
+            if let Some(series) = histograms.get(name) {
+                out.push_str(&head("histogram"));
+                for one in series {
+                    let total = one.histogram.plus(&one.parts);
+                    total.render(name, &one.labels, &mut out);
+                }
+                out.push('\n');
+            } else if let Some(series) = seconds.get(name) {
+                out.push_str(&head("counter"));
+                for (labels, time) in series {
+                    let time = time.get().as_secs_f64();
+                    let _ = match &**labels {
+                        "" => writeln!(out, "{name} {time}"),
+                        _ => writeln!(out, "{name}{{{labels}}} {time}"),
+                    };
+                }
+                out.push('\n');
             }
-            out.push('\n');
         }
-        drop(histograms);
         self.shared.topics.render(&mut out);
         self.shared.groups.render(&mut out);
         out
@@ -165,14 +231,19 @@ impl Registry {
     pub fn core_stalls(&self, core: usize) -> Counter {
         self.counter(families::CORE_STALLS, &[("core", &core.to_string())])
     }
+}
 
-    fn histograms(&self) -> MutexGuard<'_, BTreeMap<&'static str, Vec<Series>>> {
-        // A thread that panicked with the lock cannot have left a series half created.
-        self.shared
-            .histograms
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-    }
+fn locked<T>(series: &Mutex<T>) -> MutexGuard<'_, T> {
+    // A thread that panicked with the lock cannot have left a series half created.
+    series.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// `key="value",…`. The values are our own, and need no escaping.
+fn formatted(labels: &[(&'static str, &str)]) -> String {
+    let labels = labels
+        .iter()
+        .map(|(key, value)| format!("{key}=\"{value}\""));
+    labels.collect::<Vec<_>>().join(",")
 }
 
 fn key(family: Family, labels: &[(&'static str, &str)]) -> Key {

@@ -15,6 +15,7 @@ mod history;
 mod inbox;
 mod leading;
 mod message;
+mod metrics;
 mod publisher;
 mod rebalancer;
 mod search;
@@ -40,6 +41,7 @@ use streambus_shards::sync::{Slot, either};
 use streambus_shards::{Instant, now, rng_u64, sleep};
 use streambus_storage::StorageError;
 use streambus_storage::journal::{EntryId, Journal};
+use streambus_telemetry::Registry;
 
 use super::controller::too_large;
 use super::log::LogError;
@@ -47,6 +49,7 @@ use guard::MessageGuard;
 pub use handle::{ClusterRules, OwnNode, QuorumHandle};
 pub use heartbeats::{Leaseholder, QuorumState};
 use leading::{BALANCE_EVERY, ControllerState};
+use metrics::QuorumReport;
 use store::Store;
 
 /// Raft counts time in ticks. A leader sends heartbeats with each.
@@ -91,12 +94,13 @@ pub struct Quorum {
     /// The nodes that a snapshot was sent to, with the time. Raft sends them nothing else until the
     /// snapshot is reported as delivered, and the snapshot may be lost.
     snapshots: Vec<(u64, Instant)>,
+    report: QuorumReport,
 }
 
 impl Quorum {
     /// Continues from the journal. The handle's image has all entries that were committed when it
     /// was last written.
-    pub fn new(handle: Rc<QuorumHandle>, journal: Journal) -> Quorum {
+    pub fn new(handle: Rc<QuorumHandle>, journal: Journal, registry: &Registry) -> Quorum {
         let image = handle.image();
         let applied = image.borrow().index().0;
         handle.applied(journal.term(applied).unwrap_or(0));
@@ -119,6 +123,7 @@ impl Quorum {
         let raft = raft.expect("the settings are sound, and the journal was read");
         let mut quorum = Quorum {
             guard: MessageGuard::new(&raft.raft, handle.rules().restart_wait),
+            report: QuorumReport::new(registry, handle.own().node),
             raft,
             handle,
             image,
@@ -231,6 +236,8 @@ impl Quorum {
             self.notice_dead_controller();
             self.expire_commands();
             self.look_for_new_addresses();
+            self.report.raft(&self.raft.raft);
+            self.report.partitions(&self.image.borrow());
             if let Some(leading) = &mut self.leading {
                 leading.events.summarize(&self.image.borrow());
             }
@@ -608,6 +615,7 @@ impl Quorum {
             if let Some(leading) = &mut self.leading {
                 leading.events.record(&self.image.borrow(), &delta);
             }
+            self.report.changes(&self.image.borrow(), &delta);
             self.image.borrow_mut().absorb(&delta);
             self.handle.applied(entry.term);
             let changes_members = |change: &Change| {

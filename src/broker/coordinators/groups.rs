@@ -23,6 +23,7 @@ use streambus_shards::{CoreId, Task, now, rng_u64, spawn, wall_ms, yield_if_need
 use streambus_storage::PartitionKey;
 
 use super::LISTED_BYTES_MAX;
+use super::census::GroupCensus;
 use super::requests::{self, Event, GroupRequest};
 use super::runtime::{CoordinatorRuntime, Effects, Place, Rules};
 use super::settings::{group_settings, own_settings};
@@ -83,6 +84,7 @@ pub struct GroupCoordinator {
     /// The number of members that use the consumer protocol, in all groups of this core.
     members: Rc<Cell<usize>>,
     memory: CoreMemory,
+    census: RefCell<GroupCensus>,
 }
 
 /// A partition that this core leads, with the task that serves it.
@@ -99,6 +101,7 @@ impl GroupCoordinator {
             runtimes: RefCell::default(),
             members: Rc::default(),
             memory: CoreMemory::default(),
+            census: RefCell::default(),
         });
         let observer: Rc<dyn LeadershipObserver> = Rc::clone(&coordinator) as _;
         shard.observe_leadership(OFFSETS_TOPIC, &observer);
@@ -352,6 +355,13 @@ impl LeadershipObserver for GroupCoordinator {
         }
     }
 
+    fn report(&self) {
+        let metrics = &self.shard.metrics().coordinators;
+        self.census
+            .borrow_mut()
+            .step(&self.runtimes_in_order(), metrics);
+    }
+
     fn absorbed(&self, delta: &Delta, deleted: &[Rc<Topic>]) {
         let concerns = |change: &Change| {
             matches!(
@@ -435,6 +445,9 @@ impl GroupRules {
         });
         let members = self.others_than(members_before) + self.groups.consumer_members();
         self.core_members.set(members);
+        if outcome.has_rebalanced {
+            self.shard.metrics().coordinators.rebalances.increment(1);
+        }
         assert!(
             outcome.transaction.is_none() || !outcome.records.is_empty(),
             "only records belong to a transaction"

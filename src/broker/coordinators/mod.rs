@@ -11,9 +11,10 @@
 //! | which requests a group handles, and how they reach its core | [`requests`] |
 //! | which core has a transaction, and how its markers are written | [`transactions`] |
 //! | how the state is read from the log | `load.rs` |
-//! | the lag of groups | `lag.rs` |
+//! | the lag of groups, and their number in each state | `lag.rs`, `census.rs` |
 
 mod batches;
+mod census;
 pub mod groups;
 mod lag;
 mod load;

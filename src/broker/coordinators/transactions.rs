@@ -22,6 +22,7 @@ use streambus_rules::transactions::{
 };
 use streambus_shards::{Task, now, sleep, spawn, wall_ms, yield_if_needed};
 use streambus_storage::PartitionKey;
+use streambus_telemetry::CoreMetrics;
 
 use super::LISTED_BYTES_MAX;
 use super::producer_ids::ProducerIds;
@@ -34,7 +35,7 @@ use crate::shard::asks::{
     TransactionService,
 };
 use crate::shard::remote::Markers;
-use crate::shard::{AnswerFuture, LeaderLog, LeadershipObserver, Shard};
+use crate::shard::{AnswerFuture, LeaderLog, LeadershipObserver, Shard, gauge};
 
 /// The transaction coordinator of one core.
 pub struct TransactionCoordinator {
@@ -287,6 +288,7 @@ impl LeadershipObserver for TransactionCoordinator {
                 transactions: Transactions::new(settings, epoch).sharing(&memory),
                 producer_ids: Rc::clone(&producer_ids),
                 coordinator: Weak::clone(&coordinator),
+                metrics: Rc::clone(shard.metrics()),
                 key,
             }
         };
@@ -307,6 +309,16 @@ impl LeadershipObserver for TransactionCoordinator {
 
     // This topic is never written in transactions.
     fn transaction_ended(&self, _: PartitionKey, _: &TransactionEnd, _: Offset) {}
+
+    fn report(&self) {
+        let runtimes = self.runtimes.borrow();
+        let open = |led: &LedTransactionPartition| {
+            led.runtime.look(|rules| rules.transactions.open()).ok()
+        };
+        let open: usize = runtimes.values().filter_map(open).sum();
+        let metrics = &self.shard.metrics().coordinators;
+        metrics.transactions_open.set(gauge(open as u64));
+    }
 
     fn absorbed(&self, delta: &Delta, _deleted: &[Rc<Topic>]) {
         let is_set = |change: &Change| matches!(change, Change::BrokerConfigsSet { .. });
@@ -336,6 +348,7 @@ pub(super) struct TransactionRules {
     transactions: Transactions,
     producer_ids: Rc<ProducerIds>,
     coordinator: Weak<TransactionCoordinator>,
+    metrics: Rc<CoreMetrics>,
     /// The partition that stores them.
     key: PartitionKey,
 }
@@ -353,6 +366,10 @@ impl TransactionRules {
             producer_ids: &*self.producer_ids,
         };
         let outcome = event(&mut self.transactions, &moment);
+        let (metrics, decided) = (&self.metrics.coordinators, outcome.decided);
+        metrics.committed.increment(decided.committed.into());
+        metrics.aborted.increment(decided.aborted.into());
+        metrics.timed_out.increment(decided.timed_out.into());
         let markers = outcome.markers.map(|task| self.delivery(task));
         Effects {
             records: outcome.records,

@@ -141,6 +141,7 @@ pub(crate) async fn dispatch(
         version,
         correlation_id: header.correlation_id,
         figures: Rc::clone(broker.shard.metrics()),
+        began,
     };
     if !row.has(version) {
         if row.api != ApiKey::ApiVersions {

@@ -7,8 +7,10 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_proto::frame;
 use streambus_proto::messages::Message;
 use streambus_proto::wire::{EncodeError, Writer};
-use streambus_shards::Buf;
+use streambus_shards::{Buf, Instant};
 use streambus_telemetry::CoreMetrics;
+
+use crate::shard::nanos;
 
 /// The request to respond to, and where to count the error codes of the response.
 #[derive(Clone)]
@@ -17,6 +19,8 @@ pub(crate) struct ReplyTo {
     pub(crate) version: i16,
     pub(crate) correlation_id: i32,
     pub(crate) figures: Rc<CoreMetrics>,
+    /// When the request was complete.
+    pub(crate) began: Instant,
 }
 
 /// A whole frame, in slices, ready to send.
@@ -59,6 +63,8 @@ impl ReplyTo {
             let name = ErrorCode::from_i16(*code).name();
             self.figures.errors(*code, name, *count);
         }
+        self.figures
+            .responded(self.api, nanos(self.began.elapsed()));
         let (own, splices) = frame::finish(writer).ok_or(ResponseError::TooLong)?;
         let ours = Buf::from(own);
         if splices.is_empty() {

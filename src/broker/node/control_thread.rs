@@ -102,7 +102,11 @@ async fn run(start: Arc<Start>, file: NodeFile, link: LinkSeed) -> Result<(), St
     spawn(network.accept(listener, move |stream| Rc::clone(&serving).serve(stream))).detach();
     let (seeds, health) = (member.taken.seeds.clone(), Arc::clone(&start.around.health));
     spawn(Rc::clone(&handle).keep_searching(seeds, health)).detach();
-    let quorum = Quorum::new(Rc::clone(&handle), log.into_journal());
+    let quorum = Quorum::new(
+        Rc::clone(&handle),
+        log.into_journal(),
+        &start.around.registry,
+    );
     let quorum = Cell::new(Some(spawn(async move {
         halt::<()>(&Box::pin(quorum.run()).await).await;
     })));

@@ -18,6 +18,7 @@ use super::NodeError;
 use super::control_link::{ControlAsk, ControlLink};
 use super::control_thread;
 use super::listeners::listen;
+use super::metrics::{metadata_metrics, report_metadata};
 use super::prepare::{LANE_PREFIX, METADATA_DIR, Membership, Start, open_metadata};
 use super::repair::repair_at_start;
 use crate::config::lane_config;
@@ -243,10 +244,12 @@ const REPORT_EVERY: Duration = Duration::from_millis(500);
 async fn report(shard: Rc<Shard>, start: Arc<Start>) {
     let core = usize::from(shard.core().0);
     let health = &start.around.health;
+    let of_node = (core == 0).then(|| metadata_metrics(&start));
     loop {
         health.beat(core);
-        if core == 0 {
+        if let Some(metrics) = &of_node {
             health.set_cut_off(shard.is_cut_off());
+            shard.image(|image| report_metadata(image, metrics));
         }
         shard.space().look(shard.metrics());
         shard.report();

@@ -132,6 +132,11 @@ impl Partitions {
         self.get_mut(key).filter(|one| one.is_led())
     }
 
+    /// The number of partitions.
+    pub(super) fn count(&self) -> usize {
+        self.0.borrow().len()
+    }
+
     /// All partitions.
     pub(super) fn keys(&self) -> Vec<PartitionKey> {
         self.0.borrow().keys().copied().collect()

@@ -103,6 +103,9 @@ pub trait LeadershipObserver {
     /// The marker of a transaction was appended to a partition of the topic. It is committed
     /// together with everything before `log_end`.
     fn transaction_ended(&self, key: PartitionKey, end: &TransactionEnd, log_end: Offset);
+
+    /// Updates the observer's metrics, without a long pause. Called twice a second.
+    fn report(&self) {}
 }
 
 /// The observers of one core, with the names of their topics.
@@ -118,6 +121,14 @@ impl Observers {
             .filter_map(|(_, observer)| observer.upgrade())
         {
             observer.absorbed(delta, deleted);
+        }
+    }
+
+    /// Lets all observers update their metrics.
+    pub(super) fn report(&self) {
+        let observers = self.0.borrow();
+        for observer in observers.iter().filter_map(|(_, one)| one.upgrade()) {
+            observer.report();
         }
     }
 

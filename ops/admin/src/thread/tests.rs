@@ -68,6 +68,12 @@ fn readiness_follows_the_state() {
         "reason": "stopping: finishing requests that have begun",
         "cores": 2, "cores_stalled": [], "degraded": false, "damage": null, "low_space": null,
         "other_cluster": null, "version": env!("CARGO_PKG_VERSION"),
+        "components": {
+            "storage": {"status": "healthy", "reason": null},
+            "network": {"status": "unhealthy", "reason": "the node stops, and accepts no connection"},
+            "cluster": {"status": "healthy", "reason": null},
+            "replication": {"status": "healthy", "reason": null},
+        },
     });
     assert_eq!(report, wanted);
     ops.stop();
@@ -117,6 +123,14 @@ fn every_family_has_a_series_from_the_start() {
     core.groups.show(lags);
     streambus_telemetry::BreakerMetrics::new(&registry, 0);
     streambus_telemetry::audit::audit_queue(&registry, 1, false);
+    core.responded(streambus_proto::api::ApiKey::Metadata, 1);
+    streambus_telemetry::MetadataMetrics::new(&registry);
+    streambus_telemetry::QuorumMetrics::new(&registry);
+    registry.node_started(streambus_telemetry::NodeLimits {
+        memory_bytes: 1,
+        connections_max: 1,
+        lag_partitions_max: 1,
+    });
     registry.count_reload_failures(0);
     registry.set_certificate_expiry("admin.tls_cert_file", 1);
     let config = OpsConfig {

@@ -47,7 +47,7 @@ pub(super) async fn start() -> Quorum {
         voters_max: 3,
     };
     let handle = QuorumHandle::new(own, view().file().clone(), rules, network(), opened.image);
-    Quorum::new(handle, opened.log.into_journal())
+    Quorum::new(handle, opened.log.into_journal(), &Registry::new())
 }
 
 async fn receive(quorum: &mut Quorum, message: Message) {

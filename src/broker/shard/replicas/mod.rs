@@ -221,6 +221,15 @@ impl HostedPartition {
         }
     }
 
+    /// The records that the slowest follower has not synced, if this replica leads.
+    pub(super) fn replica_lag(&self) -> u64 {
+        let ReplicaRole::Led(led) = &self.replicas else {
+            return 0;
+        };
+        let followers = led.count.saturating_sub(1);
+        led.replicas.lag(followers, self.partition.log_end())
+    }
+
     fn in_sync_min(&self, led: &LeaderReplicas) -> usize {
         self.settings.min_insync_replicas.min(led.count)
     }

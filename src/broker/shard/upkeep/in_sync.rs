@@ -65,17 +65,20 @@ impl Shard {
 
     /// Updates the metrics of the partitions that this core leads.
     async fn count_incomplete(&self, keys: &[PartitionKey]) {
-        let (mut incomplete, mut refusing) = (0, 0);
+        let (mut incomplete, mut refusing, mut lag) = (0, 0, 0);
         for key in keys {
             if let Some(led) = self.partitions.led(*key) {
                 incomplete += u64::from(!led.all_replicas_are_in_sync());
                 refusing += u64::from(!led.has_enough_replicas());
+                lag = lag.max(led.replica_lag());
             }
             yield_if_needed().await;
         }
         let figures = &self.metrics().cluster;
         figures.under_replicated.set(gauge(incomplete));
         figures.under_minimum.set(gauge(refusing));
+        figures.replica_lag.set(gauge(lag));
+        self.metrics().load.leaders.set(gauge(keys.len() as u64));
     }
 
     async fn changes_wanted(

@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_shards::ThreadUsage;
 use streambus_storage::{CommitMeasurement, LaneStats};
 use streambus_telemetry::{CoreMetrics, DamageReport, Troubles};
 
@@ -17,6 +18,8 @@ pub(in crate::shard) struct ShardMetrics {
     hops_counted: Cell<u64>,
     /// The number of delayed messages that the metrics already include.
     full_counted: Cell<u64>,
+    /// What the thread had used at the last report.
+    usage_counted: Cell<ThreadUsage>,
 }
 
 impl ShardMetrics {
@@ -26,6 +29,7 @@ impl ShardMetrics {
             last_commit: Cell::new(None),
             hops_counted: Cell::new(0),
             full_counted: Cell::new(0),
+            usage_counted: Cell::default(),
         }
     }
 
@@ -51,6 +55,8 @@ impl Shard {
 
     /// Updates the metrics that are read and not counted.
     pub fn report(&self) {
+        self.report_load();
+        self.coordinators.observers.report();
         let hops = self.mesh.hops();
         let figures = &self.metrics;
         let mesh = &figures.metrics.mesh;
@@ -100,6 +106,20 @@ impl Shard {
         written.merge.absolute(sum(|lane| lane.merged_bytes));
         written.rewrite.absolute(sum(|lane| lane.rewritten_bytes));
         written.manifest.absolute(sum(|lane| lane.manifest_bytes));
+    }
+
+    fn report_load(&self) {
+        let (load, usage) = (&self.metrics().load, ThreadUsage::now());
+        let before = self.metrics.usage_counted.replace(usage);
+        load.busy.add(usage.busy_since(&before));
+        load.received_bytes.absolute(usage.received_bytes);
+        load.sent_bytes.absolute(usage.sent_bytes);
+        let replicas = gauge(self.partitions.count() as u64);
+        load.replicas.set(replicas);
+        // In a cluster, `keep_in_sync` counts the leaders, because it visits them anyway.
+        if self.image(|image| image.voters().is_empty()) {
+            load.leaders.set(replicas);
+        }
     }
 
     /// Problems of this core for the health report.

@@ -140,7 +140,7 @@ impl Space {
     pub fn look(&self, metrics: &CoreMetrics) {
         self.looked.set(now());
         // A file system that can't be asked fails writes too, and those failures are handled.
-        let Ok(free_bytes) = disk::free_bytes(&self.directory) else {
+        let Ok((capacity_bytes, free_bytes)) = disk::space(&self.directory) else {
             return;
         };
         let mut space = self.watermark.get();
@@ -148,6 +148,7 @@ impl Space {
         self.watermark.set(space);
         let storage = &metrics.storage;
         storage.disk_free_bytes.set(gauge(free_bytes));
+        storage.disk_capacity_bytes.set(gauge(capacity_bytes));
         storage.low_space.set(f64::from(u8::from(space.is_low)));
         let (core, min_free_bytes) = (self.core.0, space.min_free_bytes);
         match turn {
