@@ -1,11 +1,16 @@
-//! `streambus check`: whether the machine suits a node.
+//! `streambus check`: whether the machine suits a node, and whether the node is fit for production.
+
+mod production;
 
 use std::{path::Path, process::ExitCode};
 
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
-use streambus::{check, config};
+use streambus::check::{self, Finding, Verdict};
+use streambus::config;
 use streambus_cli::Format;
+use streambus_cli::readiness::{ClusterReadiness, named_cluster};
+use streambus_shards::disk;
 
 use super::{outcome, printed, settings::SettingFlags};
 
@@ -22,6 +27,12 @@ pub(crate) struct Check {
     /// any setting as SECTION.KEY=VALUE; may be repeated
     #[argh(option)]
     set: Vec<String>,
+    /// also check replication, security and monitoring, and fail for what can cost records
+    #[argh(switch)]
+    production: bool,
+    /// also check the nodes and topics of the running cluster at HOST:PORT
+    #[argh(option, short = 'b')]
+    bootstrap: Option<String>,
     /// text or json
     #[argh(option, default = "Format::Text")]
     format: Format,
@@ -42,6 +53,19 @@ pub(crate) fn run(check: &Check) -> ExitCode {
     findings.extend(check::listeners(config));
     findings.extend(check::security(config));
     findings.extend(check::settings(&loaded));
+    if check.production {
+        production::tighten(&mut findings);
+        findings.extend(production::node(config, space(&config.data.dir)));
+    }
+    // A profile alone names a cluster only here, because the ordinary check never needed one.
+    if check.production || check.bootstrap.is_some() {
+        let bootstrap = named_cluster(check.bootstrap.as_deref());
+        findings.extend(
+            bootstrap
+                .iter()
+                .flat_map(|at| cluster(at, check.production)),
+        );
+    }
     let text = match check.format {
         Format::Text => check::to_text(&findings),
         Format::Json => {
@@ -61,5 +85,28 @@ pub(crate) fn run(check: &Check) -> ExitCode {
         code
     } else {
         ExitCode::FAILURE
+    }
+}
+
+/// The size and the free bytes of the file system that has the directory, or would have it.
+fn space(directory: &str) -> Option<(u64, u64)> {
+    let absolute = std::path::absolute(directory).ok()?;
+    absolute.ancestors().find_map(|path| disk::space(path).ok())
+}
+
+fn cluster(bootstrap: &str, is_production: bool) -> Vec<Finding> {
+    let verdict = if is_production {
+        Verdict::Fail
+    } else {
+        Verdict::Warn
+    };
+    match ClusterReadiness::of(bootstrap) {
+        Ok(found) => production::cluster(&found, verdict),
+        Err(error) => vec![Finding {
+            name: "nodes",
+            verdict: Verdict::Fail,
+            found: error.to_string(),
+            remedy: Some("give the address of a running node, and the --profile of an admin"),
+        }],
     }
 }

@@ -32,6 +32,7 @@ mod overload;
 mod peers;
 mod perf;
 mod placement;
+mod production;
 mod rebalance;
 mod records;
 mod restore;

@@ -34,6 +34,7 @@ mod position;
 pub mod profile;
 mod program;
 pub mod progress;
+pub mod readiness;
 mod reassign;
 mod shortfall;
 mod survey;
