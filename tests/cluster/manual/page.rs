@@ -4,7 +4,7 @@ use std::fs;
 use std::mem::take;
 use std::path::Path;
 
-const MANUAL: &str = "ops/manual";
+const FOLDERS: [&str; 2] = ["ops/manual", "ops/manual/runbooks"];
 /// Pages outside the manual that tell users what to type.
 const OTHER_PAGES: [&str; 3] = ["README.md", "CHANGELOG.md", "perf/tuning.md"];
 /// Marks a block that must succeed.
@@ -24,8 +24,10 @@ impl Page {
     pub(super) fn all() -> Vec<Page> {
         let root = Path::new(env!("CARGO_MANIFEST_DIR"));
         let mut paths: Vec<String> = OTHER_PAGES.map(str::to_owned).into();
-        for entry in fs::read_dir(root.join(MANUAL)).unwrap() {
-            paths.push(format!("{MANUAL}/{}", entry.unwrap().file_name().display()));
+        for folder in FOLDERS {
+            for entry in fs::read_dir(root.join(folder)).unwrap() {
+                paths.push(format!("{folder}/{}", entry.unwrap().file_name().display()));
+            }
         }
         paths.sort();
         let pages = paths.iter().filter_map(|path| {
