@@ -40,8 +40,8 @@ const MEMORY_MAX: u64 = 64 * MIB;
 const STALL_MAX: Duration = Duration::from_millis(5);
 /// The same for the broker in this binary, which is hardly optimized and checks its assertions.
 pub(crate) const STALL_MAX_HERE: Duration = Duration::from_millis(50);
-/// How often a request is tried whose clients beside it waited too long. Other processes make them
-/// wait too, but not each time.
+/// How often a request is tried that stalled its core for too long. A busy machine lengthens a stall
+/// too, but not each time.
 const TRIES_MAX: usize = 20;
 /// Entries to begin with when looking for how many are served; more than any API takes.
 const ENTRIES_FIRST: usize = 450_000;
@@ -127,12 +127,9 @@ fn start(home: &Path) -> (Broker, Client) {
 }
 
 fn measured(broker: &Broker, request: &requests::Request, entries: usize) -> Cost {
-    if other_binary().is_none() {
-        return measured_once(broker, request, entries);
-    }
     let mut tries = (0..TRIES_MAX).map(|_| measured_once(broker, request, entries));
     let mut best = tries.next().unwrap();
-    while best.stall > STALL_MAX
+    while best.stall > stall_max()
         && let Some(cost) = tries.next()
     {
         best.stall = best.stall.min(cost.stall);

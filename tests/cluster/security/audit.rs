@@ -131,6 +131,9 @@ fn a_log_that_cannot_be_written_drops_events_or_stops_changes() {
             !streambus_harness::metrics::scrape(broker.admin).contains("{result=\"dropped\"} 0\n");
         assert_eq!(has_dropped, !refuses);
 
+        eventually("the writer has failed", || {
+            site.logs().contains("the audit log can't be written")
+        });
         fs::remove_file(site.path("own")).unwrap();
         let logged = || {
             fs::read_to_string(site.path("own/log"))
@@ -142,7 +145,6 @@ fn a_log_that_cannot_be_written_drops_events_or_stops_changes() {
             logged() > 0 && (logged() == made || !refuses)
         });
         site.client(&broker, "admin");
-        assert!(site.logs().contains("the audit log can't be written"));
     }
 }
 
