@@ -11,10 +11,11 @@
 
 use std::path::Path;
 use std::rc::Rc;
+use std::time::Duration;
 
 use streambus_proto::partition::PartitionKey;
 use streambus_proto::records::AbortedTransaction;
-use streambus_shards::{Buf, File, OpenOptions, disk, wall_ms, yield_if_needed};
+use streambus_shards::{Buf, File, OpenOptions, disk, sleep, wall_ms, yield_if_needed};
 
 use super::Lane;
 use super::state::State;
@@ -27,6 +28,18 @@ use crate::partition::{Partition, TableRange};
 use crate::table::notes::{Epochs, ProducerState};
 use crate::table::reader::Table;
 use crate::table::writer::{TableWriter, WrittenTable};
+
+/// A flush that is ahead pauses after this many bytes: one write of a table.
+const PAUSE_EVERY_BYTES: usize = 256 << 10;
+/// The length of a pause. A flush that makes all of them writes at most 128 MiB a second.
+const PAUSE: Duration = Duration::from_millis(2);
+
+/// How far a flush has come.
+#[derive(Default)]
+struct FlushPace {
+    flushed_bytes: usize,
+    paused_at_bytes: usize,
+}
 
 /// The part of a table for one partition of the memtable.
 struct Part {
@@ -64,11 +77,11 @@ impl Lane {
         parts: Vec<Part>,
         ids: &mut Vec<u64>,
     ) -> Result<(), StorageError> {
-        let mut entries = Vec::new();
+        let (mut entries, mut pace) = (Vec::new(), FlushPace::default());
         for group in self.group(parts) {
             let id = self.state.borrow_mut().tables.take_id();
             ids.push(id);
-            let file_bytes = self.write_table(id, &group).await?.file_bytes;
+            let file_bytes = self.write_table(id, &group, &mut pace).await?.file_bytes;
             let wal_end = memtable.wal_end.expect("frozen memtables know their end");
             entries.push(TableEntry {
                 id,
@@ -108,7 +121,30 @@ impl Lane {
         groups
     }
 
-    async fn write_table(&self, id: u64, parts: &[Part]) -> Result<WrittenTable, StorageError> {
+    /// Leaves the disk to commits between two writes, as long as the flush is ahead of the appends.
+    /// At full speed it would fill the disk's queue, and each commit would wait in it.
+    async fn pause_if_ahead(&self, pace: &mut FlushPace, bytes: usize) {
+        pace.flushed_bytes += bytes;
+        if pace.flushed_bytes < pace.paused_at_bytes + PAUSE_EVERY_BYTES {
+            return;
+        }
+        pace.paused_at_bytes = pace.flushed_bytes;
+        let is_ahead = {
+            let state = self.state.borrow();
+            let memtables = &state.memtables;
+            memtables.flush_is_ahead(pace.flushed_bytes, &state.config)
+        };
+        if is_ahead && !self.is_ending() && !self.commit_time().is_zero() {
+            sleep(PAUSE).await;
+        }
+    }
+
+    async fn write_table(
+        &self,
+        id: u64,
+        parts: &[Part],
+        pace: &mut FlushPace,
+    ) -> Result<WrittenTable, StorageError> {
         let config = self.state.borrow().config.clone();
         let bytes = parts.iter().map(|part| part.bytes).sum();
         let created = TableWriter::create(&self.dir, self.nonce, id, bytes, &config).await;
@@ -116,6 +152,7 @@ impl Lane {
         for part in parts {
             for batch in &part.batches {
                 writer.push(part.key, batch, part.keyed).await?;
+                self.pause_if_ahead(pace, batch.bytes.len()).await;
             }
             let (epochs, producers) = (part.epochs.clone(), part.producers.clone());
             if writer.end_part(part.key, epochs, producers).await? {

@@ -106,6 +106,15 @@ impl Memtables {
         held >= config.memtable_bytes * if frozen_full { 1 } else { 2 }
     }
 
+    /// Whether the flush of the oldest frozen memtable may pause after `flushed_bytes`. It must stay
+    /// twice as fast as the appends, so that it ends long before the next memtable is full.
+    pub(super) fn flush_is_ahead(&self, flushed_bytes: usize, config: &LaneConfig) -> bool {
+        let head_start = config.memtable_bytes / 8;
+        self.frozen.len() == 1
+            && !self.freeze_wanted
+            && 2 * self.active.held_bytes < flushed_bytes + head_start
+    }
+
     /// Freezes the active memtable as soon as possible, even if it is not full.
     pub(super) fn want_freeze(&mut self) {
         self.freeze_wanted = true;
@@ -191,5 +200,34 @@ impl Memtables {
             }
         }
         !self.unneeded.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_flush_pauses_only_while_it_is_twice_as_fast_as_the_appends() {
+        let config = LaneConfig {
+            memtable_bytes: 64 << 20,
+            ..LaneConfig::default()
+        };
+        // Frozen memtables, MiB flushed and appended since, and whether the flush may pause.
+        for (frozen, flushed, appended, expected) in [
+            (1, 0, 3, true),
+            (1, 0, 4, false),
+            (1, 40, 23, true),
+            (1, 40, 24, false),
+            (2, 40, 0, false),
+        ] {
+            let mut memtables = Memtables::new();
+            memtables.frozen = (0..frozen).map(|id| Rc::new(Memtable::new(id))).collect();
+            memtables.hold(appended << 20);
+            let is_ahead = |all: &Memtables| all.flush_is_ahead(flushed << 20, &config);
+            assert_eq!(is_ahead(&memtables), expected, "{flushed} {appended}");
+            memtables.want_freeze();
+            assert!(!is_ahead(&memtables));
+        }
     }
 }
