@@ -176,6 +176,7 @@ async fn serve(
         grown: None,
         progress_deadline: None,
         sends_much: false,
+        last_frame_bytes: 0,
     };
     let ended = read(&broker, &mut reader, &conn, &shared).await;
     shared.reader_ended.set(true);
@@ -293,7 +294,16 @@ async fn has_room(broker: &Broker, shared: &ConnectionState) -> Result<(), Conne
     }
 }
 
-/// The size of the next buffer for a request of `wanted` bytes, of which `came` have arrived.
+/// The size of the next buffer for a request of `wanted` bytes, of which `came` have arrived. A
+/// client whose `last` request was as large skips the smaller pooled sizes, and so their copies.
+fn next_buffer_bytes(came: usize, wanted: usize, last: usize) -> usize {
+    let proved = wanted.min(last).min(POOLED_BYTES[2]);
+    let mut pooled = POOLED_BYTES.into_iter();
+    let pooled = pooled.find(|bytes| *bytes > came && *bytes >= proved);
+    pooled.unwrap_or_else(|| grown_bytes(came, wanted))
+}
+
+/// The same beyond the pooled sizes.
 fn grown_bytes(came: usize, wanted: usize) -> usize {
     if wanted < came * LAST_GROWTH {
         wanted
@@ -313,6 +323,8 @@ struct RequestReader {
     progress_deadline: Option<ProgressDeadline>,
     /// Whether the client sends more at once than fits the buffer of an idle connection.
     sends_much: bool,
+    /// The size of the last complete frame. The client has proved that it sends that much.
+    last_frame_bytes: usize,
 }
 
 impl RequestReader {
@@ -376,6 +388,7 @@ impl RequestReader {
         let buf = self.buf.as_mut().expect("the frame is in it");
         let frame = buf.split_to(LENGTH_BYTES + length);
         self.progress_deadline = None;
+        self.last_frame_bytes = frame.len();
         // From now on the frame is counted as part of its request.
         self.grown = None;
         if buf.is_empty() {
@@ -392,8 +405,7 @@ impl RequestReader {
         };
         // Use a separate buffer. The start of the old one belongs to other frames.
         let came = buf.len();
-        let pooled = POOLED_BYTES.iter().find(|bytes| **bytes > came);
-        let bytes = pooled.map_or_else(|| grown_bytes(came, wanted), |bytes| *bytes);
+        let bytes = next_buffer_bytes(came, wanted, self.last_frame_bytes);
         assert!(bytes > came, "room for {bytes} where {came} have come");
         if bytes > READ_BYTES {
             let mut charge = self

@@ -578,3 +578,20 @@ fn a_batch_for_a_core_that_has_ended_is_refused() {
     // the leader.
     simulated(owner_that_ends);
 }
+
+#[test]
+fn a_buffer_skips_sizes_only_for_a_client_that_has_sent_as_much() {
+    // KiB that have come, that the request claims, of the last request, and of the next buffer.
+    for (came, wanted, last, expected) in [
+        (4, 900, 0, 64),
+        (64, 900, 0, 256),
+        (64, 900, 100, 256),
+        (64, 900, 800, 1_024),
+        (4, 20, 800, 64),
+        (64, 90_000, 90_000, 1_024),
+        (1_024, 90_000, 90_000, 4_096),
+    ] {
+        let bytes = super::next_buffer_bytes(came << 10, wanted << 10, last << 10);
+        assert_eq!(bytes >> 10, expected, "{came} {wanted} {last}");
+    }
+}
