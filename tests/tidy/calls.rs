@@ -115,6 +115,7 @@ fn unsafe_code_stays_in_shards() {
         "src/metadata",
         "proto/auth/src",
         "ops/audit/src",
+        "ops/debug/src",
         "shards/planted",
         "proto/src",
         "proto/client/src",

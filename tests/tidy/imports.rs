@@ -37,7 +37,7 @@ const CRATES: &[(&str, &str)] = &[
     ),
     ("ops/audit", "client proto settings telemetry"),
     ("ops/cli", "auth client proto rules schemas settings"),
-    ("ops/debug", "admin profile proto settings telemetry"),
+    ("ops/debug", "admin auth profile settings telemetry"),
     ("perf", "proto shards storage"),
     ("perf/runner", "cli client mapped proto settings"),
     (
