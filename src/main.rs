@@ -39,6 +39,9 @@ use commands::{
     storage::StorageCommand,
 };
 
+#[global_allocator]
+static ALLOCATOR: streambus_debug::SamplingAllocator = streambus_debug::SamplingAllocator;
+
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// StreamBus: a durable streaming broker that speaks the Kafka protocol.

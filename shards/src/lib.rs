@@ -26,8 +26,9 @@
 //! `unsafe` is in: `buffer` (raw memory, and its address given to the kernel), `ring` (slots handed
 //! between threads), `uring` and `disk::real` (pointers given to the kernel), `real_task` (a pinned
 //! field), `net::real` (uninitialised receive space), `node`, `time`, `rng`, `dir_lock`,
-//! `affinity`, `off_core` and `probe` (libc calls).
+//! `activity`, `affinity`, `off_core` and `probe` (libc calls).
 
+mod activity;
 mod affinity;
 mod atomics;
 pub mod buffer;
@@ -63,6 +64,7 @@ mod timers;
 mod uring;
 mod usage;
 
+pub use activity::{Stall, longest_stalls, task_count};
 pub use buffer::{
     BLOCK_BYTES, Buf, BufMut, LOG_PIECE_BYTES, log_memory_is_short, stock_log_memory,
 };

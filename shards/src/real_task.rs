@@ -11,6 +11,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
+use crate::activity::{CountedTask, StallWatch};
 use crate::spin::Turn;
 
 /// The state that a task and its handle share.
@@ -50,6 +51,7 @@ impl<T: 'static> RealTask<T> {
             link: Rc::clone(&link),
             begun: false,
             background,
+            _counted: CountedTask::new(),
             future,
         });
         RealTask {
@@ -105,6 +107,7 @@ pub(crate) struct Run<F> {
     /// later in both worlds.
     begun: bool,
     background: bool,
+    _counted: CountedTask,
     future: F,
 }
 
@@ -120,6 +123,7 @@ impl<F: Future> Future for Run<F> {
             begun,
             background,
             future,
+            ..
         } = unsafe { self.get_unchecked_mut() };
         if link.given_up.get() {
             return Poll::Ready(None);
@@ -130,6 +134,7 @@ impl<F: Future> Future for Run<F> {
             return Poll::Pending;
         }
         let _turn = Turn::begin(*background);
+        let _watch = StallWatch::begin::<F>();
         // SAFETY: as above.
         let future = unsafe { Pin::new_unchecked(future) };
         #[cfg(any(test, feature = "sim"))]

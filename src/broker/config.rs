@@ -10,6 +10,7 @@ use streambus_storage::{LaneConfig, SyncMode};
 mod check;
 mod cores;
 mod load;
+mod otel;
 mod show;
 mod source;
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use argh::{ArgsInfo, FromArgs};
-use serde_json::json;
+use serde_json::{Value, json};
 use streambus::config;
 use streambus_cli::Format;
 
@@ -56,13 +56,16 @@ fn show_config(show: &ConfigShow) -> ExitCode {
         Err(line) => return outcome(Err(line)),
     };
     printed(&match (show.format, show.origin) {
-        (Format::Json, _) => {
-            let settings = loaded.shown().into_iter().map(|shown| {
-                json!({ "key": shown.path, "value": shown.value, "origin": shown.origin.to_string() })
-            });
-            format!("{}\n", json!(settings.collect::<Vec<_>>()))
-        }
+        (Format::Json, _) => format!("{}\n", as_json(&loaded)),
         (Format::Text, true) => loaded.to_text_with_origins(),
         (Format::Text, false) => config::to_toml(&loaded.config),
     })
+}
+
+/// Each setting with its value and its origin. Secrets are in files, so no value is one.
+pub(super) fn as_json(loaded: &config::LoadedConfig) -> Value {
+    let settings = loaded.shown().into_iter().map(
+        |shown| json!({ "key": shown.path, "value": shown.value, "origin": shown.origin.to_string() }),
+    );
+    settings.collect()
 }

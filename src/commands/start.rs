@@ -4,7 +4,7 @@ use std::{fmt::Write, net::SocketAddr};
 
 use argh::{ArgsInfo, FromArgs};
 use streambus::{
-    config::CorePlan,
+    config::{CorePlan, LoadedConfig},
     node::{self, NodeHandles, Ready, Services},
 };
 use streambus_admin::{CurrentTls, Handles, OpsConfig, axum::Router};
@@ -12,6 +12,7 @@ use streambus_cli::{
     output::{count, print},
     program,
 };
+use streambus_debug::{DebugService, traced};
 use streambus_settings::node::{Advertise, LogFormat};
 use streambus_shards::catch_stop_signals;
 use streambus_telemetry::logs;
@@ -94,7 +95,7 @@ impl StartCommand {
         });
         let ran = node::run(
             config,
-            &|node| start_services(&loaded.config, node, log.dropped()),
+            &|node| start_services(&loaded, node, log.dropped()),
             ready,
         );
         // Lines still queued come before the last one, which `main` prints.
@@ -105,10 +106,12 @@ impl StartCommand {
 
 /// Starts the admin HTTP server and the writer of the audit log.
 fn start_services(
-    settings: &streambus_settings::Config,
+    loaded: &LoadedConfig,
     node: NodeHandles,
     log_lines_dropped: logs::DropCount,
 ) -> Result<Services, String> {
+    let settings = &loaded.config;
+    let debug = DebugService::start(settings, super::config::as_json(loaded))?;
     let config = OpsConfig {
         admin_address: node.admin_address,
     };
@@ -116,7 +119,7 @@ fn start_services(
         registry: node.registry,
         health: node.health,
         log_lines_dropped: Some(log_lines_dropped),
-        routes: Router::new(),
+        routes: traced(Router::new().merge(debug.routes())),
         tls: node
             .admin_tls
             .map(|tls| Box::new(move || tls.config()) as CurrentTls),
@@ -127,7 +130,7 @@ fn start_services(
         .map(|lines| streambus_audit::start(settings, lines, node.in_process));
     Ok(Services {
         admin_address: ops.admin_address(),
-        running: Box::new((ops, audit.transpose()?)),
+        running: Box::new((ops, audit.transpose()?, debug)),
     })
 }
 

@@ -12,6 +12,7 @@ use crate::node::{
 use crate::security::{AuditConfig, SecurityConfig};
 use crate::storage::StorageConfig;
 use crate::topics::{DEFAULT_REPLICATION_FACTOR, IN_SYNC_MIN, TopicSettings, TopicsConfig};
+use crate::tracing::{ProfilingConfig, TracingConfig};
 use crate::transactions::TransactionsConfig;
 use crate::{Section, Setting};
 
@@ -57,6 +58,10 @@ pub struct Config {
     pub metrics: MetricsConfig,
     /// What is logged.
     pub log: LogConfig,
+    /// What is traced, and where spans go.
+    pub tracing: TracingConfig,
+    /// Whether profiles can be taken.
+    pub profiling: ProfilingConfig,
     /// How the node stops.
     pub shutdown: ShutdownConfig,
     /// The settings with growing defaults that a source has set to 1, by Kafka's names.
@@ -107,6 +112,8 @@ impl Default for Config {
             admin: AdminConfig::default(),
             metrics: MetricsConfig::default(),
             log: LogConfig::default(),
+            tracing: TracingConfig::default(),
+            profiling: ProfilingConfig::default(),
             shutdown: ShutdownConfig::default(),
             pinned_defaults: BTreeSet::new(),
         }
@@ -125,7 +132,7 @@ impl Config {
         for (name, listener) in &self.listeners {
             sections.push((format!("{LISTENERS}.{name}"), listener));
         }
-        let rest: [(&str, &dyn Section); 13] = [
+        let rest: [(&str, &dyn Section); _] = [
             ("storage", &self.storage),
             ("limits", &self.limits),
             ("topics", &self.topics),
@@ -138,6 +145,8 @@ impl Config {
             ("admin", &self.admin),
             ("metrics", &self.metrics),
             ("log", &self.log),
+            ("tracing", &self.tracing),
+            ("profiling", &self.profiling),
             ("shutdown", &self.shutdown),
         ];
         sections.extend(rest.map(|(name, section)| (name.to_owned(), section)));
@@ -150,7 +159,7 @@ impl Config {
     /// If the setting is not in the file, or belongs to a listener.
     pub fn set(&mut self, setting: &Setting, text: &str) {
         let file = setting.file.expect("the file has this setting");
-        let sections: [&mut dyn Section; 16] = [
+        let sections: [&mut dyn Section; _] = [
             &mut self.node,
             &mut self.cluster,
             &mut self.data,
@@ -166,6 +175,8 @@ impl Config {
             &mut self.admin,
             &mut self.metrics,
             &mut self.log,
+            &mut self.tracing,
+            &mut self.profiling,
             &mut self.shutdown,
         ];
         let section = sections.into_iter().find(|section| {

@@ -34,6 +34,7 @@ mod setting;
 pub mod storage;
 pub mod table;
 pub mod topics;
+pub mod tracing;
 pub mod transactions;
 pub mod units;
 pub mod value;

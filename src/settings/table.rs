@@ -11,12 +11,13 @@ use crate::node::{
 use crate::security::{self, AuditConfig, SecurityConfig};
 use crate::storage::StorageConfig;
 use crate::topics::{TopicSettings, TopicsConfig};
+use crate::tracing::{ProfilingConfig, TracingConfig};
 use crate::transactions::TransactionsConfig;
 use crate::value::suggestion;
 use crate::{Effect, Scope, Setting, kafka};
 
 /// The tables. Rows are shown in this order in `streambus.toml`.
-const TABLES: [&[Setting]; 21] = [
+const TABLES: [&[Setting]; 23] = [
     NodeConfig::SETTINGS,
     ClusterConfig::SETTINGS,
     DataConfig::SETTINGS,
@@ -33,6 +34,8 @@ const TABLES: [&[Setting]; 21] = [
     AdminConfig::SETTINGS,
     MetricsConfig::SETTINGS,
     LogConfig::SETTINGS,
+    TracingConfig::SETTINGS,
+    ProfilingConfig::SETTINGS,
     ShutdownConfig::SETTINGS,
     cluster::STATES,
     cluster::THROTTLES,

@@ -66,4 +66,9 @@ pub trait LaneObserver {
     fn measured(&self, commit: CommitMeasurement) {
         let _ = commit;
     }
+
+    /// Background work has ended: `flush`, `merge` or `clean`. It wrote this many bytes of tables.
+    fn worked(&self, name: &'static str, took: Duration, written_bytes: u64) {
+        let _ = (name, took, written_bytes);
+    }
 }

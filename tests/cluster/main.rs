@@ -7,6 +7,7 @@ mod admin;
 mod cli;
 mod cores;
 mod crash;
+mod debug;
 mod deletion;
 mod descriptors;
 mod dev;

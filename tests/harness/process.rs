@@ -118,7 +118,7 @@ pub struct Broker {
     process: Child,
     /// Kept open: after a minute the test runner writes that a test runs for long, and would end if
     /// nobody could read it.
-    _output: BufReader<ChildStdout>,
+    output: Option<BufReader<ChildStdout>>,
     /// The bootstrap address of the listener that shows each core.
     pub core: SocketAddr,
     /// The bootstrap address of the listener that shows the node as one.
@@ -232,7 +232,7 @@ impl Broker {
             if let Some(admin) = address(&said, "  admin", "") {
                 return Some(Self {
                     process,
-                    _output: output,
+                    output: Some(output),
                     core: address(&said, "  kafka", "(core,").unwrap(),
                     node: address(&said, "  kafka", "(node,").unwrap(),
                     admin,
@@ -263,6 +263,14 @@ impl Broker {
         let mut stream = TcpStream::connect(polls).unwrap();
         stream.read_exact(&mut longest).unwrap();
         Duration::from_nanos(u64::from_be_bytes(longest))
+    }
+
+    /// The lines that it prints from now on. Call this once.
+    pub fn output_lines(&mut self) -> std::sync::mpsc::Receiver<String> {
+        let (output, (sender, lines)) = (self.output.take().unwrap(), std::sync::mpsc::channel());
+        let mut read = output.lines().map_while(Result::ok);
+        std::thread::spawn(move || read.try_for_each(|line| sender.send(line)));
+        lines
     }
 
     /// The process's id.

@@ -1,1 +1,87 @@
-//! Exports traces, and serves profiles and slow requests.
+//! Shows what happens inside a node: exports its spans, and serves `/debug`.
+//!
+//! | To find out | Look in |
+//! |---|---|
+//! | how spans leave the process | `export.rs`, with a file for each format |
+//! | how HTTP requests are traced | `http_spans.rs` |
+//! | what `/debug` serves | `routes.rs`, `slow.rs`, `stats.rs` |
+//! | how profiles are written | `profiles.rs`, `pprof.rs`, `flame_graph.rs` |
+#![forbid(unsafe_code)]
+
+mod export;
+mod flame_graph;
+mod http_spans;
+mod pprof;
+mod profiles;
+mod routes;
+mod slow;
+mod span_json;
+mod stats;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use serde_json::Value;
+use streambus_settings::Config;
+use streambus_settings::tracing::{SpanExporter, SpanSampler, TracingConfig};
+use streambus_telemetry::core_stats;
+use streambus_telemetry::traces::{self, Sampler, TracerConfig};
+
+use export::{Exporter, SpanThreads};
+pub use http_spans::traced;
+use routes::Debugged;
+/// The binary's allocator must be this one, or heap profiles are empty.
+pub use streambus_profile::SamplingAllocator;
+
+/// The running service. Dropping it sends the last spans.
+pub struct DebugService {
+    state: Arc<Debugged>,
+    _threads: Option<SpanThreads>,
+}
+
+impl DebugService {
+    /// Starts tracing and sampling as the settings say. Call it before the cores start. `shown` is
+    /// what `/debug/settings` returns.
+    ///
+    /// # Errors
+    /// A line that says which setting is wrong, or that a thread can't start.
+    pub fn start(settings: &Config, shown: Value) -> Result<DebugService, String> {
+        let variables = |name: &str| std::env::var(name).ok();
+        let exporter = Exporter::new(settings, &variables)?;
+        core_stats::enable();
+        if settings.profiling.enabled {
+            streambus_profile::sample_heap();
+        }
+        let state = Arc::new(Debugged::new(settings, shown));
+        let queue = tracer_config(&settings.tracing).and_then(traces::start);
+        let threads = queue.map(|queue| SpanThreads::start(queue, exporter, Arc::clone(&state)));
+        Ok(DebugService {
+            state,
+            _threads: threads.transpose()?,
+        })
+    }
+
+    /// The routes under `/debug`. The caller lets only admins use them.
+    pub fn routes(&self) -> Router {
+        routes::router(Arc::clone(&self.state))
+    }
+}
+
+/// `None` if no span would be of use.
+fn tracer_config(settings: &TracingConfig) -> Option<TracerConfig> {
+    let sampler = match settings.sampler {
+        _ if settings.exporter == SpanExporter::Off => Sampler::Never,
+        SpanSampler::Always => Sampler::Always,
+        SpanSampler::Never => Sampler::Never,
+        SpanSampler::Ratio => Sampler::Ratio(settings.ratio.0),
+        SpanSampler::Parent => Sampler::Parent(settings.ratio.0),
+    };
+    let slow_from = Some(Duration::from_millis(settings.slow_request_ms));
+    let slow_from = slow_from.filter(|from| !from.is_zero());
+    (sampler != Sampler::Never || slow_from.is_some()).then_some(TracerConfig {
+        sampler,
+        slow_from,
+        per_second_max: settings.spans_per_second_max,
+    })
+}

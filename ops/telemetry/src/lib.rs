@@ -1,14 +1,15 @@
 //! Metrics, health and logs, as the broker emits them. `streambus-admin` serves them over HTTP.
 //!
 //! Cores write to atomics ([`CoreMetrics`], [`Health`]) or to a bounded queue without waiting
-//! ([`logs`], [`audit`]). A core takes a lock only to create a new metric series, and twice a
-//! second while it has problems to report.
+//! ([`logs`], [`audit`], [`traces`]). A core waits for a lock only to create a new metric series,
+//! and twice a second while it has problems to report.
 #![forbid(unsafe_code)]
 
 pub mod audit;
 mod cells;
 mod components;
 mod core_metrics;
+pub mod core_stats;
 mod error;
 mod families;
 mod group_metrics;
@@ -21,6 +22,7 @@ mod process_metrics;
 mod registry;
 mod security_metrics;
 mod topic_metrics;
+pub mod traces;
 
 pub use cells::Seconds;
 pub use components::{Component, ComponentStatus, components};

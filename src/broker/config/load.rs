@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use streambus_settings::node::ListenerConfig;
 use streambus_settings::{Config, DEFAULT_LISTENER, LISTENERS, Section, Setting, table};
 
+use super::otel::OtelSettings;
 use super::source::{self, Assignment, Raw};
 use super::{ConfigError, Origin, Sources, variables};
 
@@ -50,7 +51,8 @@ pub fn load(sources: &Sources) -> Result<LoadedConfig, ConfigError> {
         ..Config::default()
     };
     let mut origins = BTreeMap::new();
-    for assignment in assignments {
+    let otel = OtelSettings::read(&sources.variables);
+    for assignment in otel.assignments.into_iter().chain(assignments) {
         apply(&mut config, &assignment)?;
         origins.insert(assignment.path, assignment.origin);
     }
@@ -60,8 +62,9 @@ pub fn load(sources: &Sources) -> Result<LoadedConfig, ConfigError> {
             .insert(DEFAULT_LISTENER.to_owned(), ListenerConfig::default());
     }
     let near_miss = |(name, value): &(String, String)| variables::near_miss(&config, name, value);
+    let near_misses = sources.variables.iter().filter_map(near_miss);
     let loaded = LoadedConfig {
-        warnings: sources.variables.iter().filter_map(near_miss).collect(),
+        warnings: near_misses.chain(otel.warnings).collect(),
         config,
         origins,
     };

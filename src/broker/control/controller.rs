@@ -65,8 +65,13 @@ impl Controller {
     /// # Errors
     /// The refusal to send to the client.
     pub async fn submit(&self, command: Command, file: NodeFile) -> Decision {
-        let answer = self.enqueue(command, file)?;
-        answer.take().await
+        let (answer, began) = (self.enqueue(command, file)?, now());
+        let decision = answer.take().await;
+        streambus_telemetry::traces::work("metadata.command", began.elapsed(), |span| {
+            let refusal = decision.as_ref().err();
+            span.error = refusal.map(|refusal| refusal.code.name().into());
+        });
+        decision
     }
 
     fn enqueue(&self, command: Command, file: NodeFile) -> Result<Rc<Slot<Decision>>, Refusal> {

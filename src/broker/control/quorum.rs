@@ -566,13 +566,20 @@ impl Quorum {
             self.install(ready.snapshot()).await?;
         }
         let committed = ready.take_committed_entries();
-        let entries = ready.take_entries();
+        let (entries, began) = (ready.take_entries(), now());
         let store = self.raft.mut_store();
         store.append(&entries).await.map_err(failed)?;
         if let Some(state) = ready.hs() {
             store.set_hard_state(state).await.map_err(failed)?;
         }
         store.commit().await.map_err(failed)?;
+        if let Some(last) = entries.last() {
+            streambus_telemetry::traces::work("raft.append", began.elapsed(), |span| {
+                span.number("raft.term", last.term);
+                span.number("raft.index", last.index);
+                span.number("raft.entries", entries.len());
+            });
+        }
         self.send(ready.take_persisted_messages());
         let mut light = self.call(|raft| raft.advance(ready));
         self.send(light.take_messages());

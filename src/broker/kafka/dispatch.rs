@@ -19,6 +19,7 @@ use super::close_reason::CloseReason;
 use super::conn::Conn;
 use super::in_flight::Charge;
 use super::response::{ReplyTo, Slices};
+use super::trace::RequestTrace;
 
 /// The most tagged fields in a request's header. Kafka's clients send none.
 const HEADER_ENTRIES_MAX: usize = 100;
@@ -142,6 +143,7 @@ pub(crate) async fn dispatch(
         correlation_id: header.correlation_id,
         figures: Rc::clone(broker.shard.metrics()),
         began,
+        trace: RequestTrace::begin(conn, row.api, broker.shard.core(), began),
     };
     if !row.has(version) {
         if row.api != ApiKey::ApiVersions {

@@ -71,7 +71,6 @@ impl InFlight {
     }
 
     /// The number of bytes in progress.
-    #[cfg(test)]
     pub(crate) fn bytes(&self) -> usize {
         self.bytes.get()
     }

@@ -31,6 +31,8 @@ mod request_memory;
 mod response;
 mod routing;
 mod session;
+mod stats;
+mod trace;
 
 pub use broker::Broker;
 pub use connection::accept::accept;

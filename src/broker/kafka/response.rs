@@ -7,9 +7,10 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_proto::frame;
 use streambus_proto::messages::Message;
 use streambus_proto::wire::{EncodeError, Writer};
-use streambus_shards::{Buf, Instant};
+use streambus_shards::{Buf, Instant, now};
 use streambus_telemetry::CoreMetrics;
 
+use super::trace::RequestTrace;
 use crate::shard::nanos;
 
 /// The request to respond to, and where to count the error codes of the response.
@@ -21,6 +22,7 @@ pub(crate) struct ReplyTo {
     pub(crate) figures: Rc<CoreMetrics>,
     /// When the request was complete.
     pub(crate) began: Instant,
+    pub(super) trace: Option<RequestTrace>,
 }
 
 /// A whole frame, in slices, ready to send.
@@ -44,6 +46,14 @@ pub(crate) enum ResponseError {
 }
 
 impl ReplyTo {
+    /// Says that the request's turn has come.
+    pub(crate) fn in_turn(mut self) -> ReplyTo {
+        if let Some(trace) = &mut self.trace {
+            trace.begin_turn(now());
+        }
+        self
+    }
+
     /// Encodes a response without records.
     pub(crate) fn with<'a>(self, message: &impl Message<'a>) -> Result<Slices, ResponseError> {
         self.with_records(message, Vec::new())
@@ -65,6 +75,10 @@ impl ReplyTo {
         }
         self.figures
             .responded(self.api, nanos(self.began.elapsed()));
+        if let Some(trace) = self.trace {
+            let error = writer.errors().first().map(|(code, _)| *code);
+            trace.end(self.version, self.correlation_id, error);
+        }
         let (own, splices) = frame::finish(writer).ok_or(ResponseError::TooLong)?;
         let ours = Buf::from(own);
         if splices.is_empty() {

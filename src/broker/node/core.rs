@@ -12,7 +12,7 @@ use streambus_shards::{
 };
 use streambus_storage::offline::{self, Depth};
 use streambus_storage::{Lane, RecoveredPartition, Recovery, StorageError};
-use streambus_telemetry::{CoreMetrics, State, WalMetrics};
+use streambus_telemetry::{CoreMetrics, State, WalMetrics, core_stats};
 
 use super::NodeError;
 use super::control_link::{ControlAsk, ControlLink};
@@ -98,6 +98,9 @@ async fn open_and_serve(
     );
     let lag = Rc::clone(&broker.groups).keep_lag(start.config.metrics.groups_max);
     spawn_in(Queue::Background, lag).detach();
+    if core_stats::is_enabled() {
+        spawn(Rc::clone(&broker).keep_publishing_stats()).detach();
+    }
     if is_first_core {
         spawn(stop_when_asked(Rc::clone(&shard), control.clone())).detach();
         spawn_in(

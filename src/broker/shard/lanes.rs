@@ -8,6 +8,7 @@ use streambus_proto::ids::TopicId;
 use streambus_shards::sync::Line;
 use streambus_storage::{Lane, PartitionKey, RecoveredPartition};
 
+use super::commit_times::CommitTimes;
 use super::scans::Scans;
 
 /// An opened lane.
@@ -30,6 +31,8 @@ pub(super) struct Lanes {
     pub(super) scans: Scans,
     /// The queue of appends that other cores have sent. A later one must not overtake a large one.
     pub(super) remote_appends: Rc<Line>,
+    /// For the stages of traced requests.
+    pub(super) commit_times: CommitTimes,
 }
 
 impl Lanes {

@@ -18,6 +18,7 @@
 
 mod append;
 pub mod asks;
+mod commit_times;
 mod contents;
 mod core_moves;
 mod departures;
@@ -45,16 +46,18 @@ pub(crate) mod tests;
 
 use std::cell::RefCell;
 use std::rc::Rc;
+use std::time::Duration;
 
 use streambus_proto::ids::Offset;
 use streambus_proto::partition::{LogEnds, PartitionKey};
 use streambus_proto::records::BatchHeader;
-use streambus_shards::{CoreId, Mesh, Task};
+use streambus_shards::{CoreId, Mesh, Task, now};
 use streambus_storage::{CommitMeasurement, Lane, LaneObserver, Snapshot, StorageError};
-use streambus_telemetry::CoreMetrics;
+use streambus_telemetry::{CoreMetrics, traces};
 
 use crate::control::Controller;
 use asks::{AnyAnswer, AnyAsk, TransactionLink};
+pub use commit_times::CommitStages;
 pub(crate) use core_moves::check_other_lane;
 use core_moves::{CoreMoves, Leftover};
 use departures::Departures;
@@ -237,6 +240,16 @@ impl Shard {
         &self.refused
     }
 
+    /// How many messages to other cores have waited for room.
+    pub(crate) fn mesh_waits(&self) -> u64 {
+        self.mesh.full()
+    }
+
+    /// The memory of the state of producers.
+    pub(crate) fn producer_bytes(&self) -> usize {
+        self.producers.bytes()
+    }
+
     /// The number of cores of the node.
     pub fn cores(&self) -> usize {
         self.mesh.cores()
@@ -324,5 +337,17 @@ impl LaneObserver for Shard {
 
     fn measured(&self, commit: CommitMeasurement) {
         self.metrics.committed(commit);
+        if traces::tracer().is_some() {
+            self.lanes.commit_times.record(now(), commit.sync);
+            self.worked("commit", commit.sync, commit.bytes as u64);
+        }
+    }
+
+    fn worked(&self, name: &'static str, took: Duration, written_bytes: u64) {
+        traces::work(name, took, |span| {
+            span.name = format!("storage.{name}").into();
+            span.number("streambus.core", self.core().0);
+            span.number("streambus.written_bytes", written_bytes);
+        });
     }
 }

@@ -489,8 +489,8 @@ fn a_large_request_lets_others_run_and_is_not_overtaken() {
         let last = PartitionKey { topic, index: 7 };
         let end = shard.partitions.get(last).unwrap().partition.log_end();
         assert_eq!(end, Offset(0), "neither has reached it yet");
-        assert_eq!(large.await[7].as_ref().unwrap().base_offset, Offset(0));
-        assert_eq!(later.await[0].as_ref().unwrap().base_offset, Offset(1));
+        assert_eq!(large.await.0[7].as_ref().unwrap().base_offset, Offset(0));
+        assert_eq!(later.await.0[0].as_ref().unwrap().base_offset, Offset(1));
     });
 }
 

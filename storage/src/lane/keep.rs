@@ -7,7 +7,7 @@
 
 use std::rc::Rc;
 
-use streambus_shards::{sleep, yield_if_needed};
+use streambus_shards::{Instant, now, sleep, yield_if_needed};
 
 use super::Lane;
 use super::clean::CleanJob;
@@ -24,6 +24,13 @@ enum Work {
 }
 
 impl Work {
+    fn name(&self) -> &'static str {
+        match self {
+            Work::Merge(_) | Work::Gather(_) => "merge",
+            Work::Clean(_) => "clean",
+        }
+    }
+
     /// Whether its purpose is to free disk space.
     fn gives_back(&self) -> bool {
         match self {
@@ -37,6 +44,8 @@ impl Work {
 #[derive(Default)]
 struct Keeper {
     work: Option<Work>,
+    /// When that work began, and the bytes that such work had written until then.
+    began: Option<(Instant, u64)>,
     /// Whether a flush waits for the space that the current rewrite will free.
     flush_waits: bool,
     /// Whether the last work was a cleaning, so that a merge is next.
@@ -74,9 +83,14 @@ impl Lane {
     async fn keep_step(&self, keeper: &mut Keeper) -> Result<bool, StorageError> {
         let memtable = flushable(&self.state.borrow());
         if let Some(memtable) = memtable.filter(|_| !keeper.flush_waits) {
+            let (began, before) = (now(), self.state.borrow().stats.flushed_bytes);
             match self.flush_memtable(&memtable).await {
                 Err(error) if error.is_no_space() => self.make_room(keeper, &error).await?,
-                flushed => flushed?,
+                Err(error) => return Err(error),
+                Ok(()) => {
+                    let written = self.state.borrow().stats.flushed_bytes - before;
+                    self.worked("flush", began, written);
+                }
             }
             return Ok(true);
         }
@@ -90,13 +104,31 @@ impl Lane {
                 return Ok(true);
             }
             keeper.work = self.begin_work(keeper.cleaned_last);
+            keeper.began = Some((now(), self.rewritten_bytes()));
             match &keeper.work {
                 Some(Work::Clean(_)) => keeper.cleaned_last = true,
                 Some(merge) if !merge.gives_back() => keeper.cleaned_last = false,
                 _ => {}
             }
         }
-        self.work_step(&mut keeper.work).await
+        let name = keeper.work.as_ref().map(Work::name);
+        let has_stepped = self.work_step(&mut keeper.work).await?;
+        let ended = keeper.began.take_if(|_| keeper.work.is_none());
+        if let Some((name, (began, before))) = name.zip(ended) {
+            self.worked(name, began, self.rewritten_bytes() - before);
+        }
+        Ok(has_stepped)
+    }
+
+    fn rewritten_bytes(&self) -> u64 {
+        let stats = &self.state.borrow().stats;
+        stats.merged_bytes + stats.rewritten_bytes + stats.cleaned_bytes
+    }
+
+    fn worked(&self, name: &'static str, began: Instant, written_bytes: u64) {
+        if let Some(observer) = self.observer() {
+            observer.worked(name, began.elapsed(), written_bytes);
+        }
     }
 
     /// Chooses the next work. Rewrites that free space come first. Cleanings and merges take turns,

@@ -108,9 +108,12 @@ impl OwnedFetch {
 pub(crate) async fn fetch(
     call: &Call,
     wish: OwnedFetch,
-    reply_to: ReplyTo,
+    mut reply_to: ReplyTo,
 ) -> Result<Slices, CloseReason> {
     let began = now();
+    if let Some(trace) = &mut reply_to.trace {
+        trace.begin_turn(began);
+    }
     let OwnedFetch { asked, session } = wish;
     let owner = &call.conn.principal;
     let planned = call.sessions().borrow_mut().plan_for(owner, session, began);
@@ -125,8 +128,9 @@ pub(crate) async fn fetch(
         }
     };
     let figures = &call.metrics().fetch;
-    figures.parse_ns.record(nanos(began.elapsed()));
-    let mut outcomes = read_enough(call, &plan.wanted, &asked).await;
+    let (parse, mut waited) = (began.elapsed(), Duration::ZERO);
+    figures.parse_ns.record(nanos(parse));
+    let mut outcomes = read_enough(call, &plan.wanted, &asked, &mut waited).await;
     for outcome in &mut outcomes {
         if outcome.error == ErrorCode::OffsetNotAvailable {
             // All clients know this code, look for the leader, and ask again.
@@ -136,6 +140,17 @@ pub(crate) async fn fetch(
     let found = now();
     let bytes: usize = outcomes.iter().map(ReadOutcome::bytes).sum();
     figures.bytes.increment(bytes as u64);
+    if let Some(trace) = &mut reply_to.trace {
+        trace.excuse(waited);
+        if let Some(span) = trace.kept(found) {
+            let read = found.since(began).saturating_sub(parse + waited);
+            span.stages = vec![("parse", parse), ("wait", waited), ("read", read)];
+            span.number("kafka.response.bytes", bytes);
+            if let Some(first) = plan.wanted.first() {
+                call.name_in_span(span, (&first.topic).into(), plan.wanted.len());
+            }
+        }
+    }
     // From here the response goes to the socket without another wait. The socket's side counts it
     // from then on.
     let _held = Tally::new(call.fetch_bytes(), pinned_bytes_max(bytes));
@@ -226,11 +241,12 @@ async fn session_request(request: &FetchRequest<'_>, version: i16) -> SessionReq
     }
 }
 
-/// Reads until there is enough, an error occurs, or the time is up.
+/// Reads until there is enough, an error occurs, or the time is up. Adds its waits to `idle`.
 async fn read_enough(
     call: &Call,
     wanted: &[ReadPosition],
     asked: &FetchOptions,
+    idle: &mut Duration,
 ) -> Vec<ReadOutcome> {
     let deadline = now() + asked.wait;
     let limits = &call.config().limits;
@@ -289,7 +305,9 @@ async fn read_enough(
         let more = call.await_records(waits, missing);
         // The result does not matter: the loop reads again either way.
         let _ = timeout(left, either(more, crowded)).await;
-        figures.wait_ns.record(nanos(waiting.elapsed()));
+        let wait = waiting.elapsed();
+        figures.wait_ns.record(nanos(wait));
+        *idle += wait;
         if call.is_draining() {
             return wanted
                 .iter()

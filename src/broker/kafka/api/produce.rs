@@ -16,6 +16,7 @@ use streambus_proto::records::BatchView;
 use streambus_proto::wire::ArrayBuilder;
 use streambus_shards::{Buf, Instant, now};
 use streambus_storage::PartitionKey;
+use streambus_telemetry::traces::Span;
 
 use super::leaders::Leaders;
 use crate::kafka::access::Operation;
@@ -30,7 +31,7 @@ use crate::kafka::response::{ReplyTo, ResponseError};
 use crate::shard::asks::{
     Acks, AppendItem, AppendOrigin, AppendOutcome, AppendRefusal, PendingAppends,
 };
-use crate::shard::nanos;
+use crate::shard::{CommitStages, nanos};
 
 /// The first version that names topics by id.
 const TOPIC_IDS_FROM: i16 = 13;
@@ -55,7 +56,7 @@ enum PendingCommit {
     Here(PendingAppends),
     /// Some are on their way to other cores. They may wait there, and hold the request's memory,
     /// long after the client has disconnected.
-    Remote(ChargedWork<Vec<AppendOutcome>>),
+    Remote(ChargedWork<(Vec<AppendOutcome>, CommitStages)>),
 }
 
 /// Appends the batches of the request in order. Responds when they are committed.
@@ -63,18 +64,27 @@ pub(crate) async fn produce(
     call: &Call,
     frame: &Buf,
     request: &ProduceRequest<'_>,
-    reply_to: ReplyTo,
+    mut reply_to: ReplyTo,
     began: Instant,
     charge: &mut Charge,
 ) -> Result<Answer, CloseReason> {
     let acks = request.acks;
     let (topics, items) = places(call, frame, request).await?;
+    if let Some(trace) = &mut reply_to.trace {
+        trace.sample_batches(items.iter().map(|item| &item.records[..]));
+    }
     let appending = call.append(items).await;
     charge.merge(call.in_flight().charge(appending.refusal_bytes()));
     let appended = now();
     let figures = &call.metrics().produce;
     figures.parse_ns.record(nanos(appended.since(began)));
     if acks == 0 {
+        if let Some(mut trace) = reply_to.trace {
+            if let Some(span) = trace.kept(appended) {
+                describe(span, call, &topics, frame.len());
+            }
+            trace.end(reply_to.version, reply_to.correlation_id, None);
+        }
         // The client gets no response, but the batches are still committed.
         if appending.leaves_core() {
             return Ok(Answer::Quiet(Box::pin(async move {
@@ -86,16 +96,16 @@ pub(crate) async fn produce(
         all_taken(&topics, |item| refusals.get(&item).copied())?;
         return Ok(Answer::Nothing);
     }
-    let call = call.clone();
-    let committing = if appending.leaves_core() {
-        let committed = appending.committed();
+    let (call, frame_bytes, hops) = (call.clone(), frame.len(), appending.leaves_core());
+    let committing = if hops {
+        let committed = appending.committed_in_stages();
         PendingCommit::Remote(call.in_flight().see_through(frame.len(), committed))
     } else {
         PendingCommit::Here(appending)
     };
     Ok(Answer::Later(Box::pin(async move {
-        let outcomes = match committing {
-            PendingCommit::Here(appending) => appending.committed().await,
+        let (outcomes, stages) = match committing {
+            PendingCommit::Here(appending) => appending.committed_in_stages().await,
             PendingCommit::Remote(committed) => committed.await,
         };
         let durable = now();
@@ -107,12 +117,41 @@ pub(crate) async fn produce(
             .map_or(waited, |commit| commit.sync.min(waited));
         figures.sync_ns.record(nanos(sync));
         figures.queue_ns.record(nanos(waited.saturating_sub(sync)));
+        if let Some(span) = reply_to.trace.as_mut().and_then(|it| it.kept(durable)) {
+            describe(span, &call, &topics, frame_bytes);
+            add_stages(span, appended.since(began), hops.then_some(waited), stages);
+        }
         let response = response(topics, &outcomes, reply_to.version, Leaders::new(&call)).await?;
         let slices = reply_to.with(&response)?;
         figures.respond_ns.record(nanos(now().since(durable)));
         figures.total_ns.record(nanos(now().since(began)));
         Ok(slices)
     })))
+}
+
+fn describe(span: &mut Span, call: &Call, topics: &[TopicPlaces], frame_bytes: usize) {
+    span.number("kafka.request.bytes", frame_bytes);
+    if let Some(first) = topics.first() {
+        let partitions = topics.iter().map(|topic| topic.partitions.len()).sum();
+        call.name_in_span(span, named(call.version, &first.name, first.id), partitions);
+    }
+}
+
+/// `with_hops` is the whole wait of a request that went to other cores. What they have not measured
+/// was spent between the cores.
+fn add_stages(span: &mut Span, parse: Duration, with_hops: Option<Duration>, stages: CommitStages) {
+    let hop = with_hops.map(|waited| waited.saturating_sub(stages.total()));
+    let all = [
+        ("parse", Some(parse)),
+        ("hop", hop),
+        ("queue", Some(stages.queue)),
+        ("sync", Some(stages.sync)),
+        ("replication", stages.replication),
+    ];
+    let taken = all
+        .into_iter()
+        .filter_map(|(name, took)| Some((name, took?)));
+    span.stages.extend(taken);
 }
 
 /// Checks that every batch of a request without a response was accepted. `refusal` returns why an

@@ -84,6 +84,7 @@ macro_rules! table {
             needs: $needs,
             handler: Handler::$how$((|mut call, body, reply_to| {
                 Box::pin(async move {
+                    let reply_to = reply_to.in_turn();
                     let (request, entries) = body.read(&call)?;
                     // The handler goes through the entries again.
                     Steps::default().take(entries).await;

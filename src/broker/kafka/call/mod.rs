@@ -17,6 +17,7 @@
 //! | a decision on a right, or the ACLs | `rights.rs` |
 //! | a login, or the users | `logins.rs` |
 //! | to log a change that is no command | `audit.rs` |
+//! | to name a topic in a span | `spans.rs` |
 //! | the limits, counts and metrics of its core | `this_core.rs` |
 
 mod audit;
@@ -29,6 +30,7 @@ mod logins;
 mod partitions;
 mod racks;
 mod rights;
+mod spans;
 mod this_core;
 pub(crate) mod topics;
 mod transactions;

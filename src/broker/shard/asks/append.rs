@@ -9,28 +9,34 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_rules::partition::Verification;
 use streambus_shards::sync::Place;
-use streambus_shards::{Buf, Instant};
+use streambus_shards::{Buf, Instant, now};
 use streambus_storage::PartitionKey;
+use streambus_telemetry::traces::tracer;
 
 use super::owners::{AboutPartition, CORE_ENDED};
 use super::{Ask, RemoteAnswer};
-use crate::shard::Shard;
 use crate::shard::append::AppendState;
+use crate::shard::{CommitStages, Shard};
 
 /// Batches to append.
 #[derive(Debug)]
 pub struct Append(pub(in crate::shard) Vec<AppendItem>);
 
 impl Ask for Append {
-    /// In the order of the batches.
-    type Answer = Vec<AppendOutcome>;
+    /// In the order of the batches. Boxed, so that messages between cores stay small.
+    type Answer = Box<(Vec<AppendOutcome>, CommitStages)>;
 
-    async fn run(self, shard: Rc<Shard>) -> Vec<AppendOutcome> {
+    async fn run(self, shard: Rc<Shard>) -> Self::Answer {
         let turn = shard.lanes.remote_appends.join();
         turn.first().await;
         let pending = shard.append_counted(self.0, Some(turn)).await;
-        shard.committed(pending).await
+        Box::new(shard.committed_in_stages(pending, traced_now()).await)
     }
+}
+
+/// The time, if requests are traced.
+fn traced_now() -> Option<Instant> {
+    tracer().map(|_| now())
 }
 
 /// One batch for one partition.
@@ -146,6 +152,8 @@ impl AboutPartition for AppendItem {
 pub struct PendingAppends {
     shard: Rc<Shard>,
     count: usize,
+    /// When those of this core were in the log, if requests are traced.
+    appended: Option<Instant>,
     here: Option<(Vec<usize>, Vec<AppendState>)>,
     remote: Vec<(Vec<usize>, RemoteAnswer<Append>)>,
 }
@@ -184,18 +192,26 @@ impl PendingAppends {
 
     /// Waits until all batches are committed, or can never be.
     pub async fn committed(self) -> Vec<AppendOutcome> {
+        self.committed_in_stages().await.0
+    }
+
+    /// The same, with the stages on the core that took longest.
+    pub async fn committed_in_stages(self) -> (Vec<AppendOutcome>, CommitStages) {
         let unanswered = || Err(CORE_ENDED.into());
         let mut outcomes: Vec<AppendOutcome> = (0..self.count).map(|_| unanswered()).collect();
         let (places, pending) = self.here.unwrap_or_default();
-        for (place, outcome) in places.into_iter().zip(self.shard.committed(pending).await) {
+        let (here, mut slowest) = self.shard.committed_in_stages(pending, self.appended).await;
+        for (place, outcome) in places.into_iter().zip(here) {
             outcomes[place] = outcome;
         }
         for (places, call) in self.remote {
-            for (place, outcome) in places.into_iter().zip(call.await.unwrap_or_default()) {
+            let (there, stages) = *call.await.unwrap_or_default();
+            for (place, outcome) in places.into_iter().zip(there) {
                 outcomes[place] = outcome;
             }
+            slowest = std::cmp::max_by_key(slowest, stages, CommitStages::total);
         }
-        outcomes
+        (outcomes, slowest)
     }
 }
 
@@ -206,6 +222,7 @@ impl Shard {
         let mut appending = PendingAppends {
             shard: Rc::clone(self),
             count: items.len(),
+            appended: None,
             here: None,
             remote: Vec::new(),
         };
@@ -217,8 +234,24 @@ impl Shard {
         }
         if let Some((places, items)) = own {
             appending.here = Some((places, self.append_counted(items, None).await));
+            appending.appended = traced_now();
         }
         appending
+    }
+
+    async fn committed_in_stages(
+        &self,
+        pending: Vec<AppendState>,
+        appended: Option<Instant>,
+    ) -> (Vec<AppendOutcome>, CommitStages) {
+        // Only a wait for other nodes has a deadline.
+        let is_replicated = pending.iter().any(
+            |one| matches!(one, AppendState::Committing { goal, .. } if goal.deadline.is_some()),
+        );
+        let outcomes = self.committed(pending).await;
+        let times = &self.lanes.commit_times;
+        let stages = appended.map(|appended| times.stages((appended, now()), is_replicated));
+        (outcomes, stages.unwrap_or_default())
     }
 
     /// Appends to this core's lanes and counts the appended batches, without refusals and

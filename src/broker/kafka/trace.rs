@@ -1,0 +1,147 @@
+//! The span of a request. It is built only if the request is sampled, or turns out to be slow.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use streambus_proto::api::ApiKey;
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::records::{BatchView, Codec, DecompressLimits};
+use streambus_shards::{CoreId, Instant, now};
+use streambus_telemetry::traces::{Span, TraceContext, Tracer, tracer};
+
+use super::conn::Conn;
+
+/// The most records of a sampled request whose headers are read.
+const RECORDS_READ_MAX: usize = 16;
+/// The most headers of each that are compared.
+const HEADERS_READ_MAX: usize = 32;
+
+/// What is known of a request until its response is encoded.
+#[derive(Clone)]
+pub(crate) struct RequestTrace {
+    tracer: &'static Tracer,
+    conn: Rc<Conn>,
+    api: ApiKey,
+    core: CoreId,
+    began: Instant,
+    /// How long it has waited because the client asked for that.
+    excused: Duration,
+    span: Option<Box<Span>>,
+}
+
+impl RequestTrace {
+    /// `None` if the process traces nothing. Produce is sampled later, when its records are known.
+    pub(super) fn begin(
+        conn: &Rc<Conn>,
+        api: ApiKey,
+        core: CoreId,
+        began: Instant,
+    ) -> Option<RequestTrace> {
+        let tracer = tracer()?;
+        let is_sampled = api != ApiKey::Produce && tracer.samples(None);
+        Some(RequestTrace {
+            tracer,
+            conn: Rc::clone(conn),
+            api,
+            core,
+            began,
+            excused: Duration::ZERO,
+            span: is_sampled.then(|| Box::new(Span::of_request(api.info().name, None, true))),
+        })
+    }
+
+    /// Starts the clock again when the request's turn comes. Until then it may have waited behind a
+    /// fetch that waits for records, which is no fault of the broker.
+    pub(super) fn begin_turn(&mut self, at: Instant) {
+        self.began = at;
+    }
+
+    /// Samples a produce request. The first context in its records is the parent of its span, and
+    /// the others are links.
+    pub(super) fn sample_batches<'a>(&mut self, batches: impl Iterator<Item = &'a [u8]> + Clone) {
+        let mut found = Vec::new();
+        if self.tracer.follows_parents() {
+            read_contexts(batches.clone(), 1, &mut found);
+        }
+        if !self.tracer.samples(found.first().copied()) {
+            return;
+        }
+        read_contexts(batches, RECORDS_READ_MAX, &mut found);
+        let mut span = Span::of_request(self.api.info().name, found.first().copied(), true);
+        span.links = found.into_iter().skip(1).collect();
+        self.span = Some(Box::new(span));
+    }
+
+    /// Takes time that the client asked to wait out of what makes a request slow.
+    pub(super) fn excuse(&mut self, waited: Duration) {
+        self.excused += waited;
+    }
+
+    /// The span, if the request is sampled, or is slow at this time.
+    pub(super) fn kept(&mut self, at: Instant) -> Option<&mut Span> {
+        if self.span.is_none() && self.tracer.keeps_slow(self.own_time(at)) {
+            let span = Span::of_request(self.api.info().name, None, false);
+            self.span = Some(Box::new(span));
+        }
+        self.span.as_deref_mut()
+    }
+
+    fn own_time(&self, at: Instant) -> Duration {
+        match self.api {
+            // These wait for the other members of their group.
+            ApiKey::JoinGroup | ApiKey::SyncGroup => Duration::ZERO,
+            _ => at.since(self.began).saturating_sub(self.excused),
+        }
+    }
+
+    /// Records the span, if it is kept. `error` is the first one of the response.
+    pub(super) fn end(mut self, version: i16, correlation_id: i32, error: Option<i16>) {
+        let ended = now();
+        self.kept(ended);
+        let Some(mut span) = self.span.take() else {
+            return;
+        };
+        let took = ended.since(self.began);
+        let staged: Duration = span.stages.iter().map(|(_, took)| *took).sum();
+        if !span.stages.is_empty() {
+            span.stages.push(("respond", took.saturating_sub(staged)));
+        }
+        span.is_slow = self.tracer.is_slow(self.own_time(ended));
+        span.error = error.map(|code| ErrorCode::from_i16(code).name().into());
+        let conn = &self.conn;
+        span.text("messaging.system", "kafka");
+        span.text("messaging.client.id", &conn.client_id());
+        span.text("client.address", &conn.peer.ip().to_canonical().to_string());
+        span.number("client.port", conn.peer.port());
+        span.text("user.name", conn.principal.name());
+        span.number("kafka.api.version", version);
+        span.number("kafka.correlation_id", correlation_id);
+        span.number("streambus.core", self.core.0);
+        self.tracer.record(*span, took);
+    }
+}
+
+/// Adds the new contexts of the first `records_max` records. Compressed batches are not opened.
+fn read_contexts<'a>(
+    batches: impl Iterator<Item = &'a [u8]>,
+    mut records_max: usize,
+    found: &mut Vec<TraceContext>,
+) {
+    let mut unused = Vec::new();
+    for bytes in batches.take(records_max) {
+        let batch = BatchView::split_first(bytes).ok().map(|(batch, _)| batch);
+        let Some(batch) = batch.filter(|batch| batch.codec() == Ok(Codec::None)) else {
+            continue;
+        };
+        let Ok(records) = batch.records(&mut unused, DecompressLimits::default()) else {
+            continue;
+        };
+        for record in records.map_while(Result::ok).take(records_max) {
+            records_max -= 1;
+            let mut headers = record.headers.iter().take(HEADERS_READ_MAX);
+            let header = headers.find(|header| header.key == b"traceparent");
+            let context = header.and_then(|header| TraceContext::parse(header.value?));
+            found.extend(context.filter(|context| !found.contains(context)));
+        }
+    }
+}

@@ -1,0 +1,239 @@
+//! Traces, slow requests, profiles, and the bundle. `tests/tracing/run` adds real collectors.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io::Write;
+use std::net::{SocketAddr, TcpListener};
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::sync::mpsc::Receiver;
+
+use serde_json::Value;
+use streambus_harness::topics::fill;
+
+use crate::cli::{CommandOutput, client, good};
+use crate::nodes::free_ports;
+use crate::process::{Broker, command_of, eventually};
+use crate::wire::PATIENCE;
+
+const PROGRAM: &str = env!("CARGO_BIN_EXE_streambus");
+const ALL_TO_STDOUT: &str = "tracing.exporter=stdout tracing.sampler=always";
+const TRACE: &str = "4bf92f3577b34da6a3ce929d0e0e4700";
+const CALLER: &str = "00f067aa0ba90200";
+
+fn start(home: &Path, node: usize, settings: &str) -> Broker {
+    let mut command = command_of(Some(PROGRAM.into()), &home.join(node.to_string()), &[]);
+    command.args(settings.split_whitespace().flat_map(|one| ["--set", one]));
+    Broker::run_logged(command, &home.join(format!("{node}.log")))
+}
+
+/// The status and the body of a route.
+fn get(broker: &Broker, path: &str, header: &str) -> (u16, String) {
+    let url = format!("http://{}{path}", broker.admin);
+    let mut curl = Command::new("curl");
+    curl.args(["-q", "-sS", "--noproxy", "*", "-w", "\n%{http_code}"]);
+    let output = curl.args(["-H", header, &url]).output().unwrap().stdout;
+    let output = String::from_utf8_lossy(&output);
+    let (body, status) = output.rsplit_once('\n').unwrap();
+    (status.parse().unwrap(), body.to_owned())
+}
+
+fn json(broker: &Broker, path: &str) -> Value {
+    let (status, body) = get(broker, path, "Accept: */*");
+    assert_eq!(status, 200, "{path}: {body}");
+    serde_json::from_str(&body).unwrap()
+}
+
+/// Skips spans until one fits.
+fn next_span(lines: &Receiver<String>, fits: impl Fn(&Value) -> bool) -> Value {
+    let deadline = std::time::Instant::now() + PATIENCE;
+    loop {
+        let left = deadline.checked_duration_since(std::time::Instant::now());
+        let line = lines.recv_timeout(left.expect("no span fits")).unwrap();
+        if let Some(span) = serde_json::from_str(&line).ok().filter(&fits) {
+            return span;
+        }
+    }
+}
+
+/// The names of a span's stages, which must add up to it.
+fn stages(span: &Value) -> String {
+    let stages = span["stages"].as_array().unwrap().iter();
+    let took = |of: &Value| of["duration_ms"].as_f64().unwrap();
+    let sum: f64 = stages.clone().map(took).sum();
+    assert!((sum - took(span)).abs() < 0.01, "{span}");
+    let names: Vec<&str> = stages.map(|one| one["name"].as_str().unwrap()).collect();
+    names.join(" ")
+}
+
+/// Produces one record to partition 0 of `t`, with a `traceparent` that has these flags.
+fn produce_in_trace(bootstrap: SocketAddr, flags: &str) -> String {
+    let header = format!("traceparent=00-{TRACE}-{CALLER}-{flags}");
+    let mut kcat = Command::new("kcat");
+    kcat.args(["-P", "-t", "t", "-p", "0", "-H", &header, "-b"]);
+    let kcat = kcat.arg(bootstrap.to_string()).stdin(Stdio::piped());
+    let mut kcat = kcat.spawn().expect("kcat is installed");
+    kcat.stdin.take().unwrap().write_all(b"v\n").unwrap();
+    assert!(kcat.wait().unwrap().success());
+    header
+}
+
+#[test]
+fn a_sampled_produce_shows_its_stages_in_the_trace_of_its_record() {
+    let home = tempfile::tempdir().unwrap();
+    let only_parents = "tracing.exporter=stdout tracing.ratio=0 tracing.slow_request_ms=0";
+    let mut broker = start(home.path(), 0, only_parents);
+    let lines = broker.output_lines();
+    good(broker.core, &["topic", "create", "t"], b"");
+    let headers = ["00", "01"].map(|flags| produce_in_trace(broker.core, flags));
+    let parent = format!("traceparent: 00-{TRACE}-{CALLER}-01");
+    assert_eq!(get(&broker, "/debug/stats", &parent).0, 200);
+
+    let [produce, http] = [(); 2].map(|()| next_span(&lines, |_| true));
+    assert_eq!(produce["name"], "Produce");
+    assert_eq!(stages(&produce), "parse queue sync respond");
+    assert_eq!(produce["attributes"]["messaging.destination.name"], "t");
+    assert_eq!(http["name"], "GET /debug/stats");
+    for span in [&produce, &http] {
+        assert!(span["trace_id"] == TRACE && span["parent_span_id"] == CALLER);
+    }
+    let mut kcat = Command::new("kcat");
+    kcat.args(["-Ceq", "-t", "t", "-f", "%h\n", "-b"]);
+    let read = CommandOutput::from(kcat.arg(broker.core.to_string()).output().unwrap());
+    assert_eq!(read.out.lines().collect::<Vec<_>>(), headers);
+}
+
+#[test]
+fn a_cluster_traces_hops_replication_fetches_storage_and_raft() {
+    let (home, ports) = (tempfile::tempdir().unwrap(), free_ports());
+    let seeds = ports.map(|port| format!("localhost:{port}"));
+    let member = |node: usize| {
+        let (own, seeds) = (&seeds[node], seeds.join(","));
+        let cluster = format!("node.id={node} cluster.address={own} cluster.seeds={seeds}");
+        let small = "storage.memtable_bytes=1MiB storage.wal_file_bytes=4MiB";
+        let mut broker = start(
+            home.path(),
+            node,
+            &format!("{cluster} {small} {ALL_TO_STDOUT}"),
+        );
+        (broker.output_lines(), broker)
+    };
+    let nodes = std::thread::scope(|scope| {
+        let starting = [0, 1, 2].map(|node| scope.spawn(move || member(node)));
+        starting.map(|one| one.join().unwrap())
+    });
+    // A connection to a node as one broker ends on any of its cores.
+    let bootstrap = nodes[0].1.node;
+    client(bootstrap).create_topic("t", 6, 3).unwrap();
+    let records = format!("{}\n", "v".repeat(50_000)).repeat(24);
+    let mut missing = BTreeSet::from([
+        "Produce parse hop queue sync replication respond",
+        "Fetch parse wait read respond",
+        "CreateTopics ",
+        "metadata.command ",
+        "raft.append ",
+        "storage.commit ",
+        "storage.flush ",
+    ]);
+    good(bootstrap, &["topic", "produce", "t"], b"first\n");
+    good(bootstrap, &["topic", "consume", "t"], b"");
+    eventually("each kind of span is seen", || {
+        good(bootstrap, &["topic", "produce", "t"], records.as_bytes());
+        let lines = nodes.iter().flat_map(|(lines, _)| lines.try_iter());
+        for span in lines.filter_map(|line| serde_json::from_str::<Value>(&line).ok()) {
+            let has_stages = span["stages"][0].is_object();
+            let stages = if has_stages { stages(&span) } else { "".into() };
+            missing.remove(&*format!("{} {stages}", span["name"].as_str().unwrap()));
+        }
+        println!("{missing:?}");
+        missing.is_empty()
+    });
+}
+
+#[test]
+fn slow_requests_are_kept_though_the_collector_is_dead() {
+    let home = tempfile::tempdir().unwrap();
+    // It takes connections and never answers.
+    let dead = TcpListener::bind("127.0.0.1:0").unwrap();
+    let (address, rest) = (dead.local_addr().unwrap(), "tracing.slow_request_ms=1");
+    let tracing = format!("tracing.exporter=otlp-http tracing.endpoint={address} {rest}");
+    let broker = start(home.path(), 0, &format!("{tracing} tracing.sampler=never"));
+    let (mut round, mut slow) = (0, None);
+    eventually("a produce request takes a millisecond", || {
+        round += 1;
+        fill(broker.core, &format!("t{round}"), 1, 4);
+        let listed = json(&broker, "/debug/slow?limit=1000");
+        let mut items = listed["items"].as_array().unwrap().iter();
+        slow = items.find(|one| one["stages"][0].is_object()).cloned();
+        slow.is_some()
+    });
+    let slow = slow.unwrap();
+    assert_eq!(stages(&slow), "parse queue sync respond");
+    assert!(slow["slow"] == true && slow["duration_ms"].as_f64() >= Some(1.0));
+    eventually("a slow request is logged with its ids", || {
+        let log = fs::read_to_string(home.path().join("0.log")).unwrap();
+        let mut lines = log
+            .lines()
+            .filter_map(|line| serde_json::from_str(line).ok());
+        lines.any(|line: Value| line["trace_id"].is_string() && line["request_id"].is_string())
+    });
+    for (path, status, words) in [
+        ("/debug/slow?limit=0", 400, "from 1 to 1000"),
+        ("/debug/slow?limt=1", 400, "use limit"),
+        ("/debug/pprof/heap", 404, "profiling.enabled=true"),
+    ] {
+        let (found, body) = get(&broker, path, "Accept: */*");
+        assert!(found == status && body.contains(words), "{path}: {body}");
+    }
+    broker.stop();
+}
+
+#[test]
+fn a_fetch_that_waits_for_records_is_not_slow() {
+    let home = tempfile::tempdir().unwrap();
+    let mut broker = start(home.path(), 0, ALL_TO_STDOUT);
+    let lines = broker.output_lines();
+    good(broker.core, &["topic", "create", "t"], b"");
+    let mut kcat = Command::new("kcat");
+    kcat.args(["-Ceq", "-t", "t", "-X", "fetch.wait.max.ms=600", "-b"]);
+    assert!(
+        kcat.arg(broker.core.to_string())
+            .status()
+            .unwrap()
+            .success()
+    );
+    let fetch = next_span(&lines, |span| span["name"] == "Fetch");
+    let took = |of: &Value| of["duration_ms"].as_f64().unwrap();
+    assert!(took(&fetch) > 500.0, "{fetch}");
+    let own_ms = took(&fetch) - took(&fetch["stages"][1]);
+    assert_eq!(fetch["slow"], own_ms >= 250.0, "{fetch}");
+}
+
+#[test]
+fn profiles_name_the_functions_of_the_broker() {
+    let home = tempfile::tempdir().unwrap();
+    let broker = start(home.path(), 0, "profiling.enabled=true");
+    let mut round = 0;
+    eventually("a core is sampled in a handler", || {
+        round += 1;
+        let path = "/debug/pprof/profile?seconds=1&hertz=250&format=svg";
+        let (status, graph) = std::thread::scope(|scope| {
+            scope.spawn(|| fill(broker.core, &format!("t{round}"), 1, 16));
+            get(&broker, path, "Accept: */*")
+        });
+        assert_eq!(status, 200, "{graph}");
+        graph.contains("streambus::kafka::")
+    });
+    client(broker.core).create_topic("wide", 10_000, 1).unwrap();
+    let (status, heap) = get(&broker, "/debug/pprof/heap?format=svg", "Accept: */*");
+    assert!(status == 200 && heap.contains("streambus"), "{heap}");
+    assert!(!heap.contains("streambus_profile::heap"), "{heap}");
+
+    eventually("both cores show the memory of their memtables", || {
+        let cores = json(&broker, "/debug/stats")["cores"].clone();
+        let bytes = |core: usize, name: &str| cores[core]["memory_bytes"][name].as_u64();
+        let kinds = ["memtables", "memtables_kept"].into_iter();
+        let all = kinds.flat_map(|name| [bytes(0, name), bytes(1, name)]);
+        all.sum::<Option<u64>>() >= Some(16 << 20) && cores[1]["tasks"].as_u64() > Some(0)
+    });
+}

@@ -1,0 +1,193 @@
+"""The cases of `run`. usage: cases.py CASE BROKER [ZIPKIN_JAR]"""
+
+import concurrent.futures
+import contextlib
+import http.server
+import json
+import os
+import pathlib
+import re
+import socket
+import ssl
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+import urllib.request
+
+import grpc
+from opentelemetry.proto.collector.trace.v1 import trace_service_pb2 as messages
+from opentelemetry.proto.collector.trace.v1 import trace_service_pb2_grpc as services
+
+BROKER = sys.argv[2]
+TRACE, CALLER = "0af7651916cd43dd8448eb211c803100", "b7ad6b7169203300"
+STAGES = ["parse", "queue", "sync", "respond"]
+PATIENCE_S = 240
+SETTINGS = ["listeners.main.port=0", "admin.address=127.0.0.1:0", "node.cores=1", "log.level=warn",
+            "storage.min_free_bytes=64MiB", "storage.wal_file_bytes=16MiB", "storage.memtable_bytes=16MiB"]
+ENVIRONMENT = {name: value for name, value in os.environ.items()
+               if not name.startswith("OTEL_") and not name.lower().endswith("_proxy")}
+
+
+def eventually(what, look):
+    deadline = time.monotonic() + PATIENCE_S
+    while not (found := look()):
+        assert time.monotonic() < deadline, f"never came true: {what}"
+        time.sleep(0.1)
+    return found
+
+
+@contextlib.contextmanager
+def running(command, **options):
+    with subprocess.Popen(command, **options) as process:
+        try:
+            yield process
+        finally:
+            process.kill()
+
+
+@contextlib.contextmanager
+def node(*settings, **variables):
+    """Yields the bootstrap and admin addresses of a node with the topic `t`."""
+    command = [BROKER, "start", *(word for one in [*SETTINGS, *settings] for word in ("--set", one))]
+    with running(command, env={**ENVIRONMENT, **variables}, stdout=subprocess.PIPE, text=True) as process:
+        lines = (re.match(r"  (?:kafka|admin) +(?:http://)?([0-9.:]+)", line) for line in process.stdout)
+        addresses = (found[1] for found in lines if found)
+        bootstrap, admin = next(addresses), next(addresses)
+        subprocess.run([BROKER, "topic", "create", "t", "--bootstrap", bootstrap], check=True, capture_output=True)
+        yield bootstrap, admin
+
+
+def produce(bootstrap, records=b"v\n"):
+    command = ["kcat", "-P", "-b", bootstrap, "-t", "t", "-H", f"traceparent=00-{TRACE}-{CALLER}-01"]
+    subprocess.run(command, input=records, check=True)
+
+
+def get(url):
+    """The JSON at an address, or None while there is none."""
+    with contextlib.suppress(OSError):
+        return json.load(urllib.request.build_opener(urllib.request.ProxyHandler({})).open(url, timeout=60))
+    return None
+
+
+def certificates():
+    """Returns the files of an authority, and of its certificate and key for localhost."""
+    subprocess.run([BROKER, "security", "init", "--dir", "pki"], check=True, capture_output=True)
+    return "pki/ca.pem", pathlib.Path("pki/node-localhost.pem"), pathlib.Path("pki/node-localhost.key")
+
+
+def check_otlp(received, admin):
+    """`received` fills with the headers and the message of each request."""
+    def traced():
+        return [(headers, of_node.resource, span) for headers, request in received
+                for of_node in request.resource_spans for scope in of_node.scope_spans for span in scope.spans
+                if span.trace_id.hex() == TRACE]
+    (headers, resource, span), *stages = eventually("the trace arrives", traced)
+    assert headers["x-token"] == "hush hush", headers
+    of_node = {one.key: one.value.string_value for one in resource.attributes}
+    assert (of_node["service.name"], of_node["zone"]) == ("orders-bus", "a,b"), of_node
+    attributes = {one.key: one.value for one in span.attributes}
+    assert (span.name, span.kind, span.parent_span_id.hex()) == ("Produce", span.SPAN_KIND_SERVER, CALLER), span
+    assert attributes["messaging.destination.name"].string_value == "t", span
+    assert attributes["streambus.core"].WhichOneof("value") == "int_value", span
+    assert abs(span.start_time_unix_nano / 1e9 - time.time()) < 2 * PATIENCE_S, span
+    assert [(stage.name, stage.parent_span_id) for _, _, stage in stages] == [(one, span.span_id) for one in STAGES]
+    assert stages[-1][2].end_time_unix_nano == span.end_time_unix_nano
+    eventually("the node counts it", lambda: get(f"http://{admin}/debug/stats")["spans"]["exported"])
+
+
+def otlp_grpc():
+    """Set up by the standard variables alone, with and without TLS."""
+    received = []
+
+    class Receiver(services.TraceServiceServicer):
+        def Export(self, request, context):  # noqa: N802
+            received.append((dict(context.invocation_metadata()), request))
+            return messages.ExportTraceServiceResponse()
+
+    authority, certificate, key = certificates()
+    server = grpc.server(concurrent.futures.ThreadPoolExecutor(1))
+    services.add_TraceServiceServicer_to_server(Receiver(), server)
+    identity = grpc.ssl_server_credentials([(key.read_bytes(), certificate.read_bytes())])
+    endpoints = [f"http://127.0.0.1:{server.add_insecure_port('127.0.0.1:0')}",
+                 f"https://localhost:{server.add_secure_port('127.0.0.1:0', identity)}"]
+    server.start()
+    for number, endpoint in enumerate(endpoints):
+        received.clear()
+        with node(f"data.dir={number}", OTEL_EXPORTER_OTLP_ENDPOINT=endpoint, OTEL_EXPORTER_OTLP_PROTOCOL="grpc",
+                  OTEL_EXPORTER_OTLP_CERTIFICATE=authority, OTEL_EXPORTER_OTLP_HEADERS="x-token=hush%20hush",
+                  OTEL_SERVICE_NAME="orders-bus", OTEL_RESOURCE_ATTRIBUTES="zone=a%2Cb") as (bootstrap, admin):
+            produce(bootstrap)
+            check_otlp(received, admin)
+    server.stop(None)
+
+
+def otlp_http():
+    """Set up by settings, with TLS."""
+    received = []
+
+    class Receiver(http.server.BaseHTTPRequestHandler):
+        def do_POST(self):  # noqa: N802
+            body = self.rfile.read(int(self.headers["Content-Length"]))
+            assert (self.path, self.headers["Content-Type"]) == ("/v1/traces", "application/x-protobuf")
+            received.append((self.headers, messages.ExportTraceServiceRequest.FromString(body)))
+            self.send_response_only(200)
+            self.send_header("Content-Length", "0")
+            self.end_headers()
+
+    authority, certificate, key = certificates()
+    server, tls = http.server.HTTPServer(("127.0.0.1", 0), Receiver), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(certificate, key)
+    server.socket = tls.wrap_socket(server.socket, server_side=True)
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    pathlib.Path("headers").write_bytes(b"\xef\xbb\xbfX-Token: hush hush\r\n")
+    with node("tracing.exporter=otlp-http", f"tracing.endpoint=https://localhost:{server.server_port}",
+              f"tracing.ca_file={authority}", "tracing.headers_file=headers", "tracing.service_name=orders-bus",
+              OTEL_RESOURCE_ATTRIBUTES="zone=a%2Cb,service.name=other") as (bootstrap, admin):
+        produce(bootstrap)
+        check_otlp(received, admin)
+
+
+def zipkin():
+    with socket.create_server(("127.0.0.1", 0)) as probe:
+        port = probe.getsockname()[1]
+    listener = [f"--armeria.ports[0].{one}" for one in ("ip=127.0.0.1", f"port={port}", "protocols[0]=http")]
+    address = f"http://127.0.0.1:{port}"
+    with running(["java", "-XX:TieredStopAtLevel=1", "-jar", sys.argv[3], *listener], stdout=subprocess.DEVNULL):
+        eventually("Zipkin starts", lambda: get(f"{address}/health"))
+        with node("tracing.exporter=zipkin", f"tracing.endpoint={address}") as (bootstrap, _):
+            produce(bootstrap)
+            spans = eventually("the trace arrives", lambda: get(f"{address}/api/v2/trace/{TRACE}"))
+    span = next(span for span in spans if span["name"] == "produce")
+    assert (span["kind"], span["parentId"], span["localEndpoint"]["serviceName"]) == ("SERVER", CALLER, "streambus")
+    assert span["tags"]["messaging.destination.name"] == "t", span
+    assert {one["name"] for one in spans if one["parentId"] == span["id"]} == set(STAGES), spans
+
+
+def pprof():
+    def top(url):
+        command = ["go", "tool", "pprof", "-top", "-cum", "-nodefraction=0", url]
+        return subprocess.run(command, env={**ENVIRONMENT, "PPROF_TMPDIR": "."}, check=True, text=True,
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT).stdout
+
+    def under_load():
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:
+            taking = pool.submit(top, f"http://{admin}/debug/pprof/profile?seconds=2")
+            while not taking.done():
+                produce(bootstrap, (b"v" * 99 + b"\n") * 2_000)
+            return "streambus::kafka::" in taking.result() and taking.result()
+
+    with node("profiling.enabled=true", "topics.retention_bytes=16MiB") as (bootstrap, admin):
+        assert "Type: cpu" in eventually("a handler is sampled", under_load)
+        subprocess.run([BROKER, "topic", "create", "wide", "--partitions=10000", "--bootstrap", bootstrap],
+                       check=True, capture_output=True)
+        heap = top(f"http://{admin}/debug/pprof/heap")
+        assert "Type: inuse_space" in heap and "streambus" in heap.split("cum%")[1], heap
+
+
+if __name__ == "__main__":
+    with tempfile.TemporaryDirectory(prefix="streambus-tracing-") as home:
+        os.chdir(home)
+        ENVIRONMENT["XDG_CONFIG_HOME"] = os.environ["XDG_CONFIG_HOME"] = home
+        {case.__name__: case for case in (otlp_grpc, otlp_http, zipkin, pprof)}[sys.argv[1]]()
