@@ -283,12 +283,13 @@ impl<'a> Proof<'a> {
                 .iter()
                 .enumerate()
                 .filter(|(other, _)| *other != place);
-            overlap = others
+            let Some(other) = others
                 .map(|(_, other)| reader.to(*other))
-                .find(|other| !self.is_disjoint(*other, writes));
-            if overlap.is_none() {
+                .find(|other| !self.is_disjoint(*other, writes))
+            else {
                 return found;
-            }
+            };
+            overlap.get_or_insert(other);
         }
         if let Some(other) = overlap {
             let words = "a value of WRITER may fit this branch and another one, which the `oneOf` of READER forbids; use `anyOf`, or give each branch a required `const` property";

@@ -32,14 +32,32 @@ pub(super) fn encode(file: &FileDescriptor) -> Vec<u8> {
         return bytes;
     };
     message.clear_field_by_name("source_code_info");
+    drop_default_json_names(&mut message);
     message.encode_to_vec()
+}
+
+/// The library fills them in. They would appear in the text when the descriptor is registered.
+fn drop_default_json_names(message: &mut DynamicMessage) {
+    let text = |name| Some(message.get_field_by_name(name)?.as_str()?.to_owned());
+    if text("json_name") == text("name").as_deref().map(options::default_json_name) {
+        message.clear_field_by_name("json_name");
+    }
+    inner_messages(message).for_each(drop_default_json_names);
+}
+
+fn inner_messages(message: &mut DynamicMessage) -> impl Iterator<Item = &mut DynamicMessage> {
+    let values = message.fields_mut().flat_map(|(_, value)| match value {
+        Value::List(values) => values.as_mut_slice(),
+        value => std::slice::from_mut(value),
+    });
+    values.filter_map(Value::as_message_mut)
 }
 
 /// A file without its custom options. It passes through text, so that the same limits apply.
 pub(super) fn without_options(name: &str, bytes: &[u8]) -> Result<FileDescriptorProto, String> {
     let mut file = FileDescriptorProto::decode(bytes).map_err(unreadable)?;
     file.source_code_info = None;
-    options::retain(&mut file, |_| false);
+    options::retain(&mut file, &|_| false);
     parse_text(name, &print::print(&file, None))
 }
 
@@ -63,16 +81,7 @@ pub(super) fn to_text(bytes: &[u8], imports: &mut Imports<'_>) -> Result<String,
 fn spell_options(message: &mut DynamicMessage) -> Result<(), prost::DecodeError> {
     let kind = message.descriptor();
     let Some(field) = kind.get_field_by_name(UNINTERPRETED) else {
-        for (_, value) in message.fields_mut() {
-            let values = match value {
-                Value::List(values) => values.as_mut_slice(),
-                value => std::slice::from_mut(value),
-            };
-            for inner in values.iter_mut().filter_map(Value::as_message_mut) {
-                spell_options(inner)?;
-            }
-        }
-        return Ok(());
+        return inner_messages(message).try_for_each(spell_options);
     };
     let (Kind::Message(option_kind), true) = (field.kind(), field.is_list()) else {
         return Ok(());

@@ -1,5 +1,6 @@
 //! Finds the files that a schema imports, among its references and the built-in ones.
 
+use std::cell::Cell;
 use std::collections::{HashMap, HashSet};
 
 use prost_reflect::prost_types::FileDescriptorProto;
@@ -94,7 +95,7 @@ impl<'a> Imports<'a> {
         if self.pool.add_file_descriptor_proto(file.clone()).is_err() {
             // Confluent's registry takes custom options that are not defined, and schemas rely
             // on it. They do not change the encoding.
-            options::retain(&mut file, |option| {
+            options::retain(&mut file, &|option| {
                 !option.name.iter().any(|part| part.is_extension)
             });
             let added = self.pool.add_file_descriptor_proto(file);
@@ -130,7 +131,19 @@ pub(super) fn parse_text(name: &str, text: &str) -> Result<FileDescriptorProto, 
         }
     }
     let file = File::from_source(name, text).map_err(|error| message(&format!("{error:?}")))?;
-    Ok(file.into())
+    let (mut file, malformed) = (FileDescriptorProto::from(file), Cell::new(None));
+    options::retain(&mut file, &|option| {
+        if !options::is_well_formed(option) {
+            malformed.set(Some(options::name(option)));
+        }
+        true
+    });
+    match malformed.take() {
+        Some(name) => Err(format!(
+            "the value of the option `{name}` is not valid text format"
+        )),
+        None => Ok(file),
+    }
 }
 
 /// The libraries begin a message with `FILE:LINE:COLUMN: `.

@@ -32,10 +32,10 @@ macro_rules! retain_in {
     };
 }
 
-type OptionFilter = fn(&UninterpretedOption) -> bool;
+type OptionFilter<'a> = &'a dyn Fn(&UninterpretedOption) -> bool;
 
 /// Removes the options that `keep` refuses from the whole file.
-pub(super) fn retain(file: &mut FileDescriptorProto, keep: OptionFilter) {
+pub(super) fn retain(file: &mut FileDescriptorProto, keep: OptionFilter<'_>) {
     retain_in!(file, keep);
     retain_in_scope(
         &mut file.message_type,
@@ -55,7 +55,7 @@ fn retain_in_scope(
     messages: &mut [DescriptorProto],
     enums: &mut [EnumDescriptorProto],
     extensions: &mut [FieldDescriptorProto],
-    keep: OptionFilter,
+    keep: OptionFilter<'_>,
 ) {
     for message in messages {
         retain_in!(message, keep);
@@ -131,7 +131,8 @@ pub(super) fn name(option: &UninterpretedOption) -> String {
 /// `name = value`. A value with parts takes several lines; `sorted` orders them by name.
 pub(super) fn assignment(option: &UninterpretedOption, sorted: bool) -> String {
     let value = if let Some(text) = &option.aggregate_value {
-        aggregate(&mut tokens(text).peekable(), sorted, 0)
+        aggregate(&mut tokens(text).peekable(), None, sorted, 0)
+            .unwrap_or_else(|| format!("{{{text}}}"))
     } else if let Some(bytes) = &option.string_value {
         quoted(bytes)
     } else if let Some(number) = option.double_value {
@@ -146,25 +147,36 @@ pub(super) fn assignment(option: &UninterpretedOption, sorted: bool) -> String {
     format!("{} = {value}", name(option))
 }
 
-/// Prints the fields of a message in text format, up to its closing bracket.
+/// Whether the value of an option is valid text format, if it has parts. The parser only counts its
+/// braces, and nobody else reads an option that is not defined.
+pub(super) fn is_well_formed(option: &UninterpretedOption) -> bool {
+    let text = option.aggregate_value();
+    aggregate(&mut tokens(text).peekable(), None, false, 0).is_some()
+}
+
+/// Prints the fields of a message in text format, up to the token `end`.
 fn aggregate<'a>(
     tokens: &mut Peekable<impl Iterator<Item = &'a str>>,
+    end: Option<&str>,
     sorted: bool,
     depth: usize,
-) -> String {
+) -> Option<String> {
     let mut entries = Vec::new();
-    while let Some(token) = tokens.next().filter(|token| !matches!(*token, "}" | ">")) {
-        let key = match token {
+    while tokens.peek().copied() != end {
+        let key = match tokens.next()? {
             "," | ";" => continue,
-            "[" => format!(
-                "[{}]",
-                tokens.take_while(|one| *one != "]").collect::<String>()
-            ),
-            name => name.to_owned(),
+            "[" => {
+                let parts =
+                    std::iter::from_fn(|| tokens.next_if(|one| *one == "/" || is_word(one)));
+                let name = parts.collect::<String>();
+                tokens.next_if_eq(&"]").map(|_| format!("[{name}]"))?
+            }
+            name => is_word(name).then(|| name.to_owned())?,
         };
         tokens.next_if_eq(&":");
-        entries.push((key, value(tokens, sorted, depth + 1)));
+        entries.push((key, value(tokens, sorted, depth + 1)?));
     }
+    tokens.next();
     if sorted {
         entries.sort_by(|one, other| one.0.cmp(&other.0));
     }
@@ -172,33 +184,57 @@ fn aggregate<'a>(
         .iter()
         .map(|(key, value)| format!("{key}: {value}"))
         .collect();
-    format!("{{\n{}}}", indented(&entries.join(",\n")))
+    Some(format!("{{\n{}}}", indented(&entries.join(",\n"))))
 }
 
 fn value<'a>(
     tokens: &mut Peekable<impl Iterator<Item = &'a str>>,
     sorted: bool,
     depth: usize,
-) -> String {
-    match tokens.next().unwrap_or_default() {
-        "{" | "<" if depth <= NESTING_MAX => aggregate(tokens, sorted, depth),
-        "[" if depth <= NESTING_MAX => {
+) -> Option<String> {
+    let is_string = |token: &&str| token.starts_with(['"', '\'']);
+    match tokens.next().filter(|_| depth <= NESTING_MAX)? {
+        "{" => aggregate(tokens, Some("}"), sorted, depth),
+        "<" => aggregate(tokens, Some(">"), sorted, depth),
+        "[" => {
             let mut items = Vec::new();
-            while tokens.peek().is_some() && tokens.next_if_eq(&"]").is_none() {
-                items.push(value(tokens, sorted, depth + 1));
+            while tokens.next_if_eq(&"]").is_none() {
+                items.push(value(tokens, sorted, depth + 1)?);
                 tokens.next_if_eq(&",");
             }
-            format!("[\n{}]", indented(&items.join(",\n")))
+            Some(format!("[\n{}]", indented(&items.join(",\n"))))
         }
-        "-" => format!("-{}", tokens.next().unwrap_or_default()),
-        first => {
+        "-" => tokens
+            .next_if(|one| is_word(one))
+            .map(|number| format!("-{number}")),
+        first if is_string(&first) => {
             let mut text = first.to_owned();
-            while let Some(more) = tokens.next_if(|token| token.starts_with(['"', '\''])) {
+            while let Some(more) = tokens.next_if(is_string) {
                 text.extend([" ", more]);
             }
-            text
+            Some(text)
         }
+        word => is_word(word).then(|| word.to_owned()),
     }
+}
+
+fn is_word(token: &str) -> bool {
+    token.starts_with(in_word)
+}
+
+fn in_word(character: char) -> bool {
+    character.is_ascii_alphanumeric() || "_.+-".contains(character)
+}
+
+/// The name that a field has in JSON unless it states another.
+pub(super) fn default_json_name(field: &str) -> String {
+    let mut words = field.split('_');
+    let mut name = words.next().unwrap_or_default().to_owned();
+    for mut letters in words.map(str::chars) {
+        name.extend(letters.next().map(|first| first.to_ascii_uppercase()));
+        name.extend(letters);
+    }
+    name
 }
 
 /// The words, strings and punctuation of Protobuf text, without its comments.
@@ -214,7 +250,6 @@ pub(super) fn tokens(mut text: &str) -> impl Iterator<Item = &str> {
             text = text[text.len() - comment..].split_once(end)?.1;
         }
         let first = text.chars().next()?;
-        let in_word = |one: char| one.is_ascii_alphanumeric() || "_.+-".contains(one);
         let length = if first == '"' || first == '\'' {
             let mut is_escaped = true;
             let end = text.find(|one: char| {

@@ -275,6 +275,9 @@ impl ProtoPrinter<'_> {
             .json_name
             .as_ref()
             .filter(|_| field.extendee.is_none());
+        let json_name = json_name.filter(|name| {
+            self.resolved.is_none() || **name != options::default_json_name(field.name())
+        });
         all.extend(json_name.map(|name| format!("json_name = {}", quoted(name.as_bytes()))));
         if self.resolved.is_some() {
             all.sort_by_cached_key(|option| sort_key(option));

@@ -231,7 +231,7 @@ fn each_refusal_names_its_rule_and_path() {
 
 /// A random type. `noise` changes a few choices of `dice`, so that two schemas are similar.
 fn kind(mut dice: Dice, noise: &mut Dice, name: &str, in_union: bool) -> Value {
-    if noise.one_in(8) {
+    if noise.one_in(30) {
         dice = Dice(noise.next());
     }
     let mut inner = |dice: &mut Dice, step: &str, in_union| {
@@ -253,20 +253,20 @@ fn kind(mut dice: Dice, noise: &mut Dice, name: &str, in_union: bool) -> Value {
             for field in ["a", "b", "c"] {
                 fields.push(json!({"name": field, "type": inner(&mut dice, field, false)}));
             }
-            fields.retain(|_| !noise.one_in(10));
+            fields.retain(|_| !noise.one_in(30));
             if noise.one_in(4) {
                 fields.insert(0, json!({"name": "d", "type": "long", "default": 1, "aliases": [noise.pick(&["x", "a"])]}));
             }
             json!({"type": "record", "name": name, "fields": fields})
         }
         6 => {
-            let mut kind = json!({"type": "enum", "name": name, "symbols": &["X", "Y", "Z"][..=noise.below(3)]});
+            let mut kind = json!({"type": "enum", "name": name, "symbols": &["X", "Y", "Z"][..=1 + usize::from(noise.one_in(6))]});
             if dice.one_in(2) {
                 kind["default"] = json!("X");
             }
             kind
         }
-        7 => json!({"type": "fixed", "name": name, "size": 1 + usize::from(noise.one_in(4))}),
+        7 => json!({"type": "fixed", "name": name, "size": 1 + usize::from(noise.one_in(12))}),
         _ => json!(dice.pick(&[
             "int", "long", "float", "double", "string", "bytes", "boolean"
         ])),

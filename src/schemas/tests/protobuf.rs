@@ -134,6 +134,7 @@ fn invalid_schemas_are_refused_with_the_reason() {
     for (text, words) in [
         ("\nmessage A { int32 n = x; }", "line 2, column 23"),
         ("message A { Lost n = 1; }", "Lost"),
+        ("option (a) = { b: };", "not valid text format"),
         ("message A { bool n = 4; bool m = 4; }", "'4'"),
         ("message A { option map_entry = true; }", "must have a key"),
     ] {

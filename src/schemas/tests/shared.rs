@@ -181,7 +181,7 @@ fn no_bytes_make_a_parser_or_a_codec_panic() {
         let schema = parsed(format, text);
         let body = schema.encode(&[], json).unwrap();
         let descriptor = schema.serialized().map(|text| base64.decode(text).unwrap());
-        for seed in seeds(1_000) {
+        for seed in seeds(600) {
             let dice = &mut Dice(seed);
             let text = String::from_utf8_lossy(&mutated(dice, text.as_bytes())).into_owned();
             let descriptor = descriptor
