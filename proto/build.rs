@@ -29,6 +29,9 @@ fn write_apis() {
     emit::apis(&mut keys, &apis);
     let pairs = apis.iter().map(|api| [&api.request, &api.response]);
     emit::every_message(&mut keys, "every_message", pairs);
+    let of_kafka = apis.iter().filter(|api| api.key < 10_000);
+    let pairs = of_kafka.map(|api| [&api.request, &api.response]);
+    emit::every_message(&mut keys, "every_kafka_message", pairs);
     write("messages.rs", &messages);
     write("apis.rs", &keys);
 }

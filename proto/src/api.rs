@@ -16,6 +16,11 @@ pub struct ApiInfo {
 }
 
 impl ApiKey {
+    /// Whether it is an API of StreamBus that Kafka does not have. Their keys start at 10,000.
+    pub fn is_own(self) -> bool {
+        self as i16 >= 10_000
+    }
+
     /// Finds an API by its key.
     pub fn from_i16(key: i16) -> Option<ApiKey> {
         ApiKey::ALL.iter().copied().find(|api| *api as i16 == key)

@@ -37,3 +37,28 @@ pub trait Channel: Debug + Send {
     /// Fills some of `space`. Returns 0 after the core has closed the connection.
     fn poll_read(&mut self, cx: &mut Context<'_>, space: &mut [u8]) -> Poll<io::Result<usize>>;
 }
+
+/// The name of our client library in `ApiVersions`. Only it is offered our own APIs.
+pub const OWN_SOFTWARE: &str = "streambus-client";
+
+/// What a service shows in `CheckLogin` to find out who its caller is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ProofType {
+    /// A user's password.
+    Password = 1,
+    /// A token, as for OAUTHBEARER.
+    Token = 2,
+    /// A certificate in DER that the service has verified.
+    Certificate = 3,
+    /// The salt that an earlier check of a password returned. It asks whether that password still
+    /// holds, and costs no hash.
+    Salt = 4,
+}
+
+impl ProofType {
+    /// The type with this number.
+    pub fn from_code(code: i8) -> Option<ProofType> {
+        let all = [Self::Password, Self::Token, Self::Certificate, Self::Salt];
+        all.into_iter().find(|one| *one as i8 == code)
+    }
+}

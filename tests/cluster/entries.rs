@@ -159,7 +159,7 @@ fn measured_once(broker: &Broker, request: &requests::Request, entries: usize) -
 /// The APIs that the broker says it serves, each with the last version.
 fn served(wire: &mut Wire) -> Vec<(i16, i16)> {
     let request = ApiVersionsRequest {
-        client_software_name: "entries".into(),
+        client_software_name: streambus_proto::in_process::OWN_SOFTWARE.into(),
         client_software_version: "1".into(),
     };
     wire.ask(&request, 3, |answer| {

@@ -112,6 +112,9 @@ requests! {
     DescribeShareGroupOffsets: DescribeShareGroupOffsetsRequest<'_> => DescribeShareGroupOffsetsResponse<'f>;
     AlterShareGroupOffsets: AlterShareGroupOffsetsRequest<'_> => AlterShareGroupOffsetsResponse<'f>;
     DeleteShareGroupOffsets: DeleteShareGroupOffsetsRequest<'_> => DeleteShareGroupOffsetsResponse<'f>;
+    LookupKey: LookupKeyRequest<'_> => LookupKeyResponse<'f>;
+    CheckLogin: CheckLoginRequest<'_> => CheckLoginResponse<'f>;
+    CheckRights: CheckRightsRequest<'_> => CheckRightsResponse;
 }
 
 /// A request ready to be sent: the written bytes, and where the caller's go in between.

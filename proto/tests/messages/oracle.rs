@@ -23,7 +23,7 @@ fn the_oracle_reads_and_writes_the_same_bytes() {
     // oracle's, and that every field has the same name and value in both.
     let mut compared = 0;
     each_version(|message, subject, version| {
-        // It has no records of coordinators.
+        // It has no records of coordinators, and none of our own APIs.
         let Some(oracle) = ORACLES.iter().find(|oracle| oracle.name == message.name) else {
             return;
         };

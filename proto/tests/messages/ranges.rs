@@ -98,7 +98,8 @@ fn all_versions_of_kafka_have_tables() {
         );
     }
     let known: Vec<i16> = KAFKA.iter().map(|row| row.0).collect();
-    let ours: Vec<i16> = ApiKey::ALL.iter().map(|api| *api as i16).collect();
+    let ours = ApiKey::ALL.iter().filter(|api| !api.is_own());
+    let ours: Vec<i16> = ours.map(|api| *api as i16).collect();
     assert_eq!(ours, known);
 }
 

@@ -100,7 +100,11 @@ macro_rules! subjects {
 macro_rules! of_apis {
     ($($name:ident)*) => {
         subjects!(OF_APIS in messages: $($name)*);
+    };
+}
 
+macro_rules! oracles {
+    ($($name:ident)*) => {
         pub(crate) const ORACLES: &[Oracle] = &[$(Oracle {
             name: messages::$name::NAME,
             versions: (
@@ -126,4 +130,5 @@ macro_rules! of_coordinators {
 }
 
 streambus_proto::every_message!(of_apis);
+streambus_proto::every_kafka_message!(oracles);
 streambus_proto::every_coordinator_message!(of_coordinators);

@@ -34,6 +34,8 @@ pub(crate) struct Conn {
     pub(crate) access: Option<Box<dyn Access>>,
     /// Whether its operations are decided or logged. If not, they cost nothing.
     pub(crate) is_watched: bool,
+    /// Whether a service of this node has opened it.
+    pub(crate) is_in_process: bool,
     /// Its way to the audit log.
     pub(crate) audit: Option<Box<ConnAudit>>,
     /// Its login, if the listener has SASL.
@@ -66,6 +68,7 @@ impl Conn {
             principal,
             access: None,
             is_watched: false,
+            is_in_process: false,
             audit: None,
             session: None,
             client_id: RefCell::new("".into()),

@@ -153,7 +153,7 @@ pub(crate) async fn dispatch(
         reply_to.version = 0;
         let versions = broker.shard.image(|image| {
             let cluster = ClusterFacts::new(image, &conn.view);
-            features::versions(ErrorCode::UnsupportedVersion, served(), cluster)
+            features::versions(ErrorCode::UnsupportedVersion, served(""), cluster)
         });
         return Ok(Answer::Now(reply_to.with(&versions)?));
     }

@@ -17,6 +17,9 @@ use crate::memtable::MemBatch;
 use crate::partition::TableRange;
 use crate::table::filter::FilterKey;
 
+/// The most headers of a hit. A compressed record may have millions, and each becomes a struct.
+const HEADERS_MAX: usize = 1_000;
+
 /// The newest record of a key.
 #[derive(Debug, Clone)]
 pub struct KeyHit {
@@ -26,7 +29,9 @@ pub struct KeyHit {
     pub timestamp: i64,
     /// Its value. `None` for a tombstone, which deletes the key.
     pub value: Option<Vec<u8>>,
-    /// The batch that contains it, for its headers, producer and transaction.
+    /// The names and values of its first 1,000 headers.
+    pub headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
+    /// The batch that contains it, for its producer and transaction.
     pub batch: Buf,
 }
 
@@ -206,6 +211,9 @@ impl Lookup<'_> {
             offset: record.offset,
             timestamp: record.timestamp,
             value: record.value.map(<[u8]>::to_vec),
+            headers: { record.headers.iter().take(HEADERS_MAX) }
+                .map(|header| (header.key.to_vec(), header.value.map(<[u8]>::to_vec)))
+                .collect(),
             batch: bytes.clone(),
         }))
     }

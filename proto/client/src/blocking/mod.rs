@@ -33,6 +33,7 @@ macro_rules! blocking {
 }
 
 mod consumers;
+mod in_process;
 mod producers;
 mod transport;
 
@@ -111,6 +112,16 @@ impl Client {
         request: &R,
     ) -> Result<Reply<R>, ClientError> {
         finish(self.driver.call(broker, request))
+    }
+
+    /// Runs calls that try again for only half a second: for what may also stay unknown.
+    pub fn impatiently<T>(&mut self, calls: impl FnOnce(&mut Client) -> T) -> T {
+        let usual = self
+            .driver
+            .set_patience(std::time::Duration::from_millis(500));
+        let done = calls(self);
+        self.driver.set_patience(usual);
+        done
     }
 
     /// See [`AsyncClient::version_of`].

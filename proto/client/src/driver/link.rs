@@ -80,7 +80,7 @@ impl Link {
 
     async fn ask_versions(&mut self) -> Result<Versions, ClientError> {
         let request = ApiVersionsRequest {
-            client_software_name: "streambus-client".into(),
+            client_software_name: streambus_proto::in_process::OWN_SOFTWARE.into(),
             client_software_version: env!("CARGO_PKG_VERSION").into(),
         };
         for version in [API_VERSIONS_FIRST, 0] {

@@ -191,6 +191,11 @@ impl AsyncClient {
         on_link!(self, broker, |link| link.version(R::KEY))
     }
 
+    /// Returns the patience before.
+    pub(crate) fn set_patience(&mut self, patience: Duration) -> Duration {
+        std::mem::replace(&mut self.config.patience, patience)
+    }
+
     /// Lets the time pass.
     async fn sleep(&self, time: Duration) {
         self.transport.sleep(time).await;

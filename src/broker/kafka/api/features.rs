@@ -176,9 +176,11 @@ mod tests {
         // version still gets the list of supported versions.
         for code in [ErrorCode::None, ErrorCode::UnsupportedVersion] {
             let (image, conn) = (crate::shard::tests::view(), conn());
-            let answer = versions(code, served(), ClusterFacts::new(&image, &conn.view));
+            let answer = versions(code, served(""), ClusterFacts::new(&image, &conn.view));
             assert_eq!(answer.error_code, i16::from(code));
-            assert_eq!(answer.api_keys.len(), TABLE.len());
+            let of_kafka = TABLE.iter().filter(|row| !row.api.is_own());
+            assert_eq!(answer.api_keys.len(), of_kafka.count());
+            assert_eq!(served("streambus-client").len(), TABLE.len());
             let finalized = answer.finalized_features.iter();
             let finalized: Vec<_> = finalized
                 .map(|feature| (feature.name.into_owned(), feature.max_version_level))
@@ -215,7 +217,7 @@ mod tests {
                 client_software_version: "4.0.1".into(),
             };
             let call = host.call(version);
-            let answer = answered(api_versions(&call, &request, served()));
+            let answer = answered(api_versions(&call, &request, served(name)));
             assert_eq!(answer.error_code, code, "{name} in version {version}");
             let kept = call.conn.to_string().ends_with(&format!(" {name} 4.0.1"));
             assert_eq!(kept, code == 0 && version >= 3, "{name}");

@@ -15,6 +15,7 @@ pub(super) mod features;
 pub(super) mod fetch;
 mod group_offsets;
 mod groups;
+mod keys;
 mod leaders;
 mod log_dirs;
 mod metadata;
@@ -25,6 +26,7 @@ mod quotas;
 mod replicas;
 mod response_room;
 mod sasl;
+mod services;
 pub(super) mod table;
 #[cfg(test)]
 pub(super) mod test_host;

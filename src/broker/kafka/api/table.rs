@@ -5,13 +5,15 @@
 //! the largest requests.
 
 use streambus_proto::api::ApiKey;
+use streambus_proto::in_process::OWN_SOFTWARE;
 use streambus_proto::messages::api_versions_response::ApiVersion;
 use streambus_proto::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use streambus_proto::wire::Array;
 
 use super::{
-    acls, cluster, configs, coordinators, features, group_offsets, groups, log_dirs, metadata,
-    offsets, quorum, quotas, replicas, sasl, topic_partitions, topics, transactions, users,
+    acls, cluster, configs, coordinators, features, group_offsets, groups, keys, log_dirs,
+    metadata, offsets, quorum, quotas, replicas, sasl, services, topic_partitions, topics,
+    transactions, users,
 };
 use crate::kafka::access::Needs::{
     self, Cluster, ClusterEither, Login, Nothing, Resources, ResourcesOr,
@@ -162,11 +164,16 @@ pub(crate) const TABLE: &[Row] = table! {
     DescribeTopicPartitions      0-0   STRUCTS  [Resources]                   InTurn topic_partitions::describe_topic_partitions;
     AddRaftVoter                 0-1   STRUCTS  [Cluster(Alter)]              InTurn quorum::add_raft_voter;
     RemoveRaftVoter              0-0   STRUCTS  [Cluster(Alter)]              InTurn quorum::remove_raft_voter;
+    LookupKey                    0-0   PLACE    [Resources]                   InTurn keys::lookup_key;
+    CheckLogin                   0-0   STRUCTS  [Login]                       InTurn services::check_login;
+    CheckRights                  0-0   STRUCTS  [Resources]                   InTurn services::check_rights;
 };
 
-/// The rows as `ApiVersions` lists them.
-pub(crate) fn served() -> Array<'static, ApiVersion> {
-    let keys = TABLE.iter().map(|row| ApiVersion {
+/// The rows as `ApiVersions` lists them for a client library. Others than ours do not see our own
+/// APIs, because they may size arrays by the highest key.
+pub(crate) fn served(software: &str) -> Array<'static, ApiVersion> {
+    let is_listed = |row: &&Row| !row.api.is_own() || software == OWN_SOFTWARE;
+    let keys = TABLE.iter().filter(is_listed).map(|row| ApiVersion {
         api_key: row.api as i16,
         min_version: row.first,
         max_version: row.last,
@@ -179,7 +186,7 @@ async fn api_versions(
     call: &Call,
     request: &ApiVersionsRequest<'_>,
 ) -> Result<ApiVersionsResponse<'static>, CloseReason> {
-    features::api_versions(call, request, served()).await
+    features::api_versions(call, request, served(&request.client_software_name)).await
 }
 
 impl Row {

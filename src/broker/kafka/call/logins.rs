@@ -20,7 +20,7 @@ const EXAMPLES_MAX: usize = 16;
 /// The shortest session, also for a token that has just expired.
 const LIFETIME_MS_MIN: u64 = 1_000;
 
-struct KnownUsers<'a>(&'a NodeView);
+pub(super) struct KnownUsers<'a>(pub(super) &'a NodeView);
 
 fn credential(stored: &StoredCredential) -> Option<Credential> {
     Some(Credential {
@@ -113,7 +113,7 @@ impl Call {
     }
 
     /// The next message for the client, or how the exchange has ended.
-    async fn step(
+    pub(super) async fn step(
         &self,
         exchange: Exchange,
         message: &[u8],

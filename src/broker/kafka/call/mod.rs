@@ -15,7 +15,7 @@
 //! | to change the metadata | `commands.rs` |
 //! | nodes and their settings | `cluster.rs` |
 //! | a decision on a right, or the ACLs | `rights.rs` |
-//! | a login, or the users | `logins.rs` |
+//! | a login, or the users | `logins.rs`, and `proofs.rs` for the callers of services |
 //! | to log a change that is no command | `audit.rs` |
 //! | to name a topic in a span | `spans.rs` |
 //! | the limits, counts and metrics of its core | `this_core.rs` |
@@ -28,6 +28,7 @@ mod group_topics;
 mod groups;
 mod logins;
 mod partitions;
+mod proofs;
 mod racks;
 mod rights;
 mod spans;

@@ -108,6 +108,12 @@ impl<H: Host> Call<H> {
         self.resolve(Operation::Delete, topic)
     }
 
+    /// Whether a resolved topic keeps the newest record of each key.
+    pub(crate) fn is_compacted(&self, topic: &Topic) -> bool {
+        self.broker
+            .image(|image| image.topic_settings(topic).cleanup_policy.compact)
+    }
+
     /// All topics that the connection may see, sorted by name.
     pub(crate) fn topics(&self) -> Vec<Rc<Topic>> {
         self.broker.image(|image| {

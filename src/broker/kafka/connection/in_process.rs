@@ -103,7 +103,8 @@ impl InProcessEntry {
                     ))
                     .detach();
                 } else {
-                    let conn = broker.conn(view.clone(), caller.1, caller.0);
+                    let mut conn = broker.conn(view.clone(), caller.1, caller.0);
+                    conn.is_in_process = true;
                     admit(&broker, Socket::InProcess(Rc::new(end)), conn, None);
                 }
                 yield_if_needed().await;

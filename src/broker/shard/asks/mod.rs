@@ -11,6 +11,7 @@ mod coordinate;
 mod delete_records;
 mod dropping_topics;
 mod find_epoch_end;
+mod find_key;
 mod find_offset;
 mod find_transactions;
 mod list_producers;
@@ -46,6 +47,7 @@ pub use coordinate::{Coordinate, CoordinatorRequest};
 pub use delete_records::DeleteRecords;
 pub use dropping_topics::DroppingTopics;
 pub use find_epoch_end::FindEpochEnd;
+pub use find_key::FindKey;
 pub use find_offset::{FindOffset, FoundOffset, LATEST};
 pub use find_transactions::{DescribeTransaction, ListTransactions};
 pub use list_producers::ListProducers;
@@ -134,6 +136,7 @@ asks! {
     DescribeTransaction(DescribeTransaction),
     DroppingTopics(DroppingTopics),
     FindEpochEnd(Vec<FindEpochEnd>),
+    FindKey(Vec<FindKey>),
     FindOffset(Vec<FindOffset>),
     AwaitStart(AwaitStart),
     ListProducers(Vec<ListProducers>),

@@ -264,7 +264,7 @@ impl Shard {
 
     /// The aborted transactions with records from `from` up to, but not including, `until`, in the
     /// order of their markers.
-    async fn aborted_between(
+    pub(super) async fn aborted_between(
         &self,
         key: PartitionKey,
         lane: &Lane,

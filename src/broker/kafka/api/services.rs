@@ -1,0 +1,80 @@
+//! `CheckLogin` and `CheckRights`, APIs of our own. With them, a service such as the REST API uses
+//! the broker's users, ACLs and audit log instead of its own.
+
+use serde_json::json;
+use streambus_proto::acl::{AclOperation, ResourceType};
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::in_process::ProofType;
+use streambus_proto::messages::{
+    CheckLoginRequest, CheckLoginResponse, CheckRightsRequest, CheckRightsResponse,
+};
+
+use super::admin::shown;
+use crate::kafka::access::{Operation, ResourceName};
+use crate::kafka::call::Call;
+use crate::kafka::close_reason::CloseReason;
+
+/// `CheckLogin`. Only for services of this node: over a socket, it would let clients try passwords
+/// on a listener without SASL, and a certificate would prove nothing.
+pub(crate) async fn check_login(
+    call: &Call,
+    request: &CheckLoginRequest<'_>,
+) -> Result<CheckLoginResponse<'static>, CloseReason> {
+    let checked = match ProofType::from_code(request.proof_type) {
+        _ if !call.conn.is_in_process => Err(ErrorCode::ClusterAuthorizationFailed),
+        None => Err(ErrorCode::InvalidRequest),
+        Some(kind) => call.check_proof(kind, &request.user, &request.proof).await,
+    };
+    Ok(checked.unwrap_or_else(|code| CheckLoginResponse {
+        error_code: code.into(),
+        ..CheckLoginResponse::default()
+    }))
+}
+
+/// `CheckRights`: whether the connection may do something. A denial is an error, counted and logged,
+/// unless the request is quiet. A service of this node may name a change for the audit log.
+pub(crate) async fn check_rights(
+    call: &Call,
+    request: &CheckRightsRequest<'_>,
+) -> Result<CheckRightsResponse, CloseReason> {
+    let decided = decide(call, request);
+    Ok(CheckRightsResponse {
+        error_code: decided.err().unwrap_or(ErrorCode::None).into(),
+        is_allowed: decided == Ok(true),
+        node: call.cluster(|cluster| cluster.node().0.into()),
+        ..CheckRightsResponse::default()
+    })
+}
+
+fn decide(call: &Call, request: &CheckRightsRequest<'_>) -> Result<bool, ErrorCode> {
+    let name = &*request.resource_name;
+    let resource = match ResourceType::from_code(request.resource_type) {
+        ResourceType::Topic => ResourceName::Topic(name),
+        ResourceType::Group => ResourceName::Group(name),
+        ResourceType::TransactionalId => ResourceName::TransactionalId(name),
+        ResourceType::Cluster => ResourceName::Cluster,
+        _ => return Err(ErrorCode::InvalidRequest),
+    };
+    let asked = AclOperation::from_code(request.operation);
+    let mut operations = resource.operations().iter().copied();
+    let operation = operations.find(|one| one.in_acls() == asked);
+    let operation = operation.ok_or(ErrorCode::InvalidRequest)?;
+    // To create or delete a topic, the same right on the cluster is enough.
+    let is_shared = matches!(resource, ResourceName::Topic(_))
+        && matches!(operation, Operation::Create | Operation::Delete);
+    let resource = if is_shared && call.may(operation, ResourceName::Cluster) {
+        ResourceName::Cluster
+    } else {
+        resource
+    };
+    if request.is_quiet {
+        return Ok(call.may(operation, resource));
+    }
+    call.authorize(operation, resource)?;
+    if let Some(change) = request.change.as_ref().filter(|_| call.conn.is_in_process) {
+        let details = || json!({ "change": shown(change) });
+        let begun = call.begin_change("alter_service", resource, details);
+        begun.map_err(|refusal| refusal.code)?.end(ErrorCode::None);
+    }
+    Ok(true)
+}
