@@ -23,6 +23,7 @@ use streambus_cli::{
     partition::PartitionCommand,
     profile::{self, ProfileCommand},
     program,
+    top::TopCommand,
     topic::TopicCommand,
     transaction::TransactionCommand,
     user::UserCommand,
@@ -77,6 +78,7 @@ enum Command {
     Profile(ProfileCommand),
     Security(SecurityCommand),
     Health(HealthCommand),
+    Top(TopCommand),
     Storage(StorageCommand),
     Perf(PerfCommand),
     Completion(CompletionCommand),
@@ -149,6 +151,7 @@ fn run(command: Command) -> ExitCode {
                 ExitCode::from(EXIT_USAGE)
             }
         },
+        Command::Top(top) => outcome(top.run().map_err(|error| error.to_string())),
         Command::Storage(storage) => storage.run(),
         Command::Perf(perf) => perf.run(),
         Command::Completion(completion) => printed(&completion.text::<Arguments>()),

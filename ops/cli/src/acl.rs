@@ -1,6 +1,6 @@
 //! `streambus acl`: creates, lists, deletes and explains ACLs.
 
-mod explain;
+pub(crate) mod explain;
 mod selection;
 
 use argh::{ArgsInfo, FromArgs};

@@ -1,12 +1,12 @@
 //! `streambus cluster`: describes the cluster, takes work from nodes, and removes them.
 
-mod config;
-mod decommission;
-mod health;
+pub(crate) mod config;
+pub(crate) mod decommission;
+pub(crate) mod health;
 mod info;
-mod maintenance;
-mod rebalance;
-mod upgrade;
+pub(crate) mod maintenance;
+pub(crate) mod rebalance;
+pub(crate) mod upgrade;
 mod voters;
 
 use argh::{ArgsInfo, FromArgs};

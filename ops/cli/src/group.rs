@@ -1,8 +1,8 @@
 //! `streambus group`: shows, moves and deletes consumer groups.
 
 mod admin;
-mod describe;
-mod seek;
+pub(crate) mod describe;
+pub(crate) mod seek;
 
 use std::collections::BTreeSet;
 

@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// The default admin address of a node.
-const ADMIN: &str = "127.0.0.1:9644";
+pub(crate) const ADMIN: &str = "127.0.0.1:9644";
 /// How long to wait for the node.
 const PATIENCE: Duration = Duration::from_secs(10);
 /// The longest response that is accepted. A report has about a kilobyte.
@@ -59,6 +59,12 @@ impl HealthCommand {
 }
 
 fn ask(admin: &str) -> Result<Value, String> {
+    let body = get(admin, "/health", ANSWER_BYTES_MAX)?;
+    serde_json::from_str(&body).map_err(|_| "its answer is no health report".to_owned())
+}
+
+/// The body of a route of the admin server that needs no login.
+pub(crate) fn get(admin: &str, path: &str, bytes_max: u64) -> Result<String, String> {
     let words = |error: std::io::Error| error.to_string();
     let secured = admin.strip_prefix("https://");
     let admin = secured
@@ -70,7 +76,7 @@ fn ask(admin: &str) -> Result<Value, String> {
     let stream = TcpStream::connect_timeout(address, PATIENCE).map_err(words)?;
     stream.set_read_timeout(Some(PATIENCE)).map_err(words)?;
     stream.set_write_timeout(Some(PATIENCE)).map_err(words)?;
-    let request = format!("GET /health HTTP/1.1\r\nHost: {admin}\r\nConnection: close\r\n\r\n");
+    let request = format!("GET {path} HTTP/1.1\r\nHost: {admin}\r\nConnection: close\r\n\r\n");
     let answer = if secured.is_some() {
         let own = crate::profile::current()
             .map_err(|error| error.to_string())?
@@ -79,9 +85,9 @@ fn ask(admin: &str) -> Result<Value, String> {
         let config = own.map_or_else(|| tls::client_from_files(None, None), Ok)?;
         let host = admin.rsplit_once(':').map_or(admin, |(host, _)| host);
         let connection = tls::connection_to(config, host).map_err(words)?;
-        exchange(StreamOwned::new(connection, stream), &request)
+        exchange(StreamOwned::new(connection, stream), &request, bytes_max)
     } else {
-        exchange(stream, &request)
+        exchange(stream, &request, bytes_max)
     };
     let answer = answer.map_err(words)?;
     let (head, body) = answer
@@ -90,13 +96,17 @@ fn ask(admin: &str) -> Result<Value, String> {
     if head.split(' ').nth(1) != Some("200") {
         return Err(format!("it answers {}", head.lines().next().unwrap_or("")));
     }
-    serde_json::from_str(body).map_err(|_| "its answer is no health report".to_owned())
+    Ok(body.to_owned())
 }
 
-fn exchange(mut stream: impl Read + Write, request: &str) -> std::io::Result<String> {
+fn exchange(
+    mut stream: impl Read + Write,
+    request: &str,
+    bytes_max: u64,
+) -> std::io::Result<String> {
     stream.write_all(request.as_bytes())?;
     let mut answer = Vec::new();
-    stream.take(ANSWER_BYTES_MAX).read_to_end(&mut answer)?;
+    stream.take(bytes_max).read_to_end(&mut answer)?;
     Ok(String::from_utf8_lossy(&answer).into_owned())
 }
 

@@ -19,7 +19,7 @@ use crate::{
 /// The distance between the broker ids of two nodes, if each core is a broker.
 const CORES_PER_NODE_MAX: i32 = 1_000;
 /// The broker setting that takes work from a node.
-pub(crate) const MAINTENANCE: &str = "node.maintenance";
+pub const MAINTENANCE: &str = "node.maintenance";
 
 /// The nodes of the cluster.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -121,10 +121,10 @@ impl DescribeNode {
 }
 
 /// All topics. `None` without a controller: a node does not describe them then.
-pub(crate) fn known_topics(
-    client: &mut Client,
-    nodes: &[Node],
-) -> Result<Option<Vec<Topic>>, CliError> {
+///
+/// # Errors
+/// If the cluster does not answer, or refuses.
+pub fn known_topics(client: &mut Client, nodes: &[Node]) -> Result<Option<Vec<Topic>>, CliError> {
     let has_controller = nodes.iter().any(|node| node.role == "controller");
     Ok(has_controller.then(|| client.list_topics()).transpose()?)
 }
@@ -153,18 +153,23 @@ fn to_table(columns: &[&str], rows: &[Value]) -> String {
 
 /// A node, running or not. A listener shows it as one broker, or each of its cores as one.
 #[derive(Debug, Clone)]
-pub(crate) struct Node {
-    pub(crate) number: i32,
+pub struct Node {
+    /// Its number.
+    pub number: i32,
     /// The ids that its brokers may have.
-    pub(crate) ids: Range<BrokerId>,
+    pub ids: Range<BrokerId>,
     /// Its brokers. Empty if it is out of service.
-    pub(crate) brokers: Vec<Broker>,
-    pub(crate) role: &'static str,
+    pub brokers: Vec<Broker>,
+    /// "controller", "voter" or "observer".
+    pub role: &'static str,
 }
 
 impl Node {
     /// All nodes, by their numbers.
-    pub(crate) fn all(client: &mut Client) -> Result<Vec<Node>, CliError> {
+    ///
+    /// # Errors
+    /// If the cluster does not answer, or refuses.
+    pub fn all(client: &mut Client) -> Result<Vec<Node>, CliError> {
         let (quorum, cluster) = (client.describe_quorum()?, client.describe_cluster()?);
         let mut firsts = [&*quorum.voters, &*quorum.observers].concat();
         firsts.sort_unstable();
@@ -202,7 +207,10 @@ impl Node {
     }
 
     /// "running", or why it should get no work.
-    pub(crate) fn state(&self, client: &mut Client) -> Result<&'static str, CliError> {
+    ///
+    /// # Errors
+    /// If the cluster does not answer, or refuses.
+    pub fn state(&self, client: &mut Client) -> Result<&'static str, CliError> {
         Ok(self.condition(client)?.0)
     }
 
@@ -244,7 +252,7 @@ impl Node {
     }
 
     /// Whether one of these brokers is this node's.
-    pub(crate) fn is_among(&self, brokers: &[BrokerId]) -> bool {
+    pub fn is_among(&self, brokers: &[BrokerId]) -> bool {
         brokers.iter().any(|id| self.ids.contains(id))
     }
 

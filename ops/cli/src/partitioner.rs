@@ -3,14 +3,14 @@
 
 /// Chooses partitions of one topic.
 #[derive(Debug)]
-pub(crate) struct Partitioner {
+pub struct Partitioner {
     partitions: usize,
     next: usize,
 }
 
 impl Partitioner {
     /// For a topic with this many partitions, at least one.
-    pub(crate) fn new(partitions: usize) -> Self {
+    pub fn new(partitions: usize) -> Self {
         assert!(partitions > 0, "a topic has partitions");
         Self {
             partitions,
@@ -18,7 +18,8 @@ impl Partitioner {
         }
     }
 
-    pub(crate) fn choose(&mut self, key: Option<&[u8]>) -> usize {
+    /// The index of the partition for a record with this key.
+    pub fn choose(&mut self, key: Option<&[u8]>) -> usize {
         if let Some(key) = key {
             // Like the Java client, drop the sign bit. Negating would fail for the smallest number.
             return (murmur2(key) & 0x7fff_ffff) as usize % self.partitions;

@@ -9,11 +9,11 @@ use streambus_proto::ids::Offset;
 use crate::time::{parse_datetime, parse_duration};
 
 /// Offsets by partition.
-pub(crate) type Offsets = BTreeMap<TopicPartition, Offset>;
+pub type Offsets = BTreeMap<TopicPartition, Offset>;
 
 /// A position: the modes of KIP-122, and the short forms of kcat and rpk.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Position {
+pub enum Position {
     /// The first record.
     Earliest,
     /// After the last record.
@@ -69,6 +69,14 @@ pub(crate) struct PartitionFacts {
 }
 
 impl Position {
+    /// Reads a position as the command line does.
+    ///
+    /// # Errors
+    /// The forms that a position may have.
+    pub fn parse(text: &str) -> Result<Position, String> {
+        Position::from_arg_value(text)
+    }
+
     /// A form without a prefix. `+5` is none: it may count from the start or from the committed
     /// offset.
     fn short(text: &str) -> Option<Self> {

@@ -23,23 +23,34 @@ const COPYING_MAX: usize = 50;
 /// How often one reassignment is asked for. That outlasts the election of a controller.
 const TRIES_MAX: usize = 40;
 
+/// Gets a line about the progress twice a second. If it returns `false`, no further partition
+/// begins to move.
+pub type Watcher<'a> = dyn FnMut(&str) -> bool + 'a;
+
+/// The watcher of a command. It prints the progress when that changes.
+pub(crate) fn printing() -> impl FnMut(&str) -> bool {
+    let mut last_shown = String::new();
+    move |line| {
+        if line != last_shown {
+            eprintln!("{line}");
+            line.clone_into(&mut last_shown);
+        }
+        true
+    }
+}
+
 /// Moves partitions until `left` returns none. It returns those that are under way too.
 pub(crate) fn carry_out(
     client: &mut Client,
+    watcher: &mut Watcher<'_>,
     mut left: impl FnMut(&Survey) -> Result<Vec<Move>, CliError>,
 ) -> Result<(), CliError> {
     let mut tries: BTreeMap<TopicPartition, usize> = BTreeMap::new();
-    let mut last_shown = String::new();
     loop {
         let survey = Survey::take(client)?;
         let left = left(&survey)?;
-        if left.is_empty() {
+        if left.is_empty() || !watcher(&progress(&survey, &left)) {
             return Ok(());
-        }
-        let line = progress(&survey, &left);
-        if line != last_shown {
-            eprintln!("{line}");
-            last_shown = line;
         }
         let mut moves = Vec::new();
         for (at, to) in next(&survey, &left) {

@@ -35,7 +35,28 @@ pub(crate) struct Surveyed {
 /// A partition, as an index into [`Survey::partitions`], and the brokers that it should be on.
 pub(crate) type Move = (usize, Vec<BrokerId>);
 
+/// A partition that a plan moves.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PlannedReassignment {
+    /// The partition.
+    pub partition: TopicPartition,
+    /// Its brokers now, or after the reassignment in progress.
+    pub from: Vec<BrokerId>,
+    /// Its brokers after the plan.
+    pub to: Vec<BrokerId>,
+}
+
 impl Survey {
+    /// Moves with the names of their partitions.
+    pub(crate) fn named(&self, moves: &[Move]) -> Vec<PlannedReassignment> {
+        let named = moves.iter().map(|(at, to)| PlannedReassignment {
+            partition: self.partitions[*at].name.clone(),
+            from: self.partitions[*at].target.clone(),
+            to: to.clone(),
+        });
+        named.collect()
+    }
+
     /// Asks the cluster.
     pub(crate) fn take(client: &mut Client) -> Result<Survey, CliError> {
         // A reassignment may begin or end in between. Its extra replicas must not count as settled.

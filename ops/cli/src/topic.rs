@@ -7,7 +7,7 @@ mod consume;
 mod consume_group;
 mod delivery;
 mod describe;
-mod factor;
+pub(crate) mod factor;
 mod layout;
 mod produce;
 mod separator;

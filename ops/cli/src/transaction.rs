@@ -1,6 +1,6 @@
 //! `streambus transaction`: shows transactions, and aborts those that hang.
 
-mod hanging;
+pub(crate) mod hanging;
 mod list;
 
 use argh::{ArgsInfo, FromArgs};

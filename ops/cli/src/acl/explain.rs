@@ -55,8 +55,11 @@ pub(super) struct Explain {
     bootstrap: String,
 }
 
-/// Whether a broker's settings make the user a super user.
-fn is_super(client: &mut Client, user: &str) -> Result<bool, CliError> {
+/// Whether a broker's settings make the user a super user. `None` if they cannot be read.
+///
+/// # Errors
+/// If the cluster does not answer, or refuses.
+pub fn is_super(client: &mut Client, user: &str) -> Result<Option<bool>, CliError> {
     let broker = client
         .describe_cluster()?
         .brokers
@@ -64,24 +67,23 @@ fn is_super(client: &mut Client, user: &str) -> Result<bool, CliError> {
         .map(|broker| broker.id);
     let settings = broker.map(|id| client.describe_configs(&ConfigResource::Broker(id), false));
     let Some(Ok(settings)) = settings else {
-        eprintln!("the super users can't be read, so only ACLs are explained");
-        return Ok(false);
+        return Ok(None);
     };
-    Ok(settings
-        .iter()
-        .any(|setting| match (&*setting.name, setting.value.as_deref()) {
+    Ok(Some(settings.iter().any(|setting| {
+        match (&*setting.name, setting.value.as_deref()) {
             (SUPER_USERS, Some(list)) => super_user_names(list).any(|name| name == user),
             (ADMIN_USER, Some(admin)) => admin == user,
             _ => false,
-        }))
+        }
+    })))
 }
 
 /// The ACL that decides. To create or delete a topic, the same right on the cluster is enough.
-fn deciding<'a>(
+pub fn deciding<'a>(
     acls: &'a [Acl],
     who: Requester<'_>,
     operation: AclOperation,
-    resource: Resource<'_>,
+    resource: (ResourceType, &str),
 ) -> Option<&'a Acl> {
     let first = |resource| applying(acls, who, operation, resource).first().copied();
     let is_shared = resource.0 == ResourceType::Topic
@@ -129,7 +131,11 @@ impl Explain {
         );
         let mut client = connect(&self.bootstrap)?;
         let acls = client.describe_acls(&AclFilter::default())?;
-        let (is_super, address) = (is_super(&mut client, user)?, self.host.into());
+        let is_super = is_super(&mut client, user)?.unwrap_or_else(|| {
+            eprintln!("the super users can't be read, so only ACLs are explained");
+            false
+        });
+        let address = self.host.into();
         let (mut text, mut objects, mut allows_all) = (String::new(), Vec::new(), true);
         for (operation, (kind, name)) in questions {
             let acl = deciding(&acls, Requester { user, address }, operation, (kind, name))

@@ -103,7 +103,7 @@ impl ClusterConfig {
 
 impl GetSettings {
     fn run(&self) -> Result<(), CliError> {
-        let mut entries = entries(&mut connect(&self.bootstrap)?, self.node)?;
+        let mut entries = entries(&mut connect(&self.bootstrap)?, self.node, false)?;
         if !self.names.is_empty() {
             let named = self.names.iter().map(|name| find(&entries, name));
             entries = named.collect::<Result<_, _>>()?;
@@ -116,7 +116,14 @@ impl GetSettings {
 }
 
 /// The settings of a node. Without one: those of the cluster, over those of the first running node.
-fn entries(client: &mut Client, node: Option<i32>) -> Result<Vec<ConfigEntry>, CliError> {
+///
+/// # Errors
+/// If the cluster does not answer, or refuses.
+pub fn entries(
+    client: &mut Client,
+    node: Option<i32>,
+    with_documentation: bool,
+) -> Result<Vec<ConfigEntry>, CliError> {
     let nodes = match node {
         Some(number) => vec![Node::find(client, number)?],
         None => Node::all(client)?,
@@ -126,9 +133,10 @@ fn entries(client: &mut Client, node: Option<i32>) -> Result<Vec<ConfigEntry>, C
             "the node does not run; `streambus node list` shows those that do".to_owned(),
         ));
     };
-    let mut entries = client.describe_configs(&ConfigResource::Broker(broker.id), false)?;
+    let mut entries =
+        client.describe_configs(&ConfigResource::Broker(broker.id), with_documentation)?;
     if node.is_none() {
-        for shared in client.describe_configs(&ConfigResource::AllBrokers, false)? {
+        for shared in client.describe_configs(&ConfigResource::AllBrokers, with_documentation)? {
             entries.retain(|entry| entry.name != shared.name);
             entries.push(shared);
         }
@@ -164,7 +172,10 @@ fn find(entries: &[ConfigEntry], name: &str) -> Result<ConfigEntry, CliError> {
 
 /// Kafka's name of a broker setting, for that name, the name in `streambus.toml`, or the name of
 /// the topic setting that it is the default of. An unknown name stays: the broker may be newer.
-fn broker_name(name: &str) -> Result<&str, CliError> {
+///
+/// # Errors
+/// If the setting is not one of brokers.
+pub fn broker_name(name: &str) -> Result<&str, CliError> {
     let in_file = || {
         let (section, key) = name.split_once('.')?;
         table::in_file(section, key)

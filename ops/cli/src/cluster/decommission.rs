@@ -6,7 +6,7 @@ use std::{
 };
 
 use argh::{ArgsInfo, FromArgs};
-use streambus_client::error::ClientError;
+use streambus_client::{blocking::Client, error::ClientError};
 use streambus_proto::error_code::ErrorCode;
 
 use super::maintenance::set_maintenance;
@@ -15,8 +15,8 @@ use crate::{
     connect::{connect, local_broker},
     node::Node,
     output::count,
-    reassign::carry_out,
-    survey::{Move, Survey},
+    reassign::{Watcher, carry_out, printing},
+    survey::{Move, PlannedReassignment, Survey},
 };
 
 /// How often to look whether a node has stopped.
@@ -82,17 +82,41 @@ impl Decommission {
         let mut client = connect(&self.bootstrap)?;
         let node = Node::find(&mut client, self.node)?;
         // Change nothing unless every partition finds a place.
-        left(&Survey::take(&mut client)?, &node)?;
+        plan_decommission(&mut client, &node)?;
         if !node.brokers.is_empty() {
             set_maintenance(&mut client, &node, true)?;
         }
-        carry_out(&mut client, |survey| left(survey, &node))?;
+        empty_node(&mut client, &node, &mut printing())?;
         eprintln!(
             "node {0} holds no partitions now; stop it, then run `streambus cluster remove {0}`",
             self.node
         );
         Ok(())
     }
+}
+
+/// The moves that would leave a node without replicas.
+///
+/// # Errors
+/// Also if a replica finds no place.
+pub fn plan_decommission(
+    client: &mut Client,
+    node: &Node,
+) -> Result<Vec<PlannedReassignment>, CliError> {
+    let survey = Survey::take(client)?;
+    Ok(survey.named(&left(&survey, node)?))
+}
+
+/// Moves all replicas away from a node, and waits for that.
+///
+/// # Errors
+/// As for [`plan_decommission`].
+pub fn empty_node(
+    client: &mut Client,
+    node: &Node,
+    watcher: &mut Watcher<'_>,
+) -> Result<(), CliError> {
+    carry_out(client, watcher, |survey| left(survey, node))
 }
 
 /// Where the partitions of a node go. One that is on its way to a dead node gets another.

@@ -67,25 +67,8 @@ impl Health {
     /// Asks the cluster. Keeps the client for the next call, unless it failed.
     fn look(&self, kept: &mut Option<Client>) -> Result<HealthReport, CliError> {
         let mut client = kept.take().map_or_else(|| connect(&self.bootstrap), Ok)?;
-        let moving = client.moving_partitions()?;
-        let nodes = Node::all(&mut client)?;
-        let topics = known_topics(&mut client, &nodes)?;
-        let mut report = HealthReport::of(topics.as_deref().unwrap_or_default());
-        for one in &moving {
-            report.moving.add(&one.partition.topic, one.partition.index);
-        }
-        for node in &nodes {
-            if node.brokers.is_empty() {
-                report.nodes_down.push(node.number);
-            } else if report.incomplete.count() > 0 && node.state(&mut client)? == "slow-disk" {
-                report.slow_disks.push(node.number);
-            }
-        }
-        if topics.is_none() {
-            let voters = nodes.iter().filter(|node| node.role == "voter");
-            report.silent_voters = Some(voters.map(|node| node.number).collect());
-        }
-        report.shortfalls = Shortfalls::of(&mut client, topics.as_deref().unwrap_or_default())?;
+        let (mut report, topics) = HealthReport::with_topics(&mut client)?;
+        report.shortfalls = Shortfalls::of(&mut client, &topics)?;
         *kept = Some(client);
         Ok(report)
     }
@@ -93,18 +76,21 @@ impl Health {
 
 /// The indexes of some partitions, by topic.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct PartitionList(BTreeMap<String, Vec<i32>>);
+pub struct PartitionList(pub BTreeMap<String, Vec<i32>>);
 
 impl PartitionList {
-    fn add(&mut self, topic: &str, index: i32) {
+    /// Adds a partition.
+    pub fn add(&mut self, topic: &str, index: i32) {
         self.0.entry(topic.to_owned()).or_default().push(index);
     }
 
-    fn count(&self) -> usize {
+    /// The number of partitions.
+    pub fn count(&self) -> usize {
         self.0.values().map(Vec::len).sum()
     }
 
-    fn to_text(&self) -> String {
+    /// The first of them, for people.
+    pub fn to_text(&self) -> String {
         let topics = self.0.iter();
         some_of(topics.map(|(topic, indexes)| format!("{topic} ({})", some_of(indexes.iter()))))
     }
@@ -120,23 +106,56 @@ fn some_of(items: impl ExactSizeIterator<Item = impl ToString>) -> String {
 
 /// What is wrong with the nodes and partitions.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct HealthReport {
-    partitions: usize,
+pub struct HealthReport {
+    /// The number of partitions.
+    pub partitions: usize,
     /// Partitions that can't be written or read.
-    leaderless: PartitionList,
+    pub leaderless: PartitionList,
     /// Partitions with replicas that lack records.
-    incomplete: PartitionList,
-    moving: PartitionList,
-    nodes_down: Vec<i32>,
+    pub incomplete: PartitionList,
+    /// Partitions that are being reassigned.
+    pub moving: PartitionList,
+    /// Nodes that are out of service.
+    pub nodes_down: Vec<i32>,
     /// Nodes whose replicas have left ISRs because of their disks.
-    slow_disks: Vec<i32>,
+    pub slow_disks: Vec<i32>,
     /// The voters, if no controller answers.
-    silent_voters: Option<Vec<i32>>,
+    pub silent_voters: Option<Vec<i32>>,
     /// They are shown, but are no trouble: a single node has them for good.
     shortfalls: Shortfalls,
 }
 
 impl HealthReport {
+    /// Asks the cluster.
+    ///
+    /// # Errors
+    /// If the cluster does not answer, or refuses.
+    pub fn new(client: &mut Client) -> Result<HealthReport, CliError> {
+        Ok(HealthReport::with_topics(client)?.0)
+    }
+
+    fn with_topics(client: &mut Client) -> Result<(HealthReport, Vec<Topic>), CliError> {
+        let moving = client.moving_partitions()?;
+        let nodes = Node::all(client)?;
+        let topics = known_topics(client, &nodes)?;
+        let mut report = HealthReport::of(topics.as_deref().unwrap_or_default());
+        for one in &moving {
+            report.moving.add(&one.partition.topic, one.partition.index);
+        }
+        for node in &nodes {
+            if node.brokers.is_empty() {
+                report.nodes_down.push(node.number);
+            } else if report.incomplete.count() > 0 && node.state(client)? == "slow-disk" {
+                report.slow_disks.push(node.number);
+            }
+        }
+        if topics.is_none() {
+            let voters = nodes.iter().filter(|node| node.role == "voter");
+            report.silent_voters = Some(voters.map(|node| node.number).collect());
+        }
+        Ok((report, topics.unwrap_or_default()))
+    }
+
     fn of(topics: &[Topic]) -> HealthReport {
         let mut report = HealthReport::default();
         for topic in topics {
@@ -153,7 +172,8 @@ impl HealthReport {
         report
     }
 
-    fn is_healthy(&self) -> bool {
+    /// Whether nothing is wrong.
+    pub fn is_healthy(&self) -> bool {
         let lists = [&self.leaderless, &self.incomplete, &self.moving];
         lists.iter().all(|list| list.count() == 0)
             && self.nodes_down.is_empty()

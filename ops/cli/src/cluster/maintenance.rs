@@ -86,11 +86,11 @@ impl Recommission {
     }
 }
 
-pub(super) fn set_maintenance(
-    client: &mut Client,
-    node: &Node,
-    is_on: bool,
-) -> Result<(), CliError> {
+/// Begins or ends the maintenance of a running node.
+///
+/// # Errors
+/// If the cluster does not answer, or refuses.
+pub fn set_maintenance(client: &mut Client, node: &Node, is_on: bool) -> Result<(), CliError> {
     if node.brokers.is_empty() {
         return Err(CliError::Refused(format!(
             "node {} is down; start it first",

@@ -16,8 +16,8 @@ use crate::{
     connect::{connect, local_broker},
     output::{count, print, table},
     partition::ids,
-    reassign::carry_out,
-    survey::{Move, Survey},
+    reassign::{Watcher, carry_out, printing},
+    survey::{Move, PlannedReassignment, Survey},
 };
 
 /// Move partitions until all nodes, and the cores of each, have equally many replicas and leaders.
@@ -40,15 +40,13 @@ impl Rebalance {
         let mut client = connect(&self.bootstrap)?;
         if !self.dry_run {
             // A plan can't use partitions that move. Those that need a dead node may never arrive.
-            carry_out(&mut client, |survey| {
+            carry_out(&mut client, &mut printing(), |survey| {
                 Ok(survey.with_waiting(Vec::new(), |partition| {
                     partition.has_leader && !partition.replicas.iter().any(|id| survey.is_down(*id))
                 }))
             })?;
         }
-        let mut survey = Survey::take(&mut client)?;
-        survey.layout.may_change_cores = may_change_cores(&mut client, &survey)?;
-        let plan = RebalancePlan::of(&survey);
+        let plan = RebalancePlan::new(&mut client)?;
         let text = match self.format {
             Format::Text => plan.to_text(),
             Format::Json => format!("{}\n", plan.to_json(self.dry_run)),
@@ -63,7 +61,7 @@ impl Rebalance {
         } else if self.dry_run {
             eprintln!("{moves} would move; run it without --dry-run");
         } else {
-            plan.apply(&mut client)?;
+            plan.apply(&mut client, &mut printing())?;
             eprintln!("{moves} moved");
         }
         Ok(())
@@ -80,24 +78,40 @@ fn may_change_cores(client: &mut Client, survey: &Survey) -> Result<bool, CliErr
     Ok(version.is_some_and(|version| version.finalized >= 2))
 }
 
-struct RebalancePlan<'a> {
-    survey: &'a Survey,
+/// The moves that make a cluster even.
+pub struct RebalancePlan {
+    survey: Survey,
     moves: Vec<Move>,
     after: ClusterLayout,
 }
 
-impl RebalancePlan<'_> {
-    fn of(survey: &Survey) -> RebalancePlan<'_> {
+impl RebalancePlan {
+    /// Plans for the cluster as it is now.
+    ///
+    /// # Errors
+    /// If the cluster does not answer, or refuses.
+    pub fn new(client: &mut Client) -> Result<RebalancePlan, CliError> {
+        let mut survey = Survey::take(client)?;
+        survey.layout.may_change_cores = may_change_cores(client, &survey)?;
+        Ok(RebalancePlan::of(survey))
+    }
+
+    fn of(survey: Survey) -> RebalancePlan {
         let planned = survey.layout.rebalanced(usize::MAX);
         RebalancePlan {
-            survey,
             after: survey.layout.after(&planned),
             moves: survey.moves(planned),
+            survey,
         }
     }
 
+    /// The partitions that move.
+    pub fn reassignments(&self) -> Vec<PlannedReassignment> {
+        self.survey.named(&self.moves)
+    }
+
     /// The number of each node, and the loads of its cores before and after.
-    fn nodes(&self) -> impl Iterator<Item = (i32, [Vec<Load>; 2])> {
+    pub fn nodes(&self) -> impl Iterator<Item = (i32, [Vec<Load>; 2])> {
         let before = self.survey.layout.loads().into_iter();
         let loads = before.zip(self.after.loads()).map(<[_; 2]>::from);
         self.survey.nodes.iter().map(|node| node.number).zip(loads)
@@ -158,8 +172,8 @@ impl RebalancePlan<'_> {
     }
 
     /// What the plan leaves alone, and why.
-    fn exceptions(&self) -> Vec<String> {
-        let Survey { nodes, layout, .. } = self.survey;
+    pub fn exceptions(&self) -> Vec<String> {
+        let Survey { nodes, layout, .. } = &self.survey;
         let closed = nodes
             .iter()
             .zip(&layout.nodes)
@@ -182,13 +196,17 @@ impl RebalancePlan<'_> {
         lines
     }
 
-    fn apply(&self, client: &mut Client) -> Result<(), CliError> {
+    /// Moves the partitions, and waits for that.
+    ///
+    /// # Errors
+    /// Also if a node of the plan goes down.
+    pub fn apply(&self, client: &mut Client, watcher: &mut Watcher<'_>) -> Result<(), CliError> {
         let wanted = self.moves.iter().map(|(at, to)| {
             let partition = &self.survey.partitions[*at];
             (&partition.name, (&partition.target, to))
         });
         let wanted: BTreeMap<_, _> = wanted.collect();
-        carry_out(client, |now| {
+        carry_out(client, watcher, |now| {
             let mut left = Vec::new();
             for (at, partition) in now.partitions.iter().enumerate() {
                 let Some((from, to)) = wanted.get(&partition.name).copied() else {
@@ -234,7 +252,7 @@ mod tests {
         // Proves both forms (golden). Node 2 is down.
         let on = |replicas| [replicas, &[][..], &[]];
         let survey = survey(&[1, 1, 0], &[on(&[0]), on(&[0]), on(&[2_000])]);
-        let plan = RebalancePlan::of(&survey);
+        let plan = RebalancePlan::of(survey);
         let text = "TOPIC  PARTITION  FROM  TO\nt      0          0     1000\n\n\
                     NODE  REPLICAS  LEADERS\n0     2 -> 1    2 -> 1\n1     0 -> 1    0 -> 1\n\
                     2     1 -> 1    1 -> 1\n";

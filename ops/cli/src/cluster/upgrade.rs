@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// The feature that stands for the version of a cluster.
-pub(super) const VERSION: &str = "streambus.version";
+pub const VERSION: &str = "streambus.version";
 
 /// The version of the cluster, during and after a rolling upgrade.
 #[derive(FromArgs, ArgsInfo, Debug)]

@@ -71,19 +71,20 @@ fn describe(client: &mut Client, id: &str, format: Format) -> Result<String, Cli
 
 /// The progress of a group in a partition.
 #[derive(Debug, PartialEq, Eq)]
-struct GroupProgress {
-    partition: TopicPartition,
+pub struct GroupProgress {
+    /// The partition.
+    pub partition: TopicPartition,
     /// The next offset that the group will consume. `None` if it has committed none.
-    committed: Option<i64>,
+    pub committed: Option<i64>,
     /// The offset after the last record. `None` if the partition no longer exists.
-    latest: Option<i64>,
+    pub latest: Option<i64>,
     /// The member that consumes it.
-    member: Option<String>,
+    pub member: Option<String>,
 }
 
 impl GroupProgress {
     /// The number of records that the group has not consumed yet.
-    fn lag(&self) -> Option<u64> {
+    pub fn lag(&self) -> Option<u64> {
         let behind = self.latest?.saturating_sub(self.committed?);
         // If a topic was deleted and created again, its end may be before the committed offset.
         Some(u64::try_from(behind).unwrap_or(0))
@@ -91,7 +92,11 @@ impl GroupProgress {
 }
 
 /// The partitions with committed offsets or with a member, sorted.
-fn progress(group: &GroupDescription, committed: &Offsets, latest: &Offsets) -> Vec<GroupProgress> {
+pub fn progress(
+    group: &GroupDescription,
+    committed: &Offsets,
+    latest: &Offsets,
+) -> Vec<GroupProgress> {
     let mut readers: BTreeMap<&TopicPartition, Option<&str>> =
         committed.keys().map(|name| (name, None)).collect();
     for member in &group.members {
@@ -111,7 +116,7 @@ fn progress(group: &GroupDescription, committed: &Offsets, latest: &Offsets) -> 
 }
 
 /// The total lag of all partitions, and the largest single one. `None` if no partition has a lag.
-fn lags(progress: &[GroupProgress]) -> Option<(u64, u64)> {
+pub fn lags(progress: &[GroupProgress]) -> Option<(u64, u64)> {
     let lags = progress.iter().filter_map(GroupProgress::lag);
     lags.clone().max().map(|max| (lags.sum(), max))
 }

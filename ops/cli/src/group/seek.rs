@@ -53,10 +53,13 @@ pub(super) struct Seek {
 
 /// The old and new offset of a partition.
 #[derive(Debug, PartialEq, Eq)]
-struct OffsetChange {
-    partition: TopicPartition,
-    before: Option<Offset>,
-    after: Offset,
+pub struct OffsetChange {
+    /// The partition.
+    pub partition: TopicPartition,
+    /// The committed offset.
+    pub before: Option<Offset>,
+    /// The new one, which is in the partition.
+    pub after: Offset,
 }
 
 impl Seek {
@@ -67,13 +70,20 @@ impl Seek {
         };
         self.check_flags()?;
         let mut client = connect(&self.bootstrap)?;
-        self.check_unused(&mut client)?;
+        check_unused(&mut client, &self.group)?;
         let committed = client.committed_offsets(&self.group)?;
         let partitions = match &from_file {
             Some(offsets) => offsets_file::partitions(&mut client, offsets)?,
             None => self.partitions(&mut client, &committed)?,
         };
-        let changes = self.changes(&mut client, &partitions, &committed, from_file)?;
+        let changes = changes(
+            &self.to,
+            &mut client,
+            &partitions,
+            &committed,
+            from_file,
+            &mut |line| eprintln!("{line}"),
+        )?;
         if !self.dry_run {
             let offsets = changes.iter().map(|to| (to.partition.clone(), to.after));
             client
@@ -100,21 +110,6 @@ impl Seek {
             return Ok(());
         };
         Err(CliError::Refused(refused.to_owned()))
-    }
-
-    /// Refuses a group that has members. The broker would refuse it too, but a dry run does not ask
-    /// the broker.
-    fn check_unused(&self, client: &mut Client) -> Result<(), CliError> {
-        match client.describe_group(&self.group) {
-            Ok(group) if group.members.is_empty() => Ok(()),
-            Ok(_) => Err(in_use(&self.group)),
-            Err(ClientError::Refused { refusal, .. })
-                if refusal.code == ErrorCode::GroupIdNotFound =>
-            {
-                Ok(())
-            }
-            Err(error) => Err(error.into()),
-        }
     }
 
     /// The partitions of the named topics, or all partitions with committed offsets.
@@ -147,39 +142,60 @@ impl Seek {
         }
         Ok(partitions.into_iter().collect())
     }
+}
 
-    fn changes(
-        &self,
-        client: &mut Client,
-        partitions: &[TopicPartition],
-        committed: &Offsets,
-        from_file: Option<Offsets>,
-    ) -> Result<Vec<OffsetChange>, CliError> {
-        let names = partitions.iter().collect();
-        let earliest = list_offsets(client, &names, OffsetSpec::Earliest)?;
-        let latest = list_offsets(client, &names, OffsetSpec::Latest)?;
-        let found = match &self.to {
-            Position::Time(ms) => list_offsets(client, &names, OffsetSpec::Timestamp(*ms))?,
-            Position::Ago(ms) => list_offsets(client, &names, OffsetSpec::Timestamp(ago(*ms)))?,
-            _ => from_file.unwrap_or_default(),
-        };
-        let mut changes = Vec::with_capacity(partitions.len());
-        for partition in partitions {
-            // The group may still have offsets of a deleted topic. Skip them.
-            let (Some(earliest), Some(latest)) = (earliest.get(partition), latest.get(partition))
-            else {
-                continue;
-            };
-            let known = PartitionFacts {
-                earliest: *earliest,
-                latest: *latest,
-                committed: committed.get(partition).copied(),
-                found: found.get(partition).copied(),
-            };
-            changes.push(plan(&self.to, partition, &known)?);
+/// Refuses a group that has members. The broker would refuse it too, but a dry run does not ask
+/// the broker.
+///
+/// # Errors
+/// If it has members.
+pub fn check_unused(client: &mut Client, id: &str) -> Result<(), CliError> {
+    match client.describe_group(id) {
+        Ok(group) if group.members.is_empty() => Ok(()),
+        Ok(_) => Err(in_use(id)),
+        Err(ClientError::Refused { refusal, .. }) if refusal.code == ErrorCode::GroupIdNotFound => {
+            Ok(())
         }
-        Ok(changes)
+        Err(error) => Err(error.into()),
     }
+}
+
+/// The offsets at a position. `note` learns of each that had to be moved into its partition.
+///
+/// # Errors
+/// If the cluster does not answer, or refuses.
+pub fn changes(
+    to: &Position,
+    client: &mut Client,
+    partitions: &[TopicPartition],
+    committed: &Offsets,
+    from_file: Option<Offsets>,
+    note: &mut dyn FnMut(String),
+) -> Result<Vec<OffsetChange>, CliError> {
+    let names = partitions.iter().collect();
+    let earliest = list_offsets(client, &names, OffsetSpec::Earliest)?;
+    let latest = list_offsets(client, &names, OffsetSpec::Latest)?;
+    let found = match to {
+        Position::Time(ms) => list_offsets(client, &names, OffsetSpec::Timestamp(*ms))?,
+        Position::Ago(ms) => list_offsets(client, &names, OffsetSpec::Timestamp(ago(*ms)))?,
+        _ => from_file.unwrap_or_default(),
+    };
+    let mut changes = Vec::with_capacity(partitions.len());
+    for partition in partitions {
+        // The group may still have offsets of a deleted topic. Skip them.
+        let (Some(earliest), Some(latest)) = (earliest.get(partition), latest.get(partition))
+        else {
+            continue;
+        };
+        let known = PartitionFacts {
+            earliest: *earliest,
+            latest: *latest,
+            committed: committed.get(partition).copied(),
+            found: found.get(partition).copied(),
+        };
+        changes.push(plan(to, partition, &known, note)?);
+    }
+    Ok(changes)
 }
 
 /// Finds the new offset of a partition.
@@ -187,6 +203,7 @@ fn plan(
     position: &Position,
     partition: &TopicPartition,
     known: &PartitionFacts,
+    note: &mut dyn FnMut(String),
 ) -> Result<OffsetChange, CliError> {
     let wanted = position.offset(known).ok_or_else(|| {
         CliError::Refused(format!(
@@ -195,10 +212,10 @@ fn plan(
     })?;
     let after = known.closest(wanted);
     if after != wanted {
-        eprintln!(
+        note(format!(
             "offset {} is not in {partition}, which has {} to {}: {} is taken",
             wanted.0, known.earliest.0, known.latest.0, after.0
-        );
+        ));
     }
     Ok(OffsetChange {
         partition: partition.clone(),
@@ -270,7 +287,7 @@ mod tests {
             found: None,
         };
         let partition = TopicPartition::new("orders", 1);
-        let refused = plan(&Position::ShiftBy(1), &partition, &known).unwrap_err();
+        let refused = plan(&Position::ShiftBy(1), &partition, &known, &mut drop).unwrap_err();
         assert!(refused.to_string().ends_with("no offset of orders-1"));
     }
 }

@@ -144,7 +144,12 @@ impl Alter {
             client.create_partitions(&self.name, partitions, &[])?;
         }
         if let Some(replicas) = self.replication_factor {
-            factor::change(&mut client, &self.name, replicas)?;
+            factor::change(
+                &mut client,
+                &self.name,
+                replicas,
+                &mut crate::reassign::printing(),
+            )?;
         }
         eprintln!("topic {} altered", self.name);
         Ok(())

@@ -7,18 +7,29 @@ use crate::{
     CliError,
     connect::find_topic,
     output::count,
-    reassign::carry_out,
+    reassign::{Watcher, carry_out},
     survey::{Move, Survey},
 };
 
 /// Checks that a topic can get this many replicas.
-pub(super) fn check(client: &mut Client, topic: &str, factor: i16) -> Result<(), CliError> {
+///
+/// # Errors
+/// Why it cannot.
+pub fn check(client: &mut Client, topic: &str, factor: i16) -> Result<(), CliError> {
     find_topic(client, topic)?;
     left(&Survey::take(client)?, topic, factor).map(drop)
 }
 
 /// Adds or removes replicas, and waits until that is done.
-pub(super) fn change(client: &mut Client, topic: &str, factor: i16) -> Result<(), CliError> {
+///
+/// # Errors
+/// As for [`check`].
+pub fn change(
+    client: &mut Client,
+    topic: &str,
+    factor: i16,
+    watcher: &mut Watcher<'_>,
+) -> Result<(), CliError> {
     let wanted = client.wanted_replicas(&[topic])?.remove(topic);
     if wanted > usize::try_from(factor).ok() {
         // Otherwise the controller would add replicas as nodes join.
@@ -28,7 +39,7 @@ pub(super) fn change(client: &mut Client, topic: &str, factor: i16) -> Result<()
         };
         client.alter_configs(&ConfigResource::Topic(topic.to_owned()), &[end], false)?;
     }
-    carry_out(client, |survey| left(survey, topic, factor))
+    carry_out(client, watcher, |survey| left(survey, topic, factor))
 }
 
 fn left(survey: &Survey, topic: &str, factor: i16) -> Result<Vec<Move>, CliError> {

@@ -10,6 +10,7 @@ use streambus_client::{
     blocking::{Client, OpenTransaction, TransactionDescription, TransactionFilter},
     error::ClientError,
     partition::TopicPartition,
+    router::Topic,
 };
 use streambus_proto::{error_code::ErrorCode, ids::ProducerId};
 
@@ -52,15 +53,7 @@ impl FindHanging {
             let found = names.into_iter().map(|name| find_topic(&mut client, name));
             found.collect::<Result<_, _>>()?
         };
-        let partitions = topics.iter().flat_map(|topic| {
-            let indexes = topic.partitions.keys();
-            indexes.map(|index| TopicPartition::new(topic.name.clone(), *index))
-        });
-        let partitions: Vec<_> = partitions.collect();
-        let last_write_ms = ago(self.older_than.ms);
-        let mut open = client.open_transactions(&partitions)?;
-        open.retain(|open| open.last_write_ms <= last_write_ms);
-        let hanging = hanging(&mut client, open)?;
+        let hanging = find_hanging(&mut client, &topics, self.older_than.ms)?;
         let goes_on = print(&shown(&hanging, ago(0), self.format)).map_err(CliError::Output)?;
         if let Some(first) = hanging
             .first()
@@ -79,6 +72,26 @@ impl FindHanging {
         }
         Ok(())
     }
+}
+
+/// The hanging transactions of these topics that have not written for this long.
+///
+/// # Errors
+/// If the cluster does not answer, or refuses.
+pub fn find_hanging(
+    client: &mut Client,
+    topics: &[Topic],
+    older_than_ms: u64,
+) -> Result<Vec<OpenTransaction>, CliError> {
+    let partitions = topics.iter().flat_map(|topic| {
+        let indexes = topic.partitions.keys();
+        indexes.map(|index| TopicPartition::new(topic.name.clone(), *index))
+    });
+    let partitions: Vec<_> = partitions.collect();
+    let last_write_ms = ago(older_than_ms);
+    let mut open = client.open_transactions(&partitions)?;
+    open.retain(|open| open.last_write_ms <= last_write_ms);
+    hanging(client, open)
 }
 
 /// The transactions in `open` that no coordinator will end.
@@ -189,25 +202,38 @@ impl Abort {
             return Err(no_partition(&self.topic, self.partition, count));
         }
         let partition = TopicPartition::new(topic.name, self.partition);
-        let mut open = client.open_transactions(std::slice::from_ref(&partition))?;
-        open.retain(|open| open.producer.0 == self.producer);
-        let Some(hanging) = open.first() else {
-            return Err(CliError::Refused(format!(
-                "producer {} has no transaction open in {partition}; `streambus transaction find-hanging {}` shows \
-                 those that hang",
-                self.producer, self.topic
-            )));
-        };
-        let known = known_to_coordinators(&mut client, &open)?;
-        if let Some(known) = known.iter().find(|known| ends(known, hanging)) {
-            return Err(in_hand(known));
-        }
-        client.abort_in_partition(hanging)?;
+        let hanging = hanging_of(&mut client, &partition, self.producer)?;
+        client.abort_in_partition(&hanging)?;
         eprintln!(
             "transaction of producer {} in {partition} aborted",
             self.producer
         );
         Ok(())
+    }
+}
+
+/// The transaction of a producer that hangs in a partition.
+///
+/// # Errors
+/// Also if the producer has none open there, or if its coordinator will end it.
+pub fn hanging_of(
+    client: &mut Client,
+    partition: &TopicPartition,
+    producer: i64,
+) -> Result<OpenTransaction, CliError> {
+    let mut open = client.open_transactions(std::slice::from_ref(partition))?;
+    open.retain(|open| open.producer.0 == producer);
+    let Some(hanging) = open.first() else {
+        return Err(CliError::Refused(format!(
+            "producer {producer} has no transaction open in {partition}; `streambus transaction find-hanging {}` shows \
+             those that hang",
+            partition.topic
+        )));
+    };
+    let known = known_to_coordinators(client, &open)?;
+    match known.iter().find(|known| ends(known, hanging)) {
+        Some(known) => Err(in_hand(known)),
+        None => Ok(hanging.clone()),
     }
 }
 
