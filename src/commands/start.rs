@@ -7,7 +7,7 @@ use streambus::{
     config::{CorePlan, LoadedConfig},
     node::{self, NodeHandles, Ready, Services},
 };
-use streambus_admin::{CurrentTls, Handles, OpsConfig, axum::Router};
+use streambus_admin::{CurrentTls, Handles, OpsConfig};
 use streambus_cli::{
     output::{count, print},
     program,
@@ -115,11 +115,18 @@ fn start_services(
     let config = OpsConfig {
         admin_address: node.admin_address,
     };
+    let gate = streambus_api::Gate::new(settings, node.in_process.clone());
+    let api = streambus_api::router(
+        settings,
+        &gate,
+        node.in_process.clone(),
+        node.health.clone(),
+    );
     let handles = Handles {
         registry: node.registry,
         health: node.health,
         log_lines_dropped: Some(log_lines_dropped),
-        routes: traced(Router::new().merge(debug.routes())),
+        routes: traced(api.merge(gate.guard_for_admins(debug.routes()))),
         tls: node
             .admin_tls
             .map(|tls| Box::new(move || tls.config()) as CurrentTls),

@@ -156,14 +156,38 @@ impl ListenerConfig {
     }
 }
 
+choice! {
+    /// What a caller without a login may do over HTTP.
+    pub enum AnonymousAccess {
+        /// Nothing if the node has logins or ACLs. Otherwise everything on a loopback address, and
+        /// reading on any other.
+        Auto = "auto",
+        /// Nothing.
+        Refuse = "refuse",
+        /// Read.
+        Read = "read",
+        /// Read and change.
+        Change = "change",
+    }
+}
+
 section! {
-    /// The admin HTTP server: metrics and health.
+    /// The admin HTTP server: metrics, health and the REST API.
     pub struct AdminConfig in "admin" {
         /// Whether the server runs.
         enabled: bool = true, Any, File, Tested("without_an_address_nothing_listens");
         /// Its address, as ADDRESS:PORT; port 0 lets the system choose.
         address: String = "127.0.0.1:9644".to_owned(), TextBytes(HOST_BYTES_MAX + 6), File,
             Tested("a_busy_port_is_one_line_with_a_remedy");
+        /// What a caller of the REST API may do without a login: "refuse", "read" or "change". ACLs
+        /// apply too. "auto" refuses if the node has logins or ACLs; otherwise it allows changes
+        /// only on a loopback address. Health and metrics never need a login.
+        anonymous: AnonymousAccess = AnonymousAccess::Auto, OneOf(AnonymousAccess::NAMES), File,
+            Tested("who_needs_a_login_follows_from_the_settings");
+        /// Further names under which browsers reach the server, as HOST or HOST:PORT. Addresses,
+        /// localhost and the advertised hosts need no entry. Pages of these names may call the API.
+        hosts: TextList = TextList(Vec::new()), Any, File,
+            Tested("pages_of_other_sites_and_rebound_names_are_refused");
         /// The server's certificate and its chain, as PEM. With it, the server speaks only HTTPS.
         tls_cert_file: Option<String> = None, TextBytes(PATH_BYTES_MAX), File,
             Tested("the_admin_port_speaks_https");

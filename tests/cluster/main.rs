@@ -4,6 +4,7 @@
 
 mod addresses;
 mod admin;
+mod api;
 mod cli;
 mod cores;
 mod crash;

@@ -2,7 +2,6 @@
 
 use std::{
     io,
-    net::SocketAddr,
     pin::Pin,
     sync::Arc,
     task::{Context, Poll, ready},
@@ -19,13 +18,14 @@ use tokio::{
 
 use tokio_rustls::{TlsAcceptor, rustls::ServerConfig};
 
+use crate::Peer;
 use crate::https::{Bytes, Https};
 
 /// Returns the settings of TLS for the next connection. They change when a certificate does.
 pub type CurrentTls = Box<dyn Fn() -> Arc<ServerConfig> + Send>;
 
 /// The most connections at a time. More than monitoring and people need; further ones wait.
-const CONNECTIONS_MAX: usize = 64;
+pub(crate) const CONNECTIONS_MAX: usize = 64;
 /// A connection is closed after this time without a byte in either direction.
 const SILENCE_MAX: Duration = Duration::from_mins(1);
 /// A connection is closed after this time in any case, so that a slow client cannot keep it
@@ -42,20 +42,24 @@ pub(crate) struct Admission {
 }
 
 impl Admission {
-    pub(crate) fn new(listener: TcpListener, tls: Option<CurrentTls>) -> Self {
+    pub(crate) fn new(
+        listener: TcpListener,
+        tls: Option<CurrentTls>,
+        connections_max: usize,
+    ) -> Self {
         Self {
             tls,
             listener,
-            places: Arc::new(Semaphore::new(CONNECTIONS_MAX)),
+            places: Arc::new(Semaphore::new(connections_max)),
         }
     }
 }
 
 impl Listener for Admission {
     type Io = AdmittedStream;
-    type Addr = SocketAddr;
+    type Addr = Peer;
 
-    async fn accept(&mut self) -> (AdmittedStream, SocketAddr) {
+    async fn accept(&mut self) -> (AdmittedStream, Peer) {
         loop {
             // The semaphore is never closed, so this always succeeds.
             let Ok(place) = self.places.clone().acquire_owned().await else {
@@ -63,13 +67,17 @@ impl Listener for Admission {
             };
             match self.listener.accept().await {
                 Ok((stream, address)) => {
+                    // Otherwise a body that follows its headers waits for an acknowledgement.
+                    let _ = stream.set_nodelay(true);
+                    let peer = Peer::new(address, self.tls.is_some());
                     let stream: Box<dyn Bytes> = match &self.tls {
                         Some(tls) => {
-                            Box::new(Https::Shaking(TlsAcceptor::from(tls()).accept(stream)))
+                            let accept = TlsAcceptor::from(tls()).accept(stream);
+                            Box::new(Https::Shaking(accept, Arc::clone(&peer.certificate)))
                         }
                         None => Box::new(stream),
                     };
-                    return (AdmittedStream::new(stream, place), address);
+                    return (AdmittedStream::new(stream, place), peer);
                 }
                 Err(error) => {
                     tracing::warn!(%error, "admin connection not accepted");
@@ -79,8 +87,8 @@ impl Listener for Admission {
         }
     }
 
-    fn local_addr(&self) -> io::Result<SocketAddr> {
-        self.listener.local_addr()
+    fn local_addr(&self) -> io::Result<Peer> {
+        Ok(Peer::new(self.listener.local_addr()?, self.tls.is_some()))
     }
 }
 

@@ -74,7 +74,7 @@ fn verdict(admin: &Admin, good: bool) -> Response {
 
 async fn no_such_address(uri: Uri) -> Response {
     let message = format!(
-        "no such address: {}; use /metrics, /health, /health/live and /health/ready",
+        "no such address: {}; use /metrics, /health, /health/live and /health/ready, or see /api/v1/openapi.json",
         uri.path()
     );
     error(StatusCode::NOT_FOUND, "not_found", &message)

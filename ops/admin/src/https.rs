@@ -2,6 +2,7 @@
 
 use std::io;
 use std::pin::Pin;
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -15,7 +16,8 @@ pub(crate) trait Bytes: AsyncRead + AsyncWrite + Unpin + Send {}
 impl<T: AsyncRead + AsyncWrite + Unpin + Send> Bytes for T {}
 
 pub(crate) enum Https {
-    Shaking(Accept<TcpStream>),
+    /// With the place for the client's certificate.
+    Shaking(Accept<TcpStream>, Arc<OnceLock<Vec<u8>>>),
     Open(TlsStream<TcpStream>),
     Failed,
 }
@@ -25,14 +27,20 @@ impl Https {
         &mut self,
         context: &mut Context<'_>,
     ) -> Poll<io::Result<Pin<&mut TlsStream<TcpStream>>>> {
-        if let Https::Shaking(accept) = self {
+        if let Https::Shaking(accept, certificate) = self {
             let shaken = ready!(Pin::new(accept).poll(context));
+            let shown = shaken
+                .iter()
+                .filter_map(|it| it.get_ref().1.peer_certificates());
+            if let Some(own) = shown.flatten().next() {
+                certificate.get_or_init(|| own.to_vec());
+            }
             *self = Https::Failed;
             *self = Https::Open(shaken?);
         }
         Poll::Ready(match self {
             Https::Open(stream) => Ok(Pin::new(stream)),
-            Https::Shaking(_) | Https::Failed => Err(io::ErrorKind::NotConnected.into()),
+            Https::Shaking(..) | Https::Failed => Err(io::ErrorKind::NotConnected.into()),
         })
     }
 }

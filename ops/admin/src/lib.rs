@@ -6,6 +6,7 @@ mod error;
 mod health_report;
 mod http;
 mod https;
+mod peer;
 mod thread;
 
 pub use admission::CurrentTls;
@@ -13,4 +14,5 @@ pub use admission::CurrentTls;
 pub use axum;
 pub use error::OpsError;
 pub use http::error as error_response;
-pub use thread::{Handles, OpsConfig, OpsThread, start};
+pub use peer::Peer;
+pub use thread::{Handles, OpsConfig, OpsThread, serve_apart, start};

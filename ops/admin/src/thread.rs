@@ -17,8 +17,8 @@ use streambus_telemetry::{
 use tokio::{runtime::Runtime, sync::oneshot};
 
 use crate::{
-    OpsError,
-    admission::{Admission, CurrentTls},
+    OpsError, Peer,
+    admission::{Admission, CONNECTIONS_MAX, CurrentTls},
     http::{self, Admin},
 };
 
@@ -94,34 +94,65 @@ impl Drop for OpsThread {
 /// # Panics
 /// If a mounted route has the path and method of one of the server's own.
 pub fn start(config: &OpsConfig, handles: Handles) -> Result<OpsThread, OpsError> {
-    let listener = config.admin_address.map(bind).transpose()?;
-    let admin_address = listener.as_ref().map(|(_, address)| *address);
-    let thread_error = |source| OpsError::Thread {
-        name: "ops",
-        source,
-    };
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_io()
-        .enable_time()
-        .build()
-        .map_err(thread_error)?;
     let admin = Arc::new(Admin {
         registry: handles.registry,
         health: handles.health,
         log_lines_dropped: handles.log_lines_dropped,
     });
     let router = http::router(Arc::clone(&admin), handles.routes);
-    let (tls, (stop, stopped)) = (handles.tls, oneshot::channel());
+    let port = config
+        .admin_address
+        .map(|address| (address, CONNECTIONS_MAX));
+    spawn("ops", port, router, handles.tls, Some(admin))
+}
+
+/// Serves a router on a port and a thread of its own, with the timeouts of the admin port.
+///
+/// # Errors
+/// As for [`start`].
+pub fn serve_apart(
+    name: &'static str,
+    address: SocketAddr,
+    router: Router,
+    tls: Option<CurrentTls>,
+    connections_max: usize,
+) -> Result<OpsThread, OpsError> {
+    spawn(name, Some((address, connections_max)), router, tls, None)
+}
+
+/// `port` is the address, and the most connections. With `admin`, the thread also watches the cores.
+fn spawn(
+    name: &'static str,
+    port: Option<(SocketAddr, usize)>,
+    router: Router,
+    tls: Option<CurrentTls>,
+    admin: Option<Arc<Admin>>,
+) -> Result<OpsThread, OpsError> {
+    let (address, connections_max) = port.unzip();
+    let listener = address.map(bind).transpose()?;
+    let admin_address = listener.as_ref().map(|(_, address)| *address);
+    let thread_error = |source| OpsError::Thread { name, source };
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .thread_name(format!("{name}-work"))
+        .enable_io()
+        .enable_time()
+        .build()
+        .map_err(thread_error)?;
+    let (stop, stopped) = oneshot::channel();
     let thread = thread::Builder::new()
-        .name("ops".to_owned())
+        .name(name.to_owned())
         .spawn(move || {
             run(
                 &runtime,
-                listener.map(|(listener, _)| (listener, tls)),
+                listener
+                    .zip(connections_max)
+                    .map(|((listener, _), max)| (listener, tls, max)),
                 admin,
                 router,
                 stopped,
             );
+            // Blocking work may wait for a core that has ended.
+            runtime.shutdown_background();
         })
         .map_err(thread_error)?;
     Ok(OpsThread {
@@ -144,18 +175,20 @@ fn bind(address: SocketAddr) -> Result<(TcpListener, SocketAddr), OpsError> {
 
 fn run(
     runtime: &Runtime,
-    listener: Option<(TcpListener, Option<CurrentTls>)>,
-    admin: Arc<Admin>,
+    listener: Option<(TcpListener, Option<CurrentTls>, usize)>,
+    admin: Option<Arc<Admin>>,
     router: Router,
     stopped: oneshot::Receiver<()>,
 ) {
     runtime.block_on(async {
-        let watching = tokio::spawn(watch(admin));
+        let watching = admin.map(|admin| tokio::spawn(watch(admin)));
         let (stop_http, http_stopped) = oneshot::channel();
         let serving = tokio::spawn(serve(listener, router, http_stopped));
         // An error means that the sender was dropped, which also means stop.
         let _ = stopped.await;
-        watching.abort();
+        if let Some(watching) = watching {
+            watching.abort();
+        }
         let _ = stop_http.send(());
         if tokio::time::timeout(STOP_TIMEOUT, serving).await.is_err() {
             tracing::warn!("admin requests in progress were cut off");
@@ -164,15 +197,15 @@ fn run(
 }
 
 async fn serve(
-    listener: Option<(TcpListener, Option<CurrentTls>)>,
+    listener: Option<(TcpListener, Option<CurrentTls>, usize)>,
     router: Router,
     stopped: oneshot::Receiver<()>,
 ) {
-    let Some((listener, tls)) = listener else {
+    let Some((listener, tls, connections_max)) = listener else {
         return;
     };
     let listener = match tokio::net::TcpListener::from_std(listener) {
-        Ok(listener) => Admission::new(listener, tls),
+        Ok(listener) => Admission::new(listener, tls, connections_max),
         Err(error) => {
             tracing::error!(%error, "admin HTTP does not listen");
             return;
@@ -181,7 +214,8 @@ async fn serve(
     let stopped = async {
         let _ = stopped.await;
     };
-    let served = axum::serve(listener, router)
+    let service = router.into_make_service_with_connect_info::<Peer>();
+    let served = axum::serve(listener, service)
         .with_graceful_shutdown(stopped)
         .await;
     if let Err(error) = served {

@@ -1,1 +1,87 @@
-//! The REST API.
+//! The REST API under `/api/v1`, and the [`Gate`] that logs its callers in.
+//!
+//! A call acts as its caller through a Kafka client inside the node, so the broker's ACLs and audit
+//! log apply. The OpenAPI document is generated from the handlers and their types.
+//!
+//! | To find out | Look in |
+//! |---|---|
+//! | who gets through | `gate` |
+//! | what all routes share: parameters, bodies, pages, errors | `session`, `page`, `error`, `openapi` |
+//! | on which thread a call runs | `backend`, and `jobs` for work that outlasts a call |
+//! | a route | `routes`, and `records` for those that carry records |
+//!
+//! To add a route, write its handler with `#[utoipa::path]` and list it in its file's `routes`.
+#![forbid(unsafe_code)]
+
+mod backend;
+mod error;
+mod gate;
+mod int64;
+mod jobs;
+mod openapi;
+mod page;
+mod records;
+mod rights;
+mod routes;
+mod session;
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::State;
+use axum::http::header::CONTENT_TYPE;
+use axum::routing::get;
+use streambus_proto::in_process::Entry;
+use streambus_settings::Config;
+use streambus_telemetry::Health;
+use tokio::sync::Semaphore;
+use utoipa_axum::router::OpenApiRouter;
+
+use backend::Backend;
+pub use error::ApiError;
+pub use gate::{Gate, Policy};
+
+/// What all paths begin with.
+const PREFIX: &str = "/api/v1";
+/// The most calls that work at a time. Others wait.
+const THREADS_MAX: usize = 16;
+
+/// What the handlers share.
+struct Api {
+    gate: Gate,
+    backend: Arc<Backend>,
+    health: Arc<Health>,
+    document: openapi::Document,
+    jobs: Arc<jobs::Jobs>,
+    log: routes::log_level::LevelState,
+    /// One permit for each live tail.
+    tails: Arc<Semaphore>,
+}
+
+type Routes = OpenApiRouter<Arc<Api>>;
+
+/// All routes of the API, behind the gate.
+pub fn router(
+    settings: &Config,
+    gate: &Gate,
+    entry: Arc<dyn Entry>,
+    health: Arc<Health>,
+) -> Router {
+    let all = Routes::new().nest(PREFIX, routes::all().merge(records::routes()));
+    let (guarded, described) = all.split_for_parts();
+    let api = Arc::new(Api {
+        gate: gate.clone(),
+        backend: Backend::new(entry, THREADS_MAX),
+        health,
+        document: openapi::Document::new(described),
+        jobs: Arc::default(),
+        log: routes::log_level::LevelState::new(&settings.log.level),
+        tails: Arc::new(Semaphore::new(records::TAILS_MAX)),
+    });
+    let document = async |State(api): State<Arc<Api>>| {
+        ([(CONTENT_TYPE, "application/json")], api.document.text())
+    };
+    let open = Router::new().route(&format!("{PREFIX}/openapi.json"), get(document));
+    let guarded = gate.guard(guarded.with_state(Arc::clone(&api)), Policy::default());
+    guarded.merge(open.with_state(api))
+}

@@ -5,6 +5,7 @@
 //! then. If the queue is full, the line is dropped and counted. The count is logged and is a
 //! metric. Lines that repeat are summed up: see `repeats`.
 
+mod level;
 mod repeats;
 
 use std::{
@@ -21,6 +22,7 @@ use std::{
 use tracing_subscriber::{EnvFilter, fmt::MakeWriter, layer::SubscriberExt};
 
 use crate::LogError;
+pub use level::set_level;
 use repeats::{PERIOD, Repeats, Sameness};
 
 /// The most lines in the queue. With [`LINE_BYTES_MAX`] the queue holds at most 64 MiB, and in
@@ -96,7 +98,7 @@ pub fn start(level: &str, format: Format) -> Result<Logs, LogError> {
         Format::Text => true,
         Format::Json => false,
     };
-    let filter = filter(level)?;
+    let filter = level::changeable(filter(level)?);
     let (queue, lines) = Queue::new(LINES_MAX);
     let dropped = queue.dropped.clone();
     thread::Builder::new()
@@ -135,8 +137,9 @@ fn without_aliases(level: &str) -> String {
 /// The levels of a filter, from the least to the most detailed.
 const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
 /// The parts of the program that log. A filter may name one of them, or a module inside.
-const PARTS: [&str; 8] = [
+const PARTS: [&str; 9] = [
     "streambus",
+    "streambus_api",
     "streambus_shards",
     "streambus_storage",
     "streambus_proto",
@@ -179,7 +182,7 @@ pub fn check_level(filter: &str) -> Result<(), String> {
 }
 
 fn subscriber(
-    filter: EnvFilter,
+    filter: impl tracing_subscriber::Layer<tracing_subscriber::Registry> + Send + Sync,
     text: bool,
     colors: bool,
     queue: Queue,

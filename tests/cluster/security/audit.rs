@@ -8,7 +8,7 @@ use super::*;
 use crate::nodes::free_ports;
 
 /// An event in a few words.
-fn summary(line: &str) -> String {
+pub(super) fn summary(line: &str) -> String {
     let event: Value = serde_json::from_str(line).unwrap();
     let fields = [
         "event",

@@ -11,7 +11,7 @@ use streambus_proto::messages::{ApiVersionsRequest, MetadataRequest};
 use super::*;
 
 /// Writes `keys.json`. Returns what makes a token for the admin that lasts this many seconds.
-fn issuer(site: &Site) -> impl Fn(i64) -> String + Clone + Send + Sync + use<> {
+pub(super) fn issuer(site: &Site) -> impl Fn(i64) -> String + Clone + Send + Sync + use<> {
     let key = streambus_auth::tls::private_key(&fs::read(site.path("ca.key")).unwrap()).unwrap();
     let key = EncodingKey::from_ec_der(key.secret_der());
     let keys = json!({"keys": [Jwk::from_encoding_key(&key, Algorithm::ES256).unwrap()]});

@@ -1,0 +1,185 @@
+//! Finds the user of a password, a token or a certificate. The broker checks them. A login is
+//! remembered for a short time, so that not every call costs a hash and a line of the audit log.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use axum::http::HeaderMap;
+use axum::http::header::AUTHORIZATION;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use streambus_auth::scram::Hash;
+use streambus_client::blocking::Client;
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::in_process::{Caller, ProofType};
+use streambus_proto::messages::CheckLoginRequest;
+use streambus_proto::principal::Principal;
+use streambus_settings::security::USER_BYTES_MAX;
+
+use crate::ApiError;
+use crate::backend::{Backend, ask, lock};
+use crate::error::check_code;
+
+/// The longest time that a login is remembered.
+const REMEMBERED_FOR: Duration = Duration::from_mins(1);
+/// The most logins that are remembered.
+const REMEMBERED_MAX: usize = 1_024;
+/// The longest header with a login. Large tokens have a few kilobytes.
+const HEADER_BYTES_MAX: usize = 32 << 10;
+
+/// What a caller shows. Without `Debug`, because it is a secret.
+pub(super) struct Proof {
+    kind: ProofType,
+    user: String,
+    bytes: Vec<u8>,
+}
+
+impl Proof {
+    /// The proof in a request, if it has one. A header wins over a certificate, as SASL does.
+    pub(super) fn of(
+        headers: &HeaderMap,
+        certificate: Option<&[u8]>,
+    ) -> Result<Option<Proof>, ApiError> {
+        let Some(header) = headers.get(AUTHORIZATION) else {
+            return Ok(certificate.map(|bytes| Proof::new(ProofType::Certificate, "", bytes)));
+        };
+        let header = header.to_str().ok();
+        let parsed = header
+            .filter(|it| it.len() <= HEADER_BYTES_MAX)
+            .and_then(Proof::parse);
+        let message = "the header Authorization is malformed; send Basic with USER:PASSWORD in base64, or Bearer with a token";
+        parsed
+            .map(Some)
+            .ok_or_else(|| ApiError::unauthenticated(message))
+    }
+
+    fn new(kind: ProofType, user: &str, bytes: &[u8]) -> Proof {
+        let (user, bytes) = (user.to_owned(), bytes.to_vec());
+        Proof { kind, user, bytes }
+    }
+
+    fn parse(header: &str) -> Option<Proof> {
+        let (scheme, rest) = header.trim().split_once(' ')?;
+        if scheme.eq_ignore_ascii_case("bearer") {
+            return Some(Proof::new(ProofType::Token, "", rest.trim().as_bytes()));
+        }
+        let text = String::from_utf8(STANDARD.decode(rest.trim()).ok()?).ok()?;
+        let (user, password) = text.split_once(':')?;
+        // In the broker's message, a zero byte ends the user's name.
+        let is_sound = user.len() <= USER_BYTES_MAX && !text.contains('\0');
+        (is_sound && scheme.eq_ignore_ascii_case("basic"))
+            .then(|| Proof::new(ProofType::Password, user, password.as_bytes()))
+    }
+
+    /// Asks the broker. `None` if the proof is wrong.
+    fn check(&self, client: &mut Client) -> Result<Option<Remembered>, ApiError> {
+        let request = CheckLoginRequest {
+            proof_type: self.kind as i8,
+            user: self.user.as_str().into(),
+            proof: self.bytes.as_slice().into(),
+        };
+        let (began, reply) = (Instant::now(), ask(client, &request)?);
+        let answer = reply.read()?;
+        if answer.error_code == ErrorCode::SaslAuthenticationFailed.code() {
+            return Ok(None);
+        }
+        check_code("login", answer.error_code, None)?;
+        let lifetime = u64::try_from(answer.lifetime_ms).map(Duration::from_millis);
+        Ok(Some(Remembered {
+            user: answer.user.into_owned(),
+            salt: answer.salt.into_owned(),
+            until: began + lifetime.unwrap_or(REMEMBERED_FOR).min(REMEMBERED_FOR),
+        }))
+    }
+}
+
+#[derive(Clone)]
+struct Remembered {
+    user: String,
+    /// The salt of a stored password, or empty. Each call checks it, so a user who was deleted or
+    /// got a new password is refused at once.
+    salt: Vec<u8>,
+    until: Instant,
+}
+
+/// Recent logins.
+pub(super) struct Logins {
+    /// Proofs are remembered only as their signatures with this key.
+    key: [u8; 32],
+    known: Mutex<HashMap<Vec<u8>, Remembered>>,
+}
+
+impl Logins {
+    pub(super) fn new() -> Logins {
+        Logins {
+            key: streambus_auth::random_bytes(),
+            known: Mutex::default(),
+        }
+    }
+
+    /// The user that a stranger proves to be.
+    pub(super) async fn check(
+        &self,
+        backend: &Arc<Backend>,
+        stranger: &Caller,
+        proof: Proof,
+    ) -> Result<Principal, ApiError> {
+        let who = format!("{} {} {}\0", stranger.address, proof.kind as i8, proof.user);
+        let signature = Hash::Sha256.sign(&self.key, &[who.as_bytes(), &proof.bytes].concat());
+        let known = lock(&self.known).get(&signature).cloned();
+        let known = known.filter(|known| Instant::now() < known.until);
+        if let Some(known) = known.as_ref().filter(|known| known.salt.is_empty()) {
+            return Ok(Principal::user(&known.user));
+        }
+        let checked = backend.run(stranger.clone(), move |client| {
+            if let Some(known) = known {
+                let again = Proof::new(ProofType::Salt, &known.user, &known.salt);
+                if again.check(client)?.is_some() {
+                    return Ok(Some(known));
+                }
+            }
+            proof.check(client)
+        });
+        let message = "the login failed; check the user and password or the token; the node's log has the reason";
+        let login = checked
+            .await?
+            .ok_or_else(|| ApiError::unauthenticated(message))?;
+        let (principal, mut known) = (Principal::user(&login.user), lock(&self.known));
+        if known.len() >= REMEMBERED_MAX {
+            known.clear();
+        }
+        known.insert(signature, login);
+        Ok(principal)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_header_is_a_password_or_a_token() {
+        let basic = |text: &str| format!("basic {}", STANDARD.encode(text));
+        let password = |user, password| Some((ProofType::Password, user, password));
+        for (header, expected) in [
+            (basic("a:b"), password("a", "b")),
+            (basic("ü:with:colons"), password("ü", "with:colons")),
+            (basic("a:"), password("a", "")),
+            (basic("no colon"), None),
+            (basic("a\0admin:b"), None),
+            ("Basic !".to_owned(), None),
+            ("Basic".to_owned(), None),
+            (basic("a:b").replace("basic", "Digest"), None),
+            (
+                "BEARER  x.y.z".to_owned(),
+                Some((ProofType::Token, "", "x.y.z")),
+            ),
+        ] {
+            let proof = Proof::parse(&header);
+            let parts = proof.as_ref();
+            let parts = parts.map(|it| (it.kind, &*it.user, str::from_utf8(&it.bytes).unwrap()));
+            assert_eq!(parts, expected, "{header}");
+        }
+    }
+}

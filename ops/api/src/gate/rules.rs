@@ -1,0 +1,270 @@
+//! Which requests get as far as a login. These rules need only the settings and the headers.
+//!
+//! A page of another site has two ways to a server that its visitor can reach. It can send a
+//! request across sites, which the browser marks with `Origin`. Or it can point its own name at the
+//! server's address (DNS rebinding), which shows in `Host`.
+
+use std::net::{IpAddr, SocketAddr};
+
+use axum::http::HeaderMap;
+use streambus_settings::Config;
+use streambus_settings::node::AnonymousAccess;
+use streambus_settings::security::ClientAuth;
+
+use crate::ApiError;
+
+/// What the settings say about one server.
+#[derive(Debug, Clone)]
+pub(super) struct Rules {
+    pub(super) has_acls: bool,
+    anonymous: AnonymousAccess,
+    /// Whether the node tells its clients apart.
+    has_users: bool,
+    is_loopback: bool,
+    /// Whether Kafka's clients may come from other machines.
+    has_public_listener: bool,
+    /// `admin.hosts`.
+    hosts: Vec<String>,
+    /// The names that the node gives to clients and other nodes.
+    advertised: Vec<String>,
+}
+
+/// A request, as far as the rules look at it.
+pub(super) struct Visit<'a> {
+    pub(super) headers: &'a HeaderMap,
+    pub(super) has_tls: bool,
+    pub(super) is_anonymous: bool,
+    pub(super) is_change: bool,
+}
+
+impl Visit<'_> {
+    /// A header in lower case. One that is not text matches nothing.
+    fn header(&self, name: &str) -> Option<String> {
+        let value = self.headers.get(name)?;
+        Some(value.to_str().unwrap_or("?").to_ascii_lowercase())
+    }
+
+    fn is_of_a_browser(&self) -> bool {
+        let agent = self.header("user-agent");
+        ["origin", "referer", "sec-fetch-site"]
+            .iter()
+            .any(|name| self.headers.contains_key(*name))
+            || agent.is_some_and(|agent| agent.starts_with("mozilla/"))
+    }
+}
+
+/// `HOST` of `HOST:PORT`, without the brackets of an IPv6 address.
+fn without_port(authority: &str) -> &str {
+    let host = match authority.rsplit_once(':') {
+        Some((host, port)) if port.bytes().all(|byte| byte.is_ascii_digit()) => host,
+        _ => authority,
+    };
+    host.trim_matches(['[', ']'])
+}
+
+/// Whether only this machine reaches a host.
+fn is_local(host: &str) -> bool {
+    let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
+    host == "localhost" || address.is_ok_and(|address| address.to_canonical().is_loopback())
+}
+
+impl Rules {
+    pub(super) fn of(settings: &Config) -> Rules {
+        let (admin, security) = (&settings.admin, &settings.security);
+        let listeners = settings.listeners.values();
+        let has_logins = { listeners.clone() }
+            .any(|one| !one.sasl.0.is_empty() || one.tls_client_auth != ClientAuth::None);
+        let has_public_listener = listeners.clone().any(|one| !is_local(&one.host));
+        let anonymous_is_super = security.super_user_names().any(|name| name == "ANONYMOUS");
+        let advertised = listeners.flat_map(|one| one.advertised_host.iter().chain([&one.host]));
+        let of_cluster = settings.cluster.address.as_deref().map(without_port);
+        let advertised = advertised.map(String::as_str).chain(of_cluster);
+        Rules {
+            has_acls: security.authorize,
+            anonymous: admin.anonymous,
+            has_users: has_logins
+                || (security.authorize && !anonymous_is_super)
+                || security.admin_user.is_some()
+                || admin.tls_client_auth != ClientAuth::None,
+            is_loopback: is_local(without_port(&admin.address)),
+            has_public_listener,
+            hosts: admin
+                .hosts
+                .0
+                .iter()
+                .map(|host| host.to_ascii_lowercase())
+                .collect(),
+            advertised: advertised.map(str::to_ascii_lowercase).collect(),
+        }
+    }
+
+    pub(super) fn at(&self, address: SocketAddr) -> Rules {
+        Rules {
+            is_loopback: address.ip().to_canonical().is_loopback(),
+            ..self.clone()
+        }
+    }
+
+    /// What a caller without a login may do. Never `Auto`.
+    pub(super) fn anonymous(&self) -> AnonymousAccess {
+        match self.anonymous {
+            AnonymousAccess::Auto if self.has_users => AnonymousAccess::Refuse,
+            AnonymousAccess::Auto if self.is_loopback => AnonymousAccess::Change,
+            AnonymousAccess::Auto => AnonymousAccess::Read,
+            chosen => chosen,
+        }
+    }
+
+    /// Whether the server would show records to machines that no listener shows them to. A node
+    /// that opens its admin port for metrics must not open its topics with it.
+    pub(super) fn hides_records(&self) -> bool {
+        self.anonymous == AnonymousAccess::Auto && !self.is_loopback && !self.has_public_listener
+    }
+
+    pub(super) fn check(&self, visit: &Visit<'_>, any_host: bool) -> Result<(), ApiError> {
+        self.check_origin(visit)?;
+        // With TLS, the browser has checked the name against the certificate.
+        let is_open_here = self.is_loopback && visit.is_anonymous && !any_host;
+        if !visit.has_tls && (visit.is_of_a_browser() || is_open_here) {
+            self.check_host(visit)?;
+        }
+        match self.anonymous() {
+            _ if !visit.is_anonymous => Ok(()),
+            AnonymousAccess::Refuse => Err(ApiError::unauthenticated(
+                "this needs a login: send a user and password (Basic), a token (Bearer), or a client certificate",
+            )),
+            AnonymousAccess::Read if visit.is_change => Err(ApiError::forbidden(
+                "changes without a login are refused at this address; log in, or set admin.anonymous = \"change\" on the node",
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    fn check_origin(&self, visit: &Visit<'_>) -> Result<(), ApiError> {
+        let is_ours = if let Some(origin) = visit.header("origin") {
+            origin.split_once("://").is_some_and(|(_, authority)| {
+                visit.header("host").is_some_and(|host| host == authority)
+                    || self.hosts.iter().any(|host| host == authority)
+            })
+        } else {
+            let site = visit.header("sec-fetch-site");
+            !visit.is_change || matches!(site.as_deref(), None | Some("same-origin" | "none"))
+        };
+        is_ours.then_some(()).ok_or_else(|| {
+            ApiError::forbidden(
+                "pages of other sites may not call this server; behind a proxy, add the HOST or HOST:PORT of the page to admin.hosts",
+            )
+        })
+    }
+
+    fn check_host(&self, visit: &Visit<'_>) -> Result<(), ApiError> {
+        let Some(authority) = visit.header("host") else {
+            return Ok(());
+        };
+        let host = without_port(&authority);
+        let mut known = self.hosts.iter().map(|one| without_port(one));
+        let is_ours = host.parse::<IpAddr>().is_ok()
+            || host == "localhost"
+            || known.any(|one| one == host)
+            || self.advertised.iter().any(|one| one == host);
+        is_ours.then_some(()).ok_or_else(|| {
+            ApiError::forbidden(format!(
+                "this server does not know the name {host:?}; use its address, or add the name to admin.hosts"
+            ))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::http::HeaderName;
+
+    use super::*;
+
+    /// The status of a request with headers such as `host=a origin=b`.
+    fn status(settings: &Config, is_change: bool, headers: &str) -> u16 {
+        let pairs = headers.split(' ').filter_map(|word| word.split_once('='));
+        let headers: HeaderMap = pairs
+            .map(|(name, value)| (name.parse::<HeaderName>().unwrap(), value.parse().unwrap()))
+            .collect();
+        let visit = Visit {
+            has_tls: headers.contains_key("tls"),
+            is_anonymous: !headers.contains_key("authorization"),
+            headers: &headers,
+            is_change,
+        };
+        let checked = Rules::of(settings).check(&visit, headers.contains_key("any-host"));
+        checked.map_or_else(|error| error.status.as_u16(), |()| 200)
+    }
+
+    #[test]
+    fn pages_of_other_sites_and_rebound_names_are_refused() {
+        let mut settings = Config::default();
+        settings
+            .admin
+            .hosts
+            .0
+            .push("Console.Example:8443".to_owned());
+        for (headers, expected) in [
+            ("", 200),
+            ("host=127.0.0.1:9644", 200),
+            ("host=[::1]:9644 origin=http://[::1]:9644", 200),
+            ("host=[::1]", 200),
+            ("host=LOCALHOST:1 origin=http://localhost:1", 200),
+            ("host=localhost:1 origin=http://localhost:2", 403),
+            ("host=localhost:1 origin=null", 403),
+            (
+                "host=localhost:1 origin=http://other.example authorization=x",
+                403,
+            ),
+            ("host=localhost:1 sec-fetch-site=same-site", 403),
+            ("host=localhost:1 sec-fetch-site=same-origin", 200),
+            ("host=localhost:1 origin=https://console.example:8443", 200),
+            ("host=localhost:1 origin=https://console.example", 403),
+            ("host=console.example", 200),
+            ("host=other.example origin=http://other.example", 403),
+            ("host=other.example origin=https://other.example tls=", 200),
+            ("host=127.0.0.1.other.example", 403),
+            ("host=other.example", 403),
+            ("host=other.example authorization=x", 200),
+            ("host=other.example any-host=", 200),
+            ("host=other.example any-host= user-agent=Mozilla/5.0", 403),
+        ] {
+            assert_eq!(status(&settings, true, headers), expected, "{headers}");
+        }
+        settings.admin.address = "0.0.0.0:9644".to_owned();
+        assert_eq!(status(&settings, false, "host=node-0.example"), 200);
+        assert_eq!(
+            status(&settings, false, "host=a.example user-agent=Mozilla/5.0"),
+            403
+        );
+    }
+
+    #[test]
+    fn who_needs_a_login_follows_from_the_settings() {
+        use AnonymousAccess::{Auto, Change, Read, Refuse};
+        // Each row: the address, the setting, ACLs, and the status of a read and of a change.
+        for (address, anonymous, authorize, expected) in [
+            ("127.0.0.1:1", Auto, false, [200, 200]),
+            ("[::1]:1", Auto, false, [200, 200]),
+            ("0.0.0.0:1", Auto, false, [200, 403]),
+            ("0.0.0.0:1", Change, false, [200, 200]),
+            ("127.0.0.1:1", Read, false, [200, 403]),
+            ("127.0.0.1:1", Refuse, false, [401, 401]),
+            ("127.0.0.1:1", Auto, true, [401, 401]),
+            ("127.0.0.1:1", Read, true, [200, 403]),
+        ] {
+            let mut settings = Config::default();
+            (settings.admin.address, settings.admin.anonymous) = (address.to_owned(), anonymous);
+            settings.security.authorize = authorize;
+            let found = [false, true].map(|is_change| status(&settings, is_change, ""));
+            assert_eq!(found, expected, "{address} {anonymous:?} {authorize}");
+            assert_eq!(status(&settings, true, "authorization=x"), 200);
+        }
+        // A listener with SASL must not be open through HTTP, also without ACLs.
+        let mut settings = Config::default();
+        let listener = settings.listeners.entry("main".to_owned()).or_default();
+        listener.sasl.0.push("PLAIN".to_owned());
+        assert_eq!(status(&settings, false, ""), 401);
+    }
+}

@@ -1,0 +1,161 @@
+//! The routes that carry records, and what they share: bytes in JSON, and positions.
+
+mod key;
+mod produce;
+mod read;
+mod scan;
+mod tail;
+
+use base64::Engine;
+use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
+use serde::{Deserialize, Serialize};
+use streambus_cli::operations::Position;
+use streambus_proto::records::Header;
+use utoipa::ToSchema;
+
+use crate::int64::Int64;
+use crate::{ApiError, Routes};
+pub(crate) use tail::TAILS_MAX;
+
+/// The most headers that are shown of a record.
+const HEADERS_MAX: usize = 1_000;
+
+pub(crate) fn routes() -> Routes {
+    let all = [
+        key::routes(),
+        produce::routes(),
+        read::routes(),
+        tail::routes(),
+    ];
+    all.into_iter().fold(Routes::new(), Routes::merge)
+}
+
+/// How a string stands for bytes.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+enum Encoding {
+    /// UTF-8.
+    #[default]
+    Text,
+    Base64,
+}
+
+impl Encoding {
+    /// Takes base64 with or without padding, in both alphabets.
+    fn decode(self, field: &str, text: &str) -> Result<Vec<u8>, ApiError> {
+        if self == Encoding::Text {
+            return Ok(text.as_bytes().to_vec());
+        }
+        // In a query, a plus that was not escaped arrives as a space.
+        let plain = text
+            .trim_end_matches('=')
+            .replace(['-', ' '], "+")
+            .replace('_', "/");
+        let wrong = |why| ApiError::bad_request(format!("{field} is not base64: {why}"));
+        STANDARD_NO_PAD.decode(plain).map_err(wrong)
+    }
+
+    /// Bytes that are not UTF-8 become base64 in any case.
+    fn encode(self, bytes: Option<&[u8]>) -> (Option<String>, Encoding) {
+        match bytes.map(|bytes| (bytes, str::from_utf8(bytes))) {
+            None => (None, self),
+            Some((_, Ok(text))) if self == Encoding::Text => (Some(text.to_owned()), self),
+            Some((bytes, _)) => (Some(STANDARD.encode(bytes)), Encoding::Base64),
+        }
+    }
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+struct RecordView {
+    partition: i32,
+    offset: Int64,
+    /// Milliseconds since 1970.
+    timestamp_ms: i64,
+    key: Option<String>,
+    key_encoding: Encoding,
+    /// Null for a tombstone.
+    value: Option<String>,
+    value_encoding: Encoding,
+    /// The first 1,000.
+    headers: Vec<HeaderView>,
+}
+
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct HeaderView {
+    name: String,
+    value: Option<String>,
+    /// Of the value.
+    #[serde(default)]
+    encoding: Encoding,
+}
+
+impl RecordView {
+    /// `place` is the partition, the offset and the timestamp.
+    fn new<'a>(
+        (partition, offset, timestamp_ms): (i32, i64, i64),
+        [key, value]: [Option<&[u8]>; 2],
+        headers: impl Iterator<Item = Header<'a>>,
+        wanted: Encoding,
+    ) -> RecordView {
+        let ((key, key_encoding), (value, value_encoding)) =
+            (wanted.encode(key), wanted.encode(value));
+        let headers = headers.take(HEADERS_MAX).map(|header| {
+            let (value, encoding) = wanted.encode(header.value);
+            let name = String::from_utf8_lossy(header.key).into_owned();
+            HeaderView {
+                name,
+                value,
+                encoding,
+            }
+        });
+        RecordView {
+            partition,
+            offset: Int64(offset),
+            timestamp_ms,
+            key,
+            key_encoding,
+            value,
+            value_encoding,
+            headers: headers.collect(),
+        }
+    }
+}
+
+/// A leader that does not know a topic which this node knows is behind, and will learn of it.
+fn unless_new(error: ApiError) -> ApiError {
+    if error.code == "not_found" {
+        return ApiError::unavailable(format!("{}; try again", error.message));
+    }
+    error
+}
+
+/// A position as the command line writes it. A file of the node is none.
+pub(crate) fn position(text: &str) -> Result<Position, ApiError> {
+    let parsed = Position::parse(text).ok();
+    parsed.filter(|it| !matches!(it, Position::File(_))).ok_or_else(|| {
+        ApiError::bad_request(format!(
+            "{text:?} is no position; use start, end, an offset, -5 (before the end), -1h30m (before now), 2026-12-18T10:30Z or timestamp:MILLISECONDS"
+        ))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn any_bytes_return_unchanged() {
+        let pairs = (0..=u16::MAX)
+            .step_by(7)
+            .map(|number| number.to_be_bytes().to_vec());
+        for bytes in pairs.chain([vec![], "é\0\n".into(), vec![0xfb; 4]]) {
+            for wanted in [Encoding::Text, Encoding::Base64] {
+                let (text, encoding) = wanted.encode(Some(&bytes));
+                assert_eq!(encoding.decode("it", &text.unwrap()).unwrap(), bytes);
+            }
+        }
+        assert_eq!(Encoding::Base64.decode("it", "-_8").unwrap(), [0xfb, 0xff]);
+        assert!(Encoding::Base64.decode("it", "a!").is_err());
+    }
+}

@@ -1,0 +1,99 @@
+//! Reads a page of records.
+
+use std::time::{Duration, Instant};
+
+use axum::response::Response;
+use serde::{Deserialize, Serialize};
+use streambus_cli::operations::Position;
+use streambus_client::blocking::Client;
+use utoipa::{IntoParams, ToSchema};
+use utoipa_axum::routes;
+
+use super::RecordView;
+use super::scan::{HELD_BYTES_MAX, Scan, ScanQuery};
+use crate::page::Paging;
+use crate::session::{Names, Params, Session};
+use crate::{ApiError, Routes};
+
+const SCAN_BYTES_DEFAULT: usize = 64 << 20;
+const SCAN_BYTES_MAX: usize = 1 << 30;
+/// A scan also ends after this time.
+const SCAN_FOR: Duration = Duration::from_secs(5);
+
+pub(super) fn routes() -> Routes {
+    Routes::new().routes(routes!(read_records))
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+struct ScanBound {
+    /// No further fetch begins after this many bytes, or after five seconds. The default is 64 MiB.
+    #[param(minimum = 1, maximum = 1_073_741_824)]
+    scan_bytes: Option<usize>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct RecordPage {
+    items: Vec<RecordView>,
+    /// Null at the end of all partitions. A page may be empty before that, if a bound has ended it.
+    next_cursor: Option<String>,
+    /// Where this page has ended, also at the end: to ask again later, or to begin a tail.
+    cursor: String,
+    scanned_records: u64,
+    scanned_bytes: usize,
+}
+
+/// Read records that match all given filters, by default from the start.
+#[utoipa::path(get, path = "/topics/{topic}/records", tag = "records", params(Paging, ScanQuery, ScanBound), responses((status = 200, body = RecordPage)))]
+async fn read_records(
+    session: Session,
+    Names(name): Names<String>,
+    Params(paging): Params<Paging>,
+    Params(query): Params<ScanQuery>,
+    Params(bound): Params<ScanBound>,
+) -> Response {
+    let work = move |client: &mut Client, session: &Session| {
+        session.api.gate.check_records(&session.caller)?;
+        let (limit, scan_bytes) = (
+            paging.limit()?,
+            bound.scan_bytes.unwrap_or(SCAN_BYTES_DEFAULT),
+        );
+        if !(1..=SCAN_BYTES_MAX).contains(&scan_bytes) {
+            return Err(ApiError::bad_request(format!(
+                "scan_bytes={scan_bytes} is refused: use 1 to {SCAN_BYTES_MAX}"
+            )));
+        }
+        let mut scan = Scan::new(
+            client,
+            &name,
+            &query,
+            paging.cursor.as_deref(),
+            Position::Earliest,
+        )?;
+        let (mut consumer, began) = (scan.consumer(client, 0), Instant::now());
+        let (mut items, mut bytes) = (Vec::new(), 0);
+        let is_at_end = loop {
+            let round = scan.round(&mut consumer, limit - items.len())?;
+            items.extend(round.records);
+            bytes += round.bytes;
+            let is_at_end = !round.is_full && consumer.at_end();
+            let is_full = round.is_full || items.len() == limit || bytes >= HELD_BYTES_MAX;
+            if is_at_end
+                || is_full
+                || scan.scanned_bytes >= scan_bytes
+                || began.elapsed() >= SCAN_FOR
+            {
+                break is_at_end;
+            }
+        };
+        let cursor = scan.cursor.text();
+        Ok(RecordPage {
+            items,
+            next_cursor: (!is_at_end).then(|| cursor.clone()),
+            cursor,
+            scanned_records: scan.scanned_records,
+            scanned_bytes: scan.scanned_bytes,
+        })
+    };
+    session.run(work).await
+}

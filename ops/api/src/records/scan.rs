@@ -1,0 +1,357 @@
+//! Reads a topic through a filter, for pages and for the live tail.
+//!
+//! A cursor has the next offset of each partition. It moves only past records that were returned or
+//! that the filter refused, so pages never skip or repeat a record.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BinaryHeap, VecDeque};
+use std::sync::Arc;
+
+use serde::Deserialize;
+use streambus_cli::operations::{Offsets, Position, offsets_at};
+use streambus_client::blocking::{BlockingConsumer, Client, FetchBounds};
+use streambus_client::consumer::{ConsumerConfig, Isolation, Start};
+use streambus_client::partition::TopicPartition;
+use streambus_proto::acl::AclOperation;
+use streambus_proto::ids::Offset;
+use streambus_proto::records::Record;
+use utoipa::IntoParams;
+
+use super::{Encoding, RecordView, position};
+use crate::ApiError;
+use crate::page::wrong_cursor;
+use crate::rights::Right;
+use crate::routes::facts;
+
+/// The most partitions of one scan, so that its cursor fits a URL.
+const PARTITIONS_MAX: usize = 1_000;
+/// The most bytes of records that a round holds. The first record may be larger.
+pub(super) const HELD_BYTES_MAX: usize = 4 << 20;
+/// What a record or a header costs beside its bytes.
+const OVERHEAD_BYTES: usize = 64;
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(super) struct ScanQuery {
+    /// Indexes with commas. The default is all partitions, if there are 1,000 at most.
+    #[param(pattern = "^[0-9]+(,[0-9]+)*$")]
+    partition: Option<String>,
+    /// Where to begin in each partition: `start`, `end`, an offset, `-5` (before the end),
+    /// `-1h30m` (before now), a date and time, or `timestamp:MILLISECONDS`. A cursor wins.
+    #[param(example = "start")]
+    from: Option<String>,
+    /// Only records with exactly this key.
+    key: Option<String>,
+    key_contains: Option<String>,
+    value_contains: Option<String>,
+    /// Only records with this header: `NAME`, or `NAME=VALUE`.
+    header: Option<String>,
+    /// Only records with an earlier timestamp.
+    before_ms: Option<i64>,
+    /// How `key`, `key_contains` and `value_contains` spell their bytes.
+    #[param(inline)]
+    filter_encoding: Option<Encoding>,
+    /// With `base64`, the answer has no text.
+    #[param(inline)]
+    encoding: Option<Encoding>,
+    /// Whether to show records of aborted and open transactions too.
+    uncommitted: Option<bool>,
+}
+
+/// The conditions that a record must all meet.
+struct Filter {
+    key: Option<Vec<u8>>,
+    key_part: Option<Vec<u8>>,
+    value_part: Option<Vec<u8>>,
+    header: Option<String>,
+    before_ms: Option<i64>,
+}
+
+fn contains(bytes: Option<&[u8]>, part: Option<&Vec<u8>>) -> bool {
+    match (bytes, part) {
+        (_, None) => true,
+        (None, Some(_)) => false,
+        (Some(bytes), Some(part)) => match (str::from_utf8(bytes), str::from_utf8(part)) {
+            // The search in text takes linear time.
+            (Ok(text), Ok(part)) => text.contains(part),
+            _ => part.is_empty() || bytes.windows(part.len()).any(|window| window == part),
+        },
+    }
+}
+
+impl Filter {
+    fn of(query: &ScanQuery) -> Result<Filter, ApiError> {
+        let encoding = query.filter_encoding.unwrap_or_default();
+        let decode = |field, text: &Option<String>| {
+            text.as_ref()
+                .map(|it| encoding.decode(field, it))
+                .transpose()
+        };
+        Ok(Filter {
+            key: decode("key", &query.key)?,
+            key_part: decode("key_contains", &query.key_contains)?,
+            value_part: decode("value_contains", &query.value_contains)?,
+            header: query.header.clone(),
+            before_ms: query.before_ms,
+        })
+    }
+
+    fn takes(&self, record: &Record<'_>) -> bool {
+        let has_header = |wanted: &String| {
+            let (name, value) = wanted
+                .split_once('=')
+                .map_or((&**wanted, None), |(name, value)| (name, Some(value)));
+            let mut named = record
+                .headers
+                .iter()
+                .filter(|one| one.key == name.as_bytes());
+            named.any(|one| value.is_none_or(|value| one.value == Some(value.as_bytes())))
+        };
+        self.before_ms
+            .is_none_or(|before| record.timestamp < before)
+            && self.key.as_ref().is_none_or(|key| record.key == Some(key))
+            && contains(record.key, self.key_part.as_ref())
+            && contains(record.value, self.value_part.as_ref())
+            && self.header.as_ref().is_none_or(has_header)
+    }
+}
+
+/// The next offset of each partition. As text, `PARTITION-OFFSET` with dots between.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Cursor(BTreeMap<i32, i64>);
+
+impl Cursor {
+    fn parse(text: &str) -> Option<Cursor> {
+        let pair = |pair: &str| {
+            let (index, offset) = pair.split_once('-')?;
+            Some((
+                index.parse().ok()?,
+                offset.parse().ok().filter(|it| *it >= 0)?,
+            ))
+        };
+        text.split('.').map(pair).collect::<Option<_>>().map(Cursor)
+    }
+
+    pub(super) fn text(&self) -> String {
+        let pairs = self
+            .0
+            .iter()
+            .map(|(index, offset)| format!("{index}-{offset}"));
+        pairs.collect::<Vec<_>>().join(".")
+    }
+}
+
+/// What to read, and how far that has come.
+pub(super) struct Scan {
+    topic: Arc<str>,
+    filter: Filter,
+    encoding: Encoding,
+    isolation: Isolation,
+    pub(super) cursor: Cursor,
+    pub(super) scanned_records: u64,
+    pub(super) scanned_bytes: usize,
+}
+
+/// The outcome of one fetch from each leader.
+pub(super) struct Round {
+    pub(super) records: Vec<RecordView>,
+    pub(super) bytes: usize,
+    /// Whether matching records were left for later.
+    pub(super) is_full: bool,
+}
+
+impl Scan {
+    /// Checks the query, and finds the first offsets.
+    pub(super) fn new(
+        client: &mut Client,
+        name: &str,
+        query: &ScanQuery,
+        cursor: Option<&str>,
+        by_default: Position,
+    ) -> Result<Scan, ApiError> {
+        let (filter, topic) = (Filter::of(query)?, facts::topic(client, name)?);
+        Right::on_topic(AclOperation::Read, name).require(client)?;
+        let from = query
+            .from
+            .as_deref()
+            .map(position)
+            .transpose()?
+            .unwrap_or(by_default);
+        let named = |text: &str| {
+            let wrong = |_| {
+                ApiError::bad_request(format!(
+                    "partition={text:?} is refused: use numbers with commas"
+                ))
+            };
+            facts::partition(&topic, text.parse().map_err(wrong)?)
+        };
+        let partitions = match &query.partition {
+            Some(list) => list.split(',').map(named).collect::<Result<_, _>>()?,
+            None => facts::partitions(&topic),
+        };
+        if partitions.len() > PARTITIONS_MAX {
+            return Err(ApiError::bad_request(format!(
+                "name {PARTITIONS_MAX} partitions at most with `partition`"
+            )));
+        }
+        let cursor = if let Some(text) = cursor.filter(|text| !text.is_empty()) {
+            let known = Cursor::parse(text).ok_or_else(wrong_cursor)?.0;
+            // A partition that was added since is read from its start.
+            partitions
+                .iter()
+                .map(|one| (one.index, known.get(&one.index).copied().unwrap_or(0)))
+                .collect()
+        } else {
+            let found = offsets_at(&from, client, &partitions, &Offsets::new(), None, &mut drop)?;
+            found
+                .iter()
+                .map(|one| (one.partition.index, one.after.0))
+                .collect()
+        };
+        Ok(Scan {
+            topic: topic.name.clone(),
+            filter,
+            encoding: query.encoding.unwrap_or_default(),
+            isolation: if query.uncommitted == Some(true) {
+                Isolation::ReadUncommitted
+            } else {
+                Isolation::ReadCommitted
+            },
+            cursor: Cursor(cursor),
+            scanned_records: 0,
+            scanned_bytes: 0,
+        })
+    }
+
+    /// A consumer at the cursor, whose fetches wait this long for records.
+    pub(super) fn consumer<'c>(
+        &self,
+        client: &'c mut Client,
+        wait_ms_max: i32,
+    ) -> BlockingConsumer<'c> {
+        let config = ConsumerConfig {
+            isolation: self.isolation,
+            ..ConsumerConfig::default()
+        };
+        // A round holds the answers of all leaders.
+        let share = HELD_BYTES_MAX / self.cursor.0.len().max(1);
+        let bounds = FetchBounds {
+            wait_ms_max,
+            partition_bytes_max: share
+                .clamp(16 << 10, 512 << 10)
+                .try_into()
+                .unwrap_or(i32::MAX),
+            ..FetchBounds::default()
+        };
+        let mut consumer = client.consumer(config).with_bounds(bounds);
+        for (index, offset) in &self.cursor.0 {
+            consumer.assign(self.partition(*index), Start::Offset(Offset(*offset)));
+        }
+        consumer
+    }
+
+    fn partition(&self, index: i32) -> TopicPartition {
+        TopicPartition::new(self.topic.clone(), index)
+    }
+
+    /// Fetches once, and returns up to `limit` matching records.
+    pub(super) fn round(
+        &mut self,
+        consumer: &mut BlockingConsumer<'_>,
+        limit: usize,
+    ) -> Result<Round, ApiError> {
+        // By partition: the matches, and the offset of the first one that found no room.
+        let mut held: BTreeMap<i32, VecDeque<RecordView>> = BTreeMap::new();
+        let (mut cuts, mut bytes) = (BTreeMap::new(), 0);
+        consumer.poll(&mut |partition, _, record| {
+            let (index, size) = (partition.index, size(record));
+            if cuts.contains_key(&index) {
+                return;
+            }
+            self.scanned_records += 1;
+            self.scanned_bytes += size;
+            if !self.filter.takes(record) {
+                return;
+            }
+            let own = held.entry(index).or_default();
+            if own.len() == limit || bytes >= HELD_BYTES_MAX {
+                cuts.insert(index, record.offset.0);
+                return;
+            }
+            bytes += size;
+            let (place, parts) = (
+                (index, record.offset.0, record.timestamp),
+                [record.key, record.value],
+            );
+            own.push_back(RecordView::new(
+                place,
+                parts,
+                record.headers.iter(),
+                self.encoding,
+            ));
+        })?;
+        let records = oldest_first(&mut held, limit);
+        cuts.extend(
+            held.iter()
+                .filter_map(|(index, left)| Some((*index, left.front()?.offset.0))),
+        );
+        for (index, offset) in &mut self.cursor.0 {
+            let partition = TopicPartition::new(self.topic.clone(), *index);
+            if let Some(cut) = cuts.get(index) {
+                consumer.assign(partition.clone(), Start::Offset(Offset(*cut)));
+            }
+            *offset = consumer.position(&partition).map_or(*offset, |next| next.0);
+        }
+        Ok(Round {
+            records,
+            bytes,
+            is_full: !cuts.is_empty(),
+        })
+    }
+}
+
+fn size(record: &Record<'_>) -> usize {
+    let length = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len);
+    let headers = record
+        .headers
+        .iter()
+        .map(|one| OVERHEAD_BYTES + one.key.len() + length(one.value));
+    OVERHEAD_BYTES + length(record.key) + length(record.value) + headers.sum::<usize>()
+}
+
+/// Takes records by their timestamps. Each partition keeps its order.
+fn oldest_first(held: &mut BTreeMap<i32, VecDeque<RecordView>>, limit: usize) -> Vec<RecordView> {
+    let first = |own: &VecDeque<RecordView>| {
+        own.front()
+            .map(|it| Reverse((it.timestamp_ms, it.partition)))
+    };
+    let (mut heads, mut taken): (BinaryHeap<_>, _) =
+        (held.values().filter_map(first).collect(), Vec::new());
+    while taken.len() < limit
+        && let Some(Reverse((_, index))) = heads.pop()
+    {
+        let own = held.entry(index).or_default();
+        taken.extend(own.pop_front());
+        heads.extend(first(own));
+    }
+    taken
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cursor_returns_unchanged_and_damage_is_refused_or_harmless() {
+        let cursor = Cursor([(0, 0), (7, i64::MAX), (999, 12)].into());
+        let text = cursor.text();
+        assert_eq!(Cursor::parse(&text), Some(cursor));
+        for (at, letter) in (0..text.len()).flat_map(|at| "-.9x é".chars().map(move |it| (at, it)))
+        {
+            let damaged = format!("{}{letter}{}", &text[..at], &text[at + 1..]);
+            let offsets = Cursor::parse(&damaged).unwrap_or_default().0;
+            assert!(offsets.values().all(|offset| *offset >= 0), "{damaged}");
+            assert!(offsets.is_empty() || "-.9".contains(letter), "{damaged}");
+        }
+    }
+}

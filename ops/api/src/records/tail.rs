@@ -1,0 +1,171 @@
+//! Sends new records as server-sent events.
+//!
+//! An event has the records of one round, and its id is the cursor after them. A browser sends the
+//! last id when it connects again, so it gets each record once.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use axum::body::Body;
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::{IntoResponse, Response};
+use futures_util::stream::poll_fn;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use streambus_cli::operations::Position;
+use streambus_client::blocking::Client;
+use tokio::sync::mpsc::{Sender, channel};
+use utoipa::IntoParams;
+use utoipa_axum::routes;
+
+use super::RecordView;
+use super::scan::{Scan, ScanQuery};
+use crate::int64::to_json;
+use crate::routes::facts;
+use crate::session::{Names, Params, Session};
+use crate::{ApiError, Routes};
+
+/// The most tails of a node. Each has a thread, and one of the server's 64 connections.
+pub(crate) const TAILS_MAX: usize = 16;
+/// A tail ends before the server closes its connection. Then its caller logs in again.
+const DURATION_MS_MAX: u64 = 300_000;
+/// How long a fetch waits. A round waits for all leaders, so this is the delay of a record.
+const WAIT_MS: i32 = 200;
+/// How often an event without records shows that the tail lives, and how far it has searched.
+const SIGN_EVERY: Duration = Duration::from_secs(5);
+/// The most records of an event.
+const RECORDS_MAX: usize = 1_000;
+
+pub(super) fn routes() -> Routes {
+    Routes::new().routes(routes!(tail_records))
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+struct TailQuery {
+    /// `cursor` of a page or of an event. The header `Last-Event-ID` wins.
+    cursor: Option<String>,
+    /// The stream ends after this time. The default is five minutes.
+    #[param(minimum = 0, maximum = 300_000)]
+    duration_ms: Option<u64>,
+}
+
+#[derive(Serialize)]
+struct TailEvent<'a> {
+    items: &'a [RecordView],
+    cursor: &'a str,
+}
+
+struct Tail {
+    session: Session,
+    name: String,
+    scan: Scan,
+    events: Sender<String>,
+    duration: Duration,
+}
+
+impl Tail {
+    /// Waits while the caller is behind. Returns whether the caller still listens.
+    fn send(&self, items: &[RecordView]) -> bool {
+        let cursor = &self.scan.cursor.text();
+        let data = to_json(&TailEvent { items, cursor }, self.session.int64_as_string);
+        self.events
+            .blocking_send(format!("id: {cursor}\ndata: {data}\n\n"))
+            .is_ok()
+    }
+
+    fn follow(&mut self) -> Result<(), ApiError> {
+        let mut client: Client = self
+            .session
+            .api
+            .backend
+            .connect(self.session.caller.clone())?;
+        let began = Instant::now();
+        // At once, so that a caller who connects again has an id.
+        let mut goes_on = self.send(&[]);
+        while goes_on && began.elapsed() < self.duration {
+            // A fetch does not fail for a deleted topic.
+            facts::topic(&mut client, &self.name)?;
+            let (mut consumer, looked) = (self.scan.consumer(&mut client, WAIT_MS), Instant::now());
+            while goes_on && looked.elapsed() < SIGN_EVERY && began.elapsed() < self.duration {
+                let records = self.scan.round(&mut consumer, RECORDS_MAX)?.records;
+                goes_on = (records.is_empty() || self.send(&records))
+                    && !self.events.is_closed()
+                    && self.session.api.health.is_ready();
+            }
+            goes_on = goes_on && self.send(&[]);
+        }
+        Ok(())
+    }
+}
+
+/// Follow a topic as server-sent events, by default from its end.
+///
+/// The data of an event is `{"items": [records], "cursor": "…"}`, and its id is that cursor. An
+/// event of the type `failure` has an error, and ends the stream.
+#[utoipa::path(get, path = "/topics/{topic}/tail", tag = "records", params(ScanQuery, TailQuery), responses(
+    (status = 200, description = "The events.", content_type = "text/event-stream"),
+))]
+async fn tail_records(
+    session: Session,
+    Names(name): Names<String>,
+    Params(query): Params<ScanQuery>,
+    Params(own): Params<TailQuery>,
+    headers: HeaderMap,
+) -> Result<Response, ApiError> {
+    session.api.gate.check_records(&session.caller)?;
+    let duration_ms = own.duration_ms.unwrap_or(DURATION_MS_MAX);
+    if duration_ms > DURATION_MS_MAX {
+        return Err(ApiError::bad_request(format!(
+            "duration_ms may be {DURATION_MS_MAX} at most; continue with the cursor"
+        )));
+    }
+    let permit = Arc::clone(&session.api.tails)
+        .try_acquire_owned()
+        .map_err(|_| ApiError {
+            status: StatusCode::TOO_MANY_REQUESTS,
+            code: "busy",
+            message: format!("this node serves {TAILS_MAX} tails; close one, or ask another node"),
+        })?;
+    let last_id = headers.get("last-event-id").and_then(|id| id.to_str().ok());
+    let (cursor, topic) = (last_id.map(str::to_owned).or(own.cursor), name.clone());
+    let begin = move |client: &mut Client| {
+        Scan::new(client, &topic, &query, cursor.as_deref(), Position::Latest)
+    };
+    let scan = session
+        .api
+        .backend
+        .run(session.caller.clone(), begin)
+        .await?;
+    let (events, mut received) = channel(1);
+    let duration = Duration::from_millis(duration_ms);
+    let mut tail = Tail {
+        session,
+        name,
+        scan,
+        events,
+        duration,
+    };
+    tokio::task::spawn_blocking(move || {
+        if let Err(ApiError { code, message, .. }) = tail.follow() {
+            let data = json!({ "error": { "code": code, "message": message } });
+            // The caller may have gone.
+            let _ = tail
+                .events
+                .blocking_send(format!("event: failure\ndata: {data}\n\n"));
+        }
+        drop(permit);
+    });
+    let stream = poll_fn(move |cx| {
+        received
+            .poll_recv(cx)
+            .map(|event| event.map(Ok::<_, Infallible>))
+    });
+    // The second header keeps nginx from holding events back.
+    let headers = [
+        ("content-type", "text/event-stream"),
+        ("x-accel-buffering", "no"),
+    ];
+    Ok((headers, Body::from_stream(stream)).into_response())
+}

@@ -1,0 +1,298 @@
+//! ACLs, and which of them decides.
+
+use std::net::{IpAddr, Ipv4Addr};
+
+use axum::response::Response;
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+use streambus_cli::operations::{deciding, is_super};
+use streambus_client::blocking::Client;
+use streambus_proto::acl::{self, Acl, AclFilter, CLUSTER_NAME, USER_PREFIX, WILDCARD};
+use streambus_rules::access::Requester;
+use utoipa::openapi::RefOr;
+use utoipa::openapi::schema::{ObjectBuilder, Schema, Type};
+use utoipa::{IntoParams, PartialSchema, ToSchema};
+use utoipa_axum::routes;
+
+use crate::page::{Page, Paging};
+use crate::rights::Right;
+use crate::session::{Body, Params, Session};
+use crate::{ApiError, Routes};
+
+pub(super) fn routes() -> Routes {
+    Routes::new()
+        .routes(routes!(list_acls, create_acls, delete_acls))
+        .routes(routes!(explain_acl))
+}
+
+/// Wraps the enums of the protocol, so that the API has each of their values.
+macro_rules! named {
+    ($($name:ident)*) => {$(
+        #[derive(Clone, Copy)]
+        struct $name(acl::$name);
+
+        impl $name {
+            fn names() -> Vec<String> {
+                acl::$name::ALL.iter().map(|one| one.as_str().replace('-', "_")).collect()
+            }
+        }
+
+        impl Serialize for $name {
+            fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+                serializer.serialize_str(&self.0.as_str().replace('-', "_"))
+            }
+        }
+
+        impl<'de> Deserialize<'de> for $name {
+            fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+                let name = String::deserialize(deserializer)?;
+                let wrong = || de::Error::custom(format!("{name:?} is none of {}", Self::names().join(", ")));
+                acl::$name::from_name(&name).map($name).ok_or_else(wrong)
+            }
+        }
+
+        impl PartialSchema for $name {
+            fn schema() -> RefOr<Schema> {
+                ObjectBuilder::new().schema_type(Type::String).enum_values(Some(Self::names())).into()
+            }
+        }
+
+        impl ToSchema for $name {}
+    )*};
+}
+
+named!(ResourceType PatternType AclOperation Permission);
+
+/// One rule. Answers have all its fields.
+#[derive(Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct AclRule {
+    /// Such as `User:alice` or `User:*`.
+    #[schema(example = "User:alice")]
+    principal: String,
+    /// An address or a range. The default is `*`.
+    host: Option<String>,
+    resource_type: ResourceType,
+    /// A name, a prefix, or `*`. That of the cluster is `kafka-cluster`, and may be left out.
+    resource_name: Option<String>,
+    /// The default is `literal`. `match` is only for filters.
+    pattern_type: Option<PatternType>,
+    operation: AclOperation,
+    /// The default is `allow`.
+    permission: Option<Permission>,
+}
+
+/// The name of a resource. Only that of the cluster may be left out.
+fn resource_name(kind: ResourceType, name: Option<String>) -> Result<String, ApiError> {
+    let of_cluster = (kind.0 == acl::ResourceType::Cluster).then(|| CLUSTER_NAME.to_owned());
+    name.or(of_cluster)
+        .ok_or_else(|| ApiError::bad_request("resource_name is missing"))
+}
+
+impl AclRule {
+    fn of(acl: &Acl) -> AclRule {
+        AclRule {
+            principal: acl.principal.clone(),
+            host: Some(acl.host.clone()),
+            resource_type: ResourceType(acl.resource_type),
+            resource_name: Some(acl.name.clone()),
+            pattern_type: Some(PatternType(acl.pattern)),
+            operation: AclOperation(acl.operation),
+            permission: Some(Permission(acl.permission)),
+        }
+    }
+
+    fn checked(self) -> Result<Acl, ApiError> {
+        let acl = Acl {
+            name: resource_name(self.resource_type, self.resource_name)?,
+            resource_type: self.resource_type.0,
+            pattern: self
+                .pattern_type
+                .map_or(acl::PatternType::Literal, |it| it.0),
+            principal: self.principal,
+            host: self.host.unwrap_or_else(|| WILDCARD.to_owned()),
+            operation: self.operation.0,
+            permission: self.permission.map_or(acl::Permission::Allow, |it| it.0),
+        };
+        acl.check().map_err(ApiError::bad_request)?;
+        Ok(acl)
+    }
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+struct AclQuery {
+    /// As the ACL spells it, such as `User:alice`.
+    principal: Option<String>,
+    host: Option<String>,
+    #[param(inline)]
+    resource_type: Option<ResourceType>,
+    resource_name: Option<String>,
+    /// `match` selects all ACLs that apply to `resource_name`.
+    #[param(inline)]
+    pattern_type: Option<PatternType>,
+    #[param(inline)]
+    operation: Option<AclOperation>,
+    #[param(inline)]
+    permission: Option<Permission>,
+}
+
+impl AclQuery {
+    fn filter(self) -> AclFilter {
+        AclFilter {
+            resource_type: self.resource_type.map(|it| it.0).unwrap_or_default(),
+            name: self.resource_name,
+            pattern: self.pattern_type.map(|it| it.0).unwrap_or_default(),
+            principal: self.principal,
+            host: self.host,
+            operation: self.operation.map(|it| it.0).unwrap_or_default(),
+            permission: self.permission.map(|it| it.0).unwrap_or_default(),
+        }
+    }
+}
+
+/// The ACLs that all given filters select.
+#[utoipa::path(get, path = "/acls", tag = "security", params(Paging, AclQuery), responses((status = 200, body = Page<AclRule>)))]
+async fn list_acls(
+    session: Session,
+    Params(paging): Params<Paging>,
+    Params(query): Params<AclQuery>,
+) -> Response {
+    let work = move |client: &mut Client, _: &Session| {
+        let key = |acl: &Acl| format!("{} {acl}", acl.principal);
+        Ok(paging
+            .of(client.describe_acls(&query.filter())?, key)?
+            .map(AclRule::of))
+    };
+    session.run(work).await
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct NewAcls {
+    acls: Vec<AclRule>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct ChangedAcls {
+    dry_run: bool,
+    acls: Vec<AclRule>,
+}
+
+/// Create ACLs. One that exists is no error.
+#[utoipa::path(post, path = "/acls", tag = "security", request_body = NewAcls, responses((status = 200, body = ChangedAcls)))]
+async fn create_acls(session: Session, Body(new): Body<NewAcls>) -> Response {
+    let work = move |client: &mut Client, session: &Session| {
+        Right::ADMIN.require(client)?;
+        let acls: Vec<Acl> = new
+            .acls
+            .into_iter()
+            .map(AclRule::checked)
+            .collect::<Result<_, _>>()?;
+        if !session.dry_run {
+            client.create_acls(&acls)?;
+        } else if let Some(first) = acls.first() {
+            // It fails if ACLs are off.
+            client.describe_acls(&first.clone().into())?;
+        }
+        Ok(ChangedAcls {
+            dry_run: session.dry_run,
+            acls: acls.iter().map(AclRule::of).collect(),
+        })
+    };
+    session.run(work).await
+}
+
+/// Delete the ACLs that all given filters select. At least one filter is needed.
+#[utoipa::path(delete, path = "/acls", tag = "security", params(AclQuery), responses((status = 200, body = ChangedAcls)))]
+async fn delete_acls(session: Session, Params(query): Params<AclQuery>) -> Response {
+    let work = move |client: &mut Client, session: &Session| {
+        Right::ADMIN.require(client)?;
+        let filter = query.filter();
+        if filter == AclFilter::default() {
+            return Err(ApiError::bad_request(
+                "this would delete all ACLs; give a filter, such as principal",
+            ));
+        }
+        let acls = if session.dry_run {
+            client.describe_acls(&filter)?
+        } else {
+            client.delete_acls(&[filter])?
+        };
+        Ok(ChangedAcls {
+            dry_run: session.dry_run,
+            acls: acls.iter().map(AclRule::of).collect(),
+        })
+    };
+    session.run(work).await
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+struct ExplainQuery {
+    /// The user, with or without `User:`.
+    principal: String,
+    #[param(inline)]
+    operation: AclOperation,
+    #[param(inline)]
+    resource_type: ResourceType,
+    /// It may be left out for the cluster.
+    resource_name: Option<String>,
+    /// The address that the user connects from. The default is 127.0.0.1.
+    #[param(value_type = Option<String>, example = "10.0.0.7")]
+    host: Option<IpAddr>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct Explanation {
+    allowed: bool,
+    /// `acl`, `super_user` or `no_acl`.
+    reason: &'static str,
+    /// The ACL that decides.
+    acl: Option<AclRule>,
+    /// False if the caller may not read the super users. Then only ACLs are explained.
+    knows_super_users: bool,
+}
+
+/// Whether a user may do something, and which rule decides.
+#[utoipa::path(get, path = "/acls/explain", tag = "security", params(ExplainQuery), responses((status = 200, body = Explanation)))]
+async fn explain_acl(session: Session, Params(query): Params<ExplainQuery>) -> Response {
+    let work = move |client: &mut Client, _: &Session| {
+        if query.operation.0 == acl::AclOperation::All {
+            return Err(ApiError::bad_request("name an operation other than all"));
+        }
+        let name = resource_name(query.resource_type, query.resource_name)?;
+        let user = query
+            .principal
+            .strip_prefix(USER_PREFIX)
+            .unwrap_or(&query.principal);
+        let address = query.host.unwrap_or(Ipv4Addr::LOCALHOST.into()).into();
+        client.metadata(Some(&[]))?;
+        let (acls, is_super) = (
+            client.describe_acls(&AclFilter::default())?,
+            is_super(client, user)?,
+        );
+        let resource = (query.resource_type.0, &*name);
+        let acl = deciding(
+            &acls,
+            Requester { user, address },
+            query.operation.0,
+            resource,
+        );
+        let (allowed, reason, acl) = match acl {
+            _ if is_super == Some(true) => (true, "super_user", None),
+            Some(acl) => (
+                acl.permission == acl::Permission::Allow,
+                "acl",
+                Some(AclRule::of(acl)),
+            ),
+            None => (false, "no_acl", None),
+        };
+        Ok(Explanation {
+            allowed,
+            reason,
+            acl,
+            knows_super_users: is_super.is_some(),
+        })
+    };
+    session.run(work).await
+}

@@ -1,0 +1,359 @@
+//! The cluster as a whole: who the caller is, health, upgrades and rebalancing.
+
+use std::collections::BTreeMap;
+
+use axum::http::StatusCode;
+use axum::response::Response;
+use serde::Serialize;
+use streambus_cli::operations::{HealthReport, Node, RebalancePlan, VERSION_FEATURE};
+use streambus_client::blocking::{Client, Feature};
+use streambus_proto::acl::AclOperation;
+use streambus_proto::messages::UpdateFeaturesRequest;
+use streambus_proto::messages::update_features_request::FeatureUpdateKey;
+use streambus_proto::principal::Principal;
+use streambus_rules::rebalance::Load;
+use utoipa::ToSchema;
+use utoipa_axum::routes;
+
+use super::facts;
+use super::reassignments::PlannedMove;
+use crate::error::check_code;
+use crate::jobs::JobName;
+use crate::rights::{self, Right};
+use crate::session::Session;
+use crate::{ApiError, Routes};
+
+pub(super) fn routes() -> Routes {
+    Routes::new()
+        .routes(routes!(whoami))
+        .routes(routes!(get_cluster))
+        .routes(routes!(get_cluster_health))
+        .routes(routes!(get_upgrade))
+        .routes(routes!(finalize_upgrade))
+        .routes(routes!(get_rebalance, start_rebalance, stop_rebalance))
+}
+
+#[derive(Serialize, ToSchema)]
+struct Identity {
+    user: String,
+    /// Whether the caller has not logged in.
+    anonymous: bool,
+    /// Whether the caller may alter the cluster.
+    admin: bool,
+    /// Whether `admin.anonymous` lets the caller change things. ACLs apply too.
+    may_change: bool,
+    /// The node that answers.
+    node: i32,
+}
+
+/// Who the caller is.
+#[utoipa::path(get, path = "/whoami", tag = "cluster", responses((status = 200, body = Identity)))]
+async fn whoami(session: Session) -> Response {
+    let work = |client: &mut Client, session: &Session| {
+        Ok(Identity {
+            user: session.caller.principal.name().to_owned(),
+            anonymous: session.caller.principal == Principal::anonymous(),
+            admin: Right::ADMIN.is_held(client)?,
+            may_change: session.api.gate.lets_change(&session.caller),
+            node: rights::this_node(client)?,
+        })
+    };
+    session.run(work).await
+}
+
+#[derive(Serialize, ToSchema)]
+struct Cluster {
+    #[serde(rename = "cluster_id")]
+    id: String,
+    /// The node that decides. Null while there is none.
+    controller: Option<i32>,
+    /// The node that answers.
+    this_node: i32,
+    /// The number of nodes, running or not.
+    nodes: usize,
+    /// The release of the node that answers.
+    release: &'static str,
+    /// The cluster version, which decides the formats.
+    version: Option<i16>,
+}
+
+/// The cluster's id, controller and version.
+#[utoipa::path(get, path = "/cluster", tag = "cluster", responses((status = 200, body = Cluster)))]
+async fn get_cluster(session: Session) -> Response {
+    let work = |client: &mut Client, _: &Session| {
+        let (nodes, this_node) = (facts::nodes(client)?, rights::this_node(client)?);
+        let controller = nodes.iter().find(|node| node.role == "controller");
+        let own = facts::among(&nodes, this_node).ok();
+        Ok(Cluster {
+            id: client.router().cluster_id().unwrap_or_default().to_owned(),
+            controller: controller.map(|node| node.number),
+            this_node,
+            nodes: nodes.len(),
+            release: env!("CARGO_PKG_VERSION"),
+            version: own
+                .and_then(|own| versions(client, own))
+                .map(|it| it.finalized),
+        })
+    };
+    session.run(work).await
+}
+
+#[derive(Serialize, ToSchema)]
+struct ClusterHealth {
+    /// Whether all nodes run, and each partition has a leader, all its replicas, and stays.
+    healthy: bool,
+    has_controller: bool,
+    partitions: usize,
+    leaderless: usize,
+    under_replicated: usize,
+    reassigning: usize,
+    nodes_down: Vec<i32>,
+    slow_disks: Vec<i32>,
+    details: HealthDetails,
+}
+
+/// The indexes of partitions, by topic.
+#[derive(Serialize, ToSchema)]
+struct HealthDetails {
+    leaderless: BTreeMap<String, Vec<i32>>,
+    under_replicated: BTreeMap<String, Vec<i32>>,
+    reassigning: BTreeMap<String, Vec<i32>>,
+}
+
+/// Whether the nodes run and the partitions have their replicas. The status is 200 either way.
+#[utoipa::path(get, path = "/cluster/health", tag = "cluster", responses((status = 200, body = ClusterHealth)))]
+async fn get_cluster_health(session: Session) -> Response {
+    let work = |client: &mut Client, session: &Session| {
+        Right::on_cluster(AclOperation::Describe).require(client)?;
+        let report = HealthReport::new(&mut session.seeing_all()?)?;
+        Ok(ClusterHealth {
+            healthy: report.is_healthy(),
+            has_controller: report.silent_voters.is_none(),
+            partitions: report.partitions,
+            leaderless: report.leaderless.count(),
+            under_replicated: report.incomplete.count(),
+            reassigning: report.moving.count(),
+            nodes_down: report.nodes_down,
+            slow_disks: report.slow_disks,
+            details: HealthDetails {
+                leaderless: report.leaderless.0,
+                under_replicated: report.incomplete.0,
+                reassigning: report.moving.0,
+            },
+        })
+    };
+    session.run(work).await
+}
+
+#[derive(Serialize, ToSchema)]
+struct Upgrade {
+    /// The cluster version.
+    version: Option<i16>,
+    /// Whether all nodes run, and know a newer version.
+    can_finalize: bool,
+    nodes: Vec<NodeVersions>,
+}
+
+/// The versions are null for a node that does not answer.
+#[derive(Serialize, ToSchema)]
+struct NodeVersions {
+    node: i32,
+    uses: Option<i16>,
+    oldest: Option<i16>,
+    newest: Option<i16>,
+}
+
+fn versions(client: &mut Client, node: &Node) -> Option<Feature> {
+    let broker = node.brokers.first()?.id;
+    client
+        .impatiently(|client| client.feature(broker, VERSION_FEATURE))
+        .ok()?
+}
+
+fn upgrade(client: &mut Client) -> Result<Upgrade, ApiError> {
+    let nodes = facts::nodes(client)?.into_iter().map(|node| {
+        let known = versions(client, &node);
+        NodeVersions {
+            node: node.number,
+            uses: known.map(|it| it.finalized),
+            oldest: known.map(|it| it.oldest),
+            newest: known.map(|it| it.newest),
+        }
+    });
+    let nodes: Vec<NodeVersions> = nodes.collect();
+    let version = nodes.iter().filter_map(|node| node.uses).max();
+    Ok(Upgrade {
+        can_finalize: nodes.iter().all(|node| node.newest > version),
+        version,
+        nodes,
+    })
+}
+
+/// How far a rolling upgrade is.
+#[utoipa::path(get, path = "/cluster/upgrade", tag = "cluster", responses((status = 200, body = Upgrade)))]
+async fn get_upgrade(session: Session) -> Response {
+    session.run(|client, _| upgrade(client)).await
+}
+
+#[derive(Serialize, ToSchema)]
+struct Finalized {
+    dry_run: bool,
+    version: i16,
+}
+
+/// Use the newest cluster version. Afterwards no node can go back.
+#[utoipa::path(post, path = "/cluster/upgrade/finalize", tag = "cluster", responses((status = 200, body = Finalized)))]
+async fn finalize_upgrade(session: Session) -> Response {
+    let work = |client: &mut Client, session: &Session| {
+        Right::ADMIN.require(client)?;
+        let (now, dry_run) = (upgrade(client)?, session.dry_run);
+        let version = now.nodes.iter().filter_map(|node| node.newest).max();
+        let version =
+            version.ok_or_else(|| ApiError::unavailable("no node answers; see /health"))?;
+        if now.version != Some(version) {
+            let update = FeatureUpdateKey {
+                feature: VERSION_FEATURE.into(),
+                max_version_level: version,
+                ..FeatureUpdateKey::default()
+            };
+            let request = UpdateFeaturesRequest {
+                feature_updates: vec![update].into(),
+                validate_only: dry_run,
+                ..UpdateFeaturesRequest::default()
+            };
+            let reply = client.call(None, &request)?;
+            let answer = reply.read()?;
+            let message = answer.error_message.as_deref();
+            check_code("finalize", answer.error_code, message).map_err(ApiError::as_conflict)?;
+        }
+        Ok(Finalized { dry_run, version })
+    };
+    session.run(work).await
+}
+
+#[derive(Serialize, ToSchema)]
+struct Rebalance {
+    dry_run: bool,
+    moves: Vec<PlannedMove>,
+    nodes: Vec<NodeBalance>,
+    /// What the plan leaves alone, and why.
+    notes: Vec<String>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct NodeBalance {
+    node: i32,
+    before: NodeLoad,
+    after: NodeLoad,
+}
+
+#[derive(Serialize, ToSchema)]
+struct NodeLoad {
+    replicas: usize,
+    /// Preferred leaders.
+    leaders: usize,
+}
+
+/// Move partitions until nodes and cores are even. The node that is asked drives the moves.
+#[utoipa::path(post, path = "/cluster/rebalance", tag = "cluster", responses(
+    (status = 200, description = "Nothing moves.", body = Rebalance),
+    (status = 202, description = "The moves begin.", body = Rebalance),
+))]
+async fn start_rebalance(session: Session) -> Response {
+    let work = |client: &mut Client, session: &Session| {
+        Right::ADMIN.require(client)?;
+        let jobs = &session.api.jobs;
+        if !session.dry_run && jobs.state(&JobName::Rebalance).running {
+            return Err(ApiError::conflict(
+                "a rebalance runs; GET shows it, DELETE stops it",
+            ));
+        }
+        let plan = RebalancePlan::new(&mut session.seeing_all()?)?;
+        let nodes = plan.nodes().map(|(node, cores)| {
+            let [before, after] = cores.map(|cores| {
+                let Load { replicas, leaders } = Load::of_node(&cores);
+                NodeLoad { replicas, leaders }
+            });
+            NodeBalance {
+                node,
+                before,
+                after,
+            }
+        });
+        let answer = Rebalance {
+            dry_run: session.dry_run,
+            moves: plan.reassignments().iter().map(PlannedMove::of).collect(),
+            nodes: nodes.collect(),
+            notes: plan.exceptions(),
+        };
+        if session.dry_run || answer.moves.is_empty() {
+            return Ok((StatusCode::OK, answer));
+        }
+        facts::check_sees(client, answer.moves.iter().map(|one| &*one.topic))?;
+        jobs.start(session, JobName::Rebalance, move |client, watcher| {
+            plan.apply(client, watcher)
+        })?;
+        Ok((StatusCode::ACCEPTED, answer))
+    };
+    session.run_with_status(work).await
+}
+
+#[derive(Serialize, ToSchema)]
+struct RebalanceProgress {
+    /// Whether the node that answers drives a rebalance.
+    running: bool,
+    /// Why its last one failed.
+    error: Option<String>,
+    /// Partitions that move now.
+    reassigning: usize,
+    /// Partitions that a new plan would move.
+    moves_left: usize,
+    /// Whether nothing moves, and nothing is left to move.
+    balanced: bool,
+}
+
+/// The progress of a rebalance.
+#[utoipa::path(get, path = "/cluster/rebalance", tag = "cluster", responses((status = 200, body = RebalanceProgress)))]
+async fn get_rebalance(session: Session) -> Response {
+    let work = |client: &mut Client, session: &Session| {
+        let job = session.api.jobs.state(&JobName::Rebalance);
+        Right::on_cluster(AclOperation::Describe).require(client)?;
+        let moves_left = RebalancePlan::new(&mut session.seeing_all()?)?
+            .reassignments()
+            .len();
+        let reassigning = client.moving_partitions()?.len();
+        Ok(RebalanceProgress {
+            balanced: !job.running && reassigning + moves_left == 0,
+            running: job.running,
+            error: job.error,
+            reassigning,
+            moves_left,
+        })
+    };
+    session.run(work).await
+}
+
+#[derive(Serialize, ToSchema)]
+struct RebalanceStop {
+    dry_run: bool,
+    was_running: bool,
+}
+
+/// Begin no further moves of this node's rebalance. Those under way continue.
+#[utoipa::path(delete, path = "/cluster/rebalance", tag = "cluster", responses((status = 200, body = RebalanceStop)))]
+async fn stop_rebalance(session: Session) -> Response {
+    let work = |client: &mut Client, session: &Session| {
+        let (jobs, dry_run) = (&session.api.jobs, session.dry_run);
+        let was_running = jobs.state(&JobName::Rebalance).running;
+        Right::ADMIN.require(client)?;
+        if !dry_run {
+            Right::ADMIN.require_for(client, "stop the rebalance")?;
+            jobs.cancel(&JobName::Rebalance);
+        }
+        Ok(RebalanceStop {
+            dry_run,
+            was_running,
+        })
+    };
+    session.run(work).await
+}

@@ -1,0 +1,154 @@
+//! Moves all replicas away from a node. The progress comes from the metadata, so any node shows it.
+
+use axum::http::StatusCode;
+use axum::response::Response;
+use serde::Serialize;
+use streambus_cli::operations::{Node, empty_node, plan_decommission, set_maintenance};
+use streambus_client::blocking::Client;
+use streambus_proto::acl::AclOperation;
+use utoipa::ToSchema;
+use utoipa_axum::routes;
+
+use super::facts;
+use super::reassignments::PlannedMove;
+use crate::jobs::JobName;
+use crate::rights::Right;
+use crate::session::{Names, Session};
+use crate::{ApiError, Routes};
+
+pub(super) fn routes() -> Routes {
+    Routes::new().routes(routes!(
+        get_decommission,
+        start_decommission,
+        stop_decommission
+    ))
+}
+
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+enum DecommissionState {
+    /// No replica is on its way from the node.
+    None,
+    Moving,
+    /// The node holds no replica, and gets none: it is in maintenance or down.
+    Done,
+}
+
+#[derive(Serialize, ToSchema)]
+struct Decommission {
+    /// Only in the answer to a change.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    dry_run: Option<bool>,
+    node: i32,
+    state: DecommissionState,
+    replicas_left: usize,
+    /// Whether the node that answers drives the moves.
+    running: bool,
+    /// Why that has failed.
+    error: Option<String>,
+    /// The plan. Only in the answer to PUT.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    moves: Option<Vec<PlannedMove>>,
+}
+
+fn progress(session: &Session, node: &Node) -> Result<Decommission, ApiError> {
+    let (job, mut all) = (
+        session.api.jobs.state(&JobName::Decommission(node.number)),
+        session.seeing_all()?,
+    );
+    let takes_nothing = node.brokers.is_empty() || facts::is_in_maintenance(&mut all, node)?;
+    let is_losing = all
+        .moving_partitions()?
+        .iter()
+        .any(|one| node.is_among(&one.removing));
+    let (replicas_left, _) = facts::load(&all.list_topics()?, |id| node.ids.contains(id));
+    let state = match replicas_left {
+        0 if takes_nothing => DecommissionState::Done,
+        _ if job.running || (takes_nothing && is_losing) => DecommissionState::Moving,
+        _ => DecommissionState::None,
+    };
+    Ok(Decommission {
+        dry_run: None,
+        node: node.number,
+        state,
+        replicas_left,
+        running: job.running,
+        error: job.error,
+        moves: None,
+    })
+}
+
+/// The node, if the cluster has a controller. Without one, no node knows where the replicas are.
+fn known_node(client: &mut Client, number: i32) -> Result<Node, ApiError> {
+    let nodes = facts::nodes(client)?;
+    if !nodes.iter().any(|node| node.role == "controller") {
+        return Err(ApiError::unavailable(
+            "no controller answers; start more than half of the voters",
+        ));
+    }
+    facts::among(&nodes, number).cloned()
+}
+
+/// How many replicas a node has left.
+#[utoipa::path(get, path = "/nodes/{node}/decommission", tag = "nodes", responses((status = 200, body = Decommission)))]
+async fn get_decommission(session: Session, Names(number): Names<i32>) -> Response {
+    session
+        .run(move |client, session| progress(session, &known_node(client, number)?))
+        .await
+}
+
+/// Move all replicas away from a node, which may be down.
+///
+/// The node that is asked drives the moves, until it restarts. The call may be repeated.
+#[utoipa::path(put, path = "/nodes/{node}/decommission", tag = "nodes", responses(
+    (status = 200, description = "A dry run.", body = Decommission),
+    (status = 202, description = "The moves begin, or continue.", body = Decommission),
+))]
+async fn start_decommission(session: Session, Names(number): Names<i32>) -> Response {
+    let work = move |client: &mut Client, session: &Session| {
+        Right::ADMIN.require(client)?;
+        Right::on_cluster(AclOperation::AlterConfigs).require(client)?;
+        let (node, mut all) = (known_node(client, number)?, session.seeing_all()?);
+        // Change nothing unless every partition finds a place.
+        let moves = plan_decommission(&mut all, &node)?;
+        facts::check_sees(client, moves.iter().map(|one| &*one.partition.topic))?;
+        if !session.dry_run {
+            if !node.brokers.is_empty() && !facts::is_in_maintenance(&mut all, &node)? {
+                set_maintenance(client, &node, true)?;
+            }
+            let (name, leaving) = (JobName::Decommission(number), node.clone());
+            let jobs = &session.api.jobs;
+            jobs.start(session, name, move |client, watcher| {
+                empty_node(client, &leaving, watcher)
+            })?;
+        }
+        let answer = Decommission {
+            dry_run: Some(session.dry_run),
+            moves: Some(moves.iter().map(PlannedMove::of).collect()),
+            ..progress(session, &node)?
+        };
+        Ok((session.unless_dry(StatusCode::ACCEPTED), answer))
+    };
+    session.run_with_status(work).await
+}
+
+/// Stop the moves that this node drives, and give the node work again.
+#[utoipa::path(delete, path = "/nodes/{node}/decommission", tag = "nodes", responses((status = 200, body = Decommission)))]
+async fn stop_decommission(session: Session, Names(number): Names<i32>) -> Response {
+    let work = move |client: &mut Client, session: &Session| {
+        Right::ADMIN.require(client)?;
+        Right::on_cluster(AclOperation::AlterConfigs).require(client)?;
+        let node = known_node(client, number)?;
+        if !session.dry_run {
+            session.api.jobs.cancel(&JobName::Decommission(number));
+            if !node.brokers.is_empty() {
+                set_maintenance(client, &node, false)?;
+            }
+        }
+        Ok(Decommission {
+            dry_run: Some(session.dry_run),
+            ..progress(session, &node)?
+        })
+    };
+    session.run(work).await
+}

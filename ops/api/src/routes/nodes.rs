@@ -1,0 +1,247 @@
+//! Nodes and their cores; maintenance, votes and removal.
+
+use axum::response::Response;
+use serde::Serialize;
+use streambus_cli::operations::{Node, known_topics, set_maintenance};
+use streambus_client::blocking::Client;
+use streambus_client::router::Topic;
+use streambus_proto::acl::AclOperation;
+use utoipa::ToSchema;
+use utoipa_axum::routes;
+
+use super::facts;
+use crate::page::{Page, Paging, padded};
+use crate::rights::Right;
+use crate::session::{Names, Params, Session};
+use crate::{ApiError, Routes};
+
+pub(super) fn routes() -> Routes {
+    Routes::new()
+        .routes(routes!(list_nodes))
+        .routes(routes!(get_node, remove_node))
+        .routes(routes!(get_maintenance, begin_maintenance, end_maintenance))
+        .routes(routes!(add_voter, remove_voter))
+}
+
+#[derive(Serialize, ToSchema)]
+struct NodeView {
+    node: i32,
+    /// `running`, `down`, `maintenance` or `slow-disk`.
+    state: &'static str,
+    /// `controller`, `voter` or `observer`.
+    role: &'static str,
+    host: Option<String>,
+    rack: Option<String>,
+    replicas: usize,
+    leaders: usize,
+    /// Empty while the node is down. There is one if the listener shows the node as one broker.
+    cores: Vec<CoreView>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct CoreView {
+    core: i32,
+    /// Its id in Kafka's protocol.
+    broker: i32,
+    host: String,
+    port: u16,
+    replicas: usize,
+    leaders: usize,
+}
+
+fn view(client: &mut Client, node: &Node, topics: &[Topic]) -> Result<NodeView, ApiError> {
+    let cores = node.brokers.iter().map(|broker| {
+        let (replicas, leaders) = facts::load(topics, |id| *id == broker.id);
+        CoreView {
+            core: broker.id.0 - node.ids.start.0,
+            broker: broker.id.0,
+            host: broker.host.clone(),
+            port: broker.port,
+            replicas,
+            leaders,
+        }
+    });
+    let (replicas, leaders) = facts::load(topics, |id| node.ids.contains(id));
+    let first = node.brokers.first();
+    Ok(NodeView {
+        node: node.number,
+        state: node.state(client)?,
+        role: node.role,
+        host: first.map(|broker| broker.host.clone()),
+        rack: first.and_then(|broker| broker.rack.clone()),
+        replicas,
+        leaders,
+        cores: cores.collect(),
+    })
+}
+
+/// The nodes, which need the caller's right on the cluster, and a view of all their partitions.
+fn survey(
+    client: &mut Client,
+    session: &Session,
+) -> Result<(Vec<Node>, Client, Vec<Topic>), ApiError> {
+    let (nodes, mut all) = (facts::nodes(client)?, session.seeing_all()?);
+    let topics = known_topics(&mut all, &nodes)?.unwrap_or_default();
+    Ok((nodes, all, topics))
+}
+
+/// The nodes, running or not. Without a controller, they show no replicas.
+#[utoipa::path(get, path = "/nodes", tag = "nodes", params(Paging), responses((status = 200, body = Page<NodeView>)))]
+async fn list_nodes(session: Session, Params(paging): Params<Paging>) -> Response {
+    let work = move |client: &mut Client, session: &Session| {
+        let (nodes, mut all, topics) = survey(client, session)?;
+        let page = paging.of(nodes, |node| padded(node.number))?;
+        let views = page.items.iter().map(|node| view(&mut all, node, &topics));
+        Ok(page.with(views.collect::<Result<_, _>>()?))
+    };
+    session.run(work).await
+}
+
+/// A node and its cores.
+#[utoipa::path(get, path = "/nodes/{node}", tag = "nodes", responses((status = 200, body = NodeView)))]
+async fn get_node(session: Session, Names(number): Names<i32>) -> Response {
+    let work = move |client: &mut Client, session: &Session| {
+        let (nodes, mut all, topics) = survey(client, session)?;
+        view(&mut all, facts::among(&nodes, number)?, &topics)
+    };
+    session.run(work).await
+}
+
+#[derive(Serialize, ToSchema)]
+struct RemovedNode {
+    dry_run: bool,
+    node: i32,
+}
+
+/// Remove a node that has stopped and holds no replica.
+#[utoipa::path(delete, path = "/nodes/{node}", tag = "nodes", responses((status = 200, body = RemovedNode)))]
+async fn remove_node(session: Session, Names(number): Names<i32>) -> Response {
+    let work = move |client: &mut Client, session: &Session| {
+        Right::ADMIN.require(client)?;
+        let (nodes, _, topics) = survey(client, session)?;
+        let node = facts::among(&nodes, number)?;
+        let (replicas, _) = facts::load(&topics, |id| node.ids.contains(id));
+        if replicas > 0 || !node.brokers.is_empty() {
+            return Err(ApiError::conflict(format!(
+                "node {number} runs or has replicas ({replicas}); decommission it, then stop it"
+            )));
+        }
+        session.change(|| {
+            client
+                .unregister_broker(node.ids.start)
+                .map_err(ApiError::as_conflict)
+        })?;
+        Ok(RemovedNode {
+            dry_run: session.dry_run,
+            node: number,
+        })
+    };
+    session.run(work).await
+}
+
+#[derive(Serialize, ToSchema)]
+struct Maintenance {
+    /// Only in the answer to a change.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    dry_run: Option<bool>,
+    node: i32,
+    #[serde(rename = "maintenance")]
+    is_on: bool,
+    /// The partitions that it still leads. Those with one replica stay.
+    leaders: usize,
+}
+
+async fn maintenance(session: Session, number: i32, wanted: Option<bool>) -> Response {
+    let work = move |client: &mut Client, session: &Session| {
+        let (nodes, mut all, topics) = survey(client, session)?;
+        let node = facts::among(&nodes, number)?;
+        let is_on = if let Some(is_on) = wanted {
+            Right::on_cluster(AclOperation::AlterConfigs).require(client)?;
+            if node.brokers.is_empty() {
+                return Err(ApiError::conflict(format!(
+                    "node {number} is down; start it first"
+                )));
+            }
+            session.change(|| set_maintenance(client, node, is_on))?;
+            is_on
+        } else {
+            facts::is_in_maintenance(&mut all, node)?
+        };
+        Ok(Maintenance {
+            dry_run: wanted.map(|_| session.dry_run),
+            node: number,
+            is_on,
+            leaders: facts::load(&topics, |id| node.ids.contains(id)).1,
+        })
+    };
+    session.run(work).await
+}
+
+/// Whether a node is in maintenance, and how many partitions it still leads.
+#[utoipa::path(get, path = "/nodes/{node}/maintenance", tag = "nodes", responses((status = 200, body = Maintenance)))]
+async fn get_maintenance(session: Session, Names(node): Names<i32>) -> Response {
+    maintenance(session, node, None).await
+}
+
+/// Let other nodes lead the partitions of a node, also after its restart.
+#[utoipa::path(put, path = "/nodes/{node}/maintenance", tag = "nodes", responses((status = 200, body = Maintenance)))]
+async fn begin_maintenance(session: Session, Names(node): Names<i32>) -> Response {
+    maintenance(session, node, Some(true)).await
+}
+
+/// Give a node work again.
+#[utoipa::path(delete, path = "/nodes/{node}/maintenance", tag = "nodes", responses((status = 200, body = Maintenance)))]
+async fn end_maintenance(session: Session, Names(node): Names<i32>) -> Response {
+    maintenance(session, node, Some(false)).await
+}
+
+#[derive(Serialize, ToSchema)]
+struct Vote {
+    dry_run: bool,
+    node: i32,
+    voter: bool,
+}
+
+async fn set_vote(session: Session, number: i32, voter: bool) -> Response {
+    let work = move |client: &mut Client, session: &Session| {
+        Right::ADMIN.require(client)?;
+        let nodes = facts::nodes(client)?;
+        let node = facts::among(&nodes, number)?;
+        let has_a_say = |node: &Node| node.role != "observer";
+        if !voter
+            && !nodes
+                .iter()
+                .any(|other| other.number != number && has_a_say(other))
+        {
+            return Err(ApiError::conflict(format!(
+                "node {number} is the last voter; add another first"
+            )));
+        }
+        if has_a_say(node) != voter {
+            let set = if voter {
+                Client::add_voter
+            } else {
+                Client::remove_voter
+            };
+            session.change(|| set(client, node.ids.start).map_err(ApiError::as_conflict))?;
+        }
+        Ok(Vote {
+            dry_run: session.dry_run,
+            node: number,
+            voter,
+        })
+    };
+    session.run(work).await
+}
+
+/// Give a running node a vote on the metadata.
+#[utoipa::path(put, path = "/nodes/{node}/voter", tag = "nodes", responses((status = 200, body = Vote)))]
+async fn add_voter(session: Session, Names(node): Names<i32>) -> Response {
+    set_vote(session, node, true).await
+}
+
+/// Make a node an observer, also a dead one.
+#[utoipa::path(delete, path = "/nodes/{node}/voter", tag = "nodes", responses((status = 200, body = Vote)))]
+async fn remove_voter(session: Session, Names(node): Names<i32>) -> Response {
+    set_vote(session, node, false).await
+}

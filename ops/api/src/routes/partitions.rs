@@ -1,0 +1,168 @@
+//! The partitions of a topic.
+
+use axum::response::Response;
+use serde::{Deserialize, Serialize};
+use streambus_client::blocking::{Client, OffsetSpec};
+use streambus_client::partition::TopicPartition;
+use streambus_client::router::{Partition, Topic};
+use streambus_proto::acl::AclOperation;
+use streambus_proto::ids::{BrokerId, Offset};
+use utoipa::{IntoParams, ToSchema};
+use utoipa_axum::routes;
+
+use super::facts;
+use crate::int64::Int64;
+use crate::page::{Page, Paging, padded};
+use crate::rights::Right;
+use crate::session::{Names, Params, Session};
+use crate::{ApiError, Routes};
+
+pub(super) fn routes() -> Routes {
+    Routes::new()
+        .routes(routes!(list_partitions))
+        .routes(routes!(get_partition))
+        .routes(routes!(delete_records))
+}
+
+#[derive(Serialize, ToSchema)]
+struct PartitionView {
+    partition: i32,
+    /// The broker that leads it.
+    leader: Option<i32>,
+    leader_epoch: i32,
+    /// The preferred leader is the first.
+    replicas: Vec<ReplicaView>,
+    /// The offset of its first record. Null if no leader answers.
+    start_offset: Option<Int64>,
+    /// The offset after its last committed record.
+    end_offset: Option<Int64>,
+    /// Of the leader's replica. Null without Describe on the cluster.
+    size_bytes: Option<i64>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct ReplicaView {
+    broker: i32,
+    /// Null without Describe on the cluster.
+    node: Option<i32>,
+    core: Option<i32>,
+    in_sync: bool,
+}
+
+fn views(
+    client: &mut Client,
+    topic: &Topic,
+    some: &[&Partition],
+) -> Result<Vec<PartitionView>, ApiError> {
+    let name = |one: &&Partition| TopicPartition::new(topic.name.clone(), one.index);
+    let names: Vec<TopicPartition> = some.iter().map(name).collect();
+    let [starts, ends] =
+        [OffsetSpec::Earliest, OffsetSpec::Latest].map(|spec| facts::offsets(client, &names, spec));
+    let sizes = facts::sizes(client, &[topic])?
+        .remove(&*topic.name)
+        .unwrap_or_default();
+    let sees_nodes = Right::on_cluster(AclOperation::Describe).is_held(client)?;
+    let nodes = if sees_nodes {
+        facts::nodes(client)?
+    } else {
+        Vec::new()
+    };
+    let views = some.iter().zip(&names).map(|(one, name)| {
+        let replica = |id: &BrokerId| {
+            let node = nodes.iter().find(|node| node.ids.contains(id));
+            ReplicaView {
+                broker: id.0,
+                node: node.map(|node| node.number),
+                core: node.map(|node| id.0 - node.ids.start.0),
+                in_sync: one.in_sync.contains(id),
+            }
+        };
+        PartitionView {
+            partition: one.index,
+            leader: one.leader.map(|id| id.0),
+            leader_epoch: one.leader_epoch.0,
+            replicas: one.replicas.iter().map(replica).collect(),
+            start_offset: starts.get(name).map(|offset| Int64(offset.0)),
+            end_offset: ends.get(name).map(|offset| Int64(offset.0)),
+            size_bytes: sizes.get(&one.index).copied(),
+        }
+    });
+    Ok(views.collect())
+}
+
+/// The partitions of a topic, with their replicas, offsets and sizes.
+#[utoipa::path(get, path = "/topics/{topic}/partitions", tag = "topics", params(Paging), responses((status = 200, body = Page<PartitionView>)))]
+async fn list_partitions(
+    session: Session,
+    Names(name): Names<String>,
+    Params(paging): Params<Paging>,
+) -> Response {
+    let work = move |client: &mut Client, _: &Session| {
+        let topic = facts::topic(client, &name)?;
+        let page = paging.of(topic.partitions.values(), |one| padded(one.index))?;
+        Ok(page.with(views(client, &topic, &page.items)?))
+    };
+    session.run(work).await
+}
+
+/// One partition.
+#[utoipa::path(get, path = "/topics/{topic}/partitions/{partition}", tag = "topics", responses((status = 200, body = PartitionView)))]
+async fn get_partition(session: Session, Names((name, index)): Names<(String, i32)>) -> Response {
+    let work = move |client: &mut Client, _: &Session| {
+        let topic = facts::topic(client, &name)?;
+        facts::partition(&topic, index)?;
+        Ok(views(client, &topic, &[&topic.partitions[&index]])?.remove(0))
+    };
+    session.run(work).await
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+struct TrimQuery {
+    /// The offset of the first record that stays.
+    #[param(minimum = 0)]
+    before: i64,
+}
+
+#[derive(Serialize, ToSchema)]
+struct Trimmed {
+    dry_run: bool,
+    start_offset: Int64,
+}
+
+/// Delete the oldest records of a partition.
+#[utoipa::path(delete, path = "/topics/{topic}/partitions/{partition}/records", tag = "topics", params(TrimQuery), responses((status = 200, body = Trimmed)))]
+async fn delete_records(
+    session: Session,
+    Names((name, index)): Names<(String, i32)>,
+    Params(query): Params<TrimQuery>,
+) -> Response {
+    let work = move |client: &mut Client, session: &Session| {
+        let partition = facts::partition(&facts::topic(client, &name)?, index)?;
+        let bounds = [OffsetSpec::Earliest, OffsetSpec::Latest]
+            .map(|spec| facts::offsets(client, [&partition], spec).remove(&partition));
+        let [Some(start), Some(end)] = bounds else {
+            return Err(ApiError::unavailable(format!(
+                "no leader of {partition} answers; try again"
+            )));
+        };
+        if !(0..=end.0).contains(&query.before) {
+            let message = format!(
+                "before={} is refused: {partition} ends at {}",
+                query.before, end.0
+            );
+            return Err(ApiError::bad_request(message));
+        }
+        let start = if session.dry_run {
+            Right::on_topic(AclOperation::Delete, &name).require(client)?;
+            start.max(Offset(query.before))
+        } else {
+            client.delete_records(&partition, Offset(query.before))?
+        };
+        Ok(Trimmed {
+            dry_run: session.dry_run,
+            start_offset: Int64(start.0),
+        })
+    };
+    session.run(work).await
+}

@@ -1,0 +1,244 @@
+//! Reassignments of single partitions, and elections of their leaders.
+
+use std::collections::BTreeSet;
+
+use axum::response::Response;
+use serde::{Deserialize, Serialize};
+use streambus_cli::operations::PlannedReassignment;
+use streambus_client::blocking::{Client, Election};
+use streambus_client::partition::TopicPartition;
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::ids::BrokerId;
+use utoipa::ToSchema;
+use utoipa_axum::routes;
+
+use super::facts::{self, numbers};
+use crate::error::all_done;
+use crate::page::{Page, Paging, partition_key};
+use crate::rights::Right;
+use crate::session::{Body, Names, Params, Session};
+use crate::{ApiError, Routes};
+
+/// The most partitions in one call.
+const PARTITIONS_MAX: usize = 1_000;
+
+pub(super) fn routes() -> Routes {
+    Routes::new()
+        .routes(routes!(list_reassignments, reassign))
+        .routes(routes!(cancel_reassignment))
+        .routes(routes!(elect_leaders))
+}
+
+/// A partition, and its brokers before and after a move.
+#[derive(Serialize, ToSchema)]
+pub(super) struct PlannedMove {
+    pub(super) topic: String,
+    partition: i32,
+    from: Vec<i32>,
+    to: Vec<i32>,
+}
+
+impl PlannedMove {
+    pub(super) fn of(planned: &PlannedReassignment) -> PlannedMove {
+        PlannedMove {
+            topic: planned.partition.topic.to_string(),
+            partition: planned.partition.index,
+            from: numbers(&planned.from),
+            to: numbers(&planned.to),
+        }
+    }
+}
+
+#[derive(Serialize, ToSchema)]
+struct Reassignment {
+    topic: String,
+    partition: i32,
+    /// The brokers that get a replica.
+    adding: Vec<i32>,
+    /// Those that lose theirs once the new ones are in sync.
+    removing: Vec<i32>,
+}
+
+/// The partitions that move.
+#[utoipa::path(get, path = "/reassignments", tag = "reassignments", params(Paging), responses((status = 200, body = Page<Reassignment>)))]
+async fn list_reassignments(session: Session, Params(paging): Params<Paging>) -> Response {
+    let work = move |client: &mut Client, _: &Session| {
+        let all = client
+            .moving_partitions()?
+            .into_iter()
+            .map(|one| Reassignment {
+                topic: one.partition.topic.to_string(),
+                partition: one.partition.index,
+                adding: numbers(&one.adding),
+                removing: numbers(&one.removing),
+            });
+        paging.of(all, |one| partition_key(&one.topic, one.partition))
+    };
+    session.run(work).await
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct NewMoves {
+    #[schema(max_items = 1000)]
+    moves: Vec<NewMove>,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct NewMove {
+    topic: String,
+    partition: i32,
+    /// Brokers of different nodes, the preferred leader first.
+    to: Vec<i32>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct BegunMoves {
+    dry_run: bool,
+    moves: Vec<PlannedMove>,
+}
+
+fn check_count(count: usize) -> Result<(), ApiError> {
+    let too_many = || ApiError::too_large(format!("name {PARTITIONS_MAX} partitions at most"));
+    (count <= PARTITIONS_MAX).then_some(()).ok_or_else(too_many)
+}
+
+/// Begin to move partitions to other brokers. All moves are checked first.
+#[utoipa::path(post, path = "/reassignments", tag = "reassignments", request_body = NewMoves, responses((status = 200, body = BegunMoves)))]
+async fn reassign(session: Session, Body(new): Body<NewMoves>) -> Response {
+    let work = move |client: &mut Client, session: &Session| {
+        check_count(new.moves.len())?;
+        Right::ADMIN.require(client)?;
+        let (nodes, mut planned) = (facts::nodes(client)?, Vec::new());
+        for NewMove {
+            topic,
+            partition,
+            to,
+        } in new.moves
+        {
+            let topic = facts::topic(client, &topic)?;
+            let partition = facts::partition(&topic, partition)?;
+            let to: Vec<BrokerId> = to.into_iter().map(BrokerId).collect();
+            let owners = to
+                .iter()
+                .filter_map(|id| nodes.iter().position(|node| node.ids.contains(id)));
+            if to.is_empty() || owners.collect::<BTreeSet<_>>().len() < to.len() {
+                return Err(ApiError::bad_request(format!(
+                    "{partition} needs one or more brokers of different nodes; GET /api/v1/nodes lists them"
+                )));
+            }
+            let from = topic.partitions[&partition.index].replicas.clone();
+            planned.push(PlannedReassignment {
+                partition,
+                from,
+                to,
+            });
+        }
+        let moves = planned
+            .iter()
+            .map(|one| (one.partition.clone(), Some(one.to.clone())));
+        session.change(|| all_done(client.move_partitions(moves.collect())?))?;
+        let moves = planned.iter().map(PlannedMove::of).collect();
+        Ok(BegunMoves {
+            dry_run: session.dry_run,
+            moves,
+        })
+    };
+    session.run(work).await
+}
+
+#[derive(Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct PartitionName {
+    topic: String,
+    partition: i32,
+}
+
+impl PartitionName {
+    pub(super) fn of(partition: &TopicPartition) -> PartitionName {
+        PartitionName {
+            topic: partition.topic.to_string(),
+            partition: partition.index,
+        }
+    }
+}
+
+#[derive(Serialize, ToSchema)]
+struct ChangedPartitions {
+    dry_run: bool,
+    partitions: Vec<PartitionName>,
+}
+
+/// Cancel the reassignment of a partition.
+#[utoipa::path(delete, path = "/reassignments/{topic}/{partition}", tag = "reassignments", responses((status = 200, body = ChangedPartitions)))]
+async fn cancel_reassignment(
+    session: Session,
+    Names((name, index)): Names<(String, i32)>,
+) -> Response {
+    let work = move |client: &mut Client, session: &Session| {
+        Right::ADMIN.require(client)?;
+        let partition = facts::partition(&facts::topic(client, &name)?, index)?;
+        if !client
+            .moving_partitions()?
+            .iter()
+            .any(|one| one.partition == partition)
+        {
+            return Err(ApiError::not_found(format!("{partition} does not move")));
+        }
+        let partitions = vec![PartitionName::of(&partition)];
+        session.change(|| all_done(client.move_partitions(vec![(partition, None)])?))?;
+        Ok(ChangedPartitions {
+            dry_run: session.dry_run,
+            partitions,
+        })
+    };
+    session.run(work).await
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct NewElection {
+    #[schema(max_items = 1000)]
+    partitions: Vec<PartitionName>,
+    /// Let any replica lead a partition that has no leader. Acknowledged records may be lost.
+    unclean: Option<bool>,
+}
+
+/// Let the preferred replicas lead. The answer names the partitions that needed an election.
+#[utoipa::path(post, path = "/elections", tag = "reassignments", request_body = NewElection, responses((status = 200, body = ChangedPartitions)))]
+async fn elect_leaders(session: Session, Body(new): Body<NewElection>) -> Response {
+    let work = move |client: &mut Client, session: &Session| {
+        check_count(new.partitions.len())?;
+        Right::ADMIN.require(client)?;
+        let (is_unclean, mut needed) = (new.unclean == Some(true), Vec::new());
+        for name in &new.partitions {
+            let topic = facts::topic(client, &name.topic)?;
+            let partition = facts::partition(&topic, name.partition)?;
+            let now = &topic.partitions[&name.partition];
+            if now.leader.is_none() || (!is_unclean && now.leader.as_ref() != now.replicas.first())
+            {
+                needed.push(partition);
+            }
+        }
+        let partitions = needed.iter().map(PartitionName::of).collect();
+        if !session.dry_run && !needed.is_empty() {
+            let election = if is_unclean {
+                Election::Unclean
+            } else {
+                Election::Preferred
+            };
+            let mut outcomes = client.elect_leaders(needed, election)?;
+            outcomes.retain(|(_, it)| {
+                it.as_ref()
+                    .is_err_and(|it| it.code != ErrorCode::ElectionNotNeeded)
+            });
+            all_done(outcomes).map_err(ApiError::as_conflict)?;
+        }
+        Ok(ChangedPartitions {
+            dry_run: session.dry_run,
+            partitions,
+        })
+    };
+    session.run(work).await
+}

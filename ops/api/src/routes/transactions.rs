@@ -1,0 +1,194 @@
+//! Transactions, including those that hang.
+
+use axum::response::Response;
+use serde::{Deserialize, Serialize};
+use streambus_cli::operations::{find_hanging, hanging_of};
+use streambus_client::blocking::{Client, OpenTransaction, TransactionFilter};
+use utoipa::{IntoParams, ToSchema};
+use utoipa_axum::routes;
+
+use super::facts;
+use super::reassignments::PartitionName;
+use crate::Routes;
+use crate::int64::Int64;
+use crate::page::{Page, Paging, padded, partition_key};
+use crate::rights::Right;
+use crate::session::{Body, Names, Params, Session};
+
+/// The default of `transaction.max.timeout.ms`. No transaction may be open for longer.
+const LONGEST_MS: u64 = 15 * 60_000;
+
+pub(super) fn routes() -> Routes {
+    Routes::new()
+        .routes(routes!(list_transactions))
+        .routes(routes!(get_transaction))
+        .routes(routes!(list_hanging_transactions))
+        .routes(routes!(abort_hanging_transaction))
+}
+
+#[derive(Serialize, ToSchema)]
+struct TransactionSummary {
+    /// The transactional id.
+    id: String,
+    /// Kafka's name, such as `Ongoing` or `CompleteCommit`.
+    state: String,
+    producer_id: Int64,
+    /// The broker that looks after it.
+    coordinator: i32,
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+struct TransactionQuery {
+    /// Only those in this state, in any case.
+    state: Option<String>,
+    /// Only those that have been open for longer.
+    longer_than_ms: Option<u32>,
+}
+
+/// The transactional ids that the caller may see.
+#[utoipa::path(get, path = "/transactions", tag = "transactions", params(Paging, TransactionQuery), responses((status = 200, body = Page<TransactionSummary>)))]
+async fn list_transactions(
+    session: Session,
+    Params(paging): Params<Paging>,
+    Params(query): Params<TransactionQuery>,
+) -> Response {
+    let work = move |client: &mut Client, _: &Session| {
+        let filter = TransactionFilter {
+            longer_than_ms: query.longer_than_ms.map(i64::from),
+            ..TransactionFilter::default()
+        };
+        let all = client.list_transactions(&filter)?.into_iter();
+        let all = all.filter(|one| {
+            query
+                .state
+                .as_ref()
+                .is_none_or(|it| it.eq_ignore_ascii_case(&one.state))
+        });
+        let all = all.map(|one| TransactionSummary {
+            id: one.id,
+            state: one.state,
+            producer_id: Int64(one.producer.0),
+            coordinator: one.coordinator.0,
+        });
+        paging.of(all, |one| one.id.clone())
+    };
+    session.run(work).await
+}
+
+#[derive(Serialize, ToSchema)]
+struct TransactionDetails {
+    #[serde(flatten)]
+    summary: TransactionSummary,
+    producer_epoch: i16,
+    timeout_ms: i32,
+    /// When the current or last transaction began, in milliseconds since 1970.
+    started_ms: Option<i64>,
+    /// The partitions where it has still to end.
+    partitions: Vec<PartitionName>,
+}
+
+/// A transactional id with its current or last transaction.
+#[utoipa::path(get, path = "/transactions/{id}", tag = "transactions", responses((status = 200, body = TransactionDetails)))]
+async fn get_transaction(session: Session, Names(id): Names<String>) -> Response {
+    let work = move |client: &mut Client, _: &Session| {
+        let found = client.describe_transaction(&id)?;
+        Ok(TransactionDetails {
+            summary: TransactionSummary {
+                id: found.id,
+                state: found.state,
+                producer_id: Int64(found.producer.0),
+                coordinator: found.coordinator.0,
+            },
+            producer_epoch: found.epoch.0,
+            timeout_ms: found.timeout_ms,
+            started_ms: found.started_ms,
+            partitions: found.partitions.iter().map(PartitionName::of).collect(),
+        })
+    };
+    session.run(work).await
+}
+
+#[derive(Serialize, ToSchema)]
+struct Hanging {
+    topic: String,
+    partition: i32,
+    producer_id: Int64,
+    producer_epoch: i16,
+    /// Consumers of committed records wait here.
+    start_offset: Int64,
+    last_write_ms: i64,
+}
+
+impl Hanging {
+    fn of(open: &OpenTransaction) -> Hanging {
+        Hanging {
+            topic: open.partition.topic.to_string(),
+            partition: open.partition.index,
+            producer_id: Int64(open.producer.0),
+            producer_epoch: open.epoch.0,
+            start_offset: Int64(open.start.0),
+            last_write_ms: open.last_write_ms,
+        }
+    }
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+struct HangingQuery {
+    /// The default is all topics.
+    topic: Option<String>,
+    /// Only those that have not written for this long. The default is 15 minutes.
+    older_than_ms: Option<u64>,
+}
+
+/// Transactions that are open in a partition, and that no coordinator will end.
+#[utoipa::path(get, path = "/hanging-transactions", tag = "transactions", params(Paging, HangingQuery), responses((status = 200, body = Page<Hanging>)))]
+async fn list_hanging_transactions(
+    session: Session,
+    Params(paging): Params<Paging>,
+    Params(query): Params<HangingQuery>,
+) -> Response {
+    let work = move |client: &mut Client, _: &Session| {
+        let topics = match &query.topic {
+            Some(name) => vec![facts::topic(client, name)?],
+            None => client.list_topics()?,
+        };
+        let all = find_hanging(client, &topics, query.older_than_ms.unwrap_or(LONGEST_MS))?;
+        let key =
+            |one: &Hanging| partition_key(&one.topic, one.partition) + &padded(one.producer_id.0);
+        paging.of(all.iter().map(Hanging::of), key)
+    };
+    session.run(work).await
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct Abort {
+    topic: String,
+    partition: i32,
+    producer_id: Int64,
+}
+
+#[derive(Serialize, ToSchema)]
+struct Aborted {
+    dry_run: bool,
+    transaction: Hanging,
+}
+
+/// Abort a transaction that hangs. One that its coordinator will end is refused.
+#[utoipa::path(post, path = "/hanging-transactions/abort", tag = "transactions", request_body = Abort, responses((status = 200, body = Aborted)))]
+async fn abort_hanging_transaction(session: Session, Body(abort): Body<Abort>) -> Response {
+    let work = move |client: &mut Client, session: &Session| {
+        Right::ADMIN.require(client)?;
+        let partition = facts::partition(&facts::topic(client, &abort.topic)?, abort.partition)?;
+        // A transactional id that the caller may not see would seem to hang.
+        let open = hanging_of(&mut session.seeing_all()?, &partition, abort.producer_id.0)?;
+        session.change(|| client.abort_in_partition(&open))?;
+        Ok(Aborted {
+            dry_run: session.dry_run,
+            transaction: Hanging::of(&open),
+        })
+    };
+    session.run(work).await
+}

@@ -1,0 +1,192 @@
+//! Users that log in with a password.
+
+use axum::response::Response;
+use serde::{Deserialize, Serialize};
+use streambus_auth::scram::{Hash, ITERATIONS};
+use streambus_client::blocking::{Client, UserDescription};
+use streambus_settings::security::USER_BYTES_MAX;
+use utoipa::ToSchema;
+use utoipa_axum::routes;
+
+use super::topics::Deleted;
+use crate::page::{Page, Paging};
+use crate::rights::Right;
+use crate::session::{Body, Names, Params, Session};
+use crate::{ApiError, Routes};
+
+/// The longest password.
+const PASSWORD_BYTES_MAX: usize = 4_096;
+
+pub(super) fn routes() -> Routes {
+    Routes::new()
+        .routes(routes!(list_users))
+        .routes(routes!(get_user, put_user, delete_user))
+}
+
+#[derive(Clone, Copy, PartialEq, Serialize, Deserialize, ToSchema)]
+enum Mechanism {
+    #[serde(rename = "SCRAM-SHA-256")]
+    Sha256,
+    #[serde(rename = "SCRAM-SHA-512")]
+    Sha512,
+}
+
+impl Mechanism {
+    fn of(hash: Hash) -> Mechanism {
+        match hash {
+            Hash::Sha256 => Mechanism::Sha256,
+            Hash::Sha512 => Mechanism::Sha512,
+        }
+    }
+}
+
+#[derive(Serialize, ToSchema)]
+struct User {
+    /// Only in the answer to a change.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    dry_run: Option<bool>,
+    name: String,
+    credentials: Vec<Credential>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct Credential {
+    mechanism: Mechanism,
+    iterations: u32,
+}
+
+impl User {
+    fn of(user: UserDescription) -> User {
+        let credentials = user
+            .credentials
+            .iter()
+            .map(|(hash, iterations)| Credential {
+                mechanism: Mechanism::of(*hash),
+                iterations: *iterations,
+            });
+        User {
+            dry_run: None,
+            credentials: credentials.collect(),
+            name: user.name,
+        }
+    }
+}
+
+fn find(client: &mut Client, name: &str) -> Result<Option<UserDescription>, ApiError> {
+    Ok(client
+        .describe_users()?
+        .into_iter()
+        .find(|user| user.name == name))
+}
+
+fn no_user(name: &str) -> ApiError {
+    ApiError::not_found(format!("there is no user {name:?}"))
+}
+
+/// The users with a password, including the first admin.
+#[utoipa::path(get, path = "/users", tag = "security", params(Paging), responses((status = 200, body = Page<User>)))]
+async fn list_users(session: Session, Params(paging): Params<Paging>) -> Response {
+    let work = move |client: &mut Client, _: &Session| {
+        paging.of(client.describe_users()?.into_iter().map(User::of), |user| {
+            user.name.clone()
+        })
+    };
+    session.run(work).await
+}
+
+/// A user's mechanisms.
+#[utoipa::path(get, path = "/users/{user}", tag = "security", responses((status = 200, body = User)))]
+async fn get_user(session: Session, Names(name): Names<String>) -> Response {
+    session
+        .run(move |client, _| {
+            find(client, &name)?
+                .map(User::of)
+                .ok_or_else(|| no_user(&name))
+        })
+        .await
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct NewPassword {
+    #[schema(min_length = 1, format = Password)]
+    password: String,
+    /// The default is both. The user loses any other.
+    mechanisms: Option<Vec<Mechanism>>,
+    /// The rounds of the hash. The default is 4096.
+    #[schema(minimum = 4096, maximum = 16384)]
+    iterations: Option<u32>,
+}
+
+impl NewPassword {
+    fn checked(&self, name: &str) -> Result<(Vec<Hash>, u32), ApiError> {
+        let is_asked = |hash: &Hash| {
+            self.mechanisms
+                .as_ref()
+                .is_none_or(|all| all.contains(&Mechanism::of(*hash)))
+        };
+        let hashes: Vec<Hash> = Hash::ALL.into_iter().filter(is_asked).collect();
+        let iterations = self.iterations.unwrap_or(*ITERATIONS.start());
+        let wrong = if name.starts_with("User:") || name.len() > USER_BYTES_MAX {
+            format!(
+                "a user's name has {USER_BYTES_MAX} bytes at most, and `User:` is only for ACLs"
+            )
+        } else if !(1..=PASSWORD_BYTES_MAX).contains(&self.password.len()) {
+            format!("a password has 1 to {PASSWORD_BYTES_MAX} bytes")
+        } else if !ITERATIONS.contains(&iterations) {
+            format!("iterations={iterations} is refused: use {ITERATIONS:?}")
+        } else if hashes.is_empty() {
+            "name a mechanism, or leave `mechanisms` out".to_owned()
+        } else {
+            return Ok((hashes, iterations));
+        };
+        Err(ApiError::bad_request(wrong))
+    }
+}
+
+/// Create a user, or replace a user's password.
+#[utoipa::path(put, path = "/users/{user}", tag = "security", request_body = NewPassword, responses((status = 200, body = User)))]
+async fn put_user(
+    session: Session,
+    Names(name): Names<String>,
+    Body(new): Body<NewPassword>,
+) -> Response {
+    let work = move |client: &mut Client, session: &Session| {
+        Right::ADMIN.require(client)?;
+        let (hashes, iterations) = new.checked(&name)?;
+        let earlier = find(client, &name)?
+            .into_iter()
+            .flat_map(|user| user.credentials);
+        // The old password must not stay valid for another mechanism.
+        let others: Vec<Hash> = earlier
+            .map(|(hash, _)| hash)
+            .filter(|it| !hashes.contains(it))
+            .collect();
+        session.change(|| client.set_password(&name, &new.password, &hashes, iterations))?;
+        if !others.is_empty() {
+            session.change(|| client.delete_credentials(&name, &others))?;
+        }
+        let credentials = hashes.into_iter().map(|hash| (hash, iterations)).collect();
+        Ok(User {
+            dry_run: Some(session.dry_run),
+            ..User::of(UserDescription { name, credentials })
+        })
+    };
+    session.run(work).await
+}
+
+/// Delete a user. The user's ACLs stay.
+#[utoipa::path(delete, path = "/users/{user}", tag = "security", responses((status = 200, body = Deleted)))]
+async fn delete_user(session: Session, Names(name): Names<String>) -> Response {
+    let work = move |client: &mut Client, session: &Session| {
+        Right::ADMIN.require(client)?;
+        let user = find(client, &name)?.ok_or_else(|| no_user(&name))?;
+        let hashes: Vec<Hash> = user.credentials.iter().map(|(hash, _)| *hash).collect();
+        session.change(|| client.delete_credentials(&name, &hashes))?;
+        Ok(Deleted {
+            dry_run: session.dry_run,
+            name,
+        })
+    };
+    session.run(work).await
+}

@@ -1,0 +1,213 @@
+//! What a handler takes from its request. Each of these refuses bad input in our error shape.
+
+use std::sync::Arc;
+
+use axum::body::to_bytes;
+use axum::extract::{FromRequest, FromRequestParts, MatchedPath, Path, Query, Request};
+use axum::http::StatusCode;
+use axum::http::header::CONTENT_TYPE;
+use axum::http::request::Parts;
+use axum::response::{IntoResponse, Response};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use streambus_client::blocking::Client;
+use streambus_proto::in_process::Caller;
+use streambus_proto::principal::Principal;
+
+use crate::int64::to_json;
+use crate::{Api, ApiError};
+
+/// The longest path. The broker closes a connection that sends names far longer than valid ones.
+const PATH_BYTES_MAX: usize = 16 << 10;
+/// A larger body is parsed on another thread.
+const PARSED_HERE_BYTES_MAX: usize = 16 << 10;
+
+/// One call: its caller, and the parameters that all routes share.
+pub(crate) struct Session {
+    pub(crate) api: Arc<Api>,
+    pub(crate) caller: Caller,
+    pub(crate) dry_run: bool,
+    pub(crate) int64_as_string: bool,
+}
+
+#[derive(Deserialize)]
+struct SharedParams {
+    dry_run: Option<bool>,
+    int64: Option<Int64Form>,
+}
+
+#[derive(Deserialize, PartialEq)]
+#[serde(rename_all = "snake_case")]
+enum Int64Form {
+    Number,
+    String,
+}
+
+impl FromRequestParts<Arc<Api>> for Session {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(parts: &mut Parts, api: &Arc<Api>) -> Result<Session, ApiError> {
+        if parts.uri.path().len() > PATH_BYTES_MAX {
+            return Err(ApiError::too_large("a path may have 16 KiB at most"));
+        }
+        // A misspelt `dry_run` or filter must not be ignored.
+        let path = parts
+            .extensions
+            .get::<MatchedPath>()
+            .map_or("", MatchedPath::as_str);
+        let known = api.document.parameters(&parts.method, path);
+        let given: Vec<(String, String)> = query(parts)?;
+        if let Some((name, _)) = given.iter().find(|(name, _)| !known.contains(name)) {
+            let known = known.join(", ");
+            let message = format!("there is no parameter {name:?}; this route takes {known}");
+            return Err(ApiError::bad_request(message));
+        }
+        let shared: SharedParams = query(parts)?;
+        let caller = parts.extensions.get::<Caller>().cloned();
+        Ok(Session {
+            api: Arc::clone(api),
+            caller: caller.ok_or_else(|| ApiError::internal("the route has no gate"))?,
+            dry_run: shared.dry_run.unwrap_or(false),
+            int64_as_string: shared.int64 == Some(Int64Form::String),
+        })
+    }
+}
+
+impl Session {
+    /// Does the work on another thread, with a client that acts as the caller, and answers 200.
+    pub(crate) async fn run<T: Serialize>(
+        self,
+        work: impl FnOnce(&mut Client, &Session) -> Result<T, ApiError> + Send + 'static,
+    ) -> Response {
+        let with_status = |client: &mut Client, session: &Session| {
+            work(client, session).map(|answer| (StatusCode::OK, answer))
+        };
+        self.run_with_status(with_status).await
+    }
+
+    pub(crate) async fn run_with_status<T: Serialize>(
+        self,
+        work: impl FnOnce(&mut Client, &Session) -> Result<(StatusCode, T), ApiError> + Send + 'static,
+    ) -> Response {
+        self.respond(Box::new(|client, session| {
+            let (status, answer) = work(client, session)?;
+            Ok((status, to_json(&answer, session.int64_as_string)))
+        }))
+        .await
+    }
+
+    /// Not generic, so that it is compiled once.
+    async fn respond(self, work: Work) -> Response {
+        let (backend, caller) = (Arc::clone(&self.api.backend), self.caller.clone());
+        match backend.run(caller, move |client| work(client, &self)).await {
+            Ok((status, body)) => {
+                (status, [(CONTENT_TYPE, "application/json")], body).into_response()
+            }
+            Err(error) => error.into_response(),
+        }
+    }
+
+    /// `status`, or 200 in a dry run.
+    pub(crate) fn unless_dry(&self, status: StatusCode) -> StatusCode {
+        if self.dry_run { StatusCode::OK } else { status }
+    }
+
+    /// Does `change` unless this is a dry run.
+    pub(crate) fn change<T, E: Into<ApiError>>(
+        &self,
+        change: impl FnOnce() -> Result<T, E>,
+    ) -> Result<(), ApiError> {
+        if self.dry_run {
+            return Ok(());
+        }
+        change().map(drop).map_err(Into::into)
+    }
+
+    /// A client that sees all topics. It is for verdicts about a node, which would be wrong without
+    /// the topics that the caller may not see. Check the caller's right on the cluster first.
+    pub(crate) fn seeing_all(&self) -> Result<Client, ApiError> {
+        self.api.backend.connect(Caller {
+            principal: Principal::service("api"),
+            address: self.caller.address,
+        })
+    }
+}
+
+type Work = Box<dyn FnOnce(&mut Client, &Session) -> Result<(StatusCode, String), ApiError> + Send>;
+
+fn query<T: DeserializeOwned>(parts: &Parts) -> Result<T, ApiError> {
+    let parsed = Query::try_from_uri(&parts.uri).map(|Query(it)| it);
+    parsed.map_err(|error| ApiError::bad_request(error.body_text()))
+}
+
+/// Some parameters of the query.
+pub(crate) struct Params<T>(pub(crate) T);
+
+impl<T: DeserializeOwned, S: Sync> FromRequestParts<S> for Params<T> {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, ApiError> {
+        query(parts).map(Params)
+    }
+}
+
+/// The names and numbers in the path.
+pub(crate) struct Names<T>(pub(crate) T);
+
+impl<T: DeserializeOwned + Send, S: Send + Sync> FromRequestParts<S> for Names<T> {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, ApiError> {
+        match Path::from_request_parts(parts, state).await {
+            Ok(Path(names)) => Ok(Names(names)),
+            Err(error) => Err(ApiError::bad_request(error.body_text())),
+        }
+    }
+}
+
+/// A JSON body of at most `KIB` KiB.
+pub(crate) struct Body<T, const KIB: usize = 512>(pub(crate) T);
+
+impl<T: DeserializeOwned + Send + 'static, S: Sync, const KIB: usize> FromRequest<S>
+    for Body<T, KIB>
+{
+    type Rejection = ApiError;
+
+    async fn from_request(request: Request, _: &S) -> Result<Self, ApiError> {
+        let kind = request
+            .headers()
+            .get(CONTENT_TYPE)
+            .and_then(|it| it.to_str().ok());
+        let kind = kind
+            .and_then(|kind| kind.split(';').next())
+            .unwrap_or_default();
+        // A form of another site cannot send this type.
+        if !kind.trim().eq_ignore_ascii_case("application/json") {
+            return Err(ApiError {
+                status: StatusCode::UNSUPPORTED_MEDIA_TYPE,
+                code: "unsupported_media_type",
+                message: "send JSON with the header Content-Type: application/json".to_owned(),
+            });
+        }
+        let bytes = to_bytes(request.into_body(), KIB << 10)
+            .await
+            .map_err(|_| {
+                ApiError::too_large(format!(
+                    "the body is incomplete, or has more than {KIB} KiB"
+                ))
+            })?;
+        let is_small = bytes.len() <= PARSED_HERE_BYTES_MAX;
+        let parse = move || {
+            let text = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
+            let wrong = |error| ApiError::bad_request(format!("the body is refused: {error}"));
+            serde_json::from_slice(text).map(Body).map_err(wrong)
+        };
+        if is_small {
+            return parse();
+        }
+        let stops = |_| Err(ApiError::unavailable("the node stops; ask another"));
+        tokio::task::spawn_blocking(parse)
+            .await
+            .unwrap_or_else(stops)
+    }
+}

@@ -1,0 +1,170 @@
+//! The API on three nodes.
+
+use super::*;
+use crate::nodes::free_ports;
+
+fn member(home: &Path, node: usize, ports: [u16; 3]) -> (Broker, Http) {
+    let seeds = ports.map(|port| format!("localhost:{port}"));
+    let settings = [
+        ("STREAMBUS_NODE__ID", &*node.to_string()),
+        ("STREAMBUS_NODE__CORES", "1"),
+        ("STREAMBUS_CLUSTER__ADDRESS", &seeds[node]),
+        ("STREAMBUS_CLUSTER__SEEDS", &seeds.join(",")),
+        // A busy machine must not look like a failed node.
+        ("STREAMBUS_CLUSTER__SESSION_TIMEOUT_MS", "10000"),
+    ];
+    start(home, node, &settings)
+}
+
+fn three(home: &Path, ports: [u16; 3]) -> Vec<(Broker, Http)> {
+    let nodes = std::thread::scope(|scope| {
+        let starts = [0, 1, 2].map(|node| scope.spawn(move || member(home, node, ports)));
+        starts.map(|started| started.join().unwrap())
+    });
+    for (_, http) in &nodes {
+        eventually("all nodes run", || {
+            let (status, nodes) = http.call("GET /nodes", &Value::Null);
+            status == 200 && column(&nodes, "state") == json!(["running", "running", "running"])
+        });
+    }
+    nodes.into()
+}
+
+/// Repeats a call while the cluster is not ready for it, as an operator does.
+fn until_status(http: &Http, status: u16, line: &str, body: &Value) {
+    eventually(line, || {
+        let (found, answer) = http.call(line, body);
+        assert!([status, 409, 503].contains(&found), "{line}: {answer}");
+        found == status
+    });
+}
+
+#[test]
+fn a_restart_is_safe_only_while_the_other_nodes_are_in_sync() {
+    let (home, ports) = (tempfile::tempdir().unwrap(), free_ports());
+    let mut nodes = three(home.path(), ports);
+    let http = nodes[0].1.clone();
+    let new = json!({"name": "t", "partitions": 3, "replication_factor": 3, "settings": {"cleanup.policy": "compact"}});
+    http.expect(201, "POST /topics", &new);
+    let records: Value = (0..3)
+        .map(|at| json!({"key": at.to_string(), "value": "v", "partition": at}))
+        .collect();
+    until_status(
+        &http,
+        200,
+        "POST /topics/t/records",
+        &json!({ "records": records }),
+    );
+    for (node, (_, http)) in nodes.iter().enumerate() {
+        assert_eq!(http.get("/cluster")["this_node"], node);
+        for key in 0..3 {
+            http.until(&format!("/topics/t/keys/{key}"), "/partition", &json!(key));
+        }
+    }
+    http.until("/nodes/1/restart-safety", "/safe", &json!(true));
+    assert_eq!(http.get("/cluster/upgrade")["can_finalize"], false);
+    assert_eq!(
+        http.bare(200, "POST /cluster/upgrade/finalize")["version"],
+        http.get("/cluster")["version"]
+    );
+
+    http.bare(200, "PUT /nodes/2/maintenance");
+    http.until("/nodes/2/maintenance", "/leaders", &json!(0));
+    nodes.remove(2).0.stop();
+    http.until(
+        "/nodes/1/restart-safety",
+        "/reasons/1/code",
+        &json!("quorum"),
+    );
+    let verdict = http.get("/nodes/1/restart-safety");
+    assert_eq!(
+        json!([verdict["safe"], verdict["partitions"]["under_min_isr"]]),
+        json!([false, {"t": [0, 1, 2]}])
+    );
+    assert_eq!(http.get("/nodes/2/restart-safety")["caught_up"], false);
+    assert_eq!(http.get("/cluster/health")["nodes_down"], json!([2]));
+
+    nodes.push(member(home.path(), 2, ports));
+    http.until("/nodes/2/restart-safety", "/caught_up", &json!(true));
+    http.until("/nodes/2", "/state", &json!("maintenance"));
+    until_status(&http, 200, "DELETE /nodes/2/maintenance", &Value::Null);
+    http.until("/cluster/health", "/healthy", &json!(true));
+    http.until("/nodes/1/restart-safety", "/safe", &json!(true));
+}
+
+#[test]
+fn a_cluster_is_rebalanced_and_loses_a_node() {
+    let (home, ports) = (tempfile::tempdir().unwrap(), free_ports());
+    let mut nodes = three(home.path(), ports);
+    let http = nodes[0].1.clone();
+    http.expect(
+        201,
+        "POST /topics",
+        &json!({"name": "t", "partitions": 6, "replication_factor": 1}),
+    );
+    let records: Value = (0..6)
+        .map(|at| json!({"value": "v", "partition": at}))
+        .collect();
+    until_status(
+        &http,
+        200,
+        "POST /topics/t/records",
+        &json!({ "records": records }),
+    );
+    let replicas = || column(&http.get("/nodes"), "replicas");
+
+    let first = &http.get("/nodes/0")["cores"][0]["broker"];
+    let moves: Value = (0..6)
+        .map(|at| json!({"topic": "t", "partition": at, "to": [first]}))
+        .collect();
+    http.expect(200, "POST /reassignments", &json!({ "moves": moves }));
+    eventually("all are on one node", || replicas() == json!([6, 0, 0]));
+    http.bare(404, "DELETE /reassignments/t/0");
+    assert_eq!(
+        http.bare(200, "POST /cluster/rebalance?dry_run=true")["moves"]
+            .as_array()
+            .unwrap()
+            .len(),
+        4
+    );
+    assert_eq!(http.get("/cluster/rebalance")["moves_left"], 4);
+    http.bare(202, "POST /cluster/rebalance");
+    http.until("/cluster/rebalance", "/balanced", &json!(true));
+    assert_eq!(replicas(), json!([2, 2, 2]));
+
+    let resize = |factor: i32, replicas_after: i32| {
+        until_status(
+            &http,
+            200,
+            "PATCH /topics/t",
+            &json!({ "replication_factor": factor }),
+        );
+        http.until("/topics/t", "/resizing", &json!(false));
+        let counts: Vec<i32> = serde_json::from_value(replicas()).unwrap();
+        assert_eq!(
+            counts.iter().sum::<i32>(),
+            replicas_after,
+            "{}",
+            http.get("/topics/t")
+        );
+    };
+    resize(3, 18);
+    http.bare(409, "PUT /nodes/2/decommission");
+    assert_eq!(http.get("/nodes/2")["state"], "running");
+    resize(2, 12);
+    assert_eq!(
+        http.bare(200, "PUT /nodes/2/decommission?dry_run=true")["state"],
+        "none"
+    );
+    http.bare(202, "PUT /nodes/2/decommission");
+    nodes[1]
+        .1
+        .until("/nodes/2/decommission", "/state", &json!("done"));
+    http.bare(409, "DELETE /nodes/2");
+    nodes.remove(2).0.stop();
+    eventually("the node is removed", || {
+        http.call("DELETE /nodes/2", &Value::Null).0 == 404
+    });
+    assert_eq!(replicas(), json!([6, 6]));
+    http.until("/topics/t", "/records", &json!(6));
+}

@@ -1,0 +1,208 @@
+//! The REST API of secured nodes.
+
+use serde_json::{Value, json};
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::in_process::ProofType;
+use streambus_proto::messages::CheckLoginRequest;
+
+use super::*;
+use crate::api::{Http, column};
+use crate::nodes::free_ports;
+
+fn login(http: &Http, user: &str) -> Http {
+    http.with("-u", &format!("{user}:{PASSWORD}"))
+}
+
+fn allow(operation: &str, topic: &str) -> Value {
+    json!({"principal": "User:alice", "operation": operation, "resource_type": "topic", "resource_name": topic})
+}
+
+/// Each route of the document, with names that exist and the parameters that it requires.
+fn routes(http: &Http) -> Vec<String> {
+    let (document, mut all) = (http.get("/openapi.json"), Vec::new());
+    for (path, methods) in document["paths"].as_object().unwrap() {
+        let parts = path
+            .strip_prefix("/api/v1")
+            .unwrap()
+            .split('/')
+            .map(|part| match part {
+                "{node}" | "{partition}" => "0",
+                _ if part.starts_with('{') => "t",
+                _ => part,
+            });
+        let path = parts.collect::<Vec<_>>().join("/");
+        let query = match &*path {
+            "/acls/explain" => "?principal=a&operation=read&resource_type=cluster",
+            "/topics/t/partitions/0/records" => "?before=0",
+            _ => "",
+        };
+        let methods = methods.as_object().unwrap().keys();
+        all.extend(methods.map(|method| format!("{} {path}{query}", method.to_uppercase())));
+    }
+    all
+}
+
+/// A valid body for a route.
+fn body(line: &str) -> Value {
+    match line {
+        "POST /topics" => json!({"name": "new"}),
+        "PATCH /topics/t" => json!({"partitions": 9}),
+        "POST /topics/t/records" => json!({"records": [{"key": "k", "value": "v"}]}),
+        "POST /groups/t/seek" => json!({"to": "start", "topics": ["t"]}),
+        "POST /reassignments" => json!({"moves": []}),
+        "POST /elections" => json!({"partitions": []}),
+        "POST /hanging-transactions/abort" => {
+            json!({"topic": "t", "partition": 0, "producer_id": 1})
+        }
+        "PUT /users/t" => json!({"password": "p"}),
+        "POST /acls" => json!({"acls": [allow("all", "t")]}),
+        "PUT /log-level" => json!({"level": "info"}),
+        _ if line.ends_with("/settings") && line.starts_with("PATCH") => {
+            json!({"settings": {"min.insync.replicas": 1}})
+        }
+        _ => Value::Null,
+    }
+}
+
+#[test]
+fn no_route_serves_a_stranger_or_a_user_without_rights() {
+    // The routes come from the document, so a new one is tested too.
+    let site = Site::new();
+    let broker = site.start(0, SECURED);
+    let stranger = Http::to("http", &broker);
+    let (admin, alice) = (login(&stranger, "admin"), login(&stranger, "alice"));
+    admin.expect(200, "PUT /users/alice", &json!({ "password": PASSWORD }));
+    admin.expect(
+        201,
+        "POST /topics",
+        &json!({"name": "t", "settings": {"cleanup.policy": "compact"}}),
+    );
+    admin.expect(200, "POST /groups/t/seek", &body("POST /groups/t/seek"));
+    let all = routes(&stranger);
+    assert!(all.len() > 50, "{all:?}");
+    for line in &all {
+        let body = body(line);
+        stranger.expect(401, line, &body);
+        match &**line {
+            "GET /whoami" => assert_eq!(alice.get("/whoami")["admin"], false),
+            "GET /topics" | "GET /groups" | "GET /transactions" | "GET /hanging-transactions" => {
+                assert_eq!(alice.bare(200, line)["total"], 0, "{line}");
+            }
+            _ => drop(alice.expect(403, line, &body)),
+        }
+        if !line.starts_with("GET") {
+            let joint = if line.contains('?') { '&' } else { '?' };
+            alice.expect(403, &format!("{line}{joint}dry_run=true"), &body);
+        }
+    }
+    // Over a socket, nobody can have a password checked.
+    let request = CheckLoginRequest {
+        proof_type: ProofType::Password as i8,
+        user: "admin".into(),
+        proof: PASSWORD.as_bytes().into(),
+    };
+    let code = wire_of(&broker, "admin").ask(&request, 0, |it| it.error_code);
+    assert_eq!(code, ErrorCode::ClusterAuthorizationFailed.code());
+}
+
+#[test]
+fn acls_and_the_audit_log_apply_to_calls_on_every_node() {
+    let (site, ports) = (Site::new(), free_ports());
+    let settings = format!(
+        "node.cores=1 cluster.session_timeout_ms=10000 audit.output=file {SECURED} {NODE_TLS}"
+    );
+    let nodes = site.cluster(ports, &settings);
+    let http = Http::to("http", &nodes[0]);
+    let (admin, alice) = (login(&http, "admin"), login(&http, "alice"));
+    eventually("all nodes run", || {
+        admin.call("GET /cluster/health", &Value::Null).1["healthy"] == true
+    });
+    admin.expect(200, "PUT /users/alice", &json!({ "password": PASSWORD }));
+    for name in ["t", "secret"] {
+        let new = json!({"name": name, "partitions": 3, "replication_factor": 1, "settings": {"cleanup.policy": "compact"}});
+        admin.expect(201, "POST /topics", &new);
+    }
+    admin.expect(200, "POST /acls", &json!({"acls": [allow("write", "t")]}));
+    assert_eq!(column(&alice.get("/topics"), "name"), json!(["t"]));
+    let records: Value = (0..3)
+        .map(|at| json!({"key": format!("k{at}"), "value": "v", "partition": at}))
+        .collect();
+    let records = json!({ "records": records });
+    eventually("all nodes know the ACL", || {
+        alice.call("POST /topics/t/records", &records).0 == 200
+    });
+    alice.bare(403, "GET /topics/t/keys/k1");
+    let explain =
+        "/acls/explain?principal=alice&operation=read&resource_type=topic&resource_name=t";
+    assert_eq!(admin.get(explain)["reason"], "no_acl");
+    admin.expect(200, "POST /acls", &json!({"acls": [allow("read", "t")]}));
+    assert_eq!(admin.get(explain)["acl"]["operation"], "read");
+    eventually("all nodes let her read", || {
+        alice.call("GET /topics/t/keys/k1", &Value::Null).0 == 200
+    });
+    assert_eq!(
+        admin.get(&explain.replace("alice", "User:admin"))["reason"],
+        "super_user"
+    );
+    admin.bare(400, "DELETE /acls");
+    for (dry_run, left) in [(true, 2), (false, 1)] {
+        admin.bare(
+            200,
+            &format!("DELETE /acls?operation=read&dry_run={dry_run}"),
+        );
+        assert_eq!(admin.get("/acls?principal=User:alice")["total"], left);
+    }
+    alice.bare(403, "GET /topics/t/records");
+    admin.expect(200, "PUT /log-level", &json!({"level": "info"}));
+
+    // A remembered login ends with its password.
+    admin.expect(
+        200,
+        "PUT /users/alice",
+        &json!({"password": "new", "mechanisms": ["SCRAM-SHA-512"]}),
+    );
+    alice.bare(401, "GET /whoami");
+    let alice = http.with("-u", "alice:new");
+    assert_eq!(alice.get("/whoami")["user"], "alice");
+    admin.bare(200, "DELETE /users/alice");
+    alice.bare(401, "GET /whoami");
+    for expected in [
+        "login User:admin HTTP Basic success",
+        "change User:admin create_topic secret success",
+        "denial User:alice read t",
+        "change User:admin alter_service kafka-cluster success",
+        "login User:alice HTTP Basic failure",
+    ] {
+        eventually(expected, || {
+            let log = fs::read_to_string(site.path("data-0/audit/audit.log")).unwrap_or_default();
+            let mut lines = log
+                .split_inclusive('\n')
+                .filter(|line| line.ends_with('\n'));
+            lines.any(|line| super::audit::summary(line) == expected)
+        });
+    }
+    assert!(!site.logs().contains(PASSWORD));
+}
+
+#[test]
+fn a_token_or_a_certificate_names_the_caller() {
+    let site = Site::new();
+    let token = super::logins::issuer(&site);
+    let settings = "admin.tls_cert_file=@node-localhost.pem admin.tls_key_file=@node-localhost.key \
+        admin.tls_client_auth=optional admin.tls_ca_file=@ca.pem \
+        security.oauth_jwks_file=@keys.json security.oauth_issuer=i security.oauth_audience=a";
+    let broker = site.start(0, settings);
+    site.good("security certificate c --dir .");
+    let file = |name: &str| site.path(name).display().to_string();
+    let http = Http::to("https", &broker).with("--cacert", &file("ca.pem"));
+    http.bare(401, "GET /whoami");
+    let bearer = |seconds| http.with("-H", &format!("Authorization: Bearer {}", token(seconds)));
+    assert_eq!(bearer(600).get("/whoami")["user"], "admin");
+    bearer(-600).bare(401, "GET /whoami");
+    let certified = http
+        .with("--cert", &file("client-c.pem"))
+        .with("--key", &file("client-c.key"));
+    assert_eq!(certified.get("/whoami")["user"], "CN=c");
+    // A wrong password is no reason to fall back to the certificate.
+    certified.with("-u", "c:wrong").bare(401, "GET /whoami");
+}
