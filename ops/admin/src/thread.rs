@@ -120,7 +120,7 @@ pub fn serve_apart(
     spawn(name, Some((address, connections_max)), router, tls, None)
 }
 
-/// `port` is the address, and the most connections. With `admin`, the thread also watches the cores.
+/// `port` is the address, and the most connections. With `admin`, it also watches the cores.
 fn spawn(
     name: &'static str,
     port: Option<(SocketAddr, usize)>,

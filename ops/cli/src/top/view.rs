@@ -94,7 +94,7 @@ const NAME_WIDTH_MAX: usize = 40;
 /// The names of a row, and a figure for each column.
 type Row = (Vec<String>, Vec<u64>);
 
-struct Section {
+struct Panel {
     name: &'static str,
     keys: &'static [&'static str],
     columns: &'static [Column],
@@ -103,7 +103,7 @@ struct Section {
 
 /// What happened between two samples of each node.
 pub(super) struct Overview {
-    sections: [Section; 3],
+    panels: [Panel; 3],
     /// Why nodes are missing.
     problems: Vec<String>,
 }
@@ -184,17 +184,17 @@ impl Overview {
         };
         let mut topics = summed(&pairs, TOPICS, by);
         topics.retain(|(name, figures)| name[0] != "(other)" || figures.iter().any(|it| *it > 0));
-        let section = |name, keys, columns, rows| Section {
+        let panel = |name, keys, columns, rows| Panel {
             name,
             keys,
             columns,
             rows,
         };
         Overview {
-            sections: [
-                section("cores", &["node", "core"][..], CORES, cores),
-                section("topics", &["topic"], TOPICS, topics),
-                section(
+            panels: [
+                panel("cores", &["node", "core"][..], CORES, cores),
+                panel("topics", &["topic"], TOPICS, topics),
+                panel(
                     "groups",
                     &["group"],
                     GROUPS,
@@ -210,22 +210,18 @@ impl Overview {
 
     pub(super) fn to_json(&self) -> Value {
         let mut all = json!({ "problems": self.problems });
-        for section in &self.sections {
+        for panel in &self.panels {
             let object = |(names, figures): &Row| {
-                let names = section
-                    .keys
-                    .iter()
-                    .zip(names)
-                    .map(|(key, name)| match *key {
-                        "core" => (*key, json!(name.parse::<u32>().ok())),
-                        _ => (*key, json!(name)),
-                    });
-                let figures = section.columns.iter().zip(figures);
+                let names = panel.keys.iter().zip(names).map(|(key, name)| match *key {
+                    "core" => (*key, json!(name.parse::<u32>().ok())),
+                    _ => (*key, json!(name)),
+                });
+                let figures = panel.columns.iter().zip(figures);
                 names
                     .chain(figures.map(|(column, it)| (column.1, json!(it))))
                     .collect::<Value>()
             };
-            all[section.name] = section.rows.iter().map(object).collect();
+            all[panel.name] = panel.rows.iter().map(object).collect();
         }
         all
     }
@@ -233,15 +229,15 @@ impl Overview {
     /// The tables in about this many lines. Short ones leave their room to the others.
     pub(super) fn to_text(&self, lines_max: usize) -> String {
         // Each table has a heading, a line for what is left out, and a gap.
-        let room = lines_max.saturating_sub(3 * self.sections.len() + self.problems.len());
+        let room = lines_max.saturating_sub(3 * self.panels.len() + self.problems.len());
         let shown = |most: usize| {
-            self.sections
+            self.panels
                 .iter()
                 .map(|it| it.rows.len().min(most))
                 .sum::<usize>()
         };
         let longest = self
-            .sections
+            .panels
             .iter()
             .map(|it| it.rows.len())
             .max()
@@ -256,7 +252,7 @@ impl Overview {
             NAME_WIDTH_MAX
         };
         let tables: Vec<String> = self
-            .sections
+            .panels
             .iter()
             .map(|it| it.to_text(most, width))
             .collect();
@@ -275,7 +271,7 @@ impl Overview {
     }
 }
 
-impl Section {
+impl Panel {
     fn to_text(&self, most: usize, name_width: usize) -> String {
         let keys: Vec<String> = self.keys.iter().map(|key| key.to_uppercase()).collect();
         let heads = keys

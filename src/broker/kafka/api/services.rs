@@ -31,7 +31,7 @@ pub(crate) async fn check_login(
     }))
 }
 
-/// `CheckRights`: whether the connection may do something. A denial is an error, counted and logged,
+/// `CheckRights`: whether the connection has a right. A denial is an error, counted and logged,
 /// unless the request is quiet. A service of this node may name a change for the audit log.
 pub(crate) async fn check_rights(
     call: &Call,
