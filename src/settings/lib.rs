@@ -43,3 +43,6 @@ pub use config::{Config, DEFAULT_LISTENER, LISTENERS, NodeSettings};
 pub use field::{Field, Millionths, TextList};
 pub use section::Section;
 pub use setting::{Effect, FileKey, Preset, Scope, Setting};
+
+#[cfg(test)]
+mod tests;

@@ -40,3 +40,6 @@ pub use node_metrics::{MetadataMetrics, NodeLimits, QuorumMetrics};
 pub use registry::Registry;
 pub use security_metrics::{Outcomes, SecurityMetrics};
 pub use topic_metrics::{CoreTopics, TopicMetrics};
+
+#[cfg(test)]
+mod tests;
