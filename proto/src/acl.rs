@@ -70,6 +70,8 @@ numbered! {
         TransactionalId = 5 "transactional-id",
         DelegationToken = 6 "delegation-token",
         User = 7 "user",
+        // Of the schema registry. Kafka has no such type, so the number is far from Kafka's.
+        Subject = 100 "subject",
     }
 }
 
@@ -249,6 +251,14 @@ impl AclFilter {
             && [Permission::Any, acl.permission].contains(&self.permission)
             && is(&self.principal, &acl.principal)
             && is(&self.host, &acl.host)
+    }
+
+    /// Whether a broker selects the ACL for a request with this filter. Only a filter that names
+    /// the type selects ACLs of subjects, because Kafka's tools do not know that type.
+    pub fn selects_in_request(&self, acl: &Acl) -> bool {
+        let is_hidden =
+            acl.resource_type == ResourceType::Subject && self.resource_type == ResourceType::Any;
+        !is_hidden && self.selects(acl)
     }
 }
 

@@ -50,6 +50,9 @@ macro_rules! verb {
             /// a transactional id, or * for all; may be repeated
             #[argh(option)]
             transactional_id: Vec<String>,
+            /// a subject of the schema registry, or * for all; may be repeated
+            #[argh(option)]
+            subject: Vec<String>,
             /// the cluster itself
             #[argh(switch)]
             cluster: bool,
@@ -59,10 +62,10 @@ macro_rules! verb {
             /// such as read, write, describe or all; several with commas
             #[argh(option, from_str_fn(operations))]
             operation: Vec<Vec<AclOperation>>,
-            /// what a producer of the topics needs, also with its --transactional-id
+            /// what a producer of the topics needs, also with its --transactional-id and --subject
             #[argh(switch)]
             producer: bool,
-            /// what a consumer of the topics needs, also in its --group
+            /// what a consumer of the topics needs, also in its --group and with its --subject
             #[argh(switch)]
             consumer: bool,
             /// ACLs that deny, which beat those that allow
@@ -85,7 +88,7 @@ macro_rules! verb {
                 Selection {
                     users: &self.user,
                     hosts: &self.host,
-                    resources: selection::resources(&self.topic, &self.group, &self.transactional_id, self.cluster),
+                    resources: selection::resources(&self.topic, &self.group, &self.transactional_id, &self.subject, self.cluster),
                     operations: self.operation.concat(),
                     roles: selection::Roles { produces: self.producer, consumes: self.consumer },
                     is_prefix: self.prefix,

@@ -115,6 +115,10 @@ requests! {
     LookupKey: LookupKeyRequest<'_> => LookupKeyResponse<'f>;
     CheckLogin: CheckLoginRequest<'_> => CheckLoginResponse<'f>;
     CheckRights: CheckRightsRequest<'_> => CheckRightsResponse;
+    AppendAt: AppendAtRequest<'_> => AppendAtResponse<'f>;
+    CatchUp: CatchUpRequest => CatchUpResponse;
+    AuthorizeSubjects: AuthorizeSubjectsRequest<'_> => AuthorizeSubjectsResponse<'f>;
+    LogSubjectChange: LogSubjectChangeRequest<'_> => LogSubjectChangeResponse;
 }
 
 /// A request ready to be sent: the written bytes, and where the caller's go in between.

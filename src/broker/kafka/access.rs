@@ -77,6 +77,8 @@ pub(crate) enum ResourceName<'a> {
     Topic(&'a str),
     Group(&'a str),
     TransactionalId(&'a str),
+    /// Of the schema registry.
+    Subject(&'a str),
     Cluster,
 }
 
@@ -87,6 +89,7 @@ impl<'a> ResourceName<'a> {
             ResourceName::Topic(name) => (ResourceType::Topic, name),
             ResourceName::Group(name) => (ResourceType::Group, name),
             ResourceName::TransactionalId(name) => (ResourceType::TransactionalId, name),
+            ResourceName::Subject(name) => (ResourceType::Subject, name),
             ResourceName::Cluster => (ResourceType::Cluster, CLUSTER_NAME),
         }
     }
@@ -110,6 +113,9 @@ impl<'a> ResourceName<'a> {
             ],
             ResourceName::Group(_) => &[Read, Delete, Describe, DescribeConfigs, AlterConfigs],
             ResourceName::TransactionalId(_) => &[Write, Describe],
+            ResourceName::Subject(_) => {
+                &[Read, Write, Delete, Describe, DescribeConfigs, AlterConfigs]
+            }
             ResourceName::Cluster => &[
                 Create,
                 Alter,
@@ -128,7 +134,9 @@ impl<'a> ResourceName<'a> {
             ResourceName::Topic(_) => ErrorCode::TopicAuthorizationFailed,
             ResourceName::Group(_) => ErrorCode::GroupAuthorizationFailed,
             ResourceName::TransactionalId(_) => ErrorCode::TransactionalIdAuthorizationFailed,
-            ResourceName::Cluster => ErrorCode::ClusterAuthorizationFailed,
+            ResourceName::Subject(_) | ResourceName::Cluster => {
+                ErrorCode::ClusterAuthorizationFailed
+            }
         }
     }
 }

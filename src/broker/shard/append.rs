@@ -194,10 +194,10 @@ impl Shard {
             return Err(self.not_led(item));
         };
         let inspected = match item.origin {
-            AppendOrigin::Client if led.is_internal => {
+            AppendOrigin::Client | AppendOrigin::ClientAt(_) if led.is_internal => {
                 return Err(ErrorCode::InvalidTopicException.into());
             }
-            AppendOrigin::Client | AppendOrigin::VerifiedClient(_) => {
+            AppendOrigin::Client | AppendOrigin::ClientAt(_) | AppendOrigin::VerifiedClient(_) => {
                 let fits = led.lane.batch_bytes_max();
                 inspect(&item.records, &led.settings, fits, wall_ms(), scans_left)?
             }
@@ -269,7 +269,7 @@ impl Shard {
         // The rules of coordinators bound their records. A refused one would cost them their state.
         let bytes_max = match item.origin {
             AppendOrigin::Coordinator(_) => usize::MAX,
-            AppendOrigin::Client | AppendOrigin::VerifiedClient(_) => {
+            AppendOrigin::Client | AppendOrigin::ClientAt(_) | AppendOrigin::VerifiedClient(_) => {
                 led.settings.message_max_bytes
             }
         };
@@ -335,7 +335,7 @@ impl Shard {
     fn passing_refusal(&self, led: &HostedPartition, item: &AppendItem) -> Option<AppendRefusal> {
         let no_space = match item.origin {
             AppendOrigin::Coordinator(_) => self.space.coordinator_refusal(self.metrics()),
-            AppendOrigin::Client | AppendOrigin::VerifiedClient(_) => {
+            AppendOrigin::Client | AppendOrigin::ClientAt(_) | AppendOrigin::VerifiedClient(_) => {
                 self.space.refusal(self.metrics())
             }
         };
@@ -371,6 +371,10 @@ impl Shard {
         base_offset: Offset,
     ) -> Result<AppendState, Rc<Lane>> {
         let (key, facts, now_ms) = (item.key, &batch.facts, wall_ms());
+        if matches!(item.origin, AppendOrigin::ClientAt(offset) if offset != base_offset) {
+            let message = format!("the log ends at offset {}", base_offset.0);
+            return Ok(AppendState::refused(ErrorCode::OffsetOutOfRange, message));
+        }
         let stamps_time = led.settings.message_timestamp_type == TimestampSource::LogAppendTime;
         let mut replica = Vec::new();
         let mut records: &[u8] = &batch.records;
@@ -538,7 +542,9 @@ impl HostedPartition {
     fn is_open_to(&self, origin: AppendOrigin) -> bool {
         match origin {
             AppendOrigin::Coordinator(epoch) => epoch == self.partition.leader_epoch(),
-            AppendOrigin::Client | AppendOrigin::VerifiedClient(_) => true,
+            AppendOrigin::Client | AppendOrigin::ClientAt(_) | AppendOrigin::VerifiedClient(_) => {
+                true
+            }
         }
     }
 

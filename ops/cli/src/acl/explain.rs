@@ -32,6 +32,9 @@ pub(super) struct Explain {
     /// a transactional id; may be repeated
     #[argh(option)]
     transactional_id: Vec<String>,
+    /// a subject of the schema registry; may be repeated
+    #[argh(option)]
+    subject: Vec<String>,
     /// the cluster itself
     #[argh(switch)]
     cluster: bool,
@@ -108,6 +111,7 @@ impl Explain {
             &self.topic,
             &self.group,
             &self.transactional_id,
+            &self.subject,
             self.cluster,
         ) {
             let operations = selection.operations_on(resource.0)?;

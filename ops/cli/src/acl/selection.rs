@@ -17,12 +17,15 @@ pub(super) struct Roles {
 impl Roles {
     /// What these clients do with a kind of resource. Each of these implies the right to describe.
     pub(super) fn operations(self, kind: ResourceType) -> Vec<AclOperation> {
+        // A serializer registers its schema, or looks it up.
+        let is_subject = kind == ResourceType::Subject;
         let writes =
             self.produces && [ResourceType::Topic, ResourceType::TransactionalId].contains(&kind);
         let reads = self.consumes && [ResourceType::Topic, ResourceType::Group].contains(&kind);
         let all = [
-            writes.then_some(AclOperation::Write),
-            reads.then_some(AclOperation::Read),
+            (writes || (is_subject && self.produces)).then_some(AclOperation::Write),
+            (reads || (is_subject && (self.produces || self.consumes)))
+                .then_some(AclOperation::Read),
         ];
         all.into_iter().flatten().collect()
     }
@@ -54,12 +57,14 @@ pub(super) fn resources<'a>(
     topics: &'a [String],
     groups: &'a [String],
     ids: &'a [String],
+    subjects: &'a [String],
     cluster: bool,
 ) -> Vec<Resource<'a>> {
     let named = [
         (ResourceType::Topic, topics),
         (ResourceType::Group, groups),
         (ResourceType::TransactionalId, ids),
+        (ResourceType::Subject, subjects),
     ];
     let named = named
         .into_iter()
@@ -95,6 +100,15 @@ fn operations_of(kind: ResourceType) -> Vec<AclOperation> {
         ],
         ResourceType::Group => vec![All, Read, Delete, Describe, DescribeConfigs, AlterConfigs],
         ResourceType::TransactionalId => vec![All, Write, Describe],
+        ResourceType::Subject => vec![
+            All,
+            Read,
+            Write,
+            Delete,
+            Describe,
+            DescribeConfigs,
+            AlterConfigs,
+        ],
         _ => vec![
             All,
             Create,
@@ -204,9 +218,9 @@ impl Selection<'_> {
         let acl = |filter: AclFilter| {
             let acl = Acl {
                 principal: filter.principal.ok_or("name a --user")?,
-                name: filter
-                    .name
-                    .ok_or("name a --topic, a --group, a --transactional-id or the --cluster")?,
+                name: filter.name.ok_or(
+                    "name a --topic, a --group, a --transactional-id, a --subject or the --cluster",
+                )?,
                 host: filter.host.unwrap_or_else(|| WILDCARD.to_owned()),
                 resource_type: filter.resource_type,
                 pattern: filter.pattern,
@@ -249,6 +263,10 @@ mod tests {
             (
                 "--user * --deny --cluster --prefix --operation DescribeConfigs --host ::1",
                 "deny User:* from ::1 to describe-configs cluster \"kafka-cluster\"",
+            ),
+            (
+                "--user a --producer --subject t-value",
+                "allow User:a from * to read subject \"t-value\"; allow User:a from * to write subject \"t-value\"",
             ),
             ("--producer --topic t", "name a --user"),
             (

@@ -3,7 +3,9 @@
 use streambus_proto::acl::{Acl, AclFilter, AclOperation, PatternType, Permission, ResourceType};
 use streambus_proto::messages::create_acls_request::AclCreation;
 use streambus_proto::messages::delete_acls_request::DeleteAclsFilter;
-use streambus_proto::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest};
+use streambus_proto::messages::{
+    AuthorizeSubjectsRequest, CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest,
+};
 
 use super::AsyncClient;
 use crate::error::ClientError;
@@ -81,6 +83,38 @@ impl AsyncClient {
     /// # Errors
     /// [`ClientError::Refused`].
     pub async fn describe_acls(&mut self, filter: &AclFilter) -> Result<Vec<Acl>, ClientError> {
+        let mut found = Vec::new();
+        for filter in self.with_subjects(std::slice::from_ref(filter)).await? {
+            found.extend(self.describe_acls_once(&filter).await?);
+        }
+        found.sort();
+        Ok(found)
+    }
+
+    /// These filters, and for each of any type one for subjects if the broker has those. It shows
+    /// their ACLs only on request.
+    async fn with_subjects(
+        &mut self,
+        filters: &[AclFilter],
+    ) -> Result<Vec<AclFilter>, ClientError> {
+        let known = patiently!(self, |client| client
+            .version_of::<AuthorizeSubjectsRequest<'_>>(None)
+            .await);
+        if let Err(ClientError::Unsupported(_)) = known {
+            return Ok(filters.to_vec());
+        }
+        known?;
+        let of_any = filters
+            .iter()
+            .filter(|one| one.resource_type == ResourceType::Any);
+        let of_subjects = of_any.map(|one| AclFilter {
+            resource_type: ResourceType::Subject,
+            ..one.clone()
+        });
+        Ok(filters.iter().cloned().chain(of_subjects).collect())
+    }
+
+    async fn describe_acls_once(&mut self, filter: &AclFilter) -> Result<Vec<Acl>, ClientError> {
         let request = on_the_wire!(DescribeAclsRequest, filter);
         let reply = patiently!(self, |client| client.call(None, &request).await)?;
         let (answer, mut found) = (reply.read()?, Vec::new());
@@ -97,7 +131,6 @@ impl AsyncClient {
                     .map(|rule| from_the_wire!(resource, rule)),
             );
         }
-        found.sort();
         Ok(found)
     }
 
@@ -106,6 +139,7 @@ impl AsyncClient {
     /// # Errors
     /// [`ClientError::Refused`]. Some may have been deleted.
     pub async fn delete_acls(&mut self, filters: &[AclFilter]) -> Result<Vec<Acl>, ClientError> {
+        let filters = self.with_subjects(filters).await?;
         let filters = filters
             .iter()
             .map(|one| on_the_wire!(DeleteAclsFilter, one))

@@ -180,7 +180,7 @@ pub(crate) async fn delete_acls<'a>(
         let mut matching = ArrayBuilder::new(encoding.0, encoding.1);
         for (place, acl) in found.iter().enumerate() {
             steps.next().await;
-            if filter.selects(acl) {
+            if filter.selects_in_request(acl) {
                 // Filters that overlap would multiply the response.
                 repeats += usize::from(std::mem::replace(&mut is_listed[place], true));
                 if repeats <= LISTED_MAX {

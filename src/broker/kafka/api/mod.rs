@@ -23,6 +23,7 @@ mod offsets;
 pub(super) mod produce;
 mod quorum;
 mod quotas;
+mod registry;
 mod replicas;
 mod response_room;
 mod sasl;

@@ -27,13 +27,13 @@ const REMEMBERED_MAX: usize = 256;
 const TEXT_BYTES_MAX: usize = 1_024;
 
 /// The code for a request that cannot be logged. Clients try again later.
-const NO_ROOM: ErrorCode = ErrorCode::BrokerNotAvailable;
+pub(super) const NO_ROOM: ErrorCode = ErrorCode::BrokerNotAvailable;
 
 fn short(text: &str) -> &str {
     &text[..text.floor_char_boundary(TEXT_BYTES_MAX)]
 }
 
-fn with_resource(mut fields: Value, resource: ResourceName<'_>) -> Value {
+pub(super) fn with_resource(mut fields: Value, resource: ResourceName<'_>) -> Value {
     let (kind, name) = resource.in_acls();
     fields["resource_type"] = kind.as_str().into();
     fields["resource"] = short(name).into();

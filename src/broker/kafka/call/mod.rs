@@ -18,9 +18,11 @@
 //! | a login, or the users | `logins.rs`, and `proofs.rs` for the callers of services |
 //! | to log a change that is no command | `audit.rs` |
 //! | to name a topic in a span | `spans.rs` |
+//! | to decide or log for the user of a service | `behalf.rs` |
 //! | the limits, counts and metrics of its core | `this_core.rs` |
 
 mod audit;
+mod behalf;
 mod cluster;
 mod commands;
 pub(crate) mod coordinators;

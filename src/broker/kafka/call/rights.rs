@@ -158,7 +158,7 @@ impl<H: Host> Call<H> {
                 let some = rest.take(at_once).map(|(acl, _)| acl);
                 let selected = some
                     .clone()
-                    .filter(|acl| filters.iter().any(|one| one.selects(acl)));
+                    .filter(|acl| filters.iter().any(|one| one.selects_in_request(acl)));
                 found.extend(selected.cloned());
                 some.last().cloned()
             });

@@ -90,6 +90,8 @@ pub struct TransactionalWriter {
 pub enum AppendOrigin {
     /// A client: records only, and not to the broker's own topics.
     Client,
+    /// A client, whose batch is appended only if it gets this offset.
+    ClientAt(Offset),
     /// A client, whose transaction the coordinator has verified.
     VerifiedClient(Verification),
     /// A coordinator of this cluster, which may write to any topic. Its records are not checked.

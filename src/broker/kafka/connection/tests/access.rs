@@ -87,6 +87,7 @@ fn no_request_reaches_a_denied_topic() {
             MetadataRequest 9 { topics: Some(entry!(metadata_request::MetadataRequestTopic { name: Some("secret-and-missing".into()) })) }
             CreateTopicsRequest 5 { topics: entry!(create_topics_request::CreatableTopic { name: name() }) }
             CreateTopicsRequest 5 { validate_only: true, topics: entry!(create_topics_request::CreatableTopic { name: name() }) }
+            AppendAtRequest 0 { topic_id: topic_id(SECRET) }
             DeleteTopicsRequest 5 { topic_names: vec![name()].into() }
             CreatePartitionsRequest 3 { topics: entry!(create_partitions_request::CreatePartitionsTopic { name: name() }) }
             DescribeConfigsRequest 4 { resources: entry!(describe_configs_request::DescribeConfigsResource { resource_type: 2, resource_name: name() }) }
@@ -126,6 +127,7 @@ fn no_request_reaches_a_denied_group_or_transactional_id() {
         }
         denied! { 31:
             UnregisterBrokerRequest 0 { broker_id: 0 }
+            LogSubjectChangeRequest 0 { user: name() }
         }
     });
 }
