@@ -23,6 +23,7 @@ use streambus_cli::{
     partition::PartitionCommand,
     profile::{self, ProfileCommand},
     program,
+    schema::SchemaCommand,
     top::TopCommand,
     topic::TopicCommand,
     transaction::TransactionCommand,
@@ -70,6 +71,7 @@ enum Command {
     Topic(TopicCommand),
     Group(GroupCommand),
     Transaction(TransactionCommand),
+    Schema(SchemaCommand),
     Cluster(ClusterCommand),
     Node(NodeCommand),
     Partition(PartitionCommand),
@@ -129,6 +131,10 @@ fn run(command: Command) -> ExitCode {
         Command::Transaction(transaction) => {
             outcome(transaction.run().map_err(|error| error.to_string()))
         }
+        Command::Schema(schema) => match schema.run() {
+            Ok(is_good) => ExitCode::from(u8::from(!is_good)),
+            Err(error) => outcome(Err(error.to_string())),
+        },
         Command::Node(node) => outcome(node.run().map_err(|error| error.to_string())),
         Command::Cluster(cluster) => match cluster.run() {
             Ok(is_healthy) => ExitCode::from(u8::from(!is_healthy)),

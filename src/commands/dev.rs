@@ -6,6 +6,7 @@
 use std::{
     collections::BTreeMap,
     io::{BufRead, BufReader, Read},
+    net::{Ipv4Addr, TcpListener},
     path::{Path, PathBuf},
     process::{Child, Command, ExitStatus, Stdio},
     sync::mpsc::{Receiver, Sender, channel},
@@ -29,6 +30,9 @@ const PORT_MAX: u16 = 63_000;
 /// machine.
 const KEPT_BYTES: usize = 64 << 20;
 const NODES_MAX: u16 = 9;
+const DEFAULT_PORT: u16 = 9_092;
+/// Where clients expect a schema registry.
+const REGISTRY_PORT: u16 = 8_081;
 
 /// Start a cluster of several nodes on this machine, for trying things out; Ctrl-C stops all.
 #[derive(FromArgs, ArgsInfo)]
@@ -38,8 +42,12 @@ pub(crate) struct Dev {
     #[argh(option, short = 'n', default = "3")]
     nodes: u16,
     /// the port of the first node; the others follow in steps of 100 (default: 9092)
-    #[argh(option, default = "9092")]
+    #[argh(option, default = "DEFAULT_PORT")]
     port: u16,
+    /// a port of its own for the first node's schema registry, or 0 for none (default: 8081 if it
+    /// is free and --port is 9092)
+    #[argh(option)]
+    registry_port: Option<u16>,
     /// the directory that holds the data of all nodes (default: ./streambus-dev)
     #[argh(
         option,
@@ -84,10 +92,12 @@ impl Dev {
             Init::local(&self.security_dir(), self.port).write()?;
         }
         catch_stop_signals().map_err(|error| format!("signals can't be caught: {error}"))?;
+        let registry =
+            self.registry_port(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok());
         let (events, came) = channel();
         let mut processes = Vec::new();
         for node in 0..self.nodes {
-            match self.start(node, &events) {
+            match self.start(node, registry, &events) {
                 Ok(process) => processes.push(process),
                 Err(reason) => {
                     processes.into_iter().for_each(ask_to_stop);
@@ -100,11 +110,31 @@ impl Dev {
             // If nobody listens, the nodes have ended.
             let _ = events.send(NodeEvent::Stop);
         });
-        self.watch(&came, processes)
+        self.watch(&came, processes, registry)
+    }
+
+    /// A cluster on other ports, or beside another registry, does without the usual port.
+    fn registry_port(&self, is_free: impl Fn(u16) -> bool) -> Option<u16> {
+        match self.registry_port {
+            Some(port) => Some(port).filter(|port| *port > 0),
+            None if self.port != DEFAULT_PORT => None,
+            None if is_free(REGISTRY_PORT) => Some(REGISTRY_PORT),
+            None => {
+                eprintln!(
+                    "port {REGISTRY_PORT} is in use, so the schema registry is only on the admin ports"
+                );
+                None
+            }
+        }
     }
 
     /// `processes` has the process of each node.
-    fn watch(&self, came: &Receiver<NodeEvent>, processes: Vec<u32>) -> Result<(), String> {
+    fn watch(
+        &self,
+        came: &Receiver<NodeEvent>,
+        processes: Vec<u32>,
+        registry: Option<u16>,
+    ) -> Result<(), String> {
         let mut ready = 0;
         let mut running: BTreeMap<u16, u32> = (0..).zip(processes).collect();
         let mut outcome = None;
@@ -113,7 +143,7 @@ impl Dev {
                 NodeEvent::Ready => {
                     ready += 1;
                     if ready == self.nodes {
-                        eprintln!("{}", self.greeting());
+                        eprintln!("{}", self.greeting(registry));
                     }
                     continue;
                 }
@@ -144,7 +174,7 @@ impl Dev {
         self.data_dir.join("security")
     }
 
-    fn greeting(&self) -> String {
+    fn greeting(&self, registry: Option<u16>) -> String {
         let profile = self.security_dir().join(PROFILE);
         let profile = self.secure.then(|| {
             format!(
@@ -155,8 +185,12 @@ impl Dev {
         });
         let ports = (0..self.nodes).map(|node| self.port + node * PORT_STEP);
         let addresses: Vec<String> = ports.map(|port| format!("127.0.0.1:{port}")).collect();
+        let registry = registry.map_or_else(
+            || format!("{}/registry", self.port + ADMIN_DISTANCE),
+            |port| port.to_string(),
+        );
         format!(
-            "{} at {}; Ctrl-C stops all\n  try  {} topic create hello{}",
+            "{} at {}; Ctrl-C stops all\n  schema registry at http://127.0.0.1:{registry}\n  try  {} topic create hello{}",
             count(self.nodes.into(), "node"),
             addresses.join(", "),
             program(),
@@ -199,10 +233,18 @@ impl Dev {
     }
 
     /// Starts a node. Returns the id of its process.
-    fn start(&self, node: u16, events: &Sender<NodeEvent>) -> Result<u32, String> {
+    fn start(
+        &self,
+        node: u16,
+        registry: Option<u16>,
+        events: &Sender<NodeEvent>,
+    ) -> Result<u32, String> {
         let own = std::env::current_exe().unwrap_or_else(|_| Path::new("streambus").to_owned());
         let mut command = Command::new(own);
         command.args(self.arguments(node));
+        if let Some(port) = registry.filter(|_| node == 0) {
+            command.args(["--set", &format!("registry.address=127.0.0.1:{port}")]);
+        }
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
         // Ctrl-C reaches only this process, which stops the nodes in good order.
         std::os::unix::process::CommandExt::process_group(&mut command, 0);
@@ -241,11 +283,26 @@ mod tests {
     use super::*;
 
     #[test]
+    fn only_the_usual_cluster_takes_the_usual_port_of_a_registry() {
+        for (flags, is_free, expected) in [
+            ("", true, Some(8_081)),
+            ("", false, None),
+            ("--port 19092", true, None),
+            ("--port 19092 --registry-port 18081", true, Some(18_081)),
+            ("--registry-port 0", true, None),
+        ] {
+            let dev = Dev::from_args(&[], &flags.split_whitespace().collect::<Vec<_>>()).unwrap();
+            assert_eq!(dev.registry_port(|_| is_free), expected, "{flags}");
+        }
+    }
+
+    #[test]
     fn nodes_share_their_seeds_and_nothing_else() {
         // Proves that all nodes found one cluster, each with ports and a directory of its own.
         let dev = Dev {
             nodes: 3,
             port: 9_092,
+            registry_port: None,
             data_dir: PathBuf::from("d"),
             secure: false,
         };

@@ -122,6 +122,10 @@ fn start_services(
         node.in_process.clone(),
         node.health.clone(),
     );
+    let schemas =
+        streambus_registry::Registry::start(settings, node.in_process.clone(), &node.registry)?;
+    let schemas_port = super::registry::listen(settings, &node, &schemas, &gate)?;
+    let api = api.merge(super::registry::routes(&schemas, &gate));
     let handles = Handles {
         registry: node.registry,
         health: node.health,
@@ -137,7 +141,7 @@ fn start_services(
         .map(|lines| streambus_audit::start(settings, lines, node.in_process));
     Ok(Services {
         admin_address: ops.admin_address(),
-        running: Box::new((ops, audit.transpose()?, debug)),
+        running: Box::new((ops, audit.transpose()?, debug, schemas, schemas_port)),
     })
 }
 

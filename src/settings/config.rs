@@ -9,6 +9,7 @@ use crate::limits::LimitsConfig;
 use crate::node::{
     AdminConfig, DataConfig, ListenerConfig, LogConfig, MetricsConfig, NodeConfig, ShutdownConfig,
 };
+use crate::registry::RegistryConfig;
 use crate::security::{AuditConfig, SecurityConfig};
 use crate::storage::StorageConfig;
 use crate::topics::{DEFAULT_REPLICATION_FACTOR, IN_SYNC_MIN, TopicSettings, TopicsConfig};
@@ -54,6 +55,8 @@ pub struct Config {
     pub audit: AuditConfig,
     /// The admin HTTP address.
     pub admin: AdminConfig,
+    /// The schema registry.
+    pub registry: RegistryConfig,
     /// Settings of `/metrics`.
     pub metrics: MetricsConfig,
     /// What is logged.
@@ -110,6 +113,7 @@ impl Default for Config {
             security: SecurityConfig::default(),
             audit: AuditConfig::default(),
             admin: AdminConfig::default(),
+            registry: RegistryConfig::default(),
             metrics: MetricsConfig::default(),
             log: LogConfig::default(),
             tracing: TracingConfig::default(),
@@ -143,6 +147,7 @@ impl Config {
             ("security", &self.security),
             ("audit", &self.audit),
             ("admin", &self.admin),
+            ("registry", &self.registry),
             ("metrics", &self.metrics),
             ("log", &self.log),
             ("tracing", &self.tracing),
@@ -173,6 +178,7 @@ impl Config {
             &mut self.security,
             &mut self.audit,
             &mut self.admin,
+            &mut self.registry,
             &mut self.metrics,
             &mut self.log,
             &mut self.tracing,

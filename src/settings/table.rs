@@ -8,6 +8,7 @@ use crate::limits::LimitsConfig;
 use crate::node::{
     AdminConfig, DataConfig, ListenerConfig, LogConfig, MetricsConfig, NodeConfig, ShutdownConfig,
 };
+use crate::registry::RegistryConfig;
 use crate::security::{self, AuditConfig, SecurityConfig};
 use crate::storage::StorageConfig;
 use crate::topics::{TopicSettings, TopicsConfig};
@@ -17,7 +18,7 @@ use crate::value::suggestion;
 use crate::{Effect, Scope, Setting, kafka};
 
 /// The tables. Rows are shown in this order in `streambus.toml`.
-const TABLES: [&[Setting]; 23] = [
+const TABLES: [&[Setting]; 24] = [
     NodeConfig::SETTINGS,
     ClusterConfig::SETTINGS,
     DataConfig::SETTINGS,
@@ -32,6 +33,7 @@ const TABLES: [&[Setting]; 23] = [
     SecurityConfig::SETTINGS,
     AuditConfig::SETTINGS,
     AdminConfig::SETTINGS,
+    RegistryConfig::SETTINGS,
     MetricsConfig::SETTINGS,
     LogConfig::SETTINGS,
     TracingConfig::SETTINGS,

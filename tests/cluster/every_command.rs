@@ -9,14 +9,14 @@ use serde_json::Value;
 use streambus_client::producer::ProducerConfig;
 
 use crate::cli::{CommandOutput, client, good};
-use crate::process::{Broker, eventually};
+use crate::process::{Broker, command_of, eventually};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_streambus");
 
 /// The last words of commands that change something or run a node. All others only read.
 const CHANGING: &str = "start dev completion create alter delete produce abort move \
     transfer-leader decommission maintenance recommission remove add-voter remove-voter finalize \
-    set unset recover-quorum init certificate use";
+    set unset recover-quorum init certificate use import";
 
 /// Commands that run for long without arguments. `perf.rs` tests those that measure.
 const LONG: &str = "start, dev, perf run, perf suite, perf compare, perf probe, perf agent";
@@ -29,6 +29,9 @@ const ARGUMENTS: &[(&str, &str)] = &[
     ("group seek", "g --to=start --dry-run"),
     ("transaction describe", "x"),
     ("node describe", "0"),
+    ("schema get", "s"),
+    ("schema check", "s s.avsc"),
+    ("schema validate", "s message.json"),
     ("acl explain", "--user a --producer --topic t"),
 ];
 
@@ -80,6 +83,7 @@ impl Leaf {
         for (flag, value) in [
             ("--bootstrap", broker.core.to_string()),
             ("--admin", broker.admin.to_string()),
+            ("--registry", format!("{}/registry", broker.admin)),
             ("--data-dir", "stopped".to_owned()),
         ] {
             if self.has(flag) {
@@ -90,15 +94,27 @@ impl Leaf {
     }
 }
 
-/// A broker with a topic, a group and a transactional id, and the directory of a stopped one.
+/// A broker with a topic, a group, a transactional id and a schema,
+/// and the directory of a stopped one.
 fn prepared(home: &Path) -> Broker {
     Broker::start(&home.join("stopped"), &[]).stop();
-    let broker = Broker::start(
+    let command = command_of(
+        Some(PROGRAM.into()),
         &home.join("running"),
         &[
             ("STREAMBUS_SECURITY__AUTHORIZE", "true"),
             ("STREAMBUS_SECURITY__SUPER_USERS", "User:ANONYMOUS"),
+            ("STREAMBUS_ADMIN__ANONYMOUS", "change"),
         ],
+    );
+    let broker = Broker::run_logged(command, &home.join("log"));
+    std::fs::write(home.join("s.avsc"), "\"int\"").unwrap();
+    std::fs::write(home.join("message.json"), "1").unwrap();
+    let registry = format!("--registry={}/registry", broker.admin);
+    good(
+        broker.core,
+        &["schema", "create", "s", &registry],
+        b"\"int\"",
     );
     good(broker.core, &["topic", "create", "t"], b"");
     good(broker.core, &["topic", "produce", "t"], b"a\nb\n");

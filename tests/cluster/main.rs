@@ -37,6 +37,7 @@ mod placement;
 mod production;
 mod rebalance;
 mod records;
+mod registry;
 mod restore;
 mod scrub;
 mod security;

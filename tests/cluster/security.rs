@@ -9,6 +9,7 @@ mod commands;
 mod logins;
 mod nodes;
 mod perf;
+mod subjects;
 
 use std::fs;
 use std::net::SocketAddr;

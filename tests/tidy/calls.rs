@@ -41,7 +41,8 @@ const BANNED_IN_PURE: [&str; 8] = [
 ];
 
 /// These files do not run on the cores of a node.
-const AT_THE_EDGE: [&str; 5] = [
+const AT_THE_EDGE: [&str; 6] = [
+    "src/registry",
     "src/security",
     "src/main.rs",
     "src/commands",

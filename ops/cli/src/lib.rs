@@ -37,6 +37,8 @@ mod program;
 pub mod progress;
 pub mod readiness;
 mod reassign;
+pub mod registry;
+pub mod schema;
 mod shortfall;
 mod survey;
 mod time;

@@ -9,6 +9,8 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use streambus_auth::files::read_secret;
 use streambus_client::security::{Hash, Login, Mechanism, Security};
 use toml::Table;
@@ -22,7 +24,7 @@ const FLAG: &str = "--profile";
 /// The file with the name that `profile use` chose.
 const CHOICE: &str = "current-profile";
 /// The keys of a profile.
-const KEYS: [&str; 10] = [
+const KEYS: [&str; 11] = [
     "bootstrap",
     "tls",
     "ca_file",
@@ -33,6 +35,7 @@ const KEYS: [&str; 10] = [
     "password",
     "password_file",
     "token_file",
+    "registry",
 ];
 
 static FLAGGED: OnceLock<String> = OnceLock::new();
@@ -123,6 +126,30 @@ pub(crate) fn current_bootstrap() -> Option<String> {
 /// As for [`load`].
 pub fn current() -> Result<Profile, CliError> {
     current_name().map_or_else(|| Ok(Profile::default()), |name| load(&name))
+}
+
+/// What a profile says about HTTP.
+#[derive(Default)]
+pub(crate) struct HttpProfile {
+    /// The URL of the schema registry.
+    pub(crate) registry: Option<String>,
+    /// The login, as the value of the header `Authorization`.
+    pub(crate) authorization: Option<String>,
+}
+
+/// That part of the current profile.
+pub(crate) fn current_http() -> Result<HttpProfile, CliError> {
+    let Some(name) = current_name() else {
+        return Ok(HttpProfile::default());
+    };
+    let path = path_of(&name)?;
+    let loaded = ProfileFile::read(&path).and_then(|file| {
+        Ok(HttpProfile {
+            registry: file.text("registry").map(str::to_owned),
+            authorization: file.authorization()?,
+        })
+    });
+    loaded.map_err(|reason| CliError::Refused(format!("profile {}: {reason}", path.display())))
 }
 
 /// Reads a profile by its name or path, with the files that it names.
@@ -234,6 +261,36 @@ impl ProfileFile {
                 Ok(read_secret(&path)?.trim().to_owned())
             })));
         }
+        let (user, password) = self.password(mechanism)?;
+        Ok(Some(match mechanism {
+            Mechanism::Scram(hash) => Login::scram(hash, user, &password),
+            _ => Login::plain(user, &password),
+        }))
+    }
+
+    fn authorization(&self) -> Result<Option<String>, String> {
+        Ok(Some(match self.mechanism()? {
+            None => return Ok(None),
+            Some(Mechanism::OAuthBearer) => {
+                let path = self
+                    .path("token_file")?
+                    .ok_or("OAUTHBEARER needs token_file")?;
+                let token = read_secret(&path)?.trim().to_owned();
+                if !token.bytes().all(|byte| byte.is_ascii_graphic()) {
+                    return Err("token_file must hold one token, without spaces".to_owned());
+                }
+                format!("Bearer {token}")
+            }
+            Some(mechanism) => {
+                let (user, password) = self.password(mechanism)?;
+                format!("Basic {}", STANDARD.encode(format!("{user}:{password}")))
+            }
+        }))
+    }
+
+    /// The user and the password.
+    fn password(&self, mechanism: Mechanism) -> Result<(&str, String), String> {
+        let lacks = |key: &str| format!("{} needs {key}", mechanism.name());
         let user = self.text("user").ok_or_else(|| lacks("user"))?;
         let password = match (self.path("password_file")?, self.text("password")) {
             (Some(path), _) => read_secret(&path)?,
@@ -241,10 +298,7 @@ impl ProfileFile {
                 .ok_or_else(|| lacks("password_file or password"))?
                 .to_owned(),
         };
-        Ok(Some(match mechanism {
-            Mechanism::Scram(hash) => Login::scram(hash, user, &password),
-            _ => Login::plain(user, &password),
-        }))
+        Ok((user, password))
     }
 }
 

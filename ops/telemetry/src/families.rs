@@ -206,6 +206,16 @@ families! {
         "Size of the data directory's file system.";
     LOW_SPACE = "streambus_low_space", Kind::Gauge,
         "1 while produce is refused because less than storage.min_free_bytes is free, else 0.";
+    SCHEMA_REQUESTS = "streambus_registry_requests_total", Kind::Counter,
+        "Requests to the schema registry, by result: success, refused, denied, failure.";
+    SCHEMA_SUBJECTS = "streambus_registry_subjects", Kind::Gauge,
+        "Subjects of the schema registry, also soft-deleted ones; 0 until it is used on this node.";
+    SCHEMA_VERSIONS = "streambus_registry_versions", Kind::Gauge,
+        "Versions of these subjects.";
+    SCHEMA_CONFLICTS = "streambus_registry_write_conflicts_total", Kind::Counter,
+        "Changes of the schema registry that were decided again, because another node wrote first.";
+    SCHEMA_SKIPPED = "streambus_registry_skipped_records_total", Kind::Counter,
+        "Records of _schemas that could not be read.";
     LOGINS = "streambus_logins_total", Kind::Counter,
         "SASL logins, by result: success, failure.";
     TLS_HANDSHAKES = "streambus_tls_handshakes_total", Kind::Counter,

@@ -20,6 +20,7 @@ pub mod logs;
 mod node_metrics;
 mod process_metrics;
 mod registry;
+mod schema_metrics;
 mod security_metrics;
 mod topic_metrics;
 pub mod traces;
@@ -38,6 +39,7 @@ pub use histogram::Histogram;
 pub use load_metrics::{CoordinatorMetrics, GROUP_STATES, LoadMetrics};
 pub use node_metrics::{MetadataMetrics, NodeLimits, QuorumMetrics};
 pub use registry::Registry;
+pub use schema_metrics::SchemaMetrics;
 pub use security_metrics::{Outcomes, SecurityMetrics};
 pub use topic_metrics::{CoreTopics, TopicMetrics};
 

@@ -17,6 +17,7 @@ impl LoadedConfig {
         self.check_seeds()?;
         self.check_lane()?;
         self.check_admin()?;
+        self.check_registry()?;
         self.check_log()?;
         for (name, listener) in &self.config.listeners {
             self.check_listener(name, listener)?;
@@ -136,6 +137,18 @@ impl LoadedConfig {
                 origin: self.origin("admin.address"),
                 wants: "an IP address and port such as 127.0.0.1:9644 or [::1]:9644".to_owned(),
             }),
+        }
+    }
+
+    fn check_registry(&self) -> Result<(), ConfigError> {
+        match &self.config.registry.address {
+            Some(address) if address.parse::<SocketAddr>().is_err() => Err(ConfigError::Value {
+                path: "registry.address".to_owned(),
+                value: format!("{address:?}"),
+                origin: self.origin("registry.address"),
+                wants: "an IP address and port such as 127.0.0.1:8081 or [::1]:8081".to_owned(),
+            }),
+            _ => Ok(()),
         }
     }
 

@@ -23,6 +23,10 @@ pub struct ProfileCommand {
 
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand)]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "there is one, and argh takes no box"
+)]
 enum ProfileVerb {
     Create(CreateProfile),
     List(ListProfiles),
@@ -40,6 +44,9 @@ struct CreateProfile {
     /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
     #[argh(option, short = 'b', default = "BOOTSTRAP.to_owned()")]
     bootstrap: String,
+    /// the schema registry's URL (default: /registry on the admin port of the first broker)
+    #[argh(option)]
+    registry: Option<String>,
     /// use TLS with the authorities of the system
     #[argh(switch)]
     tls: bool,
@@ -143,6 +150,7 @@ impl CreateProfile {
             values.extend(value.map(|it| (key.to_owned(), it.into())));
         };
         set("bootstrap", Some(self.bootstrap.clone()));
+        set("registry", self.registry.clone());
         set("mechanism", self.mechanism.clone());
         set("user", self.user.clone());
         for (key, file) in [

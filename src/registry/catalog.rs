@@ -1,0 +1,67 @@
+//! The schemas with which the broker validates records.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use streambus_schemas::{Catalog, Registered, SchemaError, SchemaId};
+use tokio::time::Instant;
+
+use crate::replica::Replica;
+use crate::rules;
+use crate::service::Registry;
+use crate::state::State;
+use crate::subject::{qualified, split};
+
+/// How long a producer waits before it gets a retriable error.
+const PATIENCE: Duration = Duration::from_secs(5);
+
+impl Catalog for Registry {
+    fn deletions(&self) -> u64 {
+        self.service.replica.deletions.load(Ordering::Acquire)
+    }
+
+    fn find(
+        &self,
+        context: &str,
+        id: SchemaId,
+        fresh: bool,
+    ) -> Pin<Box<dyn Future<Output = Result<Option<Registered>, String>> + Send>> {
+        let (service, context) = (Arc::clone(&self.service), context.to_owned());
+        let finding = self.service.detach(Box::pin(async move {
+            let is_known = {
+                let snapshot = service.replica.snapshot.read().await;
+                snapshot.is_loaded
+                    && !rules::locate(&snapshot.state, id, &qualified(&context, "")).is_empty()
+            };
+            if fresh || !is_known {
+                service.replica.catch_up(Instant::now() + PATIENCE).await?;
+            }
+            let find = move |replica: &Replica| {
+                Ok(registered(
+                    &replica.snapshot.blocking_read().state,
+                    &context,
+                    id,
+                ))
+            };
+            service.work(find).await
+        }));
+        Box::pin(async move { finding.await.map_err(|error| error.message) })
+    }
+}
+
+fn registered(state: &State, context: &str, id: SchemaId) -> Option<Registered> {
+    let scope = qualified(context, "");
+    let places = rules::locate(state, id, &scope);
+    // A GUID may be in several contexts, and have several ids in each.
+    let own = || places.iter().filter(|(home, _)| *home == context);
+    let (home, first) = *own().next().or(places.first())?;
+    let schema = rules::parsed(state, home, first, state.content(home, first)?);
+    let uses = own().flat_map(|(home, id)| state.uses(home, *id));
+    let live = uses.filter(|(.., version)| !version.is_deleted);
+    Some(Registered {
+        schema: schema.map_err(|error| SchemaError::Invalid(error.message)),
+        subjects: live.map(|(name, ..)| split(name).1.to_owned()).collect(),
+    })
+}

@@ -1,0 +1,273 @@
+//! The way of a request, and the threads that it uses.
+//!
+//! The thread of the HTTP server does only what is short: it answers a look-up by id, and asks for
+//! rights. The thread `registry` talks to the topic. Its workers parse, compare and list.
+
+use std::net::Ipv4Addr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use axum::body::Bytes;
+use axum::http::{Method, Uri};
+use serde_json::json;
+use streambus_client::driver::InProcess;
+use streambus_proto::in_process::{Caller, Entry};
+use streambus_proto::principal::Principal;
+use streambus_schemas::Catalog;
+use streambus_settings::Config;
+use streambus_settings::security::AuditOutput;
+use streambus_telemetry::SchemaMetrics;
+use tokio::runtime::Handle;
+use tokio::sync::{Mutex, Semaphore, oneshot};
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, timeout_at};
+
+use crate::error::{Code, Result};
+use crate::replica::{Replica, late};
+use crate::request::{Action, IdQuestion, Request};
+use crate::rights::{Needs, Rights};
+use crate::rules::{self, Visible};
+use crate::topic::{TopicClient, connect};
+use crate::writer::{self, Writer, stopping};
+use crate::{http, route, subject};
+
+/// How long a request waits for the topic. An election takes a few seconds.
+const PATIENCE: Duration = Duration::from_secs(15);
+/// The threads that parse. They end when they are idle.
+const WORKERS_MAX: usize = 4;
+/// The most requests that wait for the topic. They go on after their client has left.
+const WAITING_MAX: usize = 2_048;
+/// The most changes that wait. Each may hold a few megabytes.
+const CHANGES_MAX: usize = 256;
+
+/// The schema registry of one node. Until its first request, it only has a sleeping thread. The
+/// thread ends when the last clone, router and catalog are dropped.
+#[derive(Clone)]
+pub struct Registry {
+    pub(crate) service: Arc<Service>,
+    _stop: Arc<oneshot::Sender<()>>,
+}
+
+pub(crate) struct Service {
+    pub(crate) replica: Arc<Replica>,
+    writer: Mutex<Writer>,
+    /// `None` without ACLs and without an audit log.
+    rights: Option<Rights>,
+    transport: InProcess,
+    runtime: Handle,
+    waiting: Arc<Semaphore>,
+    changes: Semaphore,
+}
+
+impl Registry {
+    /// Starts the thread. The node need not serve yet.
+    ///
+    /// # Errors
+    /// Why the system refuses the thread.
+    pub fn start(
+        settings: &Config,
+        node: Arc<dyn Entry>,
+        metrics: &streambus_telemetry::Registry,
+    ) -> Result<Registry, String> {
+        let refused = |error| format!("the thread of the schema registry can't start: {error}");
+        let mut builder = tokio::runtime::Builder::new_current_thread();
+        builder
+            .enable_all()
+            .thread_name("registry-work")
+            .max_blocking_threads(WORKERS_MAX);
+        // Parsers recurse, and need more stack when they are not optimized.
+        let runtime = builder
+            .thread_stack_size(8 << 20)
+            .build()
+            .map_err(refused)?;
+        let caller = Caller {
+            principal: Principal::service("registry"),
+            address: Ipv4Addr::LOCALHOST.into(),
+        };
+        let transport = InProcess::new(node, caller);
+        let replica = Arc::new(Replica::new(transport.clone(), SchemaMetrics::new(metrics)));
+        let is_watched = settings.security.authorize || settings.audit.output != AuditOutput::Off;
+        let follower = TopicClient::new(transport.clone());
+        let service = Arc::new(Service {
+            replica: Arc::clone(&replica),
+            writer: Mutex::new(Writer::new(Arc::clone(&replica), transport.clone())),
+            rights: is_watched.then(|| Rights::new(transport.clone())),
+            transport,
+            runtime: runtime.handle().clone(),
+            waiting: Arc::new(Semaphore::new(WAITING_MAX)),
+            changes: Semaphore::new(CHANGES_MAX),
+        });
+        let (stop, stopped) = oneshot::channel();
+        let run = move || {
+            runtime.spawn(async move { replica.follow(follower).await });
+            let _ = runtime.block_on(stopped);
+            runtime.shutdown_background();
+        };
+        std::thread::Builder::new()
+            .name("registry".to_owned())
+            .spawn(run)
+            .map_err(refused)?;
+        Ok(Registry {
+            service,
+            _stop: Arc::new(stop),
+        })
+    }
+
+    /// The REST API below `prefix`, which is empty or begins with a slash. A layer around it must
+    /// put the [`Caller`] into the extensions of each request.
+    pub fn router(&self, prefix: &'static str) -> Router {
+        http::router(self.clone(), prefix)
+    }
+
+    /// What the broker validates records with.
+    pub fn catalog(&self) -> Arc<dyn Catalog> {
+        Arc::new(self.clone())
+    }
+}
+
+async fn joined<T>(task: JoinHandle<Result<T>>) -> Result<T> {
+    task.await.map_err(|_| stopping())?
+}
+
+fn busy<E>(_: E) -> crate::error::RegistryError {
+    Code::Store.because("Too many requests wait for the schema registry; try again")
+}
+
+impl Service {
+    /// Runs work on the registry's thread. It goes on if the returned future is dropped.
+    pub(crate) fn detach<T: Send + 'static, W: Future<Output = Result<T>> + Send + 'static>(
+        &self,
+        work: W,
+    ) -> impl Future<Output = Result<T>> + use<T, W> {
+        let place = Arc::clone(&self.waiting).try_acquire_owned();
+        let task = place.map(|place| {
+            self.runtime.spawn(async move {
+                let _place = place;
+                work.await
+            })
+        });
+        async move { joined(task.map_err(busy)?).await }
+    }
+
+    /// Runs work that may take long on a worker.
+    pub(crate) async fn work<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Replica) -> Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let replica = Arc::clone(&self.replica);
+        joined(self.runtime.spawn_blocking(move || work(&replica))).await
+    }
+
+    /// Answers an HTTP request, whose path has `prefix` in front.
+    pub(crate) async fn serve(
+        self: &Arc<Self>,
+        caller: Caller,
+        (method, uri, prefix): (Method, Uri, &'static str),
+        body: Bytes,
+    ) -> Result<String> {
+        let has_body = !body.is_empty();
+        let read = move |_: &Replica| {
+            let path = uri.path().strip_prefix(prefix).unwrap_or(uri.path());
+            route::read(
+                method.as_str(),
+                path,
+                uri.query().unwrap_or_default(),
+                &body,
+            )
+        };
+        let request = if has_body {
+            self.work(read).await?
+        } else {
+            read(&self.replica)?
+        };
+        // The broker and the audit log take no longer names.
+        if request.subject.len() > streambus_proto::acl::TEXT_BYTES_MAX {
+            subject::check_scope(&request.subject)?;
+        }
+        let deadline = Instant::now() + PATIENCE;
+        let is_settled = {
+            let snapshot = self.replica.snapshot.read().await;
+            snapshot.is_loaded && rules::is_settled(&snapshot.state, &request)
+        };
+        match request.action {
+            Action::Fixed(answer) => return Ok(answer),
+            Action::ClusterId => return Box::pin(self.cluster_id()).await,
+            _ if is_settled => return self.answer(&caller, request).await,
+            _ => {}
+        }
+        let service = Arc::clone(self);
+        let serving = async move {
+            service.replica.catch_up(deadline).await?;
+            match request.action {
+                Action::Change(_) => service.change(&caller, request, deadline).await,
+                _ => service.answer(&caller, request).await,
+            }
+        };
+        self.detach(Box::pin(serving)).await
+    }
+
+    async fn cluster_id(&self) -> Result<String> {
+        let client = connect(&self.transport).await;
+        let client = client.map_err(|error| Code::Store.because(error.to_string()))?;
+        let clusters = json!({"kafka-cluster": client.router().cluster_id(), "schema-registry-cluster": "schema-registry"});
+        Ok(json!({"scope": {"path": [], "clusters": clusters}}).to_string())
+    }
+
+    /// Follows an alias, and checks the rights on the subject that it leads to.
+    async fn admit(&self, caller: &Caller, request: &mut Request) -> Result<Visible> {
+        let snapshot = self.replica.snapshot.read().await;
+        rules::follow_alias(&snapshot.state, request);
+        let Some(rights) = &self.rights else {
+            return Ok(Visible(None));
+        };
+        let needs = Needs::of(&snapshot.state, request)?;
+        drop(snapshot);
+        Box::pin(rights.check(caller, needs)).await
+    }
+
+    async fn answer(&self, caller: &Caller, mut request: Request) -> Result<String> {
+        let visible = self.admit(caller, &mut request).await?;
+        let is_short = matches!(
+            request.action,
+            Action::ById(_, IdQuestion::Schema | IdQuestion::Text)
+        );
+        if is_short && !request.options.serialized {
+            return rules::answer(
+                &self.replica.snapshot.read().await.state,
+                &request,
+                &visible,
+            );
+        }
+        let answer = move |replica: &Replica| {
+            rules::answer(&replica.snapshot.blocking_read().state, &request, &visible)
+        };
+        self.work(answer).await
+    }
+
+    async fn change(
+        &self,
+        caller: &Caller,
+        mut request: Request,
+        deadline: Instant,
+    ) -> Result<String> {
+        self.admit(caller, &mut request).await?;
+        let request = Arc::new(request);
+        let outcome = match writer::decide(&self.replica, &request).await {
+            // Producers register a known schema at each start. They wait for no other change.
+            Ok((plan, _)) if plan.records.is_empty() => return Ok(plan.answer),
+            Ok(decided) => {
+                let _place = self.changes.try_acquire().map_err(busy)?;
+                match timeout_at(deadline, self.writer.lock()).await {
+                    Ok(mut writer) => Box::pin(writer.write(&request, decided, deadline)).await,
+                    Err(_) => Err(late(None, ", and nothing was changed")),
+                }
+            }
+            Err(refusal) => Err(refusal),
+        };
+        if let Some(rights) = &self.rights {
+            rights.log(caller, &request, &outcome).await;
+        }
+        outcome
+    }
+}
