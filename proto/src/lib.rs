@@ -16,4 +16,5 @@ pub mod messages;
 pub mod partition;
 pub mod principal;
 pub mod records;
+pub mod validation;
 pub mod wire;

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use streambus_proto::in_process::Entry;
+use streambus_proto::validation::Validators;
 use streambus_security::{NodeSecurity, ServerTls, advice};
 use streambus_settings::security::{AuditOutput, WhenFull};
 use streambus_shards::{
@@ -137,6 +138,8 @@ pub struct NodeHandles {
 pub struct Services {
     /// Where the admin HTTP server listens, if it is on.
     pub admin_address: Option<SocketAddr>,
+    /// What checks records against their schemas. Without it, topics that ask for that take none.
+    pub validators: Option<Arc<dyn Validators>>,
     /// The node drops this after its cores have ended. That must stop the services.
     pub running: Box<dyn Any>,
 }
@@ -189,6 +192,7 @@ pub fn run(
         ready,
         versions: Versions::OWN,
         guard,
+        validators: services.validators.clone(),
         metadata: Box::new(|_: &Image| {}),
     };
     let plan = NodePlan {

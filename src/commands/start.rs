@@ -141,6 +141,7 @@ fn start_services(
         .map(|lines| streambus_audit::start(settings, lines, node.in_process));
     Ok(Services {
         admin_address: ops.admin_address(),
+        validators: Some(streambus_schemas::validators(schemas.catalog())),
         running: Box::new((ops, audit.transpose()?, debug, schemas, schemas_port)),
     })
 }

@@ -7,7 +7,7 @@ use streambus_proto::ids::TopicId;
 use streambus_settings::cluster::{MAINTENANCE, NO_VOTE, SLOW_DISK};
 use streambus_settings::layers::{ConfigMap, Layers};
 use streambus_settings::topics::TopicsConfig;
-use streambus_settings::{NodeSettings, groups, table, topics};
+use streambus_settings::{NodeSettings, groups, table, topics, validation};
 
 use super::alteration::{self, Alteration, Rules};
 use super::cluster;
@@ -167,6 +167,7 @@ fn create_topic(
     let mut configs = alteration::replaced(configs, &topic_rules(&current))?;
     topics::check_together(&configs)
         .map_err(|message| Refusal::new(ErrorCode::InvalidConfig, message))?;
+    check_validation(image, name, &configs)?;
     let (partitions, factor) = match layout {
         Layout::Auto {
             partitions,
@@ -505,6 +506,7 @@ fn alter_topic_config(
     let current = |name: &str| topic_value(&layers, Some(&topic.configs), name);
     let configs = alteration::altered(&topic.configs, alteration, &topic_rules(&current))?;
     check_internal(topic, &configs)?;
+    check_validation(image, name, &configs)?;
     topics::check_together(&configs)
         .map_err(|message| Refusal::new(ErrorCode::InvalidConfig, message))?;
     Ok(Change::TopicConfigsSet {
@@ -525,6 +527,18 @@ fn check_internal(topic: &Topic, configs: &ConfigMap) -> Result<(), Refusal> {
         topic.name
     );
     Err(Refusal::new(ErrorCode::InvalidConfig, message))
+}
+
+/// Nodes of the first version would ignore the settings of validation, and take any record.
+fn check_validation(image: &Image, topic: &str, configs: &ConfigMap) -> Result<(), Refusal> {
+    let Some(name) = configs.keys().find(|name| validation::is_setting(name)) else {
+        return Ok(());
+    };
+    if topic == "_schemas" {
+        let message = format!("{name} cannot be set for {topic}: it holds the schemas themselves");
+        return Err(Refusal::new(ErrorCode::InvalidConfig, message));
+    }
+    image.require_version(versions::SECOND_VERSION)
 }
 
 fn existing<'a>(image: &'a Image, name: &str) -> Result<&'a Topic, Refusal> {

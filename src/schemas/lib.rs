@@ -18,6 +18,7 @@ mod references;
 mod schema;
 #[cfg(test)]
 mod tests;
+mod validator;
 mod varint;
 
 pub use budget::PAYLOAD_BYTES_MAX;
@@ -28,3 +29,4 @@ pub use framing::{Framed, KEY_HEADER, SchemaId, VALUE_HEADER};
 pub use guid::Guid;
 pub use references::{DEPENDENCIES_MAX, Dependency, Reference, TOTAL_BYTES_MAX, dependencies};
 pub use schema::{Format, Schema, TEXT_BYTES_MAX};
+pub use validator::validators;

@@ -36,6 +36,8 @@ pub struct Schema(Arc<Parsed>);
 struct Parsed {
     text: String,
     model: Model,
+    /// The bytes of the text and of its references.
+    source_bytes: usize,
 }
 
 enum Model {
@@ -91,7 +93,8 @@ impl Schema {
         is_new: bool,
     ) -> Result<Schema, SchemaError> {
         let bytes: usize = dependencies.iter().map(|one| one.text.len()).sum();
-        check_total(dependencies.len(), bytes + text.len())?;
+        let source_bytes = bytes + text.len();
+        check_total(dependencies.len(), source_bytes)?;
         let text = without_bom(text);
         let parsed = match format {
             Format::Avro => AvroSchema::parse(text, dependencies, is_new)
@@ -102,7 +105,16 @@ impl Schema {
                 .map(|(schema, text)| (text, Model::Protobuf(Box::new(schema)))),
         };
         let (text, model) = parsed.map_err(SchemaError::Invalid)?;
-        Ok(Schema(Arc::new(Parsed { text, model })))
+        Ok(Schema(Arc::new(Parsed {
+            text,
+            model,
+            source_bytes,
+        })))
+    }
+
+    /// A measure of its memory, for caches.
+    pub(crate) fn source_bytes(&self) -> usize {
+        self.0.source_bytes
     }
 
     /// The language of the schema.
@@ -199,7 +211,7 @@ impl Schema {
 
     /// As [`Schema::validate`], for a data core. Returns the verdict and the units of work that it
     /// took, or `None` if it needs more than about 100 µs.
-    pub fn validate_briefly(
+    pub(crate) fn validate_briefly(
         &self,
         message: &[i32],
         body: &[u8],

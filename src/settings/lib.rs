@@ -38,6 +38,7 @@ pub mod topics;
 pub mod tracing;
 pub mod transactions;
 pub mod units;
+pub mod validation;
 pub mod value;
 
 pub use config::{Config, DEFAULT_LISTENER, LISTENERS, NodeSettings};

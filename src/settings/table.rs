@@ -4,6 +4,7 @@ use std::sync::LazyLock;
 
 use crate::cluster::{self, ClusterConfig};
 use crate::groups::{GroupSettings, GroupsConfig};
+use crate::layers::ConfigMap;
 use crate::limits::LimitsConfig;
 use crate::node::{
     AdminConfig, DataConfig, ListenerConfig, LogConfig, MetricsConfig, NodeConfig, ShutdownConfig,
@@ -15,10 +16,10 @@ use crate::topics::{TopicSettings, TopicsConfig};
 use crate::tracing::{ProfilingConfig, TracingConfig};
 use crate::transactions::TransactionsConfig;
 use crate::value::suggestion;
-use crate::{Effect, Scope, Setting, kafka};
+use crate::{Effect, Scope, Setting, kafka, validation};
 
 /// The tables. Rows are shown in this order in `streambus.toml`.
-const TABLES: [&[Setting]; 24] = [
+const TABLES: &[&[Setting]] = &[
     NodeConfig::SETTINGS,
     ClusterConfig::SETTINGS,
     DataConfig::SETTINGS,
@@ -41,13 +42,14 @@ const TABLES: [&[Setting]; 24] = [
     ShutdownConfig::SETTINGS,
     cluster::STATES,
     cluster::THROTTLES,
+    validation::SETTINGS,
     kafka::SHOWN,
     kafka::ABSENT,
 ];
 
 /// Every setting.
 pub fn all() -> impl Iterator<Item = &'static Setting> {
-    TABLES.into_iter().flatten()
+    TABLES.iter().copied().flatten()
 }
 
 /// Settings by one of Kafka's names.
@@ -112,7 +114,16 @@ pub fn brokers(is_set: impl Fn(&str) -> bool) -> impl Iterator<Item = &'static S
 
 /// Kafka's topic settings, by name.
 pub fn topics() -> impl ExactSizeIterator<Item = &'static Setting> {
-    TOPICS.iter().map(|(_, setting)| *setting)
+    static KAFKAS: LazyLock<Vec<&Setting>> =
+        LazyLock::new(|| of_topic(&ConfigMap::new()).collect());
+    KAFKAS.iter().copied()
+}
+
+/// The settings that a topic lists, by name: Kafka's, and those of validation that it sets.
+pub fn of_topic(own: &ConfigMap) -> impl Iterator<Item = &'static Setting> {
+    let is_listed = |name: &str| !validation::is_setting(name) || own.contains_key(name);
+    let listed = TOPICS.iter().filter(move |(name, _)| is_listed(name));
+    listed.map(|(_, setting)| *setting)
 }
 
 /// Kafka's group settings, by name.

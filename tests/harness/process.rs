@@ -95,6 +95,7 @@ fn start_services(
     let ops = streambus_admin::start(&config, handles).map_err(|error| error.to_string())?;
     Ok(Services {
         admin_address: ops.admin_address(),
+        validators: None,
         running: Box::new(ops),
     })
 }

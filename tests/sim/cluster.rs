@@ -323,6 +323,7 @@ async fn begin(
         registry,
         health,
         admin: None,
+        validators: None,
         guard: streambus::kafka::Guard::default(),
         began: now(),
         ready: Box::new(|_| {}),

@@ -73,6 +73,9 @@ async fn open_and_serve(
         metrics,
         space,
     );
+    if let Some(validators) = &start.around.validators {
+        shard.validate_with(&**validators);
+    }
     shard.space().look(shard.metrics());
     spawn(Rc::clone(&shard).serve_mesh()).detach();
     let ages_every = Duration::from_millis(start.config.topics.retention_check_interval_ms);

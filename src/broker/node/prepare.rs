@@ -25,6 +25,7 @@ use crate::peers::Network;
 use streambus_metadata::{
     Endpoint, Identity, Image, JoinRequest, Member, NodeId, Registration, Versions,
 };
+use streambus_proto::validation::Validators;
 
 /// Lane directories are `lane-0`, `lane-1`, and so on.
 pub const LANE_PREFIX: &str = "lane-";
@@ -57,6 +58,8 @@ pub struct Surroundings {
     pub versions: Versions,
     /// How its connections are secured.
     pub guard: Guard,
+    /// What checks records against their schemas.
+    pub validators: Option<Arc<dyn Validators>>,
 }
 
 impl Surroundings {

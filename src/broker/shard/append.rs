@@ -13,6 +13,7 @@ use streambus_planted as planted;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::records::{self, BatchView};
+use streambus_proto::validation::TopicValidation;
 use streambus_shards::sync::{Line, Place};
 use streambus_shards::{Instant, LastingTask, now, spawn, timeout, wall_ms};
 use streambus_storage::{AppendError, Lane, PartitionKey};
@@ -20,6 +21,7 @@ use streambus_storage::{AppendError, Lane, PartitionKey};
 use super::asks::{Acks, AppendItem, AppendOrigin, AppendOutcome, AppendReceipt, AppendRefusal};
 use super::hosted::HostedPartition;
 use super::inspect::{InspectionOutcome, SoundBatch, coordinated, inspect, too_large};
+use super::validation::RETRY;
 use super::waiters::End;
 use super::{LongWork, Shard};
 use crate::error;
@@ -78,6 +80,8 @@ pub(super) enum AppendProgress {
 /// A batch that passed the first checks, its lane, and the line of its partition.
 pub(super) struct CheckedBatch {
     pub(super) inspected: InspectionOutcome,
+    /// What its records must still pass.
+    validation: Option<Rc<TopicValidation>>,
     lane: Rc<Lane>,
     line: Rc<Line>,
 }
@@ -125,6 +129,7 @@ impl Shard {
     ) -> AppendProgress {
         let CheckedBatch {
             inspected,
+            validation,
             lane,
             line,
         } = judged;
@@ -134,7 +139,7 @@ impl Shard {
             (is_next, lane_is_free) = (true, true);
         }
         match inspected {
-            InspectionOutcome::Sound(batch) if is_next => {
+            InspectionOutcome::Sound(batch) if is_next && validation.is_none() => {
                 if lane_is_free && let Ok(pending) = self.try_append(item, &batch) {
                     return AppendProgress::Done(pending);
                 }
@@ -146,6 +151,12 @@ impl Shard {
                 let (place, item) = (line.join(), item.clone());
                 let turn = spawn(async move {
                     place.first().await;
+                    // Boxed, so that the batches of other topics do not carry its state.
+                    if let Some(topic) = validation
+                        && let Err(refusal) = Box::pin(shard.validate(&item, topic, &lane)).await
+                    {
+                        return shard.not_validated(&item, &inspected, refusal);
+                    }
                     shard.append_after_look(&item, inspected, &lane).await
                 });
                 AppendProgress::InLine(turn.lasting())
@@ -205,9 +216,33 @@ impl Shard {
         };
         Ok(CheckedBatch {
             inspected,
+            validation: led.validation.clone().filter(|_| !led.is_internal),
             lane: Rc::clone(&led.lane),
             line: Rc::clone(&led.line),
         })
+    }
+
+    /// Refuses a batch that has not passed validation. If its producer will send it again, no later
+    /// batch may take its place.
+    fn not_validated(
+        &self,
+        item: &AppendItem,
+        inspected: &InspectionOutcome,
+        refusal: AppendRefusal,
+    ) -> AppendState {
+        if refusal.code == RETRY
+            && let Some(facts) = inspected.facts()
+            && let Some(mut led) = self.partitions.led_mut(item.key)
+            && let Admission::Append { .. } =
+                admission(&led.partition, item.origin, &facts, usize::MAX)
+        {
+            self.producers
+                .keep_order(&mut led.partition, item.key, &facts);
+            let topic = TopicRef::Id(item.key.topic);
+            self.refused()
+                .remember(topic, item.key.index, &item.records);
+        }
+        AppendState::Refused(refusal)
     }
 
     /// Appends the first batch in the line of its partition, after a scan of its records if that is

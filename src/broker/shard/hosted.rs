@@ -10,6 +10,7 @@ use streambus_planted as planted;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{LeaderEpoch, Offset, TopicId};
 use streambus_proto::partition::{LogEnds, PartitionKey};
+use streambus_proto::validation::TopicValidation;
 use streambus_rules::partition::Partition;
 use streambus_rules::partition::producers::Producers;
 use streambus_shards::sync::Line;
@@ -24,6 +25,7 @@ use super::roles::{Role, RoleEvent};
 use super::waiters::{End, Waiters};
 use streambus_metadata::{Change, Delta, PartitionPlace, Topic};
 use streambus_settings::topics::TopicSettings;
+use streambus_settings::validation;
 
 /// A partition on a lane of this core, with everything that belongs to it.
 pub(super) struct HostedPartition {
@@ -33,6 +35,8 @@ pub(super) struct HostedPartition {
     pub(super) partition: Partition,
     pub(super) lane: Rc<Lane>,
     pub(super) settings: Rc<TopicSettings>,
+    /// What the topic requires of the schemas of its records, if anything.
+    pub(super) validation: Option<Rc<TopicValidation>>,
     /// Whether the topic is one of the broker's own.
     pub(super) is_internal: bool,
     /// What is known of the replicas on other nodes.
@@ -251,6 +255,7 @@ impl Shard {
         // its records.
         let figures = self.metrics().topics.begin(topic.id, &topic.name);
         let settings = self.image(|image| image.topic_settings(topic));
+        let validation = validation::of_topic(&topic.name, &topic.configs).map(Rc::new);
         let mut events = Vec::new();
         for index in partitions.start..partitions.end.min(topic.partition_count()) {
             let key = PartitionKey {
@@ -290,6 +295,7 @@ impl Shard {
                     hole: None,
                     lane: Rc::clone(lane),
                     settings: Rc::clone(&settings),
+                    validation: None,
                     is_internal: topic.is_internal(),
                     waiters: Rc::default(),
                     line: Rc::default(),
@@ -297,6 +303,7 @@ impl Shard {
                 })
             });
             hosted.settings = Rc::clone(&settings);
+            hosted.validation.clone_from(&validation);
             hosted.figures = Arc::clone(&figures);
             if before.is_none() {
                 for (id, at_ms) in hosted.partition.producers().last_appends() {

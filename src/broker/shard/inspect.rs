@@ -17,6 +17,7 @@ use streambus_shards::Buf;
 use super::LongWork;
 use super::asks::AppendRefusal;
 use super::contents::{Contents, RecordRules, unsound};
+use super::scans::Scan;
 use crate::error;
 use streambus_rules::partition::BatchFacts;
 use streambus_rules::partition::producers::ProducerBatch;
@@ -34,7 +35,7 @@ const REWRITE_STEP_BYTES: usize = 8 << 10;
 
 /// The most bytes of records in a batch of the usual size. Clients fill batches up to about 1 MB,
 /// most of them before compression.
-const SHORT_BYTES_MAX: usize = 8 << 20;
+pub(super) const SHORT_BYTES_MAX: usize = 8 << 20;
 
 /// A batch that passed all checks.
 #[derive(Debug, Clone)]
@@ -152,6 +153,17 @@ pub(super) fn coordinated(records: &Buf) -> Result<SoundBatch, AppendRefusal> {
 }
 
 impl InspectionOutcome {
+    /// The facts of the batch, as far as its header gives them.
+    pub(super) fn facts(&self) -> Option<BatchFacts> {
+        match self {
+            InspectionOutcome::Sound(batch) => Some(batch.facts),
+            InspectionOutcome::Unseen(Inspection { records, .. }) => {
+                let (batch, _) = BatchView::split_first(records).ok()?;
+                Some(sound(records.clone(), &batch, batch.max_timestamp()).facts)
+            }
+        }
+    }
+
     /// The facts that the transaction rules need, if the batch is part of a transaction.
     pub(super) fn transactional(&self) -> Option<BatchFacts> {
         let records = match self {
@@ -184,34 +196,6 @@ impl Inspection {
         let mut rewrite = BatchRewrite::new(batch, codec, self.settings.compression_level());
         rewrite.write(scan.chunk());
         self.rewritten(rewrite, max_timestamp).map(Some)
-    }
-
-    /// Whether the scan needs memory besides the batch.
-    pub(super) fn takes_memory(&self) -> bool {
-        self.own_codec != Codec::None || self.codec.is_some()
-    }
-
-    /// Scans all records in steps, and yields between them.
-    ///
-    /// # Errors
-    /// As [`inspect`].
-    pub(super) async fn in_steps(&self) -> Result<SoundBatch, AppendRefusal> {
-        self.scan(DecompressLimits::default()).await
-    }
-
-    /// As [`Inspection::in_steps`], but returns `None` if the batch is larger than usual.
-    pub(super) async fn if_short(&self) -> Result<Option<SoundBatch>, AppendRefusal> {
-        if self.records.len() > SHORT_BYTES_MAX {
-            return Ok(None);
-        }
-        let limits = DecompressLimits {
-            bytes_max: SHORT_BYTES_MAX,
-            ..DecompressLimits::default()
-        };
-        match self.scan(limits).await {
-            Err(refusal) if refusal.code == ErrorCode::MessageTooLarge => Ok(None),
-            scanned => scanned.map(Some),
-        }
     }
 
     async fn scan(&self, limits: DecompressLimits) -> Result<SoundBatch, AppendRefusal> {
@@ -270,6 +254,32 @@ impl Inspection {
             self.records.len()
         );
         Err(AppendRefusal::new(ErrorCode::MessageTooLarge, message))
+    }
+}
+
+impl Scan for Inspection {
+    type Outcome = SoundBatch;
+
+    fn takes_memory(&self) -> bool {
+        self.own_codec != Codec::None || self.codec.is_some()
+    }
+
+    async fn in_steps(&self) -> Result<SoundBatch, AppendRefusal> {
+        self.scan(DecompressLimits::default()).await
+    }
+
+    async fn if_short(&self) -> Result<Option<SoundBatch>, AppendRefusal> {
+        if self.records.len() > SHORT_BYTES_MAX {
+            return Ok(None);
+        }
+        let limits = DecompressLimits {
+            bytes_max: SHORT_BYTES_MAX,
+            ..DecompressLimits::default()
+        };
+        match self.scan(limits).await {
+            Err(refusal) if refusal.code == ErrorCode::MessageTooLarge => Ok(None),
+            scanned => scanned.map(Some),
+        }
     }
 }
 

@@ -6,7 +6,7 @@
 //! | To find out | Look in |
 //! |---|---|
 //! | what one core can ask another | `asks` |
-//! | how a batch gets into a log | `append`, `inspect`, `scans`, `verify` |
+//! | how a batch gets into a log | `append`, `inspect`, `scans`, `validation`, `verify` |
 //! | which partitions are here, and who leads them | `hosted`, `roles`, `lease` |
 //! | how a partition gets to other nodes | [`replicas`] |
 //! | how a replica gets to another core | `core_moves` |
@@ -38,19 +38,21 @@ mod rights;
 mod roles;
 mod scans;
 mod upkeep;
+mod validation;
 mod verify;
 mod waiters;
 
 #[cfg(test)]
 pub(crate) mod tests;
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
 use streambus_proto::ids::Offset;
 use streambus_proto::partition::{LogEnds, PartitionKey};
 use streambus_proto::records::BatchHeader;
+use streambus_proto::validation::CoreValidator;
 use streambus_shards::{CoreId, Mesh, Task, now};
 use streambus_storage::{CommitMeasurement, Lane, LaneObserver, Snapshot, StorageError};
 use streambus_telemetry::{CoreMetrics, traces};
@@ -95,6 +97,8 @@ pub struct Shard {
     controller: Option<Rc<Controller>>,
     producers: KnownProducers,
     refused: RefusedBatches,
+    /// Checks records against their schemas.
+    validator: OnceCell<Rc<dyn CoreValidator>>,
     /// Whether the disk has space for new batches.
     space: Space,
     moves: CoreMoves,
@@ -193,6 +197,7 @@ impl Shard {
             controller,
             producers: KnownProducers::default(),
             refused: RefusedBatches::default(),
+            validator: OnceCell::new(),
             space,
             moves,
             lifecycle: Lifecycle::default(),

@@ -16,7 +16,21 @@ use streambus_shards::sync::{Line, Place};
 use streambus_storage::Lane;
 
 use super::asks::{AppendRefusal, ConnectionKey};
-use super::inspect::{Inspection, SoundBatch};
+
+/// Work that reads all records of a batch.
+pub(super) trait Scan {
+    /// What it finds if the batch passes.
+    type Outcome;
+
+    /// Whether the scan needs memory besides the batch.
+    fn takes_memory(&self) -> bool;
+
+    /// Scans all records in steps, and yields between them.
+    async fn in_steps(&self) -> Result<Self::Outcome, AppendRefusal>;
+
+    /// As [`Scan::in_steps`], but returns `None` if the batch is larger than usual.
+    async fn if_short(&self) -> Result<Option<Self::Outcome>, AppendRefusal>;
+}
 
 /// The queues of one core. That for large batches is in the lanes, because searches by time use it.
 #[derive(Default)]
@@ -30,12 +44,12 @@ pub(super) struct Scans {
 impl Scans {
     /// Scans the records of a batch. Keep the returned turn until the batch is in the log. Do not
     /// cancel this, or the connection's empty queue stays.
-    pub(super) async fn scan(
+    pub(super) async fn scan<S: Scan>(
         &self,
         connection: ConnectionKey,
-        inspection: &Inspection,
+        inspection: &S,
         lane: &Lane,
-    ) -> Result<(SoundBatch, Option<Place>), AppendRefusal> {
+    ) -> Result<(S::Outcome, Option<Place>), AppendRefusal> {
         if !inspection.takes_memory() {
             return Ok((inspection.in_steps().await?, None));
         }
@@ -55,11 +69,11 @@ impl Scans {
         scanned.map(|(batch, turn)| (batch, Some(turn)))
     }
 
-    async fn decompress(
+    async fn decompress<S: Scan>(
         &self,
-        inspection: &Inspection,
+        inspection: &S,
         lane: &Lane,
-    ) -> Result<(SoundBatch, Place), AppendRefusal> {
+    ) -> Result<(S::Outcome, Place), AppendRefusal> {
         let turn = self.short.join();
         turn.first().await;
         if let Some(batch) = inspection.if_short().await? {

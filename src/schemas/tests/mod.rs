@@ -5,6 +5,7 @@ mod avro;
 mod json_schema;
 mod protobuf;
 mod shared;
+mod validator;
 
 use crate::{Dependency, Format, Level, Policy, Schema};
 

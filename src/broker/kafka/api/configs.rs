@@ -145,7 +145,8 @@ fn describe(
                     let missing = || format!("The topic '{}' does not exist.", shown(name));
                     Refusal::new(code, topic_name::check(name).err().unwrap_or_else(missing))
                 })?;
-            let mut entries = own_entries(cluster, table::topics(), &topic.configs, asked, with);
+            let settings = table::of_topic(&topic.configs);
+            let mut entries = own_entries(cluster, settings, &topic.configs, asked, with);
             let keys = resource.configuration_keys.as_ref();
             // Only a request that names it gets it, because tools copy all settings of a topic.
             if keys.is_some_and(|keys| !keys.is_empty()) && asked(WANTED_REPLICAS) {

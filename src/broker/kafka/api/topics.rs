@@ -287,7 +287,7 @@ fn topic_configs(
             ..CreatableTopicConfigs::default()
         }
     };
-    table::topics().map(entry).collect()
+    table::of_topic(configs).map(entry).collect()
 }
 
 /// The refusal to create a topic whose name belongs to the broker.

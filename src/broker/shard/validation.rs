@@ -1,0 +1,195 @@
+//! Checks the records of a produced batch against their schemas, if its topic asks for that.
+//!
+//! The batch waits in the line of its partition meanwhile, so later batches stay behind it. A pass
+//! over the records runs in steps. If the pass meets schemas that this core has not cached, it
+//! gives up its turn to decompress, the registry is asked, and the pass begins again.
+
+use std::borrow::Cow;
+use std::rc::Rc;
+
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::records::{BatchView, Codec, DecompressLimits, Progress};
+use streambus_proto::validation::{BatchValidator, RecordVerdict, TopicValidation, Validators};
+use streambus_shards::off_core;
+use streambus_storage::Lane;
+
+use super::asks::{AppendItem, AppendRefusal};
+use super::contents::{NAMED_RECORDS_MAX, unsound};
+use super::inspect::SHORT_BYTES_MAX;
+use super::scans::Scan;
+use super::{LongWork, Shard};
+
+/// The work between two yields, in the validator's units: about 100 µs.
+const STEP_UNITS: usize = 5_000;
+/// What a record counts that is not valid yet. Its message or its look-up allocates.
+const FAULT_UNITS: usize = 500;
+
+impl Shard {
+    /// Gives this core its validator. Call it before the core serves.
+    pub fn validate_with(&self, validators: &dyn Validators) {
+        self.validator.get_or_init(|| validators.for_core());
+    }
+
+    /// Checks all records of a batch whose header and checksum are sound.
+    ///
+    /// # Errors
+    /// `INVALID_RECORD` with the records at fault, or [`RETRY`] if there is no verdict now.
+    pub(super) async fn validate(
+        &self,
+        item: &AppendItem,
+        topic: Rc<TopicValidation>,
+        lane: &Lane,
+    ) -> Result<(), AppendRefusal> {
+        let validator = self
+            .validator
+            .get()
+            .ok_or_else(|| later("this node has no registry"))?;
+        let (batch, _) = BatchView::split_first(&item.records).map_err(|error| unsound(&error))?;
+        let pass = ValidationPass {
+            is_compressed: batch.codec() != Ok(Codec::None),
+            batch,
+            validator: Rc::clone(validator).begin(topic),
+        };
+        loop {
+            let (outcome, turn) = self.lanes.scans.scan(item.connection, &pass, lane).await?;
+            drop(turn);
+            match outcome {
+                PassOutcome::Valid => return Ok(()),
+                PassOutcome::Incomplete => {
+                    let look_up = Rc::clone(&pass.validator).look_up();
+                    look_up.await.map_err(|why| later(&why))?;
+                }
+            }
+        }
+    }
+}
+
+/// Kafka has no code for a registry that is not ready. Every client retries after this one.
+pub(super) const RETRY: ErrorCode = ErrorCode::NotEnoughReplicas;
+
+fn later(why: &str) -> AppendRefusal {
+    let message =
+        format!("the records cannot be checked against their schemas now ({why}); send them again");
+    AppendRefusal::new(RETRY, message)
+}
+
+struct ValidationPass<'a> {
+    batch: BatchView<'a>,
+    is_compressed: bool,
+    validator: Rc<dyn BatchValidator>,
+}
+
+enum PassOutcome {
+    Valid,
+    /// Some schemas must be looked up.
+    Incomplete,
+}
+
+impl Scan for ValidationPass<'_> {
+    type Outcome = PassOutcome;
+
+    fn takes_memory(&self) -> bool {
+        self.is_compressed
+    }
+
+    async fn in_steps(&self) -> Result<PassOutcome, AppendRefusal> {
+        self.run(DecompressLimits::default()).await
+    }
+
+    async fn if_short(&self) -> Result<Option<PassOutcome>, AppendRefusal> {
+        let limits = DecompressLimits {
+            bytes_max: SHORT_BYTES_MAX,
+            ..DecompressLimits::default()
+        };
+        match self.run(limits).await {
+            Err(refusal) if refusal.code == ErrorCode::MessageTooLarge => Ok(None),
+            outcome => outcome.map(Some),
+        }
+    }
+}
+
+impl ValidationPass<'_> {
+    async fn run(&self, limits: DecompressLimits) -> Result<PassOutcome, AppendRefusal> {
+        let mut work = LongWork::default();
+        if !self.is_compressed {
+            return self.check(self.batch.body(), &mut work).await;
+        }
+        let decompressor = self.batch.decompression(limits);
+        let mut decompressor = Box::new(decompressor.map_err(|error| unsound(&error))?);
+        let mut payload = Vec::new();
+        while decompressor
+            .step(&mut payload)
+            .map_err(|error| unsound(&error))?
+            == Progress::More
+        {
+            work.yield_if_needed().await;
+        }
+        drop(decompressor);
+        self.check(&payload, &mut work).await
+    }
+
+    async fn check(
+        &self,
+        payload: &[u8],
+        work: &mut LongWork,
+    ) -> Result<PassOutcome, AppendRefusal> {
+        let records = self
+            .batch
+            .records_in(payload)
+            .map_err(|error| unsound(&error))?;
+        let (mut faults, mut outcome, mut units) = (Vec::new(), PassOutcome::Valid, 0);
+        for (index, record) in (0..).zip(records) {
+            let record = record.map_err(|error| unsound(&error))?;
+            units += 1 + match self.validator.check(&record) {
+                RecordVerdict::Valid(units) => units,
+                RecordVerdict::Unknown => {
+                    outcome = PassOutcome::Incomplete;
+                    FAULT_UNITS / 10
+                }
+                RecordVerdict::Invalid(why) => {
+                    faults.push((index, Cow::Owned(why)));
+                    FAULT_UNITS
+                }
+                RecordVerdict::Slow(check) => {
+                    let verdict = off_core(check)
+                        .await
+                        .map_err(|_| later("too many checks wait"))?;
+                    faults.extend(verdict.err().map(|why| (index, Cow::Owned(why))));
+                    0
+                }
+            };
+            if faults.len() == NAMED_RECORDS_MAX {
+                return Err(self.refusal(faults));
+            }
+            if units > STEP_UNITS {
+                work.yield_if_needed().await;
+                units = 0;
+            }
+        }
+        match outcome {
+            PassOutcome::Valid if !faults.is_empty() => Err(self.refusal(faults)),
+            outcome => Ok(outcome),
+        }
+    }
+
+    fn refusal(&self, faults: Vec<(i32, Cow<'static, str>)>) -> AppendRefusal {
+        let bound = if faults.len() == NAMED_RECORDS_MAX {
+            "at least "
+        } else {
+            ""
+        };
+        let first = faults
+            .first()
+            .map(|(index, why)| format!("; record {index}: {why}"));
+        AppendRefusal {
+            code: ErrorCode::InvalidRecord,
+            message: format!(
+                "{bound}{} of the batch's {} records fail the topic's schema validation, so none was appended{}",
+                faults.len(),
+                self.batch.record_count(),
+                first.unwrap_or_default()
+            ),
+            records: faults,
+        }
+    }
+}
