@@ -53,6 +53,7 @@ mod tour;
 mod transactions;
 mod typed_input;
 mod upgrade;
+mod validation;
 mod volume;
 mod waiting;
 

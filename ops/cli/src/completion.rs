@@ -154,7 +154,11 @@ mod tests {
 
     #[derive(FromArgs, ArgsInfo)]
     #[argh(subcommand)]
-    #[expect(dead_code, reason = "only the definitions are read")]
+    #[expect(
+        dead_code,
+        clippy::large_enum_variant,
+        reason = "only the definitions are read"
+    )]
     enum Noun {
         Topic(TopicCommand),
         Completion(CompletionCommand),
@@ -170,7 +174,10 @@ mod tests {
         for (typed, expected) in [
             ("", "topic completion"),
             ("topic de", "describe delete"),
-            ("topic produce t --key", "--key-separator --key"),
+            (
+                "topic produce t --key",
+                "--key-separator --key --key-subject",
+            ),
             ("topic create t --con", ""),
             ("topic list --format ", "json text"),
             ("topic list --format = j", "json"),

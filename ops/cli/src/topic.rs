@@ -3,6 +3,7 @@
 
 mod admin;
 mod bounds;
+mod codecs;
 mod consume;
 mod consume_group;
 mod delivery;

@@ -162,6 +162,39 @@ fn version_1_has_no_record_and_no_derived_command() {
 }
 
 #[test]
+fn the_validation_of_records_needs_version_2() {
+    let setting = vec![("key.schema.validation".to_owned(), Some("id".to_owned()))];
+    let create = |name: &str, id, configs| Command::CreateTopic {
+        name: name.to_owned(),
+        id,
+        layout: Layout::Auto {
+            partitions: 1,
+            replication_factor: 1,
+        },
+        configs,
+    };
+    let mut image = image_of(1);
+    decide(&mut image, &create("old", ID, Vec::new())).unwrap();
+    let commands = [
+        create("new", TopicId([2; 16]), setting.clone()),
+        Command::AlterTopicConfig {
+            topic: "old".to_owned(),
+            alteration: Alteration::Replace(setting),
+        },
+    ];
+    for command in &commands {
+        assert_eq!(
+            decide(&mut image, command).unwrap_err().code,
+            ErrorCode::UnsupportedVersion
+        );
+    }
+    decide(&mut image, &Command::FinalizeVersion { version: 2 }).unwrap();
+    for command in &commands {
+        decide(&mut image, command).unwrap();
+    }
+}
+
+#[test]
 fn settings_of_groups_have_the_form_of_the_cluster_version() {
     // Proves it for the log, the snapshot and the difference, and that they outlast the upgrade.
     let set = |group: &str, value: Option<&str>| {

@@ -15,6 +15,7 @@ use streambus_client::{
 };
 use streambus_proto::{ids::Offset, records::Record};
 
+use super::codecs::{DecodedRecord, RecordDecoder};
 use super::consume_group::Membership;
 use super::layout::Layout;
 use super::separator::Separator;
@@ -24,6 +25,7 @@ use crate::{
     offsets_file,
     position::{Offsets, Position},
     progress::Progress,
+    registry::RegistryClient,
     time::ago,
 };
 
@@ -59,6 +61,16 @@ pub(super) struct Consume {
     /// (partition), %o (offset), %d (timestamp), %k (key) and %v (value)
     #[argh(option, short = 'f', default = "Layout::Text")]
     format: Layout,
+    /// print keys and values as JSON, with the schemas that they name
+    #[argh(switch)]
+    decode: bool,
+    /// the registry's context that has these schemas; implies --decode (default: .)
+    #[argh(option)]
+    context: Option<String>,
+    /// the schema registry's URL (default: that of the profile, or /registry on the admin port of
+    /// the first broker)
+    #[argh(option)]
+    registry: Option<String>,
     /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
     #[argh(option, short = 'b', default = "local_broker()")]
     bootstrap: String,
@@ -75,8 +87,9 @@ pub(super) struct Printer<'c, W> {
     pub(super) printed: u64,
     /// For each partition, the offset after the last record that was printed since the last flush.
     printed_to: Offsets,
-    /// The first error of the output. Nothing is printed after it.
-    failure: Option<io::Error>,
+    /// The first error of the output or the registry. Nothing is printed after it.
+    failure: Option<CliError>,
+    decoder: Option<RecordDecoder>,
 }
 
 impl<W: Write> Printer<'_, W> {
@@ -92,12 +105,7 @@ impl<W: Write> Printer<'_, W> {
         if self.is_done() || beyond {
             return;
         }
-        let written = match &self.format {
-            Layout::Text => self.write_text(record),
-            Layout::Json => writeln!(self.out, "{}", to_json(partition, record)),
-            Layout::Pattern(pattern) => pattern.write(&mut self.out, partition, record),
-        };
-        match written {
+        match self.write(partition, record) {
             Ok(()) => {
                 self.printed += 1;
                 self.left = self.left.map(|left| left - 1);
@@ -109,6 +117,24 @@ impl<W: Write> Printer<'_, W> {
             }
             Err(error) => self.failure = Some(error),
         }
+    }
+
+    fn write(&mut self, partition: &TopicPartition, record: &Record<'_>) -> Result<(), CliError> {
+        let decoded = match &mut self.decoder {
+            Some(decoder) => decoder.decode(partition, record)?,
+            None => DecodedRecord::default(),
+        };
+        let shown = Record {
+            key: decoded.key.as_deref().map(str::as_bytes).or(record.key),
+            value: decoded.value.as_deref().map(str::as_bytes).or(record.value),
+            ..*record
+        };
+        let written = match &self.format {
+            Layout::Text => self.write_text(&shown),
+            Layout::Json => writeln!(self.out, "{}", decoded.spliced(to_json(partition, &shown))),
+            Layout::Pattern(pattern) => pattern.write(&mut self.out, partition, &shown),
+        };
+        written.map_err(CliError::Output)
     }
 
     fn write_text(&mut self, record: &Record<'_>) -> io::Result<()> {
@@ -123,14 +149,16 @@ impl<W: Write> Printer<'_, W> {
     /// Flushes the output. Returns the new position of each partition that has advanced. Returns
     /// nothing if the flush failed.
     pub(super) fn flush(&mut self) -> Offsets {
-        if self.failure.is_none() {
-            self.failure = self.out.flush().err();
-        }
         let printed_to = std::mem::take(&mut self.printed_to);
-        if self.failure.is_none() {
-            printed_to
-        } else {
-            Offsets::new()
+        if matches!(self.failure, Some(CliError::Output(_))) {
+            return Offsets::new();
+        }
+        match self.out.flush() {
+            Ok(()) => printed_to,
+            Err(error) => {
+                self.failure = Some(CliError::Output(error));
+                Offsets::new()
+            }
         }
     }
 
@@ -172,6 +200,7 @@ impl Consume {
             printed: 0,
             printed_to: Offsets::new(),
             failure: None,
+            decoder: self.decoder()?,
         };
         let progress = if stdout().is_terminal() {
             // A progress bar would appear between the records.
@@ -192,12 +221,21 @@ impl Consume {
             None => self.read(&mut client, starts, &mut printer, &progress)?,
         }
         progress.finish();
+        printer.decoder.iter().for_each(RecordDecoder::finish);
         match printer.failure {
             // The reader has closed the output, for example `| head`.
-            Some(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
-            Some(error) => Err(CliError::Output(error)),
+            Some(CliError::Output(error)) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
+            Some(error) => Err(error),
             None => Ok(()),
         }
+    }
+
+    fn decoder(&self) -> Result<Option<RecordDecoder>, CliError> {
+        if !self.decode && self.context.is_none() && self.registry.is_none() {
+            return Ok(None);
+        }
+        let registry = RegistryClient::new(self.registry.as_deref(), &self.bootstrap)?;
+        Ok(Some(RecordDecoder::new(registry, self.context.as_deref())))
     }
 
     fn read(
@@ -432,6 +470,7 @@ mod tests {
             printed: 0,
             printed_to: Offsets::new(),
             failure: None,
+            decoder: None,
         }
     }
 

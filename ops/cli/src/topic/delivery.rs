@@ -45,6 +45,9 @@ impl Tally {
                 "; a batch must fit storage.wal_file_bytes of the node, and max.message.bytes \
                  after the topic's compression"
             }
+            DeliveryError::Refused(ErrorCode::InvalidRecord) => {
+                "; a compacted topic needs keys, and a topic that validates schemas needs --encode"
+            }
             _ => "",
         };
         self.reason

@@ -20,7 +20,9 @@ use crate::{
     output::count,
     partitioner::Partitioner,
     progress::Progress,
+    registry::RegistryClient,
     time::seconds,
+    topic::codecs::RecordEncoder,
     topic::delivery::{Delivery, DeliveryStop, Tally},
     topic::separator::Separator,
 };
@@ -76,6 +78,7 @@ impl FromArgValue for AcksName {
 /// Write each line of standard input as a record.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "produce")]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub(super) struct Produce {
     /// the topic's name
     #[argh(positional)]
@@ -113,6 +116,25 @@ pub(super) struct Produce {
     /// (default: 30)
     #[argh(option, default = "TIMEOUT_SECONDS", from_str_fn(seconds))]
     timeout: u64,
+    /// read values as JSON, and encode them with the schema of the subject TOPIC-value
+    #[argh(switch)]
+    encode: bool,
+    /// the subject whose schema encodes the values; implies --encode
+    #[argh(option)]
+    subject: Option<String>,
+    /// the version of that subject; implies --encode (default: latest)
+    #[argh(option)]
+    schema_version: Option<String>,
+    /// the Protobuf message of the values; implies --encode (default: the first)
+    #[argh(option)]
+    message: Option<String>,
+    /// read keys as JSON, and encode them with the latest schema of this subject
+    #[argh(option)]
+    key_subject: Option<String>,
+    /// the schema registry's URL (default: that of the profile, or /registry on the admin port of
+    /// the first broker)
+    #[argh(option)]
+    registry: Option<String>,
     /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
     #[argh(option, short = 'b', default = "local_broker()")]
     bootstrap: String,
@@ -146,6 +168,8 @@ struct Recipe<'a> {
     tombstone: bool,
     is_raw: bool,
     bytes_max: usize,
+    key_encoder: Option<RecordEncoder>,
+    value_encoder: Option<RecordEncoder>,
 }
 
 impl Produce {
@@ -171,7 +195,10 @@ impl Produce {
         }
         let mut client = connect(&self.bootstrap)?;
         let topic = find_topic(&mut client, &self.name)?;
+        let [key_encoder, value_encoder] = self.encoders()?;
         let recipe = Recipe {
+            key_encoder,
+            value_encoder,
             partitions: self.partitions(&topic)?,
             headers: headers.iter().map(header).collect(),
             key: self.key.as_deref(),
@@ -214,6 +241,34 @@ impl Produce {
             elapsed.as_secs_f64()
         );
         Self::verdict(ended, tally, &input, taken)
+    }
+
+    /// The encoders of keys and of values that the flags ask for.
+    fn encoders(&self) -> Result<[Option<RecordEncoder>; 2], CliError> {
+        let implied = [&self.subject, &self.schema_version, &self.message];
+        let encodes = self.encode || implied.iter().any(|flag| flag.is_some());
+        if self.key_subject.is_some() && self.key.is_none() && self.key_separator.is_none() {
+            let why =
+                "--key-subject is refused: the records have no keys; add --key or --key-separator";
+            return Err(CliError::Refused(why.to_owned()));
+        }
+        if !encodes && self.key_subject.is_none() {
+            let why = "--registry is refused: nothing is encoded; add --encode";
+            return match self.registry {
+                Some(_) => Err(CliError::Refused(why.to_owned())),
+                None => Ok([None, None]),
+            };
+        }
+        let registry = &mut RegistryClient::new(self.registry.as_deref(), &self.bootstrap)?;
+        let key = self.key_subject.as_ref();
+        let key = key.map(|subject| RecordEncoder::new(registry, subject, "latest", None));
+        let value = encodes.then(|| {
+            let own = format!("{}-value", self.name);
+            let subject = self.subject.as_ref().unwrap_or(&own);
+            let version = self.schema_version.as_deref().unwrap_or("latest");
+            RecordEncoder::new(registry, subject, version, self.message.as_deref())
+        });
+        Ok([key.transpose()?, value.transpose()?])
     }
 
     fn config(&self, bytes_max: usize) -> ProducerConfig {
@@ -392,6 +447,17 @@ impl Recipe<'_> {
             return Ok(());
         }
         let (key, value) = self.key_and_value(line, number).map_err(InputEnd::Wrong)?;
+        let value = (!self.tombstone || !value.is_empty()).then_some(value);
+        let encoded = |encoder: &Option<RecordEncoder>, json: Option<&[u8]>, what| {
+            let encoded = encoder
+                .as_ref()
+                .zip(json)
+                .map(|(encoder, json)| encoder.encode(json, what, number));
+            encoded.transpose().map_err(InputEnd::Wrong)
+        };
+        let encoded_key = encoded(&self.key_encoder, key, "key")?;
+        let encoded_value = encoded(&self.value_encoder, value, "value")?;
+        let key = encoded_key.as_deref().or(key);
         // The partitioner chooses among exactly these partitions.
         let Some(partition) = self.partitions.get(partitioner.choose(key)) else {
             return Ok(());
@@ -399,7 +465,7 @@ impl Recipe<'_> {
         let record = NewRecord {
             timestamp: wall_ms(),
             key,
-            value: (!self.tombstone || !value.is_empty()).then_some(value),
+            value: encoded_value.as_deref().or(value),
             headers: &self.headers,
         };
         match delivery.append(partition, &record) {
@@ -411,7 +477,7 @@ impl Recipe<'_> {
     }
 
     /// Whether a line is blank and can't be a record, because it has no key. Without a separator a
-    /// blank line is a record, or the tombstone of `--key`.
+    /// blank line is a record, or the tombstone of `--key`. Among lines of JSON it is skipped.
     ///
     /// # Errors
     /// If the input is UTF-16. Its lines would become records with a zero in every second byte.
@@ -427,7 +493,8 @@ impl Recipe<'_> {
             ));
         }
         let lacks = |separator: &str| split_key(line, separator.as_bytes()).is_none();
-        Ok(line.trim_ascii().is_empty() && self.key_separator.is_some_and(lacks))
+        let is_json = self.value_encoder.is_some() && !self.tombstone;
+        Ok(line.trim_ascii().is_empty() && self.key_separator.map_or(is_json, lacks))
     }
 
     fn too_long(&self, number: u64) -> CliError {
@@ -471,6 +538,8 @@ mod tests {
 
     fn recipe(key_separator: Option<&str>) -> Recipe<'_> {
         Recipe {
+            key_encoder: None,
+            value_encoder: None,
             partitions: Vec::new(),
             headers: Vec::new(),
             key: None,
