@@ -116,6 +116,7 @@ fn every_dependency_is_used() {
             }
             let word = match name.as_str() {
                 "streambus-broker" => "streambus".to_owned(),
+                "md-5" => "md5".to_owned(),
                 name => name.replace('-', "_"),
             };
             let is_for_features = FOR_FEATURES
