@@ -9,13 +9,15 @@ mod options;
 mod print;
 mod wire;
 
+use std::io;
+
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use prost::Message;
 use prost_reflect::prost_types::{DescriptorProto, FileDescriptorProto};
 use prost_reflect::{DynamicMessage, FileDescriptor, SerializeOptions};
 
-use crate::budget::Budget;
+use crate::budget::{Budget, DATA_DEPTH_MAX};
 use crate::error::{brief, sentence};
 use crate::{DataError, Dependency};
 use imports::Imports;
@@ -145,7 +147,7 @@ impl ProtobufSchema {
         let options = SerializeOptions::new()
             .use_proto_field_name(true)
             .skip_default_fields(false);
-        let mut json = serde_json::Serializer::new(Vec::new());
+        let mut json = serde_json::Serializer::with_formatter(Vec::new(), Shallow(0));
         message
             .serialize_with_options(&mut json, &options)
             .map_err(data_error)?;
@@ -161,6 +163,26 @@ impl ProtobufSchema {
         // The library does not look for required fields.
         self.validate(indexes, &body, &mut Budget::of_message(body.len())?)?;
         Ok(body)
+    }
+}
+
+/// Writes compact JSON, and counts the open objects. An `Any` holds its message as bytes, so
+/// validation does not see how deep it goes.
+struct Shallow(usize);
+
+impl serde_json::ser::Formatter for Shallow {
+    fn begin_object<W: io::Write + ?Sized>(&mut self, out: &mut W) -> io::Result<()> {
+        if self.0 > DATA_DEPTH_MAX {
+            let reason = format!("the message is nested deeper than {DATA_DEPTH_MAX} levels");
+            return Err(io::Error::other(reason));
+        }
+        self.0 += 1;
+        out.write_all(b"{")
+    }
+
+    fn end_object<W: io::Write + ?Sized>(&mut self, out: &mut W) -> io::Result<()> {
+        self.0 -= 1;
+        out.write_all(b"}")
     }
 }
 

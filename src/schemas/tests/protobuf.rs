@@ -186,6 +186,30 @@ fn bad_data_is_refused_with_its_place() {
 }
 
 #[test]
+fn an_any_cannot_hide_depth() {
+    let text = "import \"google/protobuf/any.proto\"; message A { google.protobuf.Any a = 2; }";
+    let schema = parsed(Protobuf, &proto3(text));
+    let nested = |levels| {
+        let url = b"\x0a\x27type.googleapis.com/google.protobuf.Any";
+        let field = |inner: Vec<u8>| {
+            let mut field = vec![0x12];
+            prost::encode_length_delimiter(inner.len(), &mut field).unwrap();
+            [field, inner].concat()
+        };
+        let innermost = b"\x0a\x15type.googleapis.com/A".to_vec();
+        field((0..levels).fold(innermost, |inner, _| [&url[..], &field(inner)].concat()))
+    };
+    schema.decode(&[], &nested(3)).unwrap();
+    assert!(
+        schema
+            .decode(&[], &nested(5_000))
+            .unwrap_err()
+            .reason
+            .contains("deeper")
+    );
+}
+
+#[test]
 fn each_refusal_names_its_rule_and_path() {
     let both = |old, new, verdict| [old, new, verdict, verdict];
     assert_verdicts(
