@@ -16,6 +16,7 @@ use streambus_cli::{
     as_called,
     cluster::ClusterCommand,
     completion::CompletionCommand,
+    debug::DebugCommand,
     group::GroupCommand,
     health::HealthCommand,
     node::NodeCommand,
@@ -81,6 +82,7 @@ enum Command {
     Security(SecurityCommand),
     Health(HealthCommand),
     Top(TopCommand),
+    Debug(DebugCommand),
     Storage(StorageCommand),
     Perf(PerfCommand),
     Completion(CompletionCommand),
@@ -157,6 +159,7 @@ fn run(command: Command) -> ExitCode {
                 ExitCode::from(EXIT_USAGE)
             }
         },
+        Command::Debug(debug) => outcome(debug.run().map_err(|error| error.to_string())),
         Command::Top(top) => outcome(top.run().map_err(|error| error.to_string())),
         Command::Storage(storage) => storage.run(),
         Command::Perf(perf) => perf.run(),

@@ -34,7 +34,7 @@ pub(super) fn listen(
         return Ok(None);
     };
     let address: SocketAddr = address.parse().expect("the settings were checked");
-    let router = gate.at(address).guard(registry.router(""), POLICY);
+    let router = streambus_debug::traced(gate.at(address).guard(registry.router(""), POLICY));
     let tls = node.admin_tls.clone();
     let tls = tls.map(|tls| Box::new(move || tls.config()) as CurrentTls);
     match serve_apart("registry-http", address, router, tls, CONNECTIONS_MAX) {

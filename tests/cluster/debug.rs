@@ -237,3 +237,59 @@ fn profiles_name_the_functions_of_the_broker() {
         all.sum::<Option<u64>>() >= Some(16 << 20) && cores[1]["tasks"].as_u64() > Some(0)
     });
 }
+
+#[test]
+fn a_bundle_has_what_an_admin_may_see_and_no_secret() {
+    let home = tempfile::tempdir().unwrap();
+    let file = |name: &str, text: &str| {
+        fs::write(home.path().join(name), text).unwrap();
+        home.path().join(name).display().to_string()
+    };
+    let password = file("password", "hush-hush");
+    file("admin", "user = \"admin\"\npassword_file = \"password\"\n");
+    let admin = format!("security.admin_user=admin security.admin_password_file={password}");
+    let secured = "listeners.core.sasl=PLAIN listeners.node.sasl=PLAIN security.authorize=true";
+    let broker = start(
+        home.path(),
+        0,
+        &format!("{admin} {secured} profiling.enabled=true"),
+    );
+    let run = |program: &str, line: &str| {
+        let mut command = Command::new(program);
+        command.args(line.split(' ')).current_dir(home.path());
+        let output = command.env("XDG_CONFIG_HOME", home.path()).output();
+        CommandOutput::from(output.unwrap())
+    };
+    let line = format!(
+        "debug bundle --admin={} --seconds=1 --output=b.tar.gz",
+        broker.admin
+    );
+    let stranger = run(PROGRAM, &line);
+    assert!(
+        stranger.code == Some(1) && stranger.err.contains("--profile"),
+        "{stranger:?}"
+    );
+    assert!(!home.path().join("b.tar.gz").exists());
+
+    let line = format!("{line} --profile=./admin");
+    assert_eq!(run(PROGRAM, &line).code, Some(0));
+    let again = run(PROGRAM, &line);
+    assert!(
+        again.code == Some(1) && again.err.contains("exists"),
+        "{again:?}"
+    );
+    let names = run("tar", "-tzf b.tar.gz").out;
+    for name in ["settings.json", "metrics.txt", "topics.json", "cpu.pprof"] {
+        assert!(
+            names.contains(&format!("streambus-bundle/{name}\n")),
+            "{names}"
+        );
+    }
+    assert!(!names.contains("missing.txt"), "{names}");
+    let all = Command::new("tar")
+        .arg("-xzOf")
+        .arg(home.path().join("b.tar.gz"))
+        .output();
+    let all = String::from_utf8_lossy(&all.unwrap().stdout).into_owned();
+    assert!(all.contains("security.admin_password_file") && !all.contains("hush-hush"));
+}

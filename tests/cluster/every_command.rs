@@ -19,7 +19,8 @@ const CHANGING: &str = "start dev completion create alter delete produce abort m
     set unset recover-quorum init certificate use import";
 
 /// Commands that run for long without arguments. `perf.rs` tests those that measure.
-const LONG: &str = "start, dev, perf run, perf suite, perf compare, perf probe, perf agent";
+const LONG: &str =
+    "start, dev, perf run, perf suite, perf compare, perf probe, perf agent, debug bundle";
 
 /// The arguments of commands that need some.
 const ARGUMENTS: &[(&str, &str)] = &[

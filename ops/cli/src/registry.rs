@@ -1,15 +1,13 @@
 //! A client of the schema registry's REST API. It works with other registries too.
 
-mod http;
-
 use std::fmt::Write as _;
 
 use serde_json::Value;
 use streambus_schemas::{Format, Reference, Schema, SchemaError, SchemaId, dependencies};
 
+use crate::http::{HttpClient, Url};
 use crate::output::plain;
 use crate::{CliError, profile};
-use http::{HttpClient, Url};
 
 /// The variable that names the registry.
 const VARIABLE: &str = "STREAMBUS_REGISTRY";

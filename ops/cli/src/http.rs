@@ -1,4 +1,4 @@
-//! Just enough HTTP/1.1 for the registry, over the TLS of a profile.
+//! Just enough HTTP/1.1 for the registry and the admin port, over the TLS of a profile.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
@@ -18,9 +18,9 @@ const HEADERS_MAX: usize = 200;
 const BODY_BYTES_MAX: u64 = 256 << 20;
 const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 
-/// Where a registry is.
+/// Where a server is.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Url {
+pub(crate) struct Url {
     has_tls: bool,
     host: String,
     port: u16,
@@ -30,7 +30,7 @@ pub(super) struct Url {
 
 impl Url {
     /// The error does not repeat the text, which may hold a password.
-    pub(super) fn parse(text: &str) -> Result<Url, &'static str> {
+    pub(crate) fn parse(text: &str) -> Result<Url, &'static str> {
         let (has_tls, rest) = match text.split_once("://").unwrap_or(("http", text)) {
             ("http", rest) => (false, rest),
             ("https", rest) => (true, rest),
@@ -69,7 +69,7 @@ trait Duplex: Read + Write {}
 
 impl<T: Read + Write> Duplex for T {}
 
-pub(super) struct HttpClient {
+pub(crate) struct HttpClient {
     url: Url,
     tls: Option<Arc<ClientConfig>>,
     authorization: Option<String>,
@@ -80,7 +80,7 @@ pub(super) struct HttpClient {
 }
 
 impl HttpClient {
-    pub(super) fn new(
+    pub(crate) fn new(
         url: Url,
         tls: Option<Arc<ClientConfig>>,
         authorization: Option<String>,
@@ -133,7 +133,7 @@ impl HttpClient {
     }
 
     /// Sends a request once. Returns the status and the body of the answer.
-    pub(super) fn exchange(
+    pub(crate) fn exchange(
         &mut self,
         method: &str,
         path: &str,

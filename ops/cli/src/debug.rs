@@ -1,0 +1,159 @@
+//! `streambus debug bundle`: what a node knows, in one file for whoever helps with an incident.
+
+mod archive;
+
+use std::fs::{self, File, OpenOptions};
+use std::io;
+use std::os::unix::fs::OpenOptionsExt;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use argh::{ArgsInfo, FromArgs};
+use serde_json::Value;
+
+use crate::CliError;
+use crate::files::expand_home;
+use crate::health::ADMIN;
+use crate::http::{HttpClient, Url};
+use crate::output::{count, print};
+use crate::profile;
+
+/// The client waits 30 s for an answer, and the node needs some of that to name the functions.
+const SECONDS_MAX: u32 = 20;
+/// The files, and their routes. The first needs an admin, and must succeed.
+const PARTS: [(&str, &str); 13] = [
+    ("settings.json", "/debug/settings"),
+    ("health.json", "/health"),
+    ("metrics.txt", "/metrics"),
+    ("stats.json", "/debug/stats"),
+    ("slow.json", "/debug/slow?limit=1000"),
+    ("heap.pprof", "/debug/pprof/heap"),
+    ("cluster.json", "/api/v1/cluster"),
+    ("cluster-health.json", "/api/v1/cluster/health"),
+    ("nodes.json", "/api/v1/nodes?limit=1000"),
+    ("topics.json", "/api/v1/topics?limit=1000&internal=true"),
+    ("groups.json", "/api/v1/groups?limit=1000"),
+    ("transactions.json", "/api/v1/transactions?limit=1000"),
+    ("reassignments.json", "/api/v1/reassignments?limit=1000"),
+];
+
+/// Look inside a running node.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "debug")]
+pub struct DebugCommand {
+    #[argh(subcommand)]
+    verb: DebugVerb,
+}
+
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand)]
+enum DebugVerb {
+    Bundle(Bundle),
+}
+
+/// Pack a node's settings, metrics, state, slow requests and profiles into one file. It has no
+/// secrets and no records.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "bundle")]
+struct Bundle {
+    /// the node's admin address as HOST:PORT, or https://HOST:PORT with the TLS of the profile
+    /// (default: 127.0.0.1:9644)
+    #[argh(option, default = "ADMIN.to_owned()")]
+    admin: String,
+    /// the file to create (default: streambus-bundle-TIME.tar.gz)
+    #[argh(option)]
+    output: Option<String>,
+    /// how long the CPU is profiled, from 1 to 20 (default: 10)
+    #[argh(option, default = "10")]
+    seconds: u32,
+}
+
+impl DebugCommand {
+    /// Runs the command.
+    ///
+    /// # Errors
+    /// [`CliError`], ready to be printed.
+    pub fn run(&self) -> Result<(), CliError> {
+        match &self.verb {
+            DebugVerb::Bundle(bundle) => bundle.run(),
+        }
+    }
+}
+
+/// The body of a route, or why there is none.
+fn fetch(http: &mut HttpClient, route: &str) -> Result<Vec<u8>, String> {
+    match http.exchange("GET", route, "") {
+        Ok((200, body)) => Ok(body),
+        Ok((401 | 403, _)) => Err("it answers only admins; name an admin's --profile".to_owned()),
+        Ok((status, body)) => {
+            let body: Value = serde_json::from_slice(&body).unwrap_or_default();
+            let message = body["error"]["message"].as_str();
+            let message = message.map(|text| text.replace(char::is_control, " "));
+            Err(message.unwrap_or_else(|| format!("it answers with status {status}")))
+        }
+        Err(error) => Err(format!(
+            "{error}; is a node running whose admin.address this is?"
+        )),
+    }
+}
+
+impl Bundle {
+    fn run(&self) -> Result<(), CliError> {
+        let seconds = self.seconds;
+        if !(1..=SECONDS_MAX).contains(&seconds) {
+            let line = format!("--seconds is {seconds}; use 1 to {SECONDS_MAX}");
+            return Err(CliError::Refused(line));
+        }
+        let now = SystemTime::now().duration_since(UNIX_EPOCH);
+        let now = now.unwrap_or_default().as_secs();
+        let usual = format!("streambus-bundle-{now}.tar.gz");
+        let path = expand_home(self.output.as_ref().unwrap_or(&usual));
+        let path = path.map_err(CliError::Refused)?;
+        let mut http = self.client()?;
+        let settings = fetch(&mut http, PARTS[0].1)
+            .map_err(|why| CliError::Refused(format!("cannot ask {}: {why}", self.admin)))?;
+        let file = create(&path)?;
+
+        let cpu = format!("/debug/pprof/profile?seconds={seconds}");
+        let (mut files, mut missing) = (vec![(PARTS[0].0, settings)], Vec::new());
+        for (name, route) in PARTS.into_iter().skip(1).chain([("cpu.pprof", &*cpu)]) {
+            match fetch(&mut http, route) {
+                Ok(body) => files.push((name, body)),
+                Err(why) => {
+                    eprintln!("{name} is left out: {why}");
+                    missing.push(format!("{name}: {why}\n"));
+                }
+            }
+        }
+        if !missing.is_empty() {
+            files.push(("missing.txt", missing.concat().into_bytes()));
+        }
+        archive::write(file, "streambus-bundle", &files, now).map_err(|error| {
+            // Half an archive helps nobody.
+            let _ = fs::remove_file(&path);
+            CliError::Refused(format!("{path} can't be written: {error}"))
+        })?;
+        let packed = count(files.len() as u64, "file");
+        print(&format!("packed {packed} into {path}\n")).map_err(CliError::Output)?;
+        Ok(())
+    }
+
+    fn client(&self) -> Result<HttpClient, CliError> {
+        let url = Url::parse(&self.admin).map_err(|why| {
+            CliError::Refused(format!("--admin is refused: {why}; write it as {ADMIN}"))
+        })?;
+        let (tls, own) = (profile::current()?.security.tls, profile::current_http()?);
+        Ok(HttpClient::new(url, tls, own.authorization, false))
+    }
+}
+
+/// A new file that only its owner can read: a bundle has names and addresses.
+fn create(path: &str) -> Result<File, CliError> {
+    let mut options = OpenOptions::new();
+    let created = options.write(true).create_new(true).mode(0o600).open(path);
+    created.map_err(|error| {
+        CliError::Refused(match error.kind() {
+            io::ErrorKind::AlreadyExists => format!("{path} exists; name another --output"),
+            _ => format!("{path} can't be created: {error}; name another --output"),
+        })
+    })
+}
