@@ -40,8 +40,8 @@ const MEMORY_MAX: u64 = 64 * MIB;
 const STALL_MAX: Duration = Duration::from_millis(5);
 /// The same for the broker in this binary, which is hardly optimized and checks its assertions.
 pub(crate) const STALL_MAX_HERE: Duration = Duration::from_millis(50);
-/// How often a request is tried that stalled its core for too long. A busy machine lengthens a stall
-/// too, but not each time.
+/// How often a request is tried that stalled its core for too long. A busy machine lengthens a
+/// stall too, but not each time.
 const TRIES_MAX: usize = 20;
 /// Entries to begin with when looking for how many are served; more than any API takes.
 const ENTRIES_FIRST: usize = 450_000;

@@ -1,4 +1,4 @@
-//! Draws a profile as a flame graph: one SVG file without scripts. Callers are above what they call.
+//! Draws a profile as a flame graph: one SVG file without scripts. Callers are at the top.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;

@@ -76,13 +76,7 @@ async fn open_and_serve(
     if let Some(validators) = &start.around.validators {
         shard.validate_with(&**validators);
     }
-    shard.space().look(shard.metrics());
-    spawn(Rc::clone(&shard).serve_mesh()).detach();
-    let ages_every = Duration::from_millis(start.config.topics.retention_check_interval_ms);
-    let retention = Rc::clone(&shard).keep_retention(ages_every);
-    spawn_in(Queue::Background, retention).detach();
-    spawn(stop_on_failure(Rc::clone(&shard))).detach();
-    spawn(report(Rc::clone(&shard), Arc::clone(&start))).detach();
+    start_upkeep(&start, &shard);
     let mut control = None;
     if let Some(controller) = controller {
         // The other cores also read the files of the metadata, so nothing may be written there
@@ -124,6 +118,17 @@ async fn open_and_serve(
     }
     start.around.health.end(core);
     Ok(())
+}
+
+/// Starts the tasks that a core runs before it has clients.
+fn start_upkeep(start: &Arc<Start>, shard: &Rc<Shard>) {
+    shard.space().look(shard.metrics());
+    spawn(Rc::clone(shard).serve_mesh()).detach();
+    let ages_every = Duration::from_millis(start.config.topics.retention_check_interval_ms);
+    let retention = Rc::clone(shard).keep_retention(ages_every);
+    spawn_in(Queue::Background, retention).detach();
+    spawn(stop_on_failure(Rc::clone(shard))).detach();
+    spawn(report(Rc::clone(shard), Arc::clone(start))).detach();
 }
 
 /// Accepts clients until the node stops. A node that stops during its start never becomes ready.

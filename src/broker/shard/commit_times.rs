@@ -52,7 +52,7 @@ impl CommitTimes {
         let later = commits.partition_point(|(ended, sync)| ended.since(appended) < *sync);
         let waited = acknowledged.since(appended);
         let (durable, sync) = match commits.get(later) {
-            // Its own commit is forgotten. So many later ones show that the disk was not the cause.
+            // Its own commit is forgotten. The later ones show that the disk was not the cause.
             Some((_, sync)) if later == 0 && commits.len() == COMMITS_MAX => (*sync, *sync),
             Some((ended, sync)) => (ended.since(appended), *sync),
             // It was refused, or its commit has not ended.

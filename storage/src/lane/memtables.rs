@@ -106,8 +106,8 @@ impl Memtables {
         held >= config.memtable_bytes * if frozen_full { 1 } else { 2 }
     }
 
-    /// Whether the flush of the oldest frozen memtable may pause after `flushed_bytes`. It must stay
-    /// twice as fast as the appends, so that it ends long before the next memtable is full.
+    /// Whether the flush of the oldest frozen memtable may pause after `flushed_bytes`. It must
+    /// stay twice as fast as the appends, so that it ends long before the next memtable is full.
     pub(super) fn flush_is_ahead(&self, flushed_bytes: usize, config: &LaneConfig) -> bool {
         let head_start = config.memtable_bytes / 8;
         self.frozen.len() == 1

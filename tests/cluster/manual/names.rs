@@ -200,6 +200,25 @@ fn is_in_file(path: &str) -> bool {
     }
 }
 
+/// Whether the code gives this name to a span or to an attribute.
+fn is_of_a_span(name: &str) -> bool {
+    const SOURCES: [&str; 10] = [
+        include_str!("../../../ops/debug/src/export.rs"),
+        include_str!("../../../ops/debug/src/http_spans.rs"),
+        include_str!("../../../src/broker/control/controller.rs"),
+        include_str!("../../../src/broker/control/quorum.rs"),
+        include_str!("../../../src/broker/kafka/api/fetch.rs"),
+        include_str!("../../../src/broker/kafka/api/produce.rs"),
+        include_str!("../../../src/broker/kafka/call/spans.rs"),
+        include_str!("../../../src/broker/kafka/trace.rs"),
+        include_str!("../../../src/broker/shard/mod.rs"),
+        include_str!("../../../storage/src/lane/keep.rs"),
+    ];
+    // The shard puts this in front of the names of a lane's work.
+    let quoted = format!("\"{}\"", name.strip_prefix("storage.").unwrap_or(name));
+    SOURCES.iter().any(|source| source.contains(&quoted))
+}
+
 /// Accepts all text that does not look like a setting.
 fn check_setting(name: &str) -> Result<(), String> {
     let is_plain = |letter| matches!(letter, 'a'..='z' | '0'..='9' | '_' | '.');
@@ -209,7 +228,12 @@ fn check_setting(name: &str) -> Result<(), String> {
     };
     let is_kafkas = table::all()
         .any(|setting| setting.own_name() == Some(name) || setting.broker_names().contains(&name));
-    if is_in_file(name) || is_kafkas || OTHER_NAMES.contains(&name) || OTHER_ENDS.contains(&end) {
+    if is_in_file(name)
+        || is_kafkas
+        || is_of_a_span(name)
+        || OTHER_NAMES.contains(&name)
+        || OTHER_ENDS.contains(&end)
+    {
         return Ok(());
     }
     Err(format!(

@@ -122,9 +122,11 @@ impl Access for NoSecrets {
         _: Operation,
         resource: ResourceName<'_>,
     ) -> bool {
-        use ResourceName::{Cluster, Group, Topic, TransactionalId};
+        use ResourceName::{Cluster, Group, Subject, Topic, TransactionalId};
         match resource {
-            Topic(name) | Group(name) | TransactionalId(name) => !name.starts_with("secret"),
+            Topic(name) | Group(name) | TransactionalId(name) | Subject(name) => {
+                !name.starts_with("secret")
+            }
             Cluster => false,
         }
     }
