@@ -66,7 +66,7 @@ fn each_unsafe_setting_has_its_line() {
         ("admin.address=127.0.0.1:9644", "warn monitoring"),
         ("metrics.groups_max=0", "warn monitoring"),
         ("log.level=info,streambus_storage=debug", "warn monitoring"),
-        ("log.level=info,streambus_debug=info", ""),
+        ("log.level=warn,streambus_storage=info", ""),
     ] {
         let findings = node(&settings(&format!("{SOUND} {change}")), ROOMY);
         assert_eq!(problems(&findings), expected, "{change}");
