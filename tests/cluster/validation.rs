@@ -72,6 +72,7 @@ fn produced(wire: &mut Wire, topic: &str, codec: Codec, values: &[Option<&[u8]>]
     answer.unwrap()
 }
 
+#[expect(clippy::too_many_lines, reason = "one table")]
 #[test]
 fn a_bad_record_is_refused_with_its_index_and_the_reason() {
     let home = tempfile::tempdir().unwrap();
@@ -219,6 +220,7 @@ fn without_a_registry_a_producer_retries_and_keeps_its_order() {
     assert_eq!([code(1), code(0), code(1)], [NOT_LEADER_OR_FOLLOWER, 0, 0]);
 }
 
+#[expect(clippy::too_many_lines, reason = "one table")]
 #[test]
 fn produce_encodes_json_and_consume_decodes_it() {
     let home = tempfile::tempdir().unwrap();
