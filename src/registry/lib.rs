@@ -6,7 +6,8 @@
 //! decides again. So each change has seen all changes before it.
 //!
 //! A read first asks the partition's leader for the end of the log, and waits until the copy has
-//! reached it. Only an id that the copy knows is answered at once, because an id keeps its schema.
+//! reached it. For an id that the copy knows, an answer from the last 50 ms is enough, because only
+//! a hard delete changes it, and that waits for as long.
 //!
 //! | To find out | Look in |
 //! |---|---|

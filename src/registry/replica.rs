@@ -3,6 +3,7 @@
 //! Three parties bring records: a task that waits for new ones, a request that must see the latest,
 //! and the writer. Whoever comes first applies a record, and the others skip it.
 
+use std::sync::PoisonError;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -22,6 +23,9 @@ use crate::topic::{Chunk, Position, TOPIC, TopicClient, WAIT_MS, code_of};
 pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// The same while nobody waits.
 const FOLLOWER_PAUSE: Duration = Duration::from_millis(500);
+/// For this long after a fetch that reached the end of the log was sent, a node answers for known
+/// ids without another. A hard delete is acknowledged this much later, so no node answers after it.
+pub(crate) const LEASE: Duration = Duration::from_millis(50);
 /// The most unreadable records that are logged in one reading of the log.
 const WARNINGS_MAX: usize = 10;
 
@@ -50,6 +54,7 @@ pub(crate) struct Replica {
     pub(crate) deletions: AtomicU64,
     catcher: Mutex<Catcher>,
     tickets: AtomicU64,
+    lease_end: std::sync::Mutex<Instant>,
     /// Wakes the task that follows the log.
     topic_found: Notify,
 }
@@ -71,12 +76,24 @@ impl Replica {
             deletions: AtomicU64::new(0),
             catcher: Mutex::new(Catcher { client, served: 0 }),
             tickets: AtomicU64::new(0),
+            lease_end: Instant::now().into(),
             topic_found: Notify::new(),
         }
     }
 
     pub(crate) async fn position(&self) -> Position {
         self.snapshot.read().await.position
+    }
+
+    fn lease_end(&self) -> std::sync::MutexGuard<'_, Instant> {
+        self.lease_end
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether the state has every record that was committed more than [`LEASE`] ago.
+    pub(crate) fn is_recent(&self) -> bool {
+        Instant::now() < *self.lease_end()
     }
 
     /// Returns once the state has every record that was committed before this call. The future
@@ -91,7 +108,7 @@ impl Replica {
             if catcher.served > ticket {
                 return Ok(());
             }
-            let waiting = self.tickets.load(Ordering::SeqCst);
+            let (waiting, sent) = (self.tickets.load(Ordering::SeqCst), Instant::now());
             let reading = async {
                 while !self.read_on(&mut catcher.client, 0).await? {}
                 Ok(())
@@ -103,6 +120,7 @@ impl Replica {
             match outcome {
                 Ok(Ok(())) => {
                     catcher.served = waiting;
+                    *self.lease_end() = sent + LEASE;
                     return Ok(());
                 }
                 Ok(Err(error)) => {

@@ -24,7 +24,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
 
 use crate::error::{Code, Result};
-use crate::replica::{Replica, late};
+use crate::replica::{LEASE, Replica, late};
 use crate::request::{Action, IdQuestion, Request};
 use crate::rights::{Needs, Rights};
 use crate::rules::{self, Visible};
@@ -34,6 +34,8 @@ use crate::{http, route, subject};
 
 /// How long a request waits for the topic. An election takes a few seconds.
 const PATIENCE: Duration = Duration::from_secs(15);
+/// How long a look-up of a known id waits for the leader. Then the node's own copy answers.
+const KNOWN_PATIENCE: Duration = Duration::from_secs(1);
 /// The threads that parse. They end when they are idle.
 const WORKERS_MAX: usize = 4;
 /// The most requests that wait for the topic. They go on after their client has left.
@@ -193,12 +195,22 @@ impl Service {
         match request.action {
             Action::Fixed(answer) => return Ok(answer),
             Action::ClusterId => return Box::pin(self.cluster_id()).await,
-            _ if is_settled => return self.answer(&caller, request).await,
+            _ if is_settled && self.replica.is_recent() => {
+                return self.answer(&caller, request).await;
+            }
             _ => {}
         }
         let service = Arc::clone(self);
         let serving = async move {
-            service.replica.catch_up(deadline).await?;
+            if is_settled {
+                // Consumers go on while the topic has no leader.
+                let _ = service
+                    .replica
+                    .catch_up(Instant::now() + KNOWN_PATIENCE)
+                    .await;
+            } else {
+                service.replica.catch_up(deadline).await?;
+            }
             match request.action {
                 Action::Change(_) => service.change(&caller, request, deadline).await,
                 _ => service.answer(&caller, request).await,
@@ -267,6 +279,9 @@ impl Service {
         };
         if let Some(rights) = &self.rights {
             rights.log(caller, &request, &outcome).await;
+        }
+        if request.options.permanent && outcome.is_ok() {
+            tokio::time::sleep(LEASE).await;
         }
         outcome
     }

@@ -160,7 +160,7 @@ fn writers_on_three_nodes_that_are_killed_in_turn_lose_nothing_and_share_no_id()
         );
     }
 
-    // A look-up by id does not ask the leader, so a hard delete must come unasked.
+    // A node whose leader is slow answers from its own copy, so this may take a while.
     let id = register(admins[0], "gone", "x");
     let status = |admin| ask(admin, &format!("GET /schemas/ids/{id}"), &Value::Null).0;
     assert_eq!(admins.map(status), [200; 3]);
