@@ -1,5 +1,6 @@
 //! The schemas with which the broker validates records.
 
+use std::collections::BTreeSet;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -51,7 +52,7 @@ impl Catalog for Registry {
     }
 }
 
-fn registered(state: &State, context: &str, id: SchemaId) -> Option<Registered> {
+pub(crate) fn registered(state: &State, context: &str, id: SchemaId) -> Option<Registered> {
     let scope = qualified(context, "");
     let places = rules::locate(state, id, &scope);
     // A GUID may be in several contexts, and have several ids in each.
@@ -60,8 +61,13 @@ fn registered(state: &State, context: &str, id: SchemaId) -> Option<Registered> 
     let schema = rules::parsed(state, home, first, state.content(home, first)?);
     let uses = own().flat_map(|(home, id)| state.uses(home, *id));
     let live = uses.filter(|(.., version)| !version.is_deleted);
+    let names: BTreeSet<&str> = live.map(|(name, ..)| name).collect();
+    let aliases = state
+        .aliases()
+        .filter(|(alias, target)| split(alias).0 == context && names.contains(&**target));
+    let subjects = names.iter().copied().chain(aliases.map(|(alias, _)| alias));
     Some(Registered {
         schema: schema.map_err(|error| SchemaError::Invalid(error.message)),
-        subjects: live.map(|(name, ..)| split(name).1.to_owned()).collect(),
+        subjects: subjects.map(|name| split(name).1.to_owned()).collect(),
     })
 }

@@ -214,7 +214,7 @@ pub(crate) struct Draft {
 }
 
 #[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[serde(rename_all = "camelCase", expecting = "an object with a schema")]
 struct DraftMembers {
     schema: Option<String>,
     schema_type: Option<String>,

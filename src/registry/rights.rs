@@ -28,7 +28,7 @@ const ASKED_AT_ONCE: usize = 1_000;
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Needs {
     /// Each operation must be allowed on one of its subjects.
-    required: Vec<(AclOperation, Vec<String>)>,
+    pub(crate) required: Vec<(AclOperation, Vec<String>)>,
     /// The answer shows only those of these subjects on which the operation is allowed.
     listed: Option<(AclOperation, Vec<String>)>,
 }
@@ -94,6 +94,10 @@ impl Needs {
             Action::OfSubject(_) => one(Read),
             Action::Change(Change::Register(draft)) => {
                 let mut required = with_references(Write, draft);
+                // All subjects of a context share its ids, so a high one could use them up.
+                if draft.id.is_some() {
+                    required.push((AlterConfigs, vec![qualified(context_of(&subject), "")]));
+                }
                 // Its answer has the text of the latest version.
                 if draft.text.is_none() {
                     required.extend(one(Read));
@@ -202,7 +206,7 @@ impl Rights {
                 let what = if is_cluster {
                     "the cluster"
                 } else {
-                    "the subject, or on one that it refers to"
+                    "the subject, on its context, or on a subject that it refers to"
                 };
                 return Err(Code::Denied.because(format!(
                     "{} lacks the right to {} on {what}; the audit log names it, and `streambus acl explain` shows why",

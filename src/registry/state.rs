@@ -99,7 +99,7 @@ impl State {
         }
         match key {
             Key::Schema(subject, version) => self.remove_version(&subject, version),
-            Key::Config(scope) => drop(self.configs.remove(&scope)),
+            Key::Config(scope) => self.set_config(scope, None),
             Key::Mode(scope) => drop(self.modes.remove(&scope)),
             Key::Deletion(subject) => drop(self.deleted_subjects.remove(&subject)),
             Key::Context(name) => self.context_mut(&name).is_stored = false,
@@ -122,7 +122,7 @@ impl State {
                 settings.retain(|name, value| {
                     !value.is_null() && !["subject", "offset", "ts"].contains(&name.as_str())
                 });
-                self.configs.insert(scope, settings);
+                self.set_config(scope, Some(settings));
             }
             Key::Mode(scope) => {
                 self.modes
@@ -147,6 +147,15 @@ impl State {
             }
         }
         Ok(())
+    }
+
+    fn set_config(&mut self, scope: String, settings: Option<Settings>) {
+        // Whoever has cached what an alias leads to must forget it.
+        self.deletions += u64::from(self.alias(&scope).is_some());
+        match settings {
+            Some(settings) => self.configs.insert(scope, settings),
+            None => self.configs.remove(&scope),
+        };
     }
 
     /// Keeps the id and the number of a version that only another registry can read.
@@ -349,6 +358,18 @@ impl State {
         self.configs.get(scope)
     }
 
+    /// The subject that an alias leads to.
+    pub(crate) fn alias(&self, name: &str) -> Option<String> {
+        let target = self.config(name)?.get("alias")?.as_str()?;
+        (!target.is_empty()).then(|| subject::qualified(subject::context_of(name), target))
+    }
+
+    /// All aliases, with the subjects that they lead to.
+    pub(crate) fn aliases(&self) -> impl Iterator<Item = (&str, String)> {
+        let names = self.configs.keys();
+        names.filter_map(|name| Some((&**name, self.alias(name)?)))
+    }
+
     /// The mode that a scope has itself.
     pub(crate) fn mode(&self, scope: &str) -> Option<Mode> {
         self.modes.get(scope).copied()
@@ -358,7 +379,7 @@ impl State {
         self.deleted_subjects.contains(subject)
     }
 
-    /// Grows whenever a version is deleted or replaced.
+    /// Grows whenever a version or an alias is deleted or replaced.
     pub(crate) fn deletions(&self) -> u64 {
         self.deletions
     }

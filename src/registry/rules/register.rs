@@ -242,7 +242,11 @@ fn printed(schema: &Schema, is_normalized: bool) -> String {
 }
 
 fn successor(highest: i32, what: &str) -> Result<i32> {
-    let message = || format!("No {what} is left above {highest}; use another subject or context");
+    let message = || {
+        format!(
+            "No {what} is left above {highest}; each subject has its own versions, and each context its own ids"
+        )
+    };
     highest
         .checked_add(1)
         .ok_or_else(|| Code::NotPermitted.because(message()))

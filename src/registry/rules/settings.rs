@@ -67,11 +67,8 @@ pub(crate) fn follow_alias(state: &State, request: &mut Request) {
                 Change::Register(_) | Change::DeleteSubject | Change::DeleteVersion(_)
             )
     );
-    let alias = state
-        .config(&request.subject)
-        .and_then(|own| own.get(ALIAS)?.as_str());
-    if let Some(alias) = alias.filter(|alias| follows && !alias.is_empty()) {
-        request.subject = subject::qualified(subject::context_of(&request.subject), alias);
+    if follows && let Some(target) = state.alias(&request.subject) {
+        request.subject = target;
     }
 }
 

@@ -334,6 +334,49 @@ fn a_message_is_validated_as_json_or_as_bytes() {
     );
 }
 
+#[test]
+fn a_chosen_id_needs_a_right_on_its_whole_context() {
+    use streambus_proto::acl::AclOperation::{AlterConfigs, Write};
+    for (subject, id, scope) in [
+        ("a", 7, Some("")),
+        (":.x:a", 7, Some(":.x:")),
+        ("a", -1, None),
+    ] {
+        let (path, body) = (
+            format!("/subjects/{subject}/versions"),
+            json!({"schema": "1", "id": id}),
+        );
+        let mut request = route::read("POST", &path, "", body.to_string().as_bytes()).unwrap();
+        let needs = crate::rights::Needs::of(&State::default(), &mut request).unwrap();
+        let mut wanted = vec![(Write, vec![subject.to_owned()])];
+        wanted.extend(scope.map(|scope| (AlterConfigs, vec![scope.to_owned()])));
+        assert_eq!(needs.required, wanted);
+    }
+}
+
+#[test]
+fn records_are_validated_against_live_subjects_and_their_aliases() {
+    let mut bench = Bench::default();
+    bench.run(
+        r#"
+        POST /subjects/a/versions <R>
+        POST /subjects/gone/versions <R>
+        DELETE /subjects/gone
+        PUT /config/nick {"alias":"a"}
+        PUT /config/:.x:far {"alias":":.:a"}
+        "#,
+    );
+    let subjects = |state: &State| {
+        let id = streambus_schemas::SchemaId::Number(1);
+        crate::catalog::registered(state, ".", id).unwrap().subjects
+    };
+    assert_eq!(subjects(&bench.state), ["a", "nick"]);
+    let deletions = bench.state.deletions();
+    bench.run("DELETE /config/nick");
+    assert_eq!(subjects(&bench.state), ["a"]);
+    assert!(bench.state.deletions() > deletions);
+}
+
 fn record(key: &str, value: &str) -> StoredRecord {
     StoredRecord {
         key: key.into(),

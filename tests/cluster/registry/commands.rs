@@ -40,6 +40,8 @@ fn a_person_manages_schemas() {
         ),
         ("create other", WHOLE, 1, "part.proto"),
         ("create other", "", 1, "standard input: it is empty"),
+        ("create other", "{\"type\":", 1, "it is not JSON"),
+        ("check typo", PART, 0, "subject typo has no version"),
         ("create other", "{}", 1, "give --type"),
         ("list", "", 0, "whole    1        2   PROTOBUF\n"),
         ("get a/b", "", 0, "message Part {\n  int32 a = 1;\n}\n"),

@@ -110,10 +110,11 @@ fn draft(
     if text.trim().is_empty() {
         return Err(unreadable(file, &"it is empty"));
     }
-    let unclear = || {
-        CliError::Refused(
+    let unclear = || match serde_json::from_str::<Value>(&text) {
+        Err(why) => unreadable(file, &format!("it is not JSON: {why}")),
+        Ok(_) => CliError::Refused(
             "the schema's format is not clear; give --type avro, json or protobuf".to_owned(),
-        )
+        ),
     };
     let format = format.or_else(|| guess(file, &text)).ok_or_else(unclear)?;
     Ok(json!({"schema": text, "schemaType": format, "references": references}))
@@ -201,7 +202,15 @@ impl CheckSchema {
             version.unwrap_or_default(),
             self.normalize
         );
-        let answer = self.client()?.call("POST", &path, Some(&body))?;
+        let mut client = self.client()?;
+        let answer = client.call("POST", &path, Some(&body))?;
+        let versions = format!("{}/versions", subject_path(&self.subject));
+        if client.find("GET", &versions, None)?.is_none() {
+            eprintln!(
+                "subject {} has no version, so any schema fits",
+                plain(&self.subject)
+            );
+        }
         let (is_compatible, reasons) = (answer["is_compatible"] == true, messages(&answer));
         let mut text = if is_compatible {
             "compatible\n"

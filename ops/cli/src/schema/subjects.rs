@@ -61,7 +61,7 @@ impl ListSchemas {
         })?;
         if let Some(subject) = subject.filter(|_| rows.is_empty()) {
             let message = format!(
-                "subject {subject:?} has no version that the user may read; `streambus schema list` shows the subjects"
+                "subject {subject:?} has no version, or the user may not read it; `streambus schema list --deleted` shows the subjects"
             );
             return Err(CliError::Refused(message));
         }
