@@ -226,6 +226,15 @@ struct DraftMembers {
 }
 
 impl Draft {
+    /// Its text, if that is a Protobuf descriptor in base64.
+    pub(crate) fn descriptor(&self) -> Option<&str> {
+        let text = self
+            .text
+            .as_deref()
+            .filter(|_| self.format == Format::Protobuf);
+        text.filter(|text| STANDARD.decode(text).is_ok())
+    }
+
     pub(crate) fn read(bytes: &[u8]) -> Result<Draft> {
         let members: DraftMembers = body(bytes)?;
         let format = members.schema_type.filter(|name| !name.is_empty());

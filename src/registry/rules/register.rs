@@ -319,9 +319,12 @@ pub(super) fn register(
     options: &Options,
 ) -> Result<Plan> {
     subject::check(subject)?;
-    let plan = |records, number, version: &Version| Plan {
-        records,
-        answer: to_json(&version_view(subject, number, version)),
+    let plan = |records, number, version: &Version| {
+        let mut view = version_view(subject, number, version);
+        // Python's client caches this text, and its deserializer needs a descriptor there.
+        view.schema = draft.descriptor().map_or(view.schema, Into::into);
+        let answer = to_json(&view);
+        Plan { records, answer }
     };
     // A known schema is neither checked nor written, so that old producers keep working.
     let is_asked = |number, version: &Version| {

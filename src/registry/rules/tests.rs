@@ -377,6 +377,17 @@ fn records_are_validated_against_live_subjects_and_their_aliases() {
     assert!(bench.state.deletions() > deletions);
 }
 
+#[test]
+fn a_descriptor_is_answered_as_it_was_sent_and_stored_as_text() {
+    // The file has one empty message, M.
+    Bench::default().run(
+        r#"
+        POST /subjects/a/versions {"schemaType":"PROTOBUF","schema":"IgMKAU1iBnByb3RvMw=="} => {"id":1,"schema":"IgMKAU1iBnByb3RvMw=="}
+        POST /subjects/a/versions {"schemaType":"PROTOBUF","schema":"syntax='proto3';message M{}"} => {"id":1}
+        "#,
+    );
+}
+
 fn record(key: &str, value: &str) -> StoredRecord {
     StoredRecord {
         key: key.into(),

@@ -34,7 +34,10 @@ def write(url, job):
     if job["format"] == "JSON":
         return JSONSerializer(job["schema"], client)(job["value"], context).hex()
     order = order_class()
-    return ProtobufSerializer(order, client)(order(**job["value"]), context).hex()
+    data = ProtobufSerializer(order, client)(order(**job["value"]), context)
+    # The same client reads with what it has cached of the answer to its registration.
+    assert ProtobufDeserializer(order, schema_registry_client=client)(data, context) == order(**job["value"])
+    return data.hex()
 
 
 def read(url, job):

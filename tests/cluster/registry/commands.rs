@@ -19,6 +19,7 @@ const PART: &str = "\u{feff}syntax = \"proto3\";\r\nmessage Part { int32 a = 1; 
 const WHOLE: &str = "syntax = \"proto3\"; import \"part.proto\"; message Whole { Part p = 1; }";
 
 #[test]
+#[allow(clippy::too_many_lines, reason = "it is a table")]
 fn a_person_manages_schemas() {
     let home = tempfile::tempdir().unwrap();
     let broker = start(home.path(), "a", &[]);

@@ -160,6 +160,10 @@ fn writers_on_three_nodes_that_are_killed_in_turn_lose_nothing_and_share_no_id()
         );
     }
 
+    a_hard_delete_reaches_all(admins);
+}
+
+fn a_hard_delete_reaches_all(admins: [SocketAddr; 3]) {
     // A node whose leader is slow answers from its own copy, so this may take a while.
     let id = register(admins[0], "gone", "x");
     let status = |admin| ask(admin, &format!("GET /schemas/ids/{id}"), &Value::Null).0;

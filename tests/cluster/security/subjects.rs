@@ -30,6 +30,10 @@ fn ask(broker: &Broker, user: &str, line: &str, body: &Value) -> Value {
 }
 
 #[test]
+#[allow(
+    clippy::too_many_lines,
+    reason = "one user's rights, from their grant to the log"
+)]
 fn subjects_have_acls_and_audit_events() {
     let site = Site::new();
     let broker = site.start(0, &format!("{SECURED} audit.output=file"));
