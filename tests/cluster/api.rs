@@ -1,9 +1,10 @@
 //! The REST API, through curl.
 
 mod cluster;
-mod records;
+pub(crate) mod records;
 
-use std::io::Write;
+use std::io::{Read, Write};
+use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -411,6 +412,26 @@ fn an_open_node_refuses_other_sites_and_what_its_settings_forbid() {
     );
     http.get("/topics/t/records");
     http.bare(200, "DELETE /topics/t");
+}
+
+#[test]
+fn idle_connections_leave_room_for_a_probe() {
+    let home = tempfile::tempdir().unwrap();
+    let (broker, _) = start(home.path(), 0, &[]);
+    let probe = |_| {
+        let (mut stream, mut head) = (TcpStream::connect(broker.admin).unwrap(), [0; 12]);
+        // Less than the minute after which the server closes an idle connection.
+        stream
+            .set_read_timeout(Some(Duration::from_secs(45)))
+            .unwrap();
+        stream
+            .write_all(b"GET /health HTTP/1.1\r\nHost: a\r\n\r\n")
+            .unwrap();
+        stream.read_exact(&mut head).unwrap();
+        assert_eq!(&head, b"HTTP/1.1 200");
+        stream
+    };
+    let _open: Vec<TcpStream> = (0..100).map(probe).collect();
 }
 
 #[test]

@@ -26,6 +26,8 @@ pub type CurrentTls = Box<dyn Fn() -> Arc<ServerConfig> + Send>;
 
 /// The most connections at a time. More than monitoring and people need; further ones wait.
 pub(crate) const CONNECTIONS_MAX: usize = 64;
+/// The last places are only for one request each.
+const UNKEPT_PLACES: usize = 16;
 /// A connection is closed after this time without a byte in either direction.
 const SILENCE_MAX: Duration = Duration::from_mins(1);
 /// A connection is closed after this time in any case, so that a slow client cannot keep it
@@ -69,7 +71,8 @@ impl Listener for Admission {
                 Ok((stream, address)) => {
                     // Otherwise a body that follows its headers waits for an acknowledgement.
                     let _ = stream.set_nodelay(true);
-                    let peer = Peer::new(address, self.tls.is_some());
+                    let mut peer = Peer::new(address, self.tls.is_some());
+                    peer.is_crowded = self.places.available_permits() < UNKEPT_PLACES;
                     let stream: Box<dyn Bytes> = match &self.tls {
                         Some(tls) => {
                             let accept = TlsAcceptor::from(tls()).accept(stream);

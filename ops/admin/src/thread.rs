@@ -214,6 +214,7 @@ async fn serve(
     let stopped = async {
         let _ = stopped.await;
     };
+    let router = router.layer(axum::middleware::map_response(crate::peer::make_room));
     let service = router.into_make_service_with_connect_info::<Peer>();
     let served = axum::serve(listener, service)
         .with_graceful_shutdown(stopped)

@@ -51,8 +51,10 @@ impl ApiError {
             E::TopicAuthorizationFailed
             | E::GroupAuthorizationFailed
             | E::ClusterAuthorizationFailed
-            | E::TransactionalIdAuthorizationFailed => Self::forbidden(format!(
-                "{message}; the user lacks a right, and an admin's GET /api/v1/acls/explain shows why"
+            | E::TransactionalIdAuthorizationFailed => Self::forbidden(hinted(
+                message,
+                "explain` shows why",
+                "the user lacks a right, and an admin's GET /api/v1/acls/explain shows why",
             )),
             E::UnknownTopicOrPartition
             | E::UnknownTopicId
@@ -76,7 +78,7 @@ impl ApiError {
             E::MessageTooLarge | E::RecordListTooLarge => Self::too_large(message),
             E::UnknownServerError => Self::internal(message),
             code if reaction(code) == Reaction::GiveUp => Self::bad_request(message),
-            _ => Self::unavailable(format!("{message}; try again")),
+            _ => Self::unavailable(hinted(message, "try again", "try again")),
         }
     }
 
@@ -86,6 +88,15 @@ impl ApiError {
             error if error.status == StatusCode::BAD_REQUEST => Self::conflict(error.message),
             error => error,
         }
+    }
+}
+
+/// Adds a hint, unless the broker's message has one with these words.
+fn hinted(message: String, words: &str, hint: &str) -> String {
+    if message.contains(words) {
+        message
+    } else {
+        format!("{message}; {hint}")
     }
 }
 

@@ -23,6 +23,7 @@ use streambus_settings::node::AnonymousAccess;
 use crate::ApiError;
 use crate::backend::Backend;
 use crate::rights::{Right, unless_forbidden};
+pub(crate) use login::Login;
 use login::{Logins, Proof};
 use rules::{Rules, Visit};
 
@@ -120,7 +121,7 @@ impl Gate {
         Ok(())
     }
 
-    async fn admit(&self, request: &Parts, policy: Policy) -> Result<Caller, ApiError> {
+    async fn admit(&self, request: &mut Parts, policy: Policy) -> Result<Caller, ApiError> {
         let peer = request.extensions.get::<ConnectInfo<Peer>>();
         let proof = Proof::of(&request.headers, peer.and_then(|peer| peer.certificate()));
         let visit = Visit {
@@ -136,7 +137,9 @@ impl Gate {
             address: address.unwrap_or(Ipv4Addr::LOCALHOST.into()),
         };
         if let Some(proof) = proof? {
-            caller.principal = self.logins.check(&self.backend, &caller, proof).await?;
+            let login = self.logins.check(&self.backend, &caller, proof).await?;
+            caller.principal = Principal::user(&login.user);
+            request.extensions.insert(login);
         }
         Ok(caller)
     }
@@ -158,7 +161,7 @@ async fn pass(
     next: Next,
 ) -> Response {
     let (mut parts, body) = request.into_parts();
-    let admitted = match gate.admit(&parts, policy).await {
+    let admitted = match gate.admit(&mut parts, policy).await {
         Ok(caller) if only_admins => gate.admit_admin(caller).await,
         admitted => admitted,
     };

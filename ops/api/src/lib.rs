@@ -1,7 +1,7 @@
 //! The REST API under `/api/v1`, and the [`Gate`] that logs its callers in.
 //!
 //! A call acts as its caller through a Kafka client inside the node, so the broker's ACLs and audit
-//! log apply. The OpenAPI document is generated from the handlers and their types.
+//! log apply. The `OpenAPI` document is generated from the handlers and their types.
 //!
 //! | To find out | Look in |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! The OpenAPI document. Handlers describe what is their own; this adds what all routes share.
+//! The `OpenAPI` document. Handlers describe what is their own; this adds what all routes share.
 
 use std::collections::HashMap;
 use std::sync::OnceLock;

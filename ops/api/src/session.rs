@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use axum::body::to_bytes;
+use axum::body::{HttpBody, to_bytes};
 use axum::extract::{FromRequest, FromRequestParts, MatchedPath, Path, Query, Request};
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
@@ -13,7 +13,9 @@ use serde::{Deserialize, Serialize};
 use streambus_client::blocking::Client;
 use streambus_proto::in_process::Caller;
 use streambus_proto::principal::Principal;
+use streambus_telemetry::State;
 
+use crate::gate::Login;
 use crate::int64::to_json;
 use crate::{Api, ApiError};
 
@@ -26,6 +28,8 @@ const PARSED_HERE_BYTES_MAX: usize = 16 << 10;
 pub(crate) struct Session {
     pub(crate) api: Arc<Api>,
     pub(crate) caller: Caller,
+    /// `None` for an anonymous caller.
+    pub(crate) login: Option<Login>,
     pub(crate) dry_run: bool,
     pub(crate) int64_as_string: bool,
 }
@@ -67,6 +71,7 @@ impl FromRequestParts<Arc<Api>> for Session {
         Ok(Session {
             api: Arc::clone(api),
             caller: caller.ok_or_else(|| ApiError::internal("the route has no gate"))?,
+            login: parts.extensions.get().cloned(),
             dry_run: shared.dry_run.unwrap_or(false),
             int64_as_string: shared.int64 == Some(Int64Form::String),
         })
@@ -99,11 +104,19 @@ impl Session {
     /// Not generic, so that it is compiled once.
     async fn respond(self, work: Work) -> Response {
         let (backend, caller) = (Arc::clone(&self.api.backend), self.caller.clone());
+        let health = Arc::clone(&self.api.health);
         match backend.run(caller, move |client| work(client, &self)).await {
             Ok((status, body)) => {
                 (status, [(CONTENT_TYPE, "application/json")], body).into_response()
             }
-            Err(error) => error.into_response(),
+            Err(mut error) => {
+                if error.status == StatusCode::SERVICE_UNAVAILABLE
+                    && health.state() == State::CutOff
+                {
+                    error.message = format!("this node has no controller: {}", error.message);
+                }
+                error.into_response()
+            }
         }
     }
 
@@ -123,8 +136,8 @@ impl Session {
         change().map(drop).map_err(Into::into)
     }
 
-    /// A client that sees all topics. It is for verdicts about a node, which would be wrong without
-    /// the topics that the caller may not see. Check the caller's right on the cluster first.
+    /// A client that sees all topics. It is for verdicts that would be wrong without what the
+    /// caller may not see. Check the caller's own right first.
     pub(crate) fn seeing_all(&self) -> Result<Client, ApiError> {
         self.api.backend.connect(Caller {
             principal: Principal::service("api"),
@@ -160,7 +173,15 @@ impl<T: DeserializeOwned + Send, S: Send + Sync> FromRequestParts<S> for Names<T
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, ApiError> {
         match Path::from_request_parts(parts, state).await {
             Ok(Path(names)) => Ok(Names(names)),
-            Err(error) => Err(ApiError::bad_request(error.body_text())),
+            Err(error) => {
+                let text = error.body_text();
+                let hint = if text.contains("`key`") {
+                    "; send a binary key with key_encoding=base64"
+                } else {
+                    ""
+                };
+                Err(ApiError::bad_request(text + hint))
+            }
         }
     }
 }
@@ -189,13 +210,18 @@ impl<T: DeserializeOwned + Send + 'static, S: Sync, const KIB: usize> FromReques
                 message: "send JSON with the header Content-Type: application/json".to_owned(),
             });
         }
-        let bytes = to_bytes(request.into_body(), KIB << 10)
-            .await
-            .map_err(|_| {
-                ApiError::too_large(format!(
-                    "the body is incomplete, or has more than {KIB} KiB"
-                ))
-            })?;
+        let too_large = || ApiError::too_large(format!("the body has more than {KIB} KiB"));
+        let announced = request.body().size_hint().exact();
+        if announced.is_some_and(|bytes| bytes > (KIB as u64) << 10) {
+            return Err(too_large());
+        }
+        let bytes =
+            to_bytes(request.into_body(), KIB << 10)
+                .await
+                .map_err(|_| match announced {
+                    Some(_) => ApiError::bad_request("the body is shorter than its Content-Length"),
+                    None => too_large(),
+                })?;
         let is_small = bytes.len() <= PARSED_HERE_BYTES_MAX;
         let parse = move || {
             let text = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);

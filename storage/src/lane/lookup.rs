@@ -6,7 +6,7 @@
 
 use streambus_proto::ids::Offset;
 use streambus_proto::partition::PartitionKey;
-use streambus_proto::records::{BatchHeader, BatchView, RecordsError};
+use streambus_proto::records::{AbortedTransaction, BatchHeader, BatchView, RecordsError};
 use streambus_shards::{Buf, yield_if_needed};
 
 use super::Lane;
@@ -41,6 +41,7 @@ struct Lookup<'a> {
     record_key: &'a [u8],
     from: Offset,
     upto: Offset,
+    skipped: &'a [AbortedTransaction],
     scratch: Vec<u8>,
 }
 
@@ -48,8 +49,8 @@ impl Lane {
     /// Returns the newest record with this key before `upto`. Pass the high watermark or a lower
     /// offset.
     ///
-    /// Also returns records of aborted transactions that are not cleaned yet. To skip one, call
-    /// this again with its offset as `upto`.
+    /// Also returns records of aborted transactions that are not cleaned yet. To skip them, see
+    /// [`Lane::latest_by_key_except`].
     ///
     /// # Errors
     /// [`StorageError::UnknownPartition`]; [`StorageError::Undecodable`] if a batch that may
@@ -60,7 +61,22 @@ impl Lane {
         record_key: &[u8],
         upto: Offset,
     ) -> Result<Option<KeyHit>, StorageError> {
-        let (mut lookup, memory, ranges) = self.begin_lookup(key, record_key, upto)?;
+        self.latest_by_key_except(key, record_key, upto, &[]).await
+    }
+
+    /// As [`Lane::latest_by_key`], without the batches of these transactions.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn latest_by_key_except(
+        &self,
+        key: PartitionKey,
+        record_key: &[u8],
+        upto: Offset,
+        skipped: &[AbortedTransaction],
+    ) -> Result<Option<KeyHit>, StorageError> {
+        let (lookup, memory, ranges) = self.begin_lookup(key, record_key, upto)?;
+        let mut lookup = Lookup { skipped, ..lookup };
         for batch in memory.iter().rev() {
             if let Some(hit) = lookup.newest_in_batch(&batch.bytes).await? {
                 return Ok(Some(hit));
@@ -97,6 +113,7 @@ impl Lane {
             record_key,
             from,
             upto,
+            skipped: &[],
             scratch: Vec::new(),
         };
         Ok((lookup, memory.collect(), ranges.cloned().collect()))
@@ -196,7 +213,11 @@ impl Lookup<'_> {
         scratch: &mut Vec<u8>,
     ) -> Result<Option<KeyHit>, RecordsError> {
         let (batch, _) = BatchView::split_first(bytes)?;
-        if batch.attributes().is_control() {
+        let is_of = |one: &AbortedTransaction| {
+            batch.producer_id() == Some(one.producer_id)
+                && one.concerns(batch.base_offset(), batch.next_offset())
+        };
+        if batch.attributes().is_control() || self.skipped.iter().any(is_of) {
             return Ok(None);
         }
         let mut newest = None;

@@ -83,6 +83,9 @@ fn a_restart_is_safe_only_while_the_other_nodes_are_in_sync() {
     );
     assert_eq!(http.get("/nodes/2/restart-safety")["caught_up"], false);
     assert_eq!(http.get("/cluster/health")["nodes_down"], json!([2]));
+    // A node that is down is not asked.
+    assert_eq!(http.get("/groups")["total"], 0);
+    assert_eq!(http.get("/transactions")["total"], 0);
 
     nodes.push(member(home.path(), 2, ports));
     http.until("/nodes/2/restart-safety", "/caught_up", &json!(true));
@@ -90,6 +93,16 @@ fn a_restart_is_safe_only_while_the_other_nodes_are_in_sync() {
     until_status(&http, 200, "DELETE /nodes/2/maintenance", &Value::Null);
     http.until("/cluster/health", "/healthy", &json!(true));
     http.until("/nodes/1/restart-safety", "/safe", &json!(true));
+
+    // Without a controller, what is unknown is not zero.
+    nodes.truncate(1);
+    http.until("/cluster/health", "/partitions", &Value::Null);
+    http.until("/nodes/0", "/replicas", &Value::Null);
+    http.until(
+        "/nodes/0/restart-safety",
+        "/reasons/0/code",
+        &json!("no_controller"),
+    );
 }
 
 #[test]

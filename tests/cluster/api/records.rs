@@ -64,8 +64,17 @@ fn pages_have_each_matching_record_once() {
     assert!(pages > 1, "the bound ends a page");
     let place = json!({"partition": found[0]["partition"], "offset": found[0]["offset"]});
     assert_eq!(place, places["records"][149]);
+    let cursor = http.get("/topics/t/records?from=end")["cursor"].clone();
+    http.bare(
+        409,
+        &format!(
+            "GET /topics/t/records?cursor={}000",
+            cursor.as_str().unwrap()
+        ),
+    );
     for query in [
         "cursor=0-x",
+        "from=current",
         "from=soon",
         "partition=a",
         "key=!&filter_encoding=base64",
@@ -73,13 +82,18 @@ fn pages_have_each_matching_record_once() {
         http.bare(400, &format!("GET /topics/t/records?{query}"));
     }
     // One bad record keeps the others from being written.
-    let wrong = json!({"records": [{"value": "v"}, {"value": "!", "value_encoding": "base64"}]});
-    http.expect(400, "POST /topics/t/records", &wrong);
-    http.expect(
-        413,
-        "POST /topics/t/records",
-        &json!({"records": [{"value": "x".repeat(2 << 20)}]}),
-    );
+    for (status, wrong) in [
+        (400, json!({"value": "!", "value_encoding": "base64"})),
+        (400, json!({"key": "k"})),
+        (
+            400,
+            json!({"value": "v", "partition": 2, "timestamp_ms": i64::MAX}),
+        ),
+        (413, json!({"value": "x".repeat(2 << 20), "partition": 2})),
+    ] {
+        let records = json!({"records": [{"value": "v", "partition": 0}, wrong]});
+        http.expect(status, "POST /topics/t/records", &records);
+    }
     assert_eq!(http.get("/topics/t")["records"], 150);
 }
 
@@ -102,6 +116,8 @@ fn a_key_has_its_latest_committed_value() {
         {"key": "x", "value": "committed", "partition": 0},
     ]});
     http.expect(200, "POST /topics/t/records", &records);
+    let keyless = json!({"records": [{"key": "never", "value": "v", "partition": 0}, {"value": "v", "partition": 1}]});
+    http.expect(400, "POST /topics/t/records", &keyless);
     let check = |http: &Http| {
         for (key, value) in [
             ("a%2Fb", "new"),
@@ -126,16 +142,22 @@ fn a_key_has_its_latest_committed_value() {
     let (timeout, config) = (Duration::from_mins(10), ProducerConfig::default());
     let mut producer = client.transactional_producer("x", timeout, config).unwrap();
     producer.begin().unwrap();
-    producer
-        .send(&TopicPartition::new("t", 0), Some(b"x"), b"aborted")
-        .unwrap();
+    // A look-up that went back one record at a time would take minutes for these.
+    for _ in 0..30_000 {
+        producer
+            .send(&TopicPartition::new("t", 0), Some(b"x"), b"aborted")
+            .unwrap();
+    }
     producer.flush().unwrap();
     check(&http);
     producer.abort().unwrap();
     http.until("/transactions/x", "/state", &json!("CompleteAbort"));
     check(&http);
     assert_eq!(read_all(&http, "key=x").0.len(), 1);
-    assert_eq!(read_all(&http, "key=x&uncommitted=true").0.len(), 2);
+    assert_eq!(
+        http.get("/topics/t/records?key=x&uncommitted=true")["items"][1]["value"],
+        "aborted"
+    );
     broker.stop();
 
     let (_broker, http) = start(home.path(), 0, &[]);
@@ -149,14 +171,14 @@ fn a_key_has_its_latest_committed_value() {
 }
 
 /// A live tail.
-struct Events(
+pub(crate) struct Events(
     std::process::Child,
     std::io::Lines<BufReader<std::process::ChildStdout>>,
 );
 
 impl Events {
     /// Returns once the tail has its first position.
-    fn open(http: &Http) -> Events {
+    pub(crate) fn open(http: &Http) -> Events {
         let mut curl = http
             .command("GET /topics/t/tail?key_contains=k")
             .spawn()
@@ -172,6 +194,17 @@ impl Events {
             .1
             .find_map(|line| serde_json::from_str(line.ok()?.strip_prefix("data: ")?).ok());
         data.expect("the stream goes on")
+    }
+
+    /// The code of the error that ends the stream. No record may come before it.
+    pub(crate) fn failure(&mut self) -> String {
+        loop {
+            let event = self.next();
+            if let Some(code) = event["error"]["code"].as_str() {
+                return code.to_owned();
+            }
+            assert_eq!(event["items"], json!([]));
+        }
     }
 
     /// The numbers of the next `count` records, and the cursor after them.
@@ -232,6 +265,18 @@ fn a_tail_resumes_after_a_restart_without_a_gap() {
             .0
             == 200
     });
+    http.expect(200, "PATCH /topics/t", &json!({"partitions": 4}));
+    http.expect(
+        200,
+        "POST /topics/t/records",
+        &json!({"records": [{"key": "k5", "value": "v", "partition": 3}]}),
+    );
+    assert_eq!(events.take(1).0, [5]);
+
+    // The offsets of a new topic with the same name mean something else.
     http.bare(200, "DELETE /topics/t");
-    while events.next()["error"].is_null() {}
+    http.expect(201, "POST /topics", &json!({"name": "t", "partitions": 4}));
+    produce(&http, &["k9"; 20].join(" "));
+    assert_ne!(events.failure(), "");
+    http.bare(409, &format!("GET /topics/t/tail?cursor={cursor}"));
 }

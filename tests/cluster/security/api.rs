@@ -6,7 +6,7 @@ use streambus_proto::in_process::ProofType;
 use streambus_proto::messages::CheckLoginRequest;
 
 use super::*;
-use crate::api::{Http, column};
+use crate::api::{Http, column, records::Events};
 use crate::nodes::free_ports;
 
 fn login(http: &Http, user: &str) -> Http {
@@ -205,4 +205,31 @@ fn a_token_or_a_certificate_names_the_caller() {
     assert_eq!(certified.get("/whoami")["user"], "CN=c");
     // A wrong password is no reason to fall back to the certificate.
     certified.with("-u", "c:wrong").bare(401, "GET /whoami");
+}
+
+#[test]
+fn a_reader_changes_nothing_and_loses_the_tail_with_the_login() {
+    let site = Site::new();
+    let broker = site.start(0, SECURED);
+    let http = Http::to("http", &broker);
+    let (admin, alice) = (login(&http, "admin"), login(&http, "alice"));
+    admin.expect(200, "PUT /users/alice", &json!({ "password": PASSWORD }));
+    for name in ["t", "seen"] {
+        admin.expect(201, "POST /topics", &json!({ "name": name }));
+    }
+    admin.expect(
+        200,
+        "POST /acls",
+        &json!({"acls": [allow("read", "t"), allow("describe", "seen")]}),
+    );
+    alice.expect(403, "PATCH /topics/t", &json!({"replication_factor": 1}));
+    assert_eq!(alice.get("/hanging-transactions")["total"], 0);
+    let mut events = Events::open(&alice);
+    admin.bare(200, "DELETE /users/alice");
+    admin.expect(
+        200,
+        "POST /topics/t/records",
+        &body("POST /topics/t/records"),
+    );
+    assert_eq!(events.failure(), "unauthenticated");
 }

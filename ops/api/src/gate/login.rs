@@ -14,7 +14,6 @@ use streambus_client::blocking::Client;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::in_process::{Caller, ProofType};
 use streambus_proto::messages::CheckLoginRequest;
-use streambus_proto::principal::Principal;
 use streambus_settings::security::USER_BYTES_MAX;
 
 use crate::ApiError;
@@ -73,7 +72,7 @@ impl Proof {
     }
 
     /// Asks the broker. `None` if the proof is wrong.
-    fn check(&self, client: &mut Client) -> Result<Option<Remembered>, ApiError> {
+    fn check(&self, client: &mut Client) -> Result<Option<Login>, ApiError> {
         let request = CheckLoginRequest {
             proof_type: self.kind as i8,
             user: self.user.as_str().into(),
@@ -85,29 +84,48 @@ impl Proof {
             return Ok(None);
         }
         check_code("login", answer.error_code, None)?;
-        let lifetime = u64::try_from(answer.lifetime_ms).map(Duration::from_millis);
-        Ok(Some(Remembered {
+        let lifetime = u64::try_from(answer.lifetime_ms)
+            .ok()
+            .map(Duration::from_millis);
+        let of_token = lifetime.filter(|_| self.kind == ProofType::Token);
+        Ok(Some(Login {
             user: answer.user.into_owned(),
             salt: answer.salt.into_owned(),
+            expires: of_token.and_then(|left| began.checked_add(left)),
             until: began + lifetime.unwrap_or(REMEMBERED_FOR).min(REMEMBERED_FOR),
         }))
     }
 }
 
+/// A login that has succeeded. It is in the request's extensions, for calls that last.
 #[derive(Clone)]
-struct Remembered {
-    user: String,
+pub(crate) struct Login {
+    pub(super) user: String,
     /// The salt of a stored password, or empty. Each call checks it, so a user who was deleted or
     /// got a new password is refused at once.
     salt: Vec<u8>,
+    /// When its token expires.
+    expires: Option<Instant>,
+    /// How long it is remembered.
     until: Instant,
+}
+
+impl Login {
+    /// Whether its token is still valid, or its user still has that password.
+    pub(crate) fn holds(&self, client: &mut Client) -> Result<bool, ApiError> {
+        if self.salt.is_empty() {
+            return Ok(self.expires.is_none_or(|end| Instant::now() < end));
+        }
+        let again = Proof::new(ProofType::Salt, &self.user, &self.salt);
+        Ok(again.check(client)?.is_some())
+    }
 }
 
 /// Recent logins.
 pub(super) struct Logins {
     /// Proofs are remembered only as their signatures with this key.
     key: [u8; 32],
-    known: Mutex<HashMap<Vec<u8>, Remembered>>,
+    known: Mutex<HashMap<Vec<u8>, Login>>,
 }
 
 impl Logins {
@@ -124,33 +142,28 @@ impl Logins {
         backend: &Arc<Backend>,
         stranger: &Caller,
         proof: Proof,
-    ) -> Result<Principal, ApiError> {
+    ) -> Result<Login, ApiError> {
         let who = format!("{} {} {}\0", stranger.address, proof.kind as i8, proof.user);
         let signature = Hash::Sha256.sign(&self.key, &[who.as_bytes(), &proof.bytes].concat());
         let known = lock(&self.known).get(&signature).cloned();
         let known = known.filter(|known| Instant::now() < known.until);
         if let Some(known) = known.as_ref().filter(|known| known.salt.is_empty()) {
-            return Ok(Principal::user(&known.user));
+            return Ok(known.clone());
         }
-        let checked = backend.run(stranger.clone(), move |client| {
-            if let Some(known) = known {
-                let again = Proof::new(ProofType::Salt, &known.user, &known.salt);
-                if again.check(client)?.is_some() {
-                    return Ok(Some(known));
-                }
-            }
-            proof.check(client)
+        let checked = backend.run(stranger.clone(), move |client| match known {
+            Some(known) if known.holds(client)? => Ok(Some(known)),
+            _ => proof.check(client),
         });
         let message = "the login failed; check the user and password or the token; the node's log has the reason";
         let login = checked
             .await?
             .ok_or_else(|| ApiError::unauthenticated(message))?;
-        let (principal, mut known) = (Principal::user(&login.user), lock(&self.known));
+        let mut known = lock(&self.known);
         if known.len() >= REMEMBERED_MAX {
             known.clear();
         }
-        known.insert(signature, login);
-        Ok(principal)
+        known.insert(signature, login.clone());
+        Ok(login)
     }
 }
 

@@ -15,6 +15,7 @@ use crate::ApiError;
 
 /// What the settings say about one server.
 #[derive(Debug, Clone)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(super) struct Rules {
     pub(super) has_acls: bool,
     anonymous: AnonymousAccess,

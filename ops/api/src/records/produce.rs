@@ -1,13 +1,14 @@
 //! Writes records.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::SystemTime;
 
 use axum::response::Response;
 use serde::{Deserialize, Serialize};
 use streambus_cli::operations::Partitioner;
-use streambus_client::blocking::{Acks, Client, ProduceReceipt};
+use streambus_client::blocking::{Acks, Client, ConfigResource, ProduceReceipt};
 use streambus_client::error::ClientError;
 use streambus_client::partition::TopicPartition;
 use streambus_client::router::Topic;
@@ -28,7 +29,7 @@ use crate::{ApiError, Routes};
 
 const RECORDS_MAX: usize = 10_000;
 const BODY_KIB_MAX: usize = 8 << 10;
-/// A batch ends before this size, which is just below the default of `max.message.bytes`.
+/// A batch ends before this size, also if the topic takes larger ones.
 const BATCH_BYTES_MAX: usize = 1_000_000;
 
 /// Counts calls. Their records without a key go to each partition in turn.
@@ -51,7 +52,9 @@ struct RecordInput {
     key: Option<String>,
     #[serde(default)]
     key_encoding: Encoding,
-    /// Null for a tombstone.
+    /// Null for a tombstone. It may not be left out, because that would delete the key.
+    #[serde(deserialize_with = "Option::deserialize")]
+    #[schema(required = true)]
     value: Option<String>,
     #[serde(default)]
     value_encoding: Encoding,
@@ -84,12 +87,92 @@ struct Batch {
     places: Vec<usize>,
 }
 
+/// What a topic asks of records. One that a leader refused would leave the others written.
+struct Demands {
+    needs_keys: bool,
+    batch_bytes_max: usize,
+    timestamps: RangeInclusive<i64>,
+}
+
+impl Demands {
+    const NONE: Demands = Demands {
+        needs_keys: false,
+        batch_bytes_max: usize::MAX,
+        timestamps: 0..=i64::MAX,
+    };
+
+    /// A caller who may write need not have the right to read the settings.
+    fn of(session: &Session, topic: &str) -> Result<Demands, ApiError> {
+        let resource = ConfigResource::Topic(topic.to_owned());
+        let settings = session.seeing_all()?.describe_configs(&resource, false)?;
+        let text = |name| {
+            settings
+                .iter()
+                .find(|one| one.name == name)?
+                .value
+                .as_deref()
+        };
+        let number = |name| {
+            text(name)
+                .and_then(|it| it.parse().ok())
+                .unwrap_or(i64::MAX)
+        };
+        let timestamps = if text("message.timestamp.type") == Some("LogAppendTime") {
+            Demands::NONE.timestamps
+        } else {
+            let first = now_ms().saturating_sub(number("message.timestamp.before.max.ms"));
+            first.max(0)..=now_ms().saturating_add(number("message.timestamp.after.max.ms"))
+        };
+        Ok(Demands {
+            needs_keys: text("cleanup.policy").is_some_and(|policy| policy.contains("compact")),
+            batch_bytes_max: number("max.message.bytes").try_into().unwrap_or(usize::MAX),
+            timestamps,
+        })
+    }
+
+    fn check(
+        &self,
+        place: usize,
+        input: &RecordInput,
+        record: &NewRecord<'_>,
+    ) -> Result<(), ApiError> {
+        let message = |why: &str| format!("record {place} {why}; no record was written");
+        let bytes = BatchBuilder::new(Codec::None).len_with(record);
+        if bytes > self.batch_bytes_max {
+            let why = format!(
+                "takes {bytes} bytes, above max.message.bytes={}",
+                self.batch_bytes_max
+            );
+            return Err(ApiError::too_large(message(&why)));
+        }
+        if self.needs_keys && record.key.is_none() {
+            return Err(ApiError::bad_request(message(
+                "has no key, which a compacted topic needs",
+            )));
+        }
+        if input
+            .timestamp_ms
+            .is_some_and(|it| !self.timestamps.contains(&it))
+        {
+            let why = format!("has a timestamp_ms outside {:?}", self.timestamps);
+            return Err(ApiError::bad_request(message(&why)));
+        }
+        Ok(())
+    }
+}
+
+fn now_ms() -> i64 {
+    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    now.as_millis().try_into().unwrap_or(0)
+}
+
 /// The batches of each partition.
 fn batches(
     topic: &Topic,
+    demands: &Demands,
     records: &[RecordInput],
 ) -> Result<BTreeMap<TopicPartition, Vec<Batch>>, ApiError> {
-    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    let (now, bytes_max) = (now_ms(), BATCH_BYTES_MAX.min(demands.batch_bytes_max));
     let (count, mut all) = (topic.partitions.len(), BTreeMap::<_, Vec<Batch>>::new());
     let without_key = TURN.fetch_add(1, Ordering::Relaxed) % count;
     for (place, input) in records.iter().enumerate() {
@@ -112,18 +195,12 @@ fn batches(
             value: value.as_deref(),
         });
         let record = NewRecord {
-            timestamp: input
-                .timestamp_ms
-                .unwrap_or(now.as_millis().try_into().unwrap_or(0)),
+            timestamp: input.timestamp_ms.unwrap_or(now),
             key: key.as_deref(),
             value: value.as_deref(),
             headers: &headers.collect::<Vec<_>>(),
         };
-        if record.timestamp < 0 {
-            return Err(ApiError::bad_request(format!(
-                "timestamp_ms of record {place} is negative"
-            )));
-        }
+        demands.check(place, input, &record)?;
         let chosen = record
             .key
             .map_or(without_key, |key| Partitioner::new(count).choose(Some(key)));
@@ -131,7 +208,7 @@ fn batches(
         let own = all.entry(facts::partition(topic, index)?).or_default();
         if own
             .last()
-            .is_none_or(|last| last.builder.len_with(&record) > BATCH_BYTES_MAX)
+            .is_none_or(|last| last.builder.len_with(&record) > bytes_max)
         {
             let (builder, places) = (BatchBuilder::new(Codec::None), Vec::new());
             own.push(Batch { builder, places });
@@ -202,8 +279,15 @@ async fn produce(
         }
         let topic = facts::topic(client, &name)?;
         Right::on_topic(AclOperation::Write, &name).require(client)?;
+        // The leader checks a single record in time.
+        let is_single = new.records.len() == 1 && !session.dry_run;
+        let demands = if is_single {
+            Demands::NONE
+        } else {
+            Demands::of(session, &name)?
+        };
         let mut done = BTreeMap::new();
-        for (partition, batches) in batches(&topic, &new.records)? {
+        for (partition, batches) in batches(&topic, &demands, &new.records)? {
             for Batch {
                 mut builder,
                 places,
@@ -213,8 +297,10 @@ async fn produce(
                 let receipt = sent.transpose().map_err(|mut error| {
                     if !done.is_empty() {
                         let written: Vec<&usize> = done.keys().collect();
-                        error.message =
-                            format!("{}; these records were written: {written:?}", error.message);
+                        error.message = format!(
+                            "{}; the records with these indexes were written: {written:?}",
+                            error.message
+                        );
                     }
                     error
                 })?;

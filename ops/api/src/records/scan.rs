@@ -9,9 +9,10 @@ use std::sync::Arc;
 
 use serde::Deserialize;
 use streambus_cli::operations::{Offsets, Position, offsets_at};
-use streambus_client::blocking::{BlockingConsumer, Client, FetchBounds};
+use streambus_client::blocking::{BlockingConsumer, Client, FetchBounds, OffsetSpec};
 use streambus_client::consumer::{ConsumerConfig, Isolation, Start};
 use streambus_client::partition::TopicPartition;
+use streambus_client::router::Topic;
 use streambus_proto::acl::AclOperation;
 use streambus_proto::ids::Offset;
 use streambus_proto::records::Record;
@@ -116,9 +117,18 @@ impl Filter {
     }
 }
 
-/// The next offset of each partition. As text, `PARTITION-OFFSET` with dots between.
+/// The next offset of each partition. As text, `TAG_PARTITION-OFFSET.PARTITION-OFFSET`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Cursor(BTreeMap<i32, i64>);
+pub(super) struct Cursor {
+    /// A part of the topic's id. It tells a topic from an earlier one of the same name.
+    tag: u32,
+    offsets: BTreeMap<i32, i64>,
+}
+
+fn tag_of(topic: &Topic) -> u32 {
+    let [.., a, b, c, d] = topic.id.0;
+    u32::from_be_bytes([a, b, c, d])
+}
 
 impl Cursor {
     fn parse(text: &str) -> Option<Cursor> {
@@ -129,15 +139,46 @@ impl Cursor {
                 offset.parse().ok().filter(|it| *it >= 0)?,
             ))
         };
-        text.split('.').map(pair).collect::<Option<_>>().map(Cursor)
+        let (tag, pairs) = text.split_once('_')?;
+        Some(Cursor {
+            tag: u32::from_str_radix(tag, 16).ok()?,
+            offsets: pairs.split('.').map(pair).collect::<Option<_>>()?,
+        })
     }
 
     pub(super) fn text(&self) -> String {
         let pairs = self
-            .0
+            .offsets
             .iter()
             .map(|(index, offset)| format!("{index}-{offset}"));
-        pairs.collect::<Vec<_>>().join(".")
+        format!("{:08x}_{}", self.tag, pairs.collect::<Vec<_>>().join("."))
+    }
+
+    /// Fails if its offsets are those of another topic.
+    pub(super) fn check(&self, topic: &Topic) -> Result<(), ApiError> {
+        (self.tag == tag_of(topic)).then_some(()).ok_or_else(|| {
+            ApiError::conflict("the cursor is of another topic, or the topic was deleted and created again; begin without a cursor")
+        })
+    }
+
+    /// Its offsets for these partitions. One that was added since is read from its start.
+    fn resumed(
+        &self,
+        client: &mut Client,
+        partitions: &[TopicPartition],
+    ) -> Result<BTreeMap<i32, i64>, ApiError> {
+        let next = |one: &TopicPartition| self.offsets.get(&one.index).copied().unwrap_or(0);
+        let ends = facts::offsets(client, partitions, OffsetSpec::Latest);
+        if let Some((one, end)) = ends.iter().find(|(one, end)| next(one) > end.0) {
+            return Err(ApiError::conflict(format!(
+                "the cursor is beyond {one}, which ends at {}; begin without a cursor",
+                end.0
+            )));
+        }
+        Ok(partitions
+            .iter()
+            .map(|one| (one.index, next(one)))
+            .collect())
     }
 }
 
@@ -147,6 +188,8 @@ pub(super) struct Scan {
     filter: Filter,
     encoding: Encoding,
     isolation: Isolation,
+    /// Whether the caller has asked for all partitions.
+    has_all: bool,
     pub(super) cursor: Cursor,
     pub(super) scanned_records: u64,
     pub(super) scanned_bytes: usize,
@@ -171,12 +214,7 @@ impl Scan {
     ) -> Result<Scan, ApiError> {
         let (filter, topic) = (Filter::of(query)?, facts::topic(client, name)?);
         Right::on_topic(AclOperation::Read, name).require(client)?;
-        let from = query
-            .from
-            .as_deref()
-            .map(position)
-            .transpose()?
-            .unwrap_or(by_default);
+        let from = query.from.as_deref().map_or(Ok(by_default), start)?;
         let named = |text: &str| {
             let wrong = |_| {
                 ApiError::bad_request(format!(
@@ -191,16 +229,13 @@ impl Scan {
         };
         if partitions.len() > PARTITIONS_MAX {
             return Err(ApiError::bad_request(format!(
-                "name {PARTITIONS_MAX} partitions at most with `partition`"
+                "one call reads {PARTITIONS_MAX} partitions at most; choose some with `partition`"
             )));
         }
-        let cursor = if let Some(text) = cursor.filter(|text| !text.is_empty()) {
-            let known = Cursor::parse(text).ok_or_else(wrong_cursor)?.0;
-            // A partition that was added since is read from its start.
-            partitions
-                .iter()
-                .map(|one| (one.index, known.get(&one.index).copied().unwrap_or(0)))
-                .collect()
+        let offsets = if let Some(text) = cursor.filter(|text| !text.is_empty()) {
+            let cursor = Cursor::parse(text).ok_or_else(wrong_cursor)?;
+            cursor.check(&topic)?;
+            cursor.resumed(client, &partitions)?
         } else {
             let found = offsets_at(&from, client, &partitions, &Offsets::new(), None, &mut drop)?;
             found
@@ -217,10 +252,26 @@ impl Scan {
             } else {
                 Isolation::ReadCommitted
             },
-            cursor: Cursor(cursor),
+            has_all: query.partition.is_none(),
+            cursor: Cursor {
+                tag: tag_of(&topic),
+                offsets,
+            },
             scanned_records: 0,
             scanned_bytes: 0,
         })
+    }
+
+    /// Adds the partitions that the topic has got since the scan began.
+    pub(super) fn widen(&mut self, topic: &Topic) {
+        for index in topic
+            .partitions
+            .keys()
+            .take(PARTITIONS_MAX)
+            .filter(|_| self.has_all)
+        {
+            self.cursor.offsets.entry(*index).or_insert(0);
+        }
     }
 
     /// A consumer at the cursor, whose fetches wait this long for records.
@@ -234,7 +285,7 @@ impl Scan {
             ..ConsumerConfig::default()
         };
         // A round holds the answers of all leaders.
-        let share = HELD_BYTES_MAX / self.cursor.0.len().max(1);
+        let share = HELD_BYTES_MAX / self.cursor.offsets.len().max(1);
         let bounds = FetchBounds {
             wait_ms_max,
             partition_bytes_max: share
@@ -244,7 +295,7 @@ impl Scan {
             ..FetchBounds::default()
         };
         let mut consumer = client.consumer(config).with_bounds(bounds);
-        for (index, offset) in &self.cursor.0 {
+        for (index, offset) in &self.cursor.offsets {
             consumer.assign(self.partition(*index), Start::Offset(Offset(*offset)));
         }
         consumer
@@ -295,7 +346,7 @@ impl Scan {
             held.iter()
                 .filter_map(|(index, left)| Some((*index, left.front()?.offset.0))),
         );
-        for (index, offset) in &mut self.cursor.0 {
+        for (index, offset) in &mut self.cursor.offsets {
             let partition = TopicPartition::new(self.topic.clone(), *index);
             if let Some(cut) = cuts.get(index) {
                 consumer.assign(partition.clone(), Start::Offset(Offset(*cut)));
@@ -307,6 +358,16 @@ impl Scan {
             bytes,
             is_full: !cuts.is_empty(),
         })
+    }
+}
+
+/// A position that needs no group.
+fn start(text: &str) -> Result<Position, ApiError> {
+    match position(text)? {
+        Position::Current | Position::ShiftBy(_) => Err(ApiError::bad_request(format!(
+            "from={text} is only for the offsets of a group"
+        ))),
+        other => Ok(other),
     }
 }
 
@@ -343,13 +404,16 @@ mod tests {
 
     #[test]
     fn a_cursor_returns_unchanged_and_damage_is_refused_or_harmless() {
-        let cursor = Cursor([(0, 0), (7, i64::MAX), (999, 12)].into());
+        let cursor = Cursor {
+            tag: 0xabc,
+            offsets: [(0, 0), (7, i64::MAX), (999, 12)].into(),
+        };
         let text = cursor.text();
         assert_eq!(Cursor::parse(&text), Some(cursor));
         for (at, letter) in (0..text.len()).flat_map(|at| "-.9x é".chars().map(move |it| (at, it)))
         {
             let damaged = format!("{}{letter}{}", &text[..at], &text[at + 1..]);
-            let offsets = Cursor::parse(&damaged).unwrap_or_default().0;
+            let offsets = Cursor::parse(&damaged).unwrap_or_default().offsets;
             assert!(offsets.values().all(|offset| *offset >= 0), "{damaged}");
             assert!(offsets.is_empty() || "-.9".contains(letter), "{damaged}");
         }

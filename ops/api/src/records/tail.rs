@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use streambus_cli::operations::Position;
 use streambus_client::blocking::Client;
+use streambus_client::router::Topic;
 use tokio::sync::mpsc::{Sender, channel};
 use utoipa::IntoParams;
 use utoipa_axum::routes;
@@ -75,28 +76,47 @@ impl Tail {
             .is_ok()
     }
 
-    fn follow(&mut self) -> Result<(), ApiError> {
-        let mut client: Client = self
-            .session
-            .api
-            .backend
-            .connect(self.session.caller.clone())?;
-        let began = Instant::now();
-        // At once, so that a caller who connects again has an id.
-        let mut goes_on = self.send(&[]);
-        while goes_on && began.elapsed() < self.duration {
-            // A fetch does not fail for a deleted topic.
-            facts::topic(&mut client, &self.name)?;
-            let (mut consumer, looked) = (self.scan.consumer(&mut client, WAIT_MS), Instant::now());
-            while goes_on && looked.elapsed() < SIGN_EVERY && began.elapsed() < self.duration {
-                let records = self.scan.round(&mut consumer, RECORDS_MAX)?.records;
-                goes_on = (records.is_empty() || self.send(&records))
-                    && !self.events.is_closed()
-                    && self.session.api.health.is_ready();
-            }
-            goes_on = goes_on && self.send(&[]);
+    /// The topic, if it is still the same and the login still holds. A fetch notices neither.
+    fn check(&self, client: &mut Client) -> Result<Topic, ApiError> {
+        if let Some(login) = &self.session.login
+            && !login.holds(client)?
+        {
+            return Err(ApiError::unauthenticated(
+                "the login has ended; log in again",
+            ));
         }
-        Ok(())
+        let topic = facts::topic(client, &self.name)?;
+        self.scan.cursor.check(&topic).map(|()| topic)
+    }
+
+    fn follow(&mut self) -> Result<(), ApiError> {
+        let connect = || {
+            self.session
+                .api
+                .backend
+                .connect(self.session.caller.clone())
+        };
+        let (mut reader, mut checker, began) = (connect()?, connect()?, Instant::now());
+        loop {
+            let topic = self.check(&mut checker)?;
+            self.scan.widen(&topic);
+            // The first of these gives a caller who connects again an id.
+            if !self.send(&[]) || began.elapsed() >= self.duration {
+                return Ok(());
+            }
+            facts::topic(&mut reader, &self.name)?;
+            let (mut consumer, looked) = (self.scan.consumer(&mut reader, WAIT_MS), Instant::now());
+            while looked.elapsed() < SIGN_EVERY && began.elapsed() < self.duration {
+                let records = self.scan.round(&mut consumer, RECORDS_MAX)?.records;
+                if !records.is_empty() {
+                    self.check(&mut checker)?;
+                    self.send(&records);
+                }
+                if self.events.is_closed() || !self.session.api.health.is_ready() {
+                    return Ok(());
+                }
+            }
+        }
     }
 }
 

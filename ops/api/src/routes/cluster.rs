@@ -103,10 +103,11 @@ struct ClusterHealth {
     /// Whether all nodes run, and each partition has a leader, all its replicas, and stays.
     healthy: bool,
     has_controller: bool,
-    partitions: usize,
-    leaderless: usize,
-    under_replicated: usize,
-    reassigning: usize,
+    /// The numbers of partitions are null without a controller.
+    partitions: Option<usize>,
+    leaderless: Option<usize>,
+    under_replicated: Option<usize>,
+    reassigning: Option<usize>,
     nodes_down: Vec<i32>,
     slow_disks: Vec<i32>,
     details: HealthDetails,
@@ -126,13 +127,14 @@ async fn get_cluster_health(session: Session) -> Response {
     let work = |client: &mut Client, session: &Session| {
         Right::on_cluster(AclOperation::Describe).require(client)?;
         let report = HealthReport::new(&mut session.seeing_all()?)?;
+        let known = |count| report.silent_voters.is_none().then_some(count);
         Ok(ClusterHealth {
             healthy: report.is_healthy(),
             has_controller: report.silent_voters.is_none(),
-            partitions: report.partitions,
-            leaderless: report.leaderless.count(),
-            under_replicated: report.incomplete.count(),
-            reassigning: report.moving.count(),
+            partitions: known(report.partitions),
+            leaderless: known(report.leaderless.count()),
+            under_replicated: known(report.incomplete.count()),
+            reassigning: known(report.moving.count()),
             nodes_down: report.nodes_down,
             slow_disks: report.slow_disks,
             details: HealthDetails {

@@ -82,9 +82,7 @@ fn progress(session: &Session, node: &Node) -> Result<Decommission, ApiError> {
 fn known_node(client: &mut Client, number: i32) -> Result<Node, ApiError> {
     let nodes = facts::nodes(client)?;
     if !nodes.iter().any(|node| node.role == "controller") {
-        return Err(ApiError::unavailable(
-            "no controller answers; start more than half of the voters",
-        ));
+        return Err(facts::no_controller());
     }
     facts::among(&nodes, number).cloned()
 }

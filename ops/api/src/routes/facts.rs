@@ -182,3 +182,8 @@ pub(crate) fn is_in_maintenance(client: &mut Client, node: &Node) -> Result<bool
     let mut settings = settings.iter();
     Ok(settings.any(|one| one.name == MAINTENANCE && one.value.as_deref() == Some("true")))
 }
+
+/// Without a controller, no node knows where the replicas are.
+pub(crate) fn no_controller() -> ApiError {
+    ApiError::unavailable("no controller answers; start more than half of the voters")
+}

@@ -71,6 +71,8 @@ struct GroupSummary {
     lag: Option<Int64>,
     /// The largest lag in one partition.
     lag_max: Option<Int64>,
+    /// Whether these leave out partitions whose leaders do not answer.
+    lag_is_partial: bool,
 }
 
 fn summary(group: &GroupDescription, progress: &[GroupProgress]) -> GroupSummary {
@@ -84,6 +86,9 @@ fn summary(group: &GroupDescription, progress: &[GroupProgress]) -> GroupSummary
         topics: topics.into_iter().map(str::to_owned).collect(),
         lag: lag.map(Int64::saturating),
         lag_max: lag_max.map(Int64::saturating),
+        lag_is_partial: progress
+            .iter()
+            .any(|one| one.committed.is_some() && one.latest.is_none()),
     }
 }
 
@@ -334,7 +339,7 @@ async fn seek_group(
         for topic in topics {
             Right::on_topic(AclOperation::Read, topic).require(client)?;
         }
-        let (partitions, mut notes) = (Vec::from_iter(offsets.keys().cloned()), Vec::new());
+        let (partitions, mut notes) = (offsets.keys().cloned().collect::<Vec<_>>(), Vec::new());
         let changes = offsets_at(
             &to,
             client,

@@ -32,8 +32,9 @@ struct NodeView {
     role: &'static str,
     host: Option<String>,
     rack: Option<String>,
-    replicas: usize,
-    leaders: usize,
+    /// The numbers of replicas and leaders are null without a controller.
+    replicas: Option<usize>,
+    leaders: Option<usize>,
     /// Empty while the node is down. There is one if the listener shows the node as one broker.
     cores: Vec<CoreView>,
 }
@@ -45,13 +46,15 @@ struct CoreView {
     broker: i32,
     host: String,
     port: u16,
-    replicas: usize,
-    leaders: usize,
+    replicas: Option<usize>,
+    leaders: Option<usize>,
 }
 
-fn view(client: &mut Client, node: &Node, topics: &[Topic]) -> Result<NodeView, ApiError> {
+fn view(client: &mut Client, node: &Node, topics: Option<&[Topic]>) -> Result<NodeView, ApiError> {
     let cores = node.brokers.iter().map(|broker| {
-        let (replicas, leaders) = facts::load(topics, |id| *id == broker.id);
+        let (replicas, leaders) = topics
+            .map(|all| facts::load(all, |id| *id == broker.id))
+            .unzip();
         CoreView {
             core: broker.id.0 - node.ids.start.0,
             broker: broker.id.0,
@@ -61,7 +64,9 @@ fn view(client: &mut Client, node: &Node, topics: &[Topic]) -> Result<NodeView, 
             leaders,
         }
     });
-    let (replicas, leaders) = facts::load(topics, |id| node.ids.contains(id));
+    let (replicas, leaders) = topics
+        .map(|all| facts::load(all, |id| node.ids.contains(id)))
+        .unzip();
     let first = node.brokers.first();
     Ok(NodeView {
         node: node.number,
@@ -79,19 +84,22 @@ fn view(client: &mut Client, node: &Node, topics: &[Topic]) -> Result<NodeView, 
 fn survey(
     client: &mut Client,
     session: &Session,
-) -> Result<(Vec<Node>, Client, Vec<Topic>), ApiError> {
+) -> Result<(Vec<Node>, Client, Option<Vec<Topic>>), ApiError> {
     let (nodes, mut all) = (facts::nodes(client)?, session.seeing_all()?);
-    let topics = known_topics(&mut all, &nodes)?.unwrap_or_default();
+    let topics = known_topics(&mut all, &nodes)?;
     Ok((nodes, all, topics))
 }
 
-/// The nodes, running or not. Without a controller, they show no replicas.
+/// The nodes, running or not. Without a controller, their states may be outdated.
 #[utoipa::path(get, path = "/nodes", tag = "nodes", params(Paging), responses((status = 200, body = Page<NodeView>)))]
 async fn list_nodes(session: Session, Params(paging): Params<Paging>) -> Response {
     let work = move |client: &mut Client, session: &Session| {
         let (nodes, mut all, topics) = survey(client, session)?;
         let page = paging.of(nodes, |node| padded(node.number))?;
-        let views = page.items.iter().map(|node| view(&mut all, node, &topics));
+        let views = page
+            .items
+            .iter()
+            .map(|node| view(&mut all, node, topics.as_deref()));
         Ok(page.with(views.collect::<Result<_, _>>()?))
     };
     session.run(work).await
@@ -102,7 +110,7 @@ async fn list_nodes(session: Session, Params(paging): Params<Paging>) -> Respons
 async fn get_node(session: Session, Names(number): Names<i32>) -> Response {
     let work = move |client: &mut Client, session: &Session| {
         let (nodes, mut all, topics) = survey(client, session)?;
-        view(&mut all, facts::among(&nodes, number)?, &topics)
+        view(&mut all, facts::among(&nodes, number)?, topics.as_deref())
     };
     session.run(work).await
 }
@@ -119,6 +127,7 @@ async fn remove_node(session: Session, Names(number): Names<i32>) -> Response {
     let work = move |client: &mut Client, session: &Session| {
         Right::ADMIN.require(client)?;
         let (nodes, _, topics) = survey(client, session)?;
+        let topics = topics.ok_or_else(facts::no_controller)?;
         let node = facts::among(&nodes, number)?;
         let (replicas, _) = facts::load(&topics, |id| node.ids.contains(id));
         if replicas > 0 || !node.brokers.is_empty() {
@@ -155,6 +164,7 @@ async fn maintenance(session: Session, number: i32, wanted: Option<bool>) -> Res
     let work = move |client: &mut Client, session: &Session| {
         let (nodes, mut all, topics) = survey(client, session)?;
         let node = facts::among(&nodes, number)?;
+        let topics = topics.ok_or_else(facts::no_controller)?;
         let is_on = if let Some(is_on) = wanted {
             Right::on_cluster(AclOperation::AlterConfigs).require(client)?;
             if node.brokers.is_empty() {

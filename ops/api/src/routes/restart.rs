@@ -105,23 +105,23 @@ fn in_sync_minimums(
     Ok(minimums)
 }
 
-fn judge(
+fn running_beside<'a>(node: &'a Node, nodes: &'a [Node]) -> impl Iterator<Item = &'a Node> {
+    let others = nodes.iter().filter(|other| other.number != node.number);
+    others.filter(|other| !other.brokers.is_empty())
+}
+
+/// The partitions that a stop would harm, in the order of [`AffectedPartitions`], and whether all
+/// replicas of the node are in sync.
+fn affected(
     node: &Node,
     nodes: &[Node],
     topics: &[Topic],
     minimums: &BTreeMap<String, usize>,
-) -> RestartSafety {
-    let runs = !node.brokers.is_empty();
-    let others = || {
-        nodes
-            .iter()
-            .filter(|other| other.number != node.number && !other.brokers.is_empty())
-    };
-    let stays = |id: &&BrokerId| others().any(|other| other.ids.contains(id));
+) -> ([PartitionList; 4], bool) {
+    let stays = |id: &&BrokerId| running_beside(node, nodes).any(|other| other.ids.contains(id));
     let [mut offline, mut under_min, mut single, mut tight]: [PartitionList; 4] =
         Default::default();
-    let has_controller = nodes.iter().any(|node| node.role == "controller");
-    let mut caught_up = runs && has_controller;
+    let mut caught_up = true;
     for topic in topics {
         for one in topic
             .partitions
@@ -140,7 +140,7 @@ fn judge(
                 .map_or(1, |it| (*it).min(others + 1));
             let list = match left {
                 _ if others == 0 => &mut single,
-                _ if !runs || !is_in_sync || left >= needed => continue,
+                _ if node.brokers.is_empty() || !is_in_sync || left >= needed => continue,
                 0 => &mut offline,
                 _ if left == others => &mut tight,
                 _ => &mut under_min,
@@ -148,6 +148,19 @@ fn judge(
             list.add(&topic.name, one.index);
         }
     }
+    ([offline, under_min, single, tight], caught_up)
+}
+
+fn judge(
+    node: &Node,
+    nodes: &[Node],
+    topics: &[Topic],
+    minimums: &BTreeMap<String, usize>,
+) -> RestartSafety {
+    let runs = !node.brokers.is_empty();
+    let has_controller = nodes.iter().any(|node| node.role == "controller");
+    let ([offline, under_min, single, tight], is_in_sync) = affected(node, nodes, topics, minimums);
+    let caught_up = runs && has_controller && is_in_sync;
     let named = |code, list: &PartitionList, what: &str| {
         let message = format!("{what}: {}", list.to_text());
         (list.count() > 0).then_some(Finding { code, message })
@@ -175,7 +188,7 @@ fn judge(
     let has_a_say = |node: &&Node| node.role != "observer";
     let (voters, left) = (
         nodes.iter().filter(has_a_say).count(),
-        others().filter(has_a_say).count(),
+        running_beside(node, nodes).filter(has_a_say).count(),
     );
     if runs && !has_controller {
         let message = "no controller answers; start more than half of the voters".to_owned();

@@ -346,7 +346,13 @@ fn new_factor(
             "its replication factor is changing; wait until `resizing` is false",
         ));
     }
-    check_factor(client, name, asked)?;
+    check_factor(client, name, asked).map_err(|error| {
+        let mut error = ApiError::from(error);
+        error.message = error
+            .message
+            .replace("--replication-factor", "replication_factor");
+        error
+    })?;
     Ok(Some(asked))
 }
 
@@ -362,6 +368,10 @@ async fn alter_topic(
         let topic = facts::topic(client, &name)?;
         let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
         let resized = new_factor(client, session, &topic, patch.replication_factor)?;
+        // Also a value that changes nothing needs the right to change it.
+        if patch.partitions.is_some() || patch.replication_factor != resized {
+            Right::on_topic(AclOperation::Alter, &name).require(client)?;
+        }
         let changes = changes(&patch.settings.unwrap_or_default())?;
         for validate_only in [true]
             .into_iter()

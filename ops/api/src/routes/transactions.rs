@@ -4,16 +4,18 @@ use axum::response::Response;
 use serde::{Deserialize, Serialize};
 use streambus_cli::operations::{find_hanging, hanging_of};
 use streambus_client::blocking::{Client, OpenTransaction, TransactionFilter};
+use streambus_client::router::Topic;
+use streambus_proto::acl::AclOperation;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
 use super::facts;
 use super::reassignments::PartitionName;
-use crate::Routes;
 use crate::int64::Int64;
 use crate::page::{Page, Paging, padded, partition_key};
 use crate::rights::Right;
 use crate::session::{Body, Names, Params, Session};
+use crate::{ApiError, Routes};
 
 /// The default of `transaction.max.timeout.ms`. No transaction may be open for longer.
 const LONGEST_MS: u64 = 15 * 60_000;
@@ -136,10 +138,21 @@ impl Hanging {
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 struct HangingQuery {
-    /// The default is all topics.
+    /// The default is all topics that the caller may read.
     topic: Option<String>,
     /// Only those that have not written for this long. The default is 15 minutes.
     older_than_ms: Option<u64>,
+}
+
+/// Only a caller who may read a topic sees its producers.
+fn readable_topics(client: &mut Client) -> Result<Vec<Topic>, ApiError> {
+    let mut topics = Vec::new();
+    for topic in client.list_topics()? {
+        if Right::on_topic(AclOperation::Read, &topic.name).is_held(client)? {
+            topics.push(topic);
+        }
+    }
+    Ok(topics)
 }
 
 /// Transactions that are open in a partition, and that no coordinator will end.
@@ -152,7 +165,7 @@ async fn list_hanging_transactions(
     let work = move |client: &mut Client, _: &Session| {
         let topics = match &query.topic {
             Some(name) => vec![facts::topic(client, name)?],
-            None => client.list_topics()?,
+            None => readable_topics(client)?,
         };
         let all = find_hanging(client, &topics, query.older_than_ms.unwrap_or(LONGEST_MS))?;
         let key =

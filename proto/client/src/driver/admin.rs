@@ -295,6 +295,18 @@ impl AsyncClient {
         })
     }
 
+    /// The brokers to ask for what each of them has. Metadata also names those that left lately.
+    pub(super) async fn brokers_in_service(&mut self) -> Result<Vec<BrokerId>, ClientError> {
+        self.refresh(Some(&[])).await?;
+        let mut brokers: Vec<BrokerId> = self.router.brokers().map(|broker| broker.id).collect();
+        match self.describe_cluster().await {
+            Ok(cluster) => brokers.retain(|id| cluster.brokers.iter().any(|one| one.id == *id)),
+            Err(ClientError::Unsupported(_)) => {}
+            Err(error) => return Err(error),
+        }
+        Ok(brokers)
+    }
+
     /// The leader of a partition, or a refusal that is worth trying again.
     pub(super) fn leader_of(&self, partition: &TopicPartition) -> Result<BrokerId, ClientError> {
         self.router.leader(partition).ok_or_else(|| {

@@ -78,8 +78,7 @@ impl AsyncClient {
     /// # Errors
     /// [`ClientError`] if any broker does not answer: its groups would be missing.
     pub async fn list_groups(&mut self) -> Result<Vec<ListedGroup>, ClientError> {
-        self.refresh(Some(&[])).await?;
-        let brokers: Vec<BrokerId> = self.router.brokers().map(|broker| broker.id).collect();
+        let brokers = self.brokers_in_service().await?;
         let mut groups = BTreeMap::new();
         for broker in brokers {
             let listed = patiently!(self, |client| {

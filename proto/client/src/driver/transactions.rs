@@ -107,8 +107,7 @@ impl AsyncClient {
             duration_filter: filter.longer_than_ms.unwrap_or(-1),
             ..Default::default()
         };
-        self.refresh(Some(&[])).await?;
-        let brokers: Vec<BrokerId> = self.router.brokers().map(|broker| broker.id).collect();
+        let brokers = self.brokers_in_service().await?;
         let mut transactions = BTreeMap::new();
         for broker in brokers {
             patiently!(self, |client| {

@@ -4,14 +4,14 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::ids::Offset;
+use streambus_proto::ids::ProducerId;
 use streambus_proto::records::BatchView;
 use streambus_rules::partition::Isolation;
-use streambus_storage::{KeyHit, Lane, PartitionKey, StorageError};
+use streambus_storage::{KeyHit, PartitionKey, StorageError};
 
 use super::owners::{AboutPartition, Question};
 use crate::error;
-use crate::shard::Shard;
+use crate::shard::{LongWork, Shard};
 
 /// A partition, and the key of a record.
 #[derive(Debug, Clone)]
@@ -44,38 +44,37 @@ impl Question for FindKey {
                 .map_err(|_| ErrorCode::OffsetNotAvailable)?;
             (Rc::clone(&led.lane), until)
         };
-        // Each round looks further back, so the log bounds the loop.
+        // Each round skips one more transaction and looks further back, so the log bounds the loop.
+        let (mut aborted, mut work) = (Vec::new(), LongWork::default());
         loop {
-            let hit = match lane.latest_by_key(self.partition, &self.key, until).await {
+            let found = lane.latest_by_key_except(self.partition, &self.key, until, &aborted);
+            let hit = match found.await {
                 Ok(Some(hit)) => hit,
                 // The lane does not know a partition that was never written to.
                 Ok(None) | Err(StorageError::UnknownPartition(_)) => return Ok(None),
                 Err(failed) => return Err(error::of_storage(&failed)),
             };
-            if !self.is_aborted(shard, &lane, &hit).await? {
+            let Some(producer) = transactional_producer(&hit) else {
+                return Ok(Some(hit));
+            };
+            let (at, next) = (hit.offset, hit.offset.next());
+            aborted = shard
+                .aborted_between(self.partition, &lane, at, next)
+                .await?;
+            aborted.retain(|one| one.concerns(at, next));
+            if aborted.iter().all(|one| one.producer_id != producer) {
                 return Ok(Some(hit));
             }
-            until = hit.offset;
+            until = at;
+            work.yield_now().await;
         }
     }
 }
 
-impl FindKey {
-    async fn is_aborted(
-        &self,
-        shard: &Shard,
-        lane: &Lane,
-        hit: &KeyHit,
-    ) -> Result<bool, ErrorCode> {
-        let batch = BatchView::split_first(&hit.batch).map_err(|_| ErrorCode::CorruptMessage)?;
-        let is_transactional = batch.0.attributes().is_transactional();
-        let Some(producer) = batch.0.producer_id().filter(|_| is_transactional) else {
-            return Ok(false);
-        };
-        let (from, until): (Offset, Offset) = (hit.offset, hit.offset.next());
-        let aborted = shard.aborted_between(self.partition, lane, from, until);
-        let aborted = aborted.await?;
-        let mut around = aborted.iter().filter(|one| one.concerns(from, until));
-        Ok(around.any(|one| one.producer_id == producer))
-    }
+/// The producer of a record that is part of a transaction.
+fn transactional_producer(hit: &KeyHit) -> Option<ProducerId> {
+    let (batch, _) = BatchView::split_first(&hit.batch).ok()?;
+    batch
+        .producer_id()
+        .filter(|_| batch.attributes().is_transactional())
 }
