@@ -80,11 +80,11 @@ fn view(client: &mut Client, node: &Node, topics: Option<&[Topic]>) -> Result<No
     })
 }
 
-/// The nodes, which need the caller's right on the cluster, and a view of all their partitions.
-fn survey(
-    client: &mut Client,
-    session: &Session,
-) -> Result<(Vec<Node>, Client, Option<Vec<Topic>>), ApiError> {
+/// The nodes, a client that sees all, and all topics unless there is no controller.
+type Survey = (Vec<Node>, Client, Option<Vec<Topic>>);
+
+/// It needs the caller's right to describe the cluster.
+fn survey(client: &mut Client, session: &Session) -> Result<Survey, ApiError> {
     let (nodes, mut all) = (facts::nodes(client)?, session.seeing_all()?);
     let topics = known_topics(&mut all, &nodes)?;
     Ok((nodes, all, topics))
