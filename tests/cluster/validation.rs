@@ -286,7 +286,7 @@ fn produce_encodes_json_and_consume_decodes_it() {
     }
     let refused = run(broker.core, &["topic", "produce", "avro"], b"text\n");
     assert!(
-        refused.errors.contains("needs --encode"),
+        refused.errors.contains("INVALID_RECORD (") && refused.errors.contains("needs --encode"),
         "{}",
         refused.errors
     );
@@ -302,4 +302,24 @@ fn produce_encodes_json_and_consume_decodes_it() {
         "{}",
         read.errors
     );
+}
+
+#[test]
+fn produce_and_consume_use_the_context_of_the_topic() {
+    let home = tempfile::tempdir().unwrap();
+    let broker = start(&home);
+    let registry = format!("--registry=http://{}/registry", broker.admin);
+    let record = |field: &str| {
+        format!(r#"{{"type":"record","name":"R","fields":[{{"name":"{field}","type":"long"}}]}}"#)
+    };
+    let other = register(&broker, "t-value", "AVRO", &record("other"));
+    let own = register(&broker, ":.c:t-value", "AVRO", &record("price"));
+    assert_eq!(own, other, "both have one id");
+    let settings = [("schema.context", ".c"), ("value.schema.validation", "id")];
+    create(&mut Wire::connect(broker.core), "t", &settings);
+    let line = "{\"price\":7}\n";
+    let produce = ["topic", "produce", "t", "--encode", &registry];
+    good(broker.core, &produce, line.as_bytes());
+    let read = good(broker.core, &["topic", "consume", "t", &registry], b"");
+    assert_eq!(read.out, line);
 }

@@ -3,6 +3,8 @@
 use std::collections::HashMap;
 
 use serde_json::Value;
+use streambus_client::blocking::{Client, ConfigResource};
+use streambus_client::error::ClientError;
 use streambus_client::partition::TopicPartition;
 use streambus_proto::records::Record;
 use streambus_schemas::{Framed, KEY_HEADER, Schema, SchemaId, VALUE_HEADER};
@@ -38,6 +40,36 @@ impl DecodedRecord {
     }
 }
 
+/// What the subjects of a context begin with. Those of the default context have no prefix.
+fn prefix_of(context: &str) -> String {
+    match context.trim_matches(':').trim_start_matches('.') {
+        "" => String::new(),
+        name => format!(":.{name}:"),
+    }
+}
+
+/// The prefix of the subjects in the context that the flag names, or else the topic's settings.
+pub(super) fn subject_prefix(
+    client: &mut Client,
+    topic: &str,
+    flag: Option<&str>,
+) -> Result<String, CliError> {
+    if let Some(context) = flag {
+        return Ok(prefix_of(context));
+    }
+    let configs = match client.describe_configs(&ConfigResource::Topic(topic.to_owned()), false) {
+        Ok(configs) => configs,
+        Err(ClientError::Unsupported(_) | ClientError::Refused { .. }) => {
+            eprintln!("the topic's schema.context can't be read, so the default context is used");
+            Vec::new()
+        }
+        Err(error) => return Err(error.into()),
+    };
+    let setting = configs.iter().find(|one| one.name == "schema.context");
+    let context = setting.and_then(|setting| setting.value.as_deref());
+    Ok(prefix_of(context.unwrap_or_default()))
+}
+
 /// Decodes the records of `topic consume`.
 pub(super) struct RecordDecoder {
     registry: RegistryClient,
@@ -48,18 +80,10 @@ pub(super) struct RecordDecoder {
 }
 
 impl RecordDecoder {
-    pub(super) fn new(registry: RegistryClient, context: Option<&str>) -> RecordDecoder {
-        let name = context
-            .unwrap_or_default()
-            .trim_matches(':')
-            .trim_start_matches('.');
+    pub(super) fn new(registry: RegistryClient, subject: String) -> RecordDecoder {
         RecordDecoder {
             registry,
-            subject: if name.is_empty() {
-                String::new()
-            } else {
-                format!(":.{name}:")
-            },
+            subject,
             schemas: HashMap::new(),
             undecoded: 0,
         }

@@ -15,7 +15,7 @@ use streambus_client::{
 };
 use streambus_proto::{ids::Offset, records::Record};
 
-use super::codecs::{DecodedRecord, RecordDecoder};
+use super::codecs::{DecodedRecord, RecordDecoder, subject_prefix};
 use super::consume_group::Membership;
 use super::layout::Layout;
 use super::separator::Separator;
@@ -64,7 +64,8 @@ pub(super) struct Consume {
     /// print keys and values as JSON, with the schemas that they name
     #[argh(switch)]
     decode: bool,
-    /// the registry's context that has these schemas; implies --decode (default: .)
+    /// the registry's context that has these schemas; implies --decode (default: the
+    /// topic's schema.context)
     #[argh(option)]
     context: Option<String>,
     /// the schema registry's URL (default: that of the profile, or /registry on the admin port of
@@ -200,7 +201,7 @@ impl Consume {
             printed: 0,
             printed_to: Offsets::new(),
             failure: None,
-            decoder: self.decoder()?,
+            decoder: self.decoder(&mut client)?,
         };
         let progress = if stdout().is_terminal() {
             // A progress bar would appear between the records.
@@ -230,12 +231,13 @@ impl Consume {
         }
     }
 
-    fn decoder(&self) -> Result<Option<RecordDecoder>, CliError> {
+    fn decoder(&self, client: &mut Client) -> Result<Option<RecordDecoder>, CliError> {
         if !self.decode && self.context.is_none() && self.registry.is_none() {
             return Ok(None);
         }
         let registry = RegistryClient::new(self.registry.as_deref(), &self.bootstrap)?;
-        Ok(Some(RecordDecoder::new(registry, self.context.as_deref())))
+        let prefix = subject_prefix(client, &self.name, self.context.as_deref())?;
+        Ok(Some(RecordDecoder::new(registry, prefix)))
     }
 
     fn read(

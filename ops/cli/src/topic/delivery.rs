@@ -29,7 +29,7 @@ pub(super) struct Tally {
 }
 
 impl Tally {
-    fn take(&mut self, delivery: &producer::Delivery) -> u64 {
+    fn take(&mut self, delivery: &producer::Delivery, invalid: Option<&str>) -> u64 {
         let records = u64::try_from(delivery.record_count).unwrap_or(0);
         let Err(error) = delivery.result else {
             self.stored += records;
@@ -50,8 +50,11 @@ impl Tally {
             }
             _ => "",
         };
+        let invalid = invalid.filter(|_| error == DeliveryError::Refused(ErrorCode::InvalidRecord));
+        let said = invalid.map(|why| format!(" ({})", why.replace(char::is_control, " ")));
+        let (partition, said) = (&delivery.partition, said.unwrap_or_default());
         self.reason
-            .get_or_insert_with(|| format!("{}: {error}{remedy}", delivery.partition));
+            .get_or_insert_with(|| format!("{partition}: {error}{said}{remedy}"));
         records
     }
 
@@ -220,8 +223,9 @@ impl<'c> Delivery<'c> {
 
     fn take_delivered(&mut self) -> bool {
         let mut records = 0;
+        let invalid = self.producer.first_invalid().map(str::to_owned);
         for delivery in self.producer.take_delivered() {
-            records += self.tally.take(&delivery);
+            records += self.tally.take(&delivery, invalid.as_deref());
         }
         self.progress.advance(records);
         records > 0

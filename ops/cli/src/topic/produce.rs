@@ -22,7 +22,7 @@ use crate::{
     progress::Progress,
     registry::RegistryClient,
     time::seconds,
-    topic::codecs::RecordEncoder,
+    topic::codecs::{RecordEncoder, subject_prefix},
     topic::delivery::{Delivery, DeliveryStop, Tally},
     topic::separator::Separator,
 };
@@ -195,7 +195,7 @@ impl Produce {
         }
         let mut client = connect(&self.bootstrap)?;
         let topic = find_topic(&mut client, &self.name)?;
-        let [key_encoder, value_encoder] = self.encoders()?;
+        let [key_encoder, value_encoder] = self.encoders(&mut client)?;
         let recipe = Recipe {
             key_encoder,
             value_encoder,
@@ -244,7 +244,7 @@ impl Produce {
     }
 
     /// The encoders of keys and of values that the flags ask for.
-    fn encoders(&self) -> Result<[Option<RecordEncoder>; 2], CliError> {
+    fn encoders(&self, client: &mut Client) -> Result<[Option<RecordEncoder>; 2], CliError> {
         let implied = [&self.subject, &self.schema_version, &self.message];
         let encodes = self.encode || implied.iter().any(|flag| flag.is_some());
         if self.key_subject.is_some() && self.key.is_none() && self.key_separator.is_none() {
@@ -263,10 +263,12 @@ impl Produce {
         let key = self.key_subject.as_ref();
         let key = key.map(|subject| RecordEncoder::new(registry, subject, "latest", None));
         let value = encodes.then(|| {
-            let own = format!("{}-value", self.name);
-            let subject = self.subject.as_ref().unwrap_or(&own);
+            let subject = match &self.subject {
+                Some(subject) => subject.clone(),
+                None => subject_prefix(client, &self.name, None)? + &self.name + "-value",
+            };
             let version = self.schema_version.as_deref().unwrap_or("latest");
-            RecordEncoder::new(registry, subject, version, self.message.as_deref())
+            RecordEncoder::new(registry, &subject, version, self.message.as_deref())
         });
         Ok([key.transpose()?, value.transpose()?])
     }

@@ -65,6 +65,7 @@ impl BlockingProducer<'_> {
         wait fn turn_within(flush: bool, wait: Duration) -> Result<(), ClientError>;
         look fn is_idle() -> bool;
         look fn trouble() -> Option<&str>;
+        look fn first_invalid() -> Option<&str>;
         change fn give_up();
         wait fn poll() -> Result<(), ClientError>;
         wait fn flush() -> Result<(), ClientError>;

@@ -10,7 +10,7 @@ use streambus_proto::records::NewRecord;
 use super::{AsyncClient, RETRY_PAUSE};
 use crate::error::ClientError;
 use crate::partition::TopicPartition;
-use crate::produce::{Acks, produce_request, results_of};
+use crate::produce::{Acks, invalid_reason, produce_request, results_of};
 use crate::producer::{
     AppendError, BatchId, BatchResult, Delivery, Producer, ProducerConfig, ReadyBatch, Ticket,
 };
@@ -46,6 +46,8 @@ pub struct AsyncProducer<'c> {
     delivered: VecDeque<Delivery>,
     /// Why nothing was stored lately, in words.
     trouble: Option<String>,
+    /// What the broker said of the first record that it found invalid.
+    first_invalid: Option<String>,
 }
 
 /// Requests under way to all brokers together, at most.
@@ -66,6 +68,7 @@ impl AsyncClient {
             awaited: VecDeque::new(),
             delivered: VecDeque::new(),
             trouble: None,
+            first_invalid: None,
         }
     }
 }
@@ -199,6 +202,11 @@ impl AsyncProducer<'_> {
     /// Why the last attempt to store records failed; `None` if something was stored since.
     pub fn trouble(&self) -> Option<&str> {
         self.trouble.as_deref()
+    }
+
+    /// The broker's reason for the first `INVALID_RECORD`, if it gave one.
+    pub fn first_invalid(&self) -> Option<&str> {
+        self.first_invalid.as_deref()
     }
 
     /// Gives up everything that is not stored, sent or not.
@@ -458,6 +466,9 @@ impl AsyncProducer<'_> {
         let AwaitedBatches {
             broker, batches, ..
         } = awaited;
+        if let (Ok(reply), None) = (&reply, &self.first_invalid) {
+            self.first_invalid = invalid_reason(reply);
+        }
         let answered = reply.and_then(|reply| Ok(results_of(&reply, &batches)?));
         let results = match answered {
             Ok(results) => results,
