@@ -266,7 +266,7 @@ fn a_bundle_has_what_an_admin_may_see_and_no_secret() {
     );
     let stranger = run(PROGRAM, &line);
     assert!(
-        stranger.code == Some(1) && stranger.err.contains("--profile"),
+        stranger.code == Some(1) && stranger.errors.contains("--profile"),
         "{stranger:?}"
     );
     assert!(!home.path().join("b.tar.gz").exists());
@@ -275,7 +275,7 @@ fn a_bundle_has_what_an_admin_may_see_and_no_secret() {
     assert_eq!(run(PROGRAM, &line).code, Some(0));
     let again = run(PROGRAM, &line);
     assert!(
-        again.code == Some(1) && again.err.contains("exists"),
+        again.code == Some(1) && again.errors.contains("exists"),
         "{again:?}"
     );
     let names = run("tar", "-tzf b.tar.gz").out;
