@@ -203,7 +203,11 @@ fn topics_are_created_listed_changed_and_deleted() {
             json!([4, {"retention.bytes": "1073741824"}])
         );
     }
+    deletes_and_refuses(&http);
+}
 
+/// Needs the topics `a`, `b` with four partitions, and `c` with one record.
+fn deletes_and_refuses(http: &Http) {
     http.bare(400, "DELETE /topics/c/partitions/0/records?before=2");
     for (dry_run, start) in [(true, "0"), (false, "1")] {
         http.bare(

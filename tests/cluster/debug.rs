@@ -142,7 +142,11 @@ fn a_cluster_traces_hops_replication_fetches_storage_and_raft() {
         let lines = nodes.iter().flat_map(|(lines, _)| lines.try_iter());
         for span in lines.filter_map(|line| serde_json::from_str::<Value>(&line).ok()) {
             let has_stages = span["stages"][0].is_object();
-            let stages = if has_stages { stages(&span) } else { "".into() };
+            let stages = if has_stages {
+                stages(&span)
+            } else {
+                String::new()
+            };
             missing.remove(&*format!("{} {stages}", span["name"].as_str().unwrap()));
         }
         println!("{missing:?}");

@@ -133,13 +133,8 @@ fn a_cluster_is_rebalanced_and_loses_a_node() {
     http.expect(200, "POST /reassignments", &json!({ "moves": moves }));
     eventually("all are on one node", || replicas() == json!([6, 0, 0]));
     http.bare(404, "DELETE /reassignments/t/0");
-    assert_eq!(
-        http.bare(200, "POST /cluster/rebalance?dry_run=true")["moves"]
-            .as_array()
-            .unwrap()
-            .len(),
-        4
-    );
+    let planned = http.bare(200, "POST /cluster/rebalance?dry_run=true");
+    assert_eq!(planned["moves"].as_array().unwrap().len(), 4);
     assert_eq!(http.get("/cluster/rebalance")["moves_left"], 4);
     http.bare(202, "POST /cluster/rebalance");
     http.until("/cluster/rebalance", "/balanced", &json!(true));

@@ -11,7 +11,7 @@ fn read_all(http: &Http, query: &str) -> (Vec<Value>, usize) {
         let page = http.get(&format!("/topics/t/records?cursor={cursor}&{query}"));
         all.extend(page["items"].as_array().unwrap().iter().cloned());
         match page["next_cursor"].as_str() {
-            Some(next) => cursor = next.to_owned(),
+            Some(next) => next.clone_into(&mut cursor),
             None => return (all, pages),
         }
     }

@@ -34,7 +34,7 @@ if [[ ${words[0]} == start || ${words[0]} == dev ]]; then
 fi
 case $("$MANUAL_PROGRAM" "${words[@]}" --help) in
   *'<bootstrap>'*) [[ " $*" =~ \ (-b|--bootstrap) ]] || words+=("--bootstrap=$MANUAL_BOOTSTRAP") ;;&
-  *'<admin>'*) [[ " $*" =~ \ --admin ]] || words+=("--admin=$MANUAL_ADMIN") ;;
+  *'<admin'*) [[ " $*" =~ \ --admin ]] || words+=("--admin=$MANUAL_ADMIN") ;;
 esac
 exec "$MANUAL_PROGRAM" "${words[@]}" "$@"
 "#;

@@ -114,20 +114,20 @@ fn writers_on_three_nodes_that_are_killed_in_turn_lose_nothing_and_share_no_id()
         for writer in 0..6 {
             scope.spawn(move || workload.write(writer));
         }
-        for dead in 0..3 {
+        for (dead, place) in nodes.iter_mut().enumerate() {
             workload.await_progress(0..3);
             // With fewer replicas in sync, the next kill would stop all changes.
-            let core = nodes[dead].as_ref().unwrap().core;
+            let core = place.as_ref().unwrap().core;
             good(
                 core,
                 &["cluster", "health", "--watch", "--exit-when-healthy"],
                 b"",
             );
-            nodes[dead].take().unwrap().kill();
+            place.take().unwrap().kill();
             workload.await_progress((0..3).filter(|node| *node != dead));
             let again = member(home, dead, ports);
             workload.admins.lock().unwrap()[dead] = again.admin;
-            nodes[dead] = Some(again);
+            *place = Some(again);
         }
         workload.await_progress(0..3);
     });

@@ -166,6 +166,10 @@ fn acls_and_the_audit_log_apply_to_calls_on_every_node() {
     assert_eq!(alice.get("/whoami")["user"], "alice");
     admin.bare(200, "DELETE /users/alice");
     alice.bare(401, "GET /whoami");
+    check_the_audit_log(&site);
+}
+
+fn check_the_audit_log(site: &Site) {
     for expected in [
         "login User:admin HTTP Basic success",
         "change User:admin create_topic secret success",
