@@ -102,10 +102,7 @@ impl RequestTrace {
             return;
         };
         let took = ended.since(self.began);
-        let staged: Duration = span.stages.iter().map(|(_, took)| *took).sum();
-        if !span.stages.is_empty() {
-            span.stages.push(("respond", took.saturating_sub(staged)));
-        }
+        complete(&mut span.stages, took);
         span.is_slow = self.tracer.is_slow(self.own_time(ended));
         span.error = error.map(|code| ErrorCode::from_i16(code).name().into());
         let conn = &self.conn;
@@ -118,6 +115,19 @@ impl RequestTrace {
         span.number("kafka.correlation_id", correlation_id);
         span.number("streambus.core", self.core.0);
         self.tracer.record(*span, took);
+    }
+}
+
+/// Makes the stages add up to the whole. Another core may begin its work while this one still
+/// parses, so an excess comes out of the first stages.
+fn complete(stages: &mut Vec<(&'static str, Duration)>, took: Duration) {
+    let sum: Duration = stages.iter().map(|(_, took)| *took).sum();
+    let mut excess = sum.saturating_sub(took);
+    for (_, stage) in stages.iter_mut() {
+        (*stage, excess) = (stage.saturating_sub(excess), excess.saturating_sub(*stage));
+    }
+    if !stages.is_empty() {
+        stages.push(("respond", took.saturating_sub(sum)));
     }
 }
 
@@ -142,6 +152,22 @@ fn read_contexts<'a>(
             let header = headers.find(|header| header.key == b"traceparent");
             let context = header.and_then(|header| TraceContext::parse(header.value?));
             found.extend(context.filter(|context| !found.contains(context)));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stages_add_up_to_their_request() {
+        let ms = Duration::from_millis;
+        for (took, expected) in [(10, [3, 5, 2]), (6, [1, 5, 0]), (4, [0, 4, 0])] {
+            let mut stages = vec![("parse", ms(3)), ("sync", ms(5))];
+            complete(&mut stages, ms(took));
+            let times: Vec<Duration> = stages.iter().map(|(_, took)| *took).collect();
+            assert_eq!(times, expected.map(ms));
         }
     }
 }
