@@ -40,7 +40,7 @@ impl Needs {
         use AclOperation::{AlterConfigs, Delete, Describe, DescribeConfigs, Read, Write};
         let subject = request.subject.clone();
         let one = |operation| vec![(operation, vec![subject.clone()])];
-        // Errors and checks would tell of a schema that the draft refers to.
+        // Errors and checks would reveal a schema that the draft refers to.
         let with_references = |operation, draft: &Draft| {
             let names = draft
                 .references

@@ -6,7 +6,7 @@
 //! | To find out | Look in |
 //! |---|---|
 //! | who gets through | `gate` |
-//! | what all routes share: parameters, bodies, pages, errors | `session`, `page`, `error`, `openapi` |
+//! | parameters, bodies, pages, errors | `session`, `page`, `error`, `openapi` |
 //! | on which thread a call runs | `backend`, and `jobs` for work that outlasts a call |
 //! | a route | `routes`, and `records` for those that carry records |
 //!

@@ -45,7 +45,7 @@ macro_rules! named {
         impl<'de> Deserialize<'de> for $name {
             fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
                 let name = String::deserialize(deserializer)?;
-                let wrong = || de::Error::custom(format!("{name:?} is none of {}", Self::names().join(", ")));
+                let wrong = || de::Error::custom(format!("{name:?} is not in: {}", Self::names().join(", ")));
                 acl::$name::from_name(&name).map($name).ok_or_else(wrong)
             }
         }
