@@ -1,13 +1,14 @@
 //! Asynchronous access to files and directories.
 
 mod real;
+mod threaded;
 
 use std::io;
-use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 
 use crate::buffer::{BLOCK_BYTES, Buf, BufMut};
 use crate::sim::{disk as simulated, world};
+use real::RealFile;
 
 /// The largest single read, unless the caller asks for smaller ones. A commit waits behind it in
 /// the disk's queue: reads of this size get 1,220 MB/s, and make the p99 of commits five times as
@@ -126,7 +127,7 @@ pub struct File {
 /// A real or a simulated file.
 #[derive(Debug)]
 enum FileHandle {
-    Real(OwnedFd),
+    Real(RealFile),
     Sim(simulated::SimFile),
 }
 

@@ -14,6 +14,8 @@
 //!
 //! So an executor sleeps over ready tasks for at most [`PERIOD`] on a busy node, [`PERIOD_MAX`] on
 //! a quiet one, and [`EXCUSED_MAX`] after a pause by the hypervisor.
+//!
+//! An executor on epoll has no such bug. It joins for the other result, [`shares_cpu`].
 
 use std::cell::RefCell;
 use std::fs::File;

@@ -8,11 +8,12 @@
 //! | [`rng_u64`] | random numbers, but not for keys |
 //! | [`sync`] | synchronisation between tasks of one core |
 //! | [`Buf`], [`BufMut`], [`stock_log_memory`] | buffers that are shared without copies |
-//! | [`File`], [`disk`] | files, through the core's own `io_uring` |
+//! | [`File`], [`disk`] | files, through the core's own `io_uring` or its threads |
 //! | [`Listener`], [`Stream`] | TCP and TLS |
 //! | [`off_core()`] | computations that would stall a core |
 //! | [`Mesh`], [`CoreId`] | requests and replies between cores |
 //! | [`run_node`], [`run_alone`], [`spawn_thread`] | starting executors |
+//! | [`choose_backend`], [`Backend`] | whether they run on `io_uring` or on epoll |
 //! | [`probe`], [`try_ring_memory`], [`resources()`] | what the machine allows |
 //! | `sim` | the simulated world, with the feature `sim` |
 //!
@@ -26,13 +27,17 @@
 //! `unsafe` is in: `buffer` (raw memory, and its address given to the kernel), `ring` (slots handed
 //! between threads), `uring` and `disk::real` (pointers given to the kernel), `real_task` (a pinned
 //! field), `net::real` (uninitialised receive space), `node`, `time`, `rng`, `dir_lock`,
-//! `affinity`, `off_core` and `probe` (libc calls).
+//! `affinity`, `off_core`, `epoll::alarm`, `disk::threaded`, `seccomp` and `probe` (libc calls).
 
 mod affinity;
 mod atomics;
+mod backend;
 pub mod buffer;
 mod dir_lock;
 pub mod disk;
+mod doorbell;
+mod epoll;
+mod file_threads;
 mod heartbeat;
 mod mesh;
 mod net;
@@ -48,6 +53,9 @@ mod ring_memory;
 #[cfg(test)]
 mod ring_tests;
 mod rng;
+mod scheduler;
+#[cfg(any(test, feature = "sim"))]
+pub mod seccomp;
 #[cfg(any(test, feature = "sim"))]
 pub mod sim;
 #[cfg(not(any(test, feature = "sim")))]
@@ -62,6 +70,7 @@ mod time;
 mod timers;
 mod uring;
 
+pub use backend::{Backend, BackendChoice, choose_backend, chosen_backend};
 pub use buffer::{
     BLOCK_BYTES, Buf, BufMut, LOG_PIECE_BYTES, log_memory_is_short, stock_log_memory,
 };

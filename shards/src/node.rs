@@ -8,7 +8,10 @@ use std::time::Duration;
 
 use glommio::{LocalExecutor, LocalExecutorBuilder, Placement};
 
-use crate::affinity::{cpus_of, unpin};
+use crate::affinity::{cpus_of, pin, unpin};
+use crate::backend::{Backend, chosen_backend};
+use crate::epoll::EpollExecutor;
+use crate::file_threads::FileThreads;
 use crate::heartbeat::{self, FirstPoll};
 use crate::mesh::{CoreId, Mesh, mesh_seeds};
 use crate::ring_memory::patiently;
@@ -85,7 +88,7 @@ where
     F: Future<Output = T> + 'static,
 {
     heartbeat::start();
-    let cpus = online_cpus();
+    let (cpus, backend) = (online_cpus(), chosen_backend().backend);
     let (started, all_started) = mpsc::channel();
     let mut threads = Vec::new();
     for (core, seed) in mesh_seeds::<Q, R>(plan.cores).into_iter().enumerate() {
@@ -99,14 +102,14 @@ where
         let thread = thread::Builder::new()
             .name(format!("core-{core}"))
             .spawn(move || {
-                let (executor, sockets) = (executor(&placement)?, Sockets::new()?);
+                let executor = CoreExecutor::new(backend, &placement)?;
                 let report = started.send(());
                 drop(started);
                 if report.is_err() || may_go.recv().is_err() {
                     // Another core could not start, and reports the reason.
                     return Ok(None);
                 }
-                Ok(Some(run_on(&executor, sockets, spin, async move {
+                Ok(Some(executor.run(spin, async move {
                     let mesh = seed.grow();
                     let (core, end) = (mesh.core(), mesh.clone());
                     let result = body(CoreContext { core, cores, mesh }).await;
@@ -146,11 +149,17 @@ where
 /// # Errors
 /// [`StartFailed`].
 pub fn run_alone<T: 'static>(future: impl Future<Output = T>) -> Result<T, StartFailed> {
+    run_alone_on(chosen_backend().backend, future)
+}
+
+pub(crate) fn run_alone_on<T>(
+    backend: Backend,
+    future: impl Future<Output = T>,
+) -> Result<T, StartFailed> {
     heartbeat::start();
-    let failed = |error| StartFailed::new(0, &error);
-    let executor = executor(&Placement::Unbound).map_err(failed)?;
-    let sockets = Sockets::new().map_err(failed)?;
-    Ok(run_on(&executor, sockets, Duration::ZERO, future))
+    let executor = CoreExecutor::new(backend, &Placement::Unbound);
+    let executor = executor.map_err(|error| StartFailed::new(0, &error))?;
+    Ok(executor.run(Duration::ZERO, future))
 }
 
 /// Runs a future on a new thread with an executor of its own. The thread may use every CPU of the
@@ -190,30 +199,56 @@ pub(crate) fn executor(placement: &Placement) -> io::Result<LocalExecutor> {
     })
 }
 
-fn run_on<T>(
-    executor: &LocalExecutor,
-    sockets: Sockets,
-    spin: Duration,
-    future: impl Future<Output = T>,
-) -> T {
-    let first_poll = FirstPoll::awaited();
-    executor.run(async move {
-        drop(first_poll);
-        Uring::begin();
-        create_queues();
-        timers::start();
-        sockets.start();
-        spin::start(spin);
-        heartbeat::join().await;
-        let result = future.await;
-        spin::end().await;
-        Sockets::end().await;
-        timers::end().await;
-        Uring::give_up().await;
-        // Call this last: the calls above need an executor that does not oversleep.
-        heartbeat::leave();
-        result
-    })
+/// An executor of either backend that has not run yet.
+enum CoreExecutor {
+    Uring(LocalExecutor, Sockets),
+    Epoll(EpollExecutor),
+}
+
+impl CoreExecutor {
+    fn new(backend: Backend, placement: &Placement) -> io::Result<CoreExecutor> {
+        if backend == Backend::Uring {
+            return Ok(CoreExecutor::Uring(executor(placement)?, Sockets::new()?));
+        }
+        if let Placement::Fixed(cpu) = placement {
+            pin(*cpu)?;
+        }
+        EpollExecutor::new().map(CoreExecutor::Epoll)
+    }
+
+    fn run<T>(self, spin: Duration, future: impl Future<Output = T>) -> T {
+        // On the heap, so that the futures around it stay small.
+        let future = Box::pin(future);
+        match self {
+            CoreExecutor::Epoll(executor) => executor.run(first_task(spin, future)),
+            CoreExecutor::Uring(executor, sockets) => {
+                let first_poll = FirstPoll::awaited();
+                executor.run(async move {
+                    drop(first_poll);
+                    Uring::begin();
+                    create_queues();
+                    sockets.start();
+                    first_task(spin, future).await
+                })
+            }
+        }
+    }
+}
+
+/// Awaits `future` between the start and the end of the parts of an executor.
+async fn first_task<T>(spin: Duration, future: impl Future<Output = T>) -> T {
+    timers::start();
+    spin::start(spin);
+    heartbeat::join().await;
+    let result = future.await;
+    spin::end().await;
+    Sockets::end().await;
+    timers::end().await;
+    Uring::give_up().await;
+    FileThreads::end();
+    // Call this last: the calls above need an executor that does not oversleep.
+    heartbeat::leave();
+    result
 }
 
 /// The CPUs that this process may use.

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-use io_uring::IoUring;
+use io_uring::{IoUring, Probe, opcode};
 
 /// Why `io_uring` is not available.
 #[derive(Debug, thiserror::Error)]
@@ -26,12 +26,20 @@ pub enum UringRefused {
     Other(io::Error),
 }
 
-/// Tries to create a small ring.
+/// Tries each system call of `io_uring` on a small ring, because a filter may refuse any of them.
 ///
 /// # Errors
 /// [`UringRefused`], with the remedy.
 pub fn io_uring() -> Result<(), UringRefused> {
-    IoUring::new(8).map(drop).map_err(UringRefused::from)
+    let ring = IoUring::new(8)?;
+    let mut operations = Probe::new();
+    ring.submitter().register_probe(&mut operations)?;
+    ring.submit()?;
+    // The newest operation that files need.
+    if !operations.is_supported(opcode::UnlinkAt::CODE) {
+        return Err(io::Error::from_raw_os_error(libc::ENOSYS).into());
+    }
+    Ok(())
 }
 
 impl From<io::Error> for UringRefused {

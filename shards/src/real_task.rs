@@ -2,7 +2,8 @@
 //!
 //! glommio 0.12 leaks the memory of every task that is cancelled while it waits, because
 //! `JoinHandle::cancel` and `schedule` both count a reference. So tasks are never cancelled through
-//! glommio. They are asked to end, and then drop their future themselves.
+//! glommio. They are asked to end, and then drop their future themselves. Tasks on the epoll
+//! backend end in the same way.
 
 use std::cell::Cell;
 use std::fmt;
@@ -11,6 +12,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
+use crate::scheduler::{self, JoinHandle};
 use crate::spin::Turn;
 
 /// The state that a task and its handle share.
@@ -30,10 +32,35 @@ impl Cancellation {
     }
 }
 
+/// A task of either backend. Its value is `None` if it was cancelled.
+enum BackendTask<T> {
+    Glommio(glommio::Task<Option<T>>),
+    Scheduled(JoinHandle<Option<T>>),
+}
+
+impl<T> BackendTask<T> {
+    fn detach(self) {
+        if let BackendTask::Glommio(task) = self {
+            drop(task.detach());
+        }
+    }
+}
+
+impl<T> Future for BackendTask<T> {
+    type Output = Option<T>;
+
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<T>> {
+        match self.get_mut() {
+            BackendTask::Glommio(task) => Pin::new(task).poll(cx),
+            BackendTask::Scheduled(task) => Pin::new(task).poll(cx),
+        }
+    }
+}
+
 /// The handle of a task.
 pub(crate) struct RealTask<T> {
     /// `None` after the task was detached.
-    task: Option<glommio::Task<Option<T>>>,
+    task: Option<BackendTask<T>>,
     link: Rc<Cancellation>,
 }
 
@@ -53,13 +80,35 @@ impl<T: 'static> RealTask<T> {
             future,
         });
         RealTask {
-            task: Some(task),
+            task: Some(BackendTask::Glommio(task)),
+            link,
+        }
+    }
+
+    /// Runs a future with the scheduler of the epoll backend, in `queue` or in the caller's.
+    pub(crate) fn scheduled(
+        queue: Option<usize>,
+        background: bool,
+        future: impl Future<Output = T> + 'static,
+    ) -> RealTask<T> {
+        let link = Rc::new(Cancellation::default());
+        let run = Box::pin(Run {
+            link: Rc::clone(&link),
+            // The scheduler polls no task within the call that spawns it.
+            begun: true,
+            background,
+            future,
+        });
+        RealTask {
+            task: Some(BackendTask::Scheduled(scheduler::spawn(queue, run))),
             link,
         }
     }
 
     pub(crate) fn detach(mut self) {
-        drop(self.task.take().map(glommio::Task::detach));
+        if let Some(task) = self.task.take() {
+            task.detach();
+        }
     }
 
     pub(crate) async fn cancel(mut self) -> Option<T> {
@@ -86,7 +135,7 @@ impl<T> Drop for RealTask<T> {
     fn drop(&mut self) {
         if let Some(task) = self.task.take() {
             self.link.give_up();
-            drop(task.detach());
+            task.detach();
         }
     }
 }

@@ -2,7 +2,8 @@
 //!
 //! All sockets of a core are in one `epoll` set, and glommio watches only that set. If glommio
 //! watched each socket, every turn of its loop would cost time for each connection: it cancels a
-//! timer, and the kernel then searches all polls of the ring.
+//! timer, and the kernel then searches all polls of the ring. The executor on epoll sleeps in the
+//! set itself.
 //!
 //! The set reports changes only. So a task may wait only after its socket has said `WouldBlock`.
 
@@ -15,7 +16,7 @@ use std::time::Duration;
 
 use glommio::io::PollableFd;
 use mio::unix::SourceFd;
-use mio::{Events, Interest, Poll, Token};
+use mio::{Events, Interest, Poll, Registry, Token};
 use socket2::Socket;
 
 use crate::sync::Notify;
@@ -54,16 +55,27 @@ impl Sockets {
         })
     }
 
+    /// Lets the caller add something else to the set, with a token that no descriptor has.
+    pub(crate) fn with_set<T>(&self, add: impl FnOnce(&Registry) -> T) -> T {
+        add(self.set.borrow().registry())
+    }
+
     /// Makes these the sockets of this thread's executor. Called once, before its first task.
-    pub(crate) fn start(self) {
-        let set = PollableFd::new(self.set.borrow().as_raw_fd()).expect("on an executor");
+    pub(crate) fn adopt(self) -> Rc<Sockets> {
         let sockets = Rc::new(self);
         SOCKETS.set(Some(Rc::clone(&sockets)));
+        sockets
+    }
+
+    /// As [`Sockets::adopt`], and lets glommio watch the set.
+    pub(crate) fn start(self) {
+        let set = PollableFd::new(self.set.borrow().as_raw_fd()).expect("on an executor");
+        let sockets = self.adopt();
         WATCHER.set(Some(spawn_in(Queue::Foreground, async move {
             loop {
                 // After an error, a look does no harm. Without this task no client is served.
                 let _ = set.readable().await;
-                sockets.wake_ready();
+                sockets.wake_ready(Some(Duration::ZERO));
             }
         })));
     }
@@ -78,23 +90,25 @@ impl Sockets {
 
     /// Wakes the tasks of this core whose sockets are ready. Returns whether a socket was ready.
     pub(crate) fn wake_own() -> bool {
-        SOCKETS.with_borrow(|sockets| sockets.as_ref().is_some_and(|sockets| sockets.wake_ready()))
+        let look = |sockets: &Rc<Sockets>| sockets.wake_ready(Some(Duration::ZERO));
+        SOCKETS.with_borrow(|sockets| sockets.as_ref().is_some_and(look))
     }
 
-    fn wake_ready(&self) -> bool {
+    /// Waits up to `limit` for any event of the set, and wakes the tasks whose sockets are ready.
+    /// Returns whether a socket was ready.
+    pub(crate) fn wake_ready(&self, limit: Option<Duration>) -> bool {
         let mut events = self.events.borrow_mut();
-        let polled = self
-            .set
-            .borrow_mut()
-            .poll(&mut events, Some(Duration::ZERO));
+        let polled = self.set.borrow_mut().poll(&mut events, limit);
         if let Err(error) = polled {
             assert_eq!(error.kind(), io::ErrorKind::Interrupted, "epoll_wait");
             return false;
         }
+        let mut any = false;
         for event in &*events {
-            let Some(waiters) = self.waiters.borrow()[event.token().0].clone() else {
+            let Some(Some(waiters)) = self.waiters.borrow().get(event.token().0).cloned() else {
                 continue;
             };
+            any = true;
             if event.is_readable() || event.is_read_closed() || event.is_error() {
                 waiters.readers.notify_all();
             }
@@ -102,7 +116,7 @@ impl Sockets {
                 waiters.writers.notify_all();
             }
         }
-        !events.is_empty()
+        any
     }
 }
 

@@ -11,6 +11,7 @@
 //! glommio's own `spin_before_park` would look after every wake-up, so it is off. The task in this
 //! file runs when no other task of its queue is ready. It checks the mesh, the ring for files and
 //! the sockets directly. Now and then it lets glommio check its own rings and timers.
+//! On the epoll backend, it checks the threads for files, the mail and the timers instead.
 
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
@@ -20,11 +21,14 @@ use std::rc::Rc;
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
+use crate::file_threads::FileThreads;
 use crate::heartbeat;
+use crate::scheduler;
 use crate::sim::world;
 use crate::sockets::Sockets;
 use crate::task::{Queue, Task, spawn_in};
 use crate::time::{Instant, now};
+use crate::timers;
 use crate::uring::Uring;
 
 /// The time between two checks of the sockets, each of which is a system call. Another core often
@@ -142,8 +146,16 @@ pub fn look_for_work() -> bool {
         return false;
     }
     BUSY_LOOKED.set(Some(now()));
-    let completed = Uring::reap_own();
+    let completed = reap_files();
     Sockets::wake_own() || completed
+}
+
+/// Wakes the tasks whose operations on files have ended. Returns whether there were any.
+fn reap_files() -> bool {
+    if scheduler::is_running() {
+        return FileThreads::reap_own();
+    }
+    Uring::reap_own()
 }
 
 /// Records that work has come from outside of this core.
@@ -243,19 +255,30 @@ impl Spin {
     fn look_for(&self, time: Duration) -> bool {
         let began = now();
         loop {
-            if Uring::reap_own() || self.looks.borrow().iter().any(|look| look()) {
+            if reap_files() || self.looks.borrow().iter().any(|look| look()) {
                 return true;
             }
             if began.elapsed() >= time {
                 return false;
+            }
+            if scheduler::is_running() && FileThreads::are_working() {
+                // The thread whose job this core waits for may need this CPU.
+                std::thread::yield_now();
             }
             spin_loop();
         }
     }
 }
 
-/// Lets glommio check its rings once. A timer keeps it from sleeping.
+/// Lets glommio check its rings once. A timer keeps it from sleeping. On epoll, checks the same
+/// things directly.
 async fn glommio_looks() {
+    if scheduler::is_running() {
+        scheduler::take_own_mail();
+        timers::wake_own();
+        others_ran().await;
+        return;
+    }
     let mut timer = None;
     poll_fn(|cx| {
         if timer.is_some() {

@@ -8,6 +8,7 @@ use std::task::{Context, Poll, Waker};
 use glommio::{Latency, Shares, TaskQueueHandle};
 
 use crate::real_task::RealTask;
+use crate::scheduler;
 use crate::sim::{executor::SimTask, world};
 use crate::spin;
 
@@ -24,6 +25,9 @@ pub enum Queue {
     Scrub,
 }
 
+/// How busy queues divide the time of a core, in the order of [`Queue`].
+pub(crate) const SHARES: [usize; 4] = [1_000, 200, 100, 20];
+
 #[derive(Clone, Copy)]
 struct Queues {
     foreground: TaskQueueHandle,
@@ -36,24 +40,25 @@ thread_local! {
     static QUEUES: Cell<Option<Queues>> = const { Cell::new(None) };
 }
 
-/// Creates this executor's queues. Called once, before its first task.
+/// Creates glommio's queues. Called once, before the executor's first task.
 pub(crate) fn create_queues() {
     let executor = glommio::executor();
+    let shares = |queue: Queue| Shares::Static(SHARES[queue as usize]);
     let queues = Queues {
         // The queue that every executor has from the start, with 1,000 shares. Its first task runs
         // there, and so do the tasks that this one spawns.
         foreground: TaskQueueHandle::default(),
         cold_read: executor.create_task_queue(
-            Shares::Static(200),
+            shares(Queue::ColdRead),
             Latency::NotImportant,
             "cold-read",
         ),
         background: executor.create_task_queue(
-            Shares::Static(100),
+            shares(Queue::Background),
             Latency::NotImportant,
             "background",
         ),
-        scrub: executor.create_task_queue(Shares::Static(20), Latency::NotImportant, "scrub"),
+        scrub: executor.create_task_queue(shares(Queue::Scrub), Latency::NotImportant, "scrub"),
     };
     QUEUES.set(Some(queues));
 }
@@ -134,6 +139,10 @@ pub fn spawn<T: 'static>(future: impl Future<Output = T> + 'static) -> Task<T> {
     if let Some(world) = world::current() {
         return Task::simulated(world.spawn(None, future));
     }
+    if scheduler::is_running() {
+        let task = RealTask::scheduled(None, spin::in_background(), future);
+        return Task(TaskHandle::Real(task));
+    }
     Task(TaskHandle::Real(RealTask::new(
         spin::in_background(),
         future,
@@ -163,6 +172,11 @@ pub fn spawn_in<T: 'static>(queue: Queue, future: impl Future<Output = T> + 'sta
     if let Some(world) = world::current() {
         return Task::simulated(world.spawn(Some(queue), future));
     }
+    let background = queue != Queue::Foreground;
+    if scheduler::is_running() {
+        let task = RealTask::scheduled(Some(queue as usize), background, future);
+        return Task(TaskHandle::Real(task));
+    }
     let Some(queues) = QUEUES.get() else {
         return spawn(future);
     };
@@ -172,7 +186,6 @@ pub fn spawn_in<T: 'static>(queue: Queue, future: impl Future<Output = T> + 'sta
         Queue::Background => queues.background,
         Queue::Scrub => queues.scrub,
     };
-    let background = queue != Queue::Foreground;
     Task(TaskHandle::Real(RealTask::new(
         background,
         future,
@@ -191,12 +204,18 @@ pub async fn yield_if_needed() {
         }
         return;
     }
+    if scheduler::is_running() {
+        if scheduler::slice_is_over() {
+            yield_once().await;
+        }
+        return;
+    }
     glommio::yield_if_needed().await;
 }
 
 /// Lets every other ready task run once.
 pub async fn yield_now() {
-    if world::current().is_some() {
+    if world::current().is_some() || scheduler::is_running() {
         return yield_once().await;
     }
     glommio::executor().yield_now().await;

@@ -1,4 +1,5 @@
-//! The timers of one core, which share a single timer of glommio.
+//! The timers of one core, which share a single timer of glommio, or the alarm of the executor on
+//! epoll.
 //!
 //! glommio 0.12 keeps an entry for each time that a timer was polled, until the timer would have
 //! fired, and checks all entries in each turn of its loop. A broker has several timers for each of
@@ -12,6 +13,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use crate::scheduler;
 use crate::sync::Notify;
 use crate::task::{Queue, Task, spawn_in};
 use crate::time::{Instant, now};
@@ -78,7 +80,15 @@ impl Timers {
 pub(crate) fn start() {
     let timers = Rc::new(Timers::default());
     TIMERS.set(Some(Rc::clone(&timers)));
-    DRIVER.set(Some(spawn_in(Queue::Foreground, drive(timers))));
+    // The executor on epoll calls `wake_own` itself.
+    if !scheduler::is_running() {
+        DRIVER.set(Some(spawn_in(Queue::Foreground, drive(timers))));
+    }
+}
+
+/// Wakes the tasks of this core that are due. Returns when the next one is due.
+pub(crate) fn wake_own() -> Option<Instant> {
+    TIMERS.with_borrow(|timers| timers.as_ref()?.wake_due(now()))
 }
 
 /// Stops the timers, because the executor of this thread is about to end.

@@ -11,6 +11,15 @@ use streambus_shards::{
     sleep, spawn, timeout, yield_now,
 };
 
+#[expect(dead_code, unreachable_pub, reason = "other tests use the rest of it")]
+#[path = "../src/seccomp.rs"]
+mod seccomp;
+
+#[test]
+fn these_tests_pass_where_io_uring_is_forbidden() {
+    seccomp::pass_without_io_uring(&["timeout_", "a_busy_core_", "cores_flood_", "a_request_"]);
+}
+
 /// Counts the cores that still send requests. A core must serve until there are none.
 #[derive(Clone)]
 struct Callers(Arc<AtomicUsize>);

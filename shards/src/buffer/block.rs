@@ -13,6 +13,8 @@ use std::rc::Rc;
 use io_uring::opcode;
 
 use super::BLOCK_BYTES;
+use crate::file_threads::FileThreads;
+use crate::scheduler;
 use crate::sim::world;
 use crate::task::{Queue, spawn_in};
 use crate::uring::Uring;
@@ -170,10 +172,13 @@ impl Drop for Block {
             raw: self.raw,
             capacity: self.capacity,
         };
-        if self.capacity > LARGEST_POOLED
-            && let Some(uring) = Uring::existing()
-        {
+        if self.capacity <= LARGEST_POOLED {
+            return;
+        }
+        if let Some(uring) = Uring::existing() {
             spawn_in(Queue::Background, empty(uring, freed)).detach();
+        } else if FileThreads::exist() {
+            spawn_in(Queue::Background, FileThreads::run(move || drop(freed))).detach();
         }
     }
 }
@@ -183,6 +188,9 @@ struct SpareMemory {
     raw: Raw,
     capacity: usize,
 }
+
+// SAFETY: as a Block, it is a plain owned allocation.
+unsafe impl Send for SpareMemory {}
 
 impl Drop for SpareMemory {
     fn drop(&mut self) {
@@ -239,8 +247,12 @@ pub async fn stock_log_memory(pieces: usize) {
     }
 }
 
-/// Lets a kernel thread touch all pages of `block`.
+/// Lets another thread touch all pages of `block`.
 async fn populate(block: Block) -> io::Result<()> {
+    if scheduler::is_running() {
+        let (touched, _) = FileThreads::run(move || (touch(&block), block)).await;
+        return touched;
+    }
     let uring = Uring::current().await?;
     let len = libc::off_t::try_from(block.capacity).expect("a piece");
     let entry = opcode::Madvise::new(block.start().cast(), len, libc::MADV_POPULATE_WRITE).build();
@@ -248,6 +260,16 @@ async fn populate(block: Block) -> io::Result<()> {
     // and nothing else refers to the block.
     let (touched, _) = unsafe { uring.run(entry, block).await };
     touched.map(drop)
+}
+
+/// Touches all pages of `block` on this thread.
+fn touch(block: &Block) -> io::Result<()> {
+    let start = block.raw.start.as_ptr().cast();
+    // SAFETY: the block owns these pages, and the advice changes none of their bytes.
+    match unsafe { libc::madvise(start, block.capacity, libc::MADV_POPULATE_WRITE) } {
+        0 => Ok(()),
+        _ => Err(io::Error::last_os_error()),
+    }
 }
 
 #[cfg(test)]
@@ -267,8 +289,9 @@ mod tests {
         unsafe { usage.assume_init() }.ru_minflt
     }
 
-    /// Counts the page faults caused by filling `pieces` pieces of log memory.
-    fn faults_of_filling(pieces: usize) -> i64 {
+    /// Counts the page faults caused by filling `pieces` pieces of log memory. Returns the pieces
+    /// too, because they must not come back from the pool.
+    fn faults_of_filling(pieces: usize) -> (i64, Vec<BufMut>) {
         let mut filled: Vec<BufMut> = (0..pieces)
             .map(|_| BufMut::with_capacity(LOG_PIECE_BYTES))
             .collect();
@@ -277,9 +300,7 @@ mod tests {
             piece.put_zeros(LOG_PIECE_BYTES);
         }
         let after = faults();
-        // It is not to come back from the pool.
-        filled.into_iter().for_each(std::mem::forget);
-        after - before
+        (after - before, filled)
     }
 
     #[test]
@@ -290,11 +311,11 @@ mod tests {
         crate::keep_large_allocations();
         let outcome = run_alone(async {
             let pages = i64::try_from(PIECES * LOG_PIECE_BYTES / BLOCK_BYTES).expect("some");
-            let new = faults_of_filling(PIECES);
+            let (new, _held) = faults_of_filling(PIECES);
             assert!(log_memory_is_short(1));
             stock_log_memory(PIECES).await;
             assert!(!log_memory_is_short(PIECES) && log_memory_is_short(PIECES + 1));
-            let stocked = faults_of_filling(PIECES);
+            let (stocked, _held) = faults_of_filling(PIECES);
             assert!(log_memory_is_short(1), "all of it was taken");
             (new, stocked, pages)
         });
@@ -307,13 +328,14 @@ mod tests {
     #[test]
     fn large_memory_goes_back() {
         // Proves that a mapping is gone after a while, once on a core with a ring and once on one
-        // without.
+        // without. On epoll, a core always has a thread for it.
         use std::os::unix::fs::FileExt;
         const MARK: [u8; 12] = *b"large memory";
         let outcome = run_alone(async {
             let memory = std::fs::File::open("/proc/self/mem").expect("Linux has it");
             for with_ring in [false, true] {
-                if with_ring {
+                let on_epoll = scheduler::is_running();
+                if with_ring && !on_epoll {
                     Uring::current().await.expect("a ring");
                 }
                 let mut large = BufMut::with_capacity(8 * LOG_PIECE_BYTES);
@@ -327,7 +349,10 @@ mod tests {
                 };
                 assert!(is_mapped());
                 drop(large);
-                assert!(with_ring || !is_mapped(), "nobody else would do it");
+                assert!(
+                    with_ring || on_epoll || !is_mapped(),
+                    "nobody else would do it"
+                );
                 while is_mapped() {
                     crate::sleep(std::time::Duration::from_millis(1)).await;
                 }

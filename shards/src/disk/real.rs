@@ -1,19 +1,28 @@
-//! File operations of the kernel, through the core's own ring.
+//! File operations of the kernel, through the core's own ring. On the epoll backend, each goes to
+//! `threaded` instead.
 
 use std::ffi::CString;
+use std::fs::File;
 use std::io;
-use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
+use std::os::fd::{AsRawFd, FromRawFd, RawFd};
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use io_uring::{opcode, types};
 
-use super::OpenOptions;
+use super::{OpenOptions, threaded};
 use crate::buffer::{Buf, BufMut};
+use crate::scheduler;
 use crate::uring::Uring;
 
 const HERE: types::Fd = types::Fd(libc::AT_FDCWD);
+/// The permissions of a new file.
+const MODE: u32 = 0o644;
+
+/// An open file. The jobs of `threaded` share it.
+pub(super) type RealFile = Arc<File>;
 
 fn c_path(path: &Path) -> io::Result<CString> {
     CString::new(path.as_os_str().as_bytes())
@@ -25,11 +34,11 @@ async fn uring() -> io::Result<Rc<Uring>> {
     Uring::current().await.map_err(no_ring)
 }
 
-fn fd(file: &OwnedFd) -> types::Fd {
+fn fd(file: &RealFile) -> types::Fd {
     types::Fd(file.as_raw_fd())
 }
 
-pub(super) async fn open(path: &Path, options: OpenOptions) -> io::Result<OwnedFd> {
+pub(super) async fn open(path: &Path, options: OpenOptions) -> io::Result<RealFile> {
     let mut flags = libc::O_CLOEXEC;
     flags |= if options.write {
         libc::O_RDWR
@@ -44,25 +53,31 @@ pub(super) async fn open(path: &Path, options: OpenOptions) -> io::Result<OwnedF
     flags |= if options.create_new { libc::O_EXCL } else { 0 };
     flags |= if options.direct { libc::O_DIRECT } else { 0 };
     flags |= if options.dsync { libc::O_DSYNC } else { 0 };
+    if scheduler::is_running() {
+        return threaded::open(path, flags, MODE).await.map(Arc::new);
+    }
     let name = c_path(path)?;
     let entry = opcode::OpenAt::new(HERE, name.as_ptr())
         .flags(flags)
-        .mode(0o644)
+        .mode(MODE)
         .build();
     // SAFETY: the entry points into the CString's heap memory, which the ring keeps.
     let (opened, _) = unsafe { uring().await?.run(entry, name).await };
     let opened = RawFd::try_from(opened?).expect("descriptors are small");
     // SAFETY: the kernel just gave us this descriptor, and nobody else knows it.
-    Ok(unsafe { OwnedFd::from_raw_fd(opened) })
+    Ok(Arc::new(unsafe { File::from_raw_fd(opened) }))
 }
 
 /// Reads up to `want` bytes into the free space of `buf`, which must have that much.
 pub(super) async fn read(
-    file: &OwnedFd,
+    file: &RealFile,
     position: u64,
     want: usize,
     mut buf: BufMut,
 ) -> (io::Result<usize>, BufMut) {
+    if scheduler::is_running() {
+        return threaded::read(file, position, want, buf).await;
+    }
     let start = buf.spare_mut().as_mut_ptr();
     let len = u32::try_from(want).expect("a piece");
     let entry = opcode::Read::new(fd(file), start, len)
@@ -76,7 +91,10 @@ pub(super) async fn read(
     unsafe { ring.run(entry, buf).await }
 }
 
-pub(super) async fn write(file: &OwnedFd, position: u64, bytes: Buf) -> io::Result<usize> {
+pub(super) async fn write(file: &RealFile, position: u64, bytes: Buf) -> io::Result<usize> {
+    if scheduler::is_running() {
+        return threaded::write(file, position, bytes).await;
+    }
     let len = u32::try_from(bytes.len()).expect("a write is below 4 GiB");
     let entry = opcode::Write::new(fd(file), bytes.as_ptr(), len)
         .offset(position)
@@ -88,10 +106,13 @@ pub(super) async fn write(file: &OwnedFd, position: u64, bytes: Buf) -> io::Resu
 
 /// Writes, and syncs with the same call if everything was written. Returns both results.
 pub(super) async fn write_and_sync(
-    file: &OwnedFd,
+    file: &RealFile,
     position: u64,
     bytes: Buf,
 ) -> (io::Result<usize>, io::Result<()>) {
+    if scheduler::is_running() {
+        return threaded::write_and_sync(file, position, bytes).await;
+    }
     let len = u32::try_from(bytes.len()).expect("a write is below 4 GiB");
     let write = opcode::Write::new(fd(file), bytes.as_ptr(), len)
         .offset(position)
@@ -109,7 +130,10 @@ pub(super) async fn write_and_sync(
     (written, synced.map(drop))
 }
 
-pub(super) async fn datasync(file: &OwnedFd) -> io::Result<()> {
+pub(super) async fn datasync(file: &RealFile) -> io::Result<()> {
+    if scheduler::is_running() {
+        return threaded::datasync(file).await;
+    }
     let entry = opcode::Fsync::new(fd(file))
         .flags(types::FsyncFlags::DATASYNC)
         .build();
@@ -120,20 +144,26 @@ pub(super) async fn datasync(file: &OwnedFd) -> io::Result<()> {
 
 pub(super) async fn sync_dir(path: &Path) -> io::Result<()> {
     let directory = open(path, OpenOptions::default()).await?;
+    if scheduler::is_running() {
+        return threaded::sync(&directory).await;
+    }
     let entry = opcode::Fsync::new(fd(&directory)).build();
     // SAFETY: the entry points to nothing.
     let (result, ()) = unsafe { uring().await?.run(entry, ()).await };
     result.map(drop)
 }
 
-pub(super) async fn allocate(file: &OwnedFd, len: u64) -> io::Result<()> {
+pub(super) async fn allocate(file: &RealFile, len: u64) -> io::Result<()> {
+    if scheduler::is_running() {
+        return threaded::allocate(file, len).await;
+    }
     let entry = opcode::Fallocate::new(fd(file), len).build();
     // SAFETY: the entry points to nothing.
     let (result, ()) = unsafe { uring().await?.run(entry, ()).await };
     result.map(drop)
 }
 
-pub(super) fn len(file: &OwnedFd) -> io::Result<u64> {
+pub(super) fn len(file: &RealFile) -> io::Result<u64> {
     // `fstat` of an open file does not access the disk.
     let mut stat = std::mem::MaybeUninit::<libc::stat>::uninit();
     // SAFETY: the descriptor is open and `stat` is room for the answer.
@@ -145,7 +175,7 @@ pub(super) fn len(file: &OwnedFd) -> io::Result<u64> {
     Ok(u64::try_from(stat.st_size).unwrap_or(0))
 }
 
-pub(super) fn set_len(file: &OwnedFd, len: u64) -> io::Result<()> {
+pub(super) fn set_len(file: &RealFile, len: u64) -> io::Result<()> {
     let len = libc::off_t::try_from(len).expect("file sizes fit off_t");
     // SAFETY: plain call on an open descriptor.
     if unsafe { libc::ftruncate(file.as_raw_fd(), len) } != 0 {
@@ -155,6 +185,9 @@ pub(super) fn set_len(file: &OwnedFd, len: u64) -> io::Result<()> {
 }
 
 pub(super) async fn remove_file(path: &Path) -> io::Result<()> {
+    if scheduler::is_running() {
+        return threaded::remove_file(path).await;
+    }
     let name = c_path(path)?;
     let entry = opcode::UnlinkAt::new(HERE, name.as_ptr()).build();
     // SAFETY: the entry points into the CString's heap memory, which the ring keeps.
@@ -163,6 +196,9 @@ pub(super) async fn remove_file(path: &Path) -> io::Result<()> {
 }
 
 pub(super) async fn rename(from: &Path, to: &Path) -> io::Result<()> {
+    if scheduler::is_running() {
+        return threaded::rename(from, to).await;
+    }
     let names = (c_path(from)?, c_path(to)?);
     let entry = opcode::RenameAt::new(HERE, names.0.as_ptr(), HERE, names.1.as_ptr()).build();
     // SAFETY: the entry points into the CStrings' heap memory, which the ring keeps.
