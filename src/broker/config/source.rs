@@ -243,8 +243,13 @@ fn read_value(value: &Spanned<DeValue<'_>>) -> Raw {
 }
 
 fn read_variable((name, value): &(String, String)) -> Option<Assignment> {
+    let path = variables::path_of(name)?;
+    // Kubernetes fills this variable from the zone of the machine, and leaves it empty without one.
+    if path == "node.rack" && value.is_empty() {
+        return None;
+    }
     Some(Assignment {
-        path: variables::path_of(name)?,
+        path,
         raw: Raw::Text(value.clone()),
         origin: Origin::Variable(name.clone()),
     })

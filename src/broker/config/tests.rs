@@ -35,6 +35,17 @@ fn error_of(sources: &Sources) -> String {
 }
 
 #[test]
+fn an_empty_variable_for_the_rack_counts_as_unset() {
+    // Proves that the file's value stays, and that other empty variables are still refused.
+    let mut sources = file("[node]\nrack = \"a\"\n");
+    sources.variables = vec![variable("STREAMBUS_NODE__RACK", "")];
+    let rack = load(&sources).unwrap().config.node.rack;
+    assert_eq!(rack.as_deref(), Some("a"));
+    sources.variables = vec![variable("STREAMBUS_DATA__DIR", "")];
+    assert!(error_of(&sources).contains("STREAMBUS_DATA__DIR"));
+}
+
+#[test]
 fn no_source_gives_the_defaults() {
     // Proves: defaults pass every bound and relation, and an empty environment changes nothing.
     let loaded = load(&Sources::default()).unwrap();
