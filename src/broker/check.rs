@@ -5,8 +5,9 @@
 use std::net::UdpSocket;
 use std::path::{Path, PathBuf};
 
+use streambus_shards::probe::UringRefused;
 use streambus_shards::{
-    BLOCK_BYTES, BufMut, File, OpenOptions, disk, now, probe, run_alone, try_ring_memory,
+    BLOCK_BYTES, Backend, BufMut, File, OpenOptions, choose_backend, disk, now, probe, run_alone,
 };
 
 use streambus_security::{NodeSecurity, advice};
@@ -78,17 +79,17 @@ impl Finding {
     }
 }
 
-/// Runs all checks for the data directory `data_dir` and the given number of executors.
-pub fn run(data_dir: &Path, executors: usize) -> Vec<Finding> {
-    let uring = io_uring();
-    let allowed = uring.verdict != Verdict::Fail;
-    let mut findings = vec![kernel(&probe::kernel_release()), uring];
-    if allowed {
-        findings.push(memlock(
-            probe::memlock_bytes(),
-            try_ring_memory(executors).is_ok(),
-        ));
-    }
+/// Runs all checks for the data directory `data_dir`, the given number of executors, and the
+/// backend that the settings demand.
+pub fn run(data_dir: &Path, executors: usize, wanted: Option<Backend>) -> Vec<Finding> {
+    let chosen = choose_backend(wanted, executors);
+    let allowed = chosen.is_ok();
+    let refusal = match &chosen {
+        Ok(choice) => choice.refusal.as_ref(),
+        Err(refused) => Some(refused),
+    };
+    let mut findings = vec![kernel(&probe::kernel_release())];
+    findings.extend(io_uring(wanted, refusal));
     // As a start does, before it counts them.
     findings.push(open_files(probe::raise_open_files()));
     findings.push(governor(probe::cpu_governor().as_deref()));
@@ -221,18 +222,28 @@ fn kernel(release: &str) -> Finding {
     Finding::new("kernel", release, (version < KERNEL_MIN).then_some(old))
 }
 
-fn io_uring() -> Finding {
-    match probe::io_uring() {
-        Ok(()) => Finding::new("io_uring", "allowed", None),
-        Err(refused) => Finding::new(
-            "io_uring",
-            refused.to_string(),
-            Some((
-                Verdict::Fail,
-                "allow it: seccomp profile, kernel.io_uring_disabled=0, or memlock limit",
-            )),
-        ),
+/// Whether `io_uring` is allowed, and if so, whether its rings fit the locked memory.
+fn io_uring(wanted: Option<Backend>, refusal: Option<&UringRefused>) -> Vec<Finding> {
+    let finding = |found: &str, judged| Finding::new("io_uring", found, judged);
+    if wanted == Some(Backend::Epoll) {
+        return vec![finding("not used, because node.io is epoll", None)];
     }
+    let allowed = finding("allowed", None);
+    let mut findings = match refusal {
+        None => vec![allowed, memlock(probe::memlock_bytes(), true)],
+        Some(UringRefused::Memlock(_, bytes)) => vec![allowed, memlock(*bytes, false)],
+        Some(refused) => {
+            let remedy =
+                "allow it (seccomp profile, kernel.io_uring_disabled=0), or set node.io=epoll";
+            vec![finding(&refused.to_string(), Some((Verdict::Fail, remedy)))]
+        }
+    };
+    let is_failed = |finding: &&mut Finding| finding.verdict == Verdict::Fail;
+    if let (None, Some(failed)) = (wanted, findings.iter_mut().find(is_failed)) {
+        failed.verdict = Verdict::Warn;
+        failed.found = format!("a node falls back to epoll; {}", failed.found);
+    }
+    findings
 }
 
 fn memlock(bytes: u64, rings_fit: bool) -> Finding {
@@ -545,7 +556,7 @@ mod tests {
     fn a_check_leaves_nothing_behind() {
         // Proves: neither the data directory nor the probe file exists after it.
         let parent = tempfile::tempdir().unwrap();
-        let findings = run(&parent.path().join("not/there"), 1);
+        let findings = run(&parent.path().join("not/there"), 1, None);
         assert_eq!(std::fs::read_dir(parent.path()).unwrap().count(), 0);
         assert!(
             findings

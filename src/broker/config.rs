@@ -4,7 +4,9 @@
 //! Which settings there are stands in `src/settings`.
 
 use streambus_settings::Config;
+use streambus_settings::node::NodeIo;
 use streambus_settings::storage::{CommitSync, StorageConfig};
+use streambus_shards::{Backend, choose_backend};
 use streambus_storage::{LaneConfig, SyncMode};
 
 mod check;
@@ -24,6 +26,30 @@ pub use source::{FlagSetting, Origin, SettingsFile, Sources};
 /// The number of threads with an executor: the cores, and in a cluster the control thread.
 pub fn executor_count(config: &Config) -> usize {
     CorePlan::here(&config.node).cores + usize::from(config.cluster.address.is_some())
+}
+
+/// The backend that `node.io` demands. `None` leaves the choice open.
+pub fn wanted_backend(config: &Config) -> Option<Backend> {
+    match config.node.io {
+        NodeIo::Auto => None,
+        NodeIo::Uring => Some(Backend::Uring),
+        NodeIo::Epoll => Some(Backend::Epoll),
+    }
+}
+
+/// Sets the backend of this process by `node.io`, for this many executors. Logs a fallback.
+///
+/// # Errors
+/// A line with the remedy, if `io_uring` is demanded and not available.
+pub fn choose_io(config: &Config, executors: usize) -> Result<(), String> {
+    let choice = choose_backend(wanted_backend(config), executors)
+        .map_err(|refused| format!("{refused}; or set node.io=auto, which falls back to epoll"))?;
+    if let Some(refused) = &choice.refusal {
+        tracing::warn!(
+            "the node falls back to epoll, which is slower but equally durable; {refused}; or set node.io=epoll to accept that"
+        );
+    }
+    Ok(())
 }
 
 /// What each lane is opened with.

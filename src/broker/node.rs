@@ -15,7 +15,7 @@ use streambus_security::{NodeSecurity, ServerTls, advice};
 use streambus_settings::security::{AuditOutput, WhenFull};
 use streambus_shards::{
     NodePlan, abort_on_panic, catch_stop_signals, keep_large_allocations, now, probe, run_alone,
-    run_node, try_ring_memory, watch_stop,
+    run_node, watch_stop,
 };
 use streambus_telemetry::audit::{AuditLines, audit_queue};
 use streambus_telemetry::{Health, Registry};
@@ -33,7 +33,7 @@ pub use self::listeners::{TakenAddresses, take_listeners};
 use self::prepare::refuse_in_use;
 pub use self::prepare::{LANE_PREFIX, METADATA_DIR, PreparedNode, Start, Surroundings, prepare};
 pub use self::repair::{mark_repaired, repair_lane};
-use crate::config::{CorePlan, executor_count};
+use crate::config::{CorePlan, choose_io, executor_count};
 use crate::kafka::Guard;
 use streambus_metadata::{Image, Versions};
 use streambus_settings::Config;
@@ -156,12 +156,10 @@ pub fn run(
     let began = now();
     abort_on_panic();
     keep_large_allocations();
-    probe::io_uring().map_err(|refused| NodeError::Machine(refused.to_string()))?;
     config.limits.connections_max = connections_within(probe::raise_open_files(), &config.limits)?;
     catch_stop_signals().map_err(|failed| NodeError::Machine(failed.to_string()))?;
     let CorePlan { cores, pin, .. } = CorePlan::here(&config.node);
-    try_ring_memory(executor_count(&config))
-        .map_err(|refused| NodeError::Machine(refused.to_string()))?;
+    choose_io(&config, executor_count(&config)).map_err(NodeError::Machine)?;
     // If the same broker is started twice, its ports are in use too. The error should name the
     // directory, so check it first.
     refuse_in_use(&PathBuf::from(&config.data.dir))?;

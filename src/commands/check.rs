@@ -37,7 +37,11 @@ pub(crate) fn run(check: &Check) -> ExitCode {
         Err(line) => return outcome(Err(line)),
     };
     let config = &loaded.config;
-    let mut findings = check::run(Path::new(&config.data.dir), config::executor_count(config));
+    let mut findings = check::run(
+        Path::new(&config.data.dir),
+        config::executor_count(config),
+        config::wanted_backend(config),
+    );
     findings.extend(check::resources(&config::CorePlan::here(&config.node)));
     findings.extend(check::listeners(config));
     findings.extend(check::security(config));

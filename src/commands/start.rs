@@ -13,7 +13,7 @@ use streambus_cli::{
     program,
 };
 use streambus_settings::node::{Advertise, LogFormat};
-use streambus_shards::catch_stop_signals;
+use streambus_shards::{catch_stop_signals, chosen_backend};
 use streambus_telemetry::logs;
 
 use super::settings::SettingFlags;
@@ -89,8 +89,9 @@ impl StartCommand {
         loaded.log_warnings();
         let plan = CorePlan::here(&config.node);
         let ready = Box::new(move |ready| {
+            let io = chosen_backend().to_string();
             // Nobody reads standard output: no reason to stop serving.
-            let _ = print(&banner(&ready, &plan, &program()));
+            let _ = print(&banner(&ready, &plan, &io, &program()));
         });
         let ran = node::run(
             config,
@@ -133,8 +134,8 @@ fn start_services(
 
 /// What a node that serves says to whoever started it.
 ///
-/// `program` is what it was called by.
-fn banner(ready: &Ready, plan: &CorePlan, program: &str) -> String {
+/// `io` names its backend. `program` is what it was called by.
+fn banner(ready: &Ready, plan: &CorePlan, io: &str, program: &str) -> String {
     let mut out = format!(
         "StreamBus {} is ready after {} ms: {}, {}, cluster {}\n",
         env!("CARGO_PKG_VERSION"),
@@ -145,6 +146,7 @@ fn banner(ready: &Ready, plan: &CorePlan, program: &str) -> String {
     );
     let _ = writeln!(out, "  cpus      {}", plan.cpus_in_words());
     let _ = writeln!(out, "  ram       {}", plan.memory_in_words());
+    let _ = writeln!(out, "  io        {io}");
     let _ = writeln!(out, "  data      {}", ready.data_dir.display());
     let _ = writeln!(
         out,
@@ -259,6 +261,7 @@ mod tests {
             "StreamBus {} is ready after 12 ms: 5 cores, 5 lanes, cluster c1\n  \
              cpus      64 CPUs with a quota of 5; 5 cores, not pinned\n  \
              ram       8192 MiB, the limit of the control group\n  \
+             io        epoll\n  \
              data      ./streambus-data\n  \
              memory    up to 3.5 GiB for records under load, 100 MiB of it for what tables have (storage.memtables_kept_bytes, for each lane)\n  \
              kafka     0.0.0.0:9092 (main, cores at 10092, 10093, 10094, 10095, ...)\n  \
@@ -273,12 +276,14 @@ mod tests {
             memory_is_limited: true,
         };
         let plan = CorePlan::new(&NodeConfig::default(), 64, container);
-        assert_eq!(banner(&ready, &plan, "./streambus"), wanted);
+        assert_eq!(banner(&ready, &plan, "epoll", "./streambus"), wanted);
         let alone = Ready {
             cores: 1,
             lanes: 1,
             ..ready
         };
-        assert!(banner(&alone, &plan, "./streambus").contains(": 1 core, 1 lane, cluster"));
+        assert!(
+            banner(&alone, &plan, "epoll", "./streambus").contains(": 1 core, 1 lane, cluster")
+        );
     }
 }

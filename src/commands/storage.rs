@@ -9,6 +9,7 @@ use std::process::ExitCode;
 
 use argh::{ArgsInfo, FromArgs};
 use serde_json::{Value, json};
+use streambus::config::choose_io;
 use streambus::control::log::{LogError, MetadataLog};
 use streambus::node::{LANE_PREFIX, METADATA_DIR, mark_repaired, repair_lane};
 use streambus_cli::{Format, output::print, parse::EXIT_USAGE, progress::Progress};
@@ -213,6 +214,7 @@ impl Directory {
         let usage = |line: String| CommandFailure(line, EXIT_USAGE);
         let flags = SettingFlags::of("--data-dir", "data.dir", data_dir);
         let config = flags.load(config).map_err(usage)?.config;
+        choose_io(&config, 1).map_err(|line| CommandFailure(line, EXIT_UNREAD))?;
         let path = PathBuf::from(&config.data.dir);
         let lanes = lanes(&path).map_err(usage)?;
         if lanes.is_empty() && !disk::exists(&path.join(METADATA_DIR)) {

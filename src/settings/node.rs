@@ -15,6 +15,18 @@ const LABEL_BYTES_MAX: usize = 128;
 /// The distance from the bootstrap port to the first core's port, if `core_port_first` is 0.
 const CORE_PORT_STEP: u16 = 1_000;
 
+choice! {
+    /// How the cores do their I/O.
+    pub enum NodeIo {
+        /// `io_uring` where it is available, and epoll elsewhere.
+        Auto = "auto",
+        /// `io_uring`, or no start.
+        Uring = "uring",
+        /// epoll, and threads for files.
+        Epoll = "epoll",
+    }
+}
+
 section! {
     /// The node's number and its cores.
     pub struct NodeConfig in "node" {
@@ -43,6 +55,10 @@ section! {
         // 50, and 0.26 ms with 200.
         spin_us: u64 = 200, Between(0, 10_000), File,
             Tested("a_core_does_not_look_for_work_after_a_timer_or_a_heartbeat");
+        /// How the cores do their I/O: "uring" is the fastest, "epoll" also works where a container
+        /// forbids that, and "auto" tries them in this order. Records are equally durable.
+        io: NodeIo = NodeIo::Auto, OneOf(NodeIo::NAMES), File,
+            Tested("a_node_falls_back_to_epoll_and_says_so");
         /// The rack of this node, shown to clients. Replicas of a partition are placed in different
         /// racks as far as possible. Consumers with the same `client.rack` read from this node.
         rack: Option<String> = None, TextBytes(LABEL_BYTES_MAX), Node(&["broker.rack"]),

@@ -127,7 +127,7 @@ fn check_files(home: &Path) {
 }
 
 #[test]
-fn acknowledged_records_survive_kills_under_load() {
+pub(crate) fn acknowledged_records_survive_kills_under_load() {
     // Proves that across kills at random moments nothing acknowledged is lost, an idempotent
     // producer stores nothing twice, starts do not get slower, and no files are left over.
     let home = tempfile::tempdir().unwrap();

@@ -18,6 +18,7 @@ mod groups;
 mod hostile;
 mod idle;
 mod inside;
+mod io_backends;
 mod kept;
 mod kept_cluster;
 mod listeners;

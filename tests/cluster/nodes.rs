@@ -69,7 +69,7 @@ pub(crate) fn consumed(broker: &Broker) -> BTreeSet<String> {
 }
 
 #[test]
-fn a_cluster_survives_each_of_its_nodes() {
+pub(crate) fn a_cluster_survives_each_of_its_nodes() {
     // Proves that three processes make one cluster by their host names, that records are written
     // and read while any one of them is dead, and that the broker's own topics have replicas too.
     let home = tempfile::tempdir().unwrap();

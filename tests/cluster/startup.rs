@@ -108,9 +108,21 @@ fn too_few_descriptors_are_named_with_the_remedy_and_nothing_is_written() {
 }
 
 /// A limit of locked memory. Root is not held to it unless it gives up the right to pass it.
-fn memlock(kib: u32) -> String {
+fn memlock_alone(kib: u32) -> String {
     let drop_right = "exec setpriv --bounding-set=-ipc_lock --inh-caps=-ipc_lock \"$0\" \"$@\"";
     format!("ulimit -l {kib} && if [ $(id -u) = 0 ]; then {drop_right}; fi")
+}
+
+/// The same limit, for a node that may not fall back to epoll.
+fn memlock(kib: u32) -> String {
+    format!("export STREAMBUS_NODE__IO=uring && {}", memlock_alone(kib))
+}
+
+#[test]
+fn a_node_with_too_little_locked_memory_falls_back_to_epoll() {
+    let home = tempfile::tempdir().unwrap();
+    let broker = Broker::start_under(&memlock_alone(64), home.path()).expect("it serves");
+    assert_eq!(crate::io_backends::rings(&broker), 0);
 }
 
 #[test]

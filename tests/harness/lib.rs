@@ -11,3 +11,5 @@ pub mod process;
 pub mod service;
 pub mod topics;
 pub mod wire;
+
+pub use streambus_shards::seccomp;

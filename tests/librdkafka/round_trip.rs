@@ -21,6 +21,7 @@ use rdkafka::{Offset, TopicPartitionList};
 
 use streambus_harness::metrics::{counter, scrape};
 use streambus_harness::process::Broker;
+use streambus_harness::seccomp::CallFilter;
 use streambus_harness::topics::fill;
 use streambus_harness::wire::PATIENCE;
 
@@ -330,6 +331,15 @@ fn records_come_back_as_they_were_for_each_codec_and_each_mode() {
         round_trip(&broker, broker.core, codec, codec == "none");
         round_trip(&broker, broker.node, codec, false);
     }
+}
+
+#[test]
+fn round_trips_work_where_io_uring_is_forbidden() {
+    // Proves the epoll backend against a real client. The brokers inherit the filter.
+    CallFilter::docker().run(|| {
+        records_come_back_as_they_were_for_each_codec_and_each_mode();
+        an_idempotent_producer_outlives_its_topic();
+    });
 }
 
 #[test]
