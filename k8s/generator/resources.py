@@ -1,0 +1,175 @@
+"""The definitions of the operator's resources."""
+
+from typing import Any
+
+from values import FLAG, OBJECT, TEXT, VALUES, WORD, Schema, Value, list_of, one_of, whole
+
+GROUP = "streambus.io"
+ANY: Schema = {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
+INTEGER: Schema = {"type": "integer"}
+# A Pod's name and its revision label must fit 63 bytes, and a Service's name has no dots.
+NAME_RULE = "self.metadata.name.matches('^[a-z]([-a-z0-9]{0,38}[a-z0-9])?$')"
+OPERATIONS = (
+    "all read write create delete alter describe cluster_action describe_configs alter_configs idempotent_write"
+)
+
+
+def rules(*pairs: tuple[str, str]) -> Schema:
+    return {"x-kubernetes-validations": [{"rule": rule, "message": message} for rule, message in pairs]}
+
+
+def record(fields: dict[str, Schema], *required: str) -> Schema:
+    return {"type": "object", "properties": fields} | ({"required": list(required)} if required else {})
+
+
+def field(schema: Schema, text: str, default: Any = None) -> Schema:
+    return schema | {"description": text} | ({} if default is None else {"default": default})
+
+
+def fixed(name: str) -> tuple[str, str]:
+    """The rule that a field, which may be absent, never changes."""
+    rule = f"has(self.{name}) == has(oldSelf.{name}) && (!has(self.{name}) || self.{name} == oldSelf.{name})"
+    return rule, f"{name} cannot change; create another resource"
+
+
+def policy(what: str, default: str = "Keep") -> Schema:
+    return field(one_of("Keep", "Delete"), f"Whether deleting this resource also deletes {what}.", default)
+
+
+def cluster_field(value: Value) -> Schema:
+    """The API server drops the contents of an object without properties, unless the schema keeps them."""
+    schema = ANY if value.schema == OBJECT else list_of(ANY) if value.schema == list_of(OBJECT) else value.schema
+    return field(schema, value.text, value.default)
+
+
+def cluster_spec() -> Schema:
+    spec = record({})
+    for value in (value for value in VALUES if value.shared):
+        *parents, name = value.path.split(".")
+        parent = spec
+        for part in parents:
+            parent = parent["properties"].setdefault(part, record({}) | {"default": {}})
+        parent["properties"][name] = cluster_field(value)
+    spec["properties"] |= {
+        "paused": field(FLAG, "Whether the operator leaves the cluster as it is.", False),
+        "finalizeUpgrades": field(FLAG, "Whether the cluster version is raised once all nodes know a newer one.", True),
+        "deletionPolicy": policy("the volumes"),
+    }
+    return spec | rules(
+        ("!self.tls.enabled || self.tls.secretName != ''", "tls.enabled needs tls.secretName"),
+        ("self.tls.enabled || self.tls.secretName == ''", "tls.secretName protects nothing without tls.enabled"),
+        ("self.auth.enabled || self.auth.adminSecret == ''", "auth.adminSecret protects nothing without auth.enabled"),
+        ("!self.auth.enabled || self.auth.adminSecret != ''", "auth.enabled needs auth.adminSecret"),
+        ("!self.auth.enabled || self.tls.enabled || !('PLAIN' in self.auth.mechanisms)",
+         "PLAIN sends passwords, so it needs tls.enabled"),
+        ("!self.external.enabled || self.external.allowInsecure || (self.tls.enabled && self.auth.enabled)",
+         "external.enabled needs tls.enabled and auth.enabled, or external.allowInsecure"),
+        ("!self.external.enabled || self.external.domain != ''"
+         " || (self.external.type == 'NodePort' && !self.tls.enabled)",
+         "external.enabled needs external.domain, except for NodePort without TLS"),
+        ("!self.external.enabled || self.external.type != 'NodePort' || self.replicas <= 10",
+         "NodePort serves up to 10 nodes; use LoadBalancer"),
+        ("self.tls.enabled == oldSelf.tls.enabled && self.auth.enabled == oldSelf.auth.enabled",
+         "tls.enabled and auth.enabled cannot change while nodes run; create the resource again on its volumes"),
+        ("self.storage.className == oldSelf.storage.className", "storage.className cannot change"),
+        ("self.clusterDomain == oldSelf.clusterDomain", "clusterDomain cannot change"),
+    )  # fmt: skip
+
+
+def content_spec(name_field: str, name: Schema, fields: dict[str, Schema], *required: str) -> Schema:
+    common = {
+        "cluster": field(WORD | {"maxLength": 40}, "The StreamBusCluster, in the same namespace."),
+        name_field: field(name, "The name in the cluster, if it is not that of this resource."),
+    }
+    return record(common | fields, "cluster", *required) | rules(fixed("cluster"), fixed(name_field))
+
+
+def topic_spec() -> Schema:
+    fields = {
+        "partitions": field(whole(1, 1_000_000), "The number of partitions. It can only grow."),
+        "replicationFactor": field(whole(1, 200), "The number of replicas of each partition."),
+        "settings": field(ANY, "The topic's settings, by Kafka's names.", {}),
+        "deletionPolicy": policy("the topic and its records"),
+    }
+    return content_spec("name", TEXT | {"pattern": "^[-a-zA-Z0-9._]+$", "maxLength": 249}, fields)
+
+
+def user_spec() -> Schema:
+    acl = {
+        "resourceType": one_of("topic", "group", "cluster", "transactional_id"),
+        "resourceName": field(WORD, "The name, a prefix, or `*`. The cluster needs none."),
+        "patternType": one_of("literal", "prefixed") | {"default": "literal"},
+        "operations": list_of(one_of(*OPERATIONS.split())) | {"minItems": 1},
+        "host": WORD | {"default": "*"},
+        "permission": one_of("allow", "deny") | {"default": "allow"},
+    }
+    named = rules(("self.resourceType == 'cluster' || has(self.resourceName)", "resourceName is missing"))
+    acls = list_of(record(acl, "resourceType", "operations") | named) | {"maxItems": 1000}
+    secret = record({"name": WORD, "key": WORD | {"default": "password"}}, "name")
+    fields = {
+        "passwordSecret": field(secret, "The Secret with the password. A user with a certificate or token needs none."),
+        "acls": field(acls, "All ACLs of the user. Others are deleted.", []),
+        "deletionPolicy": policy("the password and the ACLs", "Delete"),
+    }
+    return content_spec("name", WORD | {"maxLength": 1000}, fields)
+
+
+def schema_spec() -> Schema:
+    reference = record({"name": WORD, "subject": WORD, "version": whole(1, 2**31 - 1)}, "name", "subject", "version")
+    levels = [f"{level}{end}" for level in ("BACKWARD", "FORWARD", "FULL") for end in ("", "_TRANSITIVE")]
+    fields = {
+        "type": field(one_of("AVRO", "PROTOBUF", "JSON"), "The schema's format.", "AVRO"),
+        "schema": field(WORD, "The schema. A change registers a new version."),
+        "references": field(list_of(reference), "The schemas that it imports.", []),
+        "compatibility": field(one_of("NONE", *levels), "The subject's compatibility level."),
+        "deletionPolicy": policy("the subject, softly"),
+    }
+    return content_spec("subject", WORD | {"maxLength": 1000}, fields, "schema")
+
+
+def definition(noun: str, spec: Schema, status: dict[str, Schema], columns: dict[str, str]) -> Schema:
+    kind, plural = f"StreamBus{noun.title()}", f"streambus{noun}s"
+    condition = {name: TEXT for name in ("type", "status", "reason", "message", "lastTransitionTime")}
+    conditions = list_of(record(condition | {"observedGeneration": INTEGER}, "type", "status"))
+    status = {"observedGeneration": INTEGER, "conditions": conditions} | status
+    root = record({"spec": spec, "status": record(status)}, "spec")
+    subresources: Schema = {"status": {}}
+    if noun == "cluster":
+        root |= rules((NAME_RULE, "the name must be 1 to 40 of a-z, 0-9 and -, and begin with a letter"))
+        subresources["scale"] = {"specReplicasPath": ".spec.replicas", "statusReplicasPath": ".status.replicas"}
+    ready = '.status.conditions[?(@.type=="Ready")]'
+    shown = [
+        {"name": name, "type": "string", "jsonPath": path}
+        for name, path in (columns | {"Ready": f"{ready}.status", "Reason": f"{ready}.reason"}).items()
+    ]
+    version = {
+        "name": "v1alpha1",
+        "served": True,
+        "storage": True,
+        "subresources": subresources,
+        "additionalPrinterColumns": [
+            *shown,
+            {"name": "Age", "type": "date", "jsonPath": ".metadata.creationTimestamp"},
+        ],
+        "schema": {"openAPIV3Schema": root},
+    }
+    names = {"kind": kind, "plural": plural, "shortNames": [f"sb{noun}"], "categories": ["streambus"]}
+    return {
+        "apiVersion": "apiextensions.k8s.io/v1",
+        "kind": "CustomResourceDefinition",
+        "metadata": {"name": f"{plural}.{GROUP}"},
+        "spec": {"group": GROUP, "scope": "Namespaced", "names": names, "versions": [version]},
+    }
+
+
+def definitions() -> list[Schema]:
+    cluster = {"replicas": INTEGER, "readyReplicas": INTEGER, "clusterVersion": INTEGER, "bootstrap": TEXT}
+    of_cluster = {"Cluster": ".spec.cluster"}
+    return [
+        definition("cluster", cluster_spec(), cluster, {"Nodes": ".status.readyReplicas", "Tag": ".spec.image.tag"}),
+        definition(
+            "topic", topic_spec(), {"partitions": INTEGER, "replicationFactor": INTEGER, "settings": ANY}, of_cluster
+        ),
+        definition("user", user_spec(), {"passwordVersion": TEXT}, of_cluster),
+        definition("schema", schema_spec(), {"id": INTEGER, "version": INTEGER}, of_cluster),
+    ]

@@ -1,0 +1,10 @@
+# One small, open node, for a laptop.
+replicas: 1
+minReadySeconds: 0
+resources:
+  requests: {cpu: 250m, memory: 512Mi}
+  limits: {memory: 512Mi}
+storage:
+  size: 5Gi
+settings:
+  log: {format: text}

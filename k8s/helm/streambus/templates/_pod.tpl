@@ -1,0 +1,135 @@
+{{/* What the nodes and the Pods of hooks have in common. All meet the "restricted" Pod standard. */}}
+{{- define "streambus.pod" -}}
+automountServiceAccountToken: false
+enableServiceLinks: false
+securityContext:
+  runAsNonRoot: true
+  {{- with .Values.runAsUser | int }}
+  runAsUser: {{ . }}
+  runAsGroup: {{ . }}
+  fsGroup: {{ . }}
+  {{- end }}
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile:
+    {{- if .Values.seccompProfile }}
+    type: Localhost
+    localhostProfile: {{ .Values.seccompProfile | quote }}
+    {{- else }}
+    type: RuntimeDefault
+    {{- end }}
+{{- range $key, $value := pick .Values "imagePullSecrets" "tolerations" "nodeSelector" "priorityClassName" }}
+{{- if $value }}
+{{ toYaml (dict $key $value) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "streambus.container" -}}
+name: streambus
+image: {{ printf "%s:%s" .Values.image.repository .Values.image.tag | quote }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+terminationMessagePolicy: FallbackToLogsOnError
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities:
+    drop: [ALL]
+{{- end }}
+
+{{- define "streambus.mounts" -}}
+- {name: settings, mountPath: /etc/streambus, readOnly: true}
+{{- if .Values.tls.enabled }}
+- {name: tls, mountPath: /run/streambus/tls, readOnly: true}
+{{- end }}
+{{- if .Values.auth.enabled }}
+- {name: admin, mountPath: /run/streambus/admin, readOnly: true}
+{{- end }}
+{{- end }}
+
+{{/* 288 is the mode 0440. */}}
+{{- define "streambus.volumes" -}}
+- name: settings
+  configMap: {name: {{ include "streambus.name" . | quote }}}
+{{- if .Values.tls.enabled }}
+- name: tls
+  secret: {secretName: {{ include "streambus.tlsSecret" . | quote }}, defaultMode: 288}
+{{- end }}
+{{- if .Values.auth.enabled }}
+- name: admin
+  secret: {secretName: {{ .Values.auth.adminSecret | quote }}, defaultMode: 288}
+{{- end }}
+{{- end }}
+
+{{- define "streambus.variables" -}}
+{{- $v := .Values }}
+{{- $name := include "streambus.name" . }}
+{{- $domain := printf "%s-nodes.$(POD_NAMESPACE).svc.%s" $name $v.clusterDomain }}
+{{- /* Three seeds at most, so that further nodes restart no Pod. */}}
+{{- $seeds := list }}
+{{- range until (min 3 (int $v.replicas) | int) }}
+  {{- $seeds = append $seeds (printf "%s-%d.%s:9093" $name . $domain) }}
+{{- end }}
+{{- $given := dict }}
+{{- include "streambus.flatten" (dict "table" $v.settings "prefix" "" "into" $given) -}}
+- name: POD_NAME
+  valueFrom: {fieldRef: {fieldPath: metadata.name}}
+- name: POD_NAMESPACE
+  valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+- name: STREAMBUS_NODE__ID
+  valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
+- name: STREAMBUS_CLUSTER__ADDRESS
+  value: $(POD_NAME).{{ $domain }}:9093
+- name: STREAMBUS_CLUSTER__SEEDS
+  value: {{ join "," $seeds }}
+- name: STREAMBUS_LISTENERS__MAIN__ADVERTISED_HOST
+  value: $(POD_NAME).{{ $domain }}
+{{- if not (hasKey $given "node.cores") }}
+- name: STREAMBUS_NODE__CORES
+  valueFrom: {resourceFieldRef: {resource: requests.cpu, divisor: "1"}}
+{{- end }}
+{{- if $v.zones.asRacks }}
+- name: STREAMBUS_NODE__RACK
+  valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+{{- end }}
+{{- if $v.external.enabled }}
+- name: STREAMBUS_LISTENERS__EXTERNAL__ADVERTISED_HOST
+  {{- if $v.external.domain }}
+  value: $(POD_NAME).{{ $v.external.domain }}
+  {{- else }}
+  valueFrom: {fieldRef: {fieldPath: status.hostIP}}
+  {{- end }}
+{{- if eq $v.external.type "NodePort" }}
+{{- /* Variables can be joined, but not added. So the node's number is the port's last digit. */}}
+- name: STREAMBUS_LISTENERS__EXTERNAL__ADVERTISED_PORT
+  value: {{ div (int $v.external.firstNodePort) 10 }}$(STREAMBUS_NODE__ID)
+{{- end }}
+{{- end }}
+{{- if or $v.tls.enabled $v.auth.enabled }}
+- name: STREAMBUS_PROFILE
+  value: /etc/streambus/admin.profile
+{{- end }}
+{{- with $v.env }}
+{{ toYaml . }}
+{{- end }}
+{{- end }}
+
+{{- define "streambus.placement" -}}
+{{- $selector := dict "matchLabels" (include "streambus.selector" . | fromYaml) }}
+{{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $selector }}
+{{- $affinity := deepCopy .Values.affinity }}
+{{- if hasKey $affinity "podAntiAffinity" }}
+{{- else if eq .Values.antiAffinity "required" }}
+  {{- $_ := set $affinity "podAntiAffinity" (dict "requiredDuringSchedulingIgnoredDuringExecution" (list $term)) }}
+{{- else if eq .Values.antiAffinity "preferred" }}
+  {{- $weighted := dict "weight" 100 "podAffinityTerm" $term }}
+  {{- $_ := set $affinity "podAntiAffinity" (dict "preferredDuringSchedulingIgnoredDuringExecution" (list $weighted)) }}
+{{- end -}}
+affinity: {{ toYaml $affinity | nindent 2 }}
+{{- if ne .Values.zones.spread "none" }}
+topologySpreadConstraints:
+  - topologyKey: topology.kubernetes.io/zone
+    maxSkew: 1
+    whenUnsatisfiable: {{ eq .Values.zones.spread "required" | ternary "DoNotSchedule" "ScheduleAnyway" }}
+    labelSelector: {{ toYaml $selector | nindent 6 }}
+{{- end }}
+{{- end }}

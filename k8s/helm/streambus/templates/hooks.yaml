@@ -1,0 +1,63 @@
+{{- /* These Pods lack the nodes' labels, so that no Service selects them. */}}
+{{- $name := include "streambus.name" . }}
+{{- $resources := dict "requests" (dict "cpu" "50m" "memory" "64Mi") "limits" (dict "cpu" "1" "memory" "256Mi") }}
+{{- if .Values.checkSettings }}
+# Only the image knows its settings. If it refuses them, Helm stops before it has changed anything.
+apiVersion: v1
+kind: Pod
+metadata:
+  name: {{ $name }}-check-settings
+  namespace: {{ .Release.Namespace | quote }}
+  annotations:
+    helm.sh/hook: pre-install,pre-upgrade
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    helm.sh/hook-output-log-policy: hook-failed
+    streambus.io/settings: {{ include "streambus.settings" . | toJson }}
+spec:
+  restartPolicy: Never
+  {{- include "streambus.pod" . | nindent 2 }}
+  containers:
+    - {{- include "streambus.container" . | nindent 6 }}
+      args: [config, show, --config=/etc/streambus/streambus.toml]
+      resources: {{ toJson $resources }}
+      volumeMounts:
+        - {name: settings, mountPath: /etc/streambus, readOnly: true}
+  volumes:
+    - name: settings
+      downwardAPI:
+        items:
+          - {path: streambus.toml, fieldRef: {fieldPath: "metadata.annotations['streambus.io/settings']"}}
+{{- end }}
+---
+apiVersion: v1
+kind: Pod
+metadata:
+  name: {{ $name }}-test
+  namespace: {{ .Release.Namespace | quote }}
+  labels:
+    streambus.io/test-of: {{ $name | quote }}
+  annotations:
+    helm.sh/hook: test
+    helm.sh/hook-delete-policy: before-hook-creation
+spec:
+  restartPolicy: Never
+  activeDeadlineSeconds: 240
+  {{- include "streambus.pod" . | nindent 2 }}
+  containers:
+    - {{- include "streambus.container" . | nindent 6 }}
+      args:
+        - cluster
+        - health
+        - --watch
+        - --exit-when-healthy
+        - --bootstrap
+        - {{ include "streambus.host" . }}:{{ int .Values.listeners.client.port }}
+      {{- if or .Values.tls.enabled .Values.auth.enabled }}
+      env:
+        - {name: STREAMBUS_PROFILE, value: /etc/streambus/admin.profile}
+      {{- end }}
+      resources: {{ toJson $resources }}
+      volumeMounts:
+        {{- include "streambus.mounts" . | nindent 8 }}
+  volumes:
+    {{- include "streambus.volumes" . | nindent 4 }}

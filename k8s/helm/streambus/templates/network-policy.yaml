@@ -1,0 +1,30 @@
+{{- if .Values.networkPolicy.enabled }}
+{{- $own := dict "podSelector" (dict "matchLabels" (include "streambus.selector" . | fromYaml)) }}
+{{- $test := dict "podSelector" (dict "matchLabels" (dict "streambus.io/test-of" (include "streambus.name" .))) }}
+{{- $port := int .Values.listeners.client.port }}
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  {{- include "streambus.metadata" (dict "root" .) | nindent 2 }}
+spec:
+  podSelector: {{ toJson $own.podSelector }}
+  policyTypes: [Ingress]
+  ingress:
+    # All ports: in cluster version 1, the system chooses those for replication.
+    - from: [{{ toJson $own }}]
+    - from: {{ append .Values.networkPolicy.clients $test | toJson }}
+      ports:
+        - port: {{ $port }}
+        {{- if eq .Values.listeners.client.advertise "core" }}
+        # A node has up to 256 cores.
+        - {port: {{ add $port 1000 }}, endPort: {{ add $port 1255 }}}
+        {{- end }}
+    {{- /* A rule with an empty list of peers would admit everybody. */}}
+    {{- with .Values.networkPolicy.admins }}
+    - from: {{ toJson . }}
+      ports: [{port: 9644}]
+    {{- end }}
+    {{- if .Values.external.enabled }}
+    - ports: [{port: {{ int .Values.external.port }}}]
+    {{- end }}
+{{- end }}
