@@ -15,7 +15,9 @@ mod names;
 mod shape;
 
 /// The folders that hold all source files.
-const FOLDERS: [&str; 7] = ["src", "proto", "shards", "storage", "ops", "perf", "tests"];
+const FOLDERS: [&str; 8] = [
+    "src", "proto", "shards", "storage", "ops", "perf", "tests", "k8s",
+];
 
 /// The repository's root.
 fn root() -> PathBuf {

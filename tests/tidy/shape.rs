@@ -23,8 +23,6 @@ const TOP_LEVEL: [&str; 15] = [
     "storage",
     "tests",
 ];
-/// These are planned and may be missing.
-const TO_COME: [&str; 1] = ["k8s"];
 /// Folders that the broker or a build creates. `.gitignore` has them.
 const LEFT_BEHIND: [&str; 2] = ["target", "streambus-data"];
 
@@ -48,11 +46,7 @@ fn top_level_is_exactly_the_planned_one() {
         .filter(|name| !name.starts_with('.') && !LEFT_BEHIND.contains(&name.as_str()))
         .collect();
     found.sort();
-    let expected: Vec<&str> = TOP_LEVEL
-        .into_iter()
-        .filter(|name| !TO_COME.contains(name) || found.iter().any(|have| have == name))
-        .collect();
-    assert_eq!(found, expected);
+    assert_eq!(found, TOP_LEVEL);
 }
 
 /// The tracked hidden files and folders of the top level.

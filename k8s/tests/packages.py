@@ -1,0 +1,108 @@
+#!/usr/bin/env python3
+"""Installs the Debian package, unpacks the archive, and runs the image's files. It needs root, and changes no file of
+the machine.
+
+usage: k8s/with-tools k8s/tests/packages.py BROKER [TEST...]
+"""
+
+import configparser
+import json
+import os
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+import unittest
+from pathlib import Path
+
+from control_plane import K8S, run, wait_for
+from images import Image, isolate
+
+
+class Packages(unittest.TestCase):
+    def setUp(self):
+        self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+
+    def round_trip(self, *streambus):
+        wait_for("the node", lambda: run(*streambus, "health"))
+        run(*streambus, "topic", "create", "orders")
+        run(*streambus, "topic", "produce", "orders", given="book\n")
+        self.assertEqual(run(*streambus, "topic", "consume", "orders"), "book\n")
+
+    def mount(self, *words):
+        run("mount", *words)
+        self.addCleanup(run, "umount", "--lazy", words[-1])
+
+    def copy_of_the_machine(self):
+        """The command that runs a program on a copy of the root file system. Changes stay in memory."""
+        self.mount("-t", "tmpfs", "tmpfs", self.folder)
+        upper, work, root = (self.folder / name for name in ("upper", "work", "root"))
+        for one in (upper, work, root):
+            one.mkdir()
+        self.mount("-t", "overlay", "overlay", "-o", f"lowerdir=/,upperdir={upper},workdir={work}", root)
+        for name in ("proc", "sys", "dev"):
+            self.mount("--bind", f"/{name}", root / name)
+        self.mount("-t", "tmpfs", "tmpfs", root / "run")
+        return root, ("chroot", root)
+
+    def test_the_package_installs_and_serves_and_keeps_the_records_when_it_goes(self):
+        root, inside = self.copy_of_the_machine()
+        archive, package = run(K8S.parent / "ops/package/build", BROKER, root / "packages").split()
+        run("sha256sum", "--check", "SHA256SUMS", cwd=root / "packages")
+        run("tar", "--extract", "--strip-components=1", "--file", archive, "--directory", root / "packages")
+        self.assertEqual(run(root / "packages/streambus", "version"), run(BROKER, "version"))
+
+        run(*inside, "dpkg", "--install", f"/packages/{Path(package).name}")
+        unit = configparser.ConfigParser()
+        unit.read(root / "usr/lib/systemd/system/streambus.service")
+        service = unit["Service"]
+        user = (f"--reuid={service['User']}", f"--regid={service['User']}", "--init-groups", "--no-new-privs")
+        start = ("env", f"--chdir={service['WorkingDirectory']}", "setpriv", *user, *service["ExecStart"].split())
+        node = subprocess.Popen([*inside, *start, "--cores=1", "--log-level=error"], stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL)
+        self.addCleanup(node.kill)
+        self.round_trip(*inside, "/usr/bin/streambus")
+        node.terminate()
+        self.assertEqual(node.wait(), 0)
+
+        run(*inside, "dpkg", "--purge", "streambus")
+        self.assertFalse((root / "usr/bin/streambus").exists())
+        self.assertTrue((root / "var/lib/streambus/data/lane-0").is_dir())
+
+    def test_the_image_serves_without_root_or_io_uring_and_through_one_port(self):
+        image = Image("broker", BROKER, self.folder / "image")
+        volume = self.folder / "image/state/streambus"
+        os.chown(volume, image.user, image.group)
+        mounts = [(str(volume), "/var/lib/streambus", False)]
+        container = image.start(self.folder, "/dev/stderr", mounts=mounts, env={"STREAMBUS_LOG__LEVEL": "error"})
+        self.addCleanup(container.signal, signal.SIGKILL)
+        wait_for("the node", lambda: container.exit_code() is not None or run(BROKER, "health"))
+        self.assertIsNone(container.exit_code())
+        self.round_trip(BROKER)
+        brokers = json.loads(run(BROKER, "cluster", "info", "--format=json"))["brokers"]
+        self.assertEqual([(one["host"], one["port"]) for one in brokers], [("localhost", 9092)])
+        container.signal(signal.SIGTERM)
+        self.assertEqual(container.parent.wait(), 0)
+
+    @unittest.skipUnless(shutil.which("buildah"), "buildah is not installed")
+    def test_buildah_builds_the_last_stage(self):
+        Image("broker", BROKER, self.folder / "files/image")
+        buildah = ("buildah", f"--root={self.folder}/store", f"--runroot={self.folder}/run", "--storage-driver=vfs")
+        given = f"--build-context=broker-files={self.folder}/files"
+        run(*buildah, "build", "--pull-never", given, "--file", K8S / "Containerfile", "--tag=streambus", K8S / "base")
+        root = Path(run(*buildah, "mount", run(*buildah, "from", "--pull-never", "streambus").strip()).strip())
+        self.assertEqual(
+            [(root / path).stat().st_uid for path in ("usr/bin/streambus", "var/lib/streambus")], [0, 65532]
+        )
+        self.assertEqual(run("chroot", root, "/usr/bin/streambus", "version"), run(BROKER, "version"))
+
+
+if __name__ == "__main__":
+    if len(sys.argv) < 2:
+        sys.exit(__doc__)
+    if subprocess.run(["unshare", "--net", "--mount", "true"]).returncode:
+        print("SKIP the package and the image: this user may not make namespaces")
+        sys.exit(0)
+    isolate()
+    BROKER = Path(sys.argv.pop(1)).resolve()
+    unittest.main(verbosity=2)

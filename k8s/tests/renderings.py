@@ -1,0 +1,300 @@
+#!/usr/bin/env python3
+"""Applies the manifests, the chart and the operator's objects to a real API server. No Pod runs.
+
+usage: k8s/with-tools k8s/tests/renderings.py OPERATOR [TEST...]
+"""
+
+import json
+import re
+import sys
+import tempfile
+import tomllib
+import unittest
+from pathlib import Path
+
+from control_plane import CHART, K8S, ControlPlane, Refused, condition, objects_in, path_of, resource, run, wait_for
+
+SECURED = {
+    "tls": {"enabled": True, "secretName": "tls"},
+    "auth": {"enabled": True, "adminSecret": "admin", "mechanisms": ["OAUTHBEARER", "PLAIN"]},
+}
+# Values that the chart and the operator both take. Together they reach each branch of the templates.
+SHARED = {
+    "plain": {},
+    "balanced": SECURED | {
+        "replicas": 5,
+        "external": {"enabled": True, "domain": "example.com", "sourceRanges": ["192.0.2.0/24"],
+                     "annotations": {"a": "b"}},
+        "settings": {"node": {"cores": 2}, "topics": {"retention_ms": 604800000}, "security.super_users": 'User:"<a>"'},
+        "zones": {"spread": "required", "asRacks": True},
+        "antiAffinity": "required",
+        "seccompProfile": "streambus.json",
+        "storage": {"size": "2048Gi", "className": "fast"},
+        "tolerations": [{"key": "bus", "operator": "Exists"}],
+        "nodeSelector": {"disk": "fast"},
+        "imagePullSecrets": [{"name": "registry"}],
+        "podLabels": {"team": "a", "app.kubernetes.io/name": "other"},
+        "podAnnotations": {"a": "b"},
+        "env": [{"name": "OTEL_SERVICE_NAME", "value": "bus"}],
+        "probes": {"liveness": {"failureThreshold": 9}},
+    },
+    "ports": {
+        "replicas": 2,
+        "listeners": {"client": {"port": 19092, "advertise": "node"}},
+        "external": {"enabled": True, "type": "NodePort", "allowInsecure": True},
+        "zones": {"spread": "none"},
+        "antiAffinity": "none",
+        "runAsUser": 0,
+        "clusterDomain": "k8s.example",
+    },
+}  # fmt: skip
+# Values that both refuse, with a part of the reason.
+WRONG = [
+    ({"replicas": 0}, "replicas"),
+    ({"replica": 3}, "replica"),
+    ({"storage": {"size": "20GB"}}, "size"),
+    ({"tls": {"enabled": True}}, "needs tls.secretName"),
+    ({"tls": {"secretName": "tls"}}, "without tls.enabled"),
+    ({"auth": {"enabled": True}}, "needs auth.adminSecret"),
+    ({"auth": {"adminSecret": "admin"}}, "without auth.enabled"),
+    ({"auth": SECURED["auth"]}, "needs tls.enabled"),
+    ({"external": {"enabled": True, "domain": "example.com"}}, "allowInsecure"),
+    (SECURED | {"external": {"enabled": True}}, "needs external.domain"),
+    (SHARED["ports"] | {"replicas": 11}, "up to 10 nodes"),
+]
+WRONG_FOR_THE_CHART = [
+    ({"fullnameOverride": "a.b"}, "fullnameOverride"),
+    ({"settings": {"data": {"dir": "/tmp"}}}, "data.dir, which follows from other values"),
+    ({"settings": {"topics": {"a = 1\nb": 1}}}, "no name of a setting"),
+    ({"listeners": {"client": {"port": 9093}}}, "must differ"),
+    ({"tracing": {"exporter": "zipkin"}}, "needs tracing.endpoint"),
+    ({"monitoring": {"serviceMonitor": True, "podMonitor": True}}, "choose one"),
+    ({"autoscaling": {"enabled": True, "maxReplicas": 2}}, "below replicas"),
+]
+# The chart's values for k8s/overlays/production.
+OVERLAY = {
+    "replicas": 5,
+    "resources": {part: {"cpu": "4", "memory": "16Gi"} for part in ("requests", "limits")},
+    "storage": {"size": "500Gi"},
+    "antiAffinity": "required",
+    "zones": {"spread": "required", "asRacks": True},
+    "settings": {"cluster": {"voters": 5}, "topics": {"auto_create_topics_enable": False}},
+    "monitoring": {"serviceMonitor": True, "alerts": True},
+}
+STRICT = ("--warnings-as-errors", "--validate=strict")
+
+
+def setUpModule():
+    global plane
+    folder = tempfile.TemporaryDirectory()
+    unittest.addModuleCleanup(folder.cleanup)
+    plane = ControlPlane(folder.name)
+    unittest.addModuleCleanup(plane.stop)
+    plane.start()
+
+
+def chart(namespace, values, *flags):
+    """The chart's objects as the API server would store them."""
+    text = plane.helm("template", "streambus", CHART, f"--namespace={namespace}", *flags, values=values)
+    return plane.apply(*objects_in(text), flags=("--dry-run=server", *STRICT))
+
+
+def pods(namespace):
+    return plane.call("GET", f"/api/v1/namespaces/{namespace}/pods")["items"]
+
+
+def essence(objects):
+    """What must be equal, whoever has made the objects: the specs, and the files of /etc/streambus."""
+    found = {(one["kind"], one["metadata"]["name"]): one.get("spec") for one in objects if one["kind"] != "ConfigMap"}
+    spec = found["StatefulSet", "streambus"]
+    annotations, pod = spec["template"]["metadata"].pop("annotations", {}), spec["template"]["spec"]
+    source = next(volume for volume in pod["volumes"] if volume["name"] == "settings")
+    pod["volumes"].remove(source)
+    if "configMap" in source:
+        name = source["configMap"]["name"]
+        files = next(one["data"] for one in objects if (one["kind"], one["metadata"]["name"]) == ("ConfigMap", name))
+    else:
+        items = source["downwardAPI"]["items"]
+        files = {item["path"]: annotations[item["fieldRef"]["fieldPath"].split("'")[1]] for item in items}
+    found["files"] = {name: tomllib.loads(text) for name, text in files.items()}
+    found["annotations"] = {key: value for key, value in annotations.items() if not key.startswith("streambus.io/")}
+    # A patch of Kustomize puts its variable first. A variable sees only earlier ones.
+    variables = pod["containers"][0]["env"]
+    for at, variable in enumerate(variables):
+        assert set(re.findall(r"\$\((\w+)\)", variable.get("value", ""))) <= {one["name"] for one in variables[:at]}
+    variables.sort(key=lambda variable: variable["name"])
+    for key, service in found.items():
+        if key[0] == "Service" and service["clusterIP"] != "None":
+            del service["clusterIP"], service["clusterIPs"]
+        if key[0] == "Service" and service["type"] == "LoadBalancer":
+            del service["healthCheckNodePort"], service["ports"][0]["nodePort"]
+    return found
+
+
+class Manifests(unittest.TestCase):
+    maxDiff = None
+
+    def test_kustomize_gives_the_objects_of_the_chart_and_their_pods_are_admitted(self):
+        for folder, values, count in (("base", {}, 3), ("overlays/production", OVERLAY, 5)):
+            namespace = plane.namespace(folder.replace("/", "-"))
+            expected = essence(chart(namespace, values, "--no-hooks"))
+            built = objects_in(run("kustomize", "build", K8S / folder))
+            self.assertEqual(essence(plane.apply(*built, flags=(f"--namespace={namespace}", *STRICT))), expected)
+            wait_for(f"the Pods of {folder}", lambda namespace=namespace, count=count: len(pods(namespace)) == count)
+
+    def test_the_versions_are_those_of_the_broker(self):
+        version = tomllib.loads((K8S.parent / "Cargo.toml").read_text())["workspace"]["package"]["version"]
+        self.assertEqual(objects_in((CHART / "Chart.yaml").read_text())[0]["appVersion"], version)
+        self.assertIn(f"image: streambus:{version}\n", (K8S / "base/statefulset.yaml").read_text())
+        self.assertIn(f"streambus-operator:{version}\n", (K8S / "operator/deploy/deployment.yaml").read_text())
+
+
+class Chart(unittest.TestCase):
+    def test_the_examples_install_and_their_pods_are_admitted(self):
+        for name, count in (("development", 1), ("staging", 3), ("production", 5)):
+            namespace, values = plane.namespace(name), f"--values={CHART}/examples/{name}.yaml"
+            plane.helm("lint", "--strict", CHART, values)
+            self.assertEqual([one["kind"] for one in chart(namespace, {}, values)].count("Pod"), 2)
+            plane.helm("install", "streambus", CHART, f"--namespace={namespace}", "--no-hooks", values)
+            wait_for(f"the Pods of {name}", lambda namespace=namespace, count=count: len(pods(namespace)) == count)
+
+    def test_wrong_values_are_refused_with_the_reason(self):
+        for values, reason in WRONG + WRONG_FOR_THE_CHART:
+            with self.subTest(values), self.assertRaisesRegex(Refused, f"(?s)Error: .*{re.escape(reason)}"):
+                plane.helm("template", "streambus", CHART, values=values)
+
+    def test_an_upgrade_rolls_for_a_setting_and_never_drops_a_node_by_accident(self):
+        namespace = plane.namespace("upgrades")
+        path = f"/apis/apps/v1/namespaces/{namespace}/statefulsets/streambus"
+
+        def upgrade(**values):
+            plane.helm(
+                "upgrade", "--install", "streambus", CHART, f"--namespace={namespace}", "--no-hooks", values=values
+            )
+            return plane.call("GET", path)["spec"]
+
+        first = upgrade()["template"]
+        self.assertNotEqual(upgrade(settings={"log": {"level": "debug"}})["template"], first)
+        self.assertEqual(upgrade(replicas=5)["template"], first)
+        self.assertEqual(upgrade(autoscaling={"enabled": True})["replicas"], 5)
+        for values, reason in (
+            ({"decommissioned": [4]}, "would stop node 3"),
+            ({"replicas": 5, "storage": {"size": "20G"}}, "storage cannot change"),
+            ({"replicas": 5, "tls": SECURED["tls"]}, "tls.enabled cannot change"),
+        ):
+            with self.assertRaisesRegex(Refused, reason):
+                upgrade(**values)
+        self.assertEqual(upgrade(decommissioned=[3, 4])["replicas"], 3)
+
+    def test_an_empty_list_of_peers_admits_nobody(self):
+        values = {"networkPolicy": {"enabled": True, "clients": [], "admins": []}}
+        policy = next(one for one in chart("default", values) if one["kind"] == "NetworkPolicy")
+        self.assertEqual([len(rule["from"]) for rule in policy["spec"]["ingress"]], [1, 1])
+
+
+class Operator(unittest.TestCase):
+    """The operator has only the rights of its own account."""
+
+    maxDiff = None
+
+    @classmethod
+    def setUpClass(cls):
+        plane.kubectl("apply", "--server-side", "--kustomize", K8S / "operator", *STRICT)
+        wait_for("the operator's Pods", lambda: len(pods("streambus-operator")) == 2)
+        token = plane.kubectl("create", "token", "streambus-operator", "--namespace=streambus-operator").strip()
+        plane.write_kubeconfig(plane.folder / "operator.kubeconfig", token, "streambus-operator")
+        cls.replicas = {name: cls.start(name) for name in ("first", "second")}
+
+    @classmethod
+    def start(cls, name):
+        variables = {"KUBECONFIG": str(plane.folder / "operator.kubeconfig")}
+        return plane.spawn(OPERATOR, f"--identity={name}", name=name, env=variables)
+
+    def setUp(self):
+        # On a very busy machine, a leader may lose its lease and exit. Kubernetes would start it again too.
+        for name, process in self.replicas.items():
+            if process.poll() is not None:
+                self.replicas[name] = self.start(name)
+
+    def tearDown(self):
+        self.assertEqual([request for request in plane.operator_requests() if request[2] == 403], [])
+
+    def says(self, path, name, message):
+        wait_for(message, lambda: message in condition(plane.call("GET", path), name)["message"])
+
+    def test_it_makes_the_objects_of_the_chart(self):
+        for name, values in SHARED.items():
+            namespace = plane.namespace(name)
+            expected = essence(chart(namespace, values, "--no-hooks"))
+            plane.apply(resource("Cluster", namespace, "streambus", values), flags=STRICT)
+            wait_for(
+                "Pods", lambda namespace=namespace, values=values: len(pods(namespace)) == values.get("replicas", 3)
+            )
+            kinds = ("statefulset,service,serviceaccount,pdb", "--selector=app.kubernetes.io/name=streambus")
+            made = essence(
+                json.loads(plane.kubectl("get", *kinds, f"--namespace={namespace}", "--output=json"))["items"]
+            )
+            # The operator restarts the Pods itself, and needs to change an open cluster over HTTP.
+            expected["StatefulSet", "streambus"]["updateStrategy"] = {"type": "OnDelete"}
+            del expected["StatefulSet", "streambus"]["minReadySeconds"]
+            if "auth" not in values:
+                expected["files"]["streambus.toml"]["admin"]["anonymous"] = "change"
+            self.assertEqual(made, expected)
+
+    def test_wrong_resources_are_refused_with_the_reason(self):
+        unnamed = {"resourceType": "topic", "operations": ["read"]}
+        wrong = [(resource("Cluster", "default", "a", values), reason) for values, reason in WRONG] + [
+            (resource("Cluster", "default", "a.b", {}), "the name must be"),
+            (resource("Topic", "default", "a", {}), "cluster: Required"),
+            (resource("User", "default", "a", {"cluster": "a", "acls": [unnamed]}), "resourceName is missing"),
+        ]  # fmt: skip
+        for one, reason in wrong:
+            with self.subTest(one), self.assertRaisesRegex(Refused, re.escape(reason)):
+                plane.call("POST", path_of(one["kind"][9:], "default", "")[:-1] + "?fieldValidation=Strict", one)
+
+    def test_the_examples_are_accepted(self):
+        plane.kubectl("apply", "--dry-run=server", "--filename", K8S / "operator/examples", *STRICT)
+
+    def test_it_leaves_the_objects_of_others_alone_and_restores_its_own(self):
+        namespace = plane.namespace("owners")
+        path, service = path_of("Cluster", namespace, "bus"), f"/api/v1/namespaces/{namespace}/services"
+        plane.call("POST", service, {"metadata": {"name": "bus"}, "spec": {"ports": [{"port": 80}]}})
+        plane.apply(resource("Cluster", namespace, "bus", {"settings": {"node": {"id": 1}}}))
+        self.says(path, "Progressing", "node.id, which follows from other fields")
+        plane.call("PATCH", path, {"spec": {"settings": {"node": None}}})
+        self.says(path, "Progressing", "the Service bus does not belong to this resource")
+        plane.call("DELETE", f"{service}/bus")
+        wait_for("the Pods", lambda: len(pods(namespace)) == 3)
+
+        set_path = f"/apis/apps/v1/namespaces/{namespace}/statefulsets/bus"
+        spec = plane.call("GET", set_path)["spec"]
+        plane.call(
+            "PATCH", set_path, {"spec": {"replicas": 1, "template": {"spec": {"terminationGracePeriodSeconds": 1}}}}
+        )
+        wait_for("the StatefulSet as it was", lambda: plane.call("GET", set_path)["spec"] == spec)
+        with self.assertRaisesRegex(Refused, "cannot change while nodes run"):
+            plane.call("PATCH", path, {"spec": SECURED})
+
+        plane.call("DELETE", path)
+        wait_for("the end of the Pods", lambda: not pods(namespace))
+        self.assertEqual(len(plane.call("GET", f"/api/v1/namespaces/{namespace}/persistentvolumeclaims")["items"]), 3)
+
+    def test_a_user_without_a_cluster_says_so_and_can_be_deleted(self):
+        plane.apply(resource("User", "default", "shop", {"cluster": "absent"}))
+        self.says(path_of("User", "default", "shop"), "Ready", "there is no StreamBusCluster absent")
+        plane.kubectl("delete", "sbuser", "shop", "--timeout=300s")
+
+    def test_one_replica_leads_and_hands_over_when_it_stops(self):
+        lease = "/apis/coordination.k8s.io/v1/namespaces/streambus-operator/leases/streambus-operator"
+        leader = wait_for("a leader", lambda: plane.call("GET", lease)["spec"]["holderIdentity"])
+        (other,) = set(self.replicas) - {leader}
+        self.replicas[leader].terminate()
+        self.replicas[leader].wait()
+        wait_for("the other replica", lambda: plane.call("GET", lease)["spec"]["holderIdentity"] == other)
+
+
+if __name__ == "__main__":
+    if len(sys.argv) < 2:
+        sys.exit(__doc__)
+    OPERATOR = Path(sys.argv.pop(1)).resolve()
+    unittest.main(verbosity=2)
