@@ -10,7 +10,6 @@ spec:
   replicas: 3
   serviceName: streambus-nodes
   podManagementPolicy: Parallel
-  minReadySeconds: 30
   selector:
     matchLabels:
       app.kubernetes.io/name: streambus
@@ -117,6 +116,7 @@ spec:
             scheme: HTTP
           failureThreshold: 3
           periodSeconds: 2
+          successThreshold: 10
           timeoutSeconds: 5
         startupProbe:
           httpGet:

@@ -105,7 +105,9 @@ VALUES = [
     *probe("startup", 2, 150, "restart a node whose admin port has not opened"),
     *probe("liveness", 10, 6, "restart a node with a stalled core"),
     *probe("readiness", 2, 3, "take a node out of the client Service"),
-    Value("minReadySeconds", 30, whole(0, 86400), "The time from one node's readiness to the next one's stop."),
+    # Many releases of Kubernetes ignore minReadySeconds for Pods that start in parallel, and a drain always does.
+    Value("probes.readiness.successThreshold", 10, whole(1, 100_000),
+          "Successes in a row that make a node ready. They give it time to catch up before the next one stops.", True),
     Value("terminationGracePeriodSeconds", 60, whole(15, 3600), "The time that a node has to stop.", True),
     Value("antiAffinity", "preferred", one_of("preferred", "required", "none"),
           "Whether nodes get a machine each.", True),

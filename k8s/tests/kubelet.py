@@ -64,6 +64,7 @@ class PodWorker(threading.Thread):
         self.log = self.folder / "log"
         self.log.touch()
         self.container, self.restarts, self.reported, self.exit_codes = None, 0, None, []
+        self.ready_since, self.stopped_at = None, None
 
     def is_deleted(self):
         return "deletionTimestamp" in self.kubelet.pods.get(self.uid, {"metadata": ["deletionTimestamp"]})["metadata"]
@@ -143,9 +144,10 @@ class PodWorker(threading.Thread):
             verdict = (liveness if has_started else startup).look()
             has_started = has_started or verdict is True
             if has_started and (ready := readiness.look()) is not None:
-                is_ready = ready
+                is_ready, self.ready_since = ready, (self.ready_since or time.monotonic()) if ready else None
             if kill_at is None and (verdict is False or self.is_deleted()):
-                kill_at = time.monotonic() + self.spec["terminationGracePeriodSeconds"]
+                self.stopped_at = time.monotonic()
+                kill_at = self.stopped_at + self.spec["terminationGracePeriodSeconds"]
                 self.container.signal(signal.SIGTERM)
             if kill_at and time.monotonic() > kill_at:
                 self.container.signal(signal.SIGKILL)
@@ -244,17 +246,19 @@ class PodWorker(threading.Thread):
 
 class Probe:
     def __init__(self, worker, kind):
-        self.worker, self.spec, self.due, self.failures = worker, worker.wanted.get(f"{kind}Probe"), 0, 0
+        self.worker, self.spec = worker, worker.wanted.get(f"{kind}Probe")
+        self.due, self.result, self.streak = 0, None, 0
 
     def look(self):
-        """True after a success, False after too many failures, and otherwise None."""
+        """True or False after enough successes or failures in a row, and otherwise None."""
         if self.spec is None:
             return True
         if time.monotonic() < self.due:
             return None
         self.due = time.monotonic() + self.spec["periodSeconds"]
-        self.failures = 0 if self.succeeds() else self.failures + 1
-        return True if self.failures == 0 else False if self.failures >= self.spec["failureThreshold"] else None
+        result = self.succeeds()
+        self.streak, self.result = self.streak + 1 if result == self.result else 1, result
+        return result if self.streak >= self.spec["successThreshold" if result else "failureThreshold"] else None
 
     def succeeds(self):
         request, seconds = self.spec["httpGet"], self.spec["timeoutSeconds"]

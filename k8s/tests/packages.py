@@ -59,7 +59,9 @@ class Packages(unittest.TestCase):
         service = unit["Service"]
         user = (f"--reuid={service['User']}", f"--regid={service['User']}", "--init-groups", "--no-new-privs")
         start = ("env", f"--chdir={service['WorkingDirectory']}", "setpriv", *user, *service["ExecStart"].split())
-        node = subprocess.Popen([*inside, *start, "--cores=1", "--log-level=error"], stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL)
+        node = subprocess.Popen(
+            [*inside, *start, "--cores=1", "--log-level=error"], stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL
+        )
         self.addCleanup(node.kill)
         self.round_trip(*inside, "/usr/bin/streambus")
         node.terminate()

@@ -25,6 +25,8 @@ from load import PARTITIONS, Load
 
 # All nodes share this machine's CPUs and disk, so they get small files and patient timeouts.
 SMALL = {
+    # The operator must not depend on a slow probe.
+    "probes": {"readiness": {"successThreshold": 1}},
     "resources": {"requests": {"cpu": "1", "memory": "1Gi"}},
     "settings": {
         "cluster": {
@@ -196,7 +198,12 @@ def by_helm(kubelet, options):
     site = Site(kubelet, "helm")
     say(f"Helm installs {'the last release' if options.released else 'this build'}")
     site.helm(
-        {"image": {"tag": "released"}, "minReadySeconds": 10, "zones": {"asRacks": True}, "antiAffinity": "required"}
+        {
+            "image": {"tag": "released"},
+            "probes": {"readiness": {"successThreshold": 5}},
+            "zones": {"asRacks": True},
+            "antiAffinity": "required",
+        }
     )
     bootstrap = ("--bootstrap", f"{site.host}:9092")
     layout = (f"--partitions={PARTITIONS}", "--replication-factor=3", "--set", "min.insync.replicas=2")
@@ -218,6 +225,8 @@ def by_helm(kubelet, options):
         say(f"Helm {what}")
         site.helm(values)
         assert all(worker.exit_codes == [0] for worker in before.values()), "each node has stopped once, in order"
+        pauses = [before[node].stopped_at - site.workers()[node + 1].ready_since for node in (0, 1)]
+        assert min(pauses) > 0, f"a node has stopped before the previous one was ready: {pauses}"
         before = site.workers()
     site.plane.helm("test", "streambus", site.flag)
     listed = run(options.broker, "node", "list", "--format=json", *bootstrap)
@@ -230,8 +239,7 @@ def by_helm(kubelet, options):
     if options.operator:
         say("the operator takes the volumes over, and finalizes")
         start_operator(kubelet)
-        spec = {key: value for key, value in site.values.items() if key != "minReadySeconds"}
-        site.plane.apply(resource("Cluster", site.namespace, "streambus", spec | {"finalizeUpgrades": False}))
+        site.plane.apply(resource("Cluster", site.namespace, "streambus", site.values | {"finalizeUpgrades": False}))
         assert site.settle()["clusterVersion"] == (1 if options.released else 2)
         load.start()
         site.change({"finalizeUpgrades": True, "deletionPolicy": "Delete"})

@@ -236,7 +236,6 @@ class Operator(unittest.TestCase):
             )
             # The operator restarts the Pods itself, and needs to change an open cluster over HTTP.
             expected["StatefulSet", "streambus"]["updateStrategy"] = {"type": "OnDelete"}
-            del expected["StatefulSet", "streambus"]["minReadySeconds"]
             if "auth" not in values:
                 expected["files"]["streambus.toml"]["admin"]["anonymous"] = "change"
             self.assertEqual(made, expected)

@@ -123,9 +123,8 @@ probes:
     timeoutSeconds: 5
     # Failures in a row that take a node out of the client Service.
     failureThreshold: 3
-
-# The time from one node's readiness to the next one's stop.
-minReadySeconds: 30
+    # Successes in a row that make a node ready. They give it time to catch up before the next one stops.
+    successThreshold: 10
 
 # The time that a node has to stop.
 terminationGracePeriodSeconds: 60

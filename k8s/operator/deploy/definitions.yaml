@@ -308,6 +308,13 @@ spec:
                         maximum: 100000
                         description: Failures in a row that take a node out of the client Service.
                         default: 3
+                      successThreshold:
+                        type: integer
+                        minimum: 1
+                        maximum: 100000
+                        description: Successes in a row that make a node ready. They give it time to catch up before the next
+                          one stops.
+                        default: 10
                     default: {}
                 default: {}
               terminationGracePeriodSeconds:

@@ -1,6 +1,7 @@
 # One small, open node, for a laptop.
 replicas: 1
-minReadySeconds: 0
+probes:
+  readiness: {successThreshold: 1}
 resources:
   requests: {cpu: 250m, memory: 512Mi}
   limits: {memory: 512Mi}

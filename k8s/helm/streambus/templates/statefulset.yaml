@@ -14,7 +14,6 @@ spec:
   serviceName: {{ $name }}-nodes
   # No node is ready before all seeds run.
   podManagementPolicy: Parallel
-  minReadySeconds: {{ int .Values.minReadySeconds }}
   selector:
     matchLabels:
       {{- include "streambus.selector" . | nindent 6 }}
