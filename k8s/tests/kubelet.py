@@ -16,7 +16,7 @@ import threading
 import time
 import traceback
 
-from control_plane import Refused, run
+from control_plane import Refused, run, wait_for
 from machines import GATEWAY, follow
 
 LOOK_EVERY = 0.1
@@ -84,15 +84,8 @@ class PodWorker(threading.Thread):
             raise
 
     def tell(self, method, path, body):
-        try:
-            self.plane.call(method, path, body)
-        except Refused:
-            # The Pod may be gone, or another may have its name.
-            if (
-                not self.is_deleted()
-                and self.plane.call("GET", f"{self.api}/pods?fieldSelector=metadata.name={self.name}")["items"]
-            ):
-                raise
+        """Tries again, as the kubelet does, until the API server takes it or the Pod is gone."""
+        wait_for(f"{method} {path}", lambda: self.uid not in self.kubelet.pods or self.plane.call(method, path, body))
 
     def connect(self):
         run("ip", "netns", "add", self.network)
@@ -119,7 +112,7 @@ class PodWorker(threading.Thread):
         while not self.is_deleted():
             try:
                 plan = self.plan()
-            except (Refused, FileNotFoundError) as error:
+            except (Refused, OSError) as error:
                 self.report("Pending", {"waiting": {"reason": "ContainerCreating", "message": str(error)[:200]}})
                 time.sleep(1)
                 continue
