@@ -22,12 +22,21 @@ const CRATES: &[(&str, &str)] = &[
         "src/registry",
         "admin client proto schemas settings telemetry",
     ),
+    ("src/sql", "proto schemas"),
+    (
+        "src/streams",
+        "admin api cli client proto schemas settings sql telemetry",
+    ),
     ("src/settings", "proto"),
     ("src/security", "auth settings telemetry"),
     ("src/metadata", "planted proto settings"),
     (
         "src/broker",
         "auth metadata planted proto rules security settings shards storage telemetry",
+    ),
+    (
+        "src/mirror",
+        "admin api auth cli client proto settings telemetry",
     ),
     ("ops/telemetry", "proto"),
     ("ops/admin", "telemetry"),
@@ -37,12 +46,14 @@ const CRATES: &[(&str, &str)] = &[
     ),
     ("ops/audit", "client proto settings telemetry"),
     ("ops/cli", "auth client proto rules schemas settings"),
+    ("ops/backup", "cli client proto settings"),
     ("ops/debug", "admin auth profile settings telemetry"),
+    ("ops/console", "admin settings"),
     ("perf", "proto shards storage"),
     ("perf/runner", "cli client mapped proto settings"),
     (
         ".",
-        "admin api audit auth broker cli debug features metadata profile proto registry runner schemas security settings shards storage telemetry",
+        "admin api audit auth backup broker cli console debug features metadata mirror profile proto registry runner schemas security settings shards storage streams telemetry",
     ),
     (
         "tests",

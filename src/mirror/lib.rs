@@ -1,0 +1,1 @@
+//! Copies topics from another cluster, at the same offsets.

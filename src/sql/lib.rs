@@ -1,0 +1,1 @@
+//! Plans SQL and runs it over streams of rows, without I/O.

@@ -1,0 +1,1 @@
+//! Runs SQL queries as transactional members of groups.
