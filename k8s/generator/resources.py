@@ -96,7 +96,7 @@ def topic_spec() -> Schema:
 
 def user_spec() -> Schema:
     acl = {
-        "resourceType": one_of("topic", "group", "cluster", "transactional_id"),
+        "resourceType": one_of("topic", "group", "cluster", "transactional_id", "subject"),
         "resourceName": field(WORD, "The name, a prefix, or `*`. The cluster needs none."),
         "patternType": one_of("literal", "prefixed") | {"default": "literal"},
         "operations": list_of(one_of(*OPERATIONS.split())) | {"minItems": 1},
@@ -125,6 +125,48 @@ def schema_spec() -> Schema:
         "deletionPolicy": policy("the subject, softly"),
     }
     return content_spec("subject", WORD | {"maxLength": 1000}, fields, "schema")
+
+
+def tenant_spec() -> Schema:
+    names = "bytesPerSecond recordsPerSecond requestsPerSecond storedBytes connections topics partitions producers"
+    quotas = {name: INTEGER | {"minimum": -1} for name in f"{names} consumers groups retentionMs".split()}
+    fields = {
+        "displayName": field(WORD, "The name that people see, if it is not the id."),
+        "suspended": field(FLAG, "Whether its clients are refused. Its data stays.", False),
+        "admins": field(list_of(WORD), "Its users who may do everything within it.", []),
+        "metadata": field({"type": "object", "additionalProperties": TEXT}, "Your own notes.", {}),
+        "quotas": field(record(quotas), "Its limits in the whole cluster. One that is left out is unlimited.", {}),
+        "deletionPolicy": policy("the tenant with all its topics, groups and users"),
+    }
+    return content_spec("id", TEXT | {"pattern": "^[-a-zA-Z0-9_]+$", "maxLength": 63}, fields)
+
+
+def mirror_spec() -> Schema:
+    tls = {
+        "enabled": FLAG | {"default": False},
+        "caSecret": field(record({"name": WORD, "key": WORD | {"default": "ca.crt"}}, "name"), "The authority."),
+        "certificateSecret": field(WORD, "The Secret with the link's own `tls.crt` and `tls.key`."),
+    }
+    needs_tls = ("self.enabled || !(has(self.caSecret) || has(self.certificateSecret))", "set tls.enabled")
+    sasl = {
+        "mechanism": one_of("SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN") | {"default": "SCRAM-SHA-256"},
+        "user": WORD,
+        "passwordSecret": record({"name": WORD, "key": WORD | {"default": "password"}}, "name"),
+    }
+    fields = {
+        "source": field(WORD, "Brokers of the other cluster, as HOST:PORT with commas."),
+        "topics": field(WORD, "The pattern of the topics to copy.", ".*"),
+        "exclude": field(WORD, "The pattern of topics to leave out."),
+        "groups": field(TEXT, "The pattern of the groups whose offsets follow; empty for none.", ".*"),
+        "schemas": field(FLAG, "Whether schemas follow.", True),
+        "acls": field(FLAG, "Whether ACLs follow.", False),
+        "bytesPerSecond": field(INTEGER | {"minimum": 1}, "The limit of its bandwidth."),
+        "paused": field(FLAG, "Whether it copies nothing for now.", False),
+        "tls": field(record(tls) | rules(needs_tls), "TLS to the source."),
+        "sasl": field(record(sasl, "user", "passwordSecret"), "The login at the source."),
+        "deletionPolicy": policy("the link; its topics stay"),
+    }
+    return content_spec("name", WORD | {"maxLength": 63}, fields, "source")
 
 
 def definition(noun: str, spec: Schema, status: dict[str, Schema], columns: dict[str, str]) -> Schema:
@@ -172,4 +214,6 @@ def definitions() -> list[Schema]:
         ),
         definition("user", user_spec(), {"passwordVersion": TEXT}, of_cluster),
         definition("schema", schema_spec(), {"id": INTEGER, "version": INTEGER}, of_cluster),
+        definition("tenant", tenant_spec(), {"state": TEXT}, of_cluster | {"State": ".status.state"}),
+        definition("mirror", mirror_spec(), {"state": TEXT, "applied": TEXT}, of_cluster | {"State": ".status.state"}),
     ]

@@ -164,18 +164,17 @@ class Saboteur(threading.Thread):
 
     def __init__(self, kubelet):
         super().__init__(daemon=True)
-        self.kubelet, self.steps = kubelet, []
+        self.kubelet, self.steps, self.stopped = kubelet, [], threading.Event()
 
     def run(self):
         seen = collections.Counter()
-        while True:
+        while not self.stopped.wait(0.05):
             for worker in self.kubelet.running("streambus-operator"):
                 steps = re.findall(r"step: (.*?) cluster=", worker.log.read_text())
                 if steps[seen[worker.uid] :]:
                     worker.container.signal(signal.SIGKILL)
                     self.steps += steps[seen[worker.uid] :]
                     seen[worker.uid] = len(steps)
-            time.sleep(0.05)
 
 
 @contextlib.contextmanager
@@ -364,6 +363,33 @@ def contents(site, has_registry):
     assert site.ask("/registry/subjects") == ["orders-value"]
 
 
+def tenants_and_mirrors(site):
+    say("a tenant")
+    site.declare("Tenant", "team", {"admins": ["ann"], "quotas": {"topics": 2, "groups": 1}})
+    site.declare("User", "ann", {"name": "team/ann", "passwordSecret": {"name": "shop"}})
+    assert site.ask("/api/v1/topics", "team/ann:battery staple")["total"] == 0
+    site.declare("Tenant", "team", {"suspended": True, "quotas": {"topics": 3}, "deletionPolicy": "Delete"})
+    found = site.ask("/api/v1/tenants/team")
+    assert (found["status"], found["quotas"]["topics"], found["quotas"]["groups"]) == ("suspended", 3, -1), found
+    for name in ("sbuser/ann", "sbtenant/team"):
+        site.plane.kubectl("delete", name, site.flag, "--timeout=300s")
+    wait_for("the end of the tenant", lambda: not site.ask("/api/v1/tenants")["items"])
+    say("a mirror")
+    other = Site(site.kubelet, "standby")
+    other.plane.apply(resource("Cluster", other.namespace, "streambus", other.values | {"replicas": 1}))
+    other.settle()
+    other.secret("source", {"ca.crt": Path(site.client["ssl.ca.location"]).read_text(), "password": PASSWORD})
+    link = {"source": site.client["bootstrap.servers"], "topics": "orders", "schemas": False}
+    link |= {"tls": {"enabled": True, "caSecret": {"name": "source"}}}
+    link |= {"sasl": {"user": "admin", "passwordSecret": {"name": "source"}}}
+    other.declare("Mirror", "standby", link)
+    wait_for("mirrored records", lambda: int(other.ask("/api/v1/topics/orders")["records"] or 0) > 0)
+    other.declare("Mirror", "standby", link | {"paused": True})
+    wait_for("the pause", lambda: other.ask("/api/v1/mirrors/standby")["state"] == "paused")
+    other.plane.kubectl("delete", "sbmirror/standby", other.flag)
+    other.remove()
+
+
 def failover_and_rest(site):
     say("the leading operator hangs, and the other takes over")
     lease = "/apis/coordination.k8s.io/v1/namespaces/streambus-operator/leases/streambus-operator"
@@ -410,6 +436,7 @@ def by_operator(kubelet, options):
     load.start()
     parts = {
         "contents": lambda: contents(site, not options.no_schemas),
+        "tenants": lambda: tenants_and_mirrors(site),
         "rolls": lambda: settings_and_upgrade(site, saboteur),
         "scaling": lambda: scaling(site),
         "volumes": lambda: volumes(site),
@@ -420,6 +447,7 @@ def by_operator(kubelet, options):
             part()
     load.stop()
     say(load.verify())
+    saboteur.stopped.set()
     say(f"the operator was killed after each of {len(saboteur.steps)} steps")
     assert not [request for request in site.plane.operator_requests() if request[2] == 403 and request[0] != "watch"]
     assert site.plane.call("GET", f"{site.api}/events?fieldSelector=involvedObject.kind=StreamBusCluster")["items"]
@@ -428,7 +456,7 @@ def by_operator(kubelet, options):
 
 
 def main():
-    parts = ("helm", "contents", "rolls", "scaling", "volumes", "rest")
+    parts = ("helm", "contents", "tenants", "rolls", "scaling", "volumes", "rest")
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--broker", required=True, type=Path, help="the broker's binary")
     parser.add_argument("--operator", type=Path, help="the operator's binary; without it, only Helm runs")

@@ -26,9 +26,7 @@ x-node: &node
   mem_limit: 1g
   # Longer than shutdown.drain_timeout_ms.
   stop_grace_period: 20s
-  # The default profile forbids io_uring.
-  security_opt: ["seccomp=unconfined"]
-  ulimits: {memlock: -1, nofile: 65536}
+  ulimits: {nofile: 65536}
 
 services:
   node-0:

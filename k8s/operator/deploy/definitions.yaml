@@ -665,6 +665,7 @@ spec:
                       - group
                       - cluster
                       - transactional_id
+                      - subject
                     resourceName:
                       type: string
                       minLength: 1
@@ -893,5 +894,350 @@ spec:
                 type: integer
               version:
                 type: integer
+        required:
+        - spec
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: streambustenants.streambus.io
+spec:
+  group: streambus.io
+  scope: Namespaced
+  names:
+    kind: StreamBusTenant
+    plural: streambustenants
+    shortNames:
+    - sbtenant
+    categories:
+    - streambus
+  versions:
+  - name: v1alpha1
+    served: true
+    storage: true
+    subresources:
+      status: {}
+    additionalPrinterColumns:
+    - name: Cluster
+      type: string
+      jsonPath: .spec.cluster
+    - name: State
+      type: string
+      jsonPath: .status.state
+    - name: Ready
+      type: string
+      jsonPath: .status.conditions[?(@.type=="Ready")].status
+    - name: Reason
+      type: string
+      jsonPath: .status.conditions[?(@.type=="Ready")].reason
+    - name: Age
+      type: date
+      jsonPath: .metadata.creationTimestamp
+    schema:
+      openAPIV3Schema:
+        type: object
+        properties:
+          spec:
+            type: object
+            properties:
+              cluster:
+                type: string
+                minLength: 1
+                maxLength: 40
+                description: The StreamBusCluster, in the same namespace.
+              id:
+                type: string
+                pattern: ^[-a-zA-Z0-9_]+$
+                maxLength: 63
+                description: The name in the cluster, if it is not that of this resource.
+              displayName:
+                type: string
+                minLength: 1
+                description: The name that people see, if it is not the id.
+              suspended:
+                type: boolean
+                description: Whether its clients are refused. Its data stays.
+                default: false
+              admins:
+                type: array
+                items:
+                  type: string
+                  minLength: 1
+                description: Its users who may do everything within it.
+                default: []
+              metadata:
+                type: object
+                additionalProperties:
+                  type: string
+                description: Your own notes.
+                default: {}
+              quotas:
+                type: object
+                properties:
+                  bytesPerSecond:
+                    type: integer
+                    minimum: -1
+                  recordsPerSecond:
+                    type: integer
+                    minimum: -1
+                  requestsPerSecond:
+                    type: integer
+                    minimum: -1
+                  storedBytes:
+                    type: integer
+                    minimum: -1
+                  connections:
+                    type: integer
+                    minimum: -1
+                  topics:
+                    type: integer
+                    minimum: -1
+                  partitions:
+                    type: integer
+                    minimum: -1
+                  producers:
+                    type: integer
+                    minimum: -1
+                  consumers:
+                    type: integer
+                    minimum: -1
+                  groups:
+                    type: integer
+                    minimum: -1
+                  retentionMs:
+                    type: integer
+                    minimum: -1
+                description: Its limits in the whole cluster. One that is left out is unlimited.
+                default: {}
+              deletionPolicy:
+                type: string
+                enum:
+                - Keep
+                - Delete
+                description: Whether deleting this resource also deletes the tenant with all its topics, groups and users.
+                default: Keep
+            required:
+            - cluster
+            x-kubernetes-validations:
+            - rule: has(self.cluster) == has(oldSelf.cluster) && (!has(self.cluster) || self.cluster == oldSelf.cluster)
+              message: cluster cannot change; create another resource
+            - rule: has(self.id) == has(oldSelf.id) && (!has(self.id) || self.id == oldSelf.id)
+              message: id cannot change; create another resource
+          status:
+            type: object
+            properties:
+              observedGeneration:
+                type: integer
+              conditions:
+                type: array
+                items:
+                  type: object
+                  properties:
+                    type:
+                      type: string
+                    status:
+                      type: string
+                    reason:
+                      type: string
+                    message:
+                      type: string
+                    lastTransitionTime:
+                      type: string
+                    observedGeneration:
+                      type: integer
+                  required:
+                  - type
+                  - status
+              state:
+                type: string
+        required:
+        - spec
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: streambusmirrors.streambus.io
+spec:
+  group: streambus.io
+  scope: Namespaced
+  names:
+    kind: StreamBusMirror
+    plural: streambusmirrors
+    shortNames:
+    - sbmirror
+    categories:
+    - streambus
+  versions:
+  - name: v1alpha1
+    served: true
+    storage: true
+    subresources:
+      status: {}
+    additionalPrinterColumns:
+    - name: Cluster
+      type: string
+      jsonPath: .spec.cluster
+    - name: State
+      type: string
+      jsonPath: .status.state
+    - name: Ready
+      type: string
+      jsonPath: .status.conditions[?(@.type=="Ready")].status
+    - name: Reason
+      type: string
+      jsonPath: .status.conditions[?(@.type=="Ready")].reason
+    - name: Age
+      type: date
+      jsonPath: .metadata.creationTimestamp
+    schema:
+      openAPIV3Schema:
+        type: object
+        properties:
+          spec:
+            type: object
+            properties:
+              cluster:
+                type: string
+                minLength: 1
+                maxLength: 40
+                description: The StreamBusCluster, in the same namespace.
+              name:
+                type: string
+                minLength: 1
+                maxLength: 63
+                description: The name in the cluster, if it is not that of this resource.
+              source:
+                type: string
+                minLength: 1
+                description: Brokers of the other cluster, as HOST:PORT with commas.
+              topics:
+                type: string
+                minLength: 1
+                description: The pattern of the topics to copy.
+                default: .*
+              exclude:
+                type: string
+                minLength: 1
+                description: The pattern of topics to leave out.
+              groups:
+                type: string
+                description: The pattern of the groups whose offsets follow; empty for none.
+                default: .*
+              schemas:
+                type: boolean
+                description: Whether schemas follow.
+                default: true
+              acls:
+                type: boolean
+                description: Whether ACLs follow.
+                default: false
+              bytesPerSecond:
+                type: integer
+                minimum: 1
+                description: The limit of its bandwidth.
+              paused:
+                type: boolean
+                description: Whether it copies nothing for now.
+                default: false
+              tls:
+                type: object
+                properties:
+                  enabled:
+                    type: boolean
+                    default: false
+                  caSecret:
+                    type: object
+                    properties:
+                      name:
+                        type: string
+                        minLength: 1
+                      key:
+                        type: string
+                        minLength: 1
+                        default: ca.crt
+                    required:
+                    - name
+                    description: The authority.
+                  certificateSecret:
+                    type: string
+                    minLength: 1
+                    description: The Secret with the link's own `tls.crt` and `tls.key`.
+                x-kubernetes-validations:
+                - rule: self.enabled || !(has(self.caSecret) || has(self.certificateSecret))
+                  message: set tls.enabled
+                description: TLS to the source.
+              sasl:
+                type: object
+                properties:
+                  mechanism:
+                    type: string
+                    enum:
+                    - SCRAM-SHA-256
+                    - SCRAM-SHA-512
+                    - PLAIN
+                    default: SCRAM-SHA-256
+                  user:
+                    type: string
+                    minLength: 1
+                  passwordSecret:
+                    type: object
+                    properties:
+                      name:
+                        type: string
+                        minLength: 1
+                      key:
+                        type: string
+                        minLength: 1
+                        default: password
+                    required:
+                    - name
+                required:
+                - user
+                - passwordSecret
+                description: The login at the source.
+              deletionPolicy:
+                type: string
+                enum:
+                - Keep
+                - Delete
+                description: Whether deleting this resource also deletes the link; its topics stay.
+                default: Keep
+            required:
+            - cluster
+            - source
+            x-kubernetes-validations:
+            - rule: has(self.cluster) == has(oldSelf.cluster) && (!has(self.cluster) || self.cluster == oldSelf.cluster)
+              message: cluster cannot change; create another resource
+            - rule: has(self.name) == has(oldSelf.name) && (!has(self.name) || self.name == oldSelf.name)
+              message: name cannot change; create another resource
+          status:
+            type: object
+            properties:
+              observedGeneration:
+                type: integer
+              conditions:
+                type: array
+                items:
+                  type: object
+                  properties:
+                    type:
+                      type: string
+                    status:
+                      type: string
+                    reason:
+                      type: string
+                    message:
+                      type: string
+                    lastTransitionTime:
+                      type: string
+                    observedGeneration:
+                      type: integer
+                  required:
+                  - type
+                  - status
+              state:
+                type: string
+              applied:
+                type: string
         required:
         - spec

@@ -13,10 +13,16 @@ rules:
     verbs: [list, watch]
   # It patches only their finalizers.
   - apiGroups: [streambus.io]
-    resources: [streambustopics, streambususers, streambusschemas]
+    resources: [streambustopics, streambususers, streambusschemas, streambustenants, streambusmirrors]
     verbs: [list, watch, patch]
   - apiGroups: [streambus.io]
-    resources: [streambusclusters/status, streambustopics/status, streambususers/status, streambusschemas/status]
+    resources:
+      - streambusclusters/status
+      - streambustopics/status
+      - streambususers/status
+      - streambusschemas/status
+      - streambustenants/status
+      - streambusmirrors/status
     verbs: [patch]
   - apiGroups: [apps]
     resources: [statefulsets]

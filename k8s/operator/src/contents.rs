@@ -1,6 +1,8 @@
 //! The resources for what is inside a cluster. Each kind implements `Content`.
 
+pub(crate) mod mirror;
 pub(crate) mod schema;
+pub(crate) mod tenant;
 pub(crate) mod topic;
 pub(crate) mod user;
 

@@ -1,4 +1,4 @@
-//! The operator: it runs StreamBus clusters on Kubernetes, and their topics, users and schemas.
+//! The operator: it runs StreamBus clusters on Kubernetes, and what is inside them.
 //!
 //! Each pass reads the facts, decides in a pure function, and carries the decision out. Nothing is
 //! remembered between passes, so the operator may be killed at any moment.
@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `passes` | decides when a pass runs |
 //! | `cluster` | the cluster resource; its rules are in `cluster/plan.rs` |
-//! | `contents` | the resources for topics, users and schemas |
+//! | `contents` | the resources for topics, users, schemas, tenants and mirrors |
 //! | `lease` | elects the replica that acts |
 //! | `status` | conditions and events |
 //! | `kubernetes`, `brokers` | the clients of the two APIs |
@@ -32,7 +32,7 @@ use crate::lease::Lease;
 const USAGE: &str = "\
 Usage: streambus-operator --identity=NAME [--namespace=NAME]
 
-Run StreamBus clusters, topics, users and schemas on Kubernetes.
+Run StreamBus clusters, and what is inside them, on Kubernetes.
 
 Options:
   --identity    this replica's name in the election; no two replicas may share it

@@ -8,7 +8,8 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::cluster;
-use crate::contents::{self, Content, Scope, schema::Schema, topic::Topic, user::User};
+use crate::contents::{self, Content, Scope};
+use crate::contents::{mirror::Mirror, schema::Schema, tenant::Tenant, topic::Topic, user::User};
 use crate::error::Error;
 use crate::kubernetes::{Kind, Kubernetes};
 
@@ -16,7 +17,7 @@ use crate::kubernetes::{Kind, Kubernetes};
 const PAUSE: Duration = Duration::from_secs(1);
 /// The time until the next pass while a cluster has work left.
 const BUSY_EVERY: Duration = Duration::from_secs(2);
-/// The time until a topic, user or schema that is not ready is tried again.
+/// The time until a resource inside a cluster that is not ready is tried again.
 const RETRY_EVERY: Duration = Duration::from_secs(5);
 /// No watch reports changes of Secrets, or inside a cluster. They are found after this time.
 const REST_EVERY: Duration = Duration::from_mins(1);
@@ -30,6 +31,8 @@ pub(crate) async fn run(kubernetes: &Kubernetes, namespace: Option<&str>) -> Inf
         never = Box::pin(follow::<Topic>(kubernetes, namespace)) => never,
         never = Box::pin(follow::<User>(kubernetes, namespace)) => never,
         never = Box::pin(follow::<Schema>(kubernetes, namespace)) => never,
+        never = Box::pin(follow::<Tenant>(kubernetes, namespace)) => never,
+        never = Box::pin(follow::<Mirror>(kubernetes, namespace)) => never,
     }
 }
 
