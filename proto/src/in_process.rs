@@ -4,6 +4,7 @@
 use std::fmt::Debug;
 use std::io;
 use std::net::IpAddr;
+use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use crate::principal::Principal;
@@ -36,6 +37,15 @@ pub trait Channel: Debug + Send {
 
     /// Fills some of `space`. Returns 0 after the core has closed the connection.
     fn poll_read(&mut self, cx: &mut Context<'_>, space: &mut [u8]) -> Poll<io::Result<usize>>;
+}
+
+/// An answer that another thread works on. It is `None` if that thread can't answer now.
+pub type Answering = Pin<Box<dyn Future<Output = Option<Vec<u8>>> + Send>>;
+
+/// Answers `AskService`, with which the services of other nodes ask those of this one.
+pub trait Reporter: Send + Sync {
+    /// Begins to answer. A core calls this, so it never waits.
+    fn answer(&self, question: &[u8]) -> Answering;
 }
 
 /// The name of our client library in `ApiVersions`. Only it is offered our own APIs.

@@ -8,12 +8,14 @@ use streambus::{
     node::{self, NodeHandles, Ready, Services},
 };
 use streambus_admin::{CurrentTls, Handles, OpsConfig};
+use streambus_api::ReportSources;
 use streambus_cli::{
     output::{count, print},
     program,
 };
 use streambus_debug::{DebugService, traced};
-use streambus_settings::node::{Advertise, LogFormat};
+use streambus_settings::node::{Advertise, ConsoleMode, LogFormat};
+use streambus_settings::security::AuditOutput;
 use streambus_shards::{catch_stop_signals, chosen_backend};
 use streambus_telemetry::logs;
 
@@ -89,10 +91,11 @@ impl StartCommand {
         let log = logs::start(&config.log.level, format).map_err(|error| error.to_string())?;
         loaded.log_warnings();
         let plan = CorePlan::here(&config.node);
+        let has_console = config.admin.console != ConsoleMode::Off;
         let ready = Box::new(move |ready| {
             let io = chosen_backend().to_string();
             // Nobody reads standard output: no reason to stop serving.
-            let _ = print(&banner(&ready, &plan, &io, &program()));
+            let _ = print(&banner(&ready, &plan, &io, &program(), has_console));
         });
         let ran = node::run(
             config,
@@ -117,16 +120,28 @@ fn start_services(
         admin_address: node.admin_address,
     };
     let gate = streambus_api::Gate::new(settings, node.in_process.clone());
+    let schemas =
+        streambus_registry::Registry::start(settings, node.in_process.clone(), &node.registry)?;
+    let schemas_port = super::registry::listen(settings, &node, &schemas, &gate)?;
     let api = streambus_api::router(
         settings,
         &gate,
         node.in_process.clone(),
         node.health.clone(),
+        schemas.catalog(),
     );
-    let schemas =
-        streambus_registry::Registry::start(settings, node.in_process.clone(), &node.registry)?;
-    let schemas_port = super::registry::listen(settings, &node, &schemas, &gate)?;
-    let api = api.merge(super::registry::routes(&schemas, &gate));
+    let mut api = api.merge(super::registry::routes(&schemas, &gate));
+    let has_console = settings.admin.enabled && settings.admin.console != ConsoleMode::Off;
+    if has_console {
+        api = api.merge(streambus_console::router());
+    }
+    let reporter = streambus_api::start_reporter(ReportSources {
+        metrics: node.registry.clone(),
+        keeps_history: has_console,
+        slow_requests: debug.slow_requests(),
+        audit_file: (settings.audit.output == AuditOutput::File)
+            .then(|| streambus_audit::file_path(settings)),
+    })?;
     let handles = Handles {
         registry: node.registry,
         health: node.health,
@@ -143,6 +158,7 @@ fn start_services(
     Ok(Services {
         admin_address: ops.admin_address(),
         validators: Some(streambus_schemas::validators(schemas.catalog())),
+        reporter: Some(reporter),
         running: Box::new((ops, audit.transpose()?, debug, schemas, schemas_port)),
     })
 }
@@ -150,7 +166,7 @@ fn start_services(
 /// What a node that serves says to whoever started it.
 ///
 /// `io` names its backend. `program` is what it was called by.
-fn banner(ready: &Ready, plan: &CorePlan, io: &str, program: &str) -> String {
+fn banner(ready: &Ready, plan: &CorePlan, io: &str, program: &str, has_console: bool) -> String {
     let mut out = format!(
         "StreamBus {} is ready after {} ms: {}, {}, cluster {}\n",
         env!("CARGO_PKG_VERSION"),
@@ -182,6 +198,9 @@ fn banner(ready: &Ready, plan: &CorePlan, io: &str, program: &str) -> String {
     if let Some(address) = ready.admin {
         let scheme = if ready.admin_has_tls { "https" } else { "http" };
         let _ = writeln!(out, "  admin     {scheme}://{address}/health and /metrics");
+        if has_console {
+            let _ = writeln!(out, "  console   {scheme}://{}/", reachable(address));
+        }
     }
     if let Some(listener) = ready.listeners.first() {
         let profile = if listener.protocol == "PLAINTEXT" {
@@ -282,6 +301,7 @@ mod tests {
              kafka     0.0.0.0:9092 (main, cores at 10092, 10093, 10094, 10095, ...)\n  \
              kafka     127.0.0.1:9093 (one, as one broker)\n  \
              admin     http://127.0.0.1:9644/health and /metrics\n  \
+             console   http://127.0.0.1:9644/\n  \
              try       ./streambus topic create hello --partitions=6 --bootstrap=127.0.0.1:9092\n",
             env!("CARGO_PKG_VERSION")
         );
@@ -291,14 +311,15 @@ mod tests {
             memory_is_limited: true,
         };
         let plan = CorePlan::new(&NodeConfig::default(), 64, container);
-        assert_eq!(banner(&ready, &plan, "epoll", "./streambus"), wanted);
+        assert_eq!(banner(&ready, &plan, "epoll", "./streambus", true), wanted);
         let alone = Ready {
             cores: 1,
             lanes: 1,
             ..ready
         };
         assert!(
-            banner(&alone, &plan, "epoll", "./streambus").contains(": 1 core, 1 lane, cluster")
+            banner(&alone, &plan, "epoll", "./streambus", false)
+                .contains(": 1 core, 1 lane, cluster")
         );
     }
 }

@@ -187,8 +187,20 @@ choice! {
     }
 }
 
+choice! {
+    /// Whether the admin server has the web console.
+    pub enum ConsoleMode {
+        /// It has.
+        On = "on",
+        /// It has, and refuses changes from browsers.
+        ReadOnly = "read_only",
+        /// It has not.
+        Off = "off",
+    }
+}
+
 section! {
-    /// The admin HTTP server: metrics, health and the REST API.
+    /// The admin HTTP server: metrics, health, the REST API and the console.
     pub struct AdminConfig in "admin" {
         /// Whether the server runs.
         enabled: bool = true, Any, File, Tested("without_an_address_nothing_listens");
@@ -200,6 +212,10 @@ section! {
         /// only on a loopback address. Health and metrics never need a login.
         anonymous: AnonymousAccess = AnonymousAccess::Auto, OneOf(AnonymousAccess::NAMES), File,
             Tested("who_needs_a_login_follows_from_the_settings");
+        /// The web console at the server's address: "on", "read_only" or "off". "read_only" refuses
+        /// all changes from browsers, whatever the user's rights.
+        console: ConsoleMode = ConsoleMode::On, OneOf(ConsoleMode::NAMES), File,
+            Tested("the_console_is_served_unless_it_is_off_and_can_be_read_only");
         /// Further names under which browsers reach the server, as HOST or HOST:PORT. Addresses,
         /// localhost and the advertised hosts need no entry. Pages of these names may call the API.
         hosts: TextList = TextList(Vec::new()), Any, File,

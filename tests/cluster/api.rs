@@ -1,6 +1,7 @@
 //! The REST API, through curl.
 
 mod cluster;
+mod console;
 pub(crate) mod records;
 
 use std::io::{Read, Write};

@@ -42,13 +42,13 @@ const CRATES: &[(&str, &str)] = &[
     ("ops/admin", "telemetry"),
     (
         "ops/api",
-        "admin auth cli client proto rules security settings telemetry",
+        "admin auth cli client proto rules schemas security settings telemetry",
     ),
     ("ops/audit", "client proto settings telemetry"),
     ("ops/cli", "auth client proto rules schemas settings"),
     ("ops/backup", "cli client proto settings"),
     ("ops/debug", "admin auth profile settings telemetry"),
-    ("ops/console", "admin settings"),
+    ("ops/console", "admin"),
     ("perf", "proto shards storage"),
     ("perf/runner", "cli client mapped proto settings"),
     (

@@ -90,6 +90,22 @@ impl Backend {
         Ok(Client::in_process(Arc::clone(&self.entry), caller, config)?)
     }
 
+    /// A new client that gives up on a broker after this time, also within one request.
+    pub(crate) fn connect_within(
+        &self,
+        caller: Caller,
+        time: Duration,
+    ) -> Result<Client, ApiError> {
+        let mut config = ClientConfig {
+            client_id: "streambus-api".to_owned(),
+            connect_timeout: time,
+            patience: time,
+            ..ClientConfig::default()
+        };
+        config.connection.request_timeout_ms = time.as_secs() * 1_000;
+        Ok(Client::in_process(Arc::clone(&self.entry), caller, config)?)
+    }
+
     fn take(&self, caller: &Caller) -> Result<Client, ApiError> {
         let mut idle = lock(&self.idle);
         if let Some(at) = idle.clients.iter().rposition(|(of, ..)| of == caller) {

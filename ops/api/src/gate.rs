@@ -1,17 +1,19 @@
 //! The middleware in front of every route that acts for a caller. It refuses pages of other sites,
 //! finds out who calls, and puts the [`Caller`] into the request's extensions.
 
+pub(crate) mod cookies;
 mod login;
 mod rules;
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
+use std::time::Instant;
 
 use axum::Router;
 use axum::extract::{ConnectInfo, Request, State};
 use axum::http::header::{CACHE_CONTROL, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS};
 use axum::http::request::Parts;
-use axum::http::{HeaderValue, Method, StatusCode};
+use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::Response;
 use streambus_admin::Peer;
@@ -23,6 +25,7 @@ use streambus_settings::node::AnonymousAccess;
 use crate::ApiError;
 use crate::backend::Backend;
 use crate::rights::{Right, unless_forbidden};
+use cookies::Cookies;
 pub(crate) use login::Login;
 use login::{Logins, Proof};
 use rules::{Rules, Visit};
@@ -57,6 +60,7 @@ impl Default for Policy {
 pub struct Gate {
     rules: Arc<Rules>,
     logins: Arc<Logins>,
+    cookies: Arc<Cookies>,
     backend: Arc<Backend>,
 }
 
@@ -66,6 +70,7 @@ impl Gate {
         Gate {
             rules: Arc::new(Rules::of(settings)),
             logins: Arc::new(Logins::new()),
+            cookies: Arc::new(Cookies::new()),
             backend: Backend::new(entry, LOGIN_THREADS_MAX),
         }
     }
@@ -111,6 +116,23 @@ impl Gate {
             || self.rules.anonymous() == AnonymousAccess::Change
     }
 
+    pub(crate) fn cookies(&self) -> &Cookies {
+        &self.cookies
+    }
+
+    pub(crate) fn refuses_strangers(&self) -> bool {
+        self.rules.anonymous() == AnonymousAccess::Refuse
+    }
+
+    pub(crate) fn has_users(&self) -> bool {
+        self.rules.has_users
+    }
+
+    /// Whether `admin.console` refuses all changes to requests like this one.
+    pub(crate) fn is_read_only(&self, headers: &HeaderMap) -> bool {
+        self.rules.is_read_only(headers)
+    }
+
     /// Fails if the settings do not let the caller read records.
     pub(crate) fn check_records(&self, caller: &Caller) -> Result<(), ApiError> {
         if caller.principal == Principal::anonymous() && self.rules.hides_records() {
@@ -123,7 +145,9 @@ impl Gate {
 
     async fn admit(&self, request: &mut Parts, policy: Policy) -> Result<Caller, ApiError> {
         let peer = request.extensions.get::<ConnectInfo<Peer>>();
-        let proof = Proof::of(&request.headers, peer.and_then(|peer| peer.certificate()));
+        let of_cookie = self.cookies.find(&request.headers, Instant::now());
+        let certificate = peer.and_then(|peer| peer.certificate());
+        let proof = Proof::of(&request.headers, of_cookie, certificate);
         let visit = Visit {
             headers: &request.headers,
             has_tls: peer.is_some_and(|peer| peer.has_tls),
@@ -137,7 +161,13 @@ impl Gate {
             address: address.unwrap_or(Ipv4Addr::LOCALHOST.into()),
         };
         if let Some(proof) = proof? {
-            let login = self.logins.check(&self.backend, &caller, proof).await?;
+            let login = self.logins.check(&self.backend, &caller, proof).await;
+            // Otherwise its browser could not even act without a login.
+            let login = login.inspect_err(|error| {
+                if error.status == StatusCode::UNAUTHORIZED {
+                    self.cookies.end(&request.headers);
+                }
+            })?;
             caller.principal = Principal::user(&login.user);
             request.extensions.insert(login);
         }

@@ -8,6 +8,7 @@
 //! | who gets through | `gate` |
 //! | parameters, bodies, pages, errors | `session`, `page`, `error`, `openapi` |
 //! | on which thread a call runs | `backend`, and `jobs` for work that outlasts a call |
+//! | what a node knows of its own load | `reports` |
 //! | a route | `routes`, and `records` for those that carry records |
 //!
 //! To add a route, write its handler with `#[utoipa::path]` and list it in its file's `routes`.
@@ -21,6 +22,7 @@ mod jobs;
 mod openapi;
 mod page;
 mod records;
+mod reports;
 mod rights;
 mod routes;
 mod session;
@@ -32,7 +34,9 @@ use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
 use axum::routing::get;
 use streambus_proto::in_process::Entry;
+use streambus_schemas::Catalog;
 use streambus_settings::Config;
+use streambus_settings::security::AuditConfig;
 use streambus_telemetry::Health;
 use tokio::sync::Semaphore;
 use utoipa_axum::router::OpenApiRouter;
@@ -40,6 +44,7 @@ use utoipa_axum::router::OpenApiRouter;
 use backend::Backend;
 pub use error::ApiError;
 pub use gate::{Gate, Policy};
+pub use reports::{ReportSources, start_reporter};
 
 /// What all paths begin with.
 const PREFIX: &str = "/api/v1";
@@ -51,6 +56,8 @@ struct Api {
     gate: Gate,
     backend: Arc<Backend>,
     health: Arc<Health>,
+    schemas: Arc<dyn Catalog>,
+    audit: AuditConfig,
     document: openapi::Document,
     jobs: Arc<jobs::Jobs>,
     log: routes::log_level::LevelState,
@@ -66,13 +73,19 @@ pub fn router(
     gate: &Gate,
     entry: Arc<dyn Entry>,
     health: Arc<Health>,
+    schemas: Arc<dyn Catalog>,
 ) -> Router {
     let all = Routes::new().nest(PREFIX, routes::all().merge(records::routes()));
-    let (guarded, described) = all.split_for_parts();
+    let (guarded, mut described) = all.split_for_parts();
+    let open = Routes::new().nest(PREFIX, routes::login::open_routes());
+    let (open, also_described) = open.split_for_parts();
+    described.merge(also_described);
     let api = Arc::new(Api {
         gate: gate.clone(),
         backend: Backend::new(entry, THREADS_MAX),
         health,
+        schemas,
+        audit: settings.audit.clone(),
         document: openapi::Document::new(described),
         jobs: Arc::default(),
         log: routes::log_level::LevelState::new(&settings.log.level),
@@ -81,7 +94,11 @@ pub fn router(
     let document = async |State(api): State<Arc<Api>>| {
         ([(CONTENT_TYPE, "application/json")], api.document.text())
     };
-    let open = Router::new().route(&format!("{PREFIX}/openapi.json"), get(document));
-    let guarded = gate.guard(guarded.with_state(Arc::clone(&api)), Policy::default());
+    let open = open.route(&format!("{PREFIX}/openapi.json"), get(document));
+    let policy = Policy {
+        is_change: |method, path| !method.is_safe() && path != "/api/v1/session",
+        ..Policy::default()
+    };
+    let guarded = gate.guard(guarded.with_state(Arc::clone(&api)), policy);
     guarded.merge(open.with_state(api))
 }

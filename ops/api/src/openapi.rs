@@ -107,7 +107,7 @@ fn complete_operation(path: &str, is_change: bool, operation: &mut Value) -> Vec
         .filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'));
     let of_path = names.map(|name| {
         let schema = match name {
-            "node" | "partition" => json!({ "type": "integer", "format": "int32" }),
+            "node" | "core" | "partition" => json!({ "type": "integer", "format": "int32" }),
             _ => json!({ "type": "string", "minLength": 1 }),
         };
         json!({ "name": name, "in": "path", "required": true, "schema": schema })

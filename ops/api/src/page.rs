@@ -42,15 +42,20 @@ pub(crate) fn partition_key(topic: &str, index: i32) -> String {
     format!("{topic} {}", padded(index))
 }
 
+/// The parameter `limit`, or its default.
+pub(crate) fn checked_limit(limit: Option<usize>) -> Result<usize, ApiError> {
+    let limit = limit.unwrap_or(LIMIT_DEFAULT);
+    (1..=LIMIT_MAX)
+        .contains(&limit)
+        .then_some(limit)
+        .ok_or_else(|| {
+            ApiError::bad_request(format!("limit={limit} is refused: use 1 to {LIMIT_MAX}"))
+        })
+}
+
 impl Paging {
     pub(crate) fn limit(&self) -> Result<usize, ApiError> {
-        let limit = self.limit.unwrap_or(LIMIT_DEFAULT);
-        (1..=LIMIT_MAX)
-            .contains(&limit)
-            .then_some(limit)
-            .ok_or_else(|| {
-                ApiError::bad_request(format!("limit={limit} is refused: use 1 to {LIMIT_MAX}"))
-            })
+        checked_limit(self.limit)
     }
 
     /// The page of these items, in the order of their keys, which must differ.

@@ -1,5 +1,6 @@
 //! The routes that carry records, and what they share: bytes in JSON, and positions.
 
+mod codec;
 mod key;
 mod produce;
 mod read;
@@ -15,6 +16,7 @@ use utoipa::ToSchema;
 
 use crate::int64::Int64;
 use crate::{ApiError, Routes};
+use codec::DecodedPart;
 pub(crate) use tail::TAILS_MAX;
 
 /// The most headers that are shown of a record.
@@ -78,6 +80,16 @@ struct RecordView {
     value_encoding: Encoding,
     /// The first 1,000.
     headers: Vec<HeaderView>,
+    /// The whole size of the key.
+    key_bytes: Option<usize>,
+    value_bytes: Option<usize>,
+    /// Whether `cut_bytes` has shortened a part.
+    cut: bool,
+    /// With `decode`, if the key names a schema.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_decoded: Option<DecodedPart>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value_decoded: Option<DecodedPart>,
 }
 
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
@@ -98,6 +110,7 @@ impl RecordView {
         headers: impl Iterator<Item = Header<'a>>,
         wanted: Encoding,
     ) -> RecordView {
+        let [key_bytes, value_bytes] = [key, value].map(|part| part.map(<[u8]>::len));
         let ((key, key_encoding), (value, value_encoding)) =
             (wanted.encode(key), wanted.encode(value));
         let headers = headers.take(HEADERS_MAX).map(|header| {
@@ -118,6 +131,35 @@ impl RecordView {
             value,
             value_encoding,
             headers: headers.collect(),
+            key_bytes,
+            value_bytes,
+            cut: false,
+            key_decoded: None,
+            value_decoded: None,
+        }
+    }
+
+    /// Shortens each part to about this many bytes. Text and base64 stay valid.
+    fn cut_to(&mut self, bytes_max: usize) {
+        let decoded = [&mut self.key_decoded, &mut self.value_decoded];
+        let decoded = decoded.into_iter().flatten();
+        let headers = self.headers.iter_mut();
+        let parts = [
+            (&mut self.key, self.key_encoding),
+            (&mut self.value, self.value_encoding),
+        ];
+        let parts = parts
+            .into_iter()
+            .chain(decoded.map(|part| (&mut part.json, Encoding::Text)))
+            .chain(headers.map(|one| (&mut one.value, one.encoding)));
+        for (text, encoding) in parts {
+            let Some(text) = text else { continue };
+            let end = match encoding {
+                Encoding::Text => text.floor_char_boundary(bytes_max),
+                Encoding::Base64 => bytes_max.div_ceil(3).saturating_mul(4),
+            };
+            self.cut |= end < text.len();
+            text.truncate(end);
         }
     }
 }

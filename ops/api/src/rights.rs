@@ -30,6 +30,10 @@ impl<'a> Right<'a> {
         Right(operation, ResourceType::Group, name)
     }
 
+    pub(crate) fn on_subject(operation: AclOperation, name: &'a str) -> Right<'a> {
+        Right(operation, ResourceType::Subject, name)
+    }
+
     /// Fails if the caller lacks it. The audit log gets a denial.
     pub(crate) fn require(self, client: &mut Client) -> Result<(), ApiError> {
         self.check(client, false, None).map(drop)

@@ -3,9 +3,12 @@
 mod acls;
 mod cluster;
 mod decommission;
+mod events;
 pub(crate) mod facts;
 mod groups;
+mod load;
 pub(crate) mod log_level;
+pub(crate) mod login;
 mod nodes;
 mod partitions;
 mod reassignments;
@@ -22,8 +25,11 @@ pub(crate) fn all() -> Routes {
         acls::routes(),
         cluster::routes(),
         decommission::routes(),
+        events::routes(),
         groups::routes(),
+        load::routes(),
         log_level::routes(),
+        login::routes(),
         nodes::routes(),
         partitions::routes(),
         reassignments::routes(),

@@ -139,10 +139,15 @@ impl Session {
     /// A client that sees all topics. It is for verdicts that would be wrong without what the
     /// caller may not see. Check the caller's own right first.
     pub(crate) fn seeing_all(&self) -> Result<Client, ApiError> {
-        self.api.backend.connect(Caller {
+        self.api.backend.connect(self.as_service())
+    }
+
+    /// The API itself as a caller.
+    pub(crate) fn as_service(&self) -> Caller {
+        Caller {
             principal: Principal::service("api"),
             address: self.caller.address,
-        })
+        }
     }
 }
 

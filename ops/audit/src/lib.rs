@@ -52,7 +52,8 @@ pub struct AuditWriter {
     thread: Option<JoinHandle<()>>,
 }
 
-fn file_path(config: &Config) -> PathBuf {
+/// The file that the settings name for the events.
+pub fn file_path(config: &Config) -> PathBuf {
     let in_data = || Path::new(&config.data.dir).join("audit/audit.log");
     config
         .audit

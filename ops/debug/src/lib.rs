@@ -62,6 +62,12 @@ impl DebugService {
         })
     }
 
+    /// Lists the latest slow requests, up to a number, as `/debug/slow` does.
+    pub fn slow_requests(&self) -> Box<dyn Fn(usize) -> Vec<Value> + Send> {
+        let state = Arc::clone(&self.state);
+        Box::new(move |limit| state.slow().latest(limit))
+    }
+
     /// The routes under `/debug`. The caller lets only admins use them.
     pub fn routes(&self) -> Router {
         routes::router(Arc::clone(&self.state))

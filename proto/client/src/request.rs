@@ -113,6 +113,7 @@ requests! {
     AlterShareGroupOffsets: AlterShareGroupOffsetsRequest<'_> => AlterShareGroupOffsetsResponse<'f>;
     DeleteShareGroupOffsets: DeleteShareGroupOffsetsRequest<'_> => DeleteShareGroupOffsetsResponse<'f>;
     LookupKey: LookupKeyRequest<'_> => LookupKeyResponse<'f>;
+    AskService: AskServiceRequest<'_> => AskServiceResponse<'f>;
     CheckLogin: CheckLoginRequest<'_> => CheckLoginResponse<'f>;
     CheckRights: CheckRightsRequest<'_> => CheckRightsResponse;
     AppendAt: AppendAtRequest<'_> => AppendAtResponse<'f>;

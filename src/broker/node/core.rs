@@ -93,6 +93,9 @@ async fn open_and_serve(
         Arc::clone(&start.connections),
         start.around.guard.clone(),
     );
+    if let Some(reporter) = &start.around.reporter {
+        broker.reporter.get_or_init(|| Arc::clone(reporter));
+    }
     let lag = Rc::clone(&broker.groups).keep_lag(start.config.metrics.groups_max);
     spawn_in(Queue::Background, lag).detach();
     if core_stats::is_enabled() {

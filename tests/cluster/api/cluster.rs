@@ -16,7 +16,7 @@ fn member(home: &Path, node: usize, ports: [u16; 3]) -> (Broker, Http) {
     start(home, node, &settings)
 }
 
-fn three(home: &Path, ports: [u16; 3]) -> Vec<(Broker, Http)> {
+pub(super) fn three(home: &Path, ports: [u16; 3]) -> Vec<(Broker, Http)> {
     let nodes = std::thread::scope(|scope| {
         let starts = [0, 1, 2].map(|node| scope.spawn(move || member(home, node, ports)));
         starts.map(|started| started.join().unwrap())

@@ -26,7 +26,7 @@ fn routes(http: &Http) -> Vec<String> {
             .unwrap()
             .split('/')
             .map(|part| match part {
-                "{node}" | "{partition}" => "0",
+                "{node}" | "{core}" | "{partition}" => "0",
                 _ if part.starts_with('{') => "t",
                 _ => part,
             });
@@ -80,7 +80,8 @@ fn no_route_serves_a_stranger_or_a_user_without_rights() {
     admin.expect(200, "POST /groups/t/seek", &body("POST /groups/t/seek"));
     let all = routes(&stranger);
     assert!(all.len() > 50, "{all:?}");
-    for line in &all {
+    // Everybody may log in and out.
+    for line in all.iter().filter(|line| !line.ends_with(" /session")) {
         let body = body(line);
         stranger.expect(401, line, &body);
         match &**line {
@@ -236,4 +237,87 @@ fn a_reader_changes_nothing_and_loses_the_tail_with_the_login() {
         &body("POST /topics/t/records"),
     );
     assert_eq!(events.failure(), "unauthenticated");
+}
+
+#[test]
+fn a_session_acts_as_its_user_until_a_logout_or_a_new_password() {
+    let site = Site::new();
+    let broker = site.start(0, &format!("audit.output=file {SECURED}"));
+    let stranger = Http::to("http", &broker);
+    let admin = login(&stranger, "admin");
+    admin.expect(200, "PUT /users/alice", &json!({ "password": PASSWORD }));
+    assert_eq!(stranger.get("/session")["needs_login"], true);
+    stranger.bare(401, "POST /session");
+    stranger
+        .with("-u", "alice:wrong")
+        .bare(401, "POST /session");
+    let log_in = || {
+        let shown = login(&stranger, "alice").with("-D", "-");
+        let answer = shown.bare(200, "POST /session");
+        let (_, cookie) = answer.as_str().unwrap().split_once("set-cookie: ").unwrap();
+        let (cookie, rest) = cookie.split_once(';').unwrap();
+        assert!(
+            rest.starts_with(" Path=/; HttpOnly; SameSite=Strict"),
+            "{rest}"
+        );
+        stranger.with("-b", cookie)
+    };
+    let (first, second) = (log_in(), log_in());
+    assert_eq!(first.get("/session")["needs_login"], false);
+    assert_eq!(first.get("/whoami")["user"], "alice");
+    first.expect(403, "POST /topics", &json!({"name": "t"}));
+    first.bare(401, "POST /session");
+    let other_site = first.with("-H", "Origin: http://127.0.0.1:1");
+    other_site.bare(403, "DELETE /session");
+    first.bare(200, "DELETE /session");
+    first.bare(401, "GET /whoami");
+    assert_eq!(second.get("/whoami")["has_session"], true);
+    admin.expect(200, "PUT /users/alice", &json!({"password": "new"}));
+    second.bare(401, "GET /whoami");
+    assert_eq!(second.get("/session")["has_session"], false);
+    eventually("the audit log has her denial", || {
+        let events = admin.get("/audit-events?event=denial&search=alice&limit=1");
+        column(&events, "principal") == json!(["User:alice"])
+    });
+}
+
+#[test]
+fn decoding_needs_a_right_on_the_subject_and_admins_see_what_has_happened() {
+    let site = Site::new();
+    let settings = format!("audit.output=topic tracing.slow_request_ms=1 {SECURED}");
+    let broker = site.start(0, &settings);
+    let stranger = Http::to("http", &broker);
+    let (admin, alice) = (login(&stranger, "admin"), login(&stranger, "alice"));
+    admin.expect(200, "PUT /users/alice", &json!({ "password": PASSWORD }));
+    admin.expect(201, "POST /topics", &json!({"name": "t"}));
+    admin.expect(200, "POST /acls", &json!({"acls": [allow("read", "t")]}));
+    let register = "POST /../../registry/subjects/t-value/versions";
+    let id = admin.expect(200, register, &json!({"schema": "\"long\""}))["id"].clone();
+    let records = json!({"records": [{"value": "7", "value_schema_id": id}]});
+    admin.expect(200, "POST /topics/t/records", &records);
+    let decoded =
+        || alice.get("/topics/t/records?decode=true")["items"][0]["value_decoded"].clone();
+    assert_eq!(
+        decoded()["error"],
+        "schema 1 needs Read on one of its subjects"
+    );
+    let mut right = allow("read", "t-value");
+    right["resource_type"] = json!("subject");
+    admin.expect(200, "POST /acls", &json!({ "acls": [right] }));
+    assert_eq!(decoded()["json"], "7");
+    eventually("the audit topic has the change", || {
+        let line = "GET /audit-events?search=create_topic&event=change";
+        let (status, events) = admin.call(line, &Value::Null);
+        status == 200
+            && column(&events, "resource")
+                .as_array()
+                .unwrap()
+                .contains(&json!("t"))
+    });
+    eventually("a request is slow", || {
+        admin.expect(200, "PUT /users/bob", &json!({ "password": PASSWORD }));
+        let many = json!({"records": vec![json!({"value": "x".repeat(900)}); 1_000]});
+        admin.expect(200, "POST /topics/t/records", &many);
+        column(&admin.get("/slow-requests?limit=1"), "node") == json!([0])
+    });
 }

@@ -32,16 +32,25 @@ pub(super) struct Proof {
     kind: ProofType,
     user: String,
     bytes: Vec<u8>,
+    /// The login of a session, which stands in for the fields above.
+    earlier: Option<Login>,
 }
 
 impl Proof {
-    /// The proof in a request, if it has one. A header wins over a certificate, as SASL does.
+    /// The proof in a request, if it has one. A header wins over a session, and both over a
+    /// certificate, as SASL does.
     pub(super) fn of(
         headers: &HeaderMap,
+        of_cookie: Option<Login>,
         certificate: Option<&[u8]>,
     ) -> Result<Option<Proof>, ApiError> {
         let Some(header) = headers.get(AUTHORIZATION) else {
-            return Ok(certificate.map(|bytes| Proof::new(ProofType::Certificate, "", bytes)));
+            let session = of_cookie.map(|login| Proof {
+                earlier: Some(login),
+                ..Proof::new(ProofType::Salt, "", &[])
+            });
+            let certificate = certificate.map(|it| Proof::new(ProofType::Certificate, "", it));
+            return Ok(session.or(certificate));
         };
         let header = header.to_str().ok();
         let parsed = header
@@ -55,7 +64,12 @@ impl Proof {
 
     fn new(kind: ProofType, user: &str, bytes: &[u8]) -> Proof {
         let (user, bytes) = (user.to_owned(), bytes.to_vec());
-        Proof { kind, user, bytes }
+        Proof {
+            kind,
+            user,
+            bytes,
+            earlier: None,
+        }
     }
 
     fn parse(header: &str) -> Option<Proof> {
@@ -111,6 +125,16 @@ pub(crate) struct Login {
 }
 
 impl Login {
+    #[cfg(test)]
+    pub(super) fn of_user(user: &str) -> Login {
+        Login {
+            user: user.to_owned(),
+            salt: Vec::new(),
+            expires: None,
+            until: Instant::now(),
+        }
+    }
+
     /// Whether its token is still valid, or its user still has that password.
     pub(crate) fn holds(&self, client: &mut Client) -> Result<bool, ApiError> {
         if self.salt.is_empty() {
@@ -143,6 +167,14 @@ impl Logins {
         stranger: &Caller,
         proof: Proof,
     ) -> Result<Login, ApiError> {
+        if let Some(login) = proof.earlier {
+            let again = move |client: &mut Client| Ok(login.holds(client)?.then_some(login));
+            let ended = || ApiError::unauthenticated("the session has ended; log in again");
+            return backend
+                .run(stranger.clone(), again)
+                .await?
+                .ok_or_else(ended);
+        }
         let who = format!("{} {} {}\0", stranger.address, proof.kind as i8, proof.user);
         let signature = Hash::Sha256.sign(&self.key, &[who.as_bytes(), &proof.bytes].concat());
         let known = lock(&self.known).get(&signature).cloned();

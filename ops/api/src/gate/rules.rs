@@ -6,9 +6,9 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use axum::http::HeaderMap;
+use axum::http::{HeaderMap, HeaderValue};
 use streambus_settings::Config;
-use streambus_settings::node::AnonymousAccess;
+use streambus_settings::node::{AnonymousAccess, ConsoleMode};
 use streambus_settings::security::ClientAuth;
 
 use crate::ApiError;
@@ -20,7 +20,8 @@ pub(super) struct Rules {
     pub(super) has_acls: bool,
     anonymous: AnonymousAccess,
     /// Whether the node tells its clients apart.
-    has_users: bool,
+    pub(super) has_users: bool,
+    console: ConsoleMode,
     is_loopback: bool,
     /// Whether Kafka's clients may come from other machines.
     has_public_listener: bool,
@@ -44,14 +45,15 @@ impl Visit<'_> {
         let value = self.headers.get(name)?;
         Some(value.to_str().unwrap_or("?").to_ascii_lowercase())
     }
+}
 
-    fn is_of_a_browser(&self) -> bool {
-        let agent = self.header("user-agent");
-        ["origin", "referer", "sec-fetch-site"]
-            .iter()
-            .any(|name| self.headers.contains_key(*name))
-            || agent.is_some_and(|agent| agent.starts_with("mozilla/"))
-    }
+fn is_of_a_browser(headers: &HeaderMap) -> bool {
+    let agent = headers.get("user-agent").map(HeaderValue::as_bytes);
+    let product = agent.and_then(|agent| agent.get(..8));
+    ["origin", "referer", "sec-fetch-site"]
+        .iter()
+        .any(|name| headers.contains_key(*name))
+        || product.is_some_and(|it| it.eq_ignore_ascii_case(b"mozilla/"))
 }
 
 /// `HOST` of `HOST:PORT`, without the brackets of an IPv6 address.
@@ -83,6 +85,7 @@ impl Rules {
         Rules {
             has_acls: security.authorize,
             anonymous: admin.anonymous,
+            console: admin.console,
             has_users: has_logins
                 || (security.authorize && !anonymous_is_super)
                 || security.admin_user.is_some()
@@ -122,12 +125,21 @@ impl Rules {
         self.anonymous == AnonymousAccess::Auto && !self.is_loopback && !self.has_public_listener
     }
 
+    pub(super) fn is_read_only(&self, headers: &HeaderMap) -> bool {
+        self.console == ConsoleMode::ReadOnly && is_of_a_browser(headers)
+    }
+
     pub(super) fn check(&self, visit: &Visit<'_>, any_host: bool) -> Result<(), ApiError> {
         self.check_origin(visit)?;
         // With TLS, the browser has checked the name against the certificate.
         let is_open_here = self.is_loopback && visit.is_anonymous && !any_host;
-        if !visit.has_tls && (visit.is_of_a_browser() || is_open_here) {
+        if !visit.has_tls && (is_of_a_browser(visit.headers) || is_open_here) {
             self.check_host(visit)?;
+        }
+        if visit.is_change && self.is_read_only(visit.headers) {
+            return Err(ApiError::forbidden(
+                "the console of this node is read-only; use the command line, or set admin.console = \"on\"",
+            ));
         }
         match self.anonymous() {
             _ if !visit.is_anonymous => Ok(()),

@@ -19,6 +19,7 @@ use streambus_proto::records::{BatchBuilder, Codec, Header, NewRecord};
 use utoipa::ToSchema;
 use utoipa_axum::routes;
 
+use super::codec::SchemaCodec;
 use super::key::patiently;
 use super::{Encoding, HeaderView, unless_new};
 use crate::int64::Int64;
@@ -58,6 +59,10 @@ struct RecordInput {
     value: Option<String>,
     #[serde(default)]
     value_encoding: Encoding,
+    /// The id of a schema in the registry. The key is then JSON, and is encoded with it.
+    key_schema_id: Option<i32>,
+    /// The same for the value.
+    value_schema_id: Option<i32>,
     #[serde(default)]
     headers: Vec<HeaderView>,
     /// By default, the key chooses it as in the Java client. Records without a key stay together.
@@ -171,6 +176,7 @@ fn batches(
     topic: &Topic,
     demands: &Demands,
     records: &[RecordInput],
+    mut codec: Option<SchemaCodec>,
 ) -> Result<BTreeMap<TopicPartition, Vec<Batch>>, ApiError> {
     let (now, bytes_max) = (now_ms(), BATCH_BYTES_MAX.min(demands.batch_bytes_max));
     let (count, mut all) = (topic.partitions.len(), BTreeMap::<_, Vec<Batch>>::new());
@@ -182,8 +188,20 @@ fn batches(
                 .map(|text| encoding.decode(&field(), text))
                 .transpose()
         };
+        let mut encode = |field, id, bytes: Option<Vec<u8>>| match (&mut codec, id, bytes) {
+            (Some(codec), Some(id), Some(json)) => {
+                let wrong = |why| format!("the {field} of record {place} is refused: {why}");
+                let encoded = codec.encode(id, &String::from_utf8_lossy(&json));
+                encoded
+                    .map(Some)
+                    .map_err(|why| ApiError::bad_request(wrong(why)))
+            }
+            (_, _, bytes) => Ok(bytes),
+        };
         let key = decode("key", input.key_encoding, &input.key)?;
+        let key = encode("key", input.key_schema_id, key)?;
         let value = decode("value", input.value_encoding, &input.value)?;
+        let value = encode("value", input.value_schema_id, value)?;
         let values = input
             .headers
             .iter()
@@ -286,8 +304,10 @@ async fn produce(
         } else {
             Demands::of(session, &name)?
         };
+        let has_schema = |one: &RecordInput| one.key_schema_id.or(one.value_schema_id).is_some();
+        let codec = (new.records.iter().any(has_schema)).then(|| SchemaCodec::new(session, &name));
         let mut done = BTreeMap::new();
-        for (partition, batches) in batches(&topic, &demands, &new.records)? {
+        for (partition, batches) in batches(&topic, &demands, &new.records, codec.transpose()?)? {
             for Batch {
                 mut builder,
                 places,

@@ -11,6 +11,7 @@ use utoipa_axum::routes;
 
 use super::RecordView;
 use super::scan::{HELD_BYTES_MAX, Scan, ScanQuery};
+use crate::int64::Int64;
 use crate::page::Paging;
 use crate::session::{Names, Params, Session};
 use crate::{ApiError, Routes};
@@ -30,6 +31,8 @@ struct ScanBound {
     /// No further fetch begins after this many bytes, or after five seconds. The default is 64 MiB.
     #[param(minimum = 1, maximum = 1_073_741_824)]
     scan_bytes: Option<usize>,
+    /// Whether to find out `offsets_left`.
+    progress: Option<bool>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -41,6 +44,8 @@ struct RecordPage {
     cursor: String,
     scanned_records: u64,
     scanned_bytes: usize,
+    /// With `progress`, the offsets between this page and the ends of the partitions.
+    offsets_left: Option<Int64>,
 }
 
 /// Read records that match all given filters, by default from the start.
@@ -65,6 +70,7 @@ async fn read_records(
         }
         let mut scan = Scan::new(
             client,
+            session,
             &name,
             &query,
             paging.cursor.as_deref(),
@@ -86,13 +92,16 @@ async fn read_records(
                 break is_at_end;
             }
         };
+        drop(consumer);
         let cursor = scan.cursor.text();
+        let left = (bound.progress == Some(true)).then(|| scan.offsets_left(client));
         Ok(RecordPage {
             items,
             next_cursor: (!is_at_end).then(|| cursor.clone()),
             cursor,
             scanned_records: scan.scanned_records,
             scanned_bytes: scan.scanned_bytes,
+            offsets_left: left.flatten().map(Int64),
         })
     };
     session.run(work).await

@@ -18,11 +18,13 @@ use streambus_proto::ids::Offset;
 use streambus_proto::records::Record;
 use utoipa::IntoParams;
 
+use super::codec::{DecodedPart, SchemaCodec};
 use super::{Encoding, RecordView, position};
 use crate::ApiError;
 use crate::page::wrong_cursor;
 use crate::rights::Right;
 use crate::routes::facts;
+use crate::session::Session;
 
 /// The most partitions of one scan, so that its cursor fits a URL.
 const PARTITIONS_MAX: usize = 1_000;
@@ -57,6 +59,11 @@ pub(super) struct ScanQuery {
     encoding: Option<Encoding>,
     /// Whether to show records of aborted and open transactions too.
     uncommitted: Option<bool>,
+    /// Whether to turn keys and values that name a schema into JSON. `key_contains` and
+    /// `value_contains` then search that too.
+    decode: Option<bool>,
+    /// Shorten keys, values, their JSON and the values of headers to about this many bytes.
+    cut_bytes: Option<usize>,
 }
 
 /// The conditions that a record must all meet.
@@ -97,7 +104,12 @@ impl Filter {
         })
     }
 
-    fn takes(&self, record: &Record<'_>) -> bool {
+    /// `decoded` has its key and its value.
+    fn takes(&self, record: &Record<'_>, decoded: &[Option<DecodedPart>; 2]) -> bool {
+        let [key_json, value_json] = decoded
+            .each_ref()
+            .map(|part| part.as_ref()?.json.as_deref().map(str::as_bytes));
+        let has = |bytes, json, part| contains(bytes, part) || contains(json, part);
         let has_header = |wanted: &String| {
             let (name, value) = wanted
                 .split_once('=')
@@ -111,8 +123,8 @@ impl Filter {
         self.before_ms
             .is_none_or(|before| record.timestamp < before)
             && self.key.as_ref().is_none_or(|key| record.key == Some(key))
-            && contains(record.key, self.key_part.as_ref())
-            && contains(record.value, self.value_part.as_ref())
+            && has(record.key, key_json, self.key_part.as_ref())
+            && has(record.value, value_json, self.value_part.as_ref())
             && self.header.as_ref().is_none_or(has_header)
     }
 }
@@ -187,6 +199,8 @@ pub(super) struct Scan {
     topic: Arc<str>,
     filter: Filter,
     encoding: Encoding,
+    codec: Option<SchemaCodec>,
+    cut_bytes: Option<usize>,
     isolation: Isolation,
     /// Whether the caller has asked for all partitions.
     has_all: bool,
@@ -207,6 +221,7 @@ impl Scan {
     /// Checks the query, and finds the first offsets.
     pub(super) fn new(
         client: &mut Client,
+        session: &Session,
         name: &str,
         query: &ScanQuery,
         cursor: Option<&str>,
@@ -247,6 +262,10 @@ impl Scan {
             topic: topic.name.clone(),
             filter,
             encoding: query.encoding.unwrap_or_default(),
+            codec: (query.decode == Some(true))
+                .then(|| SchemaCodec::new(session, name))
+                .transpose()?,
+            cut_bytes: query.cut_bytes,
             isolation: if query.uncommitted == Some(true) {
                 Isolation::ReadUncommitted
             } else {
@@ -260,6 +279,18 @@ impl Scan {
             scanned_records: 0,
             scanned_bytes: 0,
         })
+    }
+
+    /// The offsets between the cursor and the ends. `None` if a leader does not answer.
+    pub(super) fn offsets_left(&self, client: &mut Client) -> Option<i64> {
+        let offsets = self.cursor.offsets.iter();
+        let next: BTreeMap<_, _> = offsets
+            .map(|(at, next)| (self.partition(*at), next))
+            .collect();
+        let ends = facts::offsets(client, next.keys(), OffsetSpec::Latest);
+        next.iter()
+            .map(|(one, next)| Some((ends.get(one)?.0 - **next).max(0)))
+            .sum()
     }
 
     /// Adds the partitions that the topic has got since the scan began.
@@ -321,7 +352,9 @@ impl Scan {
             }
             self.scanned_records += 1;
             self.scanned_bytes += size;
-            if !self.filter.takes(record) {
+            let codec = self.codec.as_mut();
+            let decoded = codec.map_or([None, None], |codec| codec.decode(record));
+            if !self.filter.takes(record, &decoded) {
                 return;
             }
             let own = held.entry(index).or_default();
@@ -329,17 +362,18 @@ impl Scan {
                 cuts.insert(index, record.offset.0);
                 return;
             }
-            bytes += size;
+            let json = decoded.iter().flatten().flat_map(|part| &part.json);
+            bytes += size + json.map(String::len).sum::<usize>();
             let (place, parts) = (
                 (index, record.offset.0, record.timestamp),
                 [record.key, record.value],
             );
-            own.push_back(RecordView::new(
-                place,
-                parts,
-                record.headers.iter(),
-                self.encoding,
-            ));
+            let mut view = RecordView::new(place, parts, record.headers.iter(), self.encoding);
+            [view.key_decoded, view.value_decoded] = decoded;
+            if let Some(bytes_max) = self.cut_bytes {
+                view.cut_to(bytes_max);
+            }
+            own.push_back(view);
         })?;
         let records = oldest_first(&mut held, limit);
         cuts.extend(

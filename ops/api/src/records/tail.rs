@@ -150,14 +150,13 @@ async fn tail_records(
         })?;
     let last_id = headers.get("last-event-id").and_then(|id| id.to_str().ok());
     let (cursor, topic) = (last_id.map(str::to_owned).or(own.cursor), name.clone());
+    let (backend, caller) = (Arc::clone(&session.api.backend), session.caller.clone());
     let begin = move |client: &mut Client| {
-        Scan::new(client, &topic, &query, cursor.as_deref(), Position::Latest)
+        let cursor = cursor.as_deref();
+        let scan = Scan::new(client, &session, &topic, &query, cursor, Position::Latest)?;
+        Ok((session, scan))
     };
-    let scan = session
-        .api
-        .backend
-        .run(session.caller.clone(), begin)
-        .await?;
+    let (session, scan) = backend.run(caller, begin).await?;
     let (events, mut received) = channel(1);
     let duration = Duration::from_millis(duration_ms);
     let mut tail = Tail {

@@ -3,6 +3,9 @@
 use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
+use std::time::Instant;
+
+use axum::http::HeaderMap;
 use axum::response::Response;
 use serde::Serialize;
 use streambus_cli::operations::{HealthReport, Node, RebalancePlan, VERSION_FEATURE};
@@ -34,27 +37,39 @@ pub(super) fn routes() -> Routes {
 }
 
 #[derive(Serialize, ToSchema)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 struct Identity {
     user: String,
     /// Whether the caller has not logged in.
     anonymous: bool,
     /// Whether the caller may alter the cluster.
     admin: bool,
-    /// Whether `admin.anonymous` lets the caller change things. ACLs apply too.
+    /// Whether `admin.anonymous` and `admin.console` let the caller change things. ACLs apply too.
     may_change: bool,
+    /// Whether the caller is a browser, and `admin.console` is `read_only`.
+    read_only: bool,
+    /// Whether the call has the cookie of a session.
+    has_session: bool,
+    /// Whether the node has users who can log in.
+    has_logins: bool,
     /// The node that answers.
     node: i32,
 }
 
 /// Who the caller is.
 #[utoipa::path(get, path = "/whoami", tag = "cluster", responses((status = 200, body = Identity)))]
-async fn whoami(session: Session) -> Response {
-    let work = |client: &mut Client, session: &Session| {
+async fn whoami(session: Session, headers: HeaderMap) -> Response {
+    let work = move |client: &mut Client, session: &Session| {
+        let gate = &session.api.gate;
+        let read_only = gate.is_read_only(&headers);
         Ok(Identity {
             user: session.caller.principal.name().to_owned(),
             anonymous: session.caller.principal == Principal::anonymous(),
             admin: Right::ADMIN.is_held(client)?,
-            may_change: session.api.gate.lets_change(&session.caller),
+            may_change: !read_only && gate.lets_change(&session.caller),
+            read_only,
+            has_session: gate.cookies().find(&headers, Instant::now()).is_some(),
+            has_logins: gate.has_users(),
             node: rights::this_node(client)?,
         })
     };

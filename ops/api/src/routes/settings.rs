@@ -8,10 +8,13 @@ use streambus_cli::operations::{broker_name, broker_settings};
 use streambus_client::blocking::{
     Client, ConfigChange, ConfigEntry, ConfigOperation, ConfigResource,
 };
+use streambus_proto::messages::DescribeConfigsRequest;
+use streambus_proto::messages::describe_configs_request::DescribeConfigsResource;
 use utoipa::ToSchema;
 use utoipa_axum::routes;
 
 use super::facts;
+use crate::backend::ask;
 use crate::page::{Page, Paging};
 use crate::session::{Body, Names, Params, Session};
 use crate::{ApiError, Routes};
@@ -32,6 +35,8 @@ struct Setting {
     name: String,
     /// Null if it has none, or is a secret.
     value: Option<String>,
+    /// For a topic, the value that it has without one of its own.
+    default: Option<String>,
     /// `topic`, `node`, `cluster`, `file` or `default`.
     source: &'static str,
     /// Whether a change needs a restart.
@@ -40,12 +45,52 @@ struct Setting {
     documentation: Option<String>,
 }
 
+/// The settings of topics count in milliseconds. Some that they inherit have larger units.
+fn in_ms(name: &str, value: &str) -> Option<String> {
+    let unit_ms = match name.rsplit('.').next() {
+        Some("hours") => 3_600_000,
+        Some("minutes") => 60_000,
+        _ => return Some(value.to_owned()),
+    };
+    let ms = value.parse::<i64>().ok()?.saturating_mul(unit_ms);
+    Some(ms.max(-1).to_string())
+}
+
+/// The values that a topic would have without its own, by their names.
+fn topic_defaults(client: &mut Client, name: &str) -> Result<BTreeMap<String, String>, ApiError> {
+    const TOPIC: i8 = 2;
+    const FROM_TOPIC: i8 = 1;
+    let resource = DescribeConfigsResource {
+        resource_type: TOPIC,
+        resource_name: name.into(),
+        configuration_keys: None,
+    };
+    let request = DescribeConfigsRequest {
+        resources: [resource].into_iter().collect(),
+        include_synonyms: true,
+        include_documentation: false,
+    };
+    let (reply, mut defaults) = (ask(client, &request)?, BTreeMap::new());
+    for result in &reply.read()?.results {
+        for entry in &result.configs {
+            let inherited = entry.synonyms.iter().find(|one| one.source != FROM_TOPIC);
+            let value = match entry.config_source {
+                FROM_TOPIC => inherited.and_then(|one| in_ms(&one.name, one.value.as_deref()?)),
+                _ => entry.value.as_deref().map(str::to_owned),
+            };
+            defaults.extend(value.map(|value| (entry.name.to_string(), value)));
+        }
+    }
+    Ok(defaults)
+}
+
 fn page(paging: &Paging, entries: Vec<ConfigEntry>) -> Result<Page<Setting>, ApiError> {
     let settings = entries.into_iter().map(|entry| {
         let source = (1..).zip(SOURCES).find(|(code, _)| *code == entry.source);
         Setting {
             name: entry.name,
             value: entry.value,
+            default: None,
             source: source.map_or("default", |(_, name)| name),
             read_only: entry.read_only,
             sensitive: entry.is_sensitive,
@@ -199,10 +244,13 @@ async fn list_topic_settings(
 ) -> Response {
     let work = move |client: &mut Client, _: &Session| {
         facts::topic(client, &topic)?;
-        page(
-            &paging,
-            client.describe_configs(&ConfigResource::Topic(topic), true)?,
-        )
+        let mut defaults = topic_defaults(client, &topic)?;
+        let entries = client.describe_configs(&ConfigResource::Topic(topic), true)?;
+        let mut page = page(&paging, entries)?;
+        for setting in &mut page.items {
+            setting.default = defaults.remove(&setting.name);
+        }
+        Ok(page)
     };
     session.run(work).await
 }

@@ -16,12 +16,13 @@ use streambus_settings::layers::ConfigSource;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
-use super::facts;
 use super::settings::{SettingEdit, SettingValue, changes};
+use super::{facts, load};
 use crate::error::{all_done, check_code};
 use crate::int64::Int64;
 use crate::jobs::JobName;
 use crate::page::{Page, Paging, padded};
+use crate::reports::history::TopicFigures;
 use crate::rights::{Right, unless_forbidden};
 use crate::session::{Body, Names, Params, Session};
 use crate::{ApiError, Routes};
@@ -50,6 +51,13 @@ struct TopicSummary {
     leaderless: usize,
     /// Of one replica. Null if a leader does not answer, or without Describe on the cluster.
     size_bytes: Option<i64>,
+    /// For each second. The rates are null unless `load` is asked for, and for topics beyond
+    /// `metrics.topics_max`.
+    bytes_in: Option<f64>,
+    bytes_out: Option<f64>,
+    records_in: Option<f64>,
+    /// Of its slowest group, up to ten seconds ago. Null like the rates, and without a group.
+    lag: Option<f64>,
 }
 
 type Sizes = BTreeMap<String, BTreeMap<i32, i64>>;
@@ -64,7 +72,10 @@ fn factor(topic: &Topic) -> usize {
     replicas.min().unwrap_or(0)
 }
 
-fn summary(topic: &Topic, sizes: &Sizes) -> TopicSummary {
+type Loads = BTreeMap<String, TopicFigures>;
+
+fn summary(topic: &Topic, sizes: &Sizes, loads: &Loads) -> TopicSummary {
+    let load = loads.get(&*topic.name);
     let all = || topic.partitions.values();
     TopicSummary {
         name: topic.name.to_string(),
@@ -77,6 +88,10 @@ fn summary(topic: &Topic, sizes: &Sizes) -> TopicSummary {
             .count(),
         leaderless: all().filter(|one| one.leader.is_none()).count(),
         size_bytes: size(topic, sizes),
+        bytes_in: load.map(|it| it.bytes_in),
+        bytes_out: load.map(|it| it.bytes_out),
+        records_in: load.map(|it| it.records_in),
+        lag: load.and_then(|it| it.lag),
     }
 }
 
@@ -87,6 +102,8 @@ struct TopicQuery {
     search: Option<String>,
     /// Whether to list the broker's own topics too.
     internal: Option<bool>,
+    /// Whether to ask the nodes for rates and lags. Sorting by them does that too.
+    load: Option<bool>,
     #[param(inline)]
     sort: Option<TopicSort>,
     #[param(inline)]
@@ -99,6 +116,8 @@ enum TopicSort {
     Name,
     Partitions,
     Size,
+    Rate,
+    Lag,
 }
 
 #[derive(Deserialize, ToSchema, PartialEq)]
@@ -115,7 +134,18 @@ async fn list_topics(
     Params(paging): Params<Paging>,
     Params(query): Params<TopicQuery>,
 ) -> Response {
-    let work = move |client: &mut Client, _: &Session| {
+    let work = move |client: &mut Client, session: &Session| {
+        let by_load = matches!(query.sort, Some(TopicSort::Rate | TopicSort::Lag));
+        let loads = if by_load || query.load == Some(true) {
+            load::of_topics(session)?
+        } else {
+            Loads::new()
+        };
+        // The bits of a number that is not negative sort as the number does.
+        let figure = |topic: &Topic, pick: fn(&TopicFigures) -> Option<f64>| {
+            let figure = loads.get(&*topic.name).and_then(pick);
+            padded(figure.map_or(0, |it| it.abs().to_bits() + 1)) + &topic.name
+        };
         let (all, search) = (
             client.list_topics()?,
             query.search.unwrap_or_default().to_lowercase(),
@@ -135,12 +165,14 @@ async fn list_topics(
             None | Some(TopicSort::Name) => topic.name.to_string(),
             Some(TopicSort::Partitions) => padded(topic.partitions.len()) + &topic.name,
             Some(TopicSort::Size) => padded(size(topic, &sizes).unwrap_or(0)) + &topic.name,
+            Some(TopicSort::Rate) => figure(topic, |it| Some(it.bytes_in)),
+            Some(TopicSort::Lag) => figure(topic, |it| it.lag),
         };
         let page = paging.in_order(topics, key, query.order == Some(SortOrder::Desc))?;
         if !by_size {
             sizes = facts::sizes(client, &page.items)?;
         }
-        Ok(page.map(|topic| summary(topic, &sizes)))
+        Ok(page.map(|topic| summary(topic, &sizes, &loads)))
     };
     session.run(work).await
 }
@@ -161,12 +193,25 @@ struct TopicDetails {
     resize_error: Option<String>,
 }
 
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+struct WithLoad {
+    /// Whether to ask the nodes for its rates and lag.
+    load: Option<bool>,
+}
+
 /// A topic.
-#[utoipa::path(get, path = "/topics/{topic}", tag = "topics", responses((status = 200, body = TopicDetails)))]
-async fn get_topic(session: Session, Names(name): Names<String>) -> Response {
+#[utoipa::path(get, path = "/topics/{topic}", tag = "topics", params(WithLoad), responses((status = 200, body = TopicDetails)))]
+async fn get_topic(
+    session: Session,
+    Names(name): Names<String>,
+    Params(with): Params<WithLoad>,
+) -> Response {
     let work = move |client: &mut Client, session: &Session| {
         let job = session.api.jobs.state(&JobName::Resize(name.clone()));
         let topic = facts::topic(client, &name)?;
+        let loads = (with.load == Some(true)).then(|| load::of_topics(session));
+        let loads = loads.transpose()?.unwrap_or_default();
         let partitions = facts::partitions(&topic);
         let [starts, ends] = [OffsetSpec::Earliest, OffsetSpec::Latest]
             .map(|spec| facts::offsets(client, &partitions, spec));
@@ -185,7 +230,7 @@ async fn get_topic(session: Session, Names(name): Names<String>) -> Response {
             });
         }
         Ok(TopicDetails {
-            summary: summary(&topic, &facts::sizes(client, &[&topic])?),
+            summary: summary(&topic, &facts::sizes(client, &[&topic])?, &loads),
             records: counts.sum::<Option<i64>>().map(Int64),
             settings,
             wanted_replication_factor: wanted,

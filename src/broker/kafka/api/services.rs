@@ -1,18 +1,50 @@
-//! `CheckLogin` and `CheckRights`, APIs of our own. With them, a service such as the REST API uses
-//! the broker's users, ACLs and audit log instead of its own.
+//! APIs of our own for services. With `CheckLogin` and `CheckRights`, a service such as the REST
+//! API uses the broker's users, ACLs and audit log. With `AskService`, it reaches other nodes.
 
 use serde_json::json;
 use streambus_proto::acl::{AclOperation, ResourceType};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::in_process::ProofType;
 use streambus_proto::messages::{
-    CheckLoginRequest, CheckLoginResponse, CheckRightsRequest, CheckRightsResponse,
+    AskServiceRequest, AskServiceResponse, CheckLoginRequest, CheckLoginResponse,
+    CheckRightsRequest, CheckRightsResponse,
 };
 
 use super::admin::shown;
 use crate::kafka::access::{Operation, ResourceName};
 use crate::kafka::call::Call;
 use crate::kafka::close_reason::CloseReason;
+
+/// The longest question. The core parses it.
+const QUESTION_BYTES_MAX: usize = 64 << 10;
+
+/// `AskService`: passes a question to the services of this node, and their answer back.
+pub(crate) async fn ask_service(
+    call: &Call,
+    request: &AskServiceRequest<'_>,
+) -> Result<AskServiceResponse<'static>, CloseReason> {
+    let answer = match (
+        call.authorize(Operation::Alter, ResourceName::Cluster),
+        call.reporter(),
+    ) {
+        (Err(code), _) => Err(code),
+        (Ok(()), Some(reporter)) if request.question.len() <= QUESTION_BYTES_MAX => {
+            let answer = reporter.answer(&request.question).await;
+            answer.ok_or(ErrorCode::InvalidRequest)
+        }
+        _ => Err(ErrorCode::InvalidRequest),
+    };
+    Ok(AskServiceResponse {
+        error_code: answer
+            .as_ref()
+            .err()
+            .copied()
+            .unwrap_or(ErrorCode::None)
+            .into(),
+        answer: answer.unwrap_or_default().into(),
+        ..AskServiceResponse::default()
+    })
+}
 
 /// `CheckLogin`. Only for services of this node: over a socket, it would let clients try passwords
 /// on a listener without SASL, and a certificate would prove nothing.
@@ -52,6 +84,7 @@ fn decide(call: &Call, request: &CheckRightsRequest<'_>) -> Result<bool, ErrorCo
         ResourceType::Topic => ResourceName::Topic(name),
         ResourceType::Group => ResourceName::Group(name),
         ResourceType::TransactionalId => ResourceName::TransactionalId(name),
+        ResourceType::Subject => ResourceName::Subject(name),
         ResourceType::Cluster => ResourceName::Cluster,
         _ => return Err(ErrorCode::InvalidRequest),
     };

@@ -171,6 +171,7 @@ pub(crate) const TABLE: &[Row] = table! {
     CatchUp                      0-0   STRUCTS  [Cluster(Describe)]           InTurn registry::catch_up;
     AuthorizeSubjects            0-0   NAMED    [Login]                       InTurn registry::authorize_subjects;
     LogSubjectChange             0-0   STRUCTS  [Login]                       InTurn registry::log_subject_change;
+    AskService                   0-0   STRUCTS  [Cluster(Alter)]              InTurn services::ask_service;
 };
 
 /// The rows as `ApiVersions` lists them for a client library. Others than ours do not see our own

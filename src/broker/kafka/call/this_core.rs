@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use streambus_metadata::NodeId;
+use streambus_proto::in_process::Reporter;
 use streambus_settings::Config;
 use streambus_shards::CoreId;
 use streambus_storage::CommitMeasurement;
@@ -46,6 +47,11 @@ impl<H: Host> Call<H> {
 impl Call {
     pub(crate) fn metrics(&self) -> &Rc<CoreMetrics> {
         self.broker.shard.metrics()
+    }
+
+    /// What answers the services of other nodes.
+    pub(crate) fn reporter(&self) -> Option<&dyn Reporter> {
+        self.broker.reporter.get().map(|reporter| &**reporter)
     }
 
     /// Measurements of the last commit of this core.

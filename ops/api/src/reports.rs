@@ -1,0 +1,204 @@
+//! What only one node knows: its load, its slow requests and its audit file.
+//!
+//! A thread of each node answers [`Question`]s about these. They reach it through the broker's API
+//! `AskService`, so one node can show the whole cluster. Questions and answers are JSON.
+
+mod audit_file;
+pub(crate) mod history;
+mod sample;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
+use std::time::{Duration, Instant};
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use streambus_cli::operations::Node;
+use streambus_proto::in_process::{Answering, Reporter};
+use streambus_proto::messages::AskServiceRequest;
+use streambus_telemetry::Registry;
+use tokio::sync::oneshot;
+
+use crate::ApiError;
+use crate::routes::facts;
+use crate::session::Session;
+pub(crate) use audit_file::AuditFilter;
+use history::History;
+use sample::Sample;
+
+/// The time between samples while nobody asks. Each costs as much as a scrape of `/metrics`.
+const SAMPLE_EVERY: Duration = Duration::from_secs(10);
+/// A question takes a new sample if the last one is older.
+const FRESH_FOR: Duration = Duration::from_millis(1_800);
+/// The most questions that wait.
+const WAITING_MAX: usize = 32;
+/// How long a node may take to answer. The others are shown without it.
+const PATIENCE: Duration = Duration::from_secs(4);
+
+/// What one node asks another. Nodes of different releases exchange these, so only add to them.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Question {
+    /// Its cores, and its totals over this time.
+    Load { last_ms: u64 },
+    /// The rates and lags of its topics.
+    Topics,
+    /// The recent lag of a group.
+    Lag { group: String },
+    /// Its latest slow requests.
+    SlowRequests { limit: usize },
+    /// The latest events of its audit file.
+    AuditEvents(AuditFilter),
+}
+
+/// Where a node finds its answers.
+pub struct ReportSources {
+    /// Its metrics.
+    pub metrics: Registry,
+    /// Whether to sample them also while nobody asks.
+    pub keeps_history: bool,
+    /// Its latest slow requests, up to a number.
+    pub slow_requests: Box<dyn Fn(usize) -> Vec<Value> + Send>,
+    /// Its audit file, if it writes one.
+    pub audit_file: Option<PathBuf>,
+}
+
+type Asked = (Question, oneshot::Sender<Vec<u8>>);
+
+struct Desk(SyncSender<Asked>);
+
+impl Reporter for Desk {
+    fn answer(&self, question: &[u8]) -> Answering {
+        let (reply, answer) = oneshot::channel();
+        if let Ok(question) = serde_json::from_slice(question) {
+            // A full queue drops the sender, which is the answer "none".
+            let _ = self.0.try_send((question, reply));
+        }
+        Box::pin(async move { answer.await.ok() })
+    }
+}
+
+/// Starts the thread that answers. It ends when the result is dropped.
+///
+/// # Errors
+/// If the system refuses the thread.
+pub fn start_reporter(sources: ReportSources) -> Result<Arc<dyn Reporter>, String> {
+    let (desk, asked) = sync_channel(WAITING_MAX);
+    let thread = std::thread::Builder::new().name("reports".to_owned());
+    thread
+        .spawn(move || keep_answering(&sources, &asked))
+        .map_err(|error| format!("the thread for reports can't start: {error}"))?;
+    Ok(Arc::new(Desk(desk)))
+}
+
+fn keep_answering(sources: &ReportSources, asked: &Receiver<Asked>) {
+    let (began, mut history, mut sampled) = (Instant::now(), History::default(), None::<Instant>);
+    let now_ms = || u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
+    loop {
+        let next = if sources.keeps_history {
+            let age = sampled.unwrap_or(began).elapsed();
+            asked.recv_timeout(SAMPLE_EVERY.saturating_sub(age))
+        } else {
+            asked.recv().map_err(RecvTimeoutError::from)
+        };
+        if matches!(next, Err(RecvTimeoutError::Disconnected)) {
+            return;
+        }
+        if sampled.is_none_or(|at| at.elapsed() >= FRESH_FOR) {
+            sampled = Some(Instant::now());
+            history.add(now_ms(), Sample::parse(&sources.metrics.render()));
+        }
+        let Some((question, reply)) = next.ok().filter(|(_, reply)| !reply.is_closed()) else {
+            continue;
+        };
+        let answer = match question {
+            Question::Load { last_ms } => json!(history.load(now_ms(), last_ms)),
+            Question::Topics => json!(history.topics()),
+            Question::Lag { group } => json!(history.lag(now_ms(), &group)),
+            Question::SlowRequests { limit } => json!((sources.slow_requests)(limit)),
+            Question::AuditEvents(filter) => {
+                let path = sources.audit_file.as_deref();
+                json!(path.map_or_else(Vec::new, |path| audit_file::latest(path, &filter)))
+            }
+        };
+        // The asker may have given up.
+        let _ = reply.send(answer.to_string().into_bytes());
+    }
+}
+
+/// The answers of all nodes.
+pub(crate) struct Answers<T> {
+    pub(crate) by_node: Vec<(i32, T)>,
+    /// The nodes that are down, too slow, or of a release without this question.
+    pub(crate) silent_nodes: Vec<i32>,
+}
+
+/// Asks all nodes at once, with the rights of a service. Check the caller's own right first.
+pub(crate) fn ask_all<T: DeserializeOwned + Send>(
+    session: &Session,
+    question: &Question,
+) -> Result<Answers<T>, ApiError> {
+    let nodes = facts::nodes(&mut session.seeing_all()?)?;
+    let question = json!(question).to_string();
+    let ask = |node: &Node| -> Option<T> {
+        let broker = node.brokers.first()?.id;
+        let backend = &session.api.backend;
+        let mut client = backend
+            .connect_within(session.as_service(), PATIENCE)
+            .ok()?;
+        client.metadata(Some(&[])).ok()?;
+        let request = AskServiceRequest {
+            question: question.as_bytes().into(),
+        };
+        let reply = client.call(Some(broker), &request).ok()?;
+        serde_json::from_slice(&reply.read().ok()?.answer).ok()
+    };
+    let mut answers = Answers {
+        by_node: Vec::new(),
+        silent_nodes: Vec::new(),
+    };
+    std::thread::scope(|scope| {
+        let asking = nodes.iter().map(|node| (node, scope.spawn(|| ask(node))));
+        for (node, asking) in asking.collect::<Vec<_>>() {
+            match asking.join().ok().flatten() {
+                Some(answer) => answers.by_node.push((node.number, answer)),
+                None => answers.silent_nodes.push(node.number),
+            }
+        }
+    });
+    Ok(answers)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn questions_keep_their_golden_bytes() {
+        let filter = AuditFilter {
+            limit: 3,
+            event: Some("login".to_owned()),
+            search: None,
+            before: None,
+        };
+        let group = "g".to_owned();
+        for (question, golden) in [
+            (Question::Load { last_ms: 1 }, r#"{"load":{"last_ms":1}}"#),
+            (Question::Topics, r#""topics""#),
+            (Question::Lag { group }, r#"{"lag":{"group":"g"}}"#),
+            (
+                Question::SlowRequests { limit: 2 },
+                r#"{"slow_requests":{"limit":2}}"#,
+            ),
+            (
+                Question::AuditEvents(filter),
+                r#"{"audit_events":{"limit":3,"event":"login","search":null,"before":null}}"#,
+            ),
+        ] {
+            assert_eq!(serde_json::to_string(&question).unwrap(), golden);
+            assert_eq!(serde_json::from_str::<Question>(golden).unwrap(), question);
+        }
+    }
+}
