@@ -1,0 +1,38 @@
+// The views of the console and their places in the menu. A view is loaded when it is first opened.
+
+/**
+ * A view gets the names of its path as properties.
+ * @typedef {{ default: (names: any) => import("./kit/dom.js").Child }} ViewModule
+ */
+
+/** @type {[string, () => Promise<ViewModule>][]} Paths under /ui/. The first that fits wins. */
+export const VIEWS = [
+  ["", () => import("./views/overview.js")],
+  ["nodes", () => import("./views/nodes.js")],
+  ["nodes/slow", () => import("./views/slow-requests.js")],
+  ["nodes/rebalance", () => import("./views/rebalance.js")],
+  ["nodes/settings", () => import("./views/cluster-settings.js")],
+  ["nodes/:node/:tab?", () => import("./views/node.js")],
+  ["topics", () => import("./views/topics.js")],
+  ["topics/:topic/:tab?", () => import("./views/topic.js")],
+  ["groups", () => import("./views/groups.js")],
+  ["groups/:group", () => import("./views/group.js")],
+  ["transactions", () => import("./views/transactions.js")],
+  ["schemas", () => import("./views/schemas.js")],
+  ["schemas/:subject", () => import("./views/subject.js")],
+  ["security", () => import("./views/users.js")],
+  ["security/acls", () => import("./views/acls.js")],
+  ["security/explain", () => import("./views/explain.js")],
+  ["security/audit", () => import("./views/audit.js")],
+];
+
+/** @type {{ section: string, name: string, path: string, icon: import("./kit/icons.js").IconName }[]} */
+export const MENU = [
+  { section: "Cluster", name: "Overview", path: "", icon: "overview" },
+  { section: "Cluster", name: "Nodes and cores", path: "nodes", icon: "nodes" },
+  { section: "Data", name: "Topics", path: "topics", icon: "topics" },
+  { section: "Data", name: "Groups", path: "groups", icon: "groups" },
+  { section: "Data", name: "Transactions", path: "transactions", icon: "transactions" },
+  { section: "Data", name: "Schemas", path: "schemas", icon: "schemas" },
+  { section: "Access", name: "Security", path: "security", icon: "security" },
+];

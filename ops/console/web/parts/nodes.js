@@ -1,0 +1,32 @@
+// What the views of nodes share.
+import { useRef } from "../kit/dom.js";
+import { words } from "../kit/format.js";
+import { href } from "../kit/router.js";
+import { badge, page, tabs } from "../kit/ui.js";
+
+/** @param {import("../kit/dom.js").Child[]} body */
+export const nodesPage = (...body) =>
+  page(
+    { title: "Nodes and cores", about: "Each core is a thread on one CPU, with partitions of its own." },
+    tabs([
+      ["Nodes", href`nodes`],
+      ["Slow requests", href`nodes/slow`],
+      ["Rebalancing", href`nodes/rebalance`],
+      ["Settings", href`nodes/settings`],
+    ]),
+    body,
+  );
+
+/** @param {string} state */
+export const nodeState = (state) =>
+  badge(words(state), state === "running" ? "good" : state === "down" ? "bad" : "warn");
+
+/**
+ * The share of a job that is done. The server says only what is left, so the most that was left counts as the whole.
+ * @param {number | undefined} left
+ */
+export function useProgress(left = 0) {
+  const most = useRef(0);
+  most.current = left === 0 ? 0 : Math.max(most.current, left);
+  return left === 0 ? 1 : 1 - left / most.current;
+}

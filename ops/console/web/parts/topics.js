@@ -1,0 +1,10 @@
+// What the views of topics share.
+import { count } from "../kit/format.js";
+import { badge } from "../kit/ui.js";
+
+/** @param {import("../api.js").TopicSummary} topic */
+export const topicBadges = ({ internal, leaderless, under_replicated }) => [
+  internal && badge("Internal"),
+  leaderless > 0 && badge(`${count(leaderless)} without a leader`, "bad"),
+  under_replicated > 0 && badge(`${count(under_replicated)} under-replicated`, "warn"),
+];

@@ -1,0 +1,225 @@
+// The cluster at a glance: its health in words, and plots of the last minutes.
+import { chart } from "../kit/chart.js";
+import { html } from "../kit/dom.js";
+import { byteRate, bytes, compact, count, cut, duration, percent, plural } from "../kit/format.js";
+import { icon } from "../kit/icons.js";
+import { useApi } from "../kit/query.js";
+import { href, param, setParams } from "../kit/router.js";
+import { empty, loaded } from "../kit/states.js";
+import { table } from "../kit/table.js";
+import { card, columns, link, page, segments, stats } from "../kit/ui.js";
+
+const REFRESH_MS = 2000;
+const LISTS_MS = 10_000;
+const TOP = 5;
+
+export default function Overview() {
+  const cluster = useApi("GET /cluster", {}, LISTS_MS).data;
+  const health = useApi("GET /cluster/health", {}, REFRESH_MS);
+  const load = useApi("GET /cluster/load", {}, REFRESH_MS);
+  const busiest = useApi("GET /topics", { load: true, sort: "rate", order: "desc", limit: TOP }, LISTS_MS);
+  const slowest = useApi("GET /topics", { load: true, sort: "lag", order: "desc", limit: TOP }, LISTS_MS);
+  const minutes = param("minutes") || "5";
+  const cores = load.data?.cores;
+  const down = health.data?.nodes_down.length ?? 0;
+  const hottest = cores?.toSorted((a, b) => b.busy - a.busy)[0];
+  return page(
+    {
+      title: "Overview",
+      about: cluster && `Cluster ${cluster.cluster_id}, StreamBus ${cluster.release}`,
+      actions: segments(
+        "Time shown",
+        [
+          ["1", "1 min"],
+          ["5", "5 min"],
+          ["15", "15 min"],
+        ],
+        minutes,
+        (chosen) => setParams({ minutes: chosen }),
+      ),
+    },
+    health.data
+      ? findingsOf(health.data).map(verdict)
+      : card(
+          {},
+          loaded(health, () => null),
+        ),
+    stats([
+      {
+        label: "Nodes in service",
+        value: cluster ? `${cluster.nodes - down} of ${cluster.nodes}` : count(null),
+        tone: down ? "bad" : undefined,
+      },
+      { label: "Topics", value: count(busiest.data?.total) },
+      { label: "Partitions", value: count(health.data?.partitions) },
+      { label: "Records/s", value: compact(load.data?.points.at(-1)?.records_in) },
+      { label: "On disk", value: bytes(cores?.reduce((sum, core) => sum + core.disk_bytes, 0)) },
+      { label: "Busiest core", value: percent(hottest?.busy) },
+    ]),
+    load.data
+      ? plots(load.data.points, Number(minutes))
+      : !(health.error && !health.data) &&
+          card(
+            { title: "Throughput, latency and lag" },
+            loaded(load, () => null),
+          ),
+    columns(
+      card(
+        { title: "Busiest topics", actions: link("All topics", href`topics?sort=rate&order=desc`) },
+        loaded(busiest, ({ items }) =>
+          table({
+            label: "Busiest topics",
+            rows: items,
+            empty: empty(
+              "No topics yet",
+              "Create one, or point a Kafka client at this cluster.",
+              link("Go to topics", href`topics`),
+            ),
+            columns: [
+              { title: "Topic", cell: ({ name }) => link(name, href`topics/${name}`) },
+              { title: "In", number: true, cell: (topic) => byteRate(topic.bytes_in) },
+              { title: "Out", number: true, cell: (topic) => byteRate(topic.bytes_out) },
+            ],
+          }),
+        ),
+      ),
+      card(
+        { title: "Most lag", actions: link("All groups", href`groups`) },
+        loaded(slowest, ({ items }) =>
+          table({
+            label: "Topics with the most lag",
+            rows: items.filter(({ lag }) => Number(lag) > 0),
+            empty: empty("No group is behind", "Topics appear here when their consumers lag.", undefined, "good"),
+            columns: [
+              { title: "Topic", cell: ({ name }) => link(name, href`topics/${name}/consumers`) },
+              { title: "Lag of its slowest group", number: true, wide: true, cell: ({ lag }) => count(lag) },
+            ],
+          }),
+        ),
+      ),
+    ),
+  );
+}
+
+/**
+ * @param {import("../api.js").Routes["GET /cluster/load"]["answer"]["points"]} history
+ * @param {number} minutes
+ */
+function plots(history, minutes) {
+  const end = history.at(-1)?.time_ms ?? 0;
+  const points = history.filter((point) => point.time_ms >= end - (minutes || 5) * 60_000);
+  const times = points.map((point) => point.time_ms);
+  /** @type {(name: string, field: keyof (typeof points)[number]) => { name: string, values: (number | null)[] }} */
+  const line = (name, field) => ({
+    name,
+    values: points.map((point) => (point[field] == null ? null : Number(point[field]))),
+  });
+  const [flow, latency] = [
+    [line("In", "bytes_in"), line("Out", "bytes_out")],
+    [line("p99", "produce_p99_ms"), line("p50", "produce_p50_ms")],
+  ];
+  return columns(
+    card(
+      { title: "Throughput" },
+      chart({ label: "Throughput", times, series: flow, format: byteRate, binary: true, least: 1024 }),
+    ),
+    card(
+      { title: "Produce latency" },
+      chart({ label: "Produce latency", times, series: latency, format: duration, least: 1 }),
+    ),
+    card(
+      { title: "Consumer lag" },
+      chart({ label: "Consumer lag", times, series: [line("Records", "lag")], format: compact }),
+    ),
+  );
+}
+
+/** @typedef {{ tone: "good" | "warn" | "bad" | "info", title: string, advice: string, next?: [string, string] }} Finding */
+
+/**
+ * What is wrong, the worst first, each with the next step.
+ * @param {import("../api.js").ClusterHealth} health
+ * @returns {Finding[]}
+ */
+function findingsOf({
+  healthy,
+  has_controller,
+  nodes_down,
+  slow_disks,
+  leaderless,
+  under_replicated,
+  reassigning,
+  details,
+}) {
+  /** @param {Record<string, number[]>} topics */
+  const names = (topics) => cut(Object.keys(topics).join(", "), 120) || "topics that you may not see";
+  /** @type {(topics: Record<string, number[]>) => [string, string] | undefined} */
+  const firstOf = (topics) =>
+    Object.keys(topics).map(
+      (name) => /** @type {[string, string]} */ (["See partitions", href`topics/${name}/partitions`]),
+    )[0];
+  /** @type {Finding[]} */
+  const found = [];
+  /** @type {(tone: Finding["tone"], title: string, advice: string, next?: [string, string]) => unknown} */
+  const add = (tone, title, advice, next) => found.push({ tone, title, advice, next });
+
+  if (!has_controller) {
+    add(
+      "bad",
+      "The cluster has no controller",
+      "Most voters are down, or this node cannot reach them. Start them, or mend the network.",
+      ["See nodes", href`nodes`],
+    );
+  }
+  if (leaderless) {
+    add(
+      "bad",
+      `No leader for ${plural(leaderless, "partition")}`,
+      `Clients cannot use them, in ${names(details.leaderless)}. Start a node that has their replicas.`,
+      firstOf(details.leaderless),
+    );
+  }
+  for (const node of nodes_down) {
+    add("bad", `Node ${node} is down`, "Start it again, and it catches up by itself. If it is lost, decommission it.", [
+      `See node ${node}`,
+      href`nodes/${node}`,
+    ]);
+  }
+  for (const node of slow_disks) {
+    add("warn", `Node ${node} has a slow disk`, "Other nodes lead its partitions meanwhile. Check its disk.", [
+      `See node ${node}`,
+      href`nodes/${node}`,
+    ]);
+  }
+  if (under_replicated) {
+    const advice =
+      nodes_down.length > 0
+        ? "Stop no other node until they are in sync."
+        : "If they do not catch up, look for a slow disk or network.";
+    add(
+      "warn",
+      `Replicas are behind in ${plural(under_replicated, "partition")}`,
+      `They belong to ${names(details.under_replicated)}. ${advice}`,
+      firstOf(details.under_replicated),
+    );
+  }
+  if (found.length === 0 && healthy)
+    add("good", "The cluster is healthy", "All nodes run, every partition has a leader, and all replicas are in sync.");
+  if (found.length === 0)
+    add("warn", "The cluster is not healthy", "The details need the right to describe the cluster. Ask an admin.");
+  if (reassigning)
+    add("info", `Moving ${plural(reassigning, "partition")}`, "Clients go on meanwhile.", [
+      "See progress",
+      href`nodes/rebalance`,
+    ]);
+  return found;
+}
+
+/** @param {Finding} finding */
+const verdict = ({ tone, title, advice, next }) => html`
+  <section class="verdict ${tone}">
+    <span class="verdict-icon">${icon(tone)}</span>
+    <div><h2>${title}</h2><p>${advice}</p></div>
+    ${next && html`<a class="button" href=${next[1]}>${next[0]}</a>`}
+  </section>
+`;

@@ -1,0 +1,55 @@
+import assert from "node:assert/strict";
+
+export async function a_new_node_gets_partitions_and_is_decommissioned(visitor, cluster) {
+  await cluster.addNode();
+  await visitor.open("nodes/rebalance");
+  await visitor.see("The cluster is not balanced");
+  await visitor.click("Plan a rebalance");
+  await visitor.row("Plan", "Node 3", /0 → [1-9]/).waitFor();
+  await visitor.check("rebalance");
+  await visitor.submit("Rebalance");
+  await visitor.see("The cluster is balanced");
+  assert.ok((await cluster.api("GET /nodes/3")).replicas > 0);
+
+  await visitor.open("nodes/3");
+  await visitor.click("Decommission");
+  await visitor.see(/[1-9]\d* replicas? will move/);
+  await visitor.submit("Decommission");
+  await visitor.see("Stop its process, then remove it here.");
+  await cluster.kill(3);
+  visitor.expectError(/status of 404.*nodes\/3/);
+  await visitor.click("Remove node");
+  await visitor.fill({ "Type node 3 to confirm": "node 3" });
+  await visitor.submit("Remove node");
+  await visitor.row("Nodes", "Node 2").waitFor();
+  await visitor.row("Nodes", "Node 3").waitFor({ state: "detached" });
+}
+
+export async function a_node_dies_while_the_console_is_open(visitor, cluster) {
+  await cluster.healthy();
+  await visitor.logIn("admin", cluster.password, 2);
+  const own = await visitor.context.newPage();
+  await own.goto(`${cluster.nodes[2].url}/ui/topics/orders?from=live`);
+  await own.getByText("order-299").waitFor();
+  await visitor.logIn("admin", cluster.password);
+  await visitor.open("");
+  await visitor.see("The cluster is healthy");
+
+  await cluster.kill(2);
+  await own.getByText("Every other node serves the console too.").waitFor();
+  await own.getByText("Reconnecting").waitFor();
+  await own.close();
+  await visitor.see("Node 2 is down");
+  await visitor.see("2 of 3");
+  await visitor.check("node-down");
+  await visitor.follow("See node 2");
+  await visitor.see("The node is down");
+  await visitor.open("topics/orders/partitions");
+  await visitor.see("under-replicated");
+  await visitor.follow("Records");
+  await visitor.row("Records", "order-299").waitFor();
+
+  await visitor.follow("Overview");
+  await cluster.startNode(2);
+  await visitor.see("The cluster is healthy");
+}

@@ -1,0 +1,45 @@
+import assert from "node:assert/strict";
+import { MARKUP } from "../visitor.js";
+
+export async function a_group_shows_its_members_lag_and_history(visitor) {
+  await visitor.open("groups");
+  await visitor.row("Groups", "analytics", "Stable").waitFor();
+  await visitor.row("Groups", "billing", "180", "orders").waitFor();
+  await visitor.check("groups");
+  await visitor.follow("billing");
+  await visitor.page.locator(".legend", { hasText: "Records 180" }).waitFor();
+  await visitor.page.goBack();
+  await visitor.follow("analytics");
+  await visitor.row("Members", "page-views 0, 1, 2, 3, 4, 5").waitFor();
+  await visitor.page.locator(".chart .line").first().waitFor({ state: "attached" });
+  await visitor.check("group");
+  await visitor.click("Reset offsets");
+  await visitor.see("Stop its consumers first");
+}
+
+export async function offsets_are_reset_after_a_preview(visitor, cluster) {
+  const name = `${MARKUP}/?#%`;
+  const path = `/groups/${encodeURIComponent(name)}`;
+  const committed = async () => (await cluster.api(`GET ${path}/offsets`)).items.map((one) => one.committed);
+  await cluster.api(`POST ${path}/seek`, { topics: ["orders"], to: "90" });
+  await visitor.open("groups");
+  await visitor.follow(name);
+  await visitor.click("Reset offsets");
+  await visitor.click("Preview");
+  await visitor.row("Preview", "orders / 1", "Reads 90 again").waitFor();
+  // An edit withdraws the preview.
+  await visitor.fill({ Topic: "orders", "Move to": "Shift by a count", Count: "-15", Partitions: "0, 2" });
+  await visitor.click("Preview");
+  await visitor.row("Preview", "orders / 2", "Reads 15 again").waitFor();
+  await visitor.check("group-reset");
+  assert.deepEqual(await committed(), [90, 90, 90]);
+  await visitor.submit("Reset offsets");
+  assert.deepEqual(await committed(), [75, 90, 75]);
+  await visitor.row("Offsets", "orders / 0", "75").waitFor();
+
+  visitor.expectError(/status of 404.*groups/);
+  await visitor.click("Delete");
+  await visitor.fill({ [`Type ${name} to confirm`]: name });
+  await visitor.submit("Delete group");
+  await assert.rejects(cluster.api(`GET ${path}`), /404/);
+}

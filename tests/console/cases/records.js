@@ -1,0 +1,157 @@
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { ORDERS } from "../data.js";
+import { MARKUP } from "../visitor.js";
+
+const firstRow = (visitor, text) => visitor.row("Records").first().filter({ hasText: text }).waitFor();
+
+async function download(visitor, button) {
+  const [file] = await Promise.all([visitor.page.waitForEvent("download"), visitor.click(button)]);
+  return readFileSync(await file.path());
+}
+
+export async function reading_starts_at_the_newest_the_oldest_an_offset_or_a_time(visitor, cluster) {
+  await visitor.open("topics/orders");
+  await firstRow(visitor, `order-${ORDERS - 1}`);
+  await visitor.see("There are more.");
+  await visitor.click("Load more");
+  await visitor.see("100 shown.");
+  await visitor
+    .row("Records")
+    .last()
+    .filter({ hasText: `order-${ORDERS - 100}` })
+    .waitFor();
+  await visitor.click("Oldest");
+  await firstRow(visitor, "order-0");
+  // Partitions are merged by time.
+  await visitor.row("Records").nth(49).filter({ hasText: "order-49" }).waitFor();
+  await visitor.click("Offset");
+  await visitor.fill({ "From offset": "7", Partition: "2" });
+  await visitor.click("Search");
+  await firstRow(visitor, "order-23");
+
+  const [{ timestamp_ms }] = (await cluster.api("GET /topics/orders/records?key=order-200")).items;
+  const inKolkata = new Date(timestamp_ms + 330 * 60_000).toISOString().slice(0, 19).replace(/:00$/, "");
+  await visitor.click("Time");
+  await visitor.fill({ "From time (UTC+5:30)": inKolkata, Partition: "" });
+  await visitor.click("Search");
+  await firstRow(visitor, "order-200");
+  await visitor.page.reload();
+  await firstRow(visitor, "order-200");
+
+  await visitor.click("Newest");
+  await firstRow(visitor, `order-${ORDERS - 1}`);
+  await visitor.check("records");
+  await visitor.row("Records").first().click();
+  await visitor.see('"city": "Quito"');
+  await visitor.check("record");
+}
+
+export async function a_search_runs_on_the_server_and_can_be_cancelled(visitor) {
+  const { page } = visitor;
+  await visitor.open("topics/orders");
+  await visitor.fill({ Text: '"id":3,' });
+  await visitor.click("Search");
+  await visitor.see(/1 shown\. Searched 300 records .* That is all/);
+  await firstRow(visitor, "order-3");
+
+  // Small pages, of which the second is held back, make a search last.
+  await page.route(/\/records\?/, (route) => {
+    const url = route.request().url();
+    return url.includes("cursor=") ? undefined : route.continue({ url: url.replace(/limit=\d+/, "limit=5") });
+  });
+  await visitor.fill({ Filter: "Header is NAME=VALUE", Text: "source=web" });
+  await visitor.click("Search");
+  await visitor.see(/[1-9]\d?% done/);
+  await visitor.click("Cancel");
+  await visitor.see("Stopped.");
+  await page.unrouteAll({ behavior: "ignoreErrors" });
+  await visitor.click("Continue");
+  await visitor.see("50 shown.");
+
+  await visitor.click("Look up a key");
+  await visitor.fill({ Key: "order-17" });
+  await visitor.submit("Look up");
+  await firstRow(visitor, "order-17");
+  await visitor.open("topics/prices");
+  await visitor.click("Look up a key");
+  await visitor.fill({ Key: "lamp" });
+  await visitor.click("Look up");
+  await visitor.dialog.getByText("12.50").waitFor();
+}
+
+export async function the_tail_shows_new_records_and_resumes_without_a_gap(visitor, cluster) {
+  await cluster.api("POST /topics", { name: "events", partitions: 1 });
+  const write = (...values) =>
+    cluster.api("POST /topics/events/records", { records: values.map((value) => ({ value })) });
+  await visitor.open("topics/events?from=live");
+  await visitor.see("Waiting for records");
+  await write("first");
+  await firstRow(visitor, "first");
+  await visitor.click("Pause");
+  await write(...Array.from({ length: 20 }, (_, index) => `while-paused-${index}`));
+  await visitor.click("Continue");
+  await firstRow(visitor, "while-paused-19");
+  assert.equal(await visitor.row("Records").count(), 21);
+}
+
+export async function avro_and_protobuf_are_produced_and_read_as_json(visitor, cluster) {
+  for (const [topic, Value, format, shown] of [
+    ["payments", '{"id": 9007199254740993, "item": "lamp"}', "Avro", '"id": 9007199254740993'],
+    ["shipments", '{"carrier": "owl", "parcels": 2}', "Protobuf", '"carrier": "owl"'],
+  ]) {
+    await visitor.open(`topics/${topic}`);
+    await visitor.click("Produce");
+    await visitor.fill({ Value, "Value format": "JSON, encoded with a schema" });
+    if (format === "Avro") await visitor.check("produce");
+    await visitor.submit("Produce");
+    await visitor.row("Records", format).click();
+    await visitor.see(shown);
+    const [stored] = (await cluster.api(`GET /topics/${topic}/records?encoding=base64`)).items;
+    assert.equal(Buffer.from(stored.value, "base64")[0], 0, "the value begins with the registry's magic byte");
+  }
+}
+
+export async function markup_formulas_and_huge_records_stay_text(visitor, cluster) {
+  await cluster.api("POST /topics", { name: "odd", partitions: 1 });
+  const binary = Buffer.from(Array.from({ length: 900_000 }, (_, index) => 255 - (index % 256)));
+  const deep = "[".repeat(400_000) + "]".repeat(400_000);
+  await cluster.api("POST /topics/odd/records", {
+    records: [
+      { key: "binary", value: binary.toString("base64"), value_encoding: "base64" },
+      { key: "deep", value: deep },
+      { key: "=1+1", value: '@SUM("a",\nb)' },
+      { key: "gone", value: null },
+    ],
+  });
+  await visitor.open("topics/odd");
+  await visitor.click("Produce");
+  await visitor.fill({ Key: MARKUP, Value: MARKUP, Headers: `<b>name=${MARKUP}` });
+  await visitor.submit("Produce");
+  await firstRow(visitor, MARKUP);
+  await visitor.row("Records", "gone", "Tombstone").waitFor();
+  await visitor.check("records-odd");
+  await visitor.row("Records").first().click();
+  await visitor.row("Headers", "<b>name", MARKUP).waitFor();
+  await visitor.click("Close");
+  await visitor.row("Records", "deep").click();
+  await visitor.see("This is the first 32 KiB");
+  await visitor.click("Close");
+  await visitor.row("Records", "binary").click();
+  await visitor.see("ff fe fd fc");
+  await visitor.check("record-binary");
+  assert.ok(binary.equals(await download(visitor, "Download the value")));
+  await visitor.click("Close");
+
+  await visitor.click("Export");
+  const records = JSON.parse(await download(visitor, "Export"));
+  assert.deepEqual(
+    records.map(({ offset }) => offset),
+    ["4", "3", "2", "1", "0"],
+  );
+  assert.ok(records[3].value === deep && records[0].key === MARKUP && records[2].key === "=1+1");
+  await visitor.dialog.waitFor({ state: "detached" });
+  await visitor.click("Export");
+  await visitor.fill({ Format: "CSV" });
+  assert.ok(String(await download(visitor, "Export")).includes(`,"'=1+1","text","'@SUM(""a"",\nb)","text",`));
+}

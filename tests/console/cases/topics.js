@@ -1,0 +1,83 @@
+import assert from "node:assert/strict";
+import { until } from "../cluster.js";
+import { MARKUP } from "../visitor.js";
+
+export async function the_list_searches_and_sorts_by_size_rate_and_lag(visitor, cluster) {
+  const first = (name) => visitor.row("Topics").first().filter({ hasText: name }).waitFor();
+  await cluster.api("POST /topics", { name: "bulk", partitions: 1 });
+  await cluster.api("POST /topics/bulk/records", { records: Array(5).fill({ value: "x".repeat(900_000) }) });
+  await visitor.open("topics");
+  const names = (await cluster.api("GET /topics")).items.map(({ name }) => name).sort();
+  await first(names[0]);
+  await visitor.click("Name");
+  await first(names.at(-1));
+  await visitor.click("Size");
+  await first("bulk");
+  await visitor.click("Lag");
+  await first("page-views");
+  await visitor.check("topics");
+  await cluster.api("DELETE /topics/bulk");
+  await visitor.click("Rate in");
+  await first(/page-views.*iB\/s/);
+
+  await visitor.fill({ "Search topics": MARKUP });
+  await visitor.see("No topic has this in its name");
+  await visitor.fill({ "Search topics": "pri" });
+  await first("prices");
+  await visitor.page.reload();
+  await first("prices");
+  assert.equal(await visitor.row("Topics").count(), 1);
+}
+
+export async function a_topic_is_created_changed_trimmed_and_deleted(visitor, cluster) {
+  visitor.expectError(/status of 400.*topics\?/);
+  visitor.expectError(/status of 404.*topics\/returns/);
+  await visitor.open("topics");
+  await visitor.click("Create topic");
+  await visitor.fill({ Name: MARKUP, Partitions: "2", Retention: "1 day" });
+  await visitor.click("Create");
+  await visitor.see("That did not work");
+  await visitor.check("topic-create");
+  await visitor.fill({ Name: "returns" });
+  await visitor.submit("Create");
+  await visitor.see("No records here");
+
+  await visitor.follow("Settings");
+  const retention = visitor.row("Settings").filter({ has: visitor.page.getByText("retention.ms", { exact: true }) });
+  await retention.filter({ hasText: /\(1 d\).*\(7 d\)/ }).waitFor();
+  await visitor.check("topic-settings");
+  await retention.getByRole("button", { name: "Edit" }).click();
+  await visitor.fill({ Value: "7200000" });
+  await visitor.submit("Save");
+  await retention.filter({ hasText: "(2 h)" }).getByRole("button", { name: "Reset" }).click();
+  await visitor.submit("Reset");
+  await until(
+    "the setting is gone",
+    async () => !("retention.ms" in (await cluster.api("GET /topics/returns")).settings),
+  );
+
+  await cluster.api("POST /topics/returns/records", { records: Array(10).fill({ value: "x", partition: 1 }) });
+  await visitor.click("Resize");
+  await visitor.fill({ Partitions: "3" });
+  await visitor.submit("Resize");
+  await visitor.follow("Partitions");
+  await visitor.row("Partitions", "Partition 2", "Node 0", "Node 1", "Node 2").waitFor();
+  await visitor.check("topic-partitions");
+  await visitor.row("Partitions", "Partition 1").getByRole("button", { name: "Trim" }).click();
+  await visitor.fill({ "Delete records before offset": "4" });
+  await visitor.click("Preview");
+  await visitor.see("Up to 4 records will be deleted");
+  assert.equal((await cluster.api("GET /topics/returns/partitions/1")).start_offset, 0);
+  await visitor.submit("Delete records");
+  assert.equal((await cluster.api("GET /topics/returns/partitions/1")).start_offset, 4);
+
+  await visitor.click("Delete");
+  await visitor.fill({ "Type returns to confirm": "return" });
+  assert.ok(await visitor.dialog.getByRole("button", { name: "Delete topic" }).isDisabled());
+  await visitor.fill({ "Type returns to confirm": "returns" });
+  await visitor.submit("Delete topic");
+  await visitor.open("topics/returns");
+  await visitor.see("Not found");
+  await visitor.open("topics/orders/consumers");
+  await visitor.row("Groups", "billing", "180").waitFor();
+}
