@@ -41,6 +41,7 @@ export async function a_node_dies_while_the_console_is_open(visitor, cluster) {
   await own.close();
   await visitor.see("Node 2 is down");
   await visitor.see("2 of 3");
+  await visitor.see("Degraded");
   await visitor.check("node-down");
   await visitor.follow("See node 2");
   await visitor.see("The node is down");

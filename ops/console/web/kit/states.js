@@ -31,9 +31,10 @@ export const loading = () =>
  * @param {unknown} error
  */
 export function sentence(error) {
-  // A denial names Kafka's error code and a route, which are of no use here.
+  // Messages name Kafka's error code, and denials a route. Neither is of use here.
   const text = messageOf(error)
     .replace(/^(.+): \w+_AUTHORIZATION_FAILED;.*$/s, "You lack the right to $1")
+    .replace(/^.*?: [A-Z]+(_[A-Z]+)+: /, "")
     .replace(/^[a-z]+ /, (word) => word[0].toUpperCase() + word.slice(1));
   return /[.?!]$/.test(text) ? text : `${text}.`;
 }

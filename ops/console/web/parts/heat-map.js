@@ -36,9 +36,9 @@ export function HeatMap({ nodes }) {
     first.current = idOf(cores.toSorted((a, b) => measure.of(b) - measure.of(a))[0]);
   const chosen = cores.find((core) => idOf(core) === (param("core") || first.current));
   const values = cores.map(measure.of);
-  // Only a core with twice the mean is hottest, so an even load looks calm. A CPU is hottest when it is full.
+  // Only a core far above the mean is hottest, so an even load looks calm. A CPU is hottest when it is full.
   const mean = values.reduce((sum, value) => sum + value, 0) / Math.max(1, values.length);
-  const full = Math.max(measure.full, ...values, measure.id === "cpu" ? 0 : 2 * mean);
+  const full = Math.max(measure.full, ...values, measure.id === "cpu" ? 0 : 2.5 * mean);
 
   /** @param {Core} core */
   const tile = (core) => {

@@ -4,17 +4,16 @@ import { Overlays, closeDialog, openDialog } from "../kit/dialog.js";
 import { h, html, preference, useEffect, useErrorBoundary, useRef, useState } from "../kit/dom.js";
 import { zone } from "../kit/format.js";
 import { icon } from "../kit/icons.js";
-import { useApi } from "../kit/query.js";
 import { address, href, match, navigate } from "../kit/router.js";
 import { logOut } from "../kit/session.js";
 import { empty, failed, loading } from "../kit/states.js";
 import { badge, button, card, link, notice, page } from "../kit/ui.js";
 import { MENU, VIEWS } from "../pages.js";
+import { HealthBadge } from "../parts/health.js";
 import { Finder } from "./finder.js";
 
 /** @typedef {import("../kit/session.js").Identity} Identity */
 
-const HEALTH_MS = 5000;
 /** `light`, `dark`, or empty to follow the system. */
 const theme = preference("theme", "");
 const applyTheme = () => (document.documentElement.dataset.theme = theme.value);
@@ -63,7 +62,7 @@ export function Shell({ identity }) {
       <button type="button" class="finder-button" onClick=${openFinder}>
         ${icon("search")}<span>Go to a topic, group or page</span><kbd>Ctrl K</kbd>
       </button>
-      ${!identity.may_change && badge([icon("lock"), "Read-only"], "warn")} ${h(Health, {})}
+      ${!identity.may_change && badge([icon("lock"), "Read-only"], "warn")} ${h(HealthBadge, {})}
     </header>
     ${h(Menu, { identity, pathname })}
     <main ref=${main} tabindex="-1">
@@ -108,20 +107,6 @@ function Menu({ identity, pathname }) {
       ${identity.anonymous && identity.has_logins && button("Log in", () => navigate(href`login`), quiet)}
     </div>
   </aside>`;
-}
-
-function Health() {
-  const { data, error } = useApi("GET /cluster/health", {}, HEALTH_MS);
-  if (!data) return null;
-  const isDown = !data.has_controller || Boolean(data.leaderless);
-  const [tone, text] = error
-    ? ["plain", "Unknown"]
-    : data.healthy
-      ? ["good", "Healthy"]
-      : isDown
-        ? ["bad", "Unavailable"]
-        : ["warn", "Degraded"];
-  return html`<a class="badge health ${tone}" href=${href``} aria-label="Cluster health: ${text}"><i />${text}</a>`;
 }
 
 /** @type {Map<string, import("../pages.js").ViewModule>} */

@@ -1,13 +1,14 @@
 // The cluster at a glance: its health in words, and plots of the last minutes.
 import { chart } from "../kit/chart.js";
 import { html } from "../kit/dom.js";
-import { byteRate, bytes, compact, count, cut, duration, percent, plural } from "../kit/format.js";
+import { byteRate, bytes, compact, count, duration, percent, plural } from "../kit/format.js";
 import { icon } from "../kit/icons.js";
 import { useApi } from "../kit/query.js";
 import { href, param, setParams } from "../kit/router.js";
 import { empty, loaded } from "../kit/states.js";
 import { table } from "../kit/table.js";
-import { card, columns, link, page, segments, stats } from "../kit/ui.js";
+import { card, columns, link, page, muted, segments, stats } from "../kit/ui.js";
+import { clusterHealth } from "../parts/health.js";
 
 const REFRESH_MS = 2000;
 const LISTS_MS = 10_000;
@@ -15,12 +16,12 @@ const TOP = 5;
 
 export default function Overview() {
   const cluster = useApi("GET /cluster", {}, LISTS_MS).data;
-  const health = useApi("GET /cluster/health", {}, REFRESH_MS);
+  const health = clusterHealth.use();
   const load = useApi("GET /cluster/load", {}, REFRESH_MS);
   const busiest = useApi("GET /topics", { load: true, sort: "rate", order: "desc", limit: TOP }, LISTS_MS);
   const slowest = useApi("GET /topics", { load: true, sort: "lag", order: "desc", limit: TOP }, LISTS_MS);
   const minutes = param("minutes") || "5";
-  const cores = load.data?.cores;
+  const [cores, silent] = [load.data?.cores, load.data?.silent_nodes ?? []];
   const down = health.data?.nodes_down.length ?? 0;
   const hottest = cores?.toSorted((a, b) => b.busy - a.busy)[0];
   return page(
@@ -63,6 +64,7 @@ export default function Overview() {
             { title: "Throughput, latency and lag" },
             loaded(load, () => null),
           ),
+    silent.length > 0 && muted(`The figures lack node ${silent.join(", ")}, which does not answer.`),
     columns(
       card(
         { title: "Busiest topics", actions: link("All topics", href`topics?sort=rate&order=desc`) },
@@ -152,10 +154,15 @@ function findingsOf({
   details,
 }) {
   /** @param {Record<string, number[]>} topics */
-  const names = (topics) => cut(Object.keys(topics).join(", "), 120) || "topics that you may not see";
+  const listed = (topics) => Object.keys(topics).sort((a, b) => Number(a[0] === "_") - Number(b[0] === "_"));
+  /** @param {Record<string, number[]>} topics */
+  const names = (topics) => {
+    const all = listed(topics);
+    return all.slice(0, 3).join(", ") + (all.length > 3 ? ` and ${plural(all.length - 3, "more topic")}` : "");
+  };
   /** @type {(topics: Record<string, number[]>) => [string, string] | undefined} */
   const firstOf = (topics) =>
-    Object.keys(topics).map(
+    listed(topics).map(
       (name) => /** @type {[string, string]} */ (["See partitions", href`topics/${name}/partitions`]),
     )[0];
   /** @type {Finding[]} */
