@@ -4,7 +4,7 @@ import { MARKUP } from "../visitor.js";
 
 export async function the_list_searches_and_sorts_by_size_rate_and_lag(visitor, cluster) {
   const first = (name) => visitor.row("Topics").first().filter({ hasText: name }).waitFor();
-  await cluster.api("POST /topics", { name: "bulk", partitions: 1 });
+  await cluster.api("POST /topics", { name: "bulk", partitions: 52, replication_factor: 1 });
   await cluster.api("POST /topics/bulk/records", { records: Array(5).fill({ value: "x".repeat(900_000) }) });
   await visitor.open("topics");
   const names = (await cluster.api("GET /topics")).items.map(({ name }) => name).sort();
@@ -16,6 +16,13 @@ export async function the_list_searches_and_sorts_by_size_rate_and_lag(visitor, 
   await visitor.click("Lag");
   await first("page-views");
   await visitor.check("topics");
+  await visitor.open("topics/bulk/partitions");
+  await visitor.click("Next page");
+  await visitor.see("51–52 of 52");
+  await visitor.row("Partitions", "Partition 51").waitFor();
+  await visitor.click("Previous page");
+  await visitor.row("Partitions", "Partition 49").waitFor();
+  await visitor.follow("Topics");
   await cluster.api("DELETE /topics/bulk");
   await visitor.click("Rate in");
   await first(/page-views.*iB\/s/);
