@@ -33,6 +33,7 @@ pub mod snapshot;
 mod table;
 pub mod tables;
 mod takeover;
+mod tenant_limits;
 #[cfg(test)]
 mod test_cluster;
 mod throttles;

@@ -11,6 +11,7 @@
 //! | which batches a partition accepts, and what consumers see of it | [`partition`] |
 //! | which member of a group consumes which partitions | [`groups`] |
 //! | what a user may do | [`access`] |
+//! | how a quota is shared among all cores of a cluster | [`quota`] |
 //! | which nodes the controller still hears from | [`sessions`] |
 //! | whether a node can be sure that it still leads its partitions | [`lease`] |
 //! | whose disk slows the cluster down | [`slow_disks`] |
@@ -27,6 +28,7 @@ pub mod deletions;
 pub mod groups;
 pub mod lease;
 pub mod partition;
+pub mod quota;
 pub mod rebalance;
 pub mod sessions;
 pub mod slow_disks;

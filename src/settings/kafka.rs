@@ -11,7 +11,7 @@ const COORDINATORS: &str = "coordinators run on the cores that lead their partit
 const METRICS: &str = "metrics are at /metrics of the admin address";
 const PLUGINS: &str = "no Java class can be loaded";
 const QUORUM: &str = "the settings of [cluster] describe the quorum";
-const QUOTAS: &str = "there are no quotas";
+const QUOTAS: &str = "quotas are token buckets for the whole cluster, and addresses have none";
 const REPLICATION: &str =
     "leaders send records as they come, and the settings of [cluster] do the rest";
 const SECURITY: &str =

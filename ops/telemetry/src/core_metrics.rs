@@ -45,6 +45,8 @@ pub struct CoreMetrics {
     pub topics: CoreTopics,
     /// Consumer groups.
     pub groups: CoreGroups,
+    /// The tenants whose quotas the core keeps.
+    pub tenants: crate::CoreTenants,
     /// The groups and transactions that the core coordinates.
     pub coordinators: CoordinatorMetrics,
     /// Its time, traffic and partitions.
@@ -327,6 +329,7 @@ impl CoreMetrics {
     /// Creates the handles of core `core`. At most `topics_max` topics have their own series.
     pub fn new(registry: &Registry, core: usize, topics_max: usize) -> Self {
         let groups = CoreGroups::new(registry, core);
+        let tenants = crate::CoreTenants::new(registry, core);
         let security = SecurityMetrics::new(registry, core);
         let core = &core.to_string();
         let counter = |family| registry.counter(family, &[("core", core)]);
@@ -381,6 +384,7 @@ impl CoreMetrics {
             storage: StorageMetrics::new(registry, core),
             topics: CoreTopics::new(registry, topics_max),
             groups,
+            tenants,
             coordinators: CoordinatorMetrics::new(registry, core),
             load: LoadMetrics::new(registry, core),
             durations: RefCell::default(),

@@ -74,6 +74,18 @@ families! {
         "Members of those groups.";
     GROUP_REBALANCES = "streambus_group_rebalances_total", Kind::Counter,
         "Rebalances: new generations of classic groups, and new epochs of consumer groups.";
+    TENANT_QUOTA_USED = "streambus_tenant_quota_used", Kind::Gauge,
+        "What a tenant uses of a quota in the whole cluster; one node shows it.";
+    TENANT_QUOTA_LIMIT = "streambus_tenant_quota_limit", Kind::Gauge,
+        "The limit of that quota, unless it is unlimited.";
+    TENANT_BYTES_IN = "streambus_tenant_bytes_in_total", Kind::Counter,
+        "Bytes of a tenant's produce requests.";
+    TENANT_BYTES_OUT = "streambus_tenant_bytes_out_total", Kind::Counter,
+        "Bytes of record batches sent to a tenant's consumers.";
+    TENANT_THROTTLED = "streambus_tenant_throttled_seconds_total", Kind::Counter,
+        "Pauses that quotas have given a tenant's connections.";
+    TENANT_REFUSALS = "streambus_tenant_refusals_total", Kind::Counter,
+        "Refusals for a tenant's stored bytes, connections, producers, consumers or groups.";
     TRANSACTIONS_OPEN = "streambus_transactions_open", Kind::Gauge,
         "Transactions that have begun and are not decided.";
     TRANSACTIONS_COMMITTED = "streambus_transactions_committed_total", Kind::Counter,

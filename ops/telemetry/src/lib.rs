@@ -22,6 +22,7 @@ mod process_metrics;
 mod registry;
 mod schema_metrics;
 mod security_metrics;
+mod tenant_metrics;
 mod topic_metrics;
 pub mod traces;
 
@@ -41,6 +42,7 @@ pub use node_metrics::{MetadataMetrics, NodeLimits, QuorumMetrics};
 pub use registry::Registry;
 pub use schema_metrics::SchemaMetrics;
 pub use security_metrics::{Outcomes, SecurityMetrics};
+pub use tenant_metrics::{CoreTenants, QuotaFigure, TenantFigures};
 pub use topic_metrics::{CoreTopics, TopicMetrics};
 
 #[cfg(test)]

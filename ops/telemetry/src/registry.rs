@@ -15,6 +15,7 @@ use crate::{
     families::{self, Family, Kind},
     group_metrics::GroupRegistry,
     histogram::Histogram,
+    tenant_metrics::TenantRegistry,
     topic_metrics::TopicRegistry,
 };
 
@@ -36,6 +37,7 @@ struct Shared {
     readable: Mutex<Vec<(&'static str, Arc<ReadableGauge>)>>,
     topics: TopicRegistry,
     groups: GroupRegistry,
+    tenants: TenantRegistry,
 }
 
 /// A histogram with its formatted labels.
@@ -77,6 +79,7 @@ impl Registry {
                 readable: Mutex::default(),
                 topics: TopicRegistry::default(),
                 groups: GroupRegistry::default(),
+                tenants: TenantRegistry::default(),
             }),
         };
         registry
@@ -200,7 +203,12 @@ impl Registry {
         }
         self.shared.topics.render(&mut out);
         self.shared.groups.render(&mut out);
+        self.shared.tenants.render(&mut out);
         out
+    }
+
+    pub(crate) fn tenants(&self) -> &TenantRegistry {
+        &self.shared.tenants
     }
 
     pub(crate) fn topics(&self) -> &TopicRegistry {

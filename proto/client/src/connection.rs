@@ -78,6 +78,8 @@ pub struct Connection {
     next_correlation_id: i32,
     in_flight: VecDeque<PendingRequest>,
     inbound: Inbound,
+    /// No answer is late before this, because the broker has paused the connection.
+    excused_until_ms: u64,
 }
 
 impl Connection {
@@ -88,6 +90,7 @@ impl Connection {
             next_correlation_id: 0,
             in_flight: VecDeque::new(),
             inbound: Inbound::new(config.frame_bytes_max),
+            excused_until_ms: 0,
         }
     }
 
@@ -177,8 +180,16 @@ impl Connection {
         // In the order sent, but timeouts differ.
         self.in_flight
             .iter()
-            .map(|request| request.deadline_ms)
+            .map(|request| request.deadline_ms.max(self.excused_until_ms))
             .min()
+    }
+
+    /// An answer has said that a quota pauses the connection. Requests get their time after that.
+    pub fn throttled(&mut self, throttle_time_ms: i32, now_ms: u64) {
+        if let Ok(pause_ms @ 1..) = u64::try_from(throttle_time_ms) {
+            let ends_ms = now_ms.saturating_add(pause_ms);
+            self.excused_until_ms = ends_ms.saturating_add(self.config.request_timeout_ms);
+        }
     }
 }
 
@@ -238,6 +249,16 @@ mod tests {
             got: 1,
         };
         assert_eq!(connection.take_answer(), Err(error));
+    }
+
+    #[test]
+    fn a_pause_for_a_quota_is_no_timeout() {
+        let mut connection = Connection::new(ConnectionConfig::default());
+        connection.begin(0, 9, 0).unwrap();
+        connection.throttled(0, 10);
+        assert_eq!(connection.deadline_ms(), Some(30_000));
+        connection.throttled(50_000, 10);
+        assert_eq!(connection.deadline_ms(), Some(80_010));
     }
 
     #[test]

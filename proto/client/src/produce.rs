@@ -98,12 +98,14 @@ pub struct BatchAnswer {
     pub leader_epoch: LeaderEpoch,
 }
 
-/// The broker's words for the first batch of an answer that has an invalid record.
+/// The broker's words for the first batch of an answer that has an invalid record, or that a quota
+/// has refused.
 pub(crate) fn invalid_reason(reply: &Reply<ProduceRequest<'_>>) -> Option<String> {
     let answer = reply.read().ok()?;
     answer.responses.iter().find_map(|topic| {
         let mut results = topic.partition_responses.iter();
-        let result = results.find(|one| one.error_code == ErrorCode::InvalidRecord.code())?;
+        let codes = [ErrorCode::InvalidRecord, ErrorCode::PolicyViolation].map(ErrorCode::code);
+        let result = results.find(|one| codes.contains(&one.error_code))?;
         let record = result.record_errors.iter().next();
         let reason = record.and_then(|record| record.batch_index_error_message);
         Some(reason.or(result.error_message)?.into_owned())

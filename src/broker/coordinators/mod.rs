@@ -12,6 +12,7 @@
 //! | which core has a transaction, and how its markers are written | [`transactions`] |
 //! | how the state is read from the log | `load.rs` |
 //! | the lag of groups, and their number in each state | `lag.rs`, `census.rs` |
+//! | how many groups and consumers a tenant may have | `quotas.rs` |
 
 mod batches;
 mod census;
@@ -19,6 +20,7 @@ pub mod groups;
 mod lag;
 mod load;
 pub mod producer_ids;
+mod quotas;
 pub mod requests;
 mod runtime;
 mod settings;

@@ -93,8 +93,7 @@ async fn open_and_serve(
         Arc::clone(&start.connections),
         start.around.guard.clone(),
     );
-    let lag = Rc::clone(&broker.groups).keep_lag(start.config.metrics.groups_max);
-    spawn_in(Queue::Background, lag).detach();
+    start_counting(&start, &shard, &broker);
     if core_stats::is_enabled() {
         spawn(Rc::clone(&broker).keep_publishing_stats()).detach();
     }
@@ -129,6 +128,15 @@ fn start_upkeep(start: &Arc<Start>, shard: &Rc<Shard>) {
     spawn_in(Queue::Background, retention).detach();
     spawn(stop_on_failure(Rc::clone(shard))).detach();
     spawn(report(Rc::clone(shard), Arc::clone(start))).detach();
+}
+
+/// Starts the tasks that measure the lag of groups and the use of quotas.
+fn start_counting(start: &Start, shard: &Rc<Shard>, broker: &Broker) {
+    let lag = Rc::clone(&broker.groups).keep_lag(start.config.metrics.groups_max);
+    spawn_in(Queue::Background, lag).detach();
+    let census = Rc::clone(&broker.groups).keep_census(start.config.metrics.tenants_max);
+    spawn_in(Queue::Background, census).detach();
+    spawn(Rc::clone(shard).keep_exchanging()).detach();
 }
 
 /// Accepts clients until the node stops. A node that stops during its start never becomes ready.

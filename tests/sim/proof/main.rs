@@ -12,6 +12,7 @@ mod large_topic;
 mod node;
 mod operators;
 mod placement;
+mod quotas;
 mod reassignments;
 mod restore;
 mod rig;

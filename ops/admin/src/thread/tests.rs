@@ -121,6 +121,15 @@ fn every_family_has_a_series_from_the_start() {
     lags.begin("billing");
     lags.add(&"orders".into(), 0, 1);
     core.groups.show(lags);
+    let tenant = streambus_telemetry::TenantFigures {
+        quotas: vec![streambus_telemetry::QuotaFigure {
+            name: "topics",
+            limit: Some(1),
+            used: 1,
+        }],
+        ..Default::default()
+    };
+    core.tenants.show(vec![tenant], 1);
     streambus_telemetry::BreakerMetrics::new(&registry, 0);
     streambus_telemetry::audit::audit_queue(&registry, 1, false);
     core.responded(streambus_proto::api::ApiKey::Metadata, 1);

@@ -54,6 +54,7 @@ pub use crate::driver::{
     OpenTransaction, Outcome, ProduceReceipt, QuorumDescription, RebalanceListener, ReplicaOnDisk,
     TransactionDescription, TransactionFilter, TransportError, UserDescription,
 };
+pub use crate::driver::{QuotaEntity, QuotaUse, QuotaValues, TenantUse};
 pub use consumers::{BlockingConsumer, GroupConsumer};
 pub use producers::{BlockingProducer, TransactionalProducer};
 
@@ -206,6 +207,11 @@ impl Client {
             user: &str, password: &str, hashes: &[Hash], iterations: u32
         ) -> Result<(), ClientError>;
         wait fn delete_credentials(user: &str, hashes: &[Hash]) -> Result<(), ClientError>;
+        wait fn client_quotas() -> Result<BTreeMap<QuotaEntity, QuotaValues>, ClientError>;
+        wait fn alter_client_quotas(
+            entity: &QuotaEntity, changes: &[(&str, Option<f64>)]
+        ) -> Result<(), ClientError>;
+        wait fn tenant_use(tenant: &str) -> Result<TenantUse, ClientError>;
         wait fn abort_in_partition(open: &OpenTransaction) -> Result<(), ClientError>;
     }
 }

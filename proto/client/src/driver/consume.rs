@@ -192,7 +192,7 @@ impl AsyncConsumer<'_> {
                 .wait::<FetchRequest<'_>>(id)
                 .await);
             let taken = match reply {
-                Ok(reply) => self.take(&reply, &partitions, hand_on),
+                Ok(reply) => self.take(broker, &reply, &partitions, hand_on),
                 Err(error) => self.lost(&partitions, error).map(|()| 0),
             };
             match taken {
@@ -241,6 +241,7 @@ impl AsyncConsumer<'_> {
 
     fn take(
         &mut self,
+        broker: BrokerId,
         reply: &Reply<FetchRequest<'_>>,
         partitions: &[(TopicPartition, Offset)],
         hand_on: &mut impl FnMut(&TopicPartition, &BatchView<'_>, &Record<'_>),
@@ -251,6 +252,7 @@ impl AsyncConsumer<'_> {
             self.core.lost(partition, now_ms);
         }
         let answer = reply.read()?;
+        self.client.throttled(broker, answer.throttle_time_ms);
         ClientError::check("fetch", answer.error_code, None)?;
         let mut count = 0;
         for topic in &answer.responses {

@@ -102,6 +102,12 @@ impl Link {
         ))
     }
 
+    /// See [`Connection::throttled`].
+    pub(super) fn throttled(&mut self, throttle_time_ms: i32) {
+        self.connection
+            .throttled(throttle_time_ms, self.clock.now_ms());
+    }
+
     /// The version in which `key` is spoken here.
     pub(super) fn version(&self, key: ApiKey) -> Result<i16, ClientError> {
         self.version_up_to(key, i16::MAX)

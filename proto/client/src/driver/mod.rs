@@ -25,6 +25,7 @@ mod offsets;
 mod produce;
 mod producer;
 mod quorum;
+mod quotas;
 mod replicas;
 mod secured;
 #[cfg(feature = "tokio")]
@@ -53,6 +54,7 @@ pub use offsets::{ListedOffset, OffsetSpec};
 pub use produce::ProduceReceipt;
 pub use producer::AsyncProducer;
 pub use quorum::QuorumDescription;
+pub use quotas::{QuotaEntity, QuotaUse, QuotaValues, TenantUse};
 pub use replicas::{Election, MovingPartition};
 pub use secured::{Secured, open};
 pub use transactional::AsyncTransactionalProducer;
@@ -208,6 +210,13 @@ impl AsyncClient {
     }
 
     /// Forgets a connection that failed. What it led to is asked for again.
+    /// A broker has said that it does not read this client's connection for a while.
+    fn throttled(&mut self, broker: BrokerId, throttle_time_ms: i32) {
+        if let Some(link) = self.links.get_mut(&broker) {
+            link.throttled(throttle_time_ms);
+        }
+    }
+
     fn drop_link(&mut self, broker: Option<BrokerId>) {
         match broker {
             Some(id) => drop(self.links.remove(&id)),

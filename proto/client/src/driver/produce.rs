@@ -51,6 +51,7 @@ impl AsyncClient {
             link.wait(id).await
         })?;
         let answer = reply.read()?;
+        self.throttled(leader, answer.throttle_time_ms);
         let mut results = answer
             .responses
             .iter()

@@ -204,7 +204,7 @@ impl AsyncProducer<'_> {
         self.trouble.as_deref()
     }
 
-    /// The broker's reason for the first `INVALID_RECORD`, if it gave one.
+    /// The broker's reason for the first `INVALID_RECORD` or `POLICY_VIOLATION`, if it gave one.
     pub fn first_invalid(&self) -> Option<&str> {
         self.first_invalid.as_deref()
     }
@@ -466,6 +466,9 @@ impl AsyncProducer<'_> {
         let AwaitedBatches {
             broker, batches, ..
         } = awaited;
+        if let Some(answer) = reply.as_ref().ok().and_then(|reply| reply.read().ok()) {
+            self.client.throttled(broker, answer.throttle_time_ms);
+        }
         if let (Ok(reply), None) = (&reply, &self.first_invalid) {
             self.first_invalid = invalid_reason(reply);
         }

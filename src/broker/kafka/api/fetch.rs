@@ -110,6 +110,7 @@ pub(crate) async fn fetch(
     wish: OwnedFetch,
     mut reply_to: ReplyTo,
 ) -> Result<Slices, CloseReason> {
+    call.earlier_fetches_paid().await;
     let began = now();
     if let Some(trace) = &mut reply_to.trace {
         trace.begin_turn(began);
@@ -124,7 +125,7 @@ pub(crate) async fn fetch(
                 error_code: code.into(),
                 ..FetchResponse::default()
             };
-            return Ok(reply_to.with(&refused)?);
+            return Ok(reply_to.with(&call.throttled(refused))?);
         }
     };
     let figures = &call.metrics().fetch;
@@ -140,6 +141,7 @@ pub(crate) async fn fetch(
     let found = now();
     let bytes: usize = outcomes.iter().map(ReadOutcome::bytes).sum();
     figures.bytes.increment(bytes as u64);
+    call.pay_fetch(bytes);
     if let Some(trace) = &mut reply_to.trace {
         trace.excuse(waited);
         if let Some(span) = trace.kept(found) {
@@ -328,10 +330,10 @@ fn ends_the_wait(outcome: &ReadOutcome) -> bool {
 }
 
 /// The size limit of the next response: a fraction of the room that is left, so that a few slow
-/// readers leave room for everybody else.
+/// readers leave room for everybody else. A quota may lower it.
 fn answer_bytes_max(call: &Call) -> usize {
     let all = call.config().limits.fetch_bytes_per_core_max;
-    all.saturating_sub(call.fetch_bytes().get()) / ROOM_SHARES
+    (all.saturating_sub(call.fetch_bytes().get()) / ROOM_SHARES).min(call.fetch_bytes_max())
 }
 
 fn found((wanted, outcome): (&ReadPosition, &ReadOutcome)) -> PartitionRead {
@@ -527,5 +529,5 @@ async fn answer(
         responses: responses.finish(),
         ..FetchResponse::default()
     };
-    Ok(reply_to.with_records(&response, records)?)
+    Ok(reply_to.with_records(&call.throttled(response), records)?)
 }

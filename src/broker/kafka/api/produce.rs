@@ -69,7 +69,11 @@ pub(crate) async fn produce(
     charge: &mut Charge,
 ) -> Result<Answer, CloseReason> {
     let acks = request.acks;
+    if let Err(message) = admit(call, frame, request).await {
+        return Box::pin(over_quota(call, request, reply_to, &message)).await;
+    }
     let (topics, items) = places(call, frame, request).await?;
+    call.pay_batches(&items);
     if let Some(trace) = &mut reply_to.trace {
         trace.sample_batches(items.iter().map(|item| &item.records[..]));
     }
@@ -122,11 +126,33 @@ pub(crate) async fn produce(
             add_stages(span, appended.since(began), hops.then_some(waited), stages);
         }
         let response = response(topics, &outcomes, reply_to.version, Leaders::new(&call)).await?;
-        let slices = reply_to.with(&response)?;
+        let slices = reply_to.with(&call.throttled(response))?;
         figures.respond_ns.record(nanos(now().since(durable)));
         figures.total_ns.record(nanos(now().since(began)));
         Ok(slices)
     })))
+}
+
+/// Pays for a request. An error says which quota of its tenant is reached.
+async fn admit(call: &Call, frame: &Buf, request: &ProduceRequest<'_>) -> Result<(), String> {
+    if call.pay_produce(frame.len())? {
+        Box::pin(call.admit_producer(request)).await?;
+    }
+    Ok(())
+}
+
+/// Refuses all batches. Clients do not retry after this code, and show the message.
+async fn over_quota<'a>(
+    call: &Call,
+    request: &ProduceRequest<'a>,
+    reply_to: ReplyTo,
+    message: &'a str,
+) -> Result<Answer, CloseReason> {
+    if request.acks == 0 {
+        return Err(CloseReason::OverQuota);
+    }
+    let refused = call.refuse(request, ErrorCode::PolicyViolation, message);
+    Ok(Answer::Now(reply_to.with(&call.throttled(refused.await?))?))
 }
 
 fn describe(span: &mut Span, call: &Call, topics: &[TopicPlaces], frame_bytes: usize) {

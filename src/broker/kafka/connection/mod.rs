@@ -153,6 +153,17 @@ async fn serve(
     conn: Rc<Conn>,
     begun: Option<BufMut>,
 ) -> ConnectionEnd {
+    let is_client = !conn.is_in_process && !conn.principal.is_service();
+    let _counted = match conn.principal.tenant().filter(|_| is_client) {
+        Some(tenant) => {
+            let Ok(counted) = Box::pin(broker.admit_connection(tenant)).await else {
+                stream.shutdown();
+                return CloseReason::OverQuota.into();
+            };
+            Some(counted)
+        }
+        None => None,
+    };
     let _watching = entrance::watch_user(&broker, &conn, &stream);
     let shared = Rc::new(ConnectionState {
         queue: RefCell::new(VecDeque::new()),
@@ -216,7 +227,7 @@ async fn read(
         if let Err(ended) = has_room(broker, shared).await {
             return ended;
         }
-        let frame = match reader.next(broker, shared).await {
+        let frame = match reader.next(broker, conn, shared).await {
             Ok(frame) => frame,
             Err(ended) => return ended,
         };
@@ -224,7 +235,10 @@ async fn read(
         // request stays in memory.
         let mut charge = shared.charge(broker, frame.len());
         let frame_bytes = charge.bytes();
-        let begun = dispatch(broker, conn, frame, &mut charge).await;
+        let begun = {
+            let mut dispatching = pin!(dispatch(broker, conn, frame, &mut charge));
+            poll_fn(|cx| conn.quotas.timed(|| dispatching.as_mut().poll(cx))).await
+        };
         shared.count(charge.bytes() - frame_bytes);
         let member_waits = matches!(begun, Ok(Answer::AfterMembers(_)));
         shared.member_waits.set(member_waits);
@@ -255,7 +269,7 @@ async fn read(
             }
             Ok(Answer::Later(later) | Answer::AfterMembers(later)) => {
                 let bytes = size_of_val(&*later);
-                (ResponseBody::Later(later), bytes)
+                (ResponseBody::Later(timed(conn, later)), bytes)
             }
             Err(refused) => {
                 shared.give_back(charge);
@@ -269,6 +283,17 @@ async fn read(
             .push_back(QueuedResponse { answer, charge });
         shared.queued.notify_one();
     }
+}
+
+/// Makes the rest of a request pay for its time, if that has a quota.
+fn timed(conn: &Rc<Conn>, mut later: ResponseFuture) -> ResponseFuture {
+    if !conn.quotas.is_timed() {
+        return later;
+    }
+    let conn = Rc::clone(conn);
+    Box::pin(poll_fn(move |cx| {
+        conn.quotas.timed(|| later.as_mut().poll(cx))
+    }))
 }
 
 /// Waits until the next request may be read. The connection must have few enough requests in
@@ -332,6 +357,7 @@ impl RequestReader {
     async fn next(
         &mut self,
         broker: &Rc<Broker>,
+        conn: &Conn,
         shared: &ConnectionState,
     ) -> Result<Buf, ConnectionEnd> {
         let limits = broker.limits_config();
@@ -352,6 +378,12 @@ impl RequestReader {
             }
             // Not earlier, so that a member that disconnects while it waits is noticed.
             shared.member_answered().await?;
+            // Likewise. A request that has begun to arrive is read to its end, or it would be slow.
+            if self.progress_deadline.is_none()
+                && let Some(until) = conn.quotas.paused_until()
+            {
+                Box::pin(broker.sit_out(conn, until)).await;
+            }
             let length = frame_length(filled, limits.request_bytes_max)?;
             if let Some(length) = length.filter(|length| filled.len() >= LENGTH_BYTES + length) {
                 return Ok(self.cut(length));

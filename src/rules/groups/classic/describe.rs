@@ -21,6 +21,12 @@ impl ClassicGroup {
         self.members.len()
     }
 
+    /// Whether it has this member, or a static one with this instance id.
+    pub(crate) fn knows(&self, member: &str, instance: Option<&str>) -> bool {
+        let of_instance = instance.and_then(|instance| self.members.of_instance(instance));
+        of_instance.is_some() || self.members.get(member).is_some()
+    }
+
     fn protocol_type(&self) -> String {
         self.protocol_type.as_deref().unwrap_or_default().to_owned()
     }

@@ -96,6 +96,12 @@ enum Job {
 }
 
 impl ConsumerGroup {
+    /// Whether it has this member, or a static one with this instance id.
+    pub(crate) fn knows(&self, member: &str, instance: Option<&str>) -> bool {
+        self.members.contains_key(member)
+            || instance.is_some_and(|it| self.instances.contains_key(it))
+    }
+
     /// Whether the group has no members.
     pub(crate) fn is_empty(&self) -> bool {
         self.members.is_empty() && self.replayed.is_none()

@@ -1,0 +1,287 @@
+//! What a request pays to the quotas of its connection, and the quotas themselves.
+
+use std::ops::Bound;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use streambus_metadata::commands::AlterClientQuota;
+use streambus_metadata::tables::ClientQuota;
+use streambus_metadata::tables::client_quotas::{CLIENT_QUOTA_KEYS, ClientEntity, EntityName};
+use streambus_metadata::tables::tenants::unknown_tenant;
+use streambus_metadata::{Change, Command, Refusal};
+use streambus_proto::api::ApiKey;
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::messages::{ProduceRequest, Response};
+use streambus_proto::records::BatchView;
+use streambus_proto::tenant::Quota;
+use streambus_rules::quota::{Count, Rate};
+use streambus_shards::now;
+use streambus_telemetry::QuotaFigure;
+
+use super::Call;
+use crate::kafka::host::Host;
+use crate::kafka::quotas::MILLI_PARTITIONS;
+use crate::kafka::session::SaslSession;
+use crate::shard::asks::AppendItem;
+use crate::shard::quotas::figures_of;
+use crate::shard::quotas::messages::ClusterUse;
+
+/// A fetch gets at most this fraction of a second's quota, so that pauses stay short.
+const FETCHES_A_SECOND: u64 = 4;
+/// How long a connection that is no admitted producer is refused without asking the home again.
+const REFUSAL_LASTS: Duration = Duration::from_secs(1);
+
+impl<H: Host> Call<H> {
+    /// Tells the client how long its connection pauses.
+    pub(crate) fn throttled<'a, R: Response<'a>>(&self, mut response: R) -> R {
+        if let Some(until) = self.conn.quotas.paused_until() {
+            let ms = until.since(now()).as_micros().div_ceil(1_000);
+            response.set_throttle(i32::try_from(ms).unwrap_or(i32::MAX));
+        }
+        response
+    }
+
+    /// Pays for the partitions that a command creates or deletes (KIP-599).
+    ///
+    /// # Errors
+    /// If there is a debt, and the client knows the code for that. Older clients only pause.
+    pub(super) fn pay_mutations(&self, command: &Command) -> Result<(), Refusal> {
+        let quotas = &self.conn.quotas;
+        if quotas
+            .with(|it| it.limit(Rate::Mutations))
+            .flatten()
+            .is_none()
+        {
+            return Ok(());
+        }
+        let partitions = self.broker.image(|image| {
+            let changed = |change: &Change| match change {
+                Change::TopicCreated { partitions, .. }
+                | Change::PartitionsAdded { partitions, .. } => Some(partitions.len()),
+                Change::TopicDeleted { id } => Some(image.topic_by_id(*id)?.partitions.len()),
+                _ => None,
+            };
+            let delta = image.judge(command).ok()?;
+            delta.changes.iter().find_map(changed)
+        });
+        let Some(partitions) = partitions else {
+            return Ok(());
+        };
+        let cost = partitions as u64 * u64::from(MILLI_PARTITIONS);
+        let is_strict = match self.memory.api() {
+            ApiKey::CreateTopics => self.version >= 6,
+            ApiKey::DeleteTopics => self.version >= 5,
+            ApiKey::CreatePartitions => self.version >= 3,
+            _ => false,
+        };
+        let paid = quotas.with(|metering| {
+            let now = now();
+            let delay = metering.delay(&[Rate::Mutations], now);
+            if !is_strict {
+                metering.spend(Rate::Mutations, cost);
+            } else if delay.is_zero() {
+                metering.pay(Rate::Mutations, cost, now);
+            } else {
+                metering.pause(now, delay);
+                let message = format!(
+                    "the quota controller_mutation_rate is used up; try again in {} ms",
+                    delay.as_millis()
+                );
+                return Err(Refusal::new(ErrorCode::ThrottlingQuotaExceeded, message));
+            }
+            Ok(())
+        });
+        paid.unwrap_or(Ok(()))
+    }
+
+    /// The client quotas of the first entity after `after`. The API's gate has checked the right.
+    pub(crate) fn next_client_quota(
+        &self,
+        after: Option<&ClientEntity>,
+    ) -> Option<(ClientEntity, ClientQuota)> {
+        self.broker.image(|image| {
+            let after = after.map_or(Bound::Unbounded, Bound::Excluded);
+            let mut behind = image
+                .table::<ClientQuota>()
+                .range((after, Bound::Unbounded));
+            let (entity, quota) = behind.next()?;
+            Some((entity.clone(), quota.clone()))
+        })
+    }
+}
+
+impl Call {
+    /// Ends a session whose login has just succeeded, if its tenant may have no further connection.
+    /// Only the answer to a login can say that. The connection is counted once it is served.
+    ///
+    /// # Errors
+    /// The message for the client.
+    pub(crate) async fn check_connection_quota(&self, session: &SaslSession) -> Result<(), String> {
+        let login = session.login.borrow().clone();
+        let Some(tenant) = login.as_ref().and_then(|login| login.principal.tenant()) else {
+            return Ok(());
+        };
+        let admitted = Box::pin(self.broker.admit_connection(tenant)).await;
+        if admitted.is_err() {
+            session
+                .ended
+                .set(Some("its tenant has too many connections"));
+        }
+        admitted.map(drop)
+    }
+
+    /// Pays for the bytes of a produce request. Returns whether [`Call::admit_producer`] is due.
+    ///
+    /// # Errors
+    /// Why the tenant may store no more.
+    pub(crate) fn pay_produce(&self, frame_bytes: usize) -> Result<bool, String> {
+        let paid = self.conn.quotas.with(|metering| {
+            metering.spend(Rate::BytesIn, frame_bytes as u64);
+            let Some((account, quotas)) = &metering.tenant else {
+                return Ok(false);
+            };
+            let used = account.used(Count::StoredBytes);
+            match quotas.limit(Quota::StoredBytes) {
+                Some(limit) if used >= limit => {
+                    Err(account.refuse(Quota::StoredBytes, limit, used))
+                }
+                _ => Ok(metering.producer.is_none() && !self.conn.is_in_process),
+            }
+        });
+        paid.unwrap_or(Ok(false))
+    }
+
+    /// Counts the connection among its tenant's producers.
+    ///
+    /// # Errors
+    /// Why the tenant may not have another.
+    pub(crate) async fn admit_producer(&self, request: &ProduceRequest<'_>) -> Result<(), String> {
+        let quotas = &self.conn.quotas;
+        let known = quotas.with(|it| Some((it.tenant.clone()?, it.refused.clone())));
+        let Some(((account, limits), refused)) = known.flatten() else {
+            return Ok(());
+        };
+        if let Some((_, message)) = refused.filter(|(at, _)| at.elapsed() < REFUSAL_LASTS) {
+            return Err(message);
+        }
+        // A producer has one connection to each broker that it writes to. Without a producer id,
+        // the second connection of a host and client id on one core is a second producer.
+        let key = producer_id(request).unwrap_or_else(|| {
+            let name = format!("{} {}", self.conn.peer.ip(), self.conn.client_id());
+            let first = (1 << 63) | (u64::from(crc32fast::hash(name.as_bytes())) << 24);
+            let mut keys = first..first + (1 << 24);
+            keys.find(|key| !account.has_producer(*key))
+                .unwrap_or(first)
+        });
+        let limit = limits.limit(Quota::Producers);
+        let claimed = self.broker.claim(&account, (Count::Producers, key), limit);
+        match claimed.await {
+            Ok(held) => {
+                quotas.with(|it| it.producer = Some(held));
+                Ok(())
+            }
+            Err(used) => {
+                let message = account.refuse(Quota::Producers, limit.unwrap_or(0), used);
+                quotas.with(|it| it.refused = Some((now(), message.clone())));
+                Err(message)
+            }
+        }
+    }
+
+    /// Pays for the records of batches, and counts them as stored until the next census.
+    pub(crate) fn pay_batches(&self, items: &[AppendItem]) {
+        self.conn.quotas.with(|metering| {
+            let (mut records, mut bytes) = (0, 0);
+            for item in items {
+                if let Ok((batch, _)) = BatchView::split_first(&item.records) {
+                    records += u64::try_from(batch.record_count()).unwrap_or(0);
+                    bytes += item.records.len() as u64;
+                }
+            }
+            metering.spend(Rate::Records, records);
+            if let Some((account, _)) = &metering.tenant {
+                account.add_counted(Count::StoredBytes, bytes);
+            }
+        });
+    }
+
+    /// The most bytes that a fetch may get.
+    pub(crate) fn fetch_bytes_max(&self) -> usize {
+        let limit = self.conn.quotas.with(|it| it.limit(Rate::BytesOut));
+        let bytes = limit.flatten().map(|it| it.div_ceil(FETCHES_A_SECOND));
+        bytes.map_or(usize::MAX, |it| usize::try_from(it).unwrap_or(usize::MAX))
+    }
+
+    /// Waits for the pause that earlier fetches have caused. A client may send many at once.
+    pub(crate) async fn earlier_fetches_paid(&self) {
+        let until = self.conn.quotas.with(|it| it.fetches_paused_until.take());
+        if let Some(until) = until.flatten().filter(|until| *until > now()) {
+            Box::pin(self.broker.sit_out(&self.conn, until)).await;
+        }
+    }
+
+    /// Pays for the records of a fetch.
+    pub(crate) fn pay_fetch(&self, bytes: usize) {
+        if bytes > 0 {
+            self.conn.quotas.with(|metering| {
+                let until = metering.spend(Rate::BytesOut, bytes as u64);
+                metering.fetches_paused_until = Some(until);
+            });
+        }
+    }
+
+    /// What a tenant uses, and of each quota. The API's gate has checked the right.
+    ///
+    /// # Errors
+    /// If there is no such tenant, or its home does not answer.
+    pub(crate) async fn tenant_use(
+        &self,
+        id: &str,
+    ) -> Result<(ClusterUse, Vec<QuotaFigure>), Refusal> {
+        let shard = &self.broker.shard;
+        if shard.image(|image| image.tenant(id).is_none()) {
+            // Another node may just have created it.
+            let _ = self.catch_up().await;
+            shard.image(|image| image.tenant(id).map(drop).ok_or_else(|| unknown_tenant(id)))?;
+        }
+        let used = shard.cluster_use(id).await.ok_or_else(|| {
+            let message = "the node that counts for this tenant did not answer; try again";
+            Refusal::new(ErrorCode::RequestTimedOut, message)
+        })?;
+        let figures = shard.image(|image| figures_of(image, id, &used));
+        Ok((used, figures.ok_or_else(|| unknown_tenant(id))?))
+    }
+}
+
+/// A change of client quotas, for the audit log. A quota that is removed is null.
+pub(super) fn audited(command: &AlterClientQuota) -> Value {
+    let mut details = json!({"entity": {}, "quotas": {}});
+    let entity = &command.entity;
+    for (kind, name) in [("user", &entity.user), ("client-id", &entity.client_id)] {
+        match name {
+            EntityName::Absent => {}
+            EntityName::Default => details["entity"][kind] = Value::Null,
+            EntityName::Exact(name) => details["entity"][kind] = name.as_str().into(),
+        }
+    }
+    for (at, key) in CLIENT_QUOTA_KEYS.into_iter().enumerate() {
+        let value = command.set.value(at);
+        if value.is_some() || command.removed[at] {
+            details["quotas"][key] = value.into();
+        }
+    }
+    details
+}
+
+/// The producer id in the first batch of a request.
+fn producer_id(request: &ProduceRequest<'_>) -> Option<u64> {
+    let partition = request
+        .topic_data
+        .iter()
+        .next()?
+        .partition_data
+        .iter()
+        .next()?;
+    let (batch, _) = BatchView::split_first(partition.records.bytes()?).ok()?;
+    u64::try_from(batch.producer_id()?.0).ok()
+}
