@@ -394,6 +394,33 @@ tests:
               summary: Group slow is 55000 records behind, and falls further back.
               runbook_url: ops/manual/runbooks/consumer-lag.md
 
+  # A rate at its quota is no alert, and neither is a count with room or without a limit.
+  - interval: 1m
+    input_series:
+      - series: 'streambus_tenant_quota_used{job="streambus", instance="a", tenant="shop", quota="stored_bytes"}'
+        values: 95x30
+      - series: 'streambus_tenant_quota_limit{job="streambus", instance="a", tenant="shop", quota="stored_bytes"}'
+        values: 100x30
+      - series: 'streambus_tenant_quota_used{job="streambus", instance="a", tenant="shop", quota="bytes_per_second"}'
+        values: 100x30
+      - series: 'streambus_tenant_quota_limit{job="streambus", instance="a", tenant="shop", quota="bytes_per_second"}'
+        values: 100x30
+      - series: 'streambus_tenant_quota_used{job="streambus", instance="a", tenant="shop", quota="groups"}'
+        values: 8x30
+      - series: 'streambus_tenant_quota_limit{job="streambus", instance="a", tenant="shop", quota="groups"}'
+        values: 10x30
+      - series: 'streambus_tenant_quota_used{job="streambus", instance="a", tenant="shop", quota="connections"}'
+        values: 500x30
+    alert_rule_test:
+      - {alertname: StreamBusTenantNearQuota, eval_time: 10m, exp_alerts: []}
+      - alertname: StreamBusTenantNearQuota
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: streambus, tenant: shop, quota: stored_bytes}
+            exp_annotations:
+              summary: Tenant shop uses 95% of its stored_bytes.
+              runbook_url: ops/manual/runbooks/tenant-quota.md
+
   # Logins that succeed do not count.
   - interval: 1m
     input_series:

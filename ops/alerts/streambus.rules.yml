@@ -189,6 +189,19 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} is {{ $value }} records behind, and falls further back."
           runbook_url: ops/manual/runbooks/consumer-lag.md
+      # Rates only slow clients down, and topics do not grow by themselves. The node that counts may change.
+      - alert: StreamBusTenantNearQuota
+        expr: |
+          max without (instance, pod) (
+            streambus_tenant_quota_used{quota=~"stored_bytes|connections|producers|consumers|groups"}
+            / (streambus_tenant_quota_limit > 0)
+          ) >= 0.9
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Tenant {{ $labels.tenant }} uses {{ $value | humanizePercentage }} of its {{ $labels.quota }}."
+          runbook_url: ops/manual/runbooks/tenant-quota.md
 
   - name: streambus-security
     rules:

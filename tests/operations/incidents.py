@@ -303,6 +303,28 @@ def consumer_lag(lab, book):
     end()
 
 
+TENANT_LISTENER = {"listeners.shop.tenant": "shop", "listeners.shop.host": "0.0.0.0", "listeners.shop.port": 9192}
+
+
+def tenant_with_records(node):
+    """Creates the tenant of `TENANT_LISTENER`, and fills its quota of stored bytes."""
+    node.must("streambus tenant create shop --stored-bytes=10000")
+    eventually("the tenant is served", lambda: node.must("streambus topic create sales -b 127.0.0.1:9192") or True)
+    node.write("sales", 1, size=10_000, flags="-b 127.0.0.1:9192")
+
+
+@incident
+def tenant_quota(lab, book):
+    [node] = serving(lab, 1, TENANT_LISTENER)
+    tenant_with_records(node)
+    book.set(TENANT="shop", QUOTA="stored-bytes", LIMIT=1_000_000)
+    book.fires("StreamBusTenantNearQuota")
+    book.shows(node, r"stored_bytes .* 10\d %")
+    book.is_not_recovered(node)
+    book.do(node, "Raise the quota")
+    book.is_recovered(node)
+
+
 @incident
 def certificate(lab, book):
     node = secured(lab, days=5)

@@ -45,8 +45,9 @@ def filled(query):
 
 def dashboards(lab):
     call(ROOT / "ops/dashboards/generate", "--check")
-    lab.configured(settings={"node.cores": 2})
+    lab.configured(settings={"node.cores": 2, **incidents.TENANT_LISTENER})
     first = lab.start()[0]
+    incidents.tenant_with_records(first)
     first.must("streambus topic create orders --partitions=6")
     first.repeat("seq 1000 | streambus topic produce orders; streambus topic consume orders --group=billing", 1)
     boards = [json.loads(path.read_text()) for path in sorted((ROOT / "ops/dashboards").glob("*.json"))]

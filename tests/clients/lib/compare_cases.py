@@ -363,6 +363,9 @@ CASES = [
     ("DescribeClientQuotas", "all", {"components": []}, 0),
     ("DescribeClientQuotas", "of a user", {"strict": True, "components": [
         {"entity_type": "user", "match_type": 0, "match": "a"}]}, 0),
+    ("AlterClientQuotas", "only checked", {"validate_only": True, "entries": [
+        {"entity": [{"entity_type": "user", "entity_name": "a"}],
+         "ops": [{"key": "producer_byte_rate", "value": 1024.0, "remove": False}]}]}, 0),
     ("DescribeUserScramCredentials", "unknown user", {"users": [{"name": "no"}]}, 0),
     ("DescribeUserScramCredentials", "twice", {"users": [{"name": "a"}] * 2}, 0),
     ("DescribeUserScramCredentials", "by name", {"users": [{"name": "a"}]}, 0),

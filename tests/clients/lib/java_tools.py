@@ -94,6 +94,11 @@ SETTINGS = [
          f"--alter {DEFAULT} --delete-config log.retention.ms"),
     Call("broker, read-only", "Cannot update these configs dynamically", CONFIGS,
          f"--alter {NODE} --add-config log.dirs=/x"),
+    Call("quota, set", "Completed updating config for user {t}", CONFIGS,
+         "--alter --entity-type users --entity-name {t} --entity-type clients --entity-default "
+         "--add-config producer_byte_rate=1024,request_percentage=0.5"),
+    Call("quota, describe", "user-principal '{t}', the default client-id are .*producer_byte_rate=1024", CONFIGS,
+         "--describe --entity-type users --entity-name {t} --entity-type clients"),
     Call("loggers", "=(INFO|WARN|DEBUG|ERROR) ", CONFIGS,
          "--describe --entity-type broker-loggers --entity-name {id}"),
 ]

@@ -50,7 +50,8 @@ impl Tally {
             }
             _ => "",
         };
-        let invalid = invalid.filter(|_| error == DeliveryError::Refused(ErrorCode::InvalidRecord));
+        let explained = [ErrorCode::InvalidRecord, ErrorCode::PolicyViolation];
+        let invalid = invalid.filter(|_| explained.map(DeliveryError::Refused).contains(&error));
         let said = invalid.map(|why| format!(" ({})", why.replace(char::is_control, " ")));
         let (partition, said) = (&delivery.partition, said.unwrap_or_default());
         self.reason

@@ -1,0 +1,214 @@
+//! `streambus quota`: Kafka's quotas for users and client ids.
+
+use argh::{ArgsInfo, FromArgs};
+use serde_json::json;
+use streambus_client::blocking::{QuotaEntity, QuotaValues};
+
+use crate::connect::{connect, local_broker};
+use crate::output::{plain, print, table};
+use crate::{CliError, Format};
+
+/// Kafka's names of the quotas.
+const KEYS: [&str; 4] = [
+    "producer_byte_rate",
+    "consumer_byte_rate",
+    "request_percentage",
+    "controller_mutation_rate",
+];
+
+/// Rates for users and client ids, in the whole cluster.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "quota")]
+pub struct QuotaCommand {
+    #[argh(subcommand)]
+    verb: QuotaVerb,
+}
+
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand)]
+enum QuotaVerb {
+    Set(SetQuota),
+    List(ListQuotas),
+    Delete(DeleteQuota),
+}
+
+/// Set quotas of a user, a client id, or both together. Other quotas stay; -1 removes one.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "set")]
+struct SetQuota {
+    /// the user; TENANT/NAME for one of a tenant
+    #[argh(option)]
+    user: Option<String>,
+    /// each user without a quota of its own
+    #[argh(switch)]
+    default_user: bool,
+    /// the client id
+    #[argh(option)]
+    client_id: Option<String>,
+    /// each client id without a quota of its own
+    #[argh(switch)]
+    default_client_id: bool,
+    /// produced bytes a second
+    #[argh(option, from_str_fn(rate))]
+    producer_byte_rate: Option<f64>,
+    /// fetched bytes a second
+    #[argh(option, from_str_fn(rate))]
+    consumer_byte_rate: Option<f64>,
+    /// time for requests, in percent of one core
+    #[argh(option, from_str_fn(rate))]
+    request_percentage: Option<f64>,
+    /// partitions that are created or deleted in a second
+    #[argh(option, from_str_fn(rate))]
+    controller_mutation_rate: Option<f64>,
+    /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
+    #[argh(option, short = 'b', default = "local_broker()")]
+    bootstrap: String,
+}
+
+/// List the quotas of users and client ids.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "list")]
+struct ListQuotas {
+    /// text or json
+    #[argh(option, default = "Format::Text")]
+    format: Format,
+    /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
+    #[argh(option, short = 'b', default = "local_broker()")]
+    bootstrap: String,
+}
+
+/// Remove all quotas of a user, a client id, or both together.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "delete")]
+struct DeleteQuota {
+    /// the user; TENANT/NAME for one of a tenant
+    #[argh(option)]
+    user: Option<String>,
+    /// the default for users
+    #[argh(switch)]
+    default_user: bool,
+    /// the client id
+    #[argh(option)]
+    client_id: Option<String>,
+    /// the default for client ids
+    #[argh(switch)]
+    default_client_id: bool,
+    /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
+    #[argh(option, short = 'b', default = "local_broker()")]
+    bootstrap: String,
+}
+
+fn rate(text: &str) -> Result<f64, String> {
+    let is_rate = |rate: &f64| text == "-1" || (rate.is_finite() && *rate > 0.0);
+    let rate = text.parse().ok().filter(is_rate);
+    rate.ok_or_else(|| "expected a number above 0, or -1 for no limit".to_owned())
+}
+
+/// The entity for the name and the default switch of the user, and of the client id.
+fn entity(names: [(Option<&String>, bool); 2]) -> Result<QuotaEntity, CliError> {
+    let mut entity = QuotaEntity::new();
+    for (kind, (name, is_default)) in ["user", "client-id"].into_iter().zip(names) {
+        if name.is_some() && is_default {
+            let reason = format!("give --{kind} or --default-{kind}, not both");
+            return Err(CliError::Refused(reason));
+        }
+        if name.is_some() || is_default {
+            entity.insert(kind.to_owned(), name.cloned());
+        }
+    }
+    if entity.is_empty() {
+        let reason = "give --user, --default-user, --client-id or --default-client-id";
+        return Err(CliError::Refused(reason.to_owned()));
+    }
+    Ok(entity)
+}
+
+impl QuotaCommand {
+    /// Runs the command.
+    ///
+    /// # Errors
+    /// [`CliError`], ready to be printed.
+    pub fn run(&self) -> Result<(), CliError> {
+        match &self.verb {
+            QuotaVerb::Set(set) => set.run(),
+            QuotaVerb::List(list) => list.run(),
+            QuotaVerb::Delete(delete) => delete.run(),
+        }
+    }
+}
+
+impl SetQuota {
+    fn run(&self) -> Result<(), CliError> {
+        let entity = entity([
+            (self.user.as_ref(), self.default_user),
+            (self.client_id.as_ref(), self.default_client_id),
+        ])?;
+        let values = [
+            self.producer_byte_rate,
+            self.consumer_byte_rate,
+            self.request_percentage,
+            self.controller_mutation_rate,
+        ];
+        let given = KEYS.into_iter().zip(values);
+        let given =
+            given.filter_map(|(key, value)| Some((key, Some(value?).filter(|it| *it > 0.0))));
+        let changes: Vec<_> = given.collect();
+        if changes.is_empty() {
+            let flags = KEYS.map(|key| format!("--{}", key.replace('_', "-")));
+            let reason = format!("give at least one of {}", flags.join(", "));
+            return Err(CliError::Refused(reason));
+        }
+        connect(&self.bootstrap)?.alter_client_quotas(&entity, &changes)?;
+        eprintln!("changed the quotas; open connections follow them at once");
+        Ok(())
+    }
+}
+
+impl DeleteQuota {
+    fn run(&self) -> Result<(), CliError> {
+        let entity = entity([
+            (self.user.as_ref(), self.default_user),
+            (self.client_id.as_ref(), self.default_client_id),
+        ])?;
+        let mut client = connect(&self.bootstrap)?;
+        if !client.client_quotas()?.contains_key(&entity) {
+            let reason = "there are no such quotas; `streambus quota list` shows all";
+            return Err(CliError::Refused(reason.to_owned()));
+        }
+        client.alter_client_quotas(&entity, &KEYS.map(|key| (key, None)))?;
+        eprintln!("deleted the quotas");
+        Ok(())
+    }
+}
+
+impl ListQuotas {
+    fn run(&self) -> Result<(), CliError> {
+        let all = connect(&self.bootstrap)?.client_quotas()?;
+        let text = match self.format {
+            Format::Text => {
+                let rows: Vec<_> = all
+                    .iter()
+                    .map(|(entity, values)| row(entity, values))
+                    .collect();
+                table(&["USER", "CLIENT ID", "QUOTAS"], &rows)
+            }
+            Format::Json => {
+                let objects = all.iter();
+                let objects = objects.map(|(entity, it)| json!({"entity": entity, "quotas": it}));
+                format!("{}\n", json!(objects.collect::<Vec<_>>()))
+            }
+        };
+        print(&text).map(drop).map_err(CliError::Output)
+    }
+}
+
+fn row(entity: &QuotaEntity, values: &QuotaValues) -> Vec<String> {
+    let name = |kind| match entity.get(kind) {
+        None => "-".to_owned(),
+        Some(None) => "(default)".to_owned(),
+        Some(Some(name)) => plain(name),
+    };
+    let values = values.iter().map(|(key, value)| format!("{key}={value}"));
+    let values: Vec<_> = values.collect();
+    vec![name("user"), name("client-id"), plain(&values.join(", "))]
+}
