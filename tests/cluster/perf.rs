@@ -91,6 +91,17 @@ fn groups_transactions_backlogs_and_backgrounds_are_verified() {
 }
 
 #[test]
+fn a_noisy_neighbour_is_measured_as_another_tenant() {
+    let home = tempfile::tempdir().unwrap();
+    let words = "run noisy-neighbour --start streambus,node.cores=1,node.spin_us=0 --warm-up 0 \
+                 --duration 500ms --rate 100 --partitions 2 --no-probe";
+    let run = &perf(home.path(), words)["runs"][0];
+    assert!(positive(&run["verified_records"]), "{run}");
+    assert!(positive(&run["figures"]["produce_p99_to_quiet"]), "{run}");
+    assert!(run["figures"]["background_to_quota"].is_number(), "{run}");
+}
+
+#[test]
 fn a_failover_of_started_nodes_loses_nothing() {
     let home = tempfile::tempdir().unwrap();
     let words = "run failover --start streambus,node.cores=1,node.spin_us=0 --duration 3s \

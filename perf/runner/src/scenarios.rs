@@ -22,6 +22,8 @@ pub(crate) struct Scenario {
 pub(crate) enum Stress {
     /// Another load runs.
     Beside(Background),
+    /// Another tenant offers ten times its quota.
+    NoisyTenant,
     /// The leader of a partition is killed.
     Failover,
     /// The load goes on until the broker refuses it.
@@ -109,6 +111,8 @@ scenarios! {
         light => Stress::Beside(Background::Compaction);
     "beside-cold-readers", PRODUCE_P99, "the same beside consumers that read from the disk",
         light => Stress::Beside(Background::ColdReaders);
+    "noisy-neighbour", PRODUCE_P99, "the same as a tenant, beside one that offers ten times its 10 MB/s",
+        light => Stress::NoisyTenant;
     "exhaust-connections", PRODUCE_P99, "the same while idle connections are opened until refused",
         light => Stress::Beside(Background::Connections);
     "exhaust-memory", PRODUCE_P99, "the same beside 32 producers and 64 consumers that never read",

@@ -201,6 +201,7 @@ impl SharedFlags {
         }
         let background = match scenario.stress {
             Some(Stress::Beside(load)) => Some(self.background(load)?),
+            Some(Stress::NoisyTenant) => Some(self.background(Background::Bulk)?),
             _ => None,
         };
         // Beside a background with a backlog, --fill is meant for that one.

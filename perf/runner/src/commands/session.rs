@@ -145,6 +145,9 @@ impl Side {
             (_, Some(Stress::FullDisk)) if !is_ours && plan.bytes_max.is_none() => {
                 Some("it fills the broker's disk, so it needs --bytes-max, or --start streambus")
             }
+            (_, Some(Stress::NoisyTenant)) if !is_ours => {
+                Some("it needs a listener for each of two tenants, so it needs --start streambus")
+            }
             _ => None,
         }
     }
@@ -219,7 +222,7 @@ impl Session {
     pub(super) fn needs_own_nodes(plan: &Plan) -> bool {
         matches!(
             plan.scenario.stress,
-            Some(Stress::Failover | Stress::FullDisk)
+            Some(Stress::Failover | Stress::FullDisk | Stress::NoisyTenant)
         )
     }
 
@@ -283,6 +286,9 @@ impl Session {
         recipe
             .settings
             .extend(disk.as_ref().map(SmallDisk::setting));
+        if stress == Some(Stress::NoisyTenant) {
+            recipe.tenants = &crate::run::TENANTS;
+        }
         let subject = LocalCluster::start(&self.runner, &recipe, nodes, self.dir(), security)?;
         Ok(Subject { disk, ..subject })
     }

@@ -33,12 +33,19 @@ const FIXED_PORTS: u16 = 3;
 #[derive(Debug)]
 struct NodePlace {
     home: PathBuf,
+    /// An equal part for each listener.
     ports: std::ops::Range<u16>,
+    ports_each: u16,
 }
 
 impl NodePlace {
     fn clients(&self) -> String {
         format!("127.0.0.1:{}", self.ports.start)
+    }
+
+    /// The bootstrap port of a listener. The first is the main one.
+    fn port_of(&self, listener: u16) -> u16 {
+        self.ports.start + listener * self.ports_each
     }
 
     fn peers(&self) -> String {
@@ -118,7 +125,7 @@ impl LocalCluster {
             .prefix("streambus-perf-")
             .tempdir_in(dir);
         let home = home.cannot(format_args!("create a folder in {}", dir.display()))?;
-        let places = places(home.path(), count)?;
+        let places = places(home.path(), count, 1 + recipe.tenants.len() as u16)?;
         let path = match (&recipe.path, recipe.product) {
             (Some(path), _) => {
                 fs::canonicalize(path).cannot(format_args!("use {}", path.display()))
@@ -128,7 +135,7 @@ impl LocalCluster {
         }?;
         runner.bar.set_message(format!("starting {}", recipe.name));
         let commands = (0..count).map(|id| match recipe.product {
-            Product::StreamBus => Ok(streambus_node(&path, &places, id, &recipe.settings)),
+            Product::StreamBus => Ok(streambus_node(&path, &places, id, recipe)),
             Product::Kafka => kafka::node(&path, &places, id, &recipe.settings),
         });
         let commands: Vec<_> = commands.collect::<Result<_, _>>()?;
@@ -162,7 +169,13 @@ impl LocalCluster {
     }
 
     fn endpoint(&self) -> Endpoint {
-        let addresses: Vec<_> = self.nodes.iter().map(|node| node.place.clients()).collect();
+        self.endpoint_of(0)
+    }
+
+    /// The main listener for 0, and then that of each tenant.
+    pub(crate) fn endpoint_of(&self, listener: u16) -> Endpoint {
+        let address = |node: &Node| format!("127.0.0.1:{}", node.place.port_of(listener));
+        let addresses: Vec<_> = self.nodes.iter().map(address).collect();
         Endpoint {
             bootstrap: addresses.join(","),
             security: self.security.clone(),
@@ -236,9 +249,10 @@ fn cpus() -> usize {
 }
 
 /// A folder and a block of free ports for each node.
-fn places(home: &Path, count: usize) -> Result<Vec<NodePlace>, PerfError> {
+fn places(home: &Path, count: usize, listeners: u16) -> Result<Vec<NodePlace>, PerfError> {
     static TRIED: AtomicU64 = AtomicU64::new(0);
-    let each = FIXED_PORTS + (cpus() / count).clamp(8, 512) as u16;
+    let ports_each = FIXED_PORTS + (cpus() / count).clamp(8, 512) as u16;
+    let each = listeners * ports_each;
     let blocks = u64::from((PORTS.end - PORTS.start) / each);
     // Each process begins somewhere else, so two that start at once do not choose the same ports.
     let first = mix(std::process::id().into()) % blocks;
@@ -255,14 +269,15 @@ fn places(home: &Path, count: usize) -> Result<Vec<NodePlace>, PerfError> {
         Ok(NodePlace {
             home: home.cannot("create the folder of a node")?,
             ports: ports.cannot("start a broker")?,
+            ports_each,
         })
     };
     (0..count).map(place).collect()
 }
 
 /// A node with its default settings. The nodes of a cluster divide the machine's CPUs.
-fn streambus_node(binary: &Path, places: &[NodePlace], id: usize, settings: &[String]) -> Command {
-    let own = &places[id];
+fn streambus_node(binary: &Path, places: &[NodePlace], id: usize, recipe: &Recipe) -> Command {
+    let (own, settings) = (&places[id], &recipe.settings);
     let mut defaults = vec![
         "data.dir=data".to_owned(),
         "log.format=text".to_owned(),
@@ -273,6 +288,14 @@ fn streambus_node(binary: &Path, places: &[NodePlace], id: usize, settings: &[St
         ),
         format!("admin.address={}", own.admin()),
     ];
+    for (listener, tenant) in (1..).zip(recipe.tenants) {
+        let port = own.port_of(listener);
+        defaults.extend([
+            format!("listeners.{tenant}.tenant={tenant}"),
+            format!("listeners.{tenant}.port={port}"),
+            format!("listeners.{tenant}.core_port_first={}", port + FIXED_PORTS),
+        ]);
+    }
     if places.len() > 1 {
         let seeds: Vec<_> = places.iter().map(NodePlace::peers).collect();
         defaults.extend([

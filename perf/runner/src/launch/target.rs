@@ -22,6 +22,8 @@ pub(crate) struct Recipe {
     /// A binary of StreamBus, or the folder of Kafka's jars.
     pub(crate) path: Option<PathBuf>,
     pub(crate) settings: Vec<String>,
+    /// The tenants that get a listener each.
+    pub(crate) tenants: &'static [&'static str],
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -64,6 +66,7 @@ impl FromArgValue for Target {
             product,
             path: path.map(PathBuf::from),
             settings,
+            tenants: &[],
         }))
     }
 }
@@ -91,6 +94,7 @@ mod tests {
             product: Product::StreamBus,
             path: Some("old/streambus".into()),
             settings: vec!["node.cores=1".to_owned(), "list=a,b".to_owned()],
+            tenants: &[],
         };
         assert_eq!(Target::from_arg_value(text), Ok(Target::Start(recipe)));
         for text in [

@@ -18,6 +18,7 @@ recovery_ms | time until it serves again | ms
 produce_*_ms | produce latency, * | ms
 quiet_produce_p99_ms | produce latency alone, p99 | ms
 produce_p99_to_quiet | p99 beside the background, to alone | times
+background_to_quota | rate of the background, to its quota | times
 end_to_end_*_ms | end-to-end latency, * | ms
 connect_*_ms | connect latency, * | ms
 unsent_records | due and never sent | records
@@ -94,7 +95,8 @@ pub(crate) fn more_is_better(name: &str) -> bool {
 
 /// Whether one value is better than another. A broker that uses more cores may do more work.
 pub(crate) fn is_compared(name: &str) -> bool {
-    !name.ends_with("_cores") && !["refused_after_mb", "retries"].contains(&name)
+    !name.ends_with("_cores")
+        && !["refused_after_mb", "retries", "background_to_quota"].contains(&name)
 }
 
 /// How close figures come to what the machine allows: the figure, its share, and the limit's name.

@@ -2,6 +2,7 @@
 
 mod figures;
 mod team;
+mod tenants;
 mod topic;
 
 use std::process::Command;
@@ -22,6 +23,7 @@ use crate::stages::{self, StageSums};
 use crate::units::{number, whole};
 use crate::workload::Workload;
 use team::Team;
+pub(crate) use tenants::TENANTS;
 use topic::LoadedTopic;
 
 /// How long a background load runs before the measurement, so that it is in full swing.
@@ -127,7 +129,10 @@ impl Runner {
         plan: &Plan,
     ) -> Result<RunResult, PerfError> {
         let measured = match (&plan.background, plan.scenario.stress) {
-            (Some(background), _) => self.measure_beside(subject, plan, background),
+            (Some(background), Some(Stress::NoisyTenant)) => {
+                self.measure_beside_tenant(subject, plan, background)
+            }
+            (Some(background), _) => self.measure_beside(subject, plan, background, None),
             (None, Some(Stress::FullDisk)) => self.measure_full_disk(subject, plan),
             (None, _) => self.measure_load(subject, plan, None),
         };
@@ -237,15 +242,18 @@ impl Runner {
         })
     }
 
-    /// Measures the load alone, and then beside the background.
+    /// Measures the load alone, and then beside the background. `neighbour` is the broker as the
+    /// background's tenant sees it, with that tenant's bytes a second.
     fn measure_beside(
         &self,
         subject: &mut Subject,
         plan: &Plan,
         background: &Workload,
+        neighbour: Option<(&Subject, u64)>,
     ) -> Result<RunResult, PerfError> {
         let quiet = self.measure_load(subject, plan, None)?;
-        let mut topic = LoadedTopic::create(self, subject, plan, background, Window::OPEN)?;
+        let other = neighbour.map_or(&*subject, |(neighbour, _)| neighbour);
+        let mut topic = LoadedTopic::create(self, other, plan, background, Window::OPEN)?;
         let mut team = topic.team()?;
         let mut result = self.measure_load(subject, plan, Some(&mut team))?;
         let (tally, verified) = topic.finish(team)?;
@@ -253,6 +261,10 @@ impl Runner {
         if let (Some(alone), Some(beside)) = (p99(&quiet), p99(&result)) {
             result.set("quiet_produce_p99_ms", alone);
             result.set("produce_p99_to_quiet", beside / alone);
+        }
+        if let Some((_, quota)) = neighbour {
+            let rate = tally.total().produced.bytes as f64 * 1e9 / tally.measured_ns.max(1) as f64;
+            result.set("background_to_quota", rate / quota as f64);
         }
         let alone = quiet.latencies.into_iter();
         let alone = alone.map(|(name, curve)| (format!("quiet_{name}"), curve));
