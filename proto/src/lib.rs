@@ -16,5 +16,6 @@ pub mod messages;
 pub mod partition;
 pub mod principal;
 pub mod records;
+pub mod tenant;
 pub mod validation;
 pub mod wire;

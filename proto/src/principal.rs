@@ -8,6 +8,7 @@ use std::sync::Arc;
 pub struct Principal {
     name: Arc<str>,
     is_service: bool,
+    tenant: Option<Arc<str>>,
 }
 
 impl Principal {
@@ -16,6 +17,7 @@ impl Principal {
         Principal {
             name: name.into(),
             is_service: false,
+            tenant: None,
         }
     }
 
@@ -24,7 +26,21 @@ impl Principal {
         Principal {
             name: name.into(),
             is_service: true,
+            tenant: None,
         }
+    }
+
+    /// The same user or service within a tenant, or the default one for `None`. Its connections
+    /// see only that tenant's names.
+    #[must_use]
+    pub fn within(mut self, tenant: Option<&str>) -> Principal {
+        self.tenant = tenant.map(Arc::from);
+        self
+    }
+
+    /// The id of its tenant. `None` for the default tenant.
+    pub fn tenant(&self) -> Option<&str> {
+        self.tenant.as_deref()
     }
 
     /// Whether [`Principal::service`] made it.
@@ -37,7 +53,7 @@ impl Principal {
         Principal::user("ANONYMOUS")
     }
 
-    /// The user's name.
+    /// The user's name within its tenant.
     pub fn name(&self) -> &str {
         &self.name
     }

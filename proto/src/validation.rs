@@ -40,14 +40,26 @@ pub struct PartValidation {
 /// What a topic requires of its records.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TopicValidation {
-    /// The topic's name.
+    /// The topic's name within its tenant.
     pub topic: String,
-    /// The registry's context: `.` or `.name`.
+    /// The registry's context: `.` or `.name`. For a tenant's topic, `ID/` stands in front.
     pub context: String,
     /// The rule for keys.
     pub key: PartValidation,
     /// The rule for values.
     pub value: PartValidation,
+}
+
+impl TopicValidation {
+    /// The id of the topic's tenant. `None` for the default tenant.
+    pub fn tenant(&self) -> Option<&str> {
+        crate::tenant::split(&self.context).map(|(id, _)| id)
+    }
+
+    /// Whether keys or values are checked against schemas.
+    pub fn has_schemas(&self) -> bool {
+        self.key.mode != ValidationMode::Off || self.value.mode != ValidationMode::Off
+    }
 }
 
 /// The validators of a node.

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
+use streambus_proto::tenant;
 use streambus_settings::cluster::{MAINTENANCE, NO_VOTE, SLOW_DISK};
 use streambus_settings::layers::{ConfigMap, Layers};
 use streambus_settings::topics::TopicsConfig;
@@ -44,6 +45,7 @@ pub struct Limits {
 pub fn apply(image: &Image, command: &Command, file: &NodeFile) -> Result<Delta, Refusal> {
     image.require_version(command.version())?;
     let mut changes = decide(image, command, file)?;
+    super::tenant_limits::enforce(image, &mut changes, file)?;
     core_moves::end_with_replicas(image, &mut changes);
     changes.extend(image.tables().orphans(&changes));
     let changes = UncleanElection::noted(image, command, changes);
@@ -216,8 +218,16 @@ fn create_topic(
 }
 
 fn check_new_name(image: &Image, name: &str) -> Result<(), Refusal> {
-    topic_name::check(name)
+    let own = match tenant::split(name) {
+        Some((id, own)) if image.tenant(id).is_some() => image.lasting_tenant(id).map(|_| own)?,
+        _ => name,
+    };
+    topic_name::check(own)
         .map_err(|message| Refusal::new(ErrorCode::InvalidTopicException, message))?;
+    if own.len() < name.len() && topic_name::is_reserved(own) {
+        let message = format!("Creation of internal topic {own} is prohibited.");
+        return Err(Refusal::new(ErrorCode::InvalidRequest, message));
+    }
     if name == "__cluster_metadata" {
         return Err(Refusal::new(
             ErrorCode::InvalidRequest,
@@ -373,7 +383,7 @@ fn manual_places(
     Ok(places)
 }
 
-fn delete_topic(image: &Image, id: TopicId, file: &NodeFile) -> Result<Change, Refusal> {
+pub(super) fn delete_topic(image: &Image, id: TopicId, file: &NodeFile) -> Result<Change, Refusal> {
     let topics: TopicsConfig = file.layers(image).resolve();
     if !topics.delete_topic_enable {
         return Err(Refusal::new(
@@ -534,7 +544,7 @@ fn check_validation(image: &Image, topic: &str, configs: &ConfigMap) -> Result<(
     let Some(name) = configs.keys().find(|name| validation::is_setting(name)) else {
         return Ok(());
     };
-    if topic == "_schemas" {
+    if tenant::split(topic).map_or(topic, |(_, own)| own) == "_schemas" {
         let message = format!("{name} cannot be set for {topic}: it holds the schemas themselves");
         return Err(Refusal::new(ErrorCode::InvalidConfig, message));
     }

@@ -7,8 +7,10 @@ mod suspect_node;
 
 use crate::tables::acls;
 use crate::tables::auto_rebalance;
+use crate::tables::client_quotas;
 use crate::tables::core_moves;
 use crate::tables::longest_lease;
+use crate::tables::tenants::{self, deletion};
 #[cfg(test)]
 use crate::tables::tests;
 use crate::tables::users;
@@ -21,6 +23,9 @@ crate::command::commands! {
     40 => acls::CreateAcls since 2;
     41 => acls::DeleteAcls since 2;
     42 => users::AlterUser since 2;
+    50 => tenants::AlterTenant since 2;
+    51 => deletion::DeleteTenant since 2;
+    60 => client_quotas::AlterClientQuota since 2;
     #[cfg(test)]
     65_535 => tests::WriteNote since 2;
 }

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use streambus_proto::ids::{LeaderEpoch, TopicId};
+use streambus_proto::tenant;
 use streambus_settings::layers::ConfigMap;
 
 use super::delta::{Change, Delta, MetadataIndex};
@@ -105,8 +106,10 @@ impl PartitionPlace {
 /// A topic.
 #[derive(Clone, Debug)]
 pub struct Topic {
-    /// The topic's name.
+    /// The topic's stored name. See [`streambus_proto::tenant`].
     pub name: Rc<str>,
+    /// The length of the tenant's prefix in `name`. 0 for the default tenant.
+    prefix_bytes: usize,
     /// The topic's id. A topic that is deleted and created again gets a new id.
     pub id: TopicId,
     /// The partitions by index. Never empty.
@@ -119,6 +122,17 @@ pub struct Topic {
 }
 
 impl Topic {
+    /// The id of its tenant. `None` for the default tenant.
+    #[inline]
+    pub fn tenant(&self) -> Option<&str> {
+        Some(&self.name[..self.prefix_bytes.checked_sub(1)?])
+    }
+
+    /// The name that its tenant knows.
+    pub fn own_name(&self) -> &str {
+        &self.name[self.prefix_bytes..]
+    }
+
     /// Whether the topic is one of the broker's own.
     pub fn is_internal(&self) -> bool {
         topic_name::is_internal(&self.name)
@@ -628,6 +642,7 @@ impl Image {
     ) {
         let topic = Topic {
             name: Rc::from(name),
+            prefix_bytes: tenant::split(name).map_or(0, |(id, _)| id.len() + 1),
             id,
             partitions: partitions.to_vec(),
             configs: configs.clone(),

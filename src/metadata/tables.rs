@@ -6,9 +6,11 @@
 pub mod acls;
 pub mod auto_rebalance;
 pub mod clean_stops;
+pub mod client_quotas;
 pub mod core_moves;
 pub mod group_configs;
 pub mod longest_lease;
+pub mod tenants;
 #[cfg(test)]
 pub mod tests;
 pub mod unclean_elections;
@@ -26,6 +28,9 @@ crate::table::tables! {
     140 => acls::AclExists since 2;
     141 => users::User since 2;
     142 => users::DecoyKey since 2;
+    150 => tenants::Tenant since 2;
+    151 => tenants::FormerTenant since 2;
+    160 => client_quotas::ClientQuota since 2;
     #[cfg(test)]
     65_535 => tests::Note since 2;
 }

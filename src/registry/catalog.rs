@@ -30,7 +30,12 @@ impl Catalog for Registry {
         fresh: bool,
     ) -> Pin<Box<dyn Future<Output = Result<Option<Registered>, String>> + Send>> {
         let (service, context) = (Arc::clone(&self.service), context.to_owned());
+        let tenants = Arc::clone(&self.tenants);
         let finding = self.service.detach(Box::pin(async move {
+            let (service, context) = match streambus_proto::tenant::split(&context) {
+                Some((tenant, own)) => (tenants.of(tenant), own.to_owned()),
+                None => (service, context),
+            };
             let is_known = {
                 let snapshot = service.replica.snapshot.read().await;
                 snapshot.is_loaded

@@ -1,5 +1,7 @@
 //! The registry as a router.
 
+use std::sync::Arc;
+
 use axum::body::{Body, to_bytes};
 use axum::extract::Request;
 use axum::http::{Method, StatusCode, header};
@@ -92,8 +94,11 @@ async fn serve(
             "The body is cut off, or has more than {BODY_BYTES_MAX} bytes"
         ))
     })?;
-    registry
-        .service
+    let service = match caller.principal.tenant() {
+        None => Arc::clone(&registry.service),
+        Some(tenant) => registry.tenants.of(tenant),
+    };
+    service
         .serve(caller, (head.method, head.uri, prefix), body)
         .await
 }

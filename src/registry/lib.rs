@@ -17,6 +17,7 @@
 //! | how a node reads and writes the topic | `replica.rs`, `writer.rs`, `topic.rs` |
 //! | who may do what | `rights.rs` |
 //! | which thread does what | `service.rs` |
+//! | how tenants are kept apart | `tenants.rs` |
 #![forbid(unsafe_code)]
 
 mod catalog;
@@ -31,6 +32,7 @@ mod rules;
 mod service;
 mod state;
 mod subject;
+mod tenants;
 mod topic;
 mod writer;
 

@@ -3,8 +3,8 @@
 //! Three parties bring records: a task that waits for new ones, a request that must see the latest,
 //! and the writer. Whoever comes first applies a record, and the others skip it.
 
-use std::sync::PoisonError;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use streambus_client::driver::InProcess;
@@ -49,9 +49,11 @@ struct Catcher {
 
 pub(crate) struct Replica {
     pub(crate) snapshot: RwLock<Snapshot>,
-    pub(crate) metrics: SchemaMetrics,
+    pub(crate) metrics: Arc<SchemaMetrics>,
+    /// Whether the metrics show its size: only that of the default tenant.
+    shows_size: bool,
     /// Grows when a version is deleted or the state is dropped. The cores read it.
-    pub(crate) deletions: AtomicU64,
+    pub(crate) deletions: Arc<AtomicU64>,
     catcher: Mutex<Catcher>,
     tickets: AtomicU64,
     lease_end: std::sync::Mutex<Instant>,
@@ -68,12 +70,17 @@ pub(crate) fn late(last: Option<&ClientError>, consequence: &str) -> RegistryErr
 }
 
 impl Replica {
-    pub(crate) fn new(transport: InProcess, metrics: SchemaMetrics) -> Replica {
+    pub(crate) fn new(
+        transport: InProcess,
+        (metrics, shows_size): (Arc<SchemaMetrics>, bool),
+        deletions: Arc<AtomicU64>,
+    ) -> Replica {
         let client = TopicClient::new(transport);
         Replica {
             snapshot: RwLock::default(),
             metrics,
-            deletions: AtomicU64::new(0),
+            shows_size,
+            deletions,
             catcher: Mutex::new(Catcher { client, served: 0 }),
             tickets: AtomicU64::new(0),
             lease_end: Instant::now().into(),
@@ -191,7 +198,7 @@ impl Replica {
             ..Snapshot::default()
         };
         self.deletions.fetch_add(1, Ordering::Release);
-        self.metrics.set_size(0, 0);
+        self.show_size(&snapshot.state);
     }
 
     /// Applies the committed records that follow `from`. Returns whether the state now has them.
@@ -229,8 +236,14 @@ impl Replica {
         let state = &snapshot.state;
         self.deletions
             .fetch_add(state.deletions() - deletions, Ordering::Release);
-        self.metrics
-            .set_size(state.subject_count(), state.version_count());
+        self.show_size(state);
         true
+    }
+
+    fn show_size(&self, state: &State) {
+        if self.shows_size {
+            self.metrics
+                .set_size(state.subject_count(), state.version_count());
+        }
     }
 }

@@ -5,6 +5,7 @@
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use axum::Router;
@@ -28,6 +29,7 @@ use crate::replica::{LEASE, Replica, late};
 use crate::request::{Action, IdQuestion, Request};
 use crate::rights::{Needs, Rights};
 use crate::rules::{self, Visible};
+use crate::tenants::TenantServices;
 use crate::topic::{TopicClient, connect};
 use crate::writer::{self, Writer, stopping};
 use crate::{http, route, subject};
@@ -47,8 +49,48 @@ const CHANGES_MAX: usize = 256;
 /// thread ends when the last clone, router and catalog are dropped.
 #[derive(Clone)]
 pub struct Registry {
+    /// That of the default tenant.
     pub(crate) service: Arc<Service>,
+    pub(crate) tenants: Arc<TenantServices>,
     _stop: Arc<oneshot::Sender<()>>,
+}
+
+/// What the registries of all tenants on a node share.
+pub(crate) struct Workshop {
+    node: Arc<dyn Entry>,
+    metrics: Arc<SchemaMetrics>,
+    deletions: Arc<AtomicU64>,
+    /// Whether there are ACLs or an audit log.
+    is_watched: bool,
+    pub(crate) runtime: Handle,
+}
+
+impl Workshop {
+    /// The registry of a tenant, and the work that keeps it close to its topic. The broker shows
+    /// its connections only what belongs to that tenant.
+    pub(crate) fn service(
+        &self,
+        tenant: Option<&str>,
+    ) -> (Arc<Service>, impl Future<Output = ()> + Send + use<>) {
+        let caller = Caller {
+            principal: Principal::service("registry").within(tenant),
+            address: Ipv4Addr::LOCALHOST.into(),
+        };
+        let transport = InProcess::new(Arc::clone(&self.node), caller);
+        let metrics = (Arc::clone(&self.metrics), tenant.is_none());
+        let replica = Replica::new(transport.clone(), metrics, Arc::clone(&self.deletions));
+        let (replica, follower) = (Arc::new(replica), TopicClient::new(transport.clone()));
+        let service = Arc::new(Service {
+            replica: Arc::clone(&replica),
+            writer: Mutex::new(Writer::new(Arc::clone(&replica), transport.clone())),
+            rights: self.is_watched.then(|| Rights::new(transport.clone())),
+            transport,
+            runtime: self.runtime.clone(),
+            waiting: Arc::new(Semaphore::new(WAITING_MAX)),
+            changes: Semaphore::new(CHANGES_MAX),
+        });
+        (service, async move { replica.follow(follower).await })
+    }
 }
 
 pub(crate) struct Service {
@@ -83,26 +125,17 @@ impl Registry {
             .thread_stack_size(8 << 20)
             .build()
             .map_err(refused)?;
-        let caller = Caller {
-            principal: Principal::service("registry"),
-            address: Ipv4Addr::LOCALHOST.into(),
-        };
-        let transport = InProcess::new(node, caller);
-        let replica = Arc::new(Replica::new(transport.clone(), SchemaMetrics::new(metrics)));
-        let is_watched = settings.security.authorize || settings.audit.output != AuditOutput::Off;
-        let follower = TopicClient::new(transport.clone());
-        let service = Arc::new(Service {
-            replica: Arc::clone(&replica),
-            writer: Mutex::new(Writer::new(Arc::clone(&replica), transport.clone())),
-            rights: is_watched.then(|| Rights::new(transport.clone())),
-            transport,
+        let workshop = Workshop {
+            node,
+            metrics: Arc::new(SchemaMetrics::new(metrics)),
+            deletions: Arc::default(),
+            is_watched: settings.security.authorize || settings.audit.output != AuditOutput::Off,
             runtime: runtime.handle().clone(),
-            waiting: Arc::new(Semaphore::new(WAITING_MAX)),
-            changes: Semaphore::new(CHANGES_MAX),
-        });
+        };
+        let (service, follow) = workshop.service(None);
         let (stop, stopped) = oneshot::channel();
         let run = move || {
-            runtime.spawn(async move { replica.follow(follower).await });
+            runtime.spawn(follow);
             let _ = runtime.block_on(stopped);
             runtime.shutdown_background();
         };
@@ -112,6 +145,7 @@ impl Registry {
             .map_err(refused)?;
         Ok(Registry {
             service,
+            tenants: TenantServices::new(workshop),
             _stop: Arc::new(stop),
         })
     }

@@ -9,8 +9,9 @@ pub trait Catalog: Send + Sync + 'static {
     /// A number that changes whenever this node applies a delete. The cores then drop their caches.
     fn deletions(&self) -> u64;
 
-    /// Looks a schema up on another thread. `context` is `.` or `.name`. The look-up first catches
-    /// up with the other nodes if the schema is not known, or if `fresh` is set.
+    /// Looks a schema up on another thread. `context` is `.` or `.name`, behind `ID/` for the
+    /// registry of a tenant. The look-up first catches up with the other nodes if the schema is
+    /// not known, or if `fresh` is set.
     ///
     /// The answer is `None` if there is no such schema, and an error if that cannot be decided now.
     fn find(

@@ -30,6 +30,11 @@ pub trait Users {
 
     /// A key that is the same on all nodes, and that a stranger does not know.
     fn decoy_key(&self) -> &[u8];
+
+    /// Whether the first admin is among them. A tenant may have a user of the same name.
+    fn has_admin(&self) -> bool {
+        true
+    }
 }
 
 /// An exchange that waits for the client's next message.
@@ -175,7 +180,8 @@ fn look_up(
 ) -> (Credential, Source, Option<Arc<AdminPassword>>) {
     // For everybody, so that a real user takes no less time.
     let decoy = decoy(user, hashes[0], users);
-    if let Some(admin) = node.admin.as_ref().filter(|admin| admin.name == user) {
+    let admin = node.admin.as_ref().filter(|_| users.has_admin());
+    if let Some(admin) = admin.filter(|admin| admin.name == user) {
         return (decoy, Source::AdminFile, Some(admin.password.get()));
     }
     match hashes.iter().find_map(|hash| users.credential(user, *hash)) {

@@ -139,6 +139,10 @@ section! {
         /// must log in.
         sasl: TextList = TextList(Vec::new()), OneOf(MECHANISMS), File,
             Tested("a_client_logs_in_over_tls_with_each_mechanism");
+        /// The id of the tenant that all clients of this listener belong to. When unset, the login
+        /// decides. Give the listener the same value on all nodes.
+        tenant: Option<String> = None, TextBytes(streambus_proto::tenant::ID_BYTES_MAX), File,
+            Tested("two_tenants_both_have_orders");
     }
 }
 
@@ -227,6 +231,8 @@ section! {
             Tested("topics_have_figures_of_their_own_within_a_limit");
         /// How many consumer groups each core shows the lag of; 0 for none.
         groups_max: usize = 1_000, Between(0, 10_000), File, Tested("the_lag_of_groups_is_shown");
+        /// How many tenants have series, at most 26 each: those closest to a quota. 0 for none.
+        tenants_max: usize = 100, Between(0, 10_000), File, Tested("a_tenant_has_stats_and_metrics");
         /// How many partitions of groups have a series of their lag: those with the largest lag.
         lag_partitions_max: usize = 1_000, Between(0, 1_000_000), File,
             Tested("a_scrape_stays_small_with_ten_thousand_partitions");

@@ -94,16 +94,18 @@ pub fn of_topic(topic: &str, own: &ConfigMap) -> Option<TopicValidation> {
         part(KEY_MODE, KEY_STRATEGY),
         part(VALUE_MODE, VALUE_STRATEGY),
     );
-    (key.mode != ValidationMode::Off || value.mode != ValidationMode::Off).then(|| {
-        TopicValidation {
-            topic: topic.to_owned(),
-            context: format!(
-                ".{}",
-                text(CONTEXT).trim_matches(':').trim_start_matches('.')
-            ),
-            key,
-            value,
-        }
+    let own_name = streambus_proto::tenant::split(topic).map_or(topic, |(_, own)| own);
+    let prefix = &topic[..topic.len() - own_name.len()];
+    // The records of a tenant are always checked, for their header `tenant-id`.
+    let is_checked = key.mode != ValidationMode::Off || value.mode != ValidationMode::Off;
+    (is_checked || !prefix.is_empty()).then(|| TopicValidation {
+        topic: own_name.to_owned(),
+        context: format!(
+            "{prefix}.{}",
+            text(CONTEXT).trim_matches(':').trim_start_matches('.')
+        ),
+        key,
+        value,
     })
 }
 

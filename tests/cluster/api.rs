@@ -40,6 +40,13 @@ impl Http {
         http
     }
 
+    /// The same caller for paths that do not begin with `/api/v1`.
+    pub(crate) fn outside_the_api(&self) -> Http {
+        let mut http = self.clone();
+        http.base = http.base.replace("/api/v1", "");
+        http
+    }
+
     /// curl for a line such as `GET /topics`.
     fn command(&self, line: &str) -> Command {
         let (method, path) = line.split_once(' ').unwrap();

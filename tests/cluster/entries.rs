@@ -24,10 +24,10 @@ use crate::process::{Broker, other_binary, peak_resident, reset_peak_resident, r
 use crate::wire::Wire;
 
 mod long;
-mod requests;
+pub(crate) mod requests;
 #[path = "../../proto/generator/table.rs"]
 #[allow(dead_code, reason = "the generator uses what this test doesn't")]
-mod table;
+pub(crate) mod table;
 
 use requests::Entries;
 

@@ -16,7 +16,7 @@ const PROGRAM: &str = env!("CARGO_BIN_EXE_streambus");
 /// The last words of commands that change something or run a node. All others only read.
 const CHANGING: &str = "start dev completion create alter delete produce abort move \
     transfer-leader decommission maintenance recommission remove add-voter remove-voter finalize \
-    set unset recover-quorum init certificate use import";
+    set unset recover-quorum init certificate use import update suspend activate";
 
 /// Commands that run for long without arguments. `perf.rs` tests those that measure.
 const LONG: &str =
@@ -30,6 +30,8 @@ const ARGUMENTS: &[(&str, &str)] = &[
     ("group seek", "g --to=start --dry-run"),
     ("transaction describe", "x"),
     ("node describe", "0"),
+    ("tenant get", "a"),
+    ("tenant stats", "a"),
     ("schema get", "s"),
     ("schema check", "s s.avsc"),
     ("schema validate", "s message.json"),
@@ -117,6 +119,7 @@ fn prepared(home: &Path) -> Broker {
         &["schema", "create", "s", &registry],
         b"\"int\"",
     );
+    good(broker.core, &["tenant", "create", "a"], b"");
     good(broker.core, &["topic", "create", "t"], b"");
     good(broker.core, &["topic", "produce", "t"], b"a\nb\n");
     good(broker.core, &["group", "seek", "g", "--to=end", "-tt"], b"");

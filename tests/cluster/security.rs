@@ -10,6 +10,7 @@ mod logins;
 mod nodes;
 mod perf;
 mod subjects;
+mod tenants;
 
 use std::fs;
 use std::net::SocketAddr;

@@ -11,6 +11,7 @@ use streambus_client::blocking::{Client, ClientConfig};
 use streambus_client::error::ClientError;
 use streambus_client::request::{Reply, Request};
 use streambus_proto::in_process::{Caller, Entry};
+use streambus_proto::tenant::ALL_TENANTS_CLIENT;
 use tokio::sync::Semaphore;
 
 use crate::ApiError;
@@ -27,6 +28,7 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(10);
 /// Threads and clients for one kind of work.
 pub(crate) struct Backend {
     entry: Arc<dyn Entry>,
+    client_id: String,
     /// One for each thread. The server's limit of connections bounds the calls that wait.
     threads: Arc<Semaphore>,
     idle: Mutex<IdleClients>,
@@ -49,7 +51,18 @@ impl Backend {
     pub(crate) fn new(entry: Arc<dyn Entry>, threads_max: usize) -> Arc<Backend> {
         Arc::new(Backend {
             entry,
+            client_id: "streambus-api".to_owned(),
             threads: Arc::new(Semaphore::new(threads_max)),
+            idle: Mutex::default(),
+        })
+    }
+
+    /// The same threads, with clients that show an operator the topics and users of all tenants.
+    pub(crate) fn for_all_tenants(&self) -> Arc<Backend> {
+        Arc::new(Backend {
+            entry: Arc::clone(&self.entry),
+            client_id: format!("{ALL_TENANTS_CLIENT}-{}", self.client_id),
+            threads: Arc::clone(&self.threads),
             idle: Mutex::default(),
         })
     }
@@ -82,7 +95,7 @@ impl Backend {
     /// A new client. It blocks.
     pub(crate) fn connect(&self, caller: Caller) -> Result<Client, ApiError> {
         let config = ClientConfig {
-            client_id: "streambus-api".to_owned(),
+            client_id: self.client_id.clone(),
             connect_timeout: PATIENCE,
             patience: PATIENCE,
             ..ClientConfig::default()

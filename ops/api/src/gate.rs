@@ -3,6 +3,7 @@
 
 mod login;
 mod rules;
+pub(crate) mod tenants;
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -95,6 +96,9 @@ impl Gate {
     /// # Errors
     /// If ACLs are in force and the node does not serve.
     pub async fn is_admin(&self, caller: &Caller) -> Result<bool, ApiError> {
+        if caller.principal.tenant().is_some() {
+            return Ok(false);
+        }
         // Without a core, so that a node whose cores are stuck can still be examined.
         if !self.rules.has_acls {
             return Ok(true);
@@ -138,7 +142,7 @@ impl Gate {
         };
         if let Some(proof) = proof? {
             let login = self.logins.check(&self.backend, &caller, proof).await?;
-            caller.principal = Principal::user(&login.user);
+            caller.principal = login.principal();
             request.extensions.insert(login);
         }
         Ok(caller)
@@ -165,6 +169,7 @@ async fn pass(
         Ok(caller) if only_admins => gate.admit_admin(caller).await,
         admitted => admitted,
     };
+    let admitted = admitted.and_then(|caller| tenants::admit(caller, &parts));
     // A browser answers the challenge Basic with a dialog, which a page's own script does not want.
     let challenge = if parts.headers.contains_key("x-requested-with") {
         "Bearer realm=\"streambus\""

@@ -59,7 +59,7 @@ impl Jobs {
         name: JobName,
         work: impl FnOnce(&mut Client, &mut Watcher<'_>) -> Result<(), CliError> + Send + 'static,
     ) -> Result<(), ApiError> {
-        let mut client = session.api.backend.connect(session.caller.clone())?;
+        let mut client = session.backend.connect(session.caller.clone())?;
         let mut all = lock(&self.0);
         match all.get(&name).filter(|state| state.running) {
             Some(state) if state.is_cancelled => {

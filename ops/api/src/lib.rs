@@ -50,6 +50,8 @@ const THREADS_MAX: usize = 16;
 struct Api {
     gate: Gate,
     backend: Arc<Backend>,
+    /// For the routes that are about the whole cluster.
+    all_tenants: Arc<Backend>,
     health: Arc<Health>,
     document: openapi::Document,
     jobs: Arc<jobs::Jobs>,
@@ -69,9 +71,11 @@ pub fn router(
 ) -> Router {
     let all = Routes::new().nest(PREFIX, routes::all().merge(records::routes()));
     let (guarded, described) = all.split_for_parts();
+    let backend = Backend::new(entry, THREADS_MAX);
     let api = Arc::new(Api {
         gate: gate.clone(),
-        backend: Backend::new(entry, THREADS_MAX),
+        all_tenants: backend.for_all_tenants(),
+        backend,
         health,
         document: openapi::Document::new(described),
         jobs: Arc::default(),

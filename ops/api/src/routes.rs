@@ -11,6 +11,8 @@ mod partitions;
 mod reassignments;
 mod restart;
 mod settings;
+mod tenant_stats;
+mod tenants;
 mod topics;
 mod transactions;
 mod users;
@@ -29,6 +31,8 @@ pub(crate) fn all() -> Routes {
         reassignments::routes(),
         restart::routes(),
         settings::routes(),
+        tenant_stats::routes(),
+        tenants::routes(),
         topics::routes(),
         transactions::routes(),
         users::routes(),

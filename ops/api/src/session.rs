@@ -15,7 +15,9 @@ use streambus_proto::in_process::Caller;
 use streambus_proto::principal::Principal;
 use streambus_telemetry::State;
 
+use crate::backend::Backend;
 use crate::gate::Login;
+use crate::gate::tenants::covers_all_tenants;
 use crate::int64::to_json;
 use crate::{Api, ApiError};
 
@@ -27,6 +29,8 @@ const PARSED_HERE_BYTES_MAX: usize = 16 << 10;
 /// One call: its caller, and the parameters that all routes share.
 pub(crate) struct Session {
     pub(crate) api: Arc<Api>,
+    /// Where its clients come from.
+    pub(crate) backend: Arc<Backend>,
     pub(crate) caller: Caller,
     /// `None` for an anonymous caller.
     pub(crate) login: Option<Login>,
@@ -68,8 +72,15 @@ impl FromRequestParts<Arc<Api>> for Session {
         }
         let shared: SharedParams = query(parts)?;
         let caller = parts.extensions.get::<Caller>().cloned();
+        let is_default = |caller: &Caller| caller.principal.tenant().is_none();
+        let backend = if covers_all_tenants(path) && caller.as_ref().is_some_and(is_default) {
+            &api.all_tenants
+        } else {
+            &api.backend
+        };
         Ok(Session {
             api: Arc::clone(api),
+            backend: Arc::clone(backend),
             caller: caller.ok_or_else(|| ApiError::internal("the route has no gate"))?,
             login: parts.extensions.get().cloned(),
             dry_run: shared.dry_run.unwrap_or(false),
@@ -103,7 +114,7 @@ impl Session {
 
     /// Not generic, so that it is compiled once.
     async fn respond(self, work: Work) -> Response {
-        let (backend, caller) = (Arc::clone(&self.api.backend), self.caller.clone());
+        let (backend, caller) = (Arc::clone(&self.backend), self.caller.clone());
         let health = Arc::clone(&self.api.health);
         match backend.run(caller, move |client| work(client, &self)).await {
             Ok((status, body)) => {
@@ -139,8 +150,8 @@ impl Session {
     /// A client that sees all topics. It is for verdicts that would be wrong without what the
     /// caller may not see. Check the caller's own right first.
     pub(crate) fn seeing_all(&self) -> Result<Client, ApiError> {
-        self.api.backend.connect(Caller {
-            principal: Principal::service("api"),
+        self.backend.connect(Caller {
+            principal: Principal::service("api").within(self.caller.principal.tenant()),
             address: self.caller.address,
         })
     }

@@ -10,6 +10,7 @@ use streambus_client::{
 use streambus_proto::{
     error_code::ErrorCode,
     messages::{MetadataRequest, metadata_request::MetadataRequestTopic},
+    tenant::ALL_TENANTS_CLIENT,
 };
 
 use crate::{CliError, profile};
@@ -18,6 +19,7 @@ use crate::{CliError, profile};
 pub(crate) const BOOTSTRAP: &str = "127.0.0.1:9092";
 /// The variable that replaces it.
 pub(crate) const BOOTSTRAP_VARIABLE: &str = "STREAMBUS_BOOTSTRAP";
+const CLIENT_ID: &str = "streambus-cli";
 /// How long to wait for a broker. Shorter than a service would wait, because a person is watching.
 const PATIENCE: Duration = Duration::from_secs(10);
 /// How long to ask again if a broker closes the connection instead of describing a topic.
@@ -40,9 +42,18 @@ fn from_variable() -> Option<String> {
 }
 
 pub(crate) fn connect(bootstrap: &str) -> Result<Client, CliError> {
+    connect_as(bootstrap, CLIENT_ID.to_owned())
+}
+
+/// As [`connect`]. An operator then also sees the topics and users of tenants, as `ID/NAME`.
+pub(crate) fn connect_to_all(bootstrap: &str) -> Result<Client, CliError> {
+    connect_as(bootstrap, format!("{ALL_TENANTS_CLIENT}-{CLIENT_ID}"))
+}
+
+fn connect_as(bootstrap: &str, client_id: String) -> Result<Client, CliError> {
     check_addresses(bootstrap)?;
     let config = ClientConfig {
-        client_id: "streambus-cli".to_owned(),
+        client_id,
         connect_timeout: PATIENCE,
         patience: PATIENCE,
         ..ClientConfig::default()
@@ -61,7 +72,7 @@ pub(crate) fn connect(bootstrap: &str) -> Result<Client, CliError> {
             "{bootstrap} speaks TLS, or is no Kafka broker; for TLS, give a --profile: see `streambus profile create --help`"
         )),
         ClientError::Transport(TransportError::Closed) | ClientError::Protocol(_) => CliError::Refused(format!(
-            "{error}; if {bootstrap} needs {lacks}, give a --profile with that: see `streambus profile create --help`"
+            "{error}; if {bootstrap} needs {lacks}, give a --profile with that: see `streambus profile create --help`; a broker also closes the connections of a tenant that is suspended or does not exist"
         )),
         error => error.into(),
     })

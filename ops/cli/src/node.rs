@@ -12,7 +12,7 @@ use streambus_proto::ids::BrokerId;
 
 use crate::{
     CliError, Format,
-    connect::{connect, local_broker},
+    connect::{connect_to_all, local_broker},
     output::{print, table},
 };
 
@@ -84,7 +84,7 @@ impl NodeCommand {
 
 impl ListNodes {
     fn run(&self) -> Result<String, CliError> {
-        let mut client = connect(&self.bootstrap)?;
+        let mut client = connect_to_all(&self.bootstrap)?;
         let nodes = Node::all(&mut client)?;
         let topics = known_topics(&mut client, &nodes)?.unwrap_or_else(|| {
             eprintln!(
@@ -105,7 +105,7 @@ impl ListNodes {
 
 impl DescribeNode {
     fn run(&self) -> Result<String, CliError> {
-        let mut client = connect(&self.bootstrap)?;
+        let mut client = connect_to_all(&self.bootstrap)?;
         let (node, topics) = (Node::find(&mut client, self.node)?, client.list_topics()?);
         let (mut summary, replicas) = (node.summary(&mut client, &topics)?, node.replicas(&topics));
         Ok(match self.format {

@@ -14,5 +14,8 @@ pub use crate::partitioner::Partitioner;
 pub use crate::position::{Offsets, Position};
 pub use crate::reassign::Watcher;
 pub use crate::survey::PlannedReassignment;
+pub use crate::tenant::calls::{
+    TenantChange, TenantDescription, alter_tenant, delete_tenant, describe_tenants,
+};
 pub use crate::topic::factor::{change as change_factor, check as check_factor};
 pub use crate::transaction::hanging::{find_hanging, hanging_of};

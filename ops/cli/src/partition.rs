@@ -13,7 +13,7 @@ use streambus_rules::rebalance::Site;
 
 use crate::{
     CliError, Format,
-    connect::{connect, find_topic, local_broker, no_partition},
+    connect::{connect_to_all, find_topic, local_broker, no_partition},
     node::{Node, no_node},
     output::{print, table},
     survey::Survey,
@@ -130,7 +130,7 @@ fn to_json<'a>(topics: &[Topic], adding: impl Fn(&Topic, i32) -> Option<&'a [Bro
 
 impl ListPartitions {
     fn run(&self) -> Result<(), CliError> {
-        let mut client = connect(&self.bootstrap)?;
+        let mut client = connect_to_all(&self.bootstrap)?;
         let topics = if self.topics.is_empty() {
             client.list_topics()?
         } else {
@@ -197,7 +197,7 @@ impl ReassignPartition {
                 return Err(CliError::Refused(message.to_owned()));
             }
         };
-        let mut client = connect(&self.bootstrap)?;
+        let mut client = connect_to_all(&self.bootstrap)?;
         let partition = find_partition(&mut client, &self.topic, self.partition)?;
         let to = wanted.map(|wanted| wanted.brokers(&Survey::take(&mut client)?, &partition.1));
         let to = to.transpose()?;
@@ -221,7 +221,7 @@ impl TransferLeader {
                 return Err(CliError::Refused(message.to_owned()));
             }
         };
-        let mut client = connect(&self.bootstrap)?;
+        let mut client = connect_to_all(&self.bootstrap)?;
         let (partition, replicas) = find_partition(&mut client, &self.topic, self.partition)?;
         let leader = wanted.brokers(&Survey::take(&mut client)?, &replicas)?[0];
         if !replicas.contains(&leader) {

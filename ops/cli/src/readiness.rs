@@ -11,7 +11,7 @@ use streambus_settings::topics::IN_SYNC_MIN;
 
 use crate::{
     CliError,
-    connect::{connect, local_broker},
+    connect::{connect_to_all, local_broker},
     node::{Node, known_topics},
     profile,
 };
@@ -55,7 +55,7 @@ impl ClusterReadiness {
     /// # Errors
     /// [`CliError`] if the cluster can't be asked, ready to be printed.
     pub fn of(bootstrap: &str) -> Result<ClusterReadiness, CliError> {
-        let mut client = connect(bootstrap)?;
+        let mut client = connect_to_all(bootstrap)?;
         let nodes = Node::all(&mut client)?;
         let topics = known_topics(&mut client, &nodes)?;
         let mut found = ClusterReadiness {

@@ -7,7 +7,7 @@ use streambus_client::blocking::{Client, UserDescription};
 use streambus_client::security::{Hash, Mechanism};
 
 use crate::confirm::confirm_deletion;
-use crate::connect::{connect, local_broker};
+use crate::connect::{connect_to_all, local_broker};
 use crate::output::{plain, print, table};
 use crate::{CliError, Format, password};
 
@@ -137,7 +137,7 @@ impl UserCommand {
                 password_file,
                 bootstrap,
             }) => {
-                let mut client = connect(bootstrap)?;
+                let mut client = connect_to_all(bootstrap)?;
                 let (hashes, iterations) = credentials(&mut client, name)?;
                 let password = password::read(password_file.as_deref(), name, true)?;
                 client.set_password(name, &password, &hashes, iterations)?;
@@ -150,7 +150,7 @@ impl UserCommand {
                 yes,
                 bootstrap,
             }) => {
-                let mut client = connect(bootstrap)?;
+                let mut client = connect_to_all(bootstrap)?;
                 let (hashes, _) = credentials(&mut client, name)?;
                 if !yes {
                     confirm_deletion(&format!("user {name:?}"))?;
@@ -167,7 +167,7 @@ impl UserCommand {
 
 impl CreateUser {
     fn run(&self) -> Result<(), CliError> {
-        let (mut client, name) = (connect(&self.bootstrap)?, &self.name);
+        let (mut client, name) = (connect_to_all(&self.bootstrap)?, &self.name);
         if let Some(bare) = name.strip_prefix("User:") {
             let reason = format!("{name:?} is how ACLs spell a user; name the user {bare:?}");
             return Err(CliError::Refused(reason));
@@ -188,7 +188,7 @@ impl CreateUser {
 
 impl ListUsers {
     fn run(&self) -> Result<(), CliError> {
-        let users = connect(&self.bootstrap)?.describe_users()?;
+        let users = connect_to_all(&self.bootstrap)?.describe_users()?;
         let name = |hash: Hash| Mechanism::Scram(hash).name();
         let text = match self.format {
             Format::Text => {

@@ -110,7 +110,8 @@ impl CoreTopics {
         if let Some(known) = own.get(&id) {
             return Arc::clone(known);
         }
-        if own.len() < self.topics_max {
+        // Metrics need no login, so they name no topic of a tenant.
+        if own.len() < self.topics_max && streambus_proto::tenant::split(name).is_none() {
             let series = self.registry.topics().begin(name);
             own.insert(id, Arc::clone(&series));
             return series;

@@ -119,6 +119,10 @@ requests! {
     CatchUp: CatchUpRequest => CatchUpResponse;
     AuthorizeSubjects: AuthorizeSubjectsRequest<'_> => AuthorizeSubjectsResponse<'f>;
     LogSubjectChange: LogSubjectChangeRequest<'_> => LogSubjectChangeResponse;
+    DescribeTenants: DescribeTenantsRequest<'_> => DescribeTenantsResponse<'f>;
+    AlterTenant: AlterTenantRequest<'_> => AlterTenantResponse<'f>;
+    DeleteTenant: DeleteTenantRequest<'_> => DeleteTenantResponse<'f>;
+    DescribeTenantUse: DescribeTenantUseRequest<'_> => DescribeTenantUseResponse<'f>;
 }
 
 /// A request ready to be sent: the written bytes, and where the caller's go in between.

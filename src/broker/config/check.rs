@@ -181,6 +181,13 @@ impl LoadedConfig {
                 "an IP address to listen on, such as 127.0.0.1, or 0.0.0.0 for all",
             );
         }
+        if let Some(id) = listener.tenant.as_deref()
+            && !streambus_proto::tenant::is_id(id)
+        {
+            let wants =
+                "a tenant's id, of letters, digits, '-' and '_'; unset it for the default tenant";
+            return refused("tenant", format!("{id:?}"), wants);
+        }
         if let Some(host) = &listener.advertised_host
             && let Err(wants) = check_advertised(host)
         {

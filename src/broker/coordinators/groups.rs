@@ -161,6 +161,11 @@ impl GroupCoordinator {
         client: &Client<'_>,
         request: GroupRequest<'_>,
     ) -> Result<Answer, ErrorCode> {
+        if group.starts_with(streambus_proto::tenant::MARK)
+            && let Err(refused) = Box::pin(self.admit(group, request)).await
+        {
+            return refused;
+        }
         if let GroupRequest::TxnOffsetCommit(offsets) = request {
             self.verify(group, client, offsets).await?;
         }
@@ -280,7 +285,10 @@ impl GroupCoordinator {
         runtimes
     }
 
-    fn runtime_of(&self, group: &str) -> Result<Rc<CoordinatorRuntime<GroupRules>>, ErrorCode> {
+    pub(super) fn runtime_of(
+        &self,
+        group: &str,
+    ) -> Result<Rc<CoordinatorRuntime<GroupRules>>, ErrorCode> {
         let key = self.partition_of(group)?;
         let runtimes = self.runtimes.borrow();
         let led = runtimes.get(&key).ok_or(ErrorCode::NotCoordinator)?;
@@ -305,7 +313,7 @@ async fn handle(
             software: client.software,
             random,
         };
-        rules.turn(|groups, context| event(groups, &caller, context))
+        rules.turn(group, |groups, context| event(groups, &caller, context))
     });
     handled.await
 }
@@ -379,7 +387,7 @@ impl LeadershipObserver for GroupCoordinator {
         for led in self.runtimes.borrow().values() {
             led.runtime.tell(|rules| {
                 rules.learn(&delta.changes);
-                rules.turn(|groups, _| {
+                rules.turn("", |groups, _| {
                     for topic in deleted {
                         groups.topic_deleted(&topic.name, topic.id);
                     }
@@ -429,8 +437,10 @@ impl GroupRules {
         others.expect("the core counts the members of all its partitions")
     }
 
+    /// Passes on an event. `group` is empty if it is not about one group.
     fn turn(
         &mut self,
+        group: &str,
         event: impl FnOnce(&mut Groups, &Context<'_>) -> Outcome,
     ) -> Effects<Answers> {
         let members_before = self.groups.consumer_members();
@@ -438,7 +448,7 @@ impl GroupRules {
             let context = Context {
                 now: now().since_start(),
                 now_ms: wall_ms(),
-                topics: &ImageTopics(image),
+                topics: &ImageTopics::new(image, group),
                 core_members: self.core_members.get(),
             };
             event(&mut self.groups, &context)
@@ -494,7 +504,7 @@ impl Rules for GroupRules {
     }
 
     fn elapsed(&mut self) -> Effects<Answers> {
-        self.turn(Groups::elapsed)
+        self.turn("", Groups::elapsed)
     }
 
     fn forget(&mut self, group: &str, ticket: Ticket) {

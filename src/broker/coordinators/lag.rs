@@ -49,9 +49,12 @@ impl GroupCoordinator {
                 let Ok(Some((group, committed))) = next else {
                     break;
                 };
-                lags.begin(&group);
-                add(&mut lags, &committed, &self.shard).await;
-                groups_left -= 1;
+                // Metrics need no login, so they name no group of a tenant.
+                if streambus_proto::tenant::split_marked(&group).is_none() {
+                    lags.begin(&group);
+                    add(&mut lags, &committed, &self.shard).await;
+                    groups_left -= 1;
+                }
                 last = Some(group);
                 yield_if_needed().await;
             }

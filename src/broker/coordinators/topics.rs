@@ -1,6 +1,9 @@
 //! The topics that coordinators store their state in, and their view of all topics.
 
+use std::borrow::Cow;
+
 use streambus_proto::ids::TopicId;
+use streambus_proto::tenant::{joined, split_marked};
 use streambus_rules::groups::{Topic, Topics};
 
 use streambus_metadata::Image;
@@ -10,8 +13,23 @@ pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
 /// The topic that stores transactions.
 pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 
-/// The topics of an image.
-pub(super) struct ImageTopics<'a>(pub(super) &'a Image);
+/// The topics of an image that belong to one tenant, by the names that it knows.
+pub(super) struct ImageTopics<'a>(&'a Image, Option<&'a str>);
+
+impl<'a> ImageTopics<'a> {
+    /// Those that the group with this stored id sees.
+    pub(super) fn new(image: &'a Image, group: &'a str) -> ImageTopics<'a> {
+        ImageTopics(image, split_marked(group).map(|(tenant, _)| tenant))
+    }
+
+    fn stored<'n>(&self, name: &'n str) -> Cow<'n, str> {
+        self.1.map_or(name.into(), |id| joined(id, name).into())
+    }
+
+    fn own<'t>(&self, topic: &'t streambus_metadata::Topic) -> Option<Topic<'t>> {
+        (topic.tenant() == self.1).then(|| seen(topic))
+    }
+}
 
 impl Topics for ImageTopics<'_> {
     fn version(&self) -> u64 {
@@ -19,16 +37,23 @@ impl Topics for ImageTopics<'_> {
     }
 
     fn by_name(&self, name: &str) -> Option<Topic<'_>> {
-        self.0.topic(name).map(|topic| seen(topic))
+        self.own(self.0.topic(&self.stored(name))?)
     }
 
     fn by_id(&self, id: TopicId) -> Option<Topic<'_>> {
-        self.0.topic_by_id(id).map(|topic| seen(topic))
+        self.own(self.0.topic_by_id(id)?)
     }
 
     fn names_after<'a>(&'a self, name: &str) -> Box<dyn Iterator<Item = &'a str> + 'a> {
-        let behind = self.0.topics_behind(name);
-        Box::new(behind.map(|topic| &*topic.name))
+        let behind = self.0.topics_behind(&self.stored(name));
+        // A tenant's topics follow each other, and those of the default tenant lie around them.
+        let near = behind.take_while(|topic| self.1.is_none() || topic.tenant() == self.1);
+        Box::new(near.filter_map(|topic| Some(self.own(topic)?.name)))
+    }
+
+    fn of_group<'a>(&'a self, group: &'a str) -> Option<Box<dyn Topics + 'a>> {
+        let theirs = ImageTopics::new(self.0, group);
+        (theirs.1 != self.1).then(|| Box::new(theirs) as _)
     }
 
     fn racks(&self, topic: TopicId, partition: u32, each: &mut dyn FnMut(&str)) {
@@ -44,7 +69,7 @@ impl Topics for ImageTopics<'_> {
 fn seen(topic: &streambus_metadata::Topic) -> Topic<'_> {
     Topic {
         id: topic.id,
-        name: &topic.name,
+        name: topic.own_name(),
         partitions: topic.partition_count().unsigned_abs(),
         racks_hash: topic.racks_hash,
     }

@@ -15,6 +15,7 @@ use super::host::Host;
 use super::in_flight::InFlight;
 use super::limits::ConnectionLimits;
 use super::listener::View;
+use super::tenancy::{TenantAccess, TenantScope};
 use crate::control::{QuorumState, Submit};
 use crate::coordinators::groups::GroupCoordinator;
 use crate::coordinators::producer_ids::ProducerIds;
@@ -125,6 +126,7 @@ impl Broker {
         if let Some(access) = access.flatten() {
             conn.restrict(access);
         }
+        self.confine(&mut conn);
         // A service that writes the audit log must not wait for it.
         if let Some(queue) = self
             .guard
@@ -137,6 +139,28 @@ impl Broker {
             conn.is_watched |= self.config.audit.grants;
         }
         conn
+    }
+
+    /// Confines a connection to the tenant of its principal, if that has one.
+    fn confine(&self, conn: &mut Conn) {
+        let tenant = self.shard.image(|image| {
+            // Whoever hands in the whole name of a tenant's login gets that tenant too.
+            let is_plain = conn.principal.tenant().is_none() && !conn.principal.is_service();
+            if let Some((id, name)) = image.split_user(conn.principal.name()).filter(|_| is_plain) {
+                conn.principal = Principal::user(name).within(Some(id));
+            }
+            Some(Rc::new(TenantScope::of(image, conn.principal.tenant()?)))
+        });
+        let Some(tenant) = tenant else {
+            return;
+        };
+        conn.restrict(Box::new(TenantAccess {
+            tenant: Rc::clone(&tenant),
+            rights: Rc::clone(self.shard.rights()),
+            address: conn.peer.ip().into(),
+            has_acls: self.config.security.authorize && !conn.principal.is_service(),
+        }));
+        conn.tenant = Some(tenant);
     }
 
     pub(super) fn limits_config(&self) -> &LimitsConfig {

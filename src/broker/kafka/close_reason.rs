@@ -45,6 +45,12 @@ pub(crate) enum CloseReason {
     /// The session is over, which was logged where that happened.
     #[error("{0}")]
     LoggedOut(&'static str),
+    /// The connection's tenant is suspended, or does not exist.
+    #[error("{0}")]
+    NoTenant(String),
+    /// There is no response that could name the quota. It was logged where it was reached.
+    #[error("a quota of its tenant is reached")]
+    OverQuota,
     /// A login cannot be logged.
     #[error("the audit log is behind, and audit.when_full is \"refuse\"")]
     AuditFull,

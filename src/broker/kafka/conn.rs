@@ -9,12 +9,15 @@ use std::sync::Arc;
 
 use rustc_hash::{FxBuildHasher, FxHashMap};
 use streambus_proto::principal::Principal;
+use streambus_proto::tenant::ALL_TENANTS_CLIENT;
 use streambus_shards::Instant;
 use streambus_telemetry::audit::AuditQueue;
 
 use super::access::Access;
 use super::listener::View;
+use super::quotas::ConnQuotas;
 use super::session::SaslSession;
+use super::tenancy::TenantScope;
 use crate::shard::asks::ConnectionKey;
 
 /// The most bytes of a client's id that are kept. The protocol allows 32 KiB, and they are kept as
@@ -30,6 +33,8 @@ pub(crate) struct Conn {
     pub(crate) peer: SocketAddr,
     /// On whose behalf its requests run.
     pub(crate) principal: Principal,
+    /// The principal's tenant, unless that is the default one.
+    pub(crate) tenant: Option<Rc<TenantScope>>,
     /// What the principal may do. `None` allows everything.
     pub(crate) access: Option<Box<dyn Access>>,
     /// Whether its operations are decided or logged. If not, they cost nothing.
@@ -40,6 +45,8 @@ pub(crate) struct Conn {
     pub(crate) audit: Option<Box<ConnAudit>>,
     /// Its login, if the listener has SASL.
     pub(crate) session: Option<Rc<SaslSession>>,
+    /// What its requests pay to.
+    pub(crate) quotas: ConnQuotas,
     client_id: RefCell<Rc<str>>,
     software: RefCell<Option<Software>>,
 }
@@ -66,11 +73,13 @@ impl Conn {
             view,
             peer,
             principal,
+            tenant: None,
             access: None,
             is_watched: false,
             is_in_process: false,
             audit: None,
             session: None,
+            quotas: ConnQuotas::default(),
             client_id: RefCell::new("".into()),
             software: RefCell::new(None),
         }
@@ -99,12 +108,18 @@ impl Conn {
         let client_id = kept(client_id.unwrap_or_default());
         if **self.client_id.borrow() != *client_id {
             self.client_id.replace(client_id.into());
+            self.quotas.forget();
         }
     }
 
     /// The client's id.
     pub(crate) fn client_id(&self) -> Rc<str> {
         Rc::clone(&self.client_id.borrow())
+    }
+
+    /// Whether the client's id asks for the topics of all tenants. Only operators get them.
+    pub(crate) fn asks_for_all_tenants(&self) -> bool {
+        self.client_id.borrow().starts_with(ALL_TENANTS_CLIENT)
     }
 
     /// The name of the client library; empty if the client did not send it.

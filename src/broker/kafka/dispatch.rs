@@ -133,6 +133,10 @@ pub(crate) async fn dispatch(
     let name = row.api.info().name;
     broker.shard.metrics().request(api_key, name);
     conn.set_client_id(header.client_id.as_deref());
+    if let Some(tenant) = &conn.tenant {
+        let served = broker.shard.image(|image| tenant.check(image));
+        served.map_err(CloseReason::NoTenant)?;
+    }
     if let Some(session) = &conn.session {
         let admitted = session.admits(row.api, row.needs == Needs::Nothing);
         admitted.map_err(CloseReason::NotLoggedIn)?;
@@ -160,6 +164,9 @@ pub(crate) async fn dispatch(
     let message_bytes = reader.rest().len();
     let bytes_max = broker.limits_config().request_memory_bytes_max;
     let memory = row.memory(message_bytes, bytes_max)?;
+    if row.needs != Needs::Nothing && broker.pay_request(conn, row.api) {
+        Box::pin(broker.pay_first(conn, row.api)).await;
+    }
     let call = Call::new(Rc::clone(broker), Rc::clone(conn), version, memory);
     let body = Body {
         start: frame.len() - message_bytes,

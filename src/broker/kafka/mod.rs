@@ -9,6 +9,7 @@
 //! | `dispatch` | charges a request and starts its handler |
 //! | `api` | the table of APIs, and their handlers |
 //! | `call` | a request as its handler sees it, and the resolver of topics, groups and transactional ids |
+//! | `throttling` | holds a connection back for its `quotas` |
 //! | `broker`, `conn` | what a core and a connection know |
 //! | the others | responses, limits, listeners, rights, SASL and fetch sessions |
 
@@ -27,11 +28,14 @@ mod host;
 mod in_flight;
 mod limits;
 mod listener;
+mod quotas;
 mod request_memory;
 mod response;
 mod routing;
 mod session;
 mod stats;
+mod tenancy;
+mod throttling;
 mod trace;
 
 pub use broker::Broker;

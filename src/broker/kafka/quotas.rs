@@ -8,13 +8,13 @@ use streambus_metadata::Image;
 use streambus_metadata::tables::ClientQuota;
 use streambus_metadata::tables::client_quotas::{ClientEntity, EntityName};
 use streambus_proto::principal::Principal;
-use streambus_proto::tenant::{self, Quota, Quotas, TenantStatus};
+use streambus_proto::tenant::{self, Quotas, TenantStatus};
 use streambus_rules::quota::{NameMatch, PRECEDENCE, Rate};
 use streambus_shards::{Instant, now};
 
 use crate::shard::Shard;
 use crate::shard::quotas::messages::QuotaOwner;
-use crate::shard::quotas::{Account, Held};
+use crate::shard::quotas::{Account, Held, TENANT_RATES};
 
 /// The rate of each of Kafka's client quotas, and its units in one of Kafka's.
 const CLIENT_RATES: [(Rate, f64); 4] = [
@@ -25,14 +25,6 @@ const CLIENT_RATES: [(Rate, f64); 4] = [
 ];
 /// What one partition costs of [`Rate::Mutations`].
 pub(crate) const MILLI_PARTITIONS: u32 = 1_000;
-
-/// The rates of a tenant. Bytes count for each direction, so that readers can keep up with writers.
-const TENANT_RATES: [(Rate, Quota); 4] = [
-    (Rate::BytesIn, Quota::BytesPerSecond),
-    (Rate::BytesOut, Quota::BytesPerSecond),
-    (Rate::Records, Quota::RecordsPerSecond),
-    (Rate::Requests, Quota::RequestsPerSecond),
-];
 
 /// A connection's way to its accounts. Without a tenant and a client quota it is empty.
 #[derive(Debug, Default)]

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use streambus_auth::Mechanism;
 use streambus_proto::api::ApiKey;
+use streambus_proto::principal::Principal;
 use streambus_security::ListenerSecurity;
 use streambus_security::login::{Exchange, Source};
 use streambus_shards::{Instant, now};
@@ -27,7 +28,9 @@ pub(crate) struct SaslSession {
 /// A login that has succeeded.
 #[derive(Debug, Clone)]
 pub(crate) struct Login {
+    /// The stored name of its user.
     pub(crate) user: String,
+    pub(crate) principal: Principal,
     pub(crate) mechanism: Mechanism,
     pub(crate) source: Source,
     /// When the client must have logged in again.

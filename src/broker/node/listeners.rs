@@ -47,6 +47,7 @@ impl TakenAddresses {
         // Where it matters who a caller is, other nodes must learn it too.
         let needs_callers = config.security.authorize
             || config.audit.output != streambus_settings::security::AuditOutput::Off
+            || listener.config.tenant.is_some()
             || listener.config.protocol() != "PLAINTEXT";
         let endpoint = listener.endpoint(self.cluster.as_ref());
         let entry = InProcessEntry::new(endpoint, cores, needs_callers);

@@ -21,6 +21,7 @@ use streambus_storage::{AppendError, Lane, PartitionKey};
 use super::asks::{Acks, AppendItem, AppendOrigin, AppendOutcome, AppendReceipt, AppendRefusal};
 use super::hosted::HostedPartition;
 use super::inspect::{InspectionOutcome, SoundBatch, coordinated, inspect, too_large};
+use super::tenant_header::passes_at_once;
 use super::validation::RETRY;
 use super::waiters::End;
 use super::{LongWork, Shard};
@@ -216,7 +217,8 @@ impl Shard {
         };
         Ok(CheckedBatch {
             inspected,
-            validation: led.validation.clone().filter(|_| !led.is_internal),
+            validation: { led.validation.clone() }
+                .filter(|topic| !led.is_internal && !passes_at_once(topic, &item.records)),
             lane: Rc::clone(&led.lane),
             line: Rc::clone(&led.line),
         })

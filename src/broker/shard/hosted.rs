@@ -183,6 +183,7 @@ impl Shard {
         self.image.borrow_mut().absorb(delta);
         self.cluster.departures.learn(&delta.changes);
         self.moves.learn(delta);
+        self.quotas.absorb(delta);
         for topic in &deleted {
             let events = self.drop_topic(topic);
             self.tell_observers(&topic.name, &events);

@@ -12,6 +12,7 @@
 //! | how a replica gets to another core | `core_moves` |
 //! | what other nodes are asked | [`remote`] |
 //! | which ACLs there are | `rights` |
+//! | what tenants and clients may spend | `quotas` |
 //! | who waits for a commit or for records | `waiters` |
 //! | what a core does in the background | `upkeep` |
 //! | how long work lets other clients through | `long_work` |
@@ -30,6 +31,7 @@ mod lease;
 mod lifecycle;
 mod long_work;
 mod producers;
+pub(crate) mod quotas;
 mod refused;
 pub mod remote;
 pub mod remote_asks;
@@ -37,6 +39,7 @@ pub mod replicas;
 mod rights;
 mod roles;
 mod scans;
+mod tenant_header;
 mod upkeep;
 mod validation;
 mod verify;
@@ -89,6 +92,7 @@ pub struct Shard {
     mesh: Mesh<AnyAsk, AnyAnswer>,
     image: RefCell<NodeView>,
     rights: Rc<Rights>,
+    quotas: quotas::CoreQuotas,
     lanes: Lanes,
     partitions: Partitions,
     cluster: Cluster,
@@ -189,6 +193,7 @@ impl Shard {
         let shard = Rc::new(Shard {
             mesh,
             rights: Rc::new(Rights::of(&image)),
+            quotas: quotas::CoreQuotas::default(),
             image: RefCell::new(image),
             lanes,
             partitions: Partitions::default(),

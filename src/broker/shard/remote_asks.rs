@@ -1,5 +1,6 @@
 //! Asks to cores of other nodes, with a derived encoding. CONTRIBUTING.md has the steps to add one.
 
+mod tenant_connections;
 #[cfg(test)]
 pub mod tests;
 
@@ -8,6 +9,7 @@ use std::rc::Rc;
 use streambus_metadata::derived::{Derived, Numbered};
 
 use super::Shard;
+use super::quotas::messages;
 use super::remote::RemoteCore;
 
 /// A message to a core of another node, which answers it.
@@ -82,6 +84,8 @@ macro_rules! remote_asks {
 // A line has the ask's number between nodes, and the first cluster version that sends it. A number
 // is never used again.
 remote_asks! {
+    50 => tenant_connections::CountNodeConnections since 2;
+    60 => messages::ExchangeQuotas since 2;
     #[cfg(test)]
     65_535 => tests::CountPartitions since 2;
 }

@@ -1,9 +1,12 @@
-//! The ACLs as a core looks them up, and who waits for them or for users to change.
+//! The ACLs as a core looks them up, and who waits for them, for users or for tenants to change.
 
 use std::cell::{Ref, RefCell};
 
-use streambus_metadata::tables::{AclExists, User};
+use rustc_hash::FxHashMap;
+use streambus_metadata::tables::{AclExists, Tenant, User};
 use streambus_metadata::{Delta, Image};
+use streambus_proto::acl::Acl;
+use streambus_proto::tenant::{marked_prefix, split_marked};
 use streambus_rules::access::AclIndex;
 use streambus_shards::sync::Notify;
 
@@ -11,8 +14,13 @@ use streambus_shards::sync::Notify;
 #[derive(Default)]
 pub struct Rights {
     acls: RefCell<AclIndex>,
+    /// Those of tenants, by the prefix of their stored names.
+    tenant_acls: RefCell<FxHashMap<Box<str>, AclIndex>>,
+    /// The connections of clients to this core, for each tenant that has any.
+    connections: RefCell<FxHashMap<Box<str>, u64>>,
     acls_changed: Notify,
     credential_left: Notify,
+    tenant_left: Notify,
 }
 
 impl std::fmt::Debug for Rights {
@@ -24,9 +32,9 @@ impl std::fmt::Debug for Rights {
 impl Rights {
     /// Those of an image.
     pub fn of(image: &Image) -> Rights {
-        let mut rights = Rights::default();
+        let rights = Rights::default();
         for acl in image.table::<AclExists>().keys() {
-            rights.acls.get_mut().insert(acl);
+            rights.edit(acl, AclIndex::insert);
         }
         rights
     }
@@ -41,10 +49,25 @@ impl Rights {
                 image.table::<AclExists>().contains_key(&edit.key),
                 &edit.record,
             ) {
-                (false, Some(AclExists)) => self.acls.borrow_mut().insert(&edit.key),
-                (true, None) => self.acls.borrow_mut().remove(&edit.key),
+                (false, Some(AclExists)) => self.edit(&edit.key, AclIndex::insert),
+                (true, None) => self.edit(&edit.key, AclIndex::remove),
                 _ => {}
             }
+        }
+        for edit in delta.edits::<Tenant>() {
+            let Some(before) = image.tenant(&edit.key) else {
+                continue;
+            };
+            let after = edit.record.as_ref();
+            let after = after.filter(|after| after.created == before.created);
+            if after.is_none() {
+                let prefix = marked_prefix(&edit.key, before.created);
+                self.tenant_acls.borrow_mut().remove(prefix.as_str());
+            }
+            if after.is_none_or(|after| after.status != before.status) {
+                self.tenant_left.notify_all();
+            }
+            has_changed |= after.is_some_and(|after| after.admins != before.admins);
         }
         if has_changed {
             self.acls_changed.notify_all();
@@ -60,7 +83,44 @@ impl Rights {
         }
     }
 
-    /// The ACLs. They must not be held across an `.await`.
+    /// Changes the index of an ACL's tenant.
+    fn edit(&self, stored: &Acl, edit: fn(&mut AclIndex, &Acl)) {
+        let Some((_, principal)) = split_marked(&stored.principal) else {
+            return edit(&mut self.acls.borrow_mut(), stored);
+        };
+        let prefix = &stored.principal[..stored.principal.len() - principal.len()];
+        let own = Acl {
+            principal: principal.to_owned(),
+            ..stored.clone()
+        };
+        let mut indexes = self.tenant_acls.borrow_mut();
+        edit(indexes.entry(prefix.into()).or_default(), &own);
+    }
+
+    /// The ACLs of the tenant with this prefix. They must not be held across an `.await`.
+    pub fn acls_of(&self, prefix: &str) -> Option<Ref<'_, AclIndex>> {
+        Ref::filter_map(self.tenant_acls.borrow(), |all| all.get(prefix)).ok()
+    }
+
+    /// Counts a connection of a tenant that opens (1) or closes (-1).
+    pub fn count_connection(&self, tenant: &str, change: i64) {
+        let mut all = self.connections.borrow_mut();
+        let (id, count) = all.remove_entry(tenant).unwrap_or((tenant.into(), 0));
+        let count = count.saturating_add_signed(change);
+        all.extend((count > 0).then_some((id, count)));
+    }
+
+    /// The connections of a tenant's clients to this core.
+    pub fn connections_of(&self, tenant: &str) -> u64 {
+        self.connections.borrow().get(tenant).copied().unwrap_or(0)
+    }
+
+    /// Waits until a tenant is deleted or changes its status after this call.
+    pub fn tenant_left(&self) -> impl Future<Output = ()> {
+        self.tenant_left.notified()
+    }
+
+    /// The ACLs of the default tenant. They must not be held across an `.await`.
     pub fn acls(&self) -> Ref<'_, AclIndex> {
         self.acls.borrow()
     }

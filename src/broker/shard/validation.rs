@@ -17,6 +17,7 @@ use super::asks::{AppendItem, AppendRefusal};
 use super::contents::{NAMED_RECORDS_MAX, unsound};
 use super::inspect::SHORT_BYTES_MAX;
 use super::scans::Scan;
+use super::tenant_header::TenantHeaderCheck;
 use super::{LongWork, Shard};
 
 /// The work between two yields, in the validator's units: about 100 µs.
@@ -40,15 +41,24 @@ impl Shard {
         topic: Rc<TopicValidation>,
         lane: &Lane,
     ) -> Result<(), AppendRefusal> {
-        let validator = self
-            .validator
-            .get()
-            .ok_or_else(|| later("this node has no registry"))?;
+        let schemas = || {
+            let validator = self.validator.get();
+            let validator = validator.ok_or_else(|| later("this node has no registry"))?;
+            Ok::<_, AppendRefusal>(Rc::clone(validator).begin(Rc::clone(&topic)))
+        };
+        let validator: Rc<dyn BatchValidator> = match topic.tenant() {
+            None => schemas()?,
+            Some(tenant) => Rc::new(TenantHeaderCheck {
+                tenant: tenant.to_owned(),
+                schemas: topic.has_schemas().then(schemas).transpose()?,
+            }),
+        };
         let (batch, _) = BatchView::split_first(&item.records).map_err(|error| unsound(&error))?;
         let pass = ValidationPass {
             is_compressed: batch.codec() != Ok(Codec::None),
             batch,
-            validator: Rc::clone(validator).begin(topic),
+            validator,
+            has_schemas: topic.has_schemas(),
         };
         loop {
             let (outcome, turn) = self.lanes.scans.scan(item.connection, &pass, lane).await?;
@@ -76,6 +86,7 @@ fn later(why: &str) -> AppendRefusal {
 struct ValidationPass<'a> {
     batch: BatchView<'a>,
     is_compressed: bool,
+    has_schemas: bool,
     validator: Rc<dyn BatchValidator>,
 }
 
@@ -181,10 +192,15 @@ impl ValidationPass<'_> {
         let first = faults
             .first()
             .map(|(index, why)| format!("; record {index}: {why}"));
+        let check = if self.has_schemas {
+            "the topic's schema validation"
+        } else {
+            "the check of their tenant"
+        };
         AppendRefusal {
             code: ErrorCode::InvalidRecord,
             message: format!(
-                "{bound}{} of the batch's {} records fail the topic's schema validation, so none was appended{}",
+                "{bound}{} of the batch's {} records fail {check}, so none was appended{}",
                 faults.len(),
                 self.batch.record_count(),
                 first.unwrap_or_default()

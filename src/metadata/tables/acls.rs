@@ -74,6 +74,7 @@ impl Decide for CreateAcls {
             );
             return Err(Refusal::new(ErrorCode::PolicyViolation, message));
         }
+        super::tenants::check_new_acls(image, new.iter().copied())?;
         let put = |acl: &Acl| Change::put(acl.clone(), AclExists);
         Ok(new.into_iter().map(put).collect())
     }

@@ -79,6 +79,9 @@ impl Decide for AlterUser {
                 format!("the cluster has {USERS_MAX} users, which is its limit; delete some");
             return Err(Refusal::new(ErrorCode::PolicyViolation, message));
         }
+        if before.is_none() && !self.set.is_empty() {
+            super::tenants::check_new_user(image, &self.name)?;
+        }
         let mut credentials = before.unwrap_or_default();
         let has = |mechanism: &i8| credentials.iter().any(|one| one.mechanism == *mechanism);
         if !self.deleted.iter().all(has) {

@@ -16,6 +16,7 @@
 
 mod admin;
 pub mod assign;
+mod census;
 mod classic;
 mod consumer;
 mod group;
@@ -323,6 +324,11 @@ impl Groups {
         let is_full = self.memory.core_bytes() >= BYTES_MAX;
         let entry = self.by_id.get_mut(id)?;
         self.consumer_members -= entry.group.consumer_members();
+        let of_tenant = context.topics.of_group(id);
+        let context = &Context {
+            topics: of_tenant.as_deref().unwrap_or(context.topics),
+            ..*context
+        };
         let mut outcome = Outcome::default();
         let mut turn = Turn {
             id,

@@ -16,6 +16,11 @@ pub trait Topics {
     /// The names after this one, sorted.
     fn names_after<'a>(&'a self, name: &str) -> Box<dyn Iterator<Item = &'a str> + 'a>;
 
+    /// The topics that a group sees instead of these, if it belongs to a tenant.
+    fn of_group<'a>(&'a self, _group: &'a str) -> Option<Box<dyn Topics + 'a>> {
+        None
+    }
+
     /// Calls `each` with the known racks of a partition's replicas.
     fn racks(&self, _topic: TopicId, _partition: u32, _each: &mut dyn FnMut(&str)) {}
 }

@@ -103,7 +103,7 @@ fn resource_types(api: &Api) -> &'static [i64] {
 }
 
 /// The table of an API.
-fn api(key: i16) -> Api {
+pub(crate) fn api(key: i16) -> Api {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("proto/tables");
     let files = std::fs::read_dir(folder).unwrap();
     let paths = files.map(|file| file.unwrap().path());

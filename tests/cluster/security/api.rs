@@ -18,7 +18,7 @@ fn allow(operation: &str, topic: &str) -> Value {
 }
 
 /// Each route of the document, with names that exist and the parameters that it requires.
-fn routes(http: &Http) -> Vec<String> {
+pub(super) fn routes(http: &Http) -> Vec<String> {
     let (document, mut all) = (http.get("/openapi.json"), Vec::new());
     for (path, methods) in document["paths"].as_object().unwrap() {
         let parts = path
@@ -43,7 +43,7 @@ fn routes(http: &Http) -> Vec<String> {
 }
 
 /// A valid body for a route.
-fn body(line: &str) -> Value {
+pub(super) fn body(line: &str) -> Value {
     match line {
         "POST /topics" => json!({"name": "new"}),
         "PATCH /topics/t" => json!({"partitions": 9}),
@@ -54,6 +54,7 @@ fn body(line: &str) -> Value {
         "POST /hanging-transactions/abort" => {
             json!({"topic": "t", "partition": 0, "producer_id": 1})
         }
+        "POST /tenants" | "PUT /tenants/t" => json!({"id": "t"}),
         "PUT /users/t" => json!({"password": "p"}),
         "POST /acls" => json!({"acls": [allow("all", "t")]}),
         "PUT /log-level" => json!({"level": "info"}),

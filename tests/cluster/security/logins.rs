@@ -12,6 +12,14 @@ use super::*;
 
 /// Writes `keys.json`. Returns what makes a token for the admin that lasts this many seconds.
 pub(super) fn issuer(site: &Site) -> impl Fn(i64) -> String + Clone + Send + Sync + use<> {
+    issuer_for(site, "admin")
+}
+
+/// As [`issuer`], with tokens for this user.
+pub(super) fn issuer_for(
+    site: &Site,
+    user: &'static str,
+) -> impl Fn(i64) -> String + Clone + Send + Sync + use<> {
     let key = streambus_auth::tls::private_key(&fs::read(site.path("ca.key")).unwrap()).unwrap();
     let key = EncodingKey::from_ec_der(key.secret_der());
     let keys = json!({"keys": [Jwk::from_encoding_key(&key, Algorithm::ES256).unwrap()]});
@@ -22,8 +30,7 @@ pub(super) fn issuer(site: &Site) -> impl Fn(i64) -> String + Clone + Send + Syn
             .unwrap()
             .as_secs()
             .cast_signed();
-        let claims =
-            json!({"iss": "i", "aud": "a", "sub": "admin", "iat": now, "exp": now + seconds});
+        let claims = json!({"iss": "i", "aud": "a", "sub": user, "iat": now, "exp": now + seconds});
         jsonwebtoken::encode(&Header::new(Algorithm::ES256), &claims, &key).unwrap()
     }
 }

@@ -324,7 +324,13 @@ fn a_byte_rate_holds_wherever_the_load_goes() {
 #[test]
 fn each_other_rate_holds() {
     with_tenant(async |tenancy| {
-        let (all, batch) = ([0, 1, 2, 3, 4, 5], batch(1_000, None));
+        let (all, batch) = ([1, 2, 3, 4, 5], batch(1_000, None));
+        // A connection that has last seen a higher quota must not bring it back.
+        tenancy
+            .alter(false, &[("records_per_second", 1 << 30)])
+            .await;
+        let idle = tenancy.client();
+        produce(&idle, 0, &batch).await.unwrap();
         for (quota, limit) in [("records_per_second", 300), ("requests_per_second", 30)] {
             tenancy.alter(false, &[(quota, limit)]).await;
             assert_near(

@@ -14,6 +14,8 @@ use streambus_client::blocking::Client;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::in_process::{Caller, ProofType};
 use streambus_proto::messages::CheckLoginRequest;
+use streambus_proto::principal::Principal;
+use streambus_proto::tenant::split;
 use streambus_settings::security::USER_BYTES_MAX;
 
 use crate::ApiError;
@@ -83,6 +85,10 @@ impl Proof {
         if answer.error_code == ErrorCode::SaslAuthenticationFailed.code() {
             return Ok(None);
         }
+        if answer.error_code == ErrorCode::PolicyViolation.code() {
+            let message = "the user's tenant is suspended; ask the cluster's operator";
+            return Err(ApiError::forbidden(message));
+        }
         check_code("login", answer.error_code, None)?;
         let lifetime = u64::try_from(answer.lifetime_ms)
             .ok()
@@ -90,6 +96,7 @@ impl Proof {
         let of_token = lifetime.filter(|_| self.kind == ProofType::Token);
         Ok(Some(Login {
             user: answer.user.into_owned(),
+            tenant: answer.tenant.map(String::from),
             salt: answer.salt.into_owned(),
             expires: of_token.and_then(|left| began.checked_add(left)),
             until: began + lifetime.unwrap_or(REMEMBERED_FOR).min(REMEMBERED_FOR),
@@ -100,7 +107,9 @@ impl Proof {
 /// A login that has succeeded. It is in the request's extensions, for calls that last.
 #[derive(Clone)]
 pub(crate) struct Login {
+    /// The whole name, with `ID/` in front for the user of a tenant.
     pub(super) user: String,
+    tenant: Option<String>,
     /// The salt of a stored password, or empty. Each call checks it, so a user who was deleted or
     /// got a new password is refused at once.
     salt: Vec<u8>,
@@ -111,6 +120,12 @@ pub(crate) struct Login {
 }
 
 impl Login {
+    /// Its user, within the user's tenant.
+    pub(crate) fn principal(&self) -> Principal {
+        let named = split(&self.user).filter(|_| self.tenant.is_some());
+        Principal::user(named.map_or(&self.user, |(_, own)| own)).within(self.tenant.as_deref())
+    }
+
     /// Whether its token is still valid, or its user still has that password.
     pub(crate) fn holds(&self, client: &mut Client) -> Result<bool, ApiError> {
         if self.salt.is_empty() {

@@ -36,6 +36,8 @@ pub(super) fn routes() -> Routes {
 #[derive(Serialize, ToSchema)]
 struct Identity {
     user: String,
+    /// The id of the user's tenant. Null for the default tenant.
+    tenant: Option<String>,
     /// Whether the caller has not logged in.
     anonymous: bool,
     /// Whether the caller may alter the cluster.
@@ -53,7 +55,8 @@ async fn whoami(session: Session) -> Response {
         Ok(Identity {
             user: session.caller.principal.name().to_owned(),
             anonymous: session.caller.principal == Principal::anonymous(),
-            admin: Right::ADMIN.is_held(client)?,
+            tenant: session.caller.principal.tenant().map(str::to_owned),
+            admin: session.caller.principal.tenant().is_none() && Right::ADMIN.is_held(client)?,
             may_change: session.api.gate.lets_change(&session.caller),
             node: rights::this_node(client)?,
         })

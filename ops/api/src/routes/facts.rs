@@ -21,7 +21,8 @@ const TOPIC_BYTES_MAX: usize = 249;
 /// Refuses a name that the broker would not even read.
 pub(crate) fn check_topic_name(name: &str) -> Result<(), ApiError> {
     let message = "the name of a topic has 249 characters at most";
-    (name.len() <= TOPIC_BYTES_MAX)
+    let own = streambus_proto::tenant::split(name).map_or(name, |(_, own)| own);
+    (own.len() <= TOPIC_BYTES_MAX)
         .then_some(())
         .ok_or_else(|| ApiError::bad_request(message))
 }

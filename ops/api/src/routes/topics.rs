@@ -165,7 +165,9 @@ struct TopicDetails {
 #[utoipa::path(get, path = "/topics/{topic}", tag = "topics", responses((status = 200, body = TopicDetails)))]
 async fn get_topic(session: Session, Names(name): Names<String>) -> Response {
     let work = move |client: &mut Client, session: &Session| {
-        let job = session.api.jobs.state(&JobName::Resize(name.clone()));
+        // Only topics of the default tenant have such jobs.
+        let is_default = session.caller.principal.tenant().is_none();
+        let job = is_default.then(|| session.api.jobs.state(&JobName::Resize(name.clone())));
         let topic = facts::topic(client, &name)?;
         let partitions = facts::partitions(&topic);
         let [starts, ends] = [OffsetSpec::Earliest, OffsetSpec::Latest]
@@ -189,8 +191,8 @@ async fn get_topic(session: Session, Names(name): Names<String>) -> Response {
             records: counts.sum::<Option<i64>>().map(Int64),
             settings,
             wanted_replication_factor: wanted,
-            resizing: job.running,
-            resize_error: job.error,
+            resizing: job.as_ref().is_some_and(|job| job.running),
+            resize_error: job.and_then(|job| job.error),
         })
     };
     session.run(work).await
@@ -334,6 +336,10 @@ fn new_factor(
     };
     if is_so {
         return Ok(None);
+    }
+    if session.caller.principal.tenant().is_some() {
+        let message = "only the cluster's operator moves replicas; ask for that";
+        return Err(ApiError::forbidden(message));
     }
     Right::ADMIN.require(client)?;
     if session

@@ -12,7 +12,7 @@ use streambus_proto::error_code::ErrorCode;
 use super::maintenance::set_maintenance;
 use crate::{
     CliError,
-    connect::{connect, local_broker},
+    connect::{connect_to_all, local_broker},
     node::Node,
     output::count,
     reassign::{Watcher, carry_out, printing},
@@ -50,7 +50,7 @@ pub(super) struct Remove {
 
 impl Remove {
     pub(super) fn run(&self) -> Result<(), CliError> {
-        let mut client = connect(&self.bootstrap)?;
+        let mut client = connect_to_all(&self.bootstrap)?;
         let node = Node::find(&mut client, self.node)?;
         let began = Instant::now();
         let mut may_be_gone = false;
@@ -79,7 +79,7 @@ impl Remove {
 
 impl Decommission {
     pub(super) fn run(&self) -> Result<(), CliError> {
-        let mut client = connect(&self.bootstrap)?;
+        let mut client = connect_to_all(&self.bootstrap)?;
         let node = Node::find(&mut client, self.node)?;
         // Change nothing unless every partition finds a place.
         plan_decommission(&mut client, &node)?;

@@ -8,7 +8,7 @@ use streambus_client::{blocking::Client, router::Topic};
 
 use crate::{
     CliError, Format,
-    connect::{connect, local_broker},
+    connect::{connect_to_all, local_broker},
     node::{Node, known_topics},
     output::{count, print},
     shortfall::Shortfalls,
@@ -66,7 +66,9 @@ impl Health {
 
     /// Asks the cluster. Keeps the client for the next call, unless it failed.
     fn look(&self, kept: &mut Option<Client>) -> Result<HealthReport, CliError> {
-        let mut client = kept.take().map_or_else(|| connect(&self.bootstrap), Ok)?;
+        let mut client = kept
+            .take()
+            .map_or_else(|| connect_to_all(&self.bootstrap), Ok)?;
         let (mut report, topics) = HealthReport::with_topics(&mut client)?;
         report.shortfalls = Shortfalls::of(&mut client, &topics)?;
         *kept = Some(client);

@@ -10,7 +10,7 @@ use streambus_client::blocking::{Client, ConfigChange, ConfigOperation, ConfigRe
 
 use crate::{
     CliError,
-    connect::{connect, local_broker},
+    connect::{connect_to_all, local_broker},
     node::{MAINTENANCE, Node},
     output::count,
 };
@@ -45,7 +45,7 @@ pub(super) struct Recommission {
 
 impl Maintenance {
     pub(super) fn run(&self) -> Result<(), CliError> {
-        let mut client = connect(&self.bootstrap)?;
+        let mut client = connect_to_all(&self.bootstrap)?;
         let (number, node) = (self.node, Node::find(&mut client, self.node)?);
         set_maintenance(&mut client, &node, true)?;
         let began = Instant::now();
@@ -75,7 +75,7 @@ impl Maintenance {
 
 impl Recommission {
     pub(super) fn run(&self) -> Result<(), CliError> {
-        let mut client = connect(&self.bootstrap)?;
+        let mut client = connect_to_all(&self.bootstrap)?;
         let node = Node::find(&mut client, self.node)?;
         set_maintenance(&mut client, &node, false)?;
         eprintln!(

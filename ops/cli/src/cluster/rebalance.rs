@@ -13,7 +13,7 @@ use streambus_rules::rebalance::{ClusterLayout, Load};
 
 use crate::{
     CliError, Format,
-    connect::{connect, local_broker},
+    connect::{connect_to_all, local_broker},
     output::{count, print, table},
     partition::ids,
     reassign::{Watcher, carry_out, printing},
@@ -37,7 +37,7 @@ pub(super) struct Rebalance {
 
 impl Rebalance {
     pub(super) fn run(&self) -> Result<(), CliError> {
-        let mut client = connect(&self.bootstrap)?;
+        let mut client = connect_to_all(&self.bootstrap)?;
         if !self.dry_run {
             // A plan can't use partitions that move. Those that need a dead node may never arrive.
             carry_out(&mut client, &mut printing(), |survey| {

@@ -28,6 +28,9 @@ pub(super) struct ListTopics {
     /// show the broker's own topics too
     #[argh(switch, short = 'i')]
     internal: bool,
+    /// for operators: show the topics of all tenants too, as ID/NAME
+    #[argh(switch)]
+    all_tenants: bool,
     /// text or json
     #[argh(option, default = "Format::Text")]
     format: Format,
@@ -38,6 +41,11 @@ pub(super) struct ListTopics {
 
 impl ListTopics {
     pub(super) fn run(&self) -> Result<(), CliError> {
+        let connect = if self.all_tenants {
+            crate::connect::connect_to_all
+        } else {
+            connect
+        };
         let mut topics = connect(&self.bootstrap)?.list_topics()?;
         topics.retain(|topic| self.internal || !topic.is_internal);
         print(&listed(&topics, self.format))

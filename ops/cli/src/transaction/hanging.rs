@@ -16,7 +16,7 @@ use streambus_proto::{error_code::ErrorCode, ids::ProducerId};
 
 use crate::{
     CliError, Format, as_called,
-    connect::{connect, find_topic, local_broker, no_partition},
+    connect::{connect_to_all, find_topic, local_broker, no_partition},
     output::{print, table},
     time::{Age, ago, duration},
 };
@@ -45,7 +45,7 @@ pub(super) struct FindHanging {
 
 impl FindHanging {
     pub(super) fn run(&self) -> Result<(), CliError> {
-        let mut client = connect(&self.bootstrap)?;
+        let mut client = connect_to_all(&self.bootstrap)?;
         let topics = if self.topics.is_empty() {
             client.metadata(None)?.topics
         } else {
@@ -195,7 +195,7 @@ pub(super) struct Abort {
 
 impl Abort {
     pub(super) fn run(&self) -> Result<(), CliError> {
-        let mut client = connect(&self.bootstrap)?;
+        let mut client = connect_to_all(&self.bootstrap)?;
         let topic = find_topic(&mut client, &self.topic)?;
         if !topic.partitions.contains_key(&self.partition) {
             let count = topic.partitions.len();

@@ -194,6 +194,9 @@ fn authorize(
     let resource = match resource_type {
         TOPIC => ResourceName::Topic(name),
         GROUP => ResourceName::Group(name),
+        BROKER | BROKER_LOGGER | CLIENT_METRICS if call.conn.tenant.is_some() => {
+            return Err(call.not_for_tenants());
+        }
         BROKER | BROKER_LOGGER | CLIENT_METRICS => ResourceName::Cluster,
         other => return Err(unexpected_type(other)),
     };
@@ -613,9 +616,9 @@ pub(crate) async fn list_config_resources(
     for resource_type in ALL.into_iter().filter(|known| asked.contains(known)) {
         let names: Vec<Rc<str>> = match resource_type {
             TOPIC => { call.topics().into_iter() }
-                .map(|topic| Rc::clone(&topic.name))
+                .map(|topic| call.name_of(&topic).into())
                 .collect(),
-            BROKER | BROKER_LOGGER => call
+            BROKER | BROKER_LOGGER if call.conn.tenant.is_none() => call
                 .routing(|routing| routing.brokers())
                 .iter()
                 .map(|broker| broker.id.0.to_string().into())

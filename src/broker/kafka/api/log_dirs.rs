@@ -18,7 +18,6 @@ use crate::kafka::access::Operation;
 use crate::kafka::call::Call;
 use crate::kafka::close_reason::CloseReason;
 use crate::kafka::request_memory::Steps;
-use streambus_metadata::Topic;
 
 /// The memory for a partition: its size, its struct in the response, and the encoded struct.
 const PARTITION_BYTES: usize = 80;
@@ -66,7 +65,10 @@ pub(crate) async fn describe_log_dirs(
     let asked = asked(request).await;
     let room = ResponseRoom::new(call);
     let dirs = [data_dir(call, &room).await?];
-    let find = |id| call.resolve(Operation::Describe, id).ok();
+    let find = |id| {
+        let topic = call.resolve(Operation::Describe, id).ok()?;
+        Some(call.name_of(&topic).into())
+    };
     describe(call.version, find, &asked, &dirs).await
 }
 
@@ -81,8 +83,13 @@ async fn data_dir(call: &Call, room: &ResponseRoom<'_>) -> Result<LogDir, CloseR
                 .map(|size| (size.key.topic, size.key.index, size.size_bytes)),
         );
     }
-    let path = call.config().data.dir.clone();
-    let space = disk::space(Path::new(&path));
+    let mut path = call.config().data.dir.clone();
+    let space = disk::space(Path::new(&path)).ok();
+    // The disk is the cluster's, and its use tells of the other tenants.
+    let space = space.filter(|_| call.conn.tenant.is_none());
+    if call.conn.tenant.is_some() {
+        "/".clone_into(&mut path);
+    }
     let (total_bytes, usable_bytes) = space.unwrap_or((0, 0));
     Ok(LogDir {
         path,
@@ -94,7 +101,7 @@ async fn data_dir(call: &Call, room: &ResponseRoom<'_>) -> Result<LogDir, CloseR
 
 async fn describe(
     version: i16,
-    find: impl Fn(TopicId) -> Option<Rc<Topic>>,
+    find: impl Fn(TopicId) -> Option<Rc<str>>,
     asked: &PartitionFilter,
     dirs: &[LogDir],
 ) -> Result<DescribeLogDirsResponse<'static>, CloseReason> {
@@ -115,8 +122,8 @@ async fn describe(
             let Some(topic) = find(*id) else {
                 continue;
             };
-            if is_asked(&topic.name, *index) {
-                let partitions = topics.entry(Rc::clone(&topic.name)).or_default();
+            if is_asked(&topic, *index) {
+                let partitions = topics.entry(topic).or_default();
                 partitions.push(DescribeLogDirsPartition {
                     partition_index: *index,
                     partition_size: signed(*size_bytes),
@@ -173,7 +180,7 @@ mod tests {
             ],
         };
         let answer = answered(async {
-            let find = |id| image.topic_by_id(id).cloned();
+            let find = |id| Some(Rc::clone(&image.topic_by_id(id)?.name));
             describe(4, find, &asked(request).await, &[dir]).await
         });
         let result = answer.results.iter().next().expect("one directory");

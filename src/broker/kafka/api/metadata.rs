@@ -238,7 +238,7 @@ async fn describe_topic(
     let encoding = (call.version, MetadataResponse::FLEXIBLE_FROM);
     Ok(MetadataResponseTopic {
         partitions: Steps::default().array(encoding, partitions).await?,
-        name: Some(topic.name.to_string().into()),
+        name: Some(call.name_of(topic).to_owned().into()),
         topic_id: topic.id,
         is_internal: topic.is_internal(),
         ..MetadataResponseTopic::default()

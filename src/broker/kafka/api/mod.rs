@@ -29,6 +29,7 @@ mod response_room;
 mod sasl;
 mod services;
 pub(super) mod table;
+mod tenants;
 #[cfg(test)]
 pub(super) mod test_host;
 mod together;

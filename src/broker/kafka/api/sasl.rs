@@ -79,7 +79,17 @@ pub(crate) async fn sasl_authenticate<'a>(
             .refuse(request, ErrorCode::IllegalSaslState, NO_SASL)
             .await;
     };
-    let (reply, lifetime_ms) = match call.authenticate(session, &request.auth_bytes).await {
+    let is_first_login = session.login.borrow().is_none();
+    let reply = call.authenticate(session, &request.auth_bytes).await;
+    if is_first_login && let Err(message) = call.check_connection_quota(session).await {
+        // After the code of a failed login, clients would not try again.
+        return Ok(SaslAuthenticateResponse {
+            error_code: ErrorCode::PolicyViolation.into(),
+            error_message: Some(message.into()),
+            ..SaslAuthenticateResponse::default()
+        });
+    }
+    let (reply, lifetime_ms) = match reply {
         Some(SaslReply::Challenge(reply)) => (reply, 0),
         Some(SaslReply::Welcome(reply, lifetime_ms)) => (reply, lifetime_ms),
         Some(SaslReply::Refused(mechanism)) => {

@@ -19,7 +19,7 @@ use crate::kafka::access::Needs::{
     self, Cluster, ClusterEither, Login, Nothing, Resources, ResourcesOr,
 };
 use crate::kafka::access::Operation::{
-    Alter, ClusterAction, Create, Delete, Describe, DescribeConfigs,
+    Alter, AlterConfigs, ClusterAction, Create, Delete, Describe, DescribeConfigs,
 };
 use crate::kafka::answer::ResponseFuture;
 use crate::kafka::call::{Body, Call};
@@ -92,10 +92,10 @@ macro_rules! table {
                     Steps::default().take(entries).await;
                     if let Err(code) = call.gate($needs) {
                         let refused = Box::pin(call.refuse(&request, code, None)).await?;
-                        return Ok(reply_to.with(&refused)?);
+                        return Ok(reply_to.with(&call.throttled(refused))?);
                     }
                     let response = $handler(&call, &request).await?;
-                    Ok(reply_to.with(&response)?)
+                    Ok(reply_to.with(&call.throttled(response))?)
                 })
             }))?,
         }),*]
@@ -149,6 +149,7 @@ pub(crate) const TABLE: &[Row] = table! {
     ListPartitionReassignments   0-0   STRUCTS  [Cluster(Describe)]           InTurn replicas::list_partition_reassignments;
     OffsetDelete                 0-0   STRUCTS  [Resources]                   InTurn group_offsets::offset_delete;
     DescribeClientQuotas         0-1   STRUCTS  [Cluster(DescribeConfigs)]    InTurn quotas::describe_client_quotas;
+    AlterClientQuotas            0-1   STRUCTS  [Cluster(AlterConfigs)]       InTurn quotas::alter_client_quotas;
     DescribeUserScramCredentials 0-0   NAMED    [Cluster(Describe)]           InTurn users::describe_users;
     AlterUserScramCredentials    0-0   STRUCTS  [Cluster(Alter)]              InTurn users::alter_users;
     DescribeQuorum               0-2   STRUCTS  [Cluster(Describe)]           InTurn quorum::describe_quorum;
@@ -171,6 +172,10 @@ pub(crate) const TABLE: &[Row] = table! {
     CatchUp                      0-0   STRUCTS  [Cluster(Describe)]           InTurn registry::catch_up;
     AuthorizeSubjects            0-0   NAMED    [Login]                       InTurn registry::authorize_subjects;
     LogSubjectChange             0-0   STRUCTS  [Login]                       InTurn registry::log_subject_change;
+    DescribeTenants              0-0   STRUCTS  [Cluster(Describe)]           InTurn super::tenants::describe_tenants;
+    AlterTenant                  0-0   STRUCTS  [Cluster(Alter)]              InTurn super::tenants::alter_tenant;
+    DeleteTenant                 0-0   STRUCTS  [Cluster(Alter)]              InTurn super::tenants::delete_tenant;
+    DescribeTenantUse            0-0   STRUCTS  [Cluster(Describe)]           InTurn quotas::describe_tenant_use;
 };
 
 /// The rows as `ApiVersions` lists them for a client library. Others than ours do not see our own

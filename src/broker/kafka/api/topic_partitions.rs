@@ -82,7 +82,9 @@ fn describe<H: Host>(
         }
     };
     if names.is_empty() {
-        call.visit_topics(&first_topic, |topic| page.topic(topic, skip(&topic.name)));
+        call.visit_topics(&first_topic, |topic| {
+            page.topic(topic, skip(call.name_of(topic)))
+        });
     } else {
         for name in names.range(first_topic.clone()..) {
             let more = match call.resolve(Operation::Describe, name.as_str()) {
@@ -114,8 +116,9 @@ struct Page<'a, H> {
 impl<H: Host> Page<'_, H> {
     /// Adds a topic's partitions, starting at `first`. Returns `false` once the page is full.
     fn topic(&mut self, topic: &Topic, first: usize) -> bool {
+        let name = self.call.name_of(topic);
         if self.room == 0 {
-            return self.full(&topic.name, first);
+            return self.full(name, first);
         }
         let places = topic
             .partitions
@@ -150,16 +153,14 @@ impl<H: Host> Page<'_, H> {
         let end = first + partitions.len();
         self.room -= partitions.len();
         self.topics.push(DescribeTopicPartitionsResponseTopic {
-            name: Some(topic.name.to_string().into()),
+            name: Some(name.to_owned().into()),
             topic_id: topic.id,
             is_internal: topic.is_internal(),
             partitions: partitions.into(),
-            topic_authorized_operations: self
-                .call
-                .authorized_operations(ResourceName::Topic(&topic.name)),
+            topic_authorized_operations: self.call.authorized_operations(ResourceName::Topic(name)),
             ..DescribeTopicPartitionsResponseTopic::default()
         });
-        end >= topic.partitions.len() || self.full(&topic.name, end)
+        end >= topic.partitions.len() || self.full(name, end)
     }
 
     fn refused(&mut self, name: &str, code: ErrorCode) -> bool {

@@ -240,7 +240,6 @@ fn created(
     with_configs: bool,
 ) -> CreatableTopicResult<'static> {
     let Some(Change::TopicCreated {
-        name,
         id,
         partitions,
         configs,
@@ -250,7 +249,10 @@ fn created(
         return result;
     };
     let topic_id = if validate_only { TopicId::ZERO } else { *id };
-    if !call.may(Operation::DescribeConfigs, ResourceName::Topic(name)) {
+    if !call.may(
+        Operation::DescribeConfigs,
+        ResourceName::Topic(&result.name),
+    ) {
         return CreatableTopicResult {
             topic_id,
             topic_config_error_code: ErrorCode::TopicAuthorizationFailed.into(),
@@ -402,7 +404,7 @@ async fn identified(
         let result = DeletableTopicResult {
             name: name
                 .clone()
-                .or_else(|| found.map(|topic| topic.name.to_string()))
+                .or_else(|| found.map(|topic| call.name_of(topic).to_owned()))
                 .map(Into::into),
             topic_id: if call.version >= 6 {
                 found.map_or(id, |topic| topic.id)

@@ -175,7 +175,8 @@ fn command_for(call: &Call<impl Host>, name: &str) -> Result<AlterUser, Refusal>
             format!("Username must have 1 to {USER_BYTES_MAX} bytes, and no control character");
         return Err(unacceptable(message));
     }
-    if ["*", "ANONYMOUS"].contains(&name) {
+    let own = streambus_proto::tenant::split(name).map_or(name, |(_, own)| own);
+    if ["", "*", "ANONYMOUS"].contains(&own) {
         let message = format!("in ACLs, User:{name} means other clients; choose another name");
         return Err(unacceptable(message));
     }

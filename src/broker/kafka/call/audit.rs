@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use rustc_hash::FxBuildHasher;
 use serde_json::{Value, json};
-use streambus_metadata::commands::{AlterUser, DerivedCommand};
+use streambus_metadata::commands::{AlterTenant, AlterUser, DerivedCommand};
 use streambus_metadata::{Alteration, Command, ConfigScope, Refusal};
 use streambus_proto::acl::Acl;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
+use streambus_proto::tenant::TenantStatus;
 use streambus_settings::table;
 use streambus_settings::value::Kind;
 use streambus_shards::now;
@@ -80,11 +81,14 @@ impl<H: Host> Call<H> {
         kind: &'static str,
         user: Option<&str>,
         is_admitted: bool,
-        fields: Value,
+        mut fields: Value,
     ) {
         let Some(audit) = &self.conn.audit else {
             return;
         };
+        if let Some(tenant) = &self.conn.tenant {
+            fields["tenant"] = tenant.id().into();
+        }
         let event = AuditEvent {
             time_ms: self.broker.now_ms(),
             kind,
@@ -181,7 +185,7 @@ impl<H: Host> Call<H> {
         let of_topic = |action, id: &TopicId, details| {
             let name = self
                 .broker
-                .image(|image| Some(image.topic_by_id(*id)?.name.to_string()));
+                .image(|image| Some(self.name_of(image.topic_by_id(*id)?).to_owned()));
             let name = name.unwrap_or_else(|| id.to_string());
             event(action, Topic(&name), details)
         };
@@ -235,6 +239,13 @@ impl<H: Host> Call<H> {
                 event("delete_acls", Cluster, sentences(&it.acls))
             }
             Command::Derived(DerivedCommand::AlterUser(command)) => user_altered(command),
+            Command::Derived(DerivedCommand::AlterTenant(command)) => tenant_altered(command),
+            Command::Derived(DerivedCommand::DeleteTenant(it)) => {
+                of_tenant("delete_tenant", &it.id, &json!({"force": it.force}))
+            }
+            Command::Derived(DerivedCommand::AlterClientQuota(it)) => {
+                event("alter_client_quotas", Cluster, super::quotas::audited(it))
+            }
             // Commands hide their secrets when they are printed.
             other => event(
                 "alter_cluster",
@@ -263,6 +274,32 @@ fn user_altered(it: &AlterUser) -> Value {
     let deleted: Vec<_> = it.deleted.iter().copied().map(name).collect();
     let details = json!({"set": set, "deleted": deleted});
     json!({"action": "alter_user", "resource_type": "user", "resource": it.name, "details": details})
+}
+
+fn of_tenant(action: &str, id: &str, details: &Value) -> Value {
+    json!({"action": action, "resource_type": "tenant", "resource": short(id), "details": details})
+}
+
+/// The values of the metadata are left out, because they may be anything.
+fn tenant_altered(it: &AlterTenant) -> Value {
+    let action = match it.status {
+        _ if it.is_new => "create_tenant",
+        Some(TenantStatus::Suspended) => "suspend_tenant",
+        Some(TenantStatus::Active) => "activate_tenant",
+        _ => "alter_tenant",
+    };
+    let quotas = it.quotas.iter();
+    let quotas: Value = quotas.map(|(name, value)| (short(name), *value)).collect();
+    let admins = it.admins.as_ref();
+    let keys = it.metadata.as_ref();
+    let details = json!({
+        "name": it.name.as_deref().map(short),
+        "status": it.status.map(TenantStatus::as_str),
+        "admins": admins.map(|all| all.iter().map(|one| short(one)).collect::<Vec<_>>()),
+        "metadata_keys": keys.map(|all| all.keys().map(|key| short(key)).collect::<Vec<_>>()),
+        "quotas": quotas,
+    });
+    of_tenant(action, &it.id, &details)
 }
 
 fn sentences(acls: &[Acl]) -> Value {

@@ -23,7 +23,8 @@ impl Call {
         }
         let address = address.parse().map_err(|_| ErrorCode::InvalidRequest)?;
         let (view, peer) = (self.conn.view.clone(), SocketAddr::new(address, 0));
-        let conn = self.broker.conn(view, peer, Principal::user(user));
+        let user = Principal::user(user).within(self.conn.principal.tenant());
+        let conn = self.broker.conn(view, peer, user);
         conn.set_client_id(Some(&self.conn.client_id()));
         let broker = Rc::clone(&self.broker);
         Ok(Call::new(broker, Rc::new(conn), self.version, self.memory))

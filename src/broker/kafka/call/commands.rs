@@ -13,7 +13,12 @@ impl<H: Host> Call<H> {
     pub(crate) async fn submit(&self, command: Command) -> Decision {
         self.authorize_command(&command)?;
         let change = self.begin_command(&command)?;
-        let decision = self.broker.submit(command).await;
+        let stored = self.stored_command(command);
+        let decision = match stored.and_then(|it| self.pay_mutations(&it).map(|()| it)) {
+            Ok(command) => self.broker.submit(command).await,
+            Err(refusal) => Err(refusal),
+        };
+        let decision = decision.map_err(|refusal| self.own_refusal(refusal));
         change.end(
             decision
                 .as_ref()
@@ -28,7 +33,9 @@ impl<H: Host> Call<H> {
     /// The refusal that [`Call::submit`] would return.
     pub(crate) fn judge(&self, command: &Command) -> Result<Delta, Refusal> {
         self.authorize_command(command)?;
-        self.broker.image(|image| image.judge(command))
+        let command = self.stored_command(command.clone())?;
+        let judged = self.broker.image(|image| image.judge(&command));
+        judged.map_err(|refusal| self.own_refusal(refusal))
     }
 
     /// Waits until this node has all changes so far. A handler that looks up the topics of its

@@ -54,7 +54,10 @@ impl<H: Host> StatePartitions<'_, H> {
             _ => ResourceName::TransactionalId(key),
         };
         self.call.authorize(operation, resource)?;
-        let index = partition_of(key, self.topic.partition_count());
+        let is_shown = self.key_type == TRANSACTION && self.call.sees_all_tenants();
+        let stored = self.call.stored_id(key).or(is_shown.then_some(key.into()));
+        let key = stored.ok_or(resource.denied())?;
+        let index = partition_of(&key, self.topic.partition_count());
         let place = self.topic.partition(index);
         Ok((index, place.expect("a remainder is less than the count")))
     }

@@ -11,6 +11,7 @@ use streambus_settings::layers::ConfigMap;
 use streambus_shards::sync::either;
 
 use super::Call;
+use super::tenant_groups::ask_within;
 use crate::coordinators::groups::Client;
 use crate::coordinators::requests::GroupRequest;
 use crate::kafka::access::Operation;
@@ -27,16 +28,37 @@ impl Call {
         group: &str,
         request: GroupRequest<'_>,
     ) -> Result<Answer, ErrorCode> {
-        let ask = async |request: GroupRequest<'_>| {
-            let ask =
-                async |client: &Client<'_>| self.broker.groups.call(group, client, request).await;
-            with_client(self, ask).await
-        };
-        if !self.is_restricted() && self.conn.audit.is_none() {
-            return ask(request).await;
+        if self.conn.tenant.is_none() {
+            self.own_id(group).ok_or(Group(group).denied())?;
+            if let GroupRequest::TxnOffsetCommit(commit) = request {
+                let id = &*commit.transactional_id;
+                self.own_id(id).ok_or(TransactionalId(id).denied())?;
+            }
         }
+        if !self.is_restricted() && self.conn.audit.is_none() {
+            return self.ask_coordinator(group, request).await;
+        }
+        let ask = async |request: GroupRequest<'_>| {
+            let Some(tenant) = &self.conn.tenant else {
+                return self.ask_coordinator(group, request).await;
+            };
+            let ask = async |stored: &str, request: GroupRequest<'_>| {
+                Box::pin(self.ask_coordinator(stored, request)).await
+            };
+            Box::pin(ask_within(&tenant.marked, (group, request), ask)).await
+        };
         // Boxed, so that a request of an unrestricted connection does not pay for its size.
         Box::pin(self.ask_group_guarded(group, request, ask)).await
+    }
+
+    async fn ask_coordinator(
+        &self,
+        stored: &str,
+        request: GroupRequest<'_>,
+    ) -> Result<Answer, ErrorCode> {
+        let ask =
+            async |client: &Client<'_>| self.broker.groups.call(stored, client, request).await;
+        with_client(self, ask).await
     }
 
     async fn ask_group_guarded(
@@ -87,8 +109,12 @@ impl Call {
         let listed = with_client(self, async |client| {
             self.broker.groups.list(self.cores(), client, request).await
         });
+        let own = |one: ListedGroup<'static>, id: String| ListedGroup {
+            group_id: id.into(),
+            ..one
+        };
         Ok(self
-            .visible(listed.await?, |one| Group(&one.group_id))
+            .visible(listed.await?, |one| Group(&one.group_id), own)
             .await)
     }
 }
@@ -100,16 +126,18 @@ impl<H: Host> Call<H> {
     /// The code for the client.
     pub(crate) fn group_configs(&self, group: &str) -> Result<ConfigMap, ErrorCode> {
         self.authorize(Operation::DescribeConfigs, Group(group))?;
+        let stored = self.stored_id(group).ok_or(Group(group).denied())?;
         let own = self
             .broker
-            .image(|image| image.group_configs(group).cloned());
+            .image(|image| image.group_configs(&stored).cloned());
         Ok(own.unwrap_or_default())
     }
 
     /// The groups with such values that the connection may see.
     pub(crate) fn groups_with_configs(&self) -> Vec<Rc<str>> {
         self.broker.image(|image| {
-            let groups = image.groups_with_configs().map(|(group, _)| group.as_str());
+            let groups = image.groups_with_configs();
+            let groups = groups.filter_map(|(group, _)| self.own_id(group));
             let seen = groups.filter(|group| self.may_see(Group(group)));
             seen.map(Rc::from).collect()
         })

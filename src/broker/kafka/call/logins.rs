@@ -1,5 +1,6 @@
 //! Logins, and the users that they are checked against.
 
+use std::ops::Bound;
 use std::time::Duration;
 
 use serde_json::json;
@@ -8,6 +9,8 @@ use streambus_auth::scram::{Credential, Hash};
 use streambus_metadata::NodeView;
 use streambus_metadata::tables::users::StoredCredential;
 use streambus_metadata::tables::{DecoyKey, User};
+use streambus_proto::principal::Principal;
+use streambus_proto::tenant::{joined, split};
 use streambus_security::login::{Exchange, Failure, Source, Step, Success, Users};
 use streambus_shards::{Instant, now, off_core, sleep};
 
@@ -20,7 +23,8 @@ const EXAMPLES_MAX: usize = 16;
 /// The shortest session, also for a token that has just expired.
 const LIFETIME_MS_MIN: u64 = 1_000;
 
-pub(super) struct KnownUsers<'a>(pub(super) &'a NodeView);
+/// The users of an image, at a listener that may be bound to a tenant.
+pub(super) struct KnownUsers<'a>(pub(super) &'a NodeView, pub(super) Option<&'a str>);
 
 fn credential(stored: &StoredCredential) -> Option<Credential> {
     Some(Credential {
@@ -34,6 +38,9 @@ fn credential(stored: &StoredCredential) -> Option<Credential> {
 
 impl Users for KnownUsers<'_> {
     fn credential(&self, user: &str, hash: Hash) -> Option<Credential> {
+        let lacks = |bound: &&str| split(user).is_none_or(|(named, _)| named != *bound);
+        let stored = self.1.filter(lacks).map(|bound| joined(bound, user));
+        let user = stored.as_deref().unwrap_or(user);
         let mut all = self.0.table::<User>().get(user)?.credentials.iter();
         credential(all.find(|one| one.mechanism == hash.code())?)
     }
@@ -48,6 +55,10 @@ impl Users for KnownUsers<'_> {
         // Without users there is nobody to hide among the decoys but the first admin.
         let key = self.0.table::<DecoyKey>().get(&());
         key.map_or(self.0.cluster_id().as_bytes(), |key| &key.0.0)
+    }
+
+    fn has_admin(&self) -> bool {
+        self.1.is_none()
     }
 }
 
@@ -64,7 +75,8 @@ pub(crate) enum SaslReply {
 impl<H: Host> Call<H> {
     /// The name of the first admin, whose password is in a file.
     pub(crate) fn admin_user(&self) -> Option<&str> {
-        self.broker.config().security.admin_user.as_deref()
+        let admin = self.broker.config().security.admin_user.as_deref();
+        admin.filter(|_| self.conn.tenant.is_none())
     }
 
     /// The mechanisms and iterations of a user, or of the next user after this name. Only for a
@@ -75,14 +87,23 @@ impl<H: Host> Call<H> {
             "users are not for everybody"
         );
         self.broker.image(|image| {
-            let from = (std::ops::Bound::Included(name), std::ops::Bound::Unbounded);
-            let mut users = image.table::<User>().range::<str, _>(from).take(2);
-            let (name, user) = users.find(|(one, _)| (*one == name) != is_next)?;
+            let (stored, own) = (self.stored_name(name), self.conn.principal.tenant());
+            let tenant_of = |user: &str| image.split_user(user).map(|(id, _)| id.to_owned());
+            // An operator who names a tenant's user gets it in any case.
+            let sees_all = self.sees_all_tenants() || !is_next && self.is_operator();
+            let is_seen = |user: &str| sees_all || tenant_of(user).as_deref() == own;
+            let from = (Bound::Included(&*stored), Bound::Unbounded);
+            let users = image.table::<User>().range::<str, _>(from);
+            let (name, user) = users
+                .take_while(|(one, _)| is_next || **one == *stored)
+                .take_while(|(one, _)| own.is_none() || is_seen(one))
+                .find(|(one, _)| (**one == *stored) != is_next && is_seen(one))?;
+            let name = &name[own.map_or(0, |id| id.len() + 1)..];
             let infos = user
                 .credentials
                 .iter()
                 .map(|one| (one.mechanism, one.iterations));
-            Some((name.clone(), infos.collect()))
+            Some((name.to_owned(), infos.collect()))
         })
     }
 }
@@ -103,7 +124,7 @@ impl Call {
             Err(outcome) => outcome.and_then(|success| self.admit(session, success)),
         };
         Some(match outcome {
-            Ok(success) => self.welcome(session, mechanism, success),
+            Ok(admitted) => self.welcome(session, mechanism, admitted),
             Err(failure) => {
                 self.refuse_login(session, mechanism.name(), &failure, began)
                     .await;
@@ -119,9 +140,10 @@ impl Call {
         message: &[u8],
     ) -> Result<(Exchange, Vec<u8>), Result<Success, Failure>> {
         let (security, now_ms) = (&self.broker.guard.security, self.broker.now_ms());
-        let mut step = self
-            .broker
-            .image(|image| exchange.step(message, security, &KnownUsers(image), now_ms));
+        let mut step = self.broker.image(|image| {
+            let users = KnownUsers(image, self.bound_tenant());
+            exchange.step(message, security, &users, now_ms)
+        });
         loop {
             step = match step {
                 Step::Reply(next, reply) => return Ok((next, reply)),
@@ -134,8 +156,19 @@ impl Call {
         }
     }
 
-    /// Checks what a right password does not prove.
-    fn admit(&self, session: &SaslSession, success: Success) -> Result<Success, Failure> {
+    /// Checks what a right password does not prove. Gives the user its stored name.
+    fn admit(
+        &self,
+        session: &SaslSession,
+        mut success: Success,
+    ) -> Result<(Success, Principal), Failure> {
+        let principal = self.principal_of(&success.user).map_err(|reason| Failure {
+            user: Some(success.user.clone()),
+            reason,
+        })?;
+        if let Some(tenant) = principal.tenant() {
+            success.user = joined(tenant, principal.name());
+        }
         let before = session.login.borrow();
         let reason = if before
             .as_ref()
@@ -145,7 +178,7 @@ impl Call {
         } else if !self.still_exists(&success.user, success.source) {
             "a user that was deleted meanwhile"
         } else {
-            return Ok(success);
+            return Ok((success, principal));
         };
         Err(Failure {
             user: Some(success.user),
@@ -159,10 +192,15 @@ impl Call {
             return true;
         };
         self.broker
-            .image(|image| KnownUsers(image).credential(user, hash).is_some())
+            .image(|image| KnownUsers(image, None).credential(user, hash).is_some())
     }
 
-    fn welcome(&self, session: &SaslSession, mechanism: Mechanism, success: Success) -> SaslReply {
+    fn welcome(
+        &self,
+        session: &SaslSession,
+        mechanism: Mechanism,
+        (success, principal): (Success, Principal),
+    ) -> SaslReply {
         let Success {
             user,
             source,
@@ -185,6 +223,7 @@ impl Call {
         self.log_login(mechanism.name(), Some(&user), None);
         session.login.replace(Some(Login {
             user,
+            principal,
             mechanism,
             source,
             expires: lifetime_ms.map(|ms| now() + Duration::from_millis(ms)),

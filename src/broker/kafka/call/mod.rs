@@ -12,11 +12,13 @@
 //! | a group | `groups.rs`, and `group_topics.rs` for the topics that it names |
 //! | a transactional id | `transactions.rs` |
 //! | the coordinator of either | `coordinators.rs` |
+//! | the name that a tenant knows, or the tenants | `names.rs`, `tenants.rs` |
 //! | to change the metadata | `commands.rs` |
 //! | nodes and their settings | `cluster.rs` |
 //! | a decision on a right, or the ACLs | `rights.rs` |
 //! | a login, or the users | `logins.rs`, and `proofs.rs` for the callers of services |
 //! | to log a change that is no command | `audit.rs` |
+//! | to pay for a request, or the quotas | `quotas.rs` |
 //! | to name a topic in a span | `spans.rs` |
 //! | to decide or log for the user of a service | `behalf.rs` |
 //! | the limits, counts and metrics of its core | `this_core.rs` |
@@ -29,11 +31,15 @@ pub(crate) mod coordinators;
 mod group_topics;
 mod groups;
 mod logins;
+mod names;
 mod partitions;
 mod proofs;
+mod quotas;
 mod racks;
 mod rights;
 mod spans;
+mod tenant_groups;
+mod tenants;
 mod this_core;
 pub(crate) mod topics;
 mod transactions;

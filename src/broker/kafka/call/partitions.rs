@@ -39,8 +39,12 @@ impl Call {
     ) {
         let topic = match topic {
             _ if code == ErrorCode::TopicAuthorizationFailed => return,
+            // It would hold up a producer of that tenant.
+            TopicName::Id(id) if self.is_of_another_tenant(id) => return,
             TopicName::Id(id) => TopicRef::Id(id),
-            TopicName::Name(name) if topic_name::check(name).is_ok() => TopicRef::Name(name.into()),
+            TopicName::Name(name) if topic_name::check(name).is_ok() => {
+                TopicRef::Name((&*self.stored_name(name)).into())
+            }
             TopicName::Name(_) => return,
         };
         self.broker.shard.refused().remember(topic, index, records);

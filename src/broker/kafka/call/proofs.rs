@@ -13,6 +13,7 @@ use streambus_shards::{now, sleep};
 use super::Call;
 use super::logins::KnownUsers;
 use crate::kafka::host::Host;
+use crate::kafka::tenancy::TenantScope;
 
 /// The longest password, token or certificate.
 const PROOF_BYTES_MAX: usize = 64 << 10;
@@ -31,7 +32,9 @@ impl Call {
         let (began, audit) = (now(), self.conn.audit.as_ref());
         let (name, checked) = match kind {
             _ if proof.len() > PROOF_BYTES_MAX => return Err(ErrorCode::SaslAuthenticationFailed),
-            ProofType::Salt => return self.check_salt(user, proof),
+            ProofType::Salt => {
+                return self.within_tenant(user, self.check_salt(user, proof)?);
+            }
             _ if audit.is_some_and(|audit| !audit.queue.admits()) => {
                 return Err(ErrorCode::BrokerNotAvailable);
             }
@@ -57,11 +60,18 @@ impl Call {
                 ("HTTP TLS", checked.map_err(failure))
             }
         };
+        let checked = checked.and_then(|response| match self.principal_of(&response.user) {
+            Ok(_) => Ok(response),
+            Err(reason) => Err(Failure {
+                user: Some(response.user.into_owned()),
+                reason,
+            }),
+        });
         self.metrics().security.logins.count(checked.is_ok());
         match checked {
             Ok(response) => {
                 self.log_login(name, Some(&response.user), None);
-                Ok(response)
+                self.within_tenant(&response.user.clone(), response)
             }
             Err(Failure { user, reason }) => {
                 let user = user.as_deref();
@@ -72,6 +82,22 @@ impl Call {
                 Err(ErrorCode::SaslAuthenticationFailed)
             }
         }
+    }
+
+    /// Adds the tenant of a login, or refuses one that is not served.
+    fn within_tenant(
+        &self,
+        login: &str,
+        mut response: CheckLoginResponse<'static>,
+    ) -> Result<CheckLoginResponse<'static>, ErrorCode> {
+        self.broker.image(|image| {
+            if let Some((id, _)) = image.split_user(login) {
+                let served = TenantScope::of(image, id).check(image);
+                served.map_err(|_| ErrorCode::PolicyViolation)?;
+                response.tenant = Some(id.to_owned().into());
+            }
+            Ok(response)
+        })
     }
 
     /// Each password has a new salt, so an equal salt means that an earlier login still holds.
@@ -88,7 +114,7 @@ impl Call {
 
     fn salt(&self, user: &str, hash: Hash) -> Option<Vec<u8>> {
         self.broker
-            .image(|image| Some(KnownUsers(image).credential(user, hash)?.salt))
+            .image(|image| Some(KnownUsers(image, None).credential(user, hash)?.salt))
     }
 
     async fn exchange(

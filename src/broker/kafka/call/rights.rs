@@ -1,5 +1,6 @@
 //! What a connection may do.
 
+use std::borrow::Cow;
 use std::future::pending;
 use std::ops::Bound;
 
@@ -11,6 +12,7 @@ use super::Call;
 use crate::kafka::access::{Needs, Operation, ResourceName};
 use crate::kafka::host::Host;
 use crate::kafka::request_memory::Steps;
+use crate::kafka::tenancy::is_open_to_tenants;
 
 /// The comparisons of an ACL with a filter that count as one entry of a request.
 const COMPARED_PER_STEP: usize = 16;
@@ -26,6 +28,9 @@ impl<H: Host> Call<H> {
         let on_cluster = |operation: &Operation| self.may(*operation, ResourceName::Cluster);
         match needs {
             _ if !self.is_restricted() => {}
+            _ if self.conn.tenant.is_some() && !is_open_to_tenants(self.memory.api()) => {
+                return Err(self.not_for_tenants().code);
+            }
             Needs::Nothing | Needs::Login | Needs::Resources => {}
             Needs::ResourcesOr(operation) if !on_cluster(&operation) => {}
             Needs::ResourcesOr(operation) | Needs::Cluster(operation) => {
@@ -117,18 +122,29 @@ impl<H: Host> Call<H> {
         self.is_cleared || self.may(Operation::Describe, resource)
     }
 
-    /// The entries of a long list that the connection may see.
+    /// The groups or transactional ids of a long list that the connection may see. `own` gives one
+    /// of them the id that the connection knows.
     pub(super) async fn visible<T>(
         &self,
         all: Vec<T>,
         resource: fn(&T) -> ResourceName<'_>,
+        own: impl Fn(T, String) -> T,
     ) -> Vec<T> {
-        if !self.is_restricted() {
-            return all;
-        }
         let (mut seen, mut steps) = (Vec::new(), Steps::default());
-        for one in all {
+        let sees_all = self.sees_all_tenants();
+        for mut one in all {
             steps.next().await;
+            let named = resource(&one);
+            // Without the transactions of tenants, an operator would take them for hanging ones.
+            let is_shown = matches!(named, ResourceName::TransactionalId(_)) && sees_all;
+            let stored = named.in_acls().1;
+            let Some(id) = self.own_id(stored).or(is_shown.then_some(stored)) else {
+                continue;
+            };
+            if self.conn.tenant.is_some() {
+                let id = id.to_owned();
+                one = own(one, id);
+            }
             if self.may_see(resource(&one)) {
                 seen.push(one);
             }
@@ -156,10 +172,10 @@ impl<H: Host> Call<H> {
                     .table::<AclExists>()
                     .range((after.as_ref(), Bound::Unbounded));
                 let some = rest.take(at_once).map(|(acl, _)| acl);
-                let selected = some
-                    .clone()
-                    .filter(|acl| filters.iter().any(|one| one.selects_in_request(acl)));
-                found.extend(selected.cloned());
+                let own = some.clone().filter_map(|acl| self.own_acl(acl));
+                let selected =
+                    own.filter(|acl| filters.iter().any(|one| one.selects_in_request(acl)));
+                found.extend(selected.map(Cow::into_owned));
                 some.last().cloned()
             });
             let Some(last) = last else {

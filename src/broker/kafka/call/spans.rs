@@ -10,7 +10,7 @@ impl Call {
     pub(crate) fn name_in_span(&self, span: &mut Span, topic: TopicName<'_>, partitions: usize) {
         const KEY: &str = "messaging.destination.name";
         match topic {
-            TopicName::Name(name) => span.text(KEY, name),
+            TopicName::Name(name) => span.text(KEY, &self.stored_name(name)),
             TopicName::Id(id) => self.broker.shard.image(|image| {
                 if let Some(topic) = image.topic_by_id(id) {
                     span.text(KEY, &topic.name);

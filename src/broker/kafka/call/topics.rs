@@ -3,6 +3,7 @@
 
 use std::rc::Rc;
 
+use streambus_metadata::tables::{FormerTenant, Tenant};
 use streambus_metadata::{Reassignment, Topic, topic_name};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
@@ -64,12 +65,17 @@ impl<H: Host> Call<H> {
             self.authorize(operation, ResourceName::Topic(name))?;
         }
         let found = self.broker.image(|image| match topic {
-            TopicName::Name(name) => image.topic(name).cloned(),
+            TopicName::Name(name) => image.topic(&self.stored_name(name)).cloned(),
             TopicName::Id(id) => image.topic_by_id(id).cloned(),
         });
+        // Another tenant's topic is unknown, not denied.
+        let found = found.filter(|found| self.reaches(found));
         let found = found.ok_or_else(|| unknown(operation, topic))?;
         if let TopicName::Id(_) = topic {
-            self.authorize(operation, ResourceName::Topic(&found.name))?;
+            self.authorize(operation, ResourceName::Topic(self.name_of(&found)))?;
+        }
+        if self.is_restricted() && operation == Operation::Read && found.is_internal() {
+            self.authorize_reading_all_tenants(&found)?;
         }
         // Clients may not change the broker's own topics.
         let changes = matches!(operation, Operation::Write | Operation::DeleteRecords);
@@ -96,6 +102,19 @@ impl<H: Host> Call<H> {
         Ok(found)
     }
 
+    /// The broker's own topics hold the groups and transactions of all tenants. So if there are
+    /// any, no ACL on topics is enough to read them.
+    fn authorize_reading_all_tenants(&self, topic: &Topic) -> Result<(), ErrorCode> {
+        let had_none = self.broker.image(|image| {
+            image.table::<Tenant>().is_empty() && image.table::<FormerTenant>().is_empty()
+        });
+        if had_none || self.is_operator() {
+            return Ok(());
+        }
+        self.log_decision(false, Operation::Read, ResourceName::Topic(&topic.name))?;
+        Err(ErrorCode::TopicAuthorizationFailed)
+    }
+
     /// As [`Call::resolve`] for a deletion. As in Kafka, it also needs the right to describe the
     /// topic, and with that alone a client learns that a topic does not exist.
     ///
@@ -116,19 +135,23 @@ impl<H: Host> Call<H> {
 
     /// All topics that the connection may see, sorted by name.
     pub(crate) fn topics(&self) -> Vec<Rc<Topic>> {
-        self.broker.image(|image| {
-            let seen = image
-                .topics()
-                .filter(|topic| self.may_see(ResourceName::Topic(&topic.name)));
-            seen.cloned().collect()
-        })
+        let mut seen = Vec::new();
+        self.visit_topics("", |topic| {
+            seen.push(Rc::clone(topic));
+            true
+        });
+        seen
     }
 
     /// Visits these topics from the name `first` on, until `visit` returns `false`.
-    pub(crate) fn visit_topics(&self, first: &str, mut visit: impl FnMut(&Topic) -> bool) {
+    pub(crate) fn visit_topics(&self, first: &str, mut visit: impl FnMut(&Rc<Topic>) -> bool) {
         self.broker.image(|image| {
-            for topic in image.topics_from(first) {
-                if self.may_see(ResourceName::Topic(&topic.name)) && !visit(topic) {
+            // A tenant's topics follow each other, and those of the default tenant lie around them.
+            let near = image.topics_from(&self.stored_name(first));
+            for topic in near.take_while(|topic| self.conn.tenant.is_none() || self.reaches(topic))
+            {
+                let name = ResourceName::Topic(self.name_of(topic));
+                if self.reaches(topic) && self.may_see(name) && !visit(topic) {
                     break;
                 }
             }

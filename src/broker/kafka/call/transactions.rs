@@ -1,8 +1,10 @@
 //! Transactional ids.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use streambus_proto::error_code::ErrorCode;
+use streambus_proto::tenant::split;
 use streambus_rules::transactions::{
     TransactionAnswer, TransactionFilter, TransactionListing, TransactionRequest, TransactionView,
 };
@@ -11,7 +13,11 @@ use super::Call;
 use crate::coordinators::topics::OFFSETS_TOPIC;
 use crate::kafka::access::Operation;
 use crate::kafka::access::ResourceName::{Topic, TransactionalId};
+use crate::kafka::request_memory::Steps;
 use crate::shard::asks::TransactionalWriter;
+
+/// The cost of a pattern that counts as one entry of a request.
+const PATTERN_COST_PER_STEP: usize = 128;
 
 impl Call {
     /// Passes a producer's request to the coordinator of its transactional id.
@@ -21,18 +27,36 @@ impl Call {
     pub(crate) async fn transact(
         &self,
         id: &str,
-        request: TransactionRequest,
+        mut request: TransactionRequest,
     ) -> Result<TransactionAnswer, ErrorCode> {
-        self.authorize(Operation::Write, TransactionalId(id))?;
+        let id = self.transactional_id(Operation::Write, id)?;
         if let TransactionRequest::AddPartitions { partitions, .. }
-        | TransactionRequest::Verify { partitions, .. } = &request
+        | TransactionRequest::Verify { partitions, .. } = &mut request
         {
             // The partition of a group's offsets was resolved through its group.
-            for partition in partitions.iter().filter(|one| &*one.topic != OFFSETS_TOPIC) {
+            let named = partitions.iter_mut();
+            for partition in named.filter(|one| &*one.topic != OFFSETS_TOPIC) {
                 self.authorize(Operation::Write, Topic(&partition.topic))?;
+                if let Cow::Owned(stored) = self.stored_name(&partition.topic) {
+                    partition.topic = stored.into();
+                }
             }
         }
-        self.broker.shard.transact(id, request).await
+        self.broker.shard.transact(&id, request).await
+    }
+
+    /// Checks the right to a transactional id, and returns its stored name.
+    fn transactional_id<'a>(
+        &self,
+        operation: Operation,
+        id: &'a str,
+    ) -> Result<Cow<'a, str>, ErrorCode> {
+        self.authorize(operation, TransactionalId(id))?;
+        // The rules refuse the empty id, and would not recognize it behind a prefix.
+        if id.is_empty() || operation == Operation::Describe && self.sees_all_tenants() {
+            return Ok(id.into());
+        }
+        self.stored_id(id).ok_or(TransactionalId(id).denied())
     }
 
     /// The transaction that the batches of a produce request belong to.
@@ -43,9 +67,9 @@ impl Call {
         &self,
         id: &str,
     ) -> Result<Arc<TransactionalWriter>, ErrorCode> {
-        self.authorize(Operation::Write, TransactionalId(id))?;
+        let id = self.transactional_id(Operation::Write, id)?;
         Ok(Arc::new(TransactionalWriter {
-            transactional_id: id.into(),
+            transactional_id: (&*id).into(),
             produce_version: self.version,
         }))
     }
@@ -59,11 +83,18 @@ impl Call {
         &self,
         id: &str,
     ) -> Result<Option<TransactionView>, ErrorCode> {
-        self.authorize(Operation::Describe, TransactionalId(id))?;
-        let mut found = self.broker.shard.describe_transaction(id).await?;
+        let id = self.transactional_id(Operation::Describe, id)?;
+        let mut found = self.broker.shard.describe_transaction(&id).await?;
         if let Some(view) = &mut found {
-            view.partitions
-                .retain(|one| self.may_see(Topic(&one.topic)));
+            view.partitions.retain_mut(|one| {
+                if self.conn.tenant.is_some() {
+                    let Some((_, own)) = split(&one.topic) else {
+                        return false;
+                    };
+                    one.topic = own.into();
+                }
+                self.may_see(Topic(&one.topic))
+            });
         }
         Ok(found)
     }
@@ -74,12 +105,29 @@ impl Call {
     /// The code for the client.
     pub(crate) async fn list_transactions(
         &self,
-        filter: TransactionFilter,
+        mut filter: TransactionFilter,
     ) -> Result<Vec<TransactionListing>, ErrorCode> {
+        // A tenant's pattern is about its own names, which the coordinators do not have.
+        let pattern = filter.pattern.take_if(|_| self.conn.tenant.is_some());
         let listed = self.broker.shard.list_transactions(self.cores(), filter);
         let listed = listed.await?;
-        Ok(self
-            .visible(listed, |one| TransactionalId(&one.transactional_id))
-            .await)
+        let own = |one: TransactionListing, id: String| TransactionListing {
+            transactional_id: id.into(),
+            ..one
+        };
+        let seen = self.visible(listed, |one| TransactionalId(&one.transactional_id), own);
+        let (seen, mut steps) = (seen.await, Steps::default());
+        let Some(pattern) = pattern else {
+            return Ok(seen);
+        };
+        let mut matching = Vec::new();
+        for one in seen {
+            let cost = pattern.cost(&one.transactional_id) / PATTERN_COST_PER_STEP;
+            steps.take(1 + cost).await;
+            if pattern.matches(&one.transactional_id) {
+                matching.push(one);
+            }
+        }
+        Ok(matching)
     }
 }

@@ -9,12 +9,14 @@ use streambus_security::ListenerSecurity;
 use streambus_shards::{Listener, Stream, sleep, spawn};
 use streambus_telemetry::RefusalReason;
 
-use super::entrance::enter;
+use super::entrance::{enter, watch_tenant};
 use super::socket::Socket;
 use super::{ConnectionEnd, serve};
 use crate::kafka::access::NoAccess;
 use crate::kafka::broker::Broker;
-use crate::kafka::close_reason::CloseReason::{AuditFull, LoggedOut, Unanswered};
+use crate::kafka::close_reason::CloseReason::{
+    AuditFull, LoggedOut, NoTenant, OverQuota, Unanswered,
+};
 use crate::kafka::conn::Conn;
 use crate::kafka::limits::ConnectionRefusal;
 use crate::kafka::listener::{ListenerPlan, View};
@@ -42,7 +44,9 @@ fn admit_stream(broker: &Rc<Broker>, stream: Stream, plan: &Rc<ListenerPlan>) {
         return;
     };
     let view = View::new(plan, local.ip(), broker.shard.core().0);
-    let mut conn = broker.conn(view, peer, Principal::anonymous());
+    let listener = broker.config.listeners.get(&plan.name);
+    let tenant = listener.and_then(|listener| listener.tenant.as_deref());
+    let mut conn = broker.conn(view, peer, Principal::anonymous().within(tenant));
     let security = broker.guard.security.listener(&plan.name).cloned();
     if let Some(security) = &security {
         conn.restrict(Box::new(NoAccess));
@@ -76,6 +80,7 @@ async fn enter_and_serve(
             Err(ended) => return ended,
         }
     }
+    let _watching = watch_tenant(broker, conn, &socket);
     serve(Rc::clone(broker), socket, Rc::clone(conn), begun).await
 }
 
@@ -118,7 +123,9 @@ pub(super) fn admit(
             | ConnectionEnd::Draining
             | ConnectionEnd::Socket(_)
             | ConnectionEnd::Handshake(_)
-            | ConnectionEnd::Refused(Unanswered { .. } | LoggedOut(_) | AuditFull) => {}
+            | ConnectionEnd::Refused(
+                Unanswered { .. } | LoggedOut(_) | OverQuota | AuditFull | NoTenant(_),
+            ) => {}
             ConnectionEnd::Frame(_) | ConnectionEnd::Refused(_) => {
                 figures.refused(RefusalReason::BadFrame);
             }
@@ -127,7 +134,7 @@ pub(super) fn admit(
             ConnectionEnd::Refused(Unanswered { .. }) => {
                 tracing::info!(client = %conn, reason = %ended, "a connection was closed");
             }
-            ConnectionEnd::Refused(LoggedOut(_)) => {}
+            ConnectionEnd::Refused(LoggedOut(_) | OverQuota) => {}
             ConnectionEnd::Frame(_) | ConnectionEnd::Refused(_) | ConnectionEnd::Handshake(_) => {
                 tracing::warn!(client = %conn, reason = %ended, "a connection was closed");
             }

@@ -25,6 +25,8 @@ use crate::kafka::close_reason::CloseReason;
 use crate::kafka::conn::Conn;
 use crate::kafka::dispatch::dispatch;
 use crate::kafka::session::SaslSession;
+use crate::kafka::tenancy::TenantScope;
+use crate::shard::Rights;
 
 /// The largest frame of a stranger. Large tokens have 16 KiB.
 const FRAME_BYTES_MAX: usize = 64 << 10;
@@ -77,7 +79,7 @@ async fn identify(
     let principal = match (&stranger.session, stream.peer_certificate()) {
         (Some(session), _) => log_in(broker, &call, &stream, session, &mut begun).await?,
         (None, Some(certificate)) => by_certificate(broker, &call, &certificate)?,
-        (None, None) => Principal::anonymous(),
+        (None, None) => stranger.principal.clone(),
     };
     let mut conn = broker.conn(stranger.view.clone(), stranger.peer, principal);
     conn.continue_from(stranger);
@@ -120,13 +122,13 @@ fn by_certificate(
         return Err(CloseReason::AuditFull.into());
     }
     let user = broker.guard.security.user_of(certificate);
+    let principal = user.clone().and_then(|user| call.principal_of(&user));
     call.log_login(
         "TLS",
         user.as_deref().ok(),
-        user.as_ref().err().map(String::as_str),
+        principal.as_ref().err().map(String::as_str),
     );
-    user.map(|user| Principal::user(&user))
-        .map_err(ConnectionEnd::Handshake)
+    principal.map_err(ConnectionEnd::Handshake)
 }
 
 async fn log_in(
@@ -159,7 +161,7 @@ async fn log_in(
             return Err(CloseReason::LoggedOut(reason).into());
         }
         if let Some(login) = &*session.login.borrow() {
-            return Ok(Principal::user(&login.user));
+            return Ok(login.principal.clone());
         }
     }
     Err(CloseReason::NotLoggedIn("too many requests came before the login").into())
@@ -194,6 +196,53 @@ async fn next_frame(stream: &Stream, kept: &mut Option<BufMut>) -> Result<Buf, C
             return Err(ConnectionEnd::Closed);
         }
     }
+}
+
+/// Counts a connection for its tenant while it lives.
+pub(super) struct TenantWatch {
+    counted: Option<(Rc<Rights>, Rc<TenantScope>)>,
+    _closing: Task<()>,
+}
+
+impl Drop for TenantWatch {
+    fn drop(&mut self) {
+        if let Some((rights, tenant)) = &self.counted {
+            rights.count_connection(tenant.id(), -1);
+        }
+    }
+}
+
+/// Closes a connection when its tenant is suspended or deleted, until the watch is dropped.
+pub(super) fn watch_tenant(
+    broker: &Rc<Broker>,
+    conn: &Rc<Conn>,
+    socket: &Socket,
+) -> Option<TenantWatch> {
+    let tenant = Rc::clone(conn.tenant.as_ref()?);
+    // Services keep their connections for a while, and must not hold up a deletion.
+    let is_client = !conn.is_in_process && !conn.principal.is_service();
+    let counted = is_client.then(|| (Rc::clone(broker.shard.rights()), Rc::clone(&tenant)));
+    if let Some((rights, tenant)) = &counted {
+        rights.count_connection(tenant.id(), 1);
+    }
+    let (broker, conn, socket) = (Rc::clone(broker), Rc::clone(conn), socket.clone());
+    let closing = spawn(async move {
+        let reason = loop {
+            let left = broker.shard.rights().tenant_left();
+            match broker.shard.image(|image| tenant.check(image)) {
+                Ok(()) => left.await,
+                Err(reason) => break reason,
+            }
+        };
+        if is_client {
+            tracing::warn!(client = %conn, reason, "a connection was closed");
+        }
+        socket.shutdown();
+    });
+    Some(TenantWatch {
+        counted,
+        _closing: closing,
+    })
 }
 
 /// Closes a connection when the credential of its login is deleted, until the task is dropped.

@@ -123,7 +123,8 @@ impl Entry for InProcessEntry {
             .position(|one| host == own.host && port == *one);
         let is_here =
             own_core.is_some() || host == THIS_NODE || (host == own.host && port == own.port);
-        if !is_here && !self.has_tunnels {
+        // At another node's listener, the caller would lose its tenant.
+        if !is_here && !self.has_tunnels && caller.principal.tenant().is_none() {
             return None;
         }
         // During a start, some cores serve before others.

@@ -34,10 +34,15 @@ pub(super) struct TunnelCaller {
     peer: String,
 }
 
+/// The same for a caller of the tenant with this id.
+#[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub(super) struct TenantCaller(String, TunnelCaller);
+
 streambus_metadata::derived_enum! {
     /// The first frame of a tunnel.
     pub(super) enum TunnelHello {
         1 => Caller(TunnelCaller) since 2;
+        2 => OfTenant(TenantCaller) since 2;
     }
 }
 
@@ -71,13 +76,17 @@ async fn open(
     let ((address, core), network) = found.zip(broker.network.get()).ok_or_else(unknown)?;
     let stream = network.connect_core(&address, core).await?;
     let mut hello = Vec::new();
+    let tenant = caller.0.tenant().map(str::to_owned);
     let caller = TunnelCaller {
         cluster_id,
         name: caller.0.name().to_owned(),
         is_service: caller.0.is_service(),
         peer: caller.1.to_string(),
     };
-    TunnelHello::from(caller).encode(&mut hello);
+    match tenant {
+        None => TunnelHello::from(caller).encode(&mut hello),
+        Some(tenant) => TunnelHello::from(TenantCaller(tenant, caller)).encode(&mut hello),
+    }
     send_frame(&stream, SERVICE, &[hello.into()]).await?;
     // Nothing is sent until the answer, so that no byte stays in a reader of frames.
     FrameReader::new(stream.clone()).first().await?;
@@ -134,8 +143,10 @@ pub(super) fn accept_tunnels(broker: &Rc<Broker>, view: View) {
 }
 
 async fn serve(broker: Rc<Broker>, view: View, stream: PeerStream, hello: Buf) {
-    let Some(TunnelHello::Caller(caller)) = TunnelHello::take(&mut Bytes(&hello)) else {
-        return;
+    let (tenant, caller) = match TunnelHello::take(&mut Bytes(&hello)) {
+        Some(TunnelHello::Caller(caller)) => (None, *caller),
+        Some(TunnelHello::OfTenant(of)) => (Some(of.0), of.1),
+        None => return,
     };
     let is_ours = broker
         .shard
@@ -149,7 +160,11 @@ async fn serve(broker: Rc<Broker>, view: View, stream: PeerStream, hello: Buf) {
         } else {
             Principal::user
         };
-        let conn = broker.conn(view, peer, principal(&caller.name));
+        let conn = broker.conn(
+            view,
+            peer,
+            principal(&caller.name).within(tenant.as_deref()),
+        );
         admit(&broker, Socket::Tcp(Stream::clone(&stream)), conn, None);
     }
 }
@@ -165,5 +180,14 @@ impl streambus_metadata::derived::Golden for TunnelCaller {
             is_service: true,
             peer: "[::1]:2".to_owned(),
         }
+    }
+}
+
+#[cfg(test)]
+impl streambus_metadata::derived::Golden for TenantCaller {
+    const BYTES: &'static [u8] = b"\x02\x00\x21\x00\x00\x00t\xff\xff\xff\xff\xff\xff\xffc\xff\xff\xff\xff\xff\xff\xffa\xff\xff\xff\xff\xff\xff\xff\x01[::1]:2\xff";
+
+    fn sample() -> TenantCaller {
+        TenantCaller("t".to_owned(), TunnelCaller::sample())
     }
 }

@@ -8,6 +8,7 @@ mod absorb;
 mod append;
 mod await_records;
 mod coordinate;
+mod count_connections;
 mod delete_records;
 mod dropping_topics;
 mod find_epoch_end;
@@ -37,6 +38,7 @@ use streambus_planted as planted;
 use streambus_shards::{CoreId, CoreStopped, Reply, Traffic, spawn};
 
 use super::Shard;
+use super::quotas::messages::ExchangeQuotas;
 pub use absorb::Absorb;
 pub use append::{
     Acks, Append, AppendItem, AppendOrigin, AppendOutcome, AppendReceipt, AppendRefusal,
@@ -44,6 +46,7 @@ pub use append::{
 };
 pub use await_records::{AwaitItem, AwaitRecords};
 pub use coordinate::{Coordinate, CoordinatorRequest};
+pub use count_connections::CountConnections;
 pub use delete_records::DeleteRecords;
 pub use dropping_topics::DroppingTopics;
 pub use find_epoch_end::FindEpochEnd;
@@ -132,9 +135,11 @@ asks! {
     BeginStop(BeginStop),
     ConnectionsClosed(ConnectionsClosed),
     Coordinate(Coordinate),
+    CountConnections(CountConnections),
     DeleteRecords(Vec<DeleteRecords>),
     DescribeTransaction(DescribeTransaction),
     DroppingTopics(DroppingTopics),
+    ExchangeQuotas(Box<ExchangeQuotas>),
     FindEpochEnd(Vec<FindEpochEnd>),
     FindKey(Vec<FindKey>),
     FindOffset(Vec<FindOffset>),

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_metadata::Image;
 use streambus_proto::tenant::Quota;
 use streambus_rules::quota::{Budget, Count, Counts, Grant, Rate};
 use streambus_shards::{Instant, now};
@@ -13,6 +14,14 @@ use super::messages::{AccountGrant, AccountReport, QuotaOwner, RateReport};
 
 /// A tenant's refusals are logged once in this time. Its clients try again and again.
 const LOG_EVERY: Duration = Duration::from_secs(10);
+
+/// The rates of a tenant. Bytes count for each direction, so that readers can keep up with writers.
+pub(crate) const TENANT_RATES: [(Rate, Quota); 4] = [
+    (Rate::BytesIn, Quota::BytesPerSecond),
+    (Rate::BytesOut, Quota::BytesPerSecond),
+    (Rate::Records, Quota::RecordsPerSecond),
+    (Rate::Requests, Quota::RequestsPerSecond),
+];
 
 /// The connections of a core share the account of their owner.
 #[derive(Debug)]
@@ -110,6 +119,16 @@ impl Account {
 
     pub(crate) fn set_limit(&self, rate: Rate, limit: Option<u64>) {
         self.budgets.borrow_mut()[rate as usize].set_limit(rate, limit, now().since_start());
+    }
+
+    /// Takes the limits of a tenant from the image. Its connections here may be idle, and a report
+    /// with an old limit would change the rate of the whole cluster.
+    pub(super) fn follow_tenant(&self, image: &Image) {
+        if let Some(tenant) = self.owner.as_tenant().and_then(|id| image.tenant(id)) {
+            for (rate, quota) in TENANT_RATES {
+                self.set_limit(rate, tenant.quotas.limit(quota));
+            }
+        }
     }
 
     /// Pays for a request. Returns how long its connection must pause.

@@ -74,6 +74,9 @@ impl Shard {
         accounts: &[Rc<Account>],
         new_producer: Option<u64>,
     ) -> bool {
+        for account in accounts {
+            self.image(|image| account.follow_tenant(image));
+        }
         let reports = accounts.iter().map(|it| it.report(new_producer)).collect();
         let answer = self.ask_home(home, reports, None).await;
         let grants = answer.map(|answer| answer.grants).unwrap_or_default();

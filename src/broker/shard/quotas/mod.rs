@@ -22,7 +22,7 @@ use streambus_rules::quota::{Count, Counts};
 use streambus_shards::sync::Notify;
 
 use super::{LongWork, Shard};
-pub(crate) use account::{Account, Held};
+pub(crate) use account::{Account, Held, TENANT_RATES};
 use home::Ledgers;
 pub(crate) use home::figures_of;
 use messages::QuotaOwner;

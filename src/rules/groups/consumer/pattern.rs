@@ -62,7 +62,7 @@ impl Pattern {
     }
 
     /// The most states that matching this name visits. Each takes a few nanoseconds.
-    pub(crate) fn cost(&self, name: &str) -> usize {
+    pub fn cost(&self, name: &str) -> usize {
         self.states * name.len()
     }
 }

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use streambus_proto::ids::TopicId;
+use streambus_proto::tenant::{joined, split_marked};
 
 use super::{Expiry, GroupOffsets, write_deletion};
 use crate::groups::group::Group;
@@ -46,7 +47,7 @@ struct Walk {
 enum Task {
     /// Removes expired offsets.
     Expire,
-    /// Removes the offsets of deleted topics.
+    /// Removes the offsets of deleted topics, which it has by their stored names.
     Forget(BTreeMap<Box<str>, TopicId>),
     /// Makes groups check their subscribed topics.
     Notify,
@@ -135,7 +136,8 @@ impl Groups {
                 Task::Expire => expire(entry, turn),
                 Task::Forget(topics) => {
                     entry.offsets.delete_where(turn, |topic, _, committed| {
-                        let deleted = topics.get(topic);
+                        let stored = split_marked(&id).map(|(tenant, _)| joined(tenant, topic));
+                        let deleted = topics.get(stored.as_deref().unwrap_or(topic));
                         // Old records have a topic's name and no id.
                         deleted.is_some_and(|id| [*id, TopicId::ZERO].contains(&committed.topic_id))
                     });

@@ -1,0 +1,246 @@
+//! Tenants, for the operators of the cluster.
+
+use std::collections::BTreeMap;
+
+use axum::http::StatusCode;
+use axum::response::Response;
+use serde::{Deserialize, Serialize};
+use streambus_cli::operations::{self, TenantChange, TenantDescription, describe_tenants};
+use streambus_client::blocking::Client;
+use streambus_client::error::ClientError;
+use streambus_proto::acl::AclOperation;
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::tenant::{Quota, Quotas, TenantStatus};
+use utoipa::{IntoParams, ToSchema};
+use utoipa_axum::routes;
+
+use crate::page::{Page, Paging};
+use crate::rights::Right;
+use crate::session::{Body, Names, Params, Session};
+use crate::{ApiError, Routes};
+
+pub(super) fn routes() -> Routes {
+    Routes::new()
+        .routes(routes!(list_tenants, create_tenant))
+        .routes(routes!(get_tenant, update_tenant, delete_tenant))
+}
+
+macro_rules! quotas {
+    ($($(#[$($doc:tt)*])* $field:ident $quota:ident;)*) => {
+        /// The limits for the whole cluster. -1 is unlimited. An answer has all of them.
+        #[derive(Default, Serialize, Deserialize, ToSchema)]
+        #[serde(deny_unknown_fields)]
+        struct TenantQuotas {
+            $($(#[$($doc)*])* #[schema(minimum = -1)] $field: Option<i64>,)*
+        }
+
+        impl TenantQuotas {
+            fn of(quotas: &Quotas) -> TenantQuotas {
+                TenantQuotas {
+                    $($field: Some(quotas[Quota::$quota]),)*
+                }
+            }
+
+            fn given(&self) -> Vec<(Quota, i64)> {
+                let all = [$((Quota::$quota, self.$field),)*].into_iter();
+                all.filter_map(|(quota, value)| Some((quota, value?))).collect()
+            }
+        }
+    };
+}
+
+quotas! {
+    /// For produce and for fetch, each.
+    bytes_per_second BytesPerSecond;
+    /// Produced records.
+    records_per_second RecordsPerSecond;
+    requests_per_second RequestsPerSecond;
+    /// Of one replica of all partitions.
+    stored_bytes StoredBytes;
+    connections Connections;
+    topics Topics;
+    partitions Partitions;
+    producers Producers;
+    consumers Consumers;
+    groups Groups;
+    /// The longest retention of a topic.
+    retention_ms RetentionMs;
+}
+
+#[derive(Serialize, ToSchema)]
+struct Tenant {
+    /// Only in the answer to a change.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    dry_run: Option<bool>,
+    id: String,
+    name: String,
+    /// `active`, `suspended`, or `deleting` if a deletion has begun.
+    status: &'static str,
+    metadata: BTreeMap<String, String>,
+    /// Its users who need no ACLs within it.
+    admins: Vec<String>,
+    quotas: TenantQuotas,
+}
+
+impl Tenant {
+    fn of(tenant: TenantDescription, dry_run: Option<bool>) -> Tenant {
+        Tenant {
+            dry_run,
+            id: tenant.id,
+            name: tenant.name,
+            status: tenant.status.as_str(),
+            metadata: tenant.metadata,
+            admins: tenant.admins,
+            quotas: TenantQuotas::of(&tenant.quotas),
+        }
+    }
+}
+
+#[derive(Clone, Copy, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+enum WantedStatus {
+    Active,
+    Suspended,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct TenantFields {
+    /// A new tenant needs it. It never changes.
+    #[schema(max_length = 63, pattern = "^[a-zA-Z0-9][a-zA-Z0-9_-]*$")]
+    id: Option<String>,
+    /// The default is the id.
+    name: Option<String>,
+    /// A suspended tenant's clients cannot connect. Its data stays.
+    status: Option<WantedStatus>,
+    /// Notes of the operator. They replace all earlier ones.
+    metadata: Option<BTreeMap<String, String>>,
+    /// Its users who need no ACLs within it. They replace all earlier ones.
+    admins: Option<Vec<String>>,
+    quotas: Option<TenantQuotas>,
+}
+
+impl TenantFields {
+    /// Makes the change, and returns the tenant after it.
+    fn apply(
+        self,
+        (client, session): (&mut Client, &Session),
+        before: TenantDescription,
+        is_new: bool,
+    ) -> Result<Tenant, ApiError> {
+        let change = TenantChange {
+            name: self.name,
+            status: self.status.map(|status| match status {
+                WantedStatus::Active => TenantStatus::Active,
+                WantedStatus::Suspended => TenantStatus::Suspended,
+            }),
+            metadata: self.metadata,
+            admins: self.admins,
+            quotas: self.quotas.unwrap_or_default().given(),
+        };
+        let altered =
+            operations::alter_tenant(client, (&before.id, is_new), &change, session.dry_run);
+        altered.map_err(|error| match &error {
+            ClientError::Refused { refusal, .. }
+                if refusal.code == ErrorCode::DuplicateResource =>
+            {
+                ApiError::already_exists(error.to_string())
+            }
+            _ => error.into(),
+        })?;
+        Ok(Tenant::of(before.with(change), Some(session.dry_run)))
+    }
+}
+
+/// One tenant, or all. The check of the right also replaces a kept connection that was closed.
+fn find(client: &mut Client, id: Option<&str>) -> Result<Vec<TenantDescription>, ApiError> {
+    Right::on_cluster(AclOperation::Describe).require(client)?;
+    Ok(describe_tenants(client, id)?)
+}
+
+fn find_one(client: &mut Client, id: &str) -> Result<TenantDescription, ApiError> {
+    let found = find(client, Some(id))?.pop();
+    found.ok_or_else(|| ApiError::not_found(format!("there is no tenant {id:?}")))
+}
+
+/// The tenants. The default tenant is not among them.
+#[utoipa::path(get, path = "/tenants", tag = "tenants", params(Paging), responses((status = 200, body = Page<Tenant>)))]
+async fn list_tenants(session: Session, Params(paging): Params<Paging>) -> Response {
+    let work = move |client: &mut Client, _: &Session| {
+        let page = paging.of(find(client, None)?, |tenant| tenant.id.clone())?;
+        Ok(page.map(|tenant| Tenant::of(tenant.clone(), None)))
+    };
+    session.run(work).await
+}
+
+/// Create a tenant. Quotas that are left out are unlimited.
+#[utoipa::path(post, path = "/tenants", tag = "tenants", request_body = TenantFields, responses(
+    (status = 200, description = "A dry run.", body = Tenant),
+    (status = 201, description = "The tenant exists.", body = Tenant),
+))]
+async fn create_tenant(session: Session, Body(fields): Body<TenantFields>) -> Response {
+    let work = move |client: &mut Client, session: &Session| {
+        Right::ADMIN.require(client)?;
+        let fresh = fields.id.as_deref().map(TenantDescription::fresh);
+        let fresh = fresh.ok_or_else(|| ApiError::bad_request("a new tenant needs an `id`"))?;
+        let tenant = fields.apply((client, session), fresh, true)?;
+        Ok((session.unless_dry(StatusCode::CREATED), tenant))
+    };
+    session.run_with_status(work).await
+}
+
+/// A tenant.
+#[utoipa::path(get, path = "/tenants/{id}", tag = "tenants", responses((status = 200, body = Tenant)))]
+async fn get_tenant(session: Session, Names(id): Names<String>) -> Response {
+    let work = move |client: &mut Client, _: &Session| Ok(Tenant::of(find_one(client, &id)?, None));
+    session.run(work).await
+}
+
+/// Change, suspend or activate a tenant. Fields and quotas that are left out stay.
+#[utoipa::path(put, path = "/tenants/{id}", tag = "tenants", request_body = TenantFields, responses((status = 200, body = Tenant)))]
+async fn update_tenant(
+    session: Session,
+    Names(id): Names<String>,
+    Body(fields): Body<TenantFields>,
+) -> Response {
+    let work = move |client: &mut Client, session: &Session| {
+        Right::ADMIN.require(client)?;
+        if fields.id.as_ref().is_some_and(|named| *named != id) {
+            let message = "`id` differs from the path; a tenant's id never changes";
+            return Err(ApiError::bad_request(message));
+        }
+        let before = find_one(client, &id)?;
+        fields.apply((client, session), before, false)
+    };
+    session.run(work).await
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+struct TenantDeletion {
+    /// Close its connections, and delete its topics with their records.
+    force: Option<bool>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct DeletedTenant {
+    dry_run: bool,
+    id: String,
+}
+
+/// Delete a tenant with its users and ACLs. Without `force`, it must have neither topics nor
+/// connections.
+#[utoipa::path(delete, path = "/tenants/{id}", tag = "tenants", params(TenantDeletion), responses((status = 200, body = DeletedTenant)))]
+async fn delete_tenant(
+    session: Session,
+    Names(id): Names<String>,
+    Params(deletion): Params<TenantDeletion>,
+) -> Response {
+    let work = move |client: &mut Client, session: &Session| {
+        Right::ADMIN.require(client)?;
+        let dry_run = session.dry_run;
+        operations::delete_tenant(client, &id, deletion.force == Some(true), dry_run)?;
+        Ok(DeletedTenant { dry_run, id })
+    };
+    session.run(work).await
+}

@@ -1,0 +1,227 @@
+//! `streambus tenant`: teams that share the cluster, each with its own names.
+
+pub(crate) mod calls;
+mod flags;
+
+use std::collections::BTreeMap;
+
+use argh::{ArgsInfo, FromArgs};
+use serde_json::{Value, json};
+use streambus_client::blocking::Client;
+use streambus_proto::tenant::{Quota, TenantStatus};
+
+use crate::confirm::confirm_deletion;
+use crate::connect::{connect, local_broker};
+use crate::output::{plain, print, table};
+use crate::{CliError, Format};
+use calls::{TenantChange, TenantDescription, alter_tenant, delete_tenant, describe_tenants};
+use flags::{CreateTenant, UpdateTenant};
+
+/// Tenants, which share the cluster as if each had its own.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "tenant")]
+pub struct TenantCommand {
+    #[argh(subcommand)]
+    verb: TenantVerb,
+}
+
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand)]
+enum TenantVerb {
+    List(ListTenants),
+    Create(CreateTenant),
+    Get(GetTenant),
+    Update(UpdateTenant),
+    Delete(DeleteTenant),
+    Stats(crate::tenant_stats::TenantStats),
+    Suspend(SuspendTenant),
+    Activate(ActivateTenant),
+}
+
+/// List the tenants. The default tenant is not among them.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "list")]
+struct ListTenants {
+    /// text or json
+    #[argh(option, default = "Format::Text")]
+    format: Format,
+    /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
+    #[argh(option, short = 'b', default = "local_broker()")]
+    bootstrap: String,
+}
+
+/// Show a tenant with its quotas.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "get")]
+struct GetTenant {
+    /// the tenant's id
+    #[argh(positional)]
+    id: String,
+    /// text or json
+    #[argh(option, default = "Format::Text")]
+    format: Format,
+    /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
+    #[argh(option, short = 'b', default = "local_broker()")]
+    bootstrap: String,
+}
+
+/// Delete a tenant with its users and ACLs. It must have neither topics nor connections.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "delete")]
+struct DeleteTenant {
+    /// the tenant's id
+    #[argh(positional)]
+    id: String,
+    /// close its connections, and delete its topics with their records
+    #[argh(switch)]
+    force: bool,
+    /// do not ask first
+    #[argh(switch, short = 'y')]
+    yes: bool,
+    /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
+    #[argh(option, short = 'b', default = "local_broker()")]
+    bootstrap: String,
+}
+
+/// Close a tenant's connections, and take no new ones. Its data stays.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "suspend")]
+struct SuspendTenant {
+    /// the tenant's id
+    #[argh(positional)]
+    id: String,
+    /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
+    #[argh(option, short = 'b', default = "local_broker()")]
+    bootstrap: String,
+}
+
+/// Serve a suspended tenant again.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "activate")]
+struct ActivateTenant {
+    /// the tenant's id
+    #[argh(positional)]
+    id: String,
+    /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
+    #[argh(option, short = 'b', default = "local_broker()")]
+    bootstrap: String,
+}
+
+impl TenantCommand {
+    /// Runs the command.
+    ///
+    /// # Errors
+    /// [`CliError`], ready to be printed.
+    pub fn run(&self) -> Result<(), CliError> {
+        match &self.verb {
+            TenantVerb::List(verb) => verb.run(),
+            TenantVerb::Get(verb) => verb.run(),
+            TenantVerb::Stats(verb) => verb.run(),
+            TenantVerb::Create(verb) => {
+                let (id, change) = (verb.id.as_str(), verb.change(BTreeMap::new())?);
+                alter_tenant(&mut connect(&verb.bootstrap)?, (id, true), &change, false)?;
+                eprintln!("created tenant {id}; `streambus user create {id}/NAME` gives it a user");
+                Ok(())
+            }
+            TenantVerb::Update(verb) => {
+                let (id, mut client) = (verb.id.as_str(), connect(&verb.bootstrap)?);
+                let change = verb.change(find(&mut client, id)?.metadata)?;
+                alter_tenant(&mut client, (id, false), &change, false)?;
+                eprintln!("updated tenant {id}");
+                Ok(())
+            }
+            TenantVerb::Delete(verb) => verb.run(),
+            TenantVerb::Suspend(it) => set_status(&it.bootstrap, &it.id, TenantStatus::Suspended),
+            TenantVerb::Activate(it) => set_status(&it.bootstrap, &it.id, TenantStatus::Active),
+        }
+    }
+}
+
+fn find(client: &mut Client, id: &str) -> Result<TenantDescription, CliError> {
+    let found = describe_tenants(client, Some(id))?.pop();
+    found.ok_or_else(|| CliError::Refused(format!("there is no tenant {id:?}")))
+}
+
+fn set_status(bootstrap: &str, id: &str, status: TenantStatus) -> Result<(), CliError> {
+    let change = TenantChange {
+        status: Some(status),
+        ..TenantChange::default()
+    };
+    alter_tenant(&mut connect(bootstrap)?, (id, false), &change, false)?;
+    eprintln!("tenant {id} is {}", status.as_str());
+    Ok(())
+}
+
+/// A tenant as the REST API shows it.
+fn as_json(tenant: &TenantDescription) -> Value {
+    let quotas = Quota::ALL.into_iter();
+    let quotas: Value = quotas.map(|it| (it.name(), tenant.quotas[it])).collect();
+    json!({
+        "id": tenant.id,
+        "name": tenant.name,
+        "status": tenant.status.as_str(),
+        "metadata": tenant.metadata,
+        "admins": tenant.admins,
+        "quotas": quotas,
+    })
+}
+
+impl ListTenants {
+    fn run(&self) -> Result<(), CliError> {
+        let tenants = describe_tenants(&mut connect(&self.bootstrap)?, None)?;
+        let row = |tenant: &TenantDescription| {
+            let status = tenant.status.as_str().to_owned();
+            vec![tenant.id.clone(), plain(&tenant.name), status]
+        };
+        let text = match self.format {
+            Format::Text => {
+                let rows: Vec<_> = tenants.iter().map(row).collect();
+                table(&["TENANT", "NAME", "STATUS"], &rows)
+            }
+            Format::Json => format!("{}\n", tenants.iter().map(as_json).collect::<Value>()),
+        };
+        print(&text).map(drop).map_err(CliError::Output)
+    }
+}
+
+impl GetTenant {
+    fn run(&self) -> Result<(), CliError> {
+        let tenant = find(&mut connect(&self.bootstrap)?, &self.id)?;
+        let text = match self.format {
+            Format::Text => described(&tenant),
+            Format::Json => format!("{}\n", as_json(&tenant)),
+        };
+        print(&text).map(drop).map_err(CliError::Output)
+    }
+}
+
+fn described(tenant: &TenantDescription) -> String {
+    let row = |name: &str, value: &str| vec![plain(name), plain(value)];
+    let mut fields = vec![
+        row("name", &tenant.name),
+        row("status", tenant.status.as_str()),
+        row("admins", &tenant.admins.join(", ")),
+    ];
+    let notes = tenant.metadata.iter();
+    fields.extend(notes.map(|(key, value)| row(&format!("metadata.{key}"), value)));
+    let quotas = Quota::ALL.map(|quota| {
+        let limit = tenant.quotas.limit(quota).map(|limit| limit.to_string());
+        row(quota.name(), limit.as_deref().unwrap_or("unlimited"))
+    });
+    let head = table(&["tenant", &tenant.id], &fields);
+    format!("{head}\n{}", table(&["QUOTA", "LIMIT"], &quotas))
+}
+
+impl DeleteTenant {
+    fn run(&self) -> Result<(), CliError> {
+        let (id, mut client) = (&self.id, connect(&self.bootstrap)?);
+        if !self.yes {
+            delete_tenant(&mut client, id, self.force, true)?;
+            let with = if self.force { " with its records" } else { "" };
+            confirm_deletion(&format!("tenant {id}{with}"))?;
+        }
+        delete_tenant(&mut client, id, self.force, false)?;
+        eprintln!("deleted tenant {id}");
+        Ok(())
+    }
+}

@@ -1,0 +1,93 @@
+//! The tenants of the cluster, for its operators, and the tenant of a login.
+
+use std::ops::Bound::{Excluded, Unbounded};
+
+use streambus_metadata::Refusal;
+use streambus_metadata::tables::Tenant;
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::principal::Principal;
+use streambus_proto::tenant::split;
+
+use super::Call;
+use crate::kafka::host::Host;
+
+impl<H: Host> Call<H> {
+    fn assert_above_tenants(&self) {
+        let is_cleared = self.is_cleared || !self.is_restricted();
+        assert!(
+            is_cleared && self.conn.tenant.is_none(),
+            "tenants are not for everybody"
+        );
+    }
+
+    /// A tenant. Only for a request that has passed a gate on the cluster.
+    pub(crate) fn tenant(&self, id: &str) -> Option<Tenant> {
+        self.assert_above_tenants();
+        self.broker.image(|image| image.tenant(id).cloned())
+    }
+
+    /// The same for the next `count` tenants after an id.
+    pub(crate) fn tenants(&self, after: &str, count: usize) -> Vec<(String, Tenant)> {
+        self.assert_above_tenants();
+        self.broker.image(|image| {
+            let all = image.table::<Tenant>();
+            let next = all
+                .range::<str, _>((Excluded(after), Unbounded))
+                .take(count);
+            next.map(|(id, one)| (id.clone(), one.clone())).collect()
+        })
+    }
+
+    /// The tenant that the connection's listener is bound to. A service logs its callers in as a
+    /// listener without one does.
+    pub(super) fn bound_tenant(&self) -> Option<&str> {
+        let listener = self.config().listeners.get(self.conn.view.listener())?;
+        let tenant = listener.tenant.as_deref();
+        tenant.filter(|_| !self.conn.is_in_process)
+    }
+
+    /// The user, with its tenant, that a proven name stands for on this listener.
+    ///
+    /// # Errors
+    /// Why the login fails, for the log.
+    pub(crate) fn principal_of(&self, login: &str) -> Result<Principal, String> {
+        self.broker.image(|image| {
+            let (tenant, name) = match (self.bound_tenant(), image.split_user(login)) {
+                (None, None) => return Ok(Principal::user(login)),
+                (Some(bound), Some((other, _))) if other != bound => {
+                    return Err(format!("a user of tenant {other} at a listener of {bound}"));
+                }
+                (_, Some(named)) => named,
+                (Some(bound), None) => (bound, login),
+            };
+            if name.is_empty() || image.tenant(tenant).is_none() {
+                return Err(format!("no user of a tenant that exists: {tenant}"));
+            }
+            Ok(Principal::user(name).within(Some(tenant)))
+        })
+    }
+
+    /// Refuses a new tenant that would take the cluster's own admins in.
+    ///
+    /// # Errors
+    /// The refusal.
+    pub(crate) fn check_admins_stay(&self, id: &str) -> Result<(), Refusal> {
+        let security = &self.config().security;
+        let mut names = { security.super_user_names() }.chain(security.admin_user.as_deref());
+        let Some(name) = names.find(|name| split(name).is_some_and(|(of, _)| of == id)) else {
+            return Ok(());
+        };
+        let message = format!(
+            "the super user {name:?} would become a user of tenant {id}; choose another id"
+        );
+        Err(Refusal::new(ErrorCode::PolicyViolation, message))
+    }
+}
+
+impl Call {
+    /// The connections of a tenant's clients to all nodes. `None` if one does not answer.
+    pub(crate) async fn tenant_connections(&self, id: &str) -> Option<u64> {
+        self.assert_above_tenants();
+        self.broker.shard.tenant_connections(id).await
+    }
+}

@@ -1,0 +1,170 @@
+//! What confines a connection to its tenant: the APIs that it may use, and its rights.
+//! `call/names.rs` maps its names.
+
+use std::rc::Rc;
+
+use streambus_metadata::{Image, NodeView};
+use streambus_proto::acl::{AclOperation, ClientAddress, ResourceType};
+use streambus_proto::api::ApiKey;
+use streambus_proto::principal::Principal;
+use streambus_proto::tenant::{TenantStatus, marked_prefix};
+use streambus_rules::access::Requester;
+
+use super::access::{Access, Operation, ResourceName};
+use crate::shard::Rights;
+
+/// The tenant of a connection, unless that is the default one.
+#[derive(Debug)]
+pub(crate) struct TenantScope {
+    id: Box<str>,
+    /// That of the tenant when the connection began. 0 if there was none.
+    pub(crate) created: u64,
+    /// What the stored names of its groups, transactional ids and ACLs begin with.
+    pub(crate) marked: String,
+}
+
+impl TenantScope {
+    /// The tenant that has this id now.
+    pub(crate) fn of(image: &Image, id: &str) -> TenantScope {
+        let created = image.tenant(id).map_or(0, |tenant| tenant.created);
+        TenantScope {
+            id: id.into(),
+            created,
+            marked: marked_prefix(id, created),
+        }
+    }
+
+    pub(crate) fn id(&self) -> &str {
+        &self.id
+    }
+
+    /// Checks that the tenant is served.
+    ///
+    /// # Errors
+    /// Why its connections close.
+    pub(crate) fn check(&self, image: &Image) -> Result<(), String> {
+        let id = self.id();
+        let tenant = image.tenant(id).filter(|one| one.created == self.created);
+        match tenant.map(|tenant| tenant.status) {
+            Some(TenantStatus::Active) => Ok(()),
+            Some(TenantStatus::Suspended) => Err(format!(
+                "tenant {id} is suspended; `streambus tenant activate {id}` serves it again"
+            )),
+            Some(TenantStatus::Deleting) | None => Err(format!(
+                "tenant {id} does not exist, or was deleted; `streambus tenant list` shows those that do"
+            )),
+        }
+    }
+}
+
+/// Whether tenants may use an API. List one only if all that it shows or changes passes through the
+/// resolver. A right on the cluster then stands for one on the tenant as a whole.
+pub(crate) fn is_open_to_tenants(api: ApiKey) -> bool {
+    use ApiKey as A;
+    matches!(
+        api,
+        A::ApiVersions
+            | A::SaslHandshake
+            | A::SaslAuthenticate
+            | A::Metadata
+            | A::DescribeCluster
+            | A::DescribeTopicPartitions
+            | A::CreateTopics
+            | A::DeleteTopics
+            | A::CreatePartitions
+            | A::DescribeConfigs
+            | A::AlterConfigs
+            | A::IncrementalAlterConfigs
+            | A::ListConfigResources
+            | A::DescribeLogDirs
+            | A::Produce
+            | A::Fetch
+            | A::ListOffsets
+            | A::OffsetForLeaderEpoch
+            | A::DeleteRecords
+            | A::DescribeProducers
+            | A::LookupKey
+            | A::FindCoordinator
+            | A::JoinGroup
+            | A::SyncGroup
+            | A::Heartbeat
+            | A::LeaveGroup
+            | A::ConsumerGroupHeartbeat
+            | A::ConsumerGroupDescribe
+            | A::DescribeGroups
+            | A::ListGroups
+            | A::DeleteGroups
+            | A::OffsetCommit
+            | A::OffsetFetch
+            | A::OffsetDelete
+            | A::InitProducerId
+            | A::AddPartitionsToTxn
+            | A::AddOffsetsToTxn
+            | A::TxnOffsetCommit
+            | A::EndTxn
+            | A::DescribeTransactions
+            | A::ListTransactions
+            | A::DescribeAcls
+            | A::CreateAcls
+            | A::DeleteAcls
+            | A::DescribeUserScramCredentials
+            | A::AlterUserScramCredentials
+            | A::CheckRights
+            | A::AppendAt
+            | A::CatchUp
+            | A::AuthorizeSubjects
+            | A::LogSubjectChange
+    )
+}
+
+/// The rights within a tenant. The cluster's super users and ACLs mean nothing there.
+#[derive(Debug)]
+pub(super) struct TenantAccess {
+    pub(super) tenant: Rc<TenantScope>,
+    pub(super) rights: Rc<Rights>,
+    pub(super) address: ClientAddress,
+    /// Whether ACLs are in force for this connection.
+    pub(super) has_acls: bool,
+}
+
+impl TenantAccess {
+    fn who<'a>(&self, principal: &'a Principal) -> Requester<'a> {
+        Requester {
+            user: principal.name(),
+            address: self.address,
+        }
+    }
+}
+
+impl Access for TenantAccess {
+    fn allows(
+        &self,
+        image: &NodeView,
+        principal: &Principal,
+        operation: Operation,
+        resource: ResourceName<'_>,
+    ) -> bool {
+        // Brokers name partitions and producers of any tenant.
+        if operation == Operation::ClusterAction {
+            return false;
+        }
+        let is_admin = || {
+            let tenant = image.tenant(self.tenant.id());
+            tenant.is_some_and(|tenant| tenant.admins.iter().any(|one| one == principal.name()))
+        };
+        let is_granted = || {
+            let acls = self.rights.acls_of(&self.tenant.marked);
+            let (who, operation) = (self.who(principal), operation.in_acls());
+            acls.is_some_and(|acls| acls.allows(who, operation, resource.in_acls()))
+        };
+        !self.has_acls || is_admin() || is_granted()
+    }
+
+    fn allows_writing(&self, principal: &Principal) -> bool {
+        let (acls, who) = (
+            self.rights.acls_of(&self.tenant.marked),
+            self.who(principal),
+        );
+        acls.is_some_and(|acls| acls.allows_some(who, AclOperation::Write, ResourceType::Topic))
+    }
+}

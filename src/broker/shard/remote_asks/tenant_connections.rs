@@ -1,0 +1,71 @@
+//! Counts the connections of a tenant's clients in the whole cluster.
+
+use std::rc::Rc;
+
+use rkyv::{Archive, Deserialize, Serialize};
+
+use super::RemoteAsk;
+use crate::shard::Shard;
+use crate::shard::asks::CountConnections;
+
+/// Asks a node for the connections of the tenant with this id.
+#[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct CountNodeConnections(pub String);
+
+/// The answer to [`CountNodeConnections`].
+#[derive(Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct NodeConnections(pub u64);
+
+impl RemoteAsk for CountNodeConnections {
+    type Answer = NodeConnections;
+
+    async fn answer(self, shard: Rc<Shard>) -> NodeConnections {
+        let mut count = 0;
+        for core in shard.all_cores() {
+            // A core that has stopped has none.
+            let own = shard.ask(core, CountConnections(self.0.clone())).await;
+            count += own.unwrap_or(0);
+        }
+        NodeConnections(count)
+    }
+}
+
+impl Shard {
+    /// The connections of a tenant to all nodes in service. `None` if one does not answer.
+    pub async fn tenant_connections(self: &Rc<Self>, id: &str) -> Option<u64> {
+        let ask = CountNodeConnections(id.to_owned());
+        let others: Vec<_> = self.image(|image| {
+            let nodes = image.nodes().map(|(node, _)| node);
+            let others = nodes.filter(|node| *node != image.node() && image.serves(*node));
+            others.collect()
+        });
+        let mut count = ask.clone().answer(Rc::clone(self)).await.0;
+        for node in others {
+            count = count.saturating_add(self.ask_core((node, 0), ask.clone()).await?.0);
+        }
+        Some(count)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use streambus_metadata::derived::Golden;
+
+    use super::*;
+
+    impl Golden for CountNodeConnections {
+        const BYTES: &'static [u8] = b"\x32\x00\x08\x00\x00\x00a\xff\xff\xff\xff\xff\xff\xff";
+
+        fn sample() -> CountNodeConnections {
+            CountNodeConnections("a".to_owned())
+        }
+    }
+
+    impl Golden for NodeConnections {
+        const BYTES: &'static [u8] = b"\x07\x00\x00\x00\x00\x00\x00\x00";
+
+        fn sample() -> NodeConnections {
+            NodeConnections(7)
+        }
+    }
+}

@@ -1,0 +1,83 @@
+//! Each tenant has a registry of its own, in its own topic `_schemas`. A node keeps a copy only
+//! while the tenant uses it.
+
+use std::collections::HashMap;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::task::JoinHandle;
+use tokio::time::Instant;
+
+use crate::service::{Service, Workshop};
+
+/// The most tenants whose registries a node keeps. Each has a few connections to the broker.
+const KEPT_MAX: usize = 256;
+/// How long an unused one is kept.
+const KEPT_FOR: Duration = Duration::from_mins(5);
+
+struct KeptService {
+    service: Arc<Service>,
+    following: JoinHandle<()>,
+    used: Instant,
+}
+
+impl Drop for KeptService {
+    fn drop(&mut self) {
+        self.following.abort();
+        // The cores would not hear of later deletions, so they drop what they have cached.
+        let deletions = &self.service.replica.deletions;
+        deletions.fetch_add(1, Ordering::Release);
+    }
+}
+
+/// The registries of the tenants on one node.
+pub(crate) struct TenantServices {
+    workshop: Workshop,
+    kept: Mutex<HashMap<String, KeptService>>,
+}
+
+impl TenantServices {
+    pub(crate) fn new(workshop: Workshop) -> Arc<TenantServices> {
+        let kept = Mutex::default();
+        Arc::new(TenantServices { workshop, kept })
+    }
+
+    fn kept(&self) -> MutexGuard<'_, HashMap<String, KeptService>> {
+        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The registry of a tenant. It takes a lock, so a data core must not call it.
+    pub(crate) fn of(self: &Arc<Self>, tenant: &str) -> Arc<Service> {
+        let (mut kept, used) = (self.kept(), Instant::now());
+        if let Some(known) = kept.get_mut(tenant) {
+            known.used = used;
+            return Arc::clone(&known.service);
+        }
+        if kept.len() >= KEPT_MAX {
+            let oldest = kept.iter().min_by_key(|(_, one)| one.used);
+            let oldest = oldest.map(|(id, _)| id.clone()).unwrap_or_default();
+            kept.remove(&oldest);
+        }
+        let (service, follow) = self.workshop.service(Some(tenant));
+        let (all, id) = (Arc::clone(self), tenant.to_owned());
+        let following = self.workshop.runtime.spawn(async move {
+            let mut follow = std::pin::pin!(follow);
+            loop {
+                let _ = tokio::time::timeout(KEPT_FOR, &mut follow).await;
+                let mut kept = all.kept();
+                if kept.get(&id).is_none_or(|it| it.used.elapsed() >= KEPT_FOR) {
+                    kept.remove(&id);
+                    return;
+                }
+            }
+        });
+        let new = KeptService {
+            service: Arc::clone(&service),
+            following,
+            used,
+        };
+        kept.insert(tenant.to_owned(), new);
+        service
+    }
+}
