@@ -157,10 +157,7 @@ fn a_login_above_the_quota_of_connections_is_told_why() {
     );
     let connect = || {
         let login = Login::scram(Hash::Sha256, "a/alice", "a good password");
-        let security = Security {
-            login: Some(login),
-            ..Security::default()
-        };
+        let security = Security::default().with_login(login);
         Client::connect_securely(&broker.core.to_string(), ClientConfig::default(), security)
     };
     let first = connect().unwrap();
