@@ -132,7 +132,7 @@ fn a_suspended_tenant_keeps_its_data_and_a_deleted_one_leaves_none() {
     assert_eq!(wire.receive(), None, "an idle connection is closed");
     assert!(!is_served(&mut Wire::connect(broker.core)));
     login(&broker, "a/u").bare(403, "GET /topics");
-    assert!(cli("delete a").err.contains("1 topic"));
+    assert!(cli("delete a").errors.contains("1 topic"));
     assert_eq!(cli("activate a").code, Some(0));
     assert_eq!(consume(&mut client(broker.core), "t"), [b"kept"]);
 

@@ -139,7 +139,7 @@ fn an_open_transaction_shows_the_own_topics_and_does_not_look_hanging() {
         let topics = it
             .transaction_states
             .iter()
-            .flat_map(|one| one.topics.iter());
+            .flat_map(|one| one.topics.iter().collect::<Vec<_>>());
         topics.map(|one| one.topic.to_string()).collect::<Vec<_>>()
     });
     assert_eq!(shown, ["t"]);
