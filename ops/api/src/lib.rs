@@ -55,6 +55,8 @@ const THREADS_MAX: usize = 16;
 struct Api {
     gate: Gate,
     backend: Arc<Backend>,
+    /// For the routes that are about the whole cluster.
+    all_tenants: Arc<Backend>,
     health: Arc<Health>,
     schemas: Arc<dyn Catalog>,
     audit: AuditConfig,
@@ -80,9 +82,11 @@ pub fn router(
     let open = Routes::new().nest(PREFIX, routes::login::open_routes());
     let (open, also_described) = open.split_for_parts();
     described.merge(also_described);
+    let backend = Backend::new(entry, THREADS_MAX);
     let api = Arc::new(Api {
         gate: gate.clone(),
-        backend: Backend::new(entry, THREADS_MAX),
+        all_tenants: backend.for_all_tenants(),
+        backend,
         health,
         schemas,
         audit: settings.audit.clone(),

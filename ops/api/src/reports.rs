@@ -136,11 +136,16 @@ pub(crate) struct Answers<T> {
 }
 
 /// Asks all nodes at once, with the rights of a service. Check the caller's own right first.
+///
+/// A tenant gets no answers: they name only the topics and groups of the default tenant.
 pub(crate) fn ask_all<T: DeserializeOwned + Send>(
     session: &Session,
     question: &Question,
 ) -> Result<Answers<T>, ApiError> {
-    let nodes = facts::nodes(&mut session.seeing_all()?)?;
+    let nodes = match session.caller.principal.tenant() {
+        None => facts::nodes(&mut session.seeing_all()?)?,
+        Some(_) => Vec::new(),
+    };
     let question = json!(question).to_string();
     let ask = |node: &Node| -> Option<T> {
         let broker = node.brokers.first()?.id;

@@ -14,6 +14,8 @@ mod partitions;
 mod reassignments;
 mod restart;
 mod settings;
+mod tenant_stats;
+mod tenants;
 mod topics;
 mod transactions;
 mod users;
@@ -35,6 +37,8 @@ pub(crate) fn all() -> Routes {
         reassignments::routes(),
         restart::routes(),
         settings::routes(),
+        tenant_stats::routes(),
+        tenants::routes(),
         topics::routes(),
         transactions::routes(),
         users::routes(),

@@ -36,6 +36,8 @@ pub(super) struct SchemaCodec {
     catalog: Arc<dyn Catalog>,
     /// `.` or `.name`.
     context: String,
+    /// Each tenant has a registry of its own.
+    tenant: Option<String>,
     /// It checks the caller's rights on subjects, while the call's own client fetches.
     client: Client,
     known: HashMap<SchemaId, Result<Schema, String>>,
@@ -50,13 +52,18 @@ impl SchemaCodec {
         Ok(SchemaCodec {
             catalog: Arc::clone(&session.api.schemas),
             context: format!(".{}", context.trim_matches(':').trim_start_matches('.')),
+            tenant: session.caller.principal.tenant().map(str::to_owned),
             client: session.api.backend.connect(session.caller.clone())?,
             known: HashMap::new(),
         })
     }
 
     fn look_up(&mut self, id: SchemaId) -> Result<Schema, String> {
-        let finding = self.catalog.find(&self.context, id, false);
+        let context = match &self.tenant {
+            Some(tenant) => streambus_proto::tenant::joined(tenant, &self.context),
+            None => self.context.clone(),
+        };
+        let finding = self.catalog.find(&context, id, false);
         let found = tokio::runtime::Handle::current().block_on(finding)?;
         let found = found.ok_or_else(|| format!("the registry has no schema {id}"))?;
         let prefix = match &*self.context {

@@ -40,6 +40,8 @@ pub(super) fn routes() -> Routes {
 #[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 struct Identity {
     user: String,
+    /// The id of the user's tenant. Null for the default tenant.
+    tenant: Option<String>,
     /// Whether the caller has not logged in.
     anonymous: bool,
     /// Whether the caller may alter the cluster.
@@ -65,7 +67,8 @@ async fn whoami(session: Session, headers: HeaderMap) -> Response {
         Ok(Identity {
             user: session.caller.principal.name().to_owned(),
             anonymous: session.caller.principal == Principal::anonymous(),
-            admin: Right::ADMIN.is_held(client)?,
+            tenant: session.caller.principal.tenant().map(str::to_owned),
+            admin: session.caller.principal.tenant().is_none() && Right::ADMIN.is_held(client)?,
             may_change: !read_only && gate.lets_change(&session.caller),
             read_only,
             has_session: gate.cookies().find(&headers, Instant::now()).is_some(),
