@@ -26,6 +26,11 @@ pub trait Entry: Debug + Send + Sync {
     /// Opens a connection to the broker with this advertised address. `None` if that broker is not
     /// of this node. Never waits: it fails while the node does not serve, or is far behind.
     fn open(&self, caller: &Caller, host: &str, port: u16) -> Option<io::Result<Box<dyn Channel>>>;
+
+    /// Whether the cluster has a link to another one. Until then, the mirror needs no connection.
+    fn has_mirror_links(&self) -> bool {
+        false
+    }
 }
 
 /// A connection to a core. It carries the same frames as a socket, and holds a bounded number of

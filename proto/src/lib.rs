@@ -13,6 +13,7 @@ pub mod frame;
 pub mod ids;
 pub mod in_process;
 pub mod messages;
+pub mod mirror;
 pub mod partition;
 pub mod principal;
 pub mod records;

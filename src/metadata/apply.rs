@@ -145,7 +145,7 @@ fn add_missing_replicas(image: &Image, file: &NodeFile) -> Result<Vec<Change>, R
         .map_or(Ok(changes), Err)
 }
 
-fn create_topic(
+pub(crate) fn create_topic(
     image: &Image,
     name: &str,
     id: TopicId,

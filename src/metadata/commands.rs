@@ -9,6 +9,9 @@ use crate::tables::acls;
 use crate::tables::auto_rebalance;
 use crate::tables::core_moves;
 use crate::tables::longest_lease;
+use crate::tables::mirror_links;
+use crate::tables::mirror_steps;
+use crate::tables::mirror_topics;
 #[cfg(test)]
 use crate::tables::tests;
 use crate::tables::users;
@@ -21,6 +24,11 @@ crate::command::commands! {
     40 => acls::CreateAcls since 2;
     41 => acls::DeleteAcls since 2;
     42 => users::AlterUser since 2;
+    70 => mirror_links::AlterMirrorLink since 2;
+    71 => mirror_topics::CreateMirror since 2;
+    72 => mirror_topics::AlterMirror since 2;
+    73 => mirror_steps::PrepareMirror since 2;
+    74 => mirror_steps::SettleMirror since 2;
     #[cfg(test)]
     65_535 => tests::WriteNote since 2;
 }

@@ -8,6 +8,7 @@
 //! are in the last piece.
 
 use super::delta::{Change, Delta};
+use super::tables::MirrorTopic;
 
 impl Delta {
     /// Consecutive deltas with the same effect. Each has about `bytes_max` bytes of changes of
@@ -59,6 +60,10 @@ impl Delta {
 }
 
 fn may_be_split(change: &Change) -> bool {
+    // A leader must learn the state of a mirror together with its new epoch.
+    if change.edit::<MirrorTopic>().is_some() {
+        return false;
+    }
     matches!(
         change,
         Change::PartitionChanged { .. }

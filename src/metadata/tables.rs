@@ -9,6 +9,9 @@ pub mod clean_stops;
 pub mod core_moves;
 pub mod group_configs;
 pub mod longest_lease;
+pub mod mirror_links;
+pub mod mirror_steps;
+pub mod mirror_topics;
 #[cfg(test)]
 pub mod tests;
 pub mod unclean_elections;
@@ -26,6 +29,10 @@ crate::table::tables! {
     140 => acls::AclExists since 2;
     141 => users::User since 2;
     142 => users::DecoyKey since 2;
+    170 => mirror_links::MirrorLink since 2;
+    171 => mirror_topics::MirrorTopic since 2;
+    172 => mirror_steps::MirrorStep since 2;
+    173 => mirror_steps::SkippedProducerIds since 2;
     #[cfg(test)]
     65_535 => tests::Note since 2;
 }

@@ -13,6 +13,7 @@ pub mod driver;
 pub mod error;
 pub mod inbound;
 pub mod member;
+pub mod mirror;
 pub mod partition;
 pub mod produce;
 pub mod producer;

@@ -119,6 +119,13 @@ requests! {
     CatchUp: CatchUpRequest => CatchUpResponse;
     AuthorizeSubjects: AuthorizeSubjectsRequest<'_> => AuthorizeSubjectsResponse<'f>;
     LogSubjectChange: LogSubjectChangeRequest<'_> => LogSubjectChangeResponse;
+    DescribeMirrors: DescribeMirrorsRequest<'_> => DescribeMirrorsResponse<'f>;
+    AlterMirrorLink: AlterMirrorLinkRequest<'_> => AlterMirrorLinkResponse<'f>;
+    AlterMirrorTopic: AlterMirrorTopicRequest<'_> => AlterMirrorTopicResponse<'f>;
+    MirrorAppend: MirrorAppendRequest<'_> => MirrorAppendResponse<'f>;
+    SettleMirror: SettleMirrorRequest => SettleMirrorResponse<'f>;
+    ExportCredentials: ExportCredentialsRequest<'_> => ExportCredentialsResponse<'f>;
+    ImportCredentials: ImportCredentialsRequest<'_> => ImportCredentialsResponse<'f>;
 }
 
 /// A request ready to be sent: the written bytes, and where the caller's go in between.

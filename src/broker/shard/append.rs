@@ -204,6 +204,9 @@ impl Shard {
         let Some(led) = self.partitions.led(item.key) else {
             return Err(self.not_led(item));
         };
+        if let Some(refusal) = mirror_refusal(&led) {
+            return Err(refusal);
+        }
         let inspected = match item.origin {
             AppendOrigin::Client | AppendOrigin::ClientAt(_) if led.is_internal => {
                 return Err(ErrorCode::InvalidTopicException.into());
@@ -298,7 +301,7 @@ impl Shard {
         else {
             return Ok(AppendState::Refused(self.not_led(item)));
         };
-        if let Some(refusal) = self.overtakes(&led, item, facts) {
+        if let Some(refusal) = mirror_refusal(&led).or_else(|| self.overtakes(&led, item, facts)) {
             return Ok(AppendState::Refused(refusal));
         }
         // The rules of coordinators bound their records. A refused one would cost them their state.
@@ -387,8 +390,8 @@ impl Shard {
         // If the batch before was refused for a reason that passes, this one is too. A wrong
         // sequence would make the producer begin a new epoch, in which it may repeat records that
         // are in the log.
-        let passing = self
-            .passing_refusal(led, item)
+        let passing = { led.mirror.refusal() }
+            .or_else(|| self.passing_refusal(led, item))
             .or_else(|| self.follows_refused(item, expected));
         passing.unwrap_or_else(|| {
             let message = format!("the next sequence of this producer is {expected}");
@@ -405,6 +408,10 @@ impl Shard {
         batch: &SoundBatch,
         base_offset: Offset,
     ) -> Result<AppendState, Rc<Lane>> {
+        // Only here, because a topic that became read-only still answers a duplicate.
+        if let Some(refusal) = led.mirror.refusal() {
+            return Ok(AppendState::Refused(refusal));
+        }
         let (key, facts, now_ms) = (item.key, &batch.facts, wall_ms());
         if matches!(item.origin, AppendOrigin::ClientAt(offset) if offset != base_offset) {
             let message = format!("the log ends at offset {}", base_offset.0);
@@ -597,6 +604,13 @@ impl HostedPartition {
             },
         }
     }
+}
+
+/// The refusal of a producer's batch for a mirror. It must not count as a duplicate of a mirrored
+/// batch.
+fn mirror_refusal(led: &HostedPartition) -> Option<AppendRefusal> {
+    let is_mirror = led.mirror.state.is_mirror();
+    is_mirror.then(|| led.mirror.refusal()).flatten()
 }
 
 /// The refusal of a batch that too few replicas would have.

@@ -20,9 +20,10 @@ use streambus_telemetry::TopicMetrics;
 
 use super::Shard;
 use super::asks::ReadFrom;
-use super::replicas::ReplicaRole;
+use super::replicas::{HostedMirror, ReplicaRole};
 use super::roles::{Role, RoleEvent};
 use super::waiters::{End, Waiters};
+use streambus_metadata::tables::MirrorTopic;
 use streambus_metadata::{Change, Delta, PartitionPlace, Topic};
 use streambus_settings::topics::TopicSettings;
 use streambus_settings::validation;
@@ -39,6 +40,8 @@ pub(super) struct HostedPartition {
     pub(super) validation: Option<Rc<TopicValidation>>,
     /// Whether the topic is one of the broker's own.
     pub(super) is_internal: bool,
+    /// Whether the topic takes the batches of producers, or those of a source.
+    pub(super) mirror: HostedMirror,
     /// What is known of the replicas on other nodes.
     pub(super) replicas: ReplicaRole,
     /// Whether records are being removed that the leader does not have. Nobody uses the partition
@@ -212,6 +215,9 @@ impl Shard {
                 | Change::ObserversSet { .. } => {}
             }
         }
+        for edit in delta.edits::<MirrorTopic>() {
+            self.refresh(edit.key, 0..i32::MAX);
+        }
         self.coordinators.observers.absorbed(delta, &deleted);
         self.lifecycle.cluster_changed();
     }
@@ -256,6 +262,7 @@ impl Shard {
         let figures = self.metrics().topics.begin(topic.id, &topic.name);
         let settings = self.image(|image| image.topic_settings(topic));
         let validation = validation::of_topic(&topic.name, &topic.configs).map(Rc::new);
+        let mirror_state = self.image(|image| MirrorTopic::state_of(image, topic.id));
         let mut events = Vec::new();
         for index in partitions.start..partitions.end.min(topic.partition_count()) {
             let key = PartitionKey {
@@ -297,6 +304,7 @@ impl Shard {
                     settings: Rc::clone(&settings),
                     validation: None,
                     is_internal: topic.is_internal(),
+                    mirror: HostedMirror::NONE,
                     waiters: Rc::default(),
                     line: Rc::default(),
                     figures: Arc::clone(&figures),
@@ -304,6 +312,7 @@ impl Shard {
             });
             hosted.settings = Rc::clone(&settings);
             hosted.validation.clone_from(&validation);
+            hosted.mirror.state = mirror_state;
             hosted.figures = Arc::clone(&figures);
             if before.is_none() {
                 for (id, at_ms) in hosted.partition.producers().last_appends() {

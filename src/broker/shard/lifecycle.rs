@@ -67,7 +67,7 @@ impl Lifecycle {
     }
 
     /// Waits until `seen` returns a value. Checks again after each [`Lifecycle::cluster_changed`].
-    pub(super) async fn watch_cluster<T>(&self, seen: impl Fn() -> Option<T>) -> T {
+    pub(crate) async fn watch_cluster<T>(&self, seen: impl Fn() -> Option<T>) -> T {
         until(&self.cluster_changed, seen).await
     }
 

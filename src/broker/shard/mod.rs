@@ -9,6 +9,7 @@
 //! | how a batch gets into a log | `append`, `inspect`, `scans`, `validation`, `verify` |
 //! | which partitions are here, and who leads them | `hosted`, `roles`, `lease` |
 //! | how a partition gets to other nodes | [`replicas`] |
+//! | how a mirror is written, switched and cut | `asks/append_mirrored`, `asks/settle_mirror` |
 //! | how a replica gets to another core | `core_moves` |
 //! | what other nodes are asked | [`remote`] |
 //! | which ACLs there are | `rights` |

@@ -14,6 +14,7 @@ mod window;
 use rustc_hash::FxHashMap;
 use streambus_planted as planted;
 use streambus_proto::ids::{Offset, ProducerEpoch, ProducerId};
+use streambus_proto::mirror::RESET_PRODUCER;
 use streambus_proto::records::{
     AbortedTransaction, BatchHeader, BatchView, ControlKind, Decision, EndTransactionMarker,
     RecordsError,
@@ -300,6 +301,12 @@ impl Producers {
 
     /// Records a marker that was appended at `offset`. Returns whether the producer is new.
     pub fn record_end(&mut self, end: &TransactionEnd, offset: Offset, now_ms: i64) -> bool {
+        if end.producer_id == RESET_PRODUCER && !self.has_transaction(RESET_PRODUCER) {
+            // The last stable offset depends on open transactions. A switch aborts them first.
+            self.by_id.retain(|_, one| one.transaction_start.is_some());
+            self.forgotten_end = offset.next();
+            return false;
+        }
         let before = self.by_id.len();
         let producer = self.by_id.entry(end.producer_id.0);
         let producer =
@@ -386,6 +393,12 @@ impl Producers {
         let producer = batch.producer_id.and_then(|id| self.get(id));
         let mut window = producer.into_iter().flat_map(|one| one.window.iter());
         window.any(|known| known.last_offset() == batch.last_offset())
+    }
+
+    /// Whether the producer has an open transaction.
+    pub fn has_transaction(&self, id: ProducerId) -> bool {
+        self.get(id)
+            .is_some_and(|producer| producer.transaction_start.is_some())
     }
 
     /// Whether the producer is known.

@@ -10,6 +10,7 @@
 
 use std::collections::BTreeSet;
 
+use streambus_proto::mirror::RESET_PRODUCER;
 use streambus_proto::records::{
     BatchBuilder, BatchView, ControlKind, EndTransactionMarker, RecordsError,
 };
@@ -56,7 +57,8 @@ impl PassState {
             return Ok(Remains::Whole);
         };
         let has_records = self.producers.remove(&producer.0);
-        if has_records || self.lost_track {
+        // A replica that is built from this log needs the reset, or it would know old producers.
+        if has_records || self.lost_track || producer == RESET_PRODUCER {
             return Ok(Remains::Whole);
         }
         if !batch.attributes().has_delete_horizon() {

@@ -60,6 +60,7 @@ pub use producers::{BlockingProducer, TransactionalProducer};
 use crate::consumer::Isolation;
 use crate::driver::{AsyncClient, Secured, Stream};
 use crate::error::ClientError;
+use crate::mirror::{MirrorChange, MirrorPosition, MirrorQuery, MirroredTopic, Mirrors};
 use crate::partition::TopicPartition;
 use crate::request::{Reply, Request};
 use crate::router::{ClusterView, Router, Topic};
@@ -206,6 +207,21 @@ impl Client {
             user: &str, password: &str, hashes: &[Hash], iterations: u32
         ) -> Result<(), ClientError>;
         wait fn delete_credentials(user: &str, hashes: &[Hash]) -> Result<(), ClientError>;
+        wait fn describe_mirrors(query: &MirrorQuery) -> Result<Mirrors, ClientError>;
+        wait fn put_mirror_link(
+            name: &str, options: &BTreeMap<String, String>, secret: Option<&[u8]>,
+            expected_revision: Option<i64>
+        ) -> Result<(), ClientError>;
+        wait fn delete_mirror_link(name: &str) -> Result<(), ClientError>;
+        wait fn alter_mirror(
+            topic: &str, change: &MirrorChange, validate_only: bool
+        ) -> Result<(), ClientError>;
+        wait fn settle_mirror(topic: &str) -> Result<MirroredTopic, ClientError>;
+        wait fn mirror_append(
+            partition: &TopicPartition, expected_end: Offset, log_start: Option<Offset>,
+            batches: &[u8]
+        ) -> Result<MirrorPosition, ClientError>;
+        wait fn mirror_position(partition: &TopicPartition) -> Result<MirrorPosition, ClientError>;
         wait fn abort_in_partition(open: &OpenTransaction) -> Result<(), ClientError>;
     }
 }

@@ -21,6 +21,7 @@ mod groups;
 mod in_process;
 mod link;
 mod linked_member;
+mod mirrors;
 mod offsets;
 mod produce;
 mod producer;

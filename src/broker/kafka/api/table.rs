@@ -171,6 +171,13 @@ pub(crate) const TABLE: &[Row] = table! {
     CatchUp                      0-0   STRUCTS  [Cluster(Describe)]           InTurn registry::catch_up;
     AuthorizeSubjects            0-0   NAMED    [Login]                       InTurn registry::authorize_subjects;
     LogSubjectChange             0-0   STRUCTS  [Login]                       InTurn registry::log_subject_change;
+    DescribeMirrors              0-0   NAMED    [Cluster(Describe)]           InTurn super::mirrors::describe_mirrors;
+    AlterMirrorLink              0-0   STRUCTS  [Cluster(Alter)]              InTurn super::mirrors::alter_mirror_link;
+    AlterMirrorTopic             0-0   NAMED    [Cluster(Alter)]              InTurn super::mirrors::alter_mirror_topic;
+    MirrorAppend                 0-0   STRUCTS  [Cluster(Alter)]              InTurn super::mirrors::mirror_append;
+    SettleMirror                 0-0   STRUCTS  [Cluster(Alter)]              InTurn super::mirrors::settle_mirror;
+    ExportCredentials            0-0   STRUCTS  [Cluster(Alter)]              InTurn super::credentials::export_credentials;
+    ImportCredentials            0-0   STRUCTS  [Cluster(Alter)]              InTurn super::credentials::import_credentials;
 };
 
 /// The rows as `ApiVersions` lists them for a client library. Others than ours do not see our own

@@ -15,7 +15,7 @@ use streambus_settings::value::Kind;
 use streambus_shards::now;
 use streambus_telemetry::audit::{Actor, AuditEvent};
 
-use super::Call;
+use super::{Call, mirrors};
 use crate::kafka::access::{Operation, ResourceName};
 use crate::kafka::host::Host;
 
@@ -173,7 +173,11 @@ impl<H: Host> Call<H> {
 
     /// As [`Call::begin_change`], for a command.
     pub(super) fn begin_command(&self, command: &Command) -> Result<PendingChange<'_, H>, Refusal> {
-        self.begin(|| self.described(command))
+        let of_mirror = || match command {
+            Command::Derived(it) => self.broker.image(|image| mirrors::audit_event(image, it)),
+            _ => None,
+        };
+        self.begin(|| of_mirror().unwrap_or_else(|| self.described(command)))
     }
 
     fn described(&self, command: &Command) -> Value {

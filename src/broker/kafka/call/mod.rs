@@ -17,6 +17,7 @@
 //! | a decision on a right, or the ACLs | `rights.rs` |
 //! | a login, or the users | `logins.rs`, and `proofs.rs` for the callers of services |
 //! | to log a change that is no command | `audit.rs` |
+//! | a link, or the state of a mirrored topic | `mirrors.rs` |
 //! | to name a topic in a span | `spans.rs` |
 //! | to decide or log for the user of a service | `behalf.rs` |
 //! | the limits, counts and metrics of its core | `this_core.rs` |
@@ -26,9 +27,11 @@ mod behalf;
 mod cluster;
 mod commands;
 pub(crate) mod coordinators;
+mod credentials;
 mod group_topics;
 mod groups;
 mod logins;
+mod mirrors;
 mod partitions;
 mod proofs;
 mod racks;

@@ -7,13 +7,14 @@ use std::future::poll_fn;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::rc::Rc;
-use std::sync::atomic::{AtomicU16, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
 use std::sync::mpsc::{SyncSender, TrySendError, sync_channel};
 use std::sync::{Arc, OnceLock};
 use std::task::Poll;
 
 use atomic_waker::AtomicWaker;
 use streambus_metadata::Endpoint;
+use streambus_metadata::tables::MirrorLink;
 use streambus_proto::in_process::{Caller, Channel, Entry, THIS_NODE};
 use streambus_proto::principal::Principal;
 use streambus_shards::{spawn, yield_if_needed};
@@ -38,6 +39,8 @@ pub struct InProcessEntry {
     opened: AtomicU16,
     /// Whether connections to other nodes go through a core too, so that they keep their caller.
     has_tunnels: bool,
+    /// Core 0 keeps it up to date.
+    has_mirror_links: AtomicBool,
 }
 
 /// A connection that waits for its core.
@@ -64,6 +67,7 @@ impl InProcessEntry {
             cores: (0..cores).map(|_| CoreBacklog::default()).collect(),
             opened: AtomicU16::new(0),
             has_tunnels,
+            has_mirror_links: AtomicBool::new(false),
         })
     }
 
@@ -83,6 +87,8 @@ impl InProcessEntry {
         let opened = self.cores[usize::from(core)].arrivals.set(sender);
         assert!(opened.is_ok(), "core {core} accepts only once");
         async move {
+            let watch = || spawn(Arc::clone(&self).watch_links(Rc::clone(&broker)));
+            let _watching = (core == 0).then(watch);
             loop {
                 let next = poll_fn(|cx| {
                     self.cores[usize::from(core)].accepting.register(cx.waker());
@@ -111,9 +117,22 @@ impl InProcessEntry {
             }
         }
     }
+
+    async fn watch_links(self: Arc<Self>, broker: Rc<Broker>) {
+        let look = || {
+            let has_none = { &broker.shard }.image(|image| image.table::<MirrorLink>().is_empty());
+            self.has_mirror_links.store(!has_none, Ordering::Relaxed);
+            None::<()>
+        };
+        broker.shard.lifecycle().watch_cluster(look).await;
+    }
 }
 
 impl Entry for InProcessEntry {
+    fn has_mirror_links(&self) -> bool {
+        self.has_mirror_links.load(Ordering::Relaxed)
+    }
+
     fn open(&self, caller: &Caller, host: &str, port: u16) -> Option<io::Result<Box<dyn Channel>>> {
         let own = &self.endpoint;
         let number = self.opened.fetch_add(1, Ordering::Relaxed);

@@ -6,6 +6,7 @@
 
 mod absorb;
 mod append;
+mod append_mirrored;
 mod await_records;
 mod coordinate;
 mod delete_records;
@@ -22,6 +23,7 @@ mod read;
 mod read_for_move;
 mod renew_lease;
 mod serve_peer;
+mod settle_mirror;
 mod stop;
 mod submit;
 mod transact;
@@ -42,6 +44,7 @@ pub use append::{
     Acks, Append, AppendItem, AppendOrigin, AppendOutcome, AppendReceipt, AppendRefusal,
     ConnectionKey, PendingAppends, TransactionalWriter,
 };
+pub use append_mirrored::{AppendMirrored, MirrorOutcome, MirrorPosition, MirroredBatches};
 pub use await_records::{AwaitItem, AwaitRecords};
 pub use coordinate::{Coordinate, CoordinatorRequest};
 pub use delete_records::DeleteRecords;
@@ -59,6 +62,7 @@ pub use read::{Read, ReadEnd, ReadFrom, ReadItem, ReadOutcome};
 pub use read_for_move::{MoveObstacle, MovedBatches, ReadForMove};
 pub use renew_lease::RenewLease;
 pub use serve_peer::ServePeer;
+pub use settle_mirror::SettleLeaders;
 pub use stop::{AwaitStart, BeginStop, ConnectionsClosed};
 pub use submit::{CONTROLLER_CORE, SubmitCommand};
 pub(super) use transact::TransactionLink;
@@ -128,6 +132,7 @@ macro_rules! asks {
 asks! {
     Absorb(Absorb),
     Append(Append),
+    AppendMirrored(AppendMirrored),
     AwaitRecords(AwaitRecords),
     BeginStop(BeginStop),
     ConnectionsClosed(ConnectionsClosed),
@@ -147,6 +152,7 @@ asks! {
     ReadForMove(Box<ReadForMove>),
     RenewLease(RenewLease),
     ServePeer(ServePeer),
+    SettleLeaders(SettleLeaders),
     Submit(SubmitCommand),
     Transact(Transact),
     WriteMarkers(WriteMarkers),

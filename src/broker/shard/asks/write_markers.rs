@@ -3,7 +3,8 @@
 use std::rc::Rc;
 
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::ids::LeaderEpoch;
+use streambus_proto::ids::{LeaderEpoch, Offset};
+use streambus_proto::mirror::MirrorState;
 use streambus_proto::records::BatchView;
 use streambus_rules::partition::producers::TransactionEnd;
 use streambus_rules::partition::{MarkerAdmission, MarkerRefusal};
@@ -14,6 +15,7 @@ use super::Ask;
 use super::owners::{AboutPartition, CORE_ENDED};
 use crate::error;
 use crate::shard::append::Goal;
+use crate::shard::hosted::HostedPartition;
 use crate::shard::remote::Markers;
 use crate::shard::waiters::End;
 use crate::shard::{LongWork, Shard};
@@ -147,6 +149,9 @@ impl Shard {
             offset,
             deadline,
         };
+        if let Some(outcome) = unwritten(&led, end) {
+            return Ok(outcome.map(goal));
+        }
         let admission = led
             .partition
             .admit_marker(end, place.leader_epoch, epoch_is_new);
@@ -176,6 +181,20 @@ impl Shard {
             self.tell_of_end(key, end, offset.next());
         }
         Ok(Ok(goal(offset.next())))
+    }
+}
+
+/// The result of a marker that a topic does not take because it is not writable: the offset that
+/// must be committed first, or the refusal.
+fn unwritten(led: &HostedPartition, end: &TransactionEnd) -> Option<Result<Offset, ErrorCode>> {
+    match led.mirror.state {
+        MirrorState::Writable => None,
+        MirrorState::ReadOnly if led.partition.producers().has_transaction(end.producer_id) => None,
+        MirrorState::ReadOnly => Some(Ok(led.partition.log_end())),
+        // The source ends the transactions of a mirror. A coordinator would repeat a refused marker
+        // forever, so only an operator is refused.
+        _ if end.marker.decision.is_some() => Some(Ok(led.partition.log_start())),
+        _ => Some(Err(ErrorCode::PolicyViolation)),
     }
 }
 

@@ -31,7 +31,7 @@ const ASK_AGAIN_AFTER: Duration = Duration::from_millis(50);
 const LONG_PAUSE: Duration = Duration::from_secs(1);
 
 /// How long to wait before a log is cut again, after the disk has refused it.
-const CUT_AGAIN_AFTER: Duration = Duration::from_secs(2);
+pub(super) const CUT_AGAIN_AFTER: Duration = Duration::from_secs(2);
 
 /// How far a follower is on its present connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -592,7 +592,7 @@ impl Shard {
     }
 
     /// Continues with a log that was cut.
-    fn cut(
+    pub(super) fn cut(
         self: &Rc<Self>,
         key: PartitionKey,
         ends: LogEnds,
@@ -637,7 +637,7 @@ impl Shard {
 
 /// What to remove from a log.
 #[derive(Debug, Clone, Copy)]
-enum Cut {
+pub(super) enum Cut {
     /// Everything from this offset on.
     From(Offset),
     /// Everything. The log begins anew at this offset.
@@ -645,7 +645,7 @@ enum Cut {
 }
 
 /// Cuts a log, and reads the state of its producers.
-async fn cut_log(
+pub(super) async fn cut_log(
     lane: &Lane,
     key: PartitionKey,
     cut: Cut,

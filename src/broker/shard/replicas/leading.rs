@@ -155,6 +155,21 @@ impl LeaderReplicas {
         }
     }
 
+    /// The empty log begins at a later offset. Each follower learns that with its next read.
+    pub(super) fn restarted(&mut self, key: PartitionKey, start: Offset) {
+        self.sendable_end = start;
+        self.replicas.delete_before(start);
+        for reader in &mut self.readers {
+            reader.is_listed = false;
+            reader.list(key);
+        }
+    }
+
+    /// Whether a follower has found in this epoch that it has nothing that this log lacks.
+    pub(super) fn is_read_by(&self, node: NodeId) -> bool {
+        self.readers.iter().any(|reader| reader.node == node)
+    }
+
     fn reader(&mut self, outbox: &Rc<Outbox>) -> Option<&mut Reader> {
         let mut readers = self.readers.iter_mut();
         readers.find(|reader| Rc::ptr_eq(&reader.outbox, outbox))
@@ -201,7 +216,8 @@ impl Shard {
         if has_replica.is_none() || self.holds_back(follower, question) {
             return answer(Content::NotLed);
         }
-        let Some(mut hosted) = self.partitions.led_mut(key) else {
+        let hosted = self.partitions.led_mut(key);
+        let Some(mut hosted) = hosted.filter(|led| !self.awaits_cut(led, key)) else {
             return answer(Content::NotLed);
         };
         let (log_start, log_end) = (hosted.partition.log_start(), hosted.partition.log_end());

@@ -12,6 +12,7 @@ mod checks;
 mod following;
 mod holes;
 mod leading;
+mod mirrors;
 
 use std::cell::RefCell;
 
@@ -32,6 +33,7 @@ pub(super) use following::{FollowerReplica, ReplicaSources};
 pub use holes::Holes;
 pub(super) use leading::LeaderReplicas;
 pub use leading::{FollowingNode, NextRequest};
+pub(super) use mirrors::HostedMirror;
 use streambus_metadata::PartitionPlace;
 
 /// Offsets of other nodes are below this, so that no sum overflows. At a billion records a second,

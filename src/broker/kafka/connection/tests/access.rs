@@ -128,6 +128,11 @@ fn no_request_reaches_a_denied_group_or_transactional_id() {
         denied! { 31:
             UnregisterBrokerRequest 0 { broker_id: 0 }
             LogSubjectChangeRequest 0 { user: name() }
+            DescribeMirrorsRequest 0 { with_forks: true }
+            AlterMirrorLinkRequest 0 { name: name() }
+            AlterMirrorTopicRequest 0 { topic: "open".into() }
+            MirrorAppendRequest 0 { partitions: entry!(mirror_append_request::MirrorAppendPartition { topic_id: topic_id("open") }) }
+            SettleMirrorRequest 0 { topic_id: topic_id("open") }
         }
     });
 }

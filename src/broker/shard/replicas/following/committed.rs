@@ -10,6 +10,7 @@
 use streambus_metadata::SECOND_VERSION;
 use streambus_planted as planted;
 use streambus_proto::ids::Offset;
+use streambus_proto::mirror::MirrorState;
 use streambus_proto::partition::PartitionKey;
 
 use crate::shard::Shard;
@@ -28,6 +29,10 @@ impl Shard {
             return None;
         }
         if would_hide_a_planted_bug() {
+            return None;
+        }
+        // An operator has given up the end of this log.
+        if hosted.mirror.state == MirrorState::Cutting {
             return None;
         }
         let is_known = self.image(|image| image.version()) >= SECOND_VERSION;

@@ -1,0 +1,128 @@
+//! Links and mirrored topics. The table of APIs has checked the right on the cluster.
+
+use std::rc::Rc;
+
+use serde_json::{Value, json};
+use streambus_metadata::commands::DerivedCommand;
+use streambus_metadata::tables::mirror_steps::Fork;
+use streambus_metadata::tables::mirror_topics::{MirrorSource, MirrorTransition};
+use streambus_metadata::tables::{MirrorLink, MirrorStep, MirrorTopic};
+use streambus_metadata::{Image, Topic};
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::ids::TopicId;
+use streambus_proto::mirror::MirrorState;
+use streambus_shards::Instant;
+
+use super::Call;
+use super::audit::with_resource;
+use crate::kafka::access::ResourceName;
+use crate::shard::asks::{AppendRefusal, MirrorOutcome, MirroredBatches, SettleLeaders};
+
+impl Call {
+    /// Reads the links. Their secrets are for services only.
+    pub(crate) fn mirror_links<T>(&self, look: impl Fn(&str, &MirrorLink) -> T) -> Vec<T> {
+        self.broker.shard.image(|image| {
+            let links = image.table::<MirrorLink>().iter();
+            links.map(|(name, link)| look(name, link)).collect()
+        })
+    }
+
+    /// The topics that have a state, and that the connection may see.
+    pub(crate) fn mirror_topics(&self) -> Vec<Rc<Topic>> {
+        self.broker.shard.image(|image| {
+            let ids = image.table::<MirrorTopic>().keys();
+            let topics = ids.filter_map(|id| image.topic_by_id(*id));
+            let seen = topics.filter(|topic| self.may_see(ResourceName::Topic(&topic.name)));
+            seen.cloned().collect()
+        })
+    }
+
+    /// What is recorded of a resolved topic, if anything.
+    pub(crate) fn mirror_record(&self, topic: &Topic) -> Option<MirrorTopic> {
+        let shard = &self.broker.shard;
+        shard.image(|image| image.table::<MirrorTopic>().get(&topic.id).cloned())
+    }
+
+    /// The state of a resolved topic.
+    pub(crate) fn mirror_state(&self, topic: &Topic) -> MirrorState {
+        let shard = &self.broker.shard;
+        shard.image(|image| MirrorTopic::state_of(image, topic.id))
+    }
+
+    /// The forks of a resolved topic, each with its partition.
+    pub(crate) fn forks(&self, topic: &Topic) -> Vec<(i32, Fork)> {
+        self.broker.shard.image(|image| {
+            let forks = MirrorStep::all(image, topic.id).filter_map(|(index, step)| match step {
+                MirrorStep::Forked(fork) => Some((index, fork.clone())),
+                MirrorStep::Switching(_) | MirrorStep::Cutting(_) => None,
+            });
+            forks.collect()
+        })
+    }
+
+    /// Appends batches of a source. The results are in the order of the items.
+    pub(crate) async fn append_mirrored(&self, items: Vec<MirroredBatches>) -> Vec<MirrorOutcome> {
+        self.broker.shard.append_mirrored(items).await
+    }
+
+    /// Completes the switch or the cut of a resolved topic, in the partitions that this node leads.
+    ///
+    /// # Errors
+    /// The first reason why a partition has to wait.
+    pub(crate) async fn settle_mirror(
+        &self,
+        topic: TopicId,
+        deadline: Instant,
+    ) -> Result<(), AppendRefusal> {
+        let ask = SettleLeaders { topic, deadline };
+        for answer in self.broker.shard.ask_all(&ask).await {
+            if let Some(refusal) = answer.map_err(|_| ErrorCode::NotLeaderOrFollower)? {
+                return Err(*refusal);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The audit event of a command about mirrors. It has the names of a link's options, but no value.
+pub(super) fn audit_event(image: &Image, command: &DerivedCommand) -> Option<Value> {
+    let source = |of: &MirrorSource| json!({"link": of.link, "source_cluster": of.cluster});
+    let of_topic = |action: &str, name: &str, details: Value| {
+        let fields = json!({"action": action, "details": details});
+        with_resource(fields, ResourceName::Topic(name))
+    };
+    Some(match command {
+        DerivedCommand::AlterMirrorLink(it) => {
+            let options = it.options.iter().flatten();
+            let names: Vec<&String> = options.map(|(name, _)| name).collect();
+            let action = match it.options {
+                Some(_) => "alter_link",
+                None => "delete_link",
+            };
+            let details = json!({"options": names, "sets_secret": it.secret.is_some()});
+            json!({"action": action, "resource_type": "link", "resource": it.name, "details": details})
+        }
+        DerivedCommand::CreateMirror(it) => of_topic("create_mirror", &it.name, source(&it.source)),
+        DerivedCommand::AlterMirror(it) => {
+            let (action, details) = match &it.transition {
+                MirrorTransition::Resume => ("resume_mirror", json!({})),
+                MirrorTransition::Pause => ("pause_mirror", json!({})),
+                MirrorTransition::Stop(reason) => ("stop_mirror", json!({"reason": reason})),
+                MirrorTransition::Switch(_) => ("switch_mirror", json!({})),
+                MirrorTransition::Freeze(reason) => ("freeze_topic", json!({"reason": reason})),
+                MirrorTransition::Unfreeze => ("unfreeze_topic", json!({})),
+                MirrorTransition::Cut(to, offsets) => {
+                    let mut details = source(to);
+                    details["offsets"] = offsets.iter().take(CUT_OFFSETS_MAX).copied().collect();
+                    ("cut_topic", details)
+                }
+            };
+            let name = image.topic_by_id(it.id).map(|one| one.name.to_string());
+            of_topic(action, &name.unwrap_or_else(|| it.id.to_string()), details)
+        }
+        _ => return None,
+    })
+}
+
+/// The partitions whose offsets an event lists.
+const CUT_OFFSETS_MAX: usize = 256;

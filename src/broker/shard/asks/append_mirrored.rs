@@ -1,0 +1,344 @@
+//! Appends the batches of a source to mirrored partitions, with their offsets and leader epochs.
+//!
+//! Each batch is appended only if the log ends where the one before left it. So two writers need no
+//! queue: the slower one is refused.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use streambus_metadata::commands::PrepareMirror;
+use streambus_metadata::tables::SkippedProducerIds;
+use streambus_metadata::tables::mirror_steps::SOURCE_EPOCH_MAX;
+use streambus_planted as planted;
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::ids::{LeaderEpoch, Offset, TopicId};
+use streambus_proto::mirror::{MirrorState, RESET_PRODUCER};
+use streambus_proto::records::{BatchView, Batches, EndTransactionMarker, RecordsError};
+use streambus_shards::{Buf, Instant, wall_ms};
+use streambus_storage::{AppendError, Lane, PartitionKey};
+
+use super::owners::{AboutPartition, CORE_ENDED};
+use super::{AppendRefusal, Ask};
+use crate::control::Submit;
+use crate::error;
+use crate::shard::append::Goal;
+use crate::shard::hosted::HostedPartition;
+use crate::shard::replicas::OFFSET_MAX;
+use crate::shard::waiters::End;
+use crate::shard::{LongWork, Shard};
+
+/// Batches to append, for the partitions of one core.
+#[derive(Debug)]
+pub struct AppendMirrored(Vec<MirroredBatches>);
+
+/// The batches for one partition.
+#[derive(Debug)]
+pub struct MirroredBatches {
+    /// The partition.
+    pub key: PartitionKey,
+    /// Where its log must end. `None` only asks for its position.
+    pub expected_end: Option<Offset>,
+    /// Where an empty log begins from now on, unless the first batch begins earlier.
+    pub log_start: Option<Offset>,
+    /// Whole batches.
+    pub records: Buf,
+    /// How long to wait for the commit. `None` does not wait.
+    pub deadline: Option<Instant>,
+}
+
+/// Where the log of a mirrored partition stands.
+#[derive(Debug, Clone, Copy)]
+pub struct MirrorPosition {
+    /// Its first offset.
+    pub log_start: Offset,
+    /// The offset after its last batch.
+    pub log_end: Offset,
+    /// The leader epoch of that batch.
+    pub last_epoch: Option<LeaderEpoch>,
+    /// Its high watermark.
+    pub high_watermark: Offset,
+    /// Its last stable offset.
+    pub last_stable_offset: Offset,
+}
+
+/// The result for one partition, and its position if this node leads it.
+pub type MirrorOutcome = (Result<(), AppendRefusal>, Option<MirrorPosition>);
+
+impl AboutPartition for MirroredBatches {
+    fn partition(&self) -> PartitionKey {
+        self.key
+    }
+}
+
+impl Ask for AppendMirrored {
+    /// In the order of the partitions.
+    type Answer = Vec<MirrorOutcome>;
+
+    async fn run(self, shard: Rc<Shard>) -> Vec<MirrorOutcome> {
+        let (items, mut work) = (self.0, LongWork::default());
+        let mut needs = Preparations::default();
+        let mut checked = Vec::with_capacity(items.len());
+        for item in &items {
+            checked.push(shard.check_mirrored(item, &mut needs, &mut work).await);
+        }
+        for command in needs.commands() {
+            // If this fails, the batches that needed it are refused below.
+            let _ = shard.submit(command.into()).await;
+        }
+        // Append all before waiting for any, so that they share a commit.
+        let mut goals = Vec::with_capacity(items.len());
+        for (item, checked) in items.iter().zip(checked) {
+            goals.push(match checked {
+                Ok(()) => shard.append_checked(item, &mut work).await,
+                Err(refusal) => Err(refusal),
+            });
+        }
+        let mut outcomes = Vec::with_capacity(items.len());
+        for (item, goal) in items.iter().zip(goals) {
+            let result = match goal {
+                Ok(goal) if item.deadline.is_some() => shard.mirror_committed(goal).await,
+                other => other.map(drop),
+            };
+            let led = shard.partitions.led(item.key);
+            outcomes.push(match led.map(|led| position(&led, item.key)) {
+                None => (result.and(Err(ErrorCode::NotLeaderOrFollower.into())), None),
+                position => (result, position),
+            });
+            work.yield_if_needed().await;
+        }
+        outcomes
+    }
+}
+
+/// What the controller must prepare before some batches are appended.
+#[derive(Default)]
+struct Preparations(BTreeMap<TopicId, PrepareMirror>);
+
+impl Preparations {
+    fn of(&mut self, id: TopicId) -> &mut PrepareMirror {
+        self.0.entry(id).or_insert_with(|| PrepareMirror {
+            id,
+            epochs: Vec::new(),
+            producers: None,
+        })
+    }
+
+    fn commands(self) -> impl Iterator<Item = PrepareMirror> {
+        self.0.into_values().map(|mut command| {
+            command.epochs.sort_unstable();
+            command
+        })
+    }
+}
+
+fn position(led: &HostedPartition, key: PartitionKey) -> MirrorPosition {
+    let log_end = led.partition.log_end();
+    MirrorPosition {
+        log_start: led.partition.log_start(),
+        log_end,
+        last_epoch: led.tail_at(key, log_end).epoch,
+        high_watermark: led.partition.high_watermark(),
+        last_stable_offset: led.partition.last_stable_offset(),
+    }
+}
+
+/// Checks what the checksum covers, and what it does not. Records are not validated.
+fn check_batch(batch: &BatchView<'_>, from: Offset) -> Result<(), RecordsError> {
+    batch.verify()?;
+    if !(from.0..OFFSET_MAX).contains(&batch.base_offset().0) {
+        return Err(RecordsError::Invalid("it begins before the end of the log"));
+    }
+    if !(0..=SOURCE_EPOCH_MAX).contains(&batch.partition_leader_epoch().0) {
+        return Err(RecordsError::Invalid("leader epoch out of range"));
+    }
+    EndTransactionMarker::of_batch(batch).map(drop)
+}
+
+fn invalid(after: Offset, why: &dyn std::fmt::Display) -> AppendRefusal {
+    let message = format!("the batch for offset {after} is refused: {why}");
+    AppendRefusal::new(ErrorCode::InvalidRecord, message)
+}
+
+/// The id of a batch's producer, unless the batch only resets the producers.
+fn producer_of(batch: &BatchView<'_>) -> Option<i64> {
+    let is_reset = |id| id == RESET_PRODUCER && batch.attributes().is_control();
+    let producer = batch.producer_id().filter(|id| !is_reset(*id));
+    producer.map(|id| id.0)
+}
+
+impl Shard {
+    /// Appends mirrored batches to partitions on any core of this node.
+    pub async fn append_mirrored(
+        self: &Rc<Self>,
+        items: Vec<MirroredBatches>,
+    ) -> Vec<MirrorOutcome> {
+        let by_owner = self.by_owner(items).await;
+        let ended = || (Err(CORE_ENDED.into()), None);
+        self.ask_owners(by_owner, AppendMirrored, ended).await
+    }
+
+    /// Whether this core leads a partition that is mirroring and ends at `end`. Without an end,
+    /// any partition will do that is not writable.
+    fn admit_mirrored(&self, key: PartitionKey, end: Option<Offset>) -> Result<(), AppendRefusal> {
+        let led = self.partitions.led(key).filter(|led| self.may_append(led));
+        let led = led.ok_or(ErrorCode::NotLeaderOrFollower)?;
+        let state = led.mirror.state;
+        if state == MirrorState::Writable || (end.is_some() && state != MirrorState::Mirroring) {
+            let message = format!("the topic is {state}, and takes no mirrored batches");
+            return Err(AppendRefusal::new(ErrorCode::PolicyViolation, message));
+        }
+        let log_end = led.partition.log_end();
+        if end.is_some_and(|end| end != log_end) {
+            let message = format!("the log ends at offset {log_end}");
+            return Err(AppendRefusal::new(ErrorCode::OffsetOutOfRange, message));
+        }
+        Ok(())
+    }
+
+    /// Checks all batches of a partition, and notes what they need of the controller.
+    async fn check_mirrored(
+        &self,
+        item: &MirroredBatches,
+        needs: &mut Preparations,
+        work: &mut LongWork,
+    ) -> Result<(), AppendRefusal> {
+        let key = item.key;
+        work.yield_if_needed().await;
+        self.admit_mirrored(key, item.expected_end)?;
+        let Some(mut end) = item.expected_end else {
+            return Ok(());
+        };
+        let (mut epoch, mut producers) = (LeaderEpoch(0), None::<(i64, i64)>);
+        let widened = |ids: Option<(i64, i64)>, (first, last): (i64, i64)| {
+            Some(ids.map_or((first, last), |ids| (ids.0.min(first), ids.1.max(last))))
+        };
+        for batch in Batches::new(&item.records) {
+            let batch = batch.map_err(|error| invalid(end, &error))?;
+            check_batch(&batch, end).map_err(|error| invalid(end, &error))?;
+            end = batch.next_offset();
+            epoch = epoch.max(batch.partition_leader_epoch());
+            if let Some(id) = producer_of(&batch) {
+                producers = widened(producers, (id, id));
+            }
+            work.yield_if_needed().await;
+        }
+        let current = self.partitions.get(key).map(|one| one.role().epoch());
+        if current.is_some_and(|current| current < epoch) {
+            needs.of(key.topic).epochs.push((key.index, epoch.0));
+        }
+        if let Some(ids) = producers.filter(|ids| !self.allows_producers(key, *ids)) {
+            let command = needs.of(key.topic);
+            command.producers = widened(command.producers, ids);
+        }
+        Ok(())
+    }
+
+    fn allows_producers(&self, key: PartitionKey, ids: (i64, i64)) -> bool {
+        self.image(|image| SkippedProducerIds::allows(image, key.topic, ids))
+    }
+
+    async fn append_checked(
+        self: &Rc<Self>,
+        item: &MirroredBatches,
+        work: &mut LongWork,
+    ) -> Result<Goal, AppendRefusal> {
+        let key = item.key;
+        if let Some(expected) = item.expected_end {
+            let mut end = self.start_empty_log(item, expected).await?;
+            for batch in Batches::new(&item.records).flatten() {
+                while let Some(full) = self.try_append_mirrored(key, end, &batch)? {
+                    full.writable().await;
+                }
+                end = batch.next_offset();
+                work.yield_if_needed().await;
+            }
+            self.admit_mirrored(key, Some(end))?;
+        }
+        let led = self.partitions.led(key);
+        let led = led.ok_or(ErrorCode::NotLeaderOrFollower)?;
+        Ok(Goal {
+            key,
+            leader_epoch: led.partition.leader_epoch(),
+            end: End::HighWatermark,
+            offset: led.partition.log_end(),
+            deadline: item.deadline,
+        })
+    }
+
+    /// Moves an empty log forward to the source's log start. Returns where the log ends then.
+    async fn start_empty_log(
+        self: &Rc<Self>,
+        item: &MirroredBatches,
+        end: Offset,
+    ) -> Result<Offset, AppendRefusal> {
+        let first = Batches::new(&item.records).flatten().next();
+        let first = first.map_or(Offset(OFFSET_MAX - 1), |batch| batch.base_offset());
+        let start = item.log_start.map_or(end, |start| start.min(first));
+        self.admit_mirrored(item.key, Some(end))?;
+        let log_start = self
+            .partitions
+            .get(item.key)
+            .map(|one| one.partition.log_start());
+        if start <= end || log_start != Some(end) {
+            return Ok(end);
+        }
+        self.restart_led_log(item.key, start).await?;
+        // Without a batch, no commit shows that the followers have moved too.
+        if let Some(deadline) = item.deadline.filter(|_| item.records.is_empty()) {
+            self.agreed(item.key, false, deadline).await?;
+        }
+        Ok(start)
+    }
+
+    /// Tries to append a batch to a log that ends at `end`. Returns its lane if the lane is full.
+    fn try_append_mirrored(
+        &self,
+        key: PartitionKey,
+        end: Offset,
+        batch: &BatchView<'_>,
+    ) -> Result<Option<Rc<Lane>>, AppendRefusal> {
+        self.admit_mirrored(key, Some(end))?;
+        let led = self.partitions.led_mut(key);
+        let mut led = led.ok_or(ErrorCode::NotLeaderOrFollower)?;
+        let is_prepared = batch.partition_leader_epoch() <= led.partition.leader_epoch()
+            && producer_of(batch).is_none_or(|id| self.allows_producers(key, (id, id)));
+        if !is_prepared {
+            let message = "the controller has not answered; send the batches again".to_owned();
+            return Err(AppendRefusal::new(ErrorCode::RequestTimedOut, message));
+        }
+        if let Some(refusal) = self.space.refusal(self.metrics()) {
+            return Err(refusal);
+        }
+        if !led.has_enough_replicas() {
+            return Err(ErrorCode::NotEnoughReplicas.into());
+        }
+        match led.lane.append_replica(key, batch) {
+            Ok(ends) => assert_eq!(ends.end, batch.next_offset(), "the lane of {key}"),
+            Err(AppendError::Full) => return Ok(Some(Rc::clone(&led.lane))),
+            Err(back @ AppendError::EpochGoesBack { .. }) => return Err(invalid(end, &back)),
+            Err(other) => {
+                let code = error::of_append(&other);
+                return Err(AppendRefusal::new(code, other.to_string()));
+            }
+        }
+        let marker = EndTransactionMarker::of_batch(batch).ok().flatten();
+        let now_ms = wall_ms();
+        let is_new = led.partition.copied(&batch.header(), marker, now_ms);
+        let records = batch.record_count().unsigned_abs();
+        led.figures
+            .appended(batch.as_bytes().len() as u64, records.into());
+        drop(led);
+        if let Some(producer) = batch.producer_id().filter(|_| is_new) {
+            self.producers.entered(key, producer, now_ms);
+            self.bound_producers();
+        }
+        Ok(None)
+    }
+
+    async fn mirror_committed(&self, goal: Goal) -> Result<(), AppendRefusal> {
+        if planted::on("mirror-acknowledges-early") {
+            return Ok(());
+        }
+        self.reached(goal).await
+    }
+}

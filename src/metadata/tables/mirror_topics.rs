@@ -1,0 +1,288 @@
+//! The state of topics that take part in a mirror. [`streambus_proto::mirror`] has the states.
+//!
+//! An action that changes who may write also begins a new leader epoch in each partition. So a
+//! leader that does not know of it can commit nothing.
+
+use std::ops::RangeInclusive;
+
+use rkyv::{Archive, Deserialize, Serialize};
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::ids::{LeaderEpoch, Offset, TopicId};
+use streambus_proto::mirror::MirrorState::{
+    self, Cutting, Mirroring, Paused, ReadOnly, Stopped, Switching, Writable,
+};
+
+use super::mirror_links::MirrorLink;
+use super::mirror_steps::{MirrorStep, SOURCE_EPOCH_MAX, with_epoch};
+use crate::apply::create_topic;
+use crate::derived::AsPlain;
+use crate::{Change, Decide, Image, Layout, NodeFile, Record, Refusal, Topic, topic_name};
+
+/// The longest reason, label or cluster id. Each topic may have them.
+pub const MIRROR_TEXT_BYTES_MAX: usize = 1_024;
+
+/// Where the records of a mirror come from.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct MirrorSource {
+    /// The name of a link, or a label with a colon.
+    pub link: String,
+    /// The id of the source's cluster.
+    pub cluster: String,
+    /// The id of the topic there.
+    #[rkyv(with = AsPlain)]
+    pub topic: TopicId,
+}
+
+impl MirrorSource {
+    pub(super) fn exists(&self, image: &Image) -> bool {
+        self.link.contains(':') || image.table::<MirrorLink>().contains_key(&self.link)
+    }
+
+    fn require(&self, image: &Image) -> Result<(), Refusal> {
+        if self.exists(image) {
+            return Ok(());
+        }
+        let message = format!("there is no link {}", self.link.escape_default());
+        Err(Refusal::new(ErrorCode::ResourceNotFound, message))
+    }
+}
+
+/// A topic that is or was a mirror, or is read-only, by its id.
+#[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct MirrorTopic {
+    /// The number of its [`MirrorState`].
+    pub state: i8,
+    /// Its last source. Empty if it never was a mirror.
+    pub source: MirrorSource,
+    /// Why it is stopped or read-only.
+    pub reason: String,
+    /// Whether its batches may have producer ids that this cluster gives out too.
+    pub shares_producer_ids: bool,
+}
+
+impl Record for MirrorTopic {
+    type Key = TopicId;
+
+    fn of_topic(id: TopicId) -> Option<RangeInclusive<TopicId>> {
+        Some(id..=id)
+    }
+}
+
+impl MirrorTopic {
+    /// What the topic accepts.
+    pub fn state(&self) -> MirrorState {
+        MirrorState::from_code(self.state).unwrap_or(Stopped)
+    }
+
+    /// The state of a topic. An ordinary one is writable.
+    pub fn state_of(image: &Image, id: TopicId) -> MirrorState {
+        let topic = image.table::<MirrorTopic>().get(&id);
+        topic.map_or(Writable, MirrorTopic::state)
+    }
+
+    fn new(state: MirrorState, source: MirrorSource) -> MirrorTopic {
+        MirrorTopic {
+            state: state as i8,
+            source,
+            reason: String::new(),
+            shares_producer_ids: false,
+        }
+    }
+
+    pub(super) fn in_state(&self, state: MirrorState, reason: &str) -> MirrorTopic {
+        MirrorTopic {
+            state: state as i8,
+            reason: reason.to_owned(),
+            ..self.clone()
+        }
+    }
+
+    pub(super) fn without_link(&self) -> MirrorTopic {
+        self.in_state(Stopped, &format!("link {} was deleted", self.source.link))
+    }
+}
+
+/// Creates a topic that is a mirror from its first moment.
+#[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct CreateMirror {
+    /// The topic's name.
+    pub name: String,
+    /// Its id in this cluster.
+    #[rkyv(with = AsPlain)]
+    pub id: TopicId,
+    /// Its source.
+    pub source: MirrorSource,
+    /// The number of its partitions.
+    pub partitions: i32,
+    /// -1 means `default.replication.factor`.
+    pub replication_factor: i16,
+    /// Its settings.
+    pub configs: Vec<(String, Option<String>)>,
+}
+
+impl Decide for CreateMirror {
+    const MAY_REPEAT: bool = false;
+
+    fn decide(&self, image: &Image, file: &NodeFile) -> Result<Vec<Change>, Refusal> {
+        refuse_internal(&self.name)?;
+        self.source.require(image)?;
+        let known = image.topic(&self.name);
+        let known = known.and_then(|topic| image.table::<MirrorTopic>().get(&topic.id));
+        if known.is_some_and(|one| one.source == self.source && one.state().is_mirror()) {
+            return Ok(Vec::new());
+        }
+        let layout = Layout::Auto {
+            partitions: self.partitions,
+            replication_factor: self.replication_factor,
+        };
+        let mut changes = create_topic(image, &self.name, self.id, &layout, &self.configs, file)?;
+        let record = MirrorTopic::new(Mirroring, self.source.clone());
+        changes.push(Change::put(self.id, record));
+        Ok(changes)
+    }
+}
+
+/// See [`streambus_proto::mirror::MirrorAction`].
+#[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub enum MirrorTransition {
+    /// To `Mirroring`.
+    Resume,
+    /// To `Paused`.
+    Pause,
+    /// To `Stopped`, for this reason.
+    Stop(String),
+    /// To `Switching`, with leader epochs of at least this.
+    Switch(i32),
+    /// To `ReadOnly`, for this reason.
+    Freeze(String),
+    /// From `ReadOnly` to `Writable`.
+    Unfreeze,
+    /// To `Cutting`, with the new source and an offset for each partition.
+    Cut(MirrorSource, Vec<i64>),
+}
+
+/// Changes the state of a topic.
+#[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
+pub struct AlterMirror {
+    /// The topic.
+    #[rkyv(with = AsPlain)]
+    pub id: TopicId,
+    /// The change.
+    pub transition: MirrorTransition,
+}
+
+impl Decide for AlterMirror {
+    const MAY_REPEAT: bool = false;
+
+    fn decide(&self, image: &Image, _: &NodeFile) -> Result<Vec<Change>, Refusal> {
+        use MirrorTransition::{Cut, Freeze, Pause, Resume, Stop, Switch, Unfreeze};
+        let id = self.id;
+        let topic = image.topic_by_id(id);
+        let topic =
+            topic.ok_or_else(|| Refusal::new(ErrorCode::UnknownTopicId, "no such topic"))?;
+        refuse_internal(&topic.name)?;
+        let ordinary = MirrorTopic::new(Writable, MirrorSource::default());
+        let before = image.table::<MirrorTopic>().get(&id).unwrap_or(&ordinary);
+        let was_mirror = !before.source.link.is_empty();
+        let to = |state, reason: &str| vec![Change::put(id, before.in_state(state, reason))];
+        Ok(match (&self.transition, before.state()) {
+            (Resume, Mirroring)
+            | (Pause, Paused | Stopped)
+            // The first reason is the cause.
+            | (Stop(_), Stopped)
+            | (Switch(_), Switching)
+            | (Freeze(_), ReadOnly)
+            | (Unfreeze, Writable) => Vec::new(),
+            (Switch(_), Writable | ReadOnly) if was_mirror => Vec::new(),
+            (Resume, Paused | Stopped) => {
+                before.source.require(image)?;
+                to(Mirroring, "")
+            }
+            (Pause, Mirroring) => to(Paused, ""),
+            (Stop(reason), Mirroring | Paused) => to(Stopped, reason),
+            (Switch(epoch_min), Mirroring | Paused | Stopped) => {
+                let step = |_, leader_epoch| Some(MirrorStep::Switching(leader_epoch));
+                [to(Switching, ""), new_epochs(topic, *epoch_min, step)?].concat()
+            }
+            (Freeze(reason), Writable) => {
+                [to(ReadOnly, reason), new_epochs(topic, 0, |_, _| None)?].concat()
+            }
+            (Unfreeze, ReadOnly) if was_mirror => to(Writable, ""),
+            (Unfreeze, ReadOnly) => vec![Change::remove::<MirrorTopic>(id)],
+            (Cut(source, offsets), Paused | Stopped | Writable | ReadOnly | Cutting) => {
+                cut(image, topic, source, offsets)?
+            }
+            (transition, state) => return Err(refusal(&topic.name, transition, state)),
+        })
+    }
+}
+
+fn cut(
+    image: &Image,
+    topic: &Topic,
+    source: &MirrorSource,
+    offsets: &[i64],
+) -> Result<Vec<Change>, Refusal> {
+    source.require(image)?;
+    let count = topic.partitions.len();
+    if offsets.len() != count || offsets.iter().any(|offset| *offset < 0) {
+        let message = format!(
+            "topic {} needs an offset of 0 or more for each of its {count} partitions",
+            topic.name
+        );
+        return Err(Refusal::new(ErrorCode::InvalidRequest, message));
+    }
+    let record = MirrorTopic {
+        // What stays of the log may have been produced here.
+        shares_producer_ids: true,
+        ..MirrorTopic::new(Cutting, source.clone())
+    };
+    let step = |at: usize, _| Some(MirrorStep::Cutting(Offset(offsets[at])));
+    let mut changes = vec![Change::put(topic.id, record)];
+    changes.extend(new_epochs(topic, 0, step)?);
+    Ok(changes)
+}
+
+/// Begins a leader epoch in each partition, and gives it the step that `step` returns.
+fn new_epochs(
+    topic: &Topic,
+    epoch_min: i32,
+    step: impl Fn(usize, LeaderEpoch) -> Option<MirrorStep>,
+) -> Result<Vec<Change>, Refusal> {
+    if epoch_min > SOURCE_EPOCH_MAX {
+        let message = format!("leader epoch {epoch_min} is above {SOURCE_EPOCH_MAX}");
+        return Err(Refusal::new(ErrorCode::InvalidRequest, message));
+    }
+    let mut changes = Vec::new();
+    for (index, (at, place)) in (0..).zip(topic.partitions.iter().enumerate()) {
+        let epoch = LeaderEpoch(epoch_min.max(place.leader_epoch.0 + 1));
+        changes.push(with_epoch((topic.id, index), place, epoch));
+        changes.extend(step(at, epoch).map(|step| Change::put((topic.id, index), step)));
+    }
+    Ok(changes)
+}
+
+fn refuse_internal(name: &str) -> Result<(), Refusal> {
+    if !topic_name::is_internal(name) {
+        return Ok(());
+    }
+    let message = format!("{name} belongs to this cluster's coordinators, and cannot be mirrored");
+    Err(Refusal::new(ErrorCode::InvalidTopicException, message))
+}
+
+fn refusal(name: &str, transition: &MirrorTransition, state: MirrorState) -> Refusal {
+    let why = match (transition, state) {
+        (_, Switching) => "complete its switch first",
+        (_, Cutting) => "complete its cut first",
+        (MirrorTransition::Cut(..), _) => "pause it before it is cut",
+        (MirrorTransition::Freeze(_) | MirrorTransition::Unfreeze, _) => {
+            "only a switch makes a mirror writable"
+        }
+        _ => "it is no mirror",
+    };
+    let message = format!("topic {name} is {state}: {why}");
+    Refusal::new(ErrorCode::PolicyViolation, message)
+}
+
+#[cfg(test)]
+mod tests;
