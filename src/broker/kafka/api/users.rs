@@ -30,7 +30,7 @@ use crate::kafka::host::Host;
 use crate::kafka::request_memory::Steps;
 
 /// Clients make salts of 16 to 64 bytes.
-const SALT_BYTES_MAX: usize = 256;
+pub(super) const SALT_BYTES_MAX: usize = 256;
 
 type Infos = Vec<(i8, u32)>;
 
@@ -169,7 +169,7 @@ fn add(
 }
 
 /// The command for a user, without any change yet.
-fn command_for(call: &Call<impl Host>, name: &str) -> Result<AlterUser, Refusal> {
+pub(super) fn command_for(call: &Call<impl Host>, name: &str) -> Result<AlterUser, Refusal> {
     if !(1..=USER_BYTES_MAX).contains(&name.len()) || name.contains(char::is_control) {
         let message =
             format!("Username must have 1 to {USER_BYTES_MAX} bytes, and no control character");
