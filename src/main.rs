@@ -10,6 +10,7 @@ mod commands;
 use std::process::ExitCode;
 
 use argh::{ArgsInfo, FromArgs};
+use streambus_backup::BackupCommand;
 use streambus_cli::{
     Format,
     acl::AclCommand,
@@ -84,6 +85,7 @@ enum Command {
     Top(TopCommand),
     Debug(DebugCommand),
     Storage(StorageCommand),
+    Backup(BackupCommand),
     Perf(PerfCommand),
     Completion(CompletionCommand),
     Version(Version),
@@ -162,6 +164,7 @@ fn run(command: Command) -> ExitCode {
         Command::Debug(debug) => outcome(debug.run().map_err(|error| error.to_string())),
         Command::Top(top) => outcome(top.run().map_err(|error| error.to_string())),
         Command::Storage(storage) => storage.run(),
+        Command::Backup(backup) => outcome(backup.run().map_err(|error| error.to_string())),
         Command::Perf(perf) => perf.run(),
         Command::Completion(completion) => printed(&completion.text::<Arguments>()),
         Command::Version(Version { format }) => printed(&match format {

@@ -15,7 +15,7 @@ const PROGRAM: &str = env!("CARGO_BIN_EXE_streambus");
 
 /// The last words of commands that change something or run a node. All others only read.
 const CHANGING: &str = "start dev completion create alter delete produce abort move \
-    transfer-leader decommission maintenance recommission remove add-voter remove-voter finalize \
+    restore transfer-leader decommission maintenance recommission remove add-voter remove-voter finalize \
     set unset recover-quorum init certificate use import";
 
 /// Commands that run for long without arguments. `perf.rs` tests those that measure.
@@ -26,6 +26,8 @@ const LONG: &str =
 const ARGUMENTS: &[(&str, &str)] = &[
     ("topic describe", "t"),
     ("topic consume", "t"),
+    ("backup list", "--from=b"),
+    ("backup verify", "--from=b"),
     ("group describe", "g"),
     ("group seek", "g --to=start --dry-run"),
     ("transaction describe", "x"),
@@ -120,6 +122,8 @@ fn prepared(home: &Path) -> Broker {
     good(broker.core, &["topic", "create", "t"], b"");
     good(broker.core, &["topic", "produce", "t"], b"a\nb\n");
     good(broker.core, &["group", "seek", "g", "--to=end", "-tt"], b"");
+    let to = format!("--to={}", home.join("b").display());
+    good(broker.core, &["backup", "create", &to], b"");
     let (timeout, config) = (Duration::from_mins(1), ProducerConfig::default());
     let mut client = client(broker.core);
     drop(client.transactional_producer("x", timeout, config).unwrap());

@@ -5,6 +5,7 @@
 mod addresses;
 mod admin;
 mod api;
+mod backup;
 mod cli;
 mod cores;
 mod crash;

@@ -5,6 +5,7 @@
 mod acls;
 mod api;
 mod audit;
+mod backup;
 mod commands;
 mod logins;
 mod nodes;

@@ -39,10 +39,22 @@ fn from_variable() -> Option<String> {
     Some(value.to_string_lossy().into_owned())
 }
 
-pub(crate) fn connect(bootstrap: &str) -> Result<Client, CliError> {
+/// Connects with the security of the current profile.
+///
+/// # Errors
+/// [`CliError`], ready to be printed.
+pub fn connect(bootstrap: &str) -> Result<Client, CliError> {
+    connect_as(bootstrap, "streambus-cli")
+}
+
+/// As [`connect`], with another client id.
+///
+/// # Errors
+/// [`CliError`], ready to be printed.
+pub fn connect_as(bootstrap: &str, client_id: &str) -> Result<Client, CliError> {
     check_addresses(bootstrap)?;
     let config = ClientConfig {
-        client_id: "streambus-cli".to_owned(),
+        client_id: client_id.to_owned(),
         connect_timeout: PATIENCE,
         patience: PATIENCE,
         ..ClientConfig::default()

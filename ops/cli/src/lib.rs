@@ -43,7 +43,7 @@ pub mod registry;
 pub mod schema;
 mod shortfall;
 mod survey;
-mod time;
+pub mod time;
 pub mod top;
 pub mod topic;
 pub mod transaction;

@@ -26,7 +26,7 @@ pub struct Progress {
 
 impl Progress {
     /// Starts a bar. `records` is the expected number, if known.
-    pub(crate) fn start(what: String, records: Option<u64>) -> Self {
+    pub fn start(what: String, records: Option<u64>) -> Self {
         Self::with(what, || match records {
             Some(records) => (ProgressBar::new(records), TO_AN_END),
             None => (ProgressBar::new_spinner(), OPEN_ENDED),
@@ -47,7 +47,7 @@ impl Progress {
     }
 
     /// Writes a line to standard error, above the bar if there is one.
-    pub(crate) fn say(&self, line: &str) {
+    pub fn say(&self, line: &str) {
         match &self.bar {
             Some(bar) => bar.println(line),
             None => eprintln!("{line}"),

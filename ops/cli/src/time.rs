@@ -62,7 +62,7 @@ pub(crate) fn duration(ms: u64) -> String {
 /// Parses `2026-12-18` or `2026-12-18T10:30` to milliseconds since 1970. Accepts seconds and
 /// fractions, and a zone such as `Z`, `+02:00` or `+0200`. Without a zone the time is UTC, as for
 /// Kafka's tools.
-pub(crate) fn parse_datetime(text: &str) -> Option<i64> {
+pub fn parse_datetime(text: &str) -> Option<i64> {
     let text = text.trim().to_ascii_uppercase();
     let (date, rest) = text.split_at_checked("2026-12-18".len())?;
     let zone_start = rest.find(['Z', 'U', '+', '-']).unwrap_or(rest.len());

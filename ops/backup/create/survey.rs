@@ -1,0 +1,211 @@
+//! Reads everything of a backup except the records.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use streambus_cli::CliError;
+use streambus_client::blocking::Client;
+use streambus_client::error::ClientError;
+use streambus_client::partition::TopicPartition;
+use streambus_client::router::Topic;
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::messages::CatchUpRequest;
+
+use super::Pattern;
+use crate::cluster::groups::{self, TopicNames};
+use crate::cluster::settings::{self, Owner};
+use crate::cluster::{check, code_of, logs, patiently, rights};
+use crate::copier::Bounds;
+use crate::manifest::{Contents, SavedGroup, SavedPartition, SavedTopic};
+use crate::restore::SCHEMAS_TOPIC;
+use crate::warnings::Warnings;
+
+/// How often the topics are listed, if one is deleted meanwhile.
+const TRIES_MAX: u32 = 3;
+
+/// A cluster at the start of a backup.
+pub(super) struct Survey {
+    pub(super) cluster_id: String,
+    /// Its partitions are still empty.
+    pub(super) contents: Contents,
+    pub(super) bounds: BTreeMap<TopicPartition, Bounds>,
+}
+
+impl Survey {
+    pub(super) fn take(
+        client: &mut Client,
+        pattern: Option<&Pattern>,
+        omissions: &mut Warnings,
+    ) -> Result<Survey, CliError> {
+        catch_up(client)?;
+        let mut survey = Survey {
+            cluster_id: client.describe_cluster()?.id,
+            contents: Contents::default(),
+            bounds: BTreeMap::new(),
+        };
+        if pattern.is_none() {
+            survey.read_cluster(client, omissions)?;
+        }
+        for tries in 1.. {
+            match survey.read_topics(client, pattern) {
+                Err(error)
+                    if code_of(&error) == Some(ErrorCode::UnknownTopicOrPartition)
+                        && tries < TRIES_MAX => {}
+                read => {
+                    read?;
+                    break;
+                }
+            }
+        }
+        match pattern {
+            Some(pattern) if survey.contents.topics.is_empty() => Err(CliError::Refused(format!(
+                "--topics {:?} matches the whole name of no topic that this user may see; `streambus topic list` shows them",
+                pattern.text
+            ))),
+            _ => Ok(survey),
+        }
+    }
+
+    /// What belongs to no topic and no group.
+    fn read_cluster(
+        &mut self,
+        client: &mut Client,
+        omissions: &mut Warnings,
+    ) -> Result<(), CliError> {
+        match rights::users(client) {
+            Ok(users) => self.contents.users = users,
+            Err(ClientError::Unsupported(_)) => omissions.add(
+                "the users are not in the backup, because this broker does not hand out their credentials",
+            ),
+            // Listings leave out what a user may not see, so the backup could lack anything.
+            Err(error) if code_of(&error) == Some(ErrorCode::ClusterAuthorizationFailed) => {
+                return Err(CliError::Refused(
+                    "a backup of the whole cluster needs a super user: give the --profile of one, or choose topics with --topics".to_owned(),
+                ));
+            }
+            Err(error) => return Err(error.into()),
+        }
+        self.contents.acls = rights::acls(client)?;
+        self.contents.quotas = rights::quotas(client)?;
+        let described = settings::describe(client, Owner::Cluster, &[""])?
+            .remove("")
+            .unwrap_or_default();
+        for name in &described.hidden {
+            omissions.add(&format!(
+                "the setting {name} is not in the backup, because it is a secret"
+            ));
+        }
+        self.contents.settings = described.own;
+        Ok(())
+    }
+
+    /// The order matters. Group offsets come before the ends of the logs, so that none lies beyond
+    /// them. The end of the schemas comes last, so that each record has its schema.
+    fn read_topics(
+        &mut self,
+        client: &mut Client,
+        pattern: Option<&Pattern>,
+    ) -> Result<(), ClientError> {
+        let mut topics = patiently(client, Client::list_topics)?;
+        topics.retain(|topic| {
+            !topic.is_internal && pattern.is_none_or(|one| one.whole.is_match(&topic.name))
+        });
+        for topic in topics
+            .iter_mut()
+            .filter(|topic| topic.partitions.is_empty())
+        {
+            *topic = client.wait_for_topic(&topic.name)?;
+        }
+        self.contents.topics = saved_topics(client, &topics)?;
+        self.contents.groups = saved_groups(client, &topics, pattern.is_none())?;
+        self.bounds.clear();
+        for is_last in [false, true] {
+            let some = topics
+                .iter()
+                .filter(|topic| (&*topic.name == SCHEMAS_TOPIC) == is_last);
+            let partitions = some.flat_map(|topic| {
+                let indexes = (0..).take(topic.partitions.len());
+                indexes.map(|index| TopicPartition::new(topic.name.clone(), index))
+            });
+            self.bounds
+                .extend(logs::bounds(client, &partitions.collect::<Vec<_>>())?);
+        }
+        Ok(())
+    }
+}
+
+/// Waits until the node knows every topic and user that exists now.
+fn catch_up(client: &mut Client) -> Result<(), ClientError> {
+    let caught_up = patiently(client, |client| {
+        let code = client
+            .call(None, &CatchUpRequest::default())?
+            .read()?
+            .error_code;
+        check("the cluster's controller", code, None)
+    });
+    match caught_up {
+        Err(ClientError::Unsupported(_)) => Ok(()),
+        Err(error) if code_of(&error) == Some(ErrorCode::ClusterAuthorizationFailed) => Ok(()),
+        caught_up => caught_up,
+    }
+}
+
+fn saved_topics(client: &mut Client, topics: &[Topic]) -> Result<Vec<SavedTopic>, ClientError> {
+    let names: Vec<&str> = topics.iter().map(|topic| &*topic.name).collect();
+    let mut described = settings::describe(client, Owner::Topic, &names)?;
+    let wanted = client.wanted_replicas(&names)?;
+    let saved = topics.iter().map(|topic| {
+        let described = described.remove(&*topic.name).unwrap_or_default();
+        // The least, because a reassignment adds replicas for a while.
+        let present = topic
+            .partitions
+            .values()
+            .map(|one| one.replicas.len())
+            .min();
+        let factor = wanted.get(&*topic.name).copied().or(present).unwrap_or(1);
+        SavedTopic {
+            name: topic.name.to_string(),
+            id: topic.id.to_string(),
+            replication_factor: i16::try_from(factor.max(1)).unwrap_or(i16::MAX),
+            settings: described.own,
+            delete_retention_ms: described.delete_retention_ms,
+            partitions: vec![SavedPartition::default(); topic.partitions.len()],
+        }
+    });
+    Ok(saved.collect())
+}
+
+fn saved_groups(
+    client: &mut Client,
+    topics: &[Topic],
+    with_settings: bool,
+) -> Result<Vec<SavedGroup>, ClientError> {
+    let names: TopicNames = topics
+        .iter()
+        .map(|topic| (topic.id, topic.name.to_string()))
+        .collect();
+    let listed = patiently(client, Client::list_groups)?;
+    let mut ids: BTreeSet<String> = listed.into_iter().map(|group| group.id).collect();
+    let mut described = BTreeMap::new();
+    if with_settings {
+        let configured = settings::configured_groups(client)?;
+        let configured: Vec<&str> = configured.iter().map(String::as_str).collect();
+        described = settings::describe(client, Owner::Group, &configured)?;
+        ids.extend(described.keys().cloned());
+    }
+    let mut saved = Vec::new();
+    for id in ids {
+        let offsets = match groups::offsets(client, &id, &names) {
+            Err(error) if code_of(&error) == Some(ErrorCode::GroupIdNotFound) => Vec::new(),
+            offsets => offsets?,
+        };
+        let settings = described.remove(&id).unwrap_or_default().own;
+        if !offsets.is_empty() || !settings.is_empty() {
+            saved.push(SavedGroup {
+                id,
+                settings,
+                offsets,
+            });
+        }
+    }
+    Ok(saved)
+}

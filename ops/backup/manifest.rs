@@ -1,0 +1,289 @@
+//! The manifest of one backup: everything except the records, and the chunks that hold those.
+//!
+//! It has three lines: a header with the version and two checksums, the [`Summary`], and the
+//! [`Contents`]. `ops/manual/backup.md` describes the format. Unknown fields are refused, so that
+//! an older release never restores only a part: a new field needs a new version.
+
+use std::collections::BTreeMap;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::digest::{is_sha256, sha256};
+
+const MAGIC: &str = "streambus-backup";
+const VERSION: u32 = 1;
+/// The header and the summary end within this many bytes, so that a list need not read more.
+pub(crate) const HEAD_BYTES_MAX: u64 = 64 << 10;
+/// About six million chunks.
+pub(crate) const MANIFEST_BYTES_MAX: u64 = 1 << 30;
+/// A chunk ends with the batch that fills it, and the client takes no response over 128 MiB.
+const CHUNK_BYTES_MAX: u64 = 256 << 20;
+
+/// Settings by Kafka's names.
+pub(crate) type Settings = BTreeMap<String, String>;
+
+/// One backup.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct Manifest {
+    pub(crate) summary: Summary,
+    pub(crate) contents: Contents,
+}
+
+/// What `backup list` shows.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Summary {
+    pub(crate) id: String,
+    pub(crate) cluster_id: String,
+    /// The backup has every record that was committed before this time.
+    pub(crate) started_ms: i64,
+    /// `--topics`, if the backup is not of the whole cluster.
+    pub(crate) pattern: Option<String>,
+    pub(crate) topics: u64,
+    /// With the markers of transactions.
+    pub(crate) records: u64,
+    pub(crate) bytes: u64,
+    /// The bytes that no earlier backup has supplied.
+    pub(crate) new_bytes: u64,
+    /// What the cluster had and the backup lacks, in sentences.
+    pub(crate) omissions: Vec<String>,
+}
+
+/// What a restore needs.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Contents {
+    pub(crate) topics: Vec<SavedTopic>,
+    pub(crate) groups: Vec<SavedGroup>,
+    /// Those that were set for all nodes while they ran.
+    pub(crate) settings: Settings,
+    pub(crate) users: Vec<SavedUser>,
+    pub(crate) acls: Vec<SavedAcl>,
+    pub(crate) quotas: Vec<SavedQuota>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct SavedTopic {
+    pub(crate) name: String,
+    pub(crate) id: String,
+    pub(crate) replication_factor: i16,
+    /// Those that were set for this topic.
+    pub(crate) settings: Settings,
+    /// `delete.retention.ms`, if the topic is compacted.
+    pub(crate) delete_retention_ms: Option<i64>,
+    /// By index.
+    pub(crate) partitions: Vec<SavedPartition>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct SavedPartition {
+    /// The first chunk may begin earlier.
+    pub(crate) log_start: i64,
+    pub(crate) log_end: i64,
+    /// The size of the partition when it was last copied from its start.
+    pub(crate) full_copy_bytes: u64,
+    /// The next backup looks for this batch before it adds to the chunks.
+    pub(crate) last_batch: Option<BatchMark>,
+    pub(crate) chunks: Vec<Chunk>,
+}
+
+/// Identifies a batch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct BatchMark {
+    pub(crate) base_offset: i64,
+    pub(crate) next_offset: i64,
+    pub(crate) leader_epoch: i32,
+    pub(crate) records: i32,
+    pub(crate) crc: u32,
+}
+
+/// A file with consecutive batches of one partition, as the broker sent them.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Chunk {
+    /// Also the file's name.
+    pub(crate) sha256: String,
+    pub(crate) bytes: u64,
+    pub(crate) base_offset: i64,
+    pub(crate) next_offset: i64,
+    pub(crate) records: u64,
+    pub(crate) max_timestamp: i64,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct SavedGroup {
+    pub(crate) id: String,
+    pub(crate) settings: Settings,
+    pub(crate) offsets: Vec<SavedOffset>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct SavedOffset {
+    pub(crate) topic: String,
+    pub(crate) partition: i32,
+    pub(crate) offset: i64,
+    pub(crate) metadata: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct SavedUser {
+    pub(crate) name: String,
+    pub(crate) credentials: Vec<SavedCredential>,
+}
+
+/// The salt and the keys are in Base64.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct SavedCredential {
+    pub(crate) mechanism: i8,
+    pub(crate) iterations: i32,
+    pub(crate) salt: String,
+    pub(crate) stored_key: String,
+    pub(crate) server_key: String,
+}
+
+/// An ACL, with Kafka's numbers.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct SavedAcl {
+    pub(crate) resource_type: i8,
+    pub(crate) name: String,
+    pub(crate) pattern: i8,
+    pub(crate) principal: String,
+    pub(crate) host: String,
+    pub(crate) operation: i8,
+    pub(crate) permission: i8,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct SavedQuota {
+    /// Names by the type of entity. No name stands for the default.
+    pub(crate) entity: BTreeMap<String, Option<String>>,
+    pub(crate) values: BTreeMap<String, f64>,
+}
+
+impl SavedTopic {
+    pub(crate) fn chunks(&self) -> impl Iterator<Item = &Chunk> {
+        self.partitions
+            .iter()
+            .flat_map(|partition| &partition.chunks)
+    }
+}
+
+impl SavedPartition {
+    pub(crate) fn bytes(&self) -> u64 {
+        self.chunks.iter().map(|chunk| chunk.bytes).sum()
+    }
+
+    fn is_sound(&self) -> bool {
+        let is_sound = |chunk: &Chunk| {
+            is_sha256(&chunk.sha256)
+                && (1..=CHUNK_BYTES_MAX).contains(&chunk.bytes)
+                && (0..chunk.next_offset).contains(&chunk.base_offset)
+        };
+        let end = self
+            .chunks
+            .last()
+            .map_or(self.log_start, |last| last.next_offset);
+        (0..=self.log_end).contains(&self.log_start)
+            && end == self.log_end
+            && self.chunks.iter().all(is_sound)
+            && self
+                .chunks
+                .is_sorted_by(|one, next| one.next_offset <= next.base_offset)
+    }
+}
+
+impl Manifest {
+    /// # Errors
+    /// What is too large for a reader.
+    pub(crate) fn encode(&self) -> Result<Vec<u8>, String> {
+        let summary = serde_json::to_string(&self.summary).map_err(|error| error.to_string())?;
+        let contents = serde_json::to_string(&self.contents).map_err(|error| error.to_string())?;
+        let sums = [&summary, &contents].map(|line| sha256(line.as_bytes()));
+        let head = format!("{MAGIC} {VERSION} {} {}\n{summary}\n", sums[0], sums[1]);
+        if head.len() as u64 > HEAD_BYTES_MAX {
+            return Err("its summary is over 64 KiB; shorten --topics".to_owned());
+        }
+        if (head.len() + contents.len()) as u64 >= MANIFEST_BYTES_MAX {
+            return Err(
+                "it is over 1 GiB; --full needs fewer chunks, and so does --topics".to_owned(),
+            );
+        }
+        Ok(format!("{head}{contents}\n").into_bytes())
+    }
+
+    /// # Errors
+    /// What is wrong with the bytes.
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Manifest, String> {
+        let (summary, sum, rest) = decode_head(bytes)?;
+        let (contents, rest): (Contents, _) = decode_line(rest, sum)?;
+        if !rest.is_empty() {
+            return Err("bytes follow its end".to_owned());
+        }
+        for topic in &contents.topics {
+            if topic.partitions.is_empty() || !topic.partitions.iter().all(SavedPartition::is_sound)
+            {
+                return Err(format!(
+                    "the chunks of topic {:?} do not fit together",
+                    topic.name
+                ));
+            }
+        }
+        Ok(Manifest { summary, contents })
+    }
+}
+
+impl Summary {
+    /// Reads the summary from the first bytes of a manifest.
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Summary, String> {
+        decode_head(bytes).map(|(summary, ..)| summary)
+    }
+}
+
+/// Returns the summary, the checksum of the contents, and the bytes after the summary.
+fn decode_head(bytes: &[u8]) -> Result<(Summary, &str, &[u8]), String> {
+    let (header, rest) = split_line(bytes)?;
+    let words = str::from_utf8(header).unwrap_or_default().splitn(5, ' ');
+    match words.collect::<Vec<_>>()[..] {
+        [MAGIC, version, of_summary, of_contents] if version == VERSION.to_string() => {
+            let (summary, rest) = decode_line(rest, of_summary)?;
+            Ok((summary, of_contents, rest))
+        }
+        [MAGIC, version, ..] if version.parse().is_ok_and(|found: u32| found > VERSION) => {
+            Err(format!(
+                "it has format {version}, and this release reads format {VERSION}; use a newer release"
+            ))
+        }
+        _ => Err("it does not begin like a manifest".to_owned()),
+    }
+}
+
+fn decode_line<'a, T: DeserializeOwned>(
+    bytes: &'a [u8],
+    sum: &str,
+) -> Result<(T, &'a [u8]), String> {
+    let (line, rest) = split_line(bytes)?;
+    if sha256(line) != sum {
+        return Err("its checksum is wrong".to_owned());
+    }
+    let value = serde_json::from_slice(line).map_err(|error| error.to_string())?;
+    Ok((value, rest))
+}
+
+fn split_line(bytes: &[u8]) -> Result<(&[u8], &[u8]), String> {
+    let end = bytes.iter().position(|byte| *byte == b'\n');
+    let end = end.ok_or("it is cut short")?;
+    Ok((&bytes[..end], &bytes[end + 1..]))
+}
+
+#[cfg(test)]
+mod tests;

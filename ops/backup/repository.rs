@@ -1,0 +1,153 @@
+//! The backups in one place: manifests in `backups/`, and the chunks that they share in `chunks/`.
+//!
+//! A chunk's name is the checksum of its bytes, and each manifest has a new name. So no writer
+//! changes what another has written, and none needs a lock. A manifest is written after its chunks.
+
+use std::collections::BTreeMap;
+use std::io;
+
+use streambus_cli::CliError;
+use streambus_cli::output::plain;
+
+use crate::digest::sha256;
+use crate::manifest::{Chunk, HEAD_BYTES_MAX, MANIFEST_BYTES_MAX, Manifest, Summary};
+use crate::store::{self, Store};
+
+const MANIFESTS: &str = "backups";
+const CHUNKS: &str = "chunks";
+const SUFFIX: &str = ".manifest";
+
+pub(crate) struct Repository {
+    store: Box<dyn Store>,
+    /// As the user wrote it.
+    place: String,
+}
+
+/// The sizes of the chunks that a repository has.
+pub(crate) struct Inventory(BTreeMap<String, u64>);
+
+impl Inventory {
+    pub(crate) fn has(&self, chunk: &Chunk) -> bool {
+        self.0.get(&chunk_name(&chunk.sha256)) == Some(&chunk.bytes)
+    }
+}
+
+impl Repository {
+    /// See [`store::open`].
+    pub(crate) fn open(place: &str, may_ask_instance: bool) -> Result<Self, CliError> {
+        Ok(Repository {
+            store: store::open(place, may_ask_instance)?,
+            place: plain(place.trim_end_matches('/')),
+        })
+    }
+
+    pub(crate) fn place(&self) -> &str {
+        &self.place
+    }
+
+    /// The ids of all finished backups, the oldest first.
+    pub(crate) fn ids(&self) -> Result<Vec<String>, CliError> {
+        let files = self
+            .store
+            .list(MANIFESTS)
+            .map_err(|error| self.failed("list", MANIFESTS, &error))?;
+        let ids = files
+            .keys()
+            .filter_map(|name| name.get(MANIFESTS.len() + 1..)?.strip_suffix(SUFFIX));
+        let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || letter == '-';
+        Ok(ids
+            .filter(|id| id.chars().all(is_allowed))
+            .map(str::to_owned)
+            .collect())
+    }
+
+    /// The backup that `--id` names, or else all. There is at least one.
+    pub(crate) fn select(&self, id: Option<&str>) -> Result<Vec<String>, CliError> {
+        let (mut ids, place) = (self.ids()?, &self.place);
+        if ids.is_empty() {
+            return Err(CliError::Refused(format!(
+                "{place} has no finished backup; name the place that `streambus backup create --to` had"
+            )));
+        }
+        if let Some(id) = id {
+            ids.retain(|one| one == id);
+            if ids.is_empty() {
+                return Err(CliError::Refused(format!(
+                    "{place} has no backup {id:?}; `streambus backup list` shows those that it has"
+                )));
+            }
+        }
+        Ok(ids)
+    }
+
+    pub(crate) fn summary(&self, id: &str) -> Result<Summary, CliError> {
+        self.read(&manifest_name(id), HEAD_BYTES_MAX, Summary::decode)
+    }
+
+    pub(crate) fn manifest(&self, id: &str) -> Result<Manifest, CliError> {
+        self.read(&manifest_name(id), MANIFEST_BYTES_MAX, Manifest::decode)
+    }
+
+    /// Finishes a backup. All its chunks must have been written.
+    pub(crate) fn put_manifest(&self, manifest: &Manifest) -> Result<(), CliError> {
+        let name = manifest_name(&manifest.summary.id);
+        let written = manifest
+            .encode()
+            .map_err(io::Error::other)
+            .and_then(|bytes| self.store.put(&name, bytes));
+        written.map_err(|error| self.failed("write", &name, &error))
+    }
+
+    pub(crate) fn inventory(&self) -> Result<Inventory, CliError> {
+        let files = self.store.list(CHUNKS).map(Inventory);
+        files.map_err(|error| self.failed("list", CHUNKS, &error))
+    }
+
+    /// The bytes of a chunk, if they have its checksum.
+    pub(crate) fn chunk(&self, chunk: &Chunk) -> Result<Vec<u8>, CliError> {
+        let name = chunk_name(&chunk.sha256);
+        // One more byte, to notice a file that has grown.
+        let bytes = self
+            .store
+            .get(&name, chunk.bytes + 1)
+            .map_err(|error| self.failed("read", &name, &error))?;
+        if sha256(&bytes) != chunk.sha256 {
+            return Err(self.failed("use", &name, &"it is damaged: its checksum is wrong"));
+        }
+        Ok(bytes)
+    }
+
+    /// Writes a chunk even if it exists, which replaces a damaged one.
+    pub(crate) fn put_chunk(&self, sha256: &str, bytes: Vec<u8>) -> Result<(), CliError> {
+        let name = chunk_name(sha256);
+        self.store
+            .put(&name, bytes)
+            .map_err(|error| self.failed("write", &name, &error))
+    }
+
+    fn read<T>(
+        &self,
+        name: &str,
+        bytes_max: u64,
+        decode: fn(&[u8]) -> Result<T, String>,
+    ) -> Result<T, CliError> {
+        let bytes = self
+            .store
+            .get(name, bytes_max)
+            .map_err(|error| self.failed("read", name, &error))?;
+        decode(&bytes).map_err(|reason| self.failed("use", name, &reason))
+    }
+
+    fn failed(&self, verb: &str, name: &str, reason: &dyn std::fmt::Display) -> CliError {
+        CliError::Refused(format!("cannot {verb} {}/{name}: {reason}", self.place))
+    }
+}
+
+fn manifest_name(id: &str) -> String {
+    format!("{MANIFESTS}/{id}{SUFFIX}")
+}
+
+/// The first two digits name a folder, so that none gets too many files.
+fn chunk_name(sha256: &str) -> String {
+    format!("{CHUNKS}/{}/{sha256}", &sha256[..2])
+}

@@ -1,0 +1,73 @@
+use streambus_proto::ids::{LeaderEpoch, Offset};
+use streambus_proto::records::{Codec, NewRecord};
+
+use super::*;
+use crate::dice::Dice;
+
+/// The offset and the timestamp of each record.
+fn records(batches: &[u8]) -> Vec<(i64, i64)> {
+    let (mut all, mut scratch) = (Vec::new(), Vec::new());
+    for batch in Batches::new(batches) {
+        let batch = batch.unwrap();
+        batch.verify().unwrap();
+        let records = batch
+            .records(&mut scratch, DecompressLimits::default())
+            .unwrap();
+        all.extend(
+            records
+                .map(Result::unwrap)
+                .map(|one| (one.offset.0, one.timestamp)),
+        );
+    }
+    all
+}
+
+/// Batches with gaps between them, and timestamps that mostly rise.
+fn random_log(dice: &mut Dice) -> Vec<u8> {
+    let (mut log, mut offset) = (Vec::new(), 0);
+    for _ in 0..=dice.below(5) {
+        let mut builder = BatchBuilder::new(Codec::ALL[dice.below(5)]);
+        offset += dice.between(0, 2);
+        builder.set_place(Offset(offset), LeaderEpoch(1));
+        for _ in 0..=dice.below(5) {
+            let timestamp = 10 * offset + dice.between(0, 25);
+            builder.push(&NewRecord {
+                timestamp,
+                ..NewRecord::default()
+            });
+            offset += 1;
+        }
+        log.extend(builder.build());
+    }
+    log
+}
+
+#[test]
+fn a_cut_keeps_exactly_the_records_before_the_first_late_one() {
+    for seed in 0..300 {
+        let mut dice = Dice(seed);
+        let log = random_log(&mut dice);
+        let (log_start, until_ms) = (dice.between(0, 3), dice.between(0, 200));
+        let visible = |batches: &[u8]| {
+            records(batches)
+                .into_iter()
+                .filter(|one| one.0 >= log_start)
+        };
+        let expected: Vec<_> = visible(&log).take_while(|one| one.1 <= until_ms).collect();
+        let end = end_at(&log, log_start, until_ms)
+            .unwrap()
+            .unwrap_or(i64::MAX);
+        let kept = between(&log, 0, end).unwrap();
+        assert_eq!(visible(&kept).collect::<Vec<_>>(), expected, "seed {seed}");
+        // A restore that stops after any batch continues with the rest.
+        let mut batches = Batches::new(&kept);
+        while let Some(batch) = batches.next() {
+            let from = batch.unwrap().next_offset().0;
+            assert_eq!(
+                between(&log, from, end).unwrap(),
+                batches.rest(),
+                "seed {seed}"
+            );
+        }
+    }
+}
