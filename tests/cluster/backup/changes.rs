@@ -112,5 +112,6 @@ fn a_compacted_topic_keeps_its_gaps_and_a_deleted_key_stays_deleted() {
         read.starts_with("1:kept ") && !read.contains(" 2:"),
         "{read}"
     );
-    assert_eq!(node.bounds("copy")[1], node.bounds("t")[1]);
+    let newest = format!(" {}:hot", node.bounds("t")[1] - 1);
+    assert!(read.ends_with(&newest), "{read}");
 }
