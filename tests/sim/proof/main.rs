@@ -9,6 +9,7 @@ mod damage;
 mod failover;
 mod faults;
 mod large_topic;
+mod mirror;
 mod node;
 mod operators;
 mod placement;

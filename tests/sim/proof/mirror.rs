@@ -1,0 +1,54 @@
+//! Mirrors: single traps in one cluster, and whole switches between two clusters under faults.
+
+mod puller;
+mod site;
+mod switches;
+mod traps;
+
+use std::future::Future;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use streambus_planted as planted;
+use streambus_shards::sim::{Simulation, World, run};
+
+const TOPIC: &str = "rows";
+
+/// Runs a scenario on a host of its own. Returns why it failed.
+fn failure<F>(seed: u64, scenario: impl FnOnce(World) -> F + 'static) -> Option<String>
+where
+    F: Future<Output = ()> + 'static,
+{
+    let simulation = Simulation {
+        virtual_time_max: Duration::from_mins(10),
+        ..Simulation::new(seed)
+    };
+    let report = run(simulation, |world| async move {
+        let host = world.add_host(IpAddr::from([10, 0, 1, 1]));
+        world.boot(host);
+        world.spawn_on(host, scenario(world.clone())).await;
+    });
+    let failure = report.result.err()?;
+    let notes = report.notes.iter();
+    let notes: Vec<String> = notes.map(|(at, note)| format!("{at:?} {note}")).collect();
+    Some(format!("seed {seed}: {failure}\n{}", notes.join("\n")))
+}
+
+fn passes<F: Future<Output = ()> + 'static>(seed: u64, scenario: fn(World) -> F) {
+    if let Some(failure) = failure(seed, scenario) {
+        panic!("{failure}");
+    }
+}
+
+/// Checks that a scenario fails with a planted bug, and for the right reason.
+fn finds<F: Future<Output = ()> + 'static>(
+    bug: &'static str,
+    scenario: fn(World) -> F,
+    reason: &str,
+) {
+    planted::plant(Some(bug));
+    let failure = failure(1, scenario);
+    planted::plant(None);
+    let failure = failure.unwrap_or_default();
+    assert!(failure.contains(reason), "{bug} is not found: {failure}");
+}
