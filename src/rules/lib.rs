@@ -16,6 +16,7 @@
 //! | whose disk slows the cluster down | [`slow_disks`] |
 //! | when deleted topics can be forgotten | [`deletions`] |
 //! | how fast replicas may catch up | [`throttle`] |
+//! | what a mirror asks its source, and when it stops | [`mirror_pull`] |
 //! | where replicas move to even out nodes and cores | [`rebalance`] |
 //! | how transactions begin, and end in all partitions alike | [`transactions`] |
 
@@ -26,6 +27,7 @@ pub mod breaker;
 pub mod deletions;
 pub mod groups;
 pub mod lease;
+pub mod mirror_pull;
 pub mod partition;
 pub mod rebalance;
 pub mod sessions;
