@@ -31,6 +31,7 @@ use streambus_cli::{
     transaction::TransactionCommand,
     user::UserCommand,
 };
+use streambus_mirror::MirrorCommand;
 use streambus_runner::PerfCommand;
 
 use commands::{
@@ -85,6 +86,7 @@ enum Command {
     Top(TopCommand),
     Debug(DebugCommand),
     Storage(StorageCommand),
+    Mirror(MirrorCommand),
     Backup(BackupCommand),
     Perf(PerfCommand),
     Completion(CompletionCommand),
@@ -164,6 +166,7 @@ fn run(command: Command) -> ExitCode {
         Command::Debug(debug) => outcome(debug.run().map_err(|error| error.to_string())),
         Command::Top(top) => outcome(top.run().map_err(|error| error.to_string())),
         Command::Storage(storage) => storage.run(),
+        Command::Mirror(mirror) => outcome(mirror.run().map_err(|error| error.to_string())),
         Command::Backup(backup) => outcome(backup.run().map_err(|error| error.to_string())),
         Command::Perf(perf) => perf.run(),
         Command::Completion(completion) => printed(&completion.text::<Arguments>()),

@@ -13,6 +13,7 @@ use streambus_cli::{
     program,
 };
 use streambus_debug::{DebugService, traced};
+use streambus_mirror::MirrorService;
 use streambus_settings::node::{Advertise, LogFormat};
 use streambus_shards::{catch_stop_signals, chosen_backend};
 use streambus_telemetry::logs;
@@ -127,6 +128,7 @@ fn start_services(
         streambus_registry::Registry::start(settings, node.in_process.clone(), &node.registry)?;
     let schemas_port = super::registry::listen(settings, &node, &schemas, &gate)?;
     let api = api.merge(super::registry::routes(&schemas, &gate));
+    let mirror = MirrorService::start(node.in_process.clone(), node.registry.clone())?;
     let handles = Handles {
         registry: node.registry,
         health: node.health,
@@ -143,7 +145,14 @@ fn start_services(
     Ok(Services {
         admin_address: ops.admin_address(),
         validators: Some(streambus_schemas::validators(schemas.catalog())),
-        running: Box::new((ops, audit.transpose()?, debug, schemas, schemas_port)),
+        running: Box::new((
+            mirror,
+            ops,
+            audit.transpose()?,
+            debug,
+            schemas,
+            schemas_port,
+        )),
     })
 }
 

@@ -1,1 +1,52 @@
 //! Copies topics from another cluster, at the same offsets.
+//!
+//! A **link** in the metadata names a source. On each node, the service pulls raw batches for the
+//! partitions that the node leads, and hands them to the broker in process. One node also follows
+//! the source's topics, settings, groups and ACLs, and writes the link's status to `_mirrors`.
+//!
+//! Only the service gets a link's secret. So `promote` and `verify` are jobs: a command adds one to
+//! the link, and reads its result from the status.
+//!
+//! | To find out | Look in |
+//! |---|---|
+//! | which threads run | `service`, `link` |
+//! | how records are copied | `pull`, and `streambus_rules::mirror_pull` |
+//! | what else follows, and how a promotion works | `follow` |
+//! | what is stored | `options`, `settings`, `secret`, `status` |
+//! | what a command or a route does | `operations`, `report`, `failover`, `failback`, `compare` |
+#![forbid(unsafe_code)]
+
+// Its `eprintln!` replaces the standard one, which panics if standard error is closed.
+#[macro_use]
+extern crate streambus_cli;
+
+mod cli;
+mod compare;
+mod error;
+mod failback;
+mod failover;
+mod follow;
+mod link;
+mod operations;
+mod options;
+mod pattern;
+mod pull;
+mod read;
+mod report;
+mod requests;
+mod secret;
+mod service;
+mod settings;
+mod source;
+mod status;
+
+pub use cli::MirrorCommand;
+pub use error::MirrorError;
+pub use failover::{AbortedTransaction, PartitionSwitch, failover};
+pub use operations::{JobRequest, LinkSpec, begin, delete, pause, put, resume};
+pub use options::JobKind;
+pub use report::{LinkReport, LinkState, TopicReport, describe, list};
+pub use secret::SourceSecurity;
+pub use service::MirrorService;
+pub use settings::LinkSettings;
+pub use status::{JobState, JobStatus, TopicVerdict};

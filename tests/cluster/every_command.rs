@@ -16,6 +16,7 @@ const PROGRAM: &str = env!("CARGO_BIN_EXE_streambus");
 /// The last words of commands that change something or run a node. All others only read.
 const CHANGING: &str = "start dev completion create alter delete produce abort move \
     restore transfer-leader decommission maintenance recommission remove add-voter remove-voter finalize \
+    update pause resume promote failover failback unfreeze \
     set unset recover-quorum init certificate use import";
 
 /// Commands that run for long without arguments. `perf.rs` tests those that measure.
@@ -32,6 +33,8 @@ const ARGUMENTS: &[(&str, &str)] = &[
     ("group seek", "g --to=start --dry-run"),
     ("transaction describe", "x"),
     ("node describe", "0"),
+    ("mirror describe", "m"),
+    ("mirror verify", "m"),
     ("schema get", "s"),
     ("schema check", "s s.avsc"),
     ("schema validate", "s message.json"),
@@ -124,6 +127,10 @@ fn prepared(home: &Path) -> Broker {
     good(broker.core, &["group", "seek", "g", "--to=end", "-tt"], b"");
     let to = format!("--to={}", home.join("b").display());
     good(broker.core, &["backup", "create", &to], b"");
+    // A link to the cluster itself copies nothing.
+    let own = format!("--source={}", broker.core);
+    let link = ["mirror", "create", "m", &own, "--no-check"];
+    good(broker.core, &link, b"");
     let (timeout, config) = (Duration::from_mins(1), ProducerConfig::default());
     let mut client = client(broker.core);
     drop(client.transactional_producer("x", timeout, config).unwrap());

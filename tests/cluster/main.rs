@@ -28,6 +28,7 @@ mod listeners;
 mod manual;
 mod members;
 mod metrics;
+mod mirror;
 mod monitoring;
 mod nodes;
 mod offsets;

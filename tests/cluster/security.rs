@@ -8,6 +8,7 @@ mod audit;
 mod backup;
 mod commands;
 mod logins;
+mod mirror;
 mod nodes;
 mod perf;
 mod subjects;

@@ -36,13 +36,13 @@ const CRATES: &[(&str, &str)] = &[
     ),
     (
         "src/mirror",
-        "admin api auth cli client proto settings telemetry",
+        "auth cli client proto rules settings telemetry",
     ),
     ("ops/telemetry", "proto"),
     ("ops/admin", "telemetry"),
     (
         "ops/api",
-        "admin auth cli client proto rules security settings telemetry",
+        "admin auth cli client mirror proto rules security settings telemetry",
     ),
     ("ops/audit", "client proto settings telemetry"),
     ("ops/cli", "auth client proto rules schemas settings"),

@@ -6,6 +6,7 @@ mod decommission;
 pub(crate) mod facts;
 mod groups;
 pub(crate) mod log_level;
+mod mirrors;
 mod nodes;
 mod partitions;
 mod reassignments;
@@ -24,6 +25,7 @@ pub(crate) fn all() -> Routes {
         decommission::routes(),
         groups::routes(),
         log_level::routes(),
+        mirrors::routes(),
         nodes::routes(),
         partitions::routes(),
         reassignments::routes(),

@@ -4,6 +4,7 @@
 //! counts.
 
 mod commands;
+mod contents;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -18,6 +19,7 @@ use toml::Table;
 use crate::CliError;
 use crate::files::{expand_home, read_text};
 pub use commands::ProfileCommand;
+pub use contents::ProfileContents;
 
 const VARIABLE: &str = "STREAMBUS_PROFILE";
 const FLAG: &str = "--profile";

@@ -216,6 +216,16 @@ families! {
         "Changes of the schema registry that were decided again, because another node wrote first.";
     SCHEMA_SKIPPED = "streambus_registry_skipped_records_total", Kind::Counter,
         "Records of _schemas that could not be read.";
+    MIRROR_LAG_RECORDS = "streambus_mirror_lag_records", Kind::Gauge,
+        "Offsets that the source has and the mirror lacks, in the partitions that this node leads.";
+    MIRROR_LAG_SECONDS = "streambus_mirror_lag_seconds", Kind::Gauge,
+        "How far the slowest of these partitions is behind; it grows while the source is silent.";
+    MIRROR_BYTES = "streambus_mirror_bytes_total", Kind::Counter,
+        "Bytes of record batches that this node copied from the source.";
+    MIRROR_STOPPED = "streambus_mirror_stopped_topics", Kind::Gauge,
+        "Mirrored topics that have stopped, because they cannot equal the source any more.";
+    MIRROR_FAILURES = "streambus_mirror_source_failures_total", Kind::Counter,
+        "Requests to the source that failed.";
     LOGINS = "streambus_logins_total", Kind::Counter,
         "SASL logins, by result: success, failure.";
     TLS_HANDSHAKES = "streambus_tls_handshakes_total", Kind::Counter,

@@ -54,6 +54,7 @@ fn body(line: &str) -> Value {
         "POST /hanging-transactions/abort" => {
             json!({"topic": "t", "partition": 0, "producer_id": 1})
         }
+        "PUT /mirrors/t" => json!({"source": "127.0.0.1:1"}),
         "PUT /users/t" => json!({"password": "p"}),
         "POST /acls" => json!({"acls": [allow("all", "t")]}),
         "PUT /log-level" => json!({"level": "info"}),

@@ -1,0 +1,347 @@
+//! Links to other clusters.
+
+use std::time::Duration;
+
+use axum::http::StatusCode;
+use axum::response::Response;
+use serde::{Deserialize, Serialize};
+use streambus_client::blocking::Client;
+use streambus_mirror as mirror;
+use streambus_mirror::{
+    JobKind, JobRequest, JobStatus, LinkReport, LinkSettings, LinkSpec, LinkState, MirrorError,
+    PartitionSwitch, SourceSecurity,
+};
+use utoipa::{IntoParams, ToSchema};
+use utoipa_axum::routes;
+
+use super::topics::Deleted;
+use crate::int64::Int64;
+use crate::page::{Page, Paging};
+use crate::rights::Right;
+use crate::session::{Body, Names, Params, Session};
+use crate::{ApiError, Routes};
+
+const TIMEOUT_MS_DEFAULT: u32 = 120_000;
+
+pub(super) fn routes() -> Routes {
+    Routes::new()
+        .routes(routes!(list_mirrors))
+        .routes(routes!(get_mirror, put_mirror, delete_mirror))
+        .routes(routes!(pause_mirror))
+        .routes(routes!(resume_mirror))
+        .routes(routes!(verify_mirror))
+        .routes(routes!(promote_mirror))
+        .routes(routes!(fail_mirror_over))
+}
+
+impl From<MirrorError> for ApiError {
+    fn from(error: MirrorError) -> ApiError {
+        match error {
+            MirrorError::Invalid(message) => ApiError::bad_request(message),
+            MirrorError::NotFound(message) => ApiError::not_found(message),
+            MirrorError::Conflict(message) => ApiError::conflict(message),
+            MirrorError::Client(error) => error.into(),
+        }
+    }
+}
+
+#[derive(Serialize, ToSchema)]
+struct Mirror {
+    name: String,
+    state: LinkState,
+    settings: LinkSettings,
+    /// How it secures its connections. The secret is never shown.
+    security: Option<String>,
+    /// The offsets that it lacks, by the source's last answer.
+    lag_records: Option<Int64>,
+    /// It has everything that the source had this long ago.
+    lag_seconds: Option<i64>,
+    /// Why it does not advance.
+    error: Option<String>,
+    /// What it leaves out, and why.
+    notes: Vec<String>,
+    /// The job that runs, or the last one.
+    job: Option<JobStatus>,
+    topics: Vec<MirrorTopic>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct MirrorTopic {
+    name: String,
+    /// `mirroring`, `paused`, `stopped`, `switching`, `writable`, `read-only` or `cutting`.
+    state: &'static str,
+    reason: Option<String>,
+    partitions: i32,
+    lag_records: Option<Int64>,
+    lag_seconds: Option<i64>,
+}
+
+impl Mirror {
+    fn of(link: LinkReport) -> Mirror {
+        let topics = link.topics.into_iter().map(|topic| MirrorTopic {
+            name: topic.name,
+            state: topic.state,
+            reason: topic.reason,
+            partitions: topic.partitions,
+            lag_records: topic.lag_records.map(Int64),
+            lag_seconds: topic.lag_seconds,
+        });
+        Mirror {
+            name: link.name,
+            state: link.state,
+            settings: link.settings,
+            security: link.security,
+            lag_records: link.lag_records.map(Int64),
+            lag_seconds: link.lag_seconds,
+            error: link.error,
+            notes: link.notes,
+            job: link.job,
+            topics: topics.collect(),
+        }
+    }
+}
+
+/// The links that copy topics of other clusters into this one.
+#[utoipa::path(get, path = "/mirrors", tag = "mirrors", params(Paging), responses((status = 200, body = Page<Mirror>)))]
+async fn list_mirrors(session: Session, Params(paging): Params<Paging>) -> Response {
+    let work = move |client: &mut Client, _: &Session| {
+        let links = mirror::list(client)?.into_iter().map(Mirror::of);
+        paging.of(links, |link| link.name.clone())
+    };
+    session.run(work).await
+}
+
+/// A link with its topics and their lag.
+#[utoipa::path(get, path = "/mirrors/{link}", tag = "mirrors", responses((status = 200, body = Mirror)))]
+async fn get_mirror(session: Session, Names(name): Names<String>) -> Response {
+    let work =
+        move |client: &mut Client, _: &Session| Ok(Mirror::of(mirror::describe(client, &name)?));
+    session.run(work).await
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct NewMirror {
+    /// Brokers of the source, as `HOST:PORT` with commas between them.
+    source: String,
+    /// Regular expressions for whole names, with commas between them. The default is all topics.
+    topics: Option<String>,
+    /// The topics to leave out.
+    exclude: Option<String>,
+    /// The groups whose offsets follow. The default is all, and an empty text is none.
+    groups: Option<String>,
+    /// Whether schemas follow. The default is true.
+    schemas: Option<bool>,
+    /// Whether ACLs follow. The default is false.
+    acls: Option<bool>,
+    /// The most that all nodes together copy.
+    #[schema(minimum = 1024)]
+    bytes_per_second: Option<u64>,
+    /// The default leaves it as it is.
+    paused: Option<bool>,
+    /// The default keeps the secret, unless `source` changes. An empty object removes it.
+    security: Option<SourceSecurity>,
+}
+
+impl NewMirror {
+    fn spec(self) -> LinkSpec {
+        let usual = LinkSettings::new(self.source);
+        let settings = LinkSettings {
+            source: usual.source,
+            topics: self.topics.unwrap_or(usual.topics),
+            exclude: self.exclude.unwrap_or(usual.exclude),
+            groups: self.groups.unwrap_or(usual.groups),
+            schemas: self.schemas.unwrap_or(usual.schemas),
+            acls: self.acls.unwrap_or(usual.acls),
+            bytes_per_second: self.bytes_per_second,
+        };
+        LinkSpec {
+            settings,
+            security: self.security,
+            is_paused: self.paused,
+        }
+    }
+}
+
+#[derive(Serialize, ToSchema)]
+struct MirrorChanged {
+    dry_run: bool,
+    name: String,
+}
+
+/// Runs a change that only an admin may make.
+async fn change<T>(
+    session: Session,
+    name: String,
+    change: impl FnOnce(&mut Client, &str, bool) -> Result<T, MirrorError> + Send + 'static,
+) -> Response {
+    let work = move |client: &mut Client, session: &Session| {
+        Right::ADMIN.require(client)?;
+        let dry_run = session.dry_run;
+        change(client, &name, dry_run)?;
+        Ok(MirrorChanged { dry_run, name })
+    };
+    session.run(work).await
+}
+
+/// Create a link, or replace its settings. It does not undo a promotion or a failover.
+#[utoipa::path(put, path = "/mirrors/{link}", tag = "mirrors", request_body = NewMirror, responses((status = 200, body = MirrorChanged)))]
+async fn put_mirror(
+    session: Session,
+    Names(name): Names<String>,
+    Body(new): Body<NewMirror>,
+) -> Response {
+    let put =
+        |client: &mut Client, name: &str, dry_run| mirror::put(client, name, &new.spec(), dry_run);
+    change(session, name, put).await
+}
+
+/// Delete a link. Its topics stay, and those that still mirror stay read-only until a failover.
+#[utoipa::path(delete, path = "/mirrors/{link}", tag = "mirrors", responses((status = 200, body = Deleted)))]
+async fn delete_mirror(session: Session, Names(name): Names<String>) -> Response {
+    change(session, name, mirror::delete).await
+}
+
+/// Stop copying.
+#[utoipa::path(post, path = "/mirrors/{link}/pause", tag = "mirrors", responses((status = 200, body = MirrorChanged)))]
+async fn pause_mirror(session: Session, Names(name): Names<String>) -> Response {
+    change(session, name, mirror::pause).await
+}
+
+/// Go on copying, and let stopped topics try again.
+#[utoipa::path(post, path = "/mirrors/{link}/resume", tag = "mirrors", responses((status = 200, body = MirrorChanged)))]
+async fn resume_mirror(session: Session, Names(name): Names<String>) -> Response {
+    change(session, name, mirror::resume).await
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+struct MirrorTopics {
+    /// Only the topics that match this pattern. The default is the whole link.
+    topics: Option<String>,
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+struct PromotionTime {
+    /// How long to wait for the source to come to rest. The default is two minutes.
+    timeout_ms: Option<u32>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct MirrorJob {
+    dry_run: bool,
+    name: String,
+    /// The `id` of the link's `job`. Null if the link is promoted already.
+    job: Option<i64>,
+}
+
+async fn begin(
+    session: Session,
+    name: String,
+    (kind, topics): (JobKind, Option<String>),
+    timeout_ms: u32,
+) -> Response {
+    let work = move |client: &mut Client, session: &Session| {
+        Right::ADMIN.require(client)?;
+        let request = JobRequest {
+            kind,
+            topics: topics.as_deref(),
+            timeout: Duration::from_millis(timeout_ms.into()),
+        };
+        let dry_run = session.dry_run;
+        let job = mirror::begin(client, &name, &request, dry_run)?;
+        Ok((
+            session.unless_dry(StatusCode::ACCEPTED),
+            MirrorJob { dry_run, name, job },
+        ))
+    };
+    session.run_with_status(work).await
+}
+
+/// Begin to compare both sides by hash. The link's `job` gets the result.
+#[utoipa::path(post, path = "/mirrors/{link}/verify", tag = "mirrors", params(MirrorTopics), responses((status = 202, body = MirrorJob), (status = 200, body = MirrorJob)))]
+async fn verify_mirror(
+    session: Session,
+    Names(name): Names<String>,
+    Params(chosen): Params<MirrorTopics>,
+) -> Response {
+    begin(session, name, (JobKind::Verify, chosen.topics), 0).await
+}
+
+/// Begin a planned switch to this cluster, which loses nothing. The link's `job` gets the result.
+#[utoipa::path(post, path = "/mirrors/{link}/promote", tag = "mirrors", params(MirrorTopics, PromotionTime), responses((status = 202, body = MirrorJob), (status = 200, body = MirrorJob)))]
+async fn promote_mirror(
+    session: Session,
+    Names(name): Names<String>,
+    Params(chosen): Params<MirrorTopics>,
+    Params(time): Params<PromotionTime>,
+) -> Response {
+    let timeout_ms = time.timeout_ms.unwrap_or(TIMEOUT_MS_DEFAULT);
+    begin(session, name, (JobKind::Promote, chosen.topics), timeout_ms).await
+}
+
+#[derive(Serialize, ToSchema)]
+struct Failover {
+    dry_run: bool,
+    name: String,
+    partitions: Vec<MirrorFork>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct MirrorFork {
+    topic: String,
+    partition: i32,
+    /// The offset after the last mirrored batch.
+    offset: Int64,
+    /// The source's end, as last heard.
+    source_end: Option<Int64>,
+    /// The number of open transactions, which the failover aborts.
+    aborted_count: i32,
+    /// The first of them.
+    aborted: Vec<MirrorAbort>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct MirrorAbort {
+    producer_id: Int64,
+    first_offset: Int64,
+}
+
+impl MirrorFork {
+    fn of(switch: PartitionSwitch) -> MirrorFork {
+        let aborted = switch.aborted.iter().map(|one| MirrorAbort {
+            producer_id: Int64(one.producer_id),
+            first_offset: Int64(one.first_offset),
+        });
+        MirrorFork {
+            aborted: aborted.collect(),
+            topic: switch.topic,
+            partition: switch.partition,
+            offset: Int64(switch.offset),
+            source_end: switch.source_end.map(Int64),
+            aborted_count: switch.aborted_count,
+        }
+    }
+}
+
+/// Switch to this cluster without the source. What was not copied is missing then.
+#[utoipa::path(post, path = "/mirrors/{link}/failover", tag = "mirrors", params(MirrorTopics), responses((status = 200, body = Failover)))]
+async fn fail_mirror_over(
+    session: Session,
+    Names(name): Names<String>,
+    Params(chosen): Params<MirrorTopics>,
+) -> Response {
+    let work = move |client: &mut Client, session: &Session| {
+        Right::ADMIN.require(client)?;
+        let dry_run = session.dry_run;
+        let all = mirror::failover(client, &name, chosen.topics.as_deref(), dry_run)?;
+        let partitions = all.into_iter().map(MirrorFork::of).collect();
+        Ok(Failover {
+            dry_run,
+            name,
+            partitions,
+        })
+    };
+    session.run(work).await
+}

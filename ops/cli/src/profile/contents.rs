@@ -1,0 +1,72 @@
+//! A profile with the contents of its files, for a node that connects in its name.
+
+use streambus_auth::files::{read, read_secret};
+use streambus_client::security::Mechanism;
+
+use super::{ProfileFile, path_of};
+use crate::CliError;
+
+/// What a profile and its files say. It has no `Debug`, because it holds secrets.
+#[derive(Default)]
+pub struct ProfileContents {
+    /// The addresses of some brokers.
+    pub bootstrap: Option<String>,
+    /// Whether it uses TLS.
+    pub tls: bool,
+    /// The authorities, as PEM.
+    pub ca_pem: Option<String>,
+    /// The client's certificate.
+    pub certificate_pem: Option<String>,
+    /// Its key.
+    pub key_pem: Option<String>,
+    /// The mechanism of the login.
+    pub mechanism: Option<Mechanism>,
+    /// The user, unless it logs in with a token.
+    pub user: Option<String>,
+    /// The password or the token.
+    pub password: Option<String>,
+}
+
+impl ProfileContents {
+    /// Reads a profile by its name or path.
+    ///
+    /// # Errors
+    /// [`CliError::Refused`] with what is wrong.
+    pub fn load(name: &str) -> Result<ProfileContents, CliError> {
+        let path = path_of(name)?;
+        let loaded = ProfileFile::read(&path).and_then(|file| ProfileContents::of(&file));
+        loaded.map_err(|reason| CliError::Refused(format!("profile {}: {reason}", path.display())))
+    }
+
+    fn of(file: &ProfileFile) -> Result<ProfileContents, String> {
+        let bootstrap = file.profile()?.bootstrap;
+        let tls = file.has_tls();
+        let pem = |key| {
+            let bytes = file.path(key)?.filter(|_| tls).map(|path| read(&path));
+            let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
+            Ok::<_, String>(bytes.transpose()?.map(text))
+        };
+        let mechanism = file.mechanism()?;
+        let (user, password) = match mechanism {
+            None => (None, None),
+            Some(Mechanism::OAuthBearer) => {
+                let token = file.path("token_file")?.map(|path| read_secret(&path));
+                (None, token.transpose()?)
+            }
+            Some(mechanism) => {
+                let (user, password) = file.password(mechanism)?;
+                (Some(user.to_owned()), Some(password))
+            }
+        };
+        Ok(ProfileContents {
+            bootstrap,
+            tls,
+            ca_pem: pem("ca_file")?,
+            certificate_pem: pem("cert_file")?,
+            key_pem: pem("key_file")?,
+            mechanism,
+            user,
+            password,
+        })
+    }
+}

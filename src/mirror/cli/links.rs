@@ -1,0 +1,321 @@
+//! `mirror create`, `update`, `pause`, `resume` and `delete`.
+
+use std::time::{Duration, Instant};
+
+use argh::{ArgsInfo, FromArgs};
+use streambus_cli::CliError;
+use streambus_cli::connect::{connect, local_broker};
+use streambus_cli::output::{count, plain};
+use streambus_cli::profile::ProfileContents;
+use streambus_client::blocking::Client;
+use streambus_settings::units::parse_size;
+
+use super::{done, show};
+use crate::follow::plan;
+use crate::operations::{LinkSpec, delete, pause, put, resume};
+use crate::options::{LinkOptions, find, latest};
+use crate::report::{LinkState, describe};
+use crate::secret::SourceSecurity;
+use crate::settings::{LinkSettings, check_name};
+
+/// How long `create` waits for the cluster's first look at the source.
+const START_WITHIN: Duration = Duration::from_secs(15);
+
+/// Create a link that copies topics of another cluster into this one.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "create")]
+#[expect(clippy::struct_excessive_bools, reason = "flags")]
+pub(super) struct CreateLink {
+    /// the link's name
+    #[argh(positional)]
+    name: String,
+    /// brokers of the other cluster as HOST:PORT, StreamBus or Kafka (default: those of
+    /// --source-profile)
+    #[argh(option)]
+    source: Option<String>,
+    /// a profile with TLS and the login for the source; the cluster keeps a copy and never shows it
+    #[argh(option)]
+    source_profile: Option<String>,
+    /// the topics, also future ones: names or regular expressions with commas between them
+    /// (default: all)
+    #[argh(option)]
+    topics: Vec<String>,
+    /// the topics to leave out
+    #[argh(option)]
+    exclude: Vec<String>,
+    /// the groups whose offsets follow; '' for none (default: all)
+    #[argh(option)]
+    groups: Vec<String>,
+    /// do not copy the schemas
+    #[argh(switch)]
+    no_schemas: bool,
+    /// copy the ACLs too
+    #[argh(switch)]
+    acls: bool,
+    /// the most bytes a second, for instance 50MB (default: no limit)
+    #[argh(option, from_str_fn(rate))]
+    bandwidth: Option<u64>,
+    /// do not try the source from here first, because only the nodes reach it
+    #[argh(switch)]
+    no_check: bool,
+    /// only show which topics would be copied
+    #[argh(switch)]
+    dry_run: bool,
+    /// any broker of this cluster as HOST:PORT (default: 127.0.0.1:9092)
+    #[argh(option, short = 'b', default = "local_broker()")]
+    bootstrap: String,
+}
+
+/// Change the settings or the secret of a link. Topics that it has already stay in it.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "update")]
+pub(super) struct UpdateLink {
+    /// the link's name
+    #[argh(positional)]
+    name: String,
+    /// other brokers of the source as HOST:PORT
+    #[argh(option)]
+    source: Option<String>,
+    /// a profile with the new TLS settings and login for the source
+    #[argh(option)]
+    source_profile: Option<String>,
+    /// the topics: names or regular expressions with commas between them
+    #[argh(option)]
+    topics: Vec<String>,
+    /// the topics to leave out; '' for none
+    #[argh(option)]
+    exclude: Vec<String>,
+    /// the groups whose offsets follow; '' for none
+    #[argh(option)]
+    groups: Vec<String>,
+    /// whether to copy the schemas: true or false
+    #[argh(option)]
+    schemas: Option<bool>,
+    /// whether to copy the ACLs: true or false
+    #[argh(option)]
+    acls: Option<bool>,
+    /// the most bytes a second, for instance 50MB; 0 for no limit
+    #[argh(option, from_str_fn(rate))]
+    bandwidth: Option<u64>,
+    /// only check the change
+    #[argh(switch)]
+    dry_run: bool,
+    /// any broker of this cluster as HOST:PORT (default: 127.0.0.1:9092)
+    #[argh(option, short = 'b', default = "local_broker()")]
+    bootstrap: String,
+}
+
+/// Declares a command that takes only the name of a link.
+macro_rules! link_command {
+    ($(#[doc = $doc:tt] $command:ident $verb:tt;)*) => {$(
+        #[doc = $doc]
+        #[derive(FromArgs, ArgsInfo, Debug)]
+        #[argh(subcommand, name = $verb)]
+        pub(super) struct $command {
+            /// the link's name
+            #[argh(positional)]
+            name: String,
+            /// only check the change
+            #[argh(switch)]
+            dry_run: bool,
+            /// any broker of this cluster as HOST:PORT (default: 127.0.0.1:9092)
+            #[argh(option, short = 'b', default = "local_broker()")]
+            bootstrap: String,
+        }
+    )*};
+}
+
+link_command! {
+    #[doc = "Stop copying until `resume`."]
+    PauseLink "pause";
+    #[doc = "Go on copying, and let stopped topics try again."]
+    ResumeLink "resume";
+    #[doc = "Delete a link. Its topics and their records stay."]
+    DeleteLink "delete";
+}
+
+fn rate(text: &str) -> Result<u64, String> {
+    let size = text.trim().trim_end_matches("/s");
+    let parsed = size.parse().ok().or_else(|| parse_size(size));
+    parsed.ok_or_else(|| "expected bytes a second, such as 50MB or 10MiB".to_owned())
+}
+
+/// Replaces a pattern if its flag was given, once or more.
+pub(super) fn replace(pattern: &mut String, given: &[String]) {
+    if !given.is_empty() {
+        *pattern = given.join(",");
+    }
+}
+
+/// The address of a source and its security, from `--source` and `--source-profile`.
+pub(super) fn source_of(
+    source: Option<&str>,
+    profile: Option<&str>,
+) -> Result<(String, SourceSecurity), CliError> {
+    let mut profile = profile
+        .map(ProfileContents::load)
+        .transpose()?
+        .unwrap_or_default();
+    let missing = || CliError::Refused("name the other cluster with --source HOST:PORT".to_owned());
+    let address = source
+        .map(str::to_owned)
+        .or(profile.bootstrap.take())
+        .ok_or_else(missing)?;
+    Ok((address, profile.into()))
+}
+
+impl CreateLink {
+    pub(super) fn run(&self) -> Result<(), CliError> {
+        let (name, (source, security)) = (
+            &self.name,
+            source_of(self.source.as_deref(), self.source_profile.as_deref())?,
+        );
+        let mut settings = LinkSettings::new(source);
+        replace(&mut settings.topics, &self.topics);
+        replace(&mut settings.exclude, &self.exclude);
+        replace(&mut settings.groups, &self.groups);
+        (settings.schemas, settings.acls) = (!self.no_schemas, self.acls);
+        settings.bytes_per_second = self.bandwidth.filter(|rate| *rate > 0);
+        check_name(name)?;
+        let selection = settings.selection()?;
+        let client = &mut connect(&self.bootstrap)?;
+        let mirrors = latest(client, false)?;
+        if let Ok(link) = find(&mirrors, name) {
+            let options = LinkOptions::of(link)?;
+            let remedy = match options.ending {
+                Some(_) => Some("has ended; delete it first, or choose another name"),
+                None => (options.settings != settings)
+                    .then_some("has other settings; `streambus mirror update` changes them"),
+            };
+            if let Some(remedy) = remedy {
+                return Err(CliError::Refused(format!(
+                    "link {name} exists and {remedy}"
+                )));
+            }
+        }
+        if !self.no_check {
+            let mut source = crate::source::connect(&settings.source, &security.for_client()?)?;
+            let view = source.metadata(None)?;
+            let found = plan((client, &mirrors), (&mut source, &view), (name, &selection))?;
+            if self.dry_run {
+                found
+                    .new
+                    .iter()
+                    .try_for_each(|topic| show(&format!("{}\n", plain(&topic.name))))?;
+                found
+                    .notes
+                    .iter()
+                    .for_each(|note| eprintln!("note: {}", plain(note)));
+            }
+        }
+        let what = format!("link {name} from {}", settings.source);
+        let spec = LinkSpec {
+            settings,
+            security: Some(security),
+            is_paused: None,
+        };
+        put(client, name, &spec, self.dry_run)?;
+        done(self.dry_run, ("created", "create"), &what);
+        if self.dry_run {
+            Ok(())
+        } else {
+            await_start(client, name)
+        }
+    }
+}
+
+/// Waits until the link's first topics exist, and says what the cluster found.
+fn await_start(client: &mut Client, name: &str) -> Result<(), CliError> {
+    let (began, mut link) = (Instant::now(), describe(client, name)?);
+    while link.state == LinkState::Starting && began.elapsed() < START_WITHIN {
+        std::thread::sleep(Duration::from_millis(100));
+        link = describe(client, name)?;
+    }
+    // The status may be newer than the topics that came with it.
+    let link = describe(client, name)?;
+    for note in link.error.iter().chain(&link.notes) {
+        eprintln!("note: {}", plain(note));
+    }
+    let topics = count(link.topics.len() as u64, "topic");
+    eprintln!("it has {topics} so far; `streambus mirror describe {name}` shows its lag");
+    Ok(())
+}
+
+impl UpdateLink {
+    pub(super) fn run(&self) -> Result<(), CliError> {
+        let client = &mut connect(&self.bootstrap)?;
+        let mut settings = LinkOptions::of(find(&latest(client, false)?, &self.name)?)?.settings;
+        let profile = self
+            .source_profile
+            .as_deref()
+            .map(ProfileContents::load)
+            .transpose()?;
+        settings.source = self.source.clone().unwrap_or(settings.source);
+        replace(&mut settings.topics, &self.topics);
+        replace(&mut settings.exclude, &self.exclude);
+        replace(&mut settings.groups, &self.groups);
+        settings.schemas = self.schemas.unwrap_or(settings.schemas);
+        settings.acls = self.acls.unwrap_or(settings.acls);
+        settings.bytes_per_second = self
+            .bandwidth
+            .or(settings.bytes_per_second)
+            .filter(|rate| *rate > 0);
+        let spec = LinkSpec {
+            settings,
+            security: profile.map(SourceSecurity::from),
+            is_paused: None,
+        };
+        put(client, &self.name, &spec, self.dry_run)?;
+        done(
+            self.dry_run,
+            ("updated", "update"),
+            &format!("link {}", self.name),
+        );
+        Ok(())
+    }
+}
+
+impl PauseLink {
+    pub(super) fn run(&self) -> Result<(), CliError> {
+        pause(&mut connect(&self.bootstrap)?, &self.name, self.dry_run)?;
+        done(
+            self.dry_run,
+            ("paused", "pause"),
+            &format!("link {}", self.name),
+        );
+        Ok(())
+    }
+}
+
+impl ResumeLink {
+    pub(super) fn run(&self) -> Result<(), CliError> {
+        let stopped = resume(&mut connect(&self.bootstrap)?, &self.name, self.dry_run)?;
+        done(
+            self.dry_run,
+            ("resumed", "resume"),
+            &format!("link {}", self.name),
+        );
+        if !stopped.is_empty() {
+            eprintln!(
+                "these had stopped, and stop again if the cause is still there: {}",
+                stopped.join(", ")
+            );
+        }
+        Ok(())
+    }
+}
+
+impl DeleteLink {
+    pub(super) fn run(&self) -> Result<(), CliError> {
+        let name = &self.name;
+        let left = delete(&mut connect(&self.bootstrap)?, name, self.dry_run)?;
+        done(self.dry_run, ("deleted", "delete"), &format!("link {name}"));
+        if !left.is_empty() {
+            eprintln!(
+                "these stay read-only until `streambus mirror failover {name}`: {}",
+                left.join(", ")
+            );
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,237 @@
+//! Compares a mirror with its source, as far as both have come.
+//!
+//! Batches must be equal byte for byte. Each side compacts by itself, so in a compacted topic the
+//! newest committed record of each key counts.
+
+use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::ops::Range;
+
+use streambus_client::blocking::Client;
+use streambus_client::mirror::{MirrorState, MirroredTopic};
+use streambus_client::partition::TopicPartition;
+use streambus_proto::ids::Offset;
+use streambus_proto::records::BatchView;
+use streambus_rules::mirror_pull::PullStop;
+
+use crate::error::{MirrorError, Result};
+use crate::read::{BatchReader, committed_records};
+use crate::requests::{ENDS, STABLE_ENDS, STARTS, configs, offsets, partitions_of, tombstone_ms};
+use crate::status::TopicVerdict;
+
+/// The most keys of a partition in memory, at about 50 bytes each. More take several passes.
+const KEYS_MAX: usize = 2_000_000;
+
+/// A hash of each side, and the number of things in them.
+#[derive(Default)]
+struct Digests {
+    source: DefaultHasher,
+    mirror: DefaultHasher,
+    count: u64,
+}
+
+/// The offset of the newest record and its hash, by the hash of its key. A tombstone has no hash.
+type Newest = BTreeMap<u64, (Offset, Option<u64>)>;
+
+fn hash(value: impl Hash) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    value.hash(&mut hasher);
+    hasher.finish()
+}
+
+struct Comparison<'c> {
+    source: &'c mut Client,
+    local: &'c mut Client,
+    goes_on: &'c dyn Fn() -> bool,
+    digests: Digests,
+}
+
+fn check_wanted(goes_on: &dyn Fn() -> bool) -> Result<()> {
+    goes_on()
+        .then_some(())
+        .ok_or_else(|| MirrorError::Conflict("the job was cancelled".to_owned()))
+}
+
+/// Compares one topic. It gives up when `goes_on` says no.
+pub(crate) fn compare(
+    source: &mut Client,
+    local: &mut Client,
+    topic: &MirroredTopic,
+    goes_on: &dyn Fn() -> bool,
+) -> Result<TopicVerdict> {
+    let name = topic.name.as_str();
+    let found = source.metadata(Some(&[name]))?.topics.pop();
+    let found =
+        found.ok_or_else(|| MirrorError::Conflict("the source does not list it".to_owned()))?;
+    if found.id != topic.source.topic_id {
+        return Err(MirrorError::Conflict(PullStop::Recreated.to_string()));
+    }
+    local.metadata(Some(&[name]))?;
+    let is_compacted = configs(local, &[name])?
+        .remove(name)
+        .transpose()?
+        .as_ref()
+        .and_then(tombstone_ms)
+        .is_some();
+    let mut comparison = Comparison {
+        source,
+        local,
+        goes_on,
+        digests: Digests::default(),
+    };
+    let mut difference = (topic.state == MirrorState::Stopped).then(|| topic.reason.clone());
+    for partition in partitions_of(&found) {
+        let found = comparison.partition(&partition, is_compacted)?;
+        difference =
+            difference.or(found.map(|what| format!("partition {}: {what}", partition.index)));
+    }
+    let Digests {
+        source,
+        mirror,
+        count,
+    } = comparison.digests;
+    Ok(TopicVerdict {
+        name: topic.name.clone(),
+        unit: if is_compacted { "keys" } else { "batches" }.to_owned(),
+        compared: count,
+        source_hash: format!("{:016x}", source.finish()),
+        mirror_hash: format!("{:016x}", mirror.finish()),
+        difference,
+    })
+}
+
+fn bounds(
+    client: &mut Client,
+    partition: &TopicPartition,
+    is_stable: bool,
+) -> Result<Range<Offset>> {
+    let mut find =
+        |question| offsets(client, std::slice::from_ref(partition), question).remove(partition);
+    let found = find(STARTS).zip(find(if is_stable { STABLE_ENDS } else { ENDS }));
+    let (start, end) =
+        found.ok_or_else(|| MirrorError::Conflict(format!("{partition} has no leader")))?;
+    Ok(start..end)
+}
+
+impl Comparison<'_> {
+    /// Returns the first difference.
+    fn partition(
+        &mut self,
+        partition: &TopicPartition,
+        is_compacted: bool,
+    ) -> Result<Option<String>> {
+        // The mirror first, so that it cannot be ahead only because it was asked later.
+        let mirror = bounds(self.local, partition, is_compacted)?;
+        let source = bounds(self.source, partition, is_compacted)?;
+        if source.end < mirror.end {
+            return Ok(Some(
+                PullStop::Truncated(source.end..mirror.end).to_string(),
+            ));
+        }
+        if mirror.end < source.start && mirror.end > Offset(0) {
+            return Ok(Some(
+                PullStop::Overtaken(mirror.end..source.start).to_string(),
+            ));
+        }
+        let common = source.start.max(mirror.start)..mirror.end;
+        if common.is_empty() {
+            Ok(None)
+        } else if is_compacted {
+            self.keys(partition, &common, source.end)
+        } else {
+            self.batches(partition, common)
+        }
+    }
+
+    fn batches(
+        &mut self,
+        partition: &TopicPartition,
+        range: Range<Offset>,
+    ) -> Result<Option<String>> {
+        let mut source = BatchReader::new(self.source, partition, range.clone());
+        let mut mirror = BatchReader::new(self.local, partition, range);
+        loop {
+            check_wanted(self.goes_on)?;
+            let pair = [source.next_batch()?, mirror.next_batch()?];
+            let Some(offset) = pair.iter().flatten().map(BatchView::base_offset).min() else {
+                return Ok(None);
+            };
+            let [theirs, ours] =
+                pair.map(|batch| batch.map(|batch| batch.as_bytes()).unwrap_or_default());
+            self.digests.source.write(theirs);
+            self.digests.mirror.write(ours);
+            self.digests.count += 1;
+            if theirs != ours {
+                return Ok(Some(format!("the batches at offset {offset} differ")));
+            }
+        }
+    }
+
+    /// The source is read to its end, because a record there may have replaced one in `common`.
+    fn keys(
+        &mut self,
+        partition: &TopicPartition,
+        common: &Range<Offset>,
+        source_end: Offset,
+    ) -> Result<Option<String>> {
+        // A part of the keys that does not fit into memory is split in two.
+        let (mut parts, mut first) = (vec![(1_u64, 0_u64)], None);
+        while let Some(part @ (modulus, rest)) = parts.pop() {
+            let ours = newest(self.local, (partition, common.clone()), part, self.goes_on)?;
+            // Compaction goes on during the comparison, and needs the records up to its own time.
+            let end = bounds(self.source, partition, true)?.end.max(source_end);
+            let theirs = newest(
+                self.source,
+                (partition, common.start..end),
+                part,
+                self.goes_on,
+            )?;
+            let (Some(mut ours), Some(mut theirs)) = (ours, theirs) else {
+                parts.extend([(2 * modulus, rest), (2 * modulus, rest + modulus)]);
+                continue;
+            };
+            ours.retain(|key, (_, value)| {
+                value.is_some() && theirs.get(key).is_none_or(|(at, _)| *at < common.end)
+            });
+            theirs.retain(|_, (at, value)| value.is_some() && *at < common.end);
+            theirs.hash(&mut self.digests.source);
+            ours.hash(&mut self.digests.mirror);
+            self.digests.count += theirs.len() as u64;
+            let lone = |one: &Newest, other: &Newest| {
+                one.iter()
+                    .filter(|(key, it)| other.get(key) != Some(it))
+                    .map(|(_, (at, _))| *at)
+                    .min()
+            };
+            first = [first, lone(&ours, &theirs), lone(&theirs, &ours)]
+                .into_iter()
+                .flatten()
+                .min();
+        }
+        Ok(first.map(|at| {
+            format!("the key of the record at offset {at} has another newest value on each side")
+        }))
+    }
+}
+
+/// The newest records of the keys whose hashes leave this rest. `None` if they are too many.
+fn newest(
+    client: &mut Client,
+    range: (&TopicPartition, Range<Offset>),
+    (modulus, rest): (u64, u64),
+    goes_on: &dyn Fn() -> bool,
+) -> Result<Option<Newest>> {
+    let mut newest = Newest::new();
+    committed_records(client, range, |_, record| {
+        let key = hash(record.key);
+        if record.key.is_some() && key % modulus == rest && newest.len() <= KEYS_MAX {
+            let headers: Vec<_> = record.headers.iter().map(|it| (it.key, it.value)).collect();
+            let value = record
+                .value
+                .map(|value| hash((record.timestamp, value, headers)));
+            newest.insert(key, (record.offset, value));
+        }
+        check_wanted(goes_on)
+    })?;
+    Ok((newest.len() <= KEYS_MAX).then_some(newest))
+}

@@ -1,0 +1,73 @@
+//! Why an operation on a link failed.
+
+use streambus_cli::CliError;
+use streambus_client::error::{ClientError, Refusal};
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::wire::DecodeError;
+
+/// A failed operation, by what the caller can do about it.
+#[derive(Debug, thiserror::Error)]
+pub enum MirrorError {
+    /// The input is wrong.
+    #[error("{0}")]
+    Invalid(String),
+    /// There is no such link or topic.
+    #[error("{0}")]
+    NotFound(String),
+    /// The state of the link forbids it.
+    #[error("{0}")]
+    Conflict(String),
+    /// A cluster cannot be reached, or refuses.
+    #[error(transparent)]
+    Client(#[from] ClientError),
+}
+
+pub(crate) type Result<T, E = MirrorError> = std::result::Result<T, E>;
+
+impl MirrorError {
+    /// The broker's code, if a broker refused.
+    pub(crate) fn code(&self) -> Option<ErrorCode> {
+        match self {
+            MirrorError::Client(ClientError::Refused { refusal, .. }) => Some(refusal.code),
+            _ => None,
+        }
+    }
+}
+
+impl From<DecodeError> for MirrorError {
+    fn from(error: DecodeError) -> MirrorError {
+        MirrorError::Client(error.into())
+    }
+}
+
+impl From<CliError> for MirrorError {
+    fn from(error: CliError) -> MirrorError {
+        match error {
+            CliError::Client { error } => MirrorError::Client(error),
+            other => MirrorError::Conflict(other.to_string()),
+        }
+    }
+}
+
+impl From<MirrorError> for CliError {
+    fn from(error: MirrorError) -> CliError {
+        match error {
+            MirrorError::Client(error) => error.into(),
+            other => CliError::Refused(other.to_string()),
+        }
+    }
+}
+
+/// Turns an error code in an answer into an error.
+pub(crate) fn check(what: &str, code: i16, message: Option<&str>) -> Result<()> {
+    match ErrorCode::from_i16(code) {
+        ErrorCode::None => Ok(()),
+        code => Err(MirrorError::Client(ClientError::Refused {
+            what: what.to_owned(),
+            refusal: Refusal {
+                code,
+                message: message.map(str::to_owned),
+            },
+        })),
+    }
+}

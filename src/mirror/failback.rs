@@ -1,0 +1,287 @@
+//! Makes the old source a mirror of the cluster that took over.
+//!
+//! A topic becomes read-only, its tail goes into a file, and only then is it cut. A topic that is a
+//! mirror already is left alone, so a second run cuts nothing twice.
+
+use std::fs::{File, OpenOptions};
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::io::{BufWriter, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use serde::Serialize;
+use streambus_cli::topic::record_as_json;
+use streambus_client::blocking::Client;
+use streambus_client::error::ClientError;
+use streambus_client::mirror::{Fork, MirrorChange, MirrorSource, MirrorState, MirroredTopic};
+use streambus_client::partition::TopicPartition;
+use streambus_client::router::Topic;
+use streambus_proto::ids::{LeaderEpoch, Offset};
+
+use crate::error::{MirrorError, Result};
+use crate::options::latest;
+use crate::read::committed_records;
+use crate::requests::{ENDS, Offsets, STARTS, epoch_ends, offsets, partitions_of};
+use crate::settings::Selection;
+
+const WAIT_PAUSE: Duration = Duration::from_millis(200);
+
+/// A topic here, and the one that took over from it.
+pub(crate) struct Return {
+    pub(crate) own: Topic,
+    other: MirroredTopic,
+    source: MirrorSource,
+    /// Whether an earlier run has cut it.
+    pub(crate) is_cut: bool,
+}
+
+/// What a failback removes from one partition.
+#[derive(Debug, Serialize)]
+pub(crate) struct Tail {
+    pub(crate) topic: String,
+    pub(crate) partition: i32,
+    /// The offset at which it is cut.
+    pub(crate) cut: i64,
+    pub(crate) end: i64,
+    /// The committed records in the file. `None` in a dry run.
+    pub(crate) saved: Option<u64>,
+    pub(crate) file: Option<PathBuf>,
+}
+
+fn fork_sum(topic: &MirroredTopic) -> i128 {
+    topic
+        .forks
+        .iter()
+        .map(|fork| i128::from(fork.offset.0))
+        .sum()
+}
+
+/// The topics of this cluster from which `other` has taken over.
+pub(crate) fn returns(
+    local: &mut Client,
+    other: &mut Client,
+    (link, selection): (&str, &Selection),
+) -> Result<Vec<Return>> {
+    let theirs = latest(other, true).map_err(|error| match error {
+        MirrorError::Client(ClientError::Unsupported(_)) => MirrorError::Conflict(
+            "the source is no StreamBus cluster, so it has not taken over from this one".to_owned(),
+        ),
+        error => error,
+    })?;
+    let (ours, view) = (latest(local, true)?, local.metadata(None)?);
+    let mut found = Vec::new();
+    for topic in theirs
+        .topics
+        .into_iter()
+        .filter(|topic| selection.has_topic(&topic.name))
+    {
+        let Some(own) = view
+            .topics
+            .iter()
+            .find(|own| own.id == topic.source.topic_id && *own.name == topic.name)
+        else {
+            continue;
+        };
+        let state = ours.topics.iter().find(|one| one.id == own.id);
+        let follows = state.filter(|state| state.source.topic_id == topic.id);
+        let refused = |why: &str| {
+            Err(MirrorError::Conflict(format!(
+                "topic {} {why}; leave it out with --exclude",
+                topic.name
+            )))
+        };
+        if topic.state.is_mirror() {
+            return refused(
+                "is still a mirror at the source: promote it or fail it over there first",
+            );
+        }
+        // Cutting at an old fork would remove what this cluster took after a later switch.
+        let is_newer = |state: &MirroredTopic| {
+            !state.state.is_mirror()
+                && (topic.state == MirrorState::ReadOnly || fork_sum(state) > fork_sum(&topic))
+        };
+        if follows.is_some_and(is_newer) {
+            return refused(
+                "has switched back to this cluster since: run failback on the other one",
+            );
+        }
+        let is_cut = state.is_some_and(|state| state.state.is_mirror());
+        if is_cut && follows.is_none_or(|state| state.source.link != link) {
+            return refused("is a mirror of another link");
+        }
+        let source = MirrorSource {
+            link: link.to_owned(),
+            cluster: other.router().cluster_id().unwrap_or_default().to_owned(),
+            topic_id: topic.id,
+        };
+        found.push(Return {
+            own: own.clone(),
+            other: topic,
+            source,
+            is_cut,
+        });
+    }
+    Ok(found)
+}
+
+impl Return {
+    fn fork(&self, index: i32) -> Option<&Fork> {
+        self.other.forks.iter().find(|fork| fork.partition == index)
+    }
+
+    /// Where a partition is cut: at the fork, or earlier if this cluster has lost records before it
+    /// and has given their offsets to others.
+    fn cut(&self, local: &mut Client, partition: &TopicPartition) -> Result<Offset> {
+        let Some(fork) = self.fork(partition.index) else {
+            return Ok(Offset(0));
+        };
+        let Some(last) = fork.leader_epoch else {
+            return Ok(fork.offset);
+        };
+        let leader = local.router().leader(partition);
+        let question = [(partition.clone(), LeaderEpoch(-1), last)];
+        let answer = epoch_ends(local, leader, &question)?
+            .remove(partition)
+            .transpose()?;
+        let common = answer.filter(|(epoch, _)| *epoch == last);
+        Ok(common.map_or(Offset(0), |(_, end)| end.min(fork.offset)))
+    }
+
+    /// The tails as they are now.
+    pub(crate) fn tails(&self, local: &mut Client) -> Result<Vec<Tail>> {
+        local.metadata(Some(&[&self.own.name]))?;
+        let partitions: Vec<TopicPartition> = partitions_of(&self.own).collect();
+        let ends = offsets(local, &partitions, ENDS);
+        let tail = |partition: &TopicPartition| {
+            let end = known(&ends, partition)?;
+            Ok(Tail {
+                topic: partition.topic.to_string(),
+                partition: partition.index,
+                cut: self.cut(local, partition)?.min(end).0,
+                end: end.0,
+                saved: None,
+                file: None,
+            })
+        };
+        partitions.iter().map(tail).collect()
+    }
+
+    /// Makes the topic read-only. Transactions that are open can still end.
+    pub(crate) fn freeze(&self, local: &mut Client) -> Result<()> {
+        let reason = format!("it fails back through link {}", self.source.link);
+        Ok(local.alter_mirror(&self.own.name, &MirrorChange::Freeze(reason), false)?)
+    }
+
+    /// Waits until the read-only topic grows no more.
+    pub(crate) fn await_rest(&self, local: &mut Client, timeout: Duration) -> Result<()> {
+        let began = Instant::now();
+        for partition in partitions_of(&self.own) {
+            while local
+                .mirror_position(&partition)
+                .map(|it| it.last_stable_offset < it.log_end)?
+            {
+                if began.elapsed() > timeout {
+                    return Err(MirrorError::Conflict(format!(
+                        "{partition} still has an open transaction; run this again after it has timed out, or see `streambus transaction list`"
+                    )));
+                }
+                std::thread::sleep(WAIT_PAUSE);
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes the committed records that the cut loses to a file in `folder`, durably.
+    pub(crate) fn save(&self, local: &mut Client, tails: &mut [Tail], folder: &Path) -> Result<()> {
+        let mut hasher = DefaultHasher::new();
+        (
+            self.own.id,
+            tails
+                .iter()
+                .map(|tail| (tail.cut, tail.end))
+                .collect::<Vec<_>>(),
+        )
+            .hash(&mut hasher);
+        // The same tail gets the same name, and another tail never replaces it.
+        let name = format!("{:.200}.{:016x}.jsonl", self.own.name, hasher.finish());
+        let (path, partial) = (folder.join(&name), folder.join(format!("{name}.partial")));
+        let unwritten = |error: std::io::Error| {
+            MirrorError::Conflict(format!(
+                "{} can't be written: {error}; the topic is read-only, and not cut",
+                path.display()
+            ))
+        };
+        let mut file = None;
+        let partitions: Vec<TopicPartition> = partitions_of(&self.own).collect();
+        let starts = offsets(local, &partitions, STARTS);
+        for (partition, tail) in partitions.iter().zip(&mut *tails) {
+            // The other cluster has aborted these, though they may have been committed here.
+            let aborted = self
+                .fork(partition.index)
+                .map_or(&[][..], |fork| &fork.aborted);
+            let first = aborted
+                .iter()
+                .map(|(_, first)| *first)
+                .fold(Offset(tail.cut), Offset::min);
+            let range = first.max(known(&starts, partition)?)..Offset(tail.end);
+            let mut saved = 0;
+            committed_records(local, (partition, range), |batch, record| {
+                let is_own = |(producer, first): &(_, Offset)| {
+                    batch.producer_id() == Some(*producer) && record.offset >= *first
+                };
+                if record.offset.0 < tail.cut && !aborted.iter().any(is_own) {
+                    return Ok(());
+                }
+                let out = match &mut file {
+                    Some(out) => out,
+                    None => file.insert(create(folder, &partial).map_err(unwritten)?),
+                };
+                saved += 1;
+                writeln!(out, "{}", record_as_json(partition, record)).map_err(unwritten)
+            })?;
+            (tail.saved, tail.file) = (Some(saved), (saved > 0).then(|| path.clone()));
+        }
+        file.map_or(Ok(()), |out| publish(out, (&partial, &path), folder))
+            .map_err(unwritten)
+    }
+
+    pub(crate) fn cut_at(&self, local: &mut Client, tails: &[Tail]) -> Result<()> {
+        let change = MirrorChange::Cut {
+            source: self.source.clone(),
+            offsets: tails.iter().map(|tail| Offset(tail.cut)).collect(),
+        };
+        Ok(local.alter_mirror(&self.own.name, &change, false)?)
+    }
+}
+
+fn known(offsets: &Offsets, partition: &TopicPartition) -> Result<Offset> {
+    let leaderless = || {
+        MirrorError::Conflict(format!(
+            "{partition} has no leader; see `streambus cluster health`"
+        ))
+    };
+    offsets.get(partition).copied().ok_or_else(leaderless)
+}
+
+fn create(folder: &Path, path: &Path) -> std::io::Result<BufWriter<File>> {
+    std::fs::create_dir_all(folder)?;
+    let file = OpenOptions::new()
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .mode(0o600)
+        .open(path)?;
+    Ok(BufWriter::new(file))
+}
+
+fn publish(out: BufWriter<File>, (from, to): (&Path, &Path), folder: &Path) -> std::io::Result<()> {
+    out.into_inner()?.sync_all()?;
+    std::fs::rename(from, to)?;
+    // The folder may be new too.
+    let folder = folder.canonicalize()?;
+    folder
+        .ancestors()
+        .take(2)
+        .try_for_each(|one| File::open(one)?.sync_all())
+}

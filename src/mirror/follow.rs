@@ -1,0 +1,316 @@
+//! Follows all of a source but its records, measures the lag, and runs the link's job.
+//!
+//! Only the node that leads the status topic does this. Every step compares both sides and mends
+//! the difference, so the next leader can take over at any point.
+
+mod acls;
+mod groups;
+mod promote;
+mod topics;
+mod verify;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use streambus_client::mirror::{MirrorState, MirroredTopic, Mirrors};
+use streambus_client::partition::TopicPartition;
+use streambus_client::router::{ClusterView, Topic};
+use streambus_proto::ids::Offset;
+
+use crate::error::{MirrorError, Result};
+use crate::link::{ActiveLink, Local};
+use crate::options::{Ending, Job, JobKind, LinkOptions, edit, find, latest, topics_of};
+use crate::requests::{ENDS, Offsets, now_ms, offsets, partitions_of};
+use crate::source::Source;
+use crate::status::{self, JobState, JobStatus, LinkStatus};
+pub(crate) use topics::plan;
+
+const PAUSE: Duration = Duration::from_secs(1);
+/// The pause while a job runs. Producers wait during a promotion.
+const JOB_PAUSE: Duration = Duration::from_millis(100);
+/// How often settings and ACLs are compared.
+const SETTINGS_EVERY: Duration = Duration::from_secs(3);
+/// The most notes of one kind.
+const NOTES_MAX: usize = 20;
+
+/// The state of the node that follows a link.
+struct Follower {
+    link: Arc<ActiveLink>,
+    local: Local,
+    source: Source,
+    status: LinkStatus,
+    notes: BTreeMap<&'static str, Vec<String>>,
+    /// For each topic, ends of the source that the mirror has not reached, and their time.
+    targets: BTreeMap<String, (i64, Offsets)>,
+    /// Since when the source does not list a topic.
+    missing: BTreeMap<String, Instant>,
+    /// Whether the source had topics to create in this round.
+    has_new_topics: bool,
+    /// The groups that this pass has not visited yet.
+    groups: VecDeque<String>,
+    settings_compared: Option<Instant>,
+    promotion: Option<promote::Promotion>,
+    verification: Option<verify::Verification>,
+}
+
+/// Both sides at one time.
+struct Survey {
+    /// The source.
+    view: ClusterView,
+    /// The topics of the link that are still mirrors.
+    topics: Vec<MirroredTopic>,
+    /// The high watermarks at the source and here. Partitions without a leader are missing.
+    source_ends: Offsets,
+    local_ends: Offsets,
+}
+
+impl Survey {
+    /// The source of a mirror, unless it was deleted.
+    fn source_of(&self, topic: &MirroredTopic) -> Option<&Topic> {
+        let place = self
+            .view
+            .topics
+            .binary_search_by(|one| (*one.name).cmp(&topic.name));
+        let found = self.view.topics.get(place.ok()?);
+        found.filter(|one| one.id == topic.source.topic_id)
+    }
+
+    fn partitions(&self, topics: &[MirroredTopic]) -> Vec<TopicPartition> {
+        let sources = topics.iter().filter_map(|topic| self.source_of(topic));
+        sources.flat_map(partitions_of).collect()
+    }
+
+    fn has_reached(&self, ends: &Offsets) -> bool {
+        ends.iter()
+            .all(|(partition, end)| self.local_ends.get(partition) >= Some(end))
+    }
+}
+
+/// The follower's thread. It runs on every node, and mostly waits.
+pub(crate) fn run(link: &Arc<ActiveLink>) {
+    let (mut local, mut follower) = (Local::new(&link.entry), None::<Follower>);
+    while !link.is_over() {
+        let outcome = match local.client().and_then(status::is_led_here) {
+            Ok(true) => match follower.take().map_or_else(|| Follower::new(link), Ok) {
+                Ok(found) => follower.insert(found).round(),
+                Err(error) => Err(error),
+            },
+            other => other.map(|_| follower = None),
+        };
+        if let Err(error) = outcome {
+            link.failed(&error);
+        }
+        let job = follower.as_ref().and_then(|it| it.status.job.as_ref());
+        let is_busy = job.is_some_and(|job| job.state == JobState::Running);
+        std::thread::sleep(if is_busy { JOB_PAUSE } else { PAUSE });
+    }
+}
+
+impl Follower {
+    fn new(link: &Arc<ActiveLink>) -> Result<Follower> {
+        let mut local = Local::new(&link.entry);
+        let status = status::of_link(local.client()?, &link.name, link.created_ms)?;
+        Ok(Follower {
+            link: Arc::clone(link),
+            local,
+            source: Source::new(link.settings.source.clone(), link),
+            status: status.unwrap_or_default(),
+            notes: BTreeMap::new(),
+            targets: BTreeMap::new(),
+            missing: BTreeMap::new(),
+            has_new_topics: false,
+            groups: VecDeque::new(),
+            settings_compared: None,
+            promotion: None,
+            verification: None,
+        })
+    }
+
+    fn note(&mut self, kind: &'static str, mut notes: Vec<String>) {
+        if notes.len() > NOTES_MAX {
+            let more = notes.split_off(NOTES_MAX).len();
+            notes.push(format!("and {more} more notes about {kind}"));
+        }
+        self.notes.insert(kind, notes);
+    }
+
+    fn round(&mut self) -> Result<()> {
+        let mirrors = latest(self.local.client()?, false)?;
+        let Ok(link) = find(&mirrors, &self.link.name) else {
+            return Ok(());
+        };
+        let options = LinkOptions::of(link)?;
+        if options.ending.is_some() || options.settings != self.link.settings {
+            return Ok(());
+        }
+        (self.status.created_ms, self.status.revision) = (options.created_ms, link.revision);
+        self.status.checked_ms = now_ms();
+        let view = self.source.ask(|client| Ok(client.metadata(None)?));
+        self.status.is_source_down = view.is_err();
+        let survey = view.and_then(|view| self.follow(view, &mirrors, options.is_paused));
+        let failure = survey.as_ref().err().map(ToString::to_string);
+        self.status.error = failure.or_else(|| self.link.trouble());
+        if let Some(job) = &options.job {
+            self.work(job, &survey);
+        } else {
+            (self.promotion, self.verification) = (None, None);
+            self.status
+                .job
+                .take_if(|job| job.state == JobState::Running);
+        }
+        self.status.notes = self.notes.values().flatten().cloned().collect();
+        status::write(self.local.client()?, &self.link.name, &self.status)?;
+        options.job.map_or(Ok(()), |job| self.close(&job))
+    }
+
+    fn follow(
+        &mut self,
+        mut view: ClusterView,
+        mirrors: &Mirrors,
+        is_paused: bool,
+    ) -> Result<Survey> {
+        view.topics
+            .sort_unstable_by(|one, other| one.name.cmp(&other.name));
+        let has_changed = !is_paused && self.follow_topics(&view, mirrors)?;
+        let newer = has_changed
+            .then(|| latest(self.local.client()?, false))
+            .transpose()?;
+        let mut topics = topics_of(newer.as_ref().unwrap_or(mirrors), &self.link.name);
+        topics.retain(|topic| topic.state.is_mirror());
+        let mut survey = Survey {
+            view,
+            topics: topics.into_iter().cloned().collect(),
+            source_ends: Offsets::new(),
+            local_ends: Offsets::new(),
+        };
+        self.measure(&mut survey)?;
+        if is_paused {
+            return Ok(survey);
+        }
+        if has_changed
+            || self
+                .settings_compared
+                .is_none_or(|at| at.elapsed() > SETTINGS_EVERY)
+        {
+            self.follow_rules(&survey);
+        }
+        let notes = self
+            .follow_groups(&survey)
+            .unwrap_or_else(|error| vec![format!("the offsets of groups do not follow: {error}")]);
+        self.note("groups", notes);
+        Ok(survey)
+    }
+
+    /// Follows settings and ACLs.
+    fn follow_rules(&mut self, survey: &Survey) {
+        let failed =
+            |what: &str, error: MirrorError| vec![format!("{what} do not follow: {error}")];
+        let notes = self
+            .follow_settings(survey)
+            .unwrap_or_else(|error| failed("settings", error));
+        self.note("settings", notes);
+        if self.link.settings.acls {
+            let notes = self
+                .follow_acls(survey)
+                .unwrap_or_else(|error| failed("ACLs", error));
+            self.note("ACLs", notes);
+        }
+        self.settings_compared = Some(Instant::now());
+    }
+
+    /// Reads the ends of both sides, the source first, and works out the lag.
+    fn measure(&mut self, survey: &mut Survey) -> Result<()> {
+        let (partitions, now_ms) = (survey.partitions(&survey.topics), now_ms());
+        survey.source_ends = self
+            .source
+            .ask(|client| Ok(offsets(client, &partitions, ENDS)))?;
+        let local = self.local.client()?;
+        let names: Vec<&str> = survey
+            .topics
+            .iter()
+            .map(|topic| topic.name.as_str())
+            .collect();
+        local.metadata(Some(&names))?;
+        survey.local_ends = offsets(local, &partitions, ENDS);
+        let mut targets = std::mem::take(&mut self.targets);
+        for topic in &survey.topics {
+            let Some(source) = survey.source_of(topic) else {
+                continue;
+            };
+            let status = self.status.topics.entry(topic.name.clone()).or_default();
+            let epochs = source.partitions.values().map(|one| one.leader_epoch.0);
+            status.source_epoch = epochs.max().unwrap_or(0);
+            let known = |partition: TopicPartition| {
+                Some((partition.clone(), *survey.source_ends.get(&partition)?))
+            };
+            let ends: Offsets = partitions_of(source).filter_map(known).collect();
+            status
+                .source_ends
+                .extend(ends.iter().map(|(partition, end)| (partition.index, end.0)));
+            let lag = |(partition, end): (&TopicPartition, &Offset)| {
+                Some((end.0 - survey.local_ends.get(partition)?.0).max(0))
+            };
+            status.lag_records = ends.iter().filter_map(lag).sum();
+            if status.reached_ms == 0 {
+                status.reached_ms = now_ms;
+            }
+            let mut target = targets.remove(&topic.name);
+            if let Some((at_ms, _)) = target.take_if(|(_, ends)| survey.has_reached(ends)) {
+                status.reached_ms = at_ms;
+            }
+            let is_whole =
+                ends.len() == source.partitions.len() && topic.state != MirrorState::Stopped;
+            if is_whole && survey.has_reached(&ends) {
+                status.reached_ms = now_ms;
+            } else if let Some(target) = target.or(is_whole.then_some((now_ms, ends))) {
+                self.targets.insert(topic.name.clone(), target);
+            }
+        }
+        self.status
+            .topics
+            .retain(|name, _| names.binary_search(&name.as_str()).is_ok());
+        Ok(())
+    }
+
+    /// Takes the link's job one step further.
+    fn work(&mut self, job: &Job, survey: &Result<Survey>) {
+        let known = self.status.job.take().filter(|known| known.id == job.id);
+        let mut status = known.unwrap_or_else(|| {
+            (self.promotion, self.verification) = (None, None);
+            JobStatus::begun(job)
+        });
+        if status.state == JobState::Running {
+            match job.kind {
+                JobKind::Promote => self.promote(job, survey, &mut status),
+                JobKind::Verify => self.verify(job, survey, &mut status),
+            }
+        }
+        self.status.job = Some(status);
+    }
+
+    /// Removes a job whose result is stored.
+    fn close(&mut self, job: &Job) -> Result<()> {
+        let Some(status) = self
+            .status
+            .job
+            .as_ref()
+            .filter(|it| it.state != JobState::Running)
+        else {
+            return Ok(());
+        };
+        let client = self.local.client()?;
+        let mirrors = latest(client, false)?;
+        let has_mirrors = topics_of(&mirrors, &self.link.name)
+            .iter()
+            .any(|it| it.state.is_mirror());
+        let ends_link = job.kind == JobKind::Promote && job.topics.is_none() && !has_mirrors;
+        let ends_link = ends_link && status.state == JobState::Done;
+        edit(client, &self.link.name, |options, _| {
+            if options.job.take_if(|own| own == job).is_some() && ends_link {
+                options.ending = Some(Ending::Promoted);
+            }
+            Ok(())
+        })
+    }
+}

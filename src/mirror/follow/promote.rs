@@ -1,0 +1,321 @@
+//! The planned switch: it waits until the source is at rest and the mirror has everything.
+//!
+//! Each round tries from the top and stops at the first thing that it must wait for.
+
+use std::time::{Duration, Instant};
+
+use streambus_client::error::ClientError;
+use streambus_client::mirror::{MirrorChange, MirrorQuery, MirrorState, MirroredTopic};
+use streambus_client::partition::TopicPartition;
+use streambus_client::reaction::{Reaction, reaction};
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::ids::LeaderEpoch;
+
+use super::groups::{GroupCopy, in_use};
+use super::{Follower, NOTES_MAX, Survey};
+use crate::error::{MirrorError, Result};
+use crate::options::{Job, latest, topics_of};
+use crate::pattern::Pattern;
+use crate::requests::{ENDS, Offsets, STABLE_ENDS, offsets};
+use crate::status::{JobState, JobStatus};
+
+/// For this long a source that cannot be made read-only must take no record.
+const QUIET: Duration = Duration::from_secs(3);
+
+/// What a promotion remembers between rounds. A node that takes over starts without it.
+pub(super) struct Promotion {
+    began: Instant,
+    /// The source's ends when it began. Producers go on until the mirror has reached them.
+    backlog: Option<Offsets>,
+    /// The source's ends, and since when they are so.
+    resting: Option<(Offsets, Instant)>,
+    /// Whether the source has let all topics be made read-only.
+    is_frozen: bool,
+}
+
+/// Why a promotion does not end in this round.
+enum Hindrance {
+    Wait(String),
+    Fail(String),
+}
+
+impl<E: Into<MirrorError>> From<E> for Hindrance {
+    fn from(error: E) -> Hindrance {
+        Hindrance::Wait(error.into().to_string())
+    }
+}
+
+fn wait<T>(reason: String) -> Result<T, Hindrance> {
+    Err(Hindrance::Wait(reason))
+}
+
+/// The first partition whose offsets are not the same in both.
+fn first_unequal<'p>(
+    partitions: &'p [TopicPartition],
+    one: &Offsets,
+    other: &Offsets,
+) -> Option<&'p TopicPartition> {
+    partitions
+        .iter()
+        .find(|it| !one.contains_key(it) || one.get(it) != other.get(it))
+}
+
+impl Follower {
+    pub(super) fn promote(&mut self, job: &Job, survey: &Result<Survey>, status: &mut JobStatus) {
+        let mut promotion = self.promotion.take().unwrap_or_else(|| Promotion {
+            began: Instant::now(),
+            backlog: None,
+            resting: None,
+            is_frozen: false,
+        });
+        let outcome = match survey {
+            Ok(survey) => self.try_promotion(job, survey, &mut promotion, status),
+            Err(error) => wait(error.to_string()),
+        };
+        let is_late = promotion.began.elapsed() > Duration::from_millis(job.timeout_ms);
+        self.promotion = Some(promotion);
+        let failure = match outcome {
+            Ok(()) => return,
+            Err(Hindrance::Wait(reason)) if !is_late => {
+                status.message = reason;
+                return;
+            }
+            Err(Hindrance::Wait(reason)) => format!("the time is over: {reason}"),
+            Err(Hindrance::Fail(reason)) => reason,
+        };
+        let undone = self.unfreeze(job).unwrap_or_else(|error| {
+            format!("topics at the source may be read-only ({error}); `streambus mirror unfreeze` there undoes that")
+        });
+        (status.state, status.message) = (JobState::Failed, format!("{failure}; {undone}"));
+    }
+
+    /// Lets the source take records again, in the topics that have not switched.
+    fn unfreeze(&mut self, job: &Job) -> Result<String> {
+        let (chosen, mirrors) = (
+            Pattern::or_all(job.topics.as_deref())?,
+            latest(self.local.client()?, false)?,
+        );
+        let mut topics = topics_of(&mirrors, &self.link.name);
+        topics.retain(|it| {
+            it.state.is_mirror() && it.state != MirrorState::Switching && chosen.matches(&it.name)
+        });
+        let reason = self.freeze_reason()?;
+        let source = self.source.client()?;
+        let frozen = match source.describe_mirrors(&MirrorQuery::default()) {
+            Err(ClientError::Unsupported(_) | ClientError::Refused { .. }) => Vec::new(),
+            other => other?.topics,
+        };
+        for topic in frozen
+            .iter()
+            .filter(|it| it.state == MirrorState::ReadOnly && it.reason == reason)
+        {
+            if topics.iter().any(|own| own.name == topic.name) {
+                source.alter_mirror(&topic.name, &MirrorChange::Unfreeze, false)?;
+            }
+        }
+        Ok("the topics that have not switched go on mirroring".to_owned())
+    }
+
+    fn freeze_reason(&mut self) -> Result<String> {
+        let cluster = self
+            .local
+            .client()?
+            .router()
+            .cluster_id()
+            .unwrap_or_default();
+        Ok(format!(
+            "its mirror in cluster {cluster} is promoted through link {}",
+            self.link.name
+        ))
+    }
+
+    fn try_promotion(
+        &mut self,
+        job: &Job,
+        survey: &Survey,
+        promotion: &mut Promotion,
+        status: &mut JobStatus,
+    ) -> Result<(), Hindrance> {
+        let chosen = Pattern::or_all(job.topics.as_deref())?;
+        let chosen = survey
+            .topics
+            .iter()
+            .filter(|topic| chosen.matches(&topic.name));
+        let (begun, topics): (Vec<_>, Vec<_>) = chosen
+            .cloned()
+            .partition(|it| it.state == MirrorState::Switching);
+        for topic in &topics {
+            let name = &topic.name;
+            match topic.state {
+                MirrorState::Stopped => {
+                    return Err(Hindrance::Fail(format!(
+                        "topic {name} has stopped: {}",
+                        topic.reason
+                    )));
+                }
+                MirrorState::Mirroring if survey.source_of(topic).is_some() => {}
+                MirrorState::Mirroring => {
+                    return wait(format!("the source does not list topic {name}"));
+                }
+                state => return wait(format!("topic {name} is {state}")),
+            }
+        }
+        if job.topics.is_none() && self.has_new_topics {
+            return wait(
+                "the source has topics that are not mirrored yet; see the link's notes".to_owned(),
+            );
+        }
+        let partitions = survey.partitions(&topics);
+        if !topics.is_empty() {
+            self.drain(survey, (&topics, &partitions), promotion)?;
+            self.follow_rules(survey);
+            status.notes = self.copy_all_groups(survey, &partitions)?;
+            // The offsets of many groups take their time.
+            let ends = offsets(self.source.client()?, &partitions, ENDS);
+            if let Some(moved) = first_unequal(&partitions, &ends, &survey.local_ends) {
+                return wait(format!(
+                    "the source still takes records in {moved}; stop its producers"
+                ));
+            }
+        }
+        let local = self.local.client()?;
+        for topic in &topics {
+            let source_epoch = self
+                .status
+                .topics
+                .get(&topic.name)
+                .map(|it| LeaderEpoch(it.source_epoch));
+            local.alter_mirror(&topic.name, &MirrorChange::Switch { source_epoch }, false)?;
+        }
+        for topic in topics.iter().chain(&begun) {
+            local.settle_mirror(&topic.name)?;
+        }
+        (status.state, status.message) = (
+            JobState::Done,
+            "the mirror has every record of the source".to_owned(),
+        );
+        if !promotion.is_frozen && !topics.is_empty() {
+            status.notes.push(
+                "the source still accepts records, and they are not copied any more".to_owned(),
+            );
+            let ends = offsets(self.source.client()?, &partitions, ENDS);
+            if let Some((late, _)) = ends
+                .iter()
+                .find(|(it, end)| survey.local_ends.get(it) < Some(end))
+            {
+                status.state = JobState::Failed;
+                status.message = format!(
+                    "the topics have switched, but the source took more records in {late} meanwhile"
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Succeeds once the source takes no more records and the mirror has them all.
+    fn drain(
+        &mut self,
+        survey: &Survey,
+        (topics, partitions): (&[MirroredTopic], &[TopicPartition]),
+        promotion: &mut Promotion,
+    ) -> Result<(), Hindrance> {
+        let known = |it: &TopicPartition| Some((it.clone(), *survey.source_ends.get(it)?));
+        let ends: Offsets = partitions.iter().filter_map(known).collect();
+        if let Some(silent) = partitions.iter().find(|it| !ends.contains_key(it)) {
+            return wait(format!("the source does not answer for {silent}"));
+        }
+        let lag = |ends: &Offsets| {
+            let lacking = ends
+                .iter()
+                .map(|(it, end)| (end.0 - survey.local_ends.get(it).map_or(0, |own| own.0)).max(0));
+            format!("the mirror lacks {} offsets", lacking.sum::<i64>())
+        };
+        let backlog = promotion.backlog.get_or_insert_with(|| ends.clone());
+        if !survey.has_reached(backlog) {
+            return wait(lag(&ends));
+        }
+        promotion.is_frozen = self.freeze(topics)?;
+        let source = self.source.client()?;
+        if let Some(open) =
+            first_unequal(partitions, &offsets(source, partitions, STABLE_ENDS), &ends)
+        {
+            return wait(format!(
+                "the source has an open transaction or new records in {open}; stop its producers"
+            ));
+        }
+        let earlier = promotion.resting.take();
+        let since = earlier
+            .filter(|(before, _)| *before == ends)
+            .map_or_else(Instant::now, |(_, since)| since);
+        promotion.resting = Some((ends.clone(), since));
+        if !promotion.is_frozen && since.elapsed() < QUIET {
+            return wait(format!(
+                "the source must take no record for {} s; stop its producers",
+                QUIET.as_secs()
+            ));
+        }
+        if first_unequal(partitions, &ends, &survey.local_ends).is_some() {
+            return wait(lag(&ends));
+        }
+        // A leader may have batches beyond its high watermark, or not have heard of the freeze.
+        for partition in partitions.iter().filter(|_| promotion.is_frozen) {
+            let position = source.mirror_position(partition)?;
+            if ends.get(partition) != Some(&position.log_end)
+                || position.last_stable_offset != position.log_end
+            {
+                return wait(format!("the source has new records in {partition}"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes the topics read-only at the source. Returns `false` if the source cannot do that, does
+    /// not let the link's user, or is a mirror itself.
+    fn freeze(&mut self, topics: &[MirroredTopic]) -> Result<bool> {
+        let (change, mut is_frozen) = (MirrorChange::Freeze(self.freeze_reason()?), true);
+        for topic in topics {
+            match self
+                .source
+                .client()?
+                .alter_mirror(&topic.name, &change, false)
+            {
+                Ok(()) => {}
+                Err(ClientError::Refused { refusal, .. })
+                    if refusal.code == ErrorCode::PolicyViolation =>
+                {
+                    is_frozen = false
+                }
+                Err(ClientError::Refused { refusal, .. })
+                    if reaction(refusal.code) == Reaction::GiveUp =>
+                {
+                    return Ok(false);
+                }
+                Err(ClientError::Unsupported(_)) => return Ok(false),
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(is_frozen)
+    }
+
+    /// Returns notes about groups that may read some records twice.
+    fn copy_all_groups(
+        &mut self,
+        survey: &Survey,
+        partitions: &[TopicPartition],
+    ) -> Result<Vec<String>> {
+        let known = |it: &TopicPartition| Some((it.clone(), *survey.local_ends.get(it)?));
+        let (ends, mut notes) = (partitions.iter().filter_map(known).collect(), Vec::new());
+        for group in self.source_groups()? {
+            match self.copy_group(&group.id, &ends)? {
+                GroupCopy::InUse => notes.push(in_use(&group.id)),
+                GroupCopy::Equal if !matches!(group.state.as_str(), "" | "Empty" | "Dead") => notes.push(format!(
+                    "group {:?} still has members at the source; what they commit from now on is not copied",
+                    group.id
+                )),
+                _ => {}
+            }
+        }
+        notes.truncate(NOTES_MAX);
+        Ok(notes)
+    }
+}

@@ -1,0 +1,333 @@
+//! Follows the source's topics: new ones, new partitions, and settings.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use streambus_client::blocking::{Client, ConfigChange, ConfigOperation, ConfigResource};
+use streambus_client::error::ClientError;
+use streambus_client::mirror::{
+    MirrorChange, MirrorQuery, MirrorSource, MirrorState, MirroredTopic, Mirrors,
+};
+use streambus_client::router::{ClusterView, Topic};
+use streambus_proto::ids::Offset;
+use streambus_rules::mirror_pull::PullStop;
+
+use super::{Follower, Survey};
+use crate::error::{MirrorError, Result};
+use crate::options::topics_of;
+use crate::requests::{ENDS, TopicConfigs, configs, offsets, partitions_of};
+use crate::settings::{SCHEMAS_TOPIC, Selection};
+
+/// A broker that has just started may not list a topic yet.
+const MISSING_FOR: Duration = Duration::from_secs(5);
+/// The most topics that one round creates, so that the status stays fresh.
+const CREATED_AT_ONCE: usize = 200;
+/// The protocol's numbers for a setting of the topic itself, and for a default.
+const OWN: i8 = 1;
+const DEFAULT: i8 = 5;
+/// The settings that decide which records a topic keeps. They follow wherever the source has them
+/// from, because the defaults of this cluster could delete what the source keeps.
+const KEEPING: [&str; 6] = [
+    "cleanup.policy",
+    "delete.retention.ms",
+    "max.message.bytes",
+    "min.compaction.lag.ms",
+    "retention.bytes",
+    "retention.ms",
+];
+
+/// Whether a setting is about where the replicas are, which each cluster decides for itself.
+fn is_placement(name: &str) -> bool {
+    let prefixes = [
+        "min.insync.",
+        "unclean.",
+        "remote.",
+        "local.retention.",
+        "streambus.replication.",
+    ];
+    prefixes.iter().any(|prefix| name.starts_with(prefix)) || name.ends_with(".throttled.replicas")
+}
+
+/// The topics of a source that a link is to create, and why it leaves others out.
+pub(crate) struct TopicPlan<'v> {
+    pub(crate) new: Vec<&'v Topic>,
+    pub(crate) notes: Vec<String>,
+}
+
+/// Decides about each topic of the source that the link selects and does not have yet.
+pub(crate) fn plan<'v>(
+    (local, mirrors): (&mut Client, &Mirrors),
+    (source, view): (&mut Client, &'v ClusterView),
+    (link, selection): (&str, &Selection),
+) -> Result<TopicPlan<'v>> {
+    let own: BTreeSet<&str> = topics_of(mirrors, link)
+        .iter()
+        .map(|it| it.name.as_str())
+        .collect();
+    let is_wanted = |topic: &&Topic| {
+        let is_new = !own.contains(&*topic.name) && !topic.partitions.is_empty();
+        is_new && !topic.is_internal && selection.has_topic(&topic.name)
+    };
+    let wanted: Vec<&Topic> = view.topics.iter().filter(is_wanted).collect();
+    let names: Vec<&str> = wanted.iter().map(|topic| &*topic.name).collect();
+    let here = local.metadata(Some(&names))?;
+    if here.cluster_id == view.cluster_id {
+        let message =
+            "the source is this cluster; --source names the other one, --bootstrap this one";
+        return Err(MirrorError::Conflict(message.to_owned()));
+    }
+    let (mut new, mut notes) = (Vec::new(), Vec::new());
+    let returning = match wanted.as_slice() {
+        [] => BTreeSet::new(),
+        _ => mirrors_of(source, here.cluster_id.as_deref())?,
+    };
+    let existing: BTreeMap<&str, &Topic> = here.topics.iter().map(|it| (&*it.name, it)).collect();
+    for topic in wanted
+        .into_iter()
+        .filter(|topic| !returning.contains(&*topic.name))
+    {
+        let has_state = mirrors.topics.iter().any(|one| one.name == *topic.name);
+        match existing.get(&*topic.name) {
+            // The registry creates its topic before its first schema.
+            Some(own) if &*own.name == SCHEMAS_TOPIC && !has_state && is_unused(local, own) => new.push(topic),
+            Some(_) => notes.push(format!(
+                "topic {} is left out: this cluster has a topic of that name; delete that one, or exclude it",
+                topic.name
+            )),
+            None => new.push(topic),
+        }
+    }
+    Ok(TopicPlan { new, notes })
+}
+
+fn is_unused(local: &mut Client, topic: &Topic) -> bool {
+    let partitions: Vec<_> = partitions_of(topic).collect();
+    let ends = offsets(local, &partitions, ENDS);
+    ends.len() == partitions.len() && ends.values().all(|end| end.0 == 0)
+}
+
+/// The topics that a source mirrors from this cluster. Copying them back would be a loop.
+fn mirrors_of(source: &mut Client, cluster: Option<&str>) -> Result<BTreeSet<String>> {
+    let topics = match source.describe_mirrors(&MirrorQuery::default()) {
+        Ok(mirrors) => mirrors.topics,
+        // Kafka has no mirrors, and a user may lack the right to see them. No loop can form even
+        // then, because a link never writes to a topic that it did not create.
+        Err(ClientError::Unsupported(_) | ClientError::Refused { .. }) => Vec::new(),
+        Err(error) => return Err(error.into()),
+    };
+    let is_ours =
+        |topic: &MirroredTopic| topic.state.is_mirror() && Some(&*topic.source.cluster) == cluster;
+    Ok(topics
+        .into_iter()
+        .filter(is_ours)
+        .map(|topic| topic.name)
+        .collect())
+}
+
+/// The changes that make the settings of a mirror those of its source.
+fn changes(source: &TopicConfigs, mirror: &TopicConfigs) -> Vec<ConfigChange> {
+    let change = |(name, (value, origin)): (&String, &(String, i8))| {
+        let (wanted, source_origin) = source.get(name).filter(|_| !is_placement(name))?;
+        let follows = *source_origin == OWN || KEEPING.contains(&name.as_str());
+        let operation = if follows && (wanted != value || (*source_origin == OWN && *origin != OWN))
+        {
+            ConfigOperation::Set(wanted.clone())
+        } else if !follows && *origin == OWN {
+            ConfigOperation::Delete
+        } else {
+            return None;
+        };
+        let name = name.clone();
+        Some(ConfigChange { name, operation })
+    };
+    mirror.iter().filter_map(change).collect()
+}
+
+impl Follower {
+    /// Returns whether it changed any topic.
+    pub(super) fn follow_topics(&mut self, view: &ClusterView, mirrors: &Mirrors) -> Result<bool> {
+        let (local, link) = (self.local.client()?, &self.link);
+        let source = self.source.client()?;
+        let TopicPlan { mut new, mut notes } = plan(
+            (local, mirrors),
+            (source, view),
+            (&link.name, &link.selection),
+        )?;
+        self.has_new_topics = !new.is_empty();
+        new.truncate(CREATED_AT_ONCE);
+        let names: Vec<&str> = new.iter().map(|topic| &*topic.name).collect();
+        let (mut found, mut has_changed) = (configs(source, &names)?, false);
+        for topic in new {
+            let source = MirrorSource {
+                link: link.name.clone(),
+                cluster: view.cluster_id.clone().unwrap_or_default(),
+                topic_id: topic.id,
+            };
+            let configs = found
+                .remove(&*topic.name)
+                .unwrap_or_else(|| Ok(TopicConfigs::new()));
+            match configs.and_then(|configs| create(local, topic, source, &configs)) {
+                Ok(()) => has_changed = true,
+                Err(error) => {
+                    notes.push(format!("topic {} cannot be created: {error}", topic.name))
+                }
+            }
+        }
+        let mut missing = std::mem::take(&mut self.missing);
+        let sources: BTreeMap<&str, &Topic> =
+            view.topics.iter().map(|it| (&*it.name, it)).collect();
+        for topic in topics_of(mirrors, &link.name) {
+            if topic.state != MirrorState::Mirroring {
+                continue;
+            }
+            let mut stop = |reason: String| {
+                has_changed = true;
+                tracing::error!(
+                    link = link.name,
+                    topic = topic.name,
+                    reason,
+                    "a mirrored topic has stopped"
+                );
+                local.alter_mirror(&topic.name, &MirrorChange::Stop(reason), false)
+            };
+            let outcome = match sources.get(topic.name.as_str()) {
+                None => match missing.remove(&topic.name).unwrap_or_else(Instant::now) {
+                    since if since.elapsed() < MISSING_FOR => {
+                        self.missing.insert(topic.name.clone(), since);
+                        Ok(())
+                    }
+                    _ => stop(
+                        "the source's topic was deleted, or the link's user may not see it"
+                            .to_owned(),
+                    ),
+                },
+                Some(source) if source.id != topic.source.topic_id => {
+                    stop(PullStop::Recreated.to_string())
+                }
+                Some(source) if count(source) > topic.partition_count => {
+                    has_changed = true;
+                    local.create_partitions(&topic.name, count(source), &[])
+                }
+                Some(_) => Ok(()),
+            };
+            notes.extend(
+                outcome
+                    .err()
+                    .map(|error| format!("topic {} does not follow: {error}", topic.name)),
+            );
+        }
+        self.note("topics", notes);
+        Ok(has_changed)
+    }
+
+    /// Returns notes.
+    pub(super) fn follow_settings(&mut self, survey: &Survey) -> Result<Vec<String>> {
+        let is_followed = |topic: &&MirroredTopic| {
+            topic.state == MirrorState::Mirroring && survey.source_of(topic).is_some()
+        };
+        let names = survey
+            .topics
+            .iter()
+            .filter(is_followed)
+            .map(|topic| topic.name.as_str());
+        let names: Vec<&str> = names.collect();
+        let sources = configs(self.source.client()?, &names)?;
+        let (local, mut notes) = (self.local.client()?, Vec::new());
+        for (name, own) in configs(local, &names)? {
+            let (Ok(own), Some(source)) = (own, sources.get(&name)) else {
+                continue;
+            };
+            let wanted = match source {
+                Ok(source) => changes(source, &own),
+                Err(error) => {
+                    notes.push(format!("the source does not show topic {name}: {error}"));
+                    continue;
+                }
+            };
+            let topic = ConfigResource::Topic(name.clone());
+            if wanted.is_empty() || local.alter_configs(&topic, &wanted, false).is_ok() {
+                continue;
+            }
+            // One setting that this cluster refuses must not keep the others out.
+            for one in wanted.chunks(1) {
+                let refused = local.alter_configs(&topic, one, false).err();
+                notes.extend(
+                    refused.map(|error| format!("{} does not follow in {error}", one[0].name)),
+                );
+            }
+        }
+        Ok(notes)
+    }
+}
+
+fn count(topic: &Topic) -> i32 {
+    i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX)
+}
+
+/// Creates a mirror with the settings that it needs before its first record. The others follow.
+fn create(
+    local: &mut Client,
+    topic: &Topic,
+    source: MirrorSource,
+    configs: &TopicConfigs,
+) -> Result<()> {
+    let existing = local.metadata(Some(&[&topic.name]))?.topics.pop();
+    let change = match existing {
+        Some(own) if &*own.name == SCHEMAS_TOPIC && is_unused(local, &own) => MirrorChange::Cut {
+            source,
+            offsets: vec![Offset(0); own.partitions.len()],
+        },
+        _ => {
+            let is_needed = |(name, (_, origin)): &(&String, &(String, i8))| {
+                KEEPING.contains(&name.as_str()) && *origin != DEFAULT
+            };
+            let needed = configs.iter().filter(is_needed);
+            MirrorChange::Create {
+                source,
+                partitions: count(topic),
+                replication_factor: None,
+                configs: needed
+                    .map(|(name, (value, _))| (name.clone(), value.clone()))
+                    .collect(),
+            }
+        }
+    };
+    Ok(local.alter_mirror(&topic.name, &change, false)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn settings_follow_except_those_of_placement() {
+        let set = |value: &str| Some(ConfigOperation::Set(value.to_owned()));
+        // Each row: a setting, its value and origin at the source and in the mirror, and the change.
+        for (name, source, mirror, expected) in [
+            ("segment.ms", ("1", OWN), ("2", DEFAULT), set("1")),
+            ("segment.ms", ("1", OWN), ("1", OWN), None),
+            ("segment.ms", ("1", DEFAULT), ("2", DEFAULT), None),
+            (
+                "segment.ms",
+                ("1", DEFAULT),
+                ("2", OWN),
+                Some(ConfigOperation::Delete),
+            ),
+            ("retention.ms", ("-1", 4), ("7", DEFAULT), set("-1")),
+            ("retention.ms", ("7", DEFAULT), ("1", 4), set("7")),
+            ("retention.ms", ("7", DEFAULT), ("7", OWN), None),
+            ("min.insync.replicas", ("3", OWN), ("1", DEFAULT), None),
+            ("min.insync.replicas", ("1", DEFAULT), ("2", OWN), None),
+        ] {
+            let configs = |(value, origin): (&str, i8)| {
+                [(name.to_owned(), (value.to_owned(), origin))].into()
+            };
+            let found = changes(&configs(source), &configs(mirror)).pop();
+            assert_eq!(
+                found.map(|it| it.operation),
+                expected,
+                "{name} {source:?} {mirror:?}"
+            );
+        }
+    }
+}

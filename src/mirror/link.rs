@@ -1,0 +1,209 @@
+//! What the threads of one link share on one node.
+
+use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::thread::Thread;
+use std::time::{Duration, Instant};
+
+use streambus_client::blocking::Client;
+use streambus_client::mirror::{MirrorLink, MirrorState, MirroredTopic};
+use streambus_client::security::Security;
+use streambus_proto::ids::TopicId;
+use streambus_proto::in_process::{Caller, Entry};
+use streambus_proto::principal::Principal;
+use streambus_telemetry::MirrorMetrics;
+
+use crate::error::{MirrorError, Result};
+use crate::options::LinkOptions;
+use crate::pull::Slot;
+use crate::requests::now_ms;
+use crate::secret::LinkSecret;
+use crate::settings::{LinkSettings, Selection};
+use crate::source::client_config;
+
+/// A failure that repeats for this long is reported. An election takes less.
+const TROUBLE_AFTER: Duration = Duration::from_secs(3);
+/// A failure that does not repeat within this time is over.
+const TROUBLE_GAP: Duration = Duration::from_secs(8);
+
+/// Locks a mutex whose content is sound after any panic.
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Starts a thread that nobody waits for. It may be stuck in a request to a silent source.
+pub(crate) fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<Thread> {
+    let started = std::thread::Builder::new()
+        .name(name.to_owned())
+        .spawn(work);
+    let refused =
+        |error| MirrorError::Conflict(format!("a thread of the mirror can't start: {error}"));
+    Ok(started.map_err(refused)?.thread().clone())
+}
+
+/// A client of this node, with the rights of a service. It connects when it is needed.
+pub(crate) struct Local {
+    entry: Arc<dyn Entry>,
+    client: Option<Client>,
+}
+
+impl Local {
+    pub(crate) fn new(entry: &Arc<dyn Entry>) -> Local {
+        Local {
+            entry: Arc::clone(entry),
+            client: None,
+        }
+    }
+
+    pub(crate) fn client(&mut self) -> Result<&mut Client> {
+        let client = if let Some(client) = self.client.take() {
+            client
+        } else {
+            let caller = Caller {
+                principal: Principal::service("mirror"),
+                address: Ipv4Addr::LOCALHOST.into(),
+            };
+            Client::in_process(Arc::clone(&self.entry), caller, client_config())?
+        };
+        Ok(self.client.insert(client))
+    }
+}
+
+/// A link with fixed settings. Other settings or another secret make another one.
+pub(crate) struct ActiveLink {
+    pub(crate) name: String,
+    pub(crate) settings: LinkSettings,
+    pub(crate) selection: Selection,
+    pub(crate) security: Security,
+    pub(crate) created_ms: i64,
+    pub(crate) entry: Arc<dyn Entry>,
+    pub(crate) metrics: MirrorMetrics,
+    /// The partitions that this node leads, by their topic's id here.
+    pub(crate) slots: Mutex<BTreeMap<(TopicId, i32), Arc<Slot>>>,
+    /// The thread that gives partitions to fetchers.
+    pub(crate) dispatcher: OnceLock<Thread>,
+    secret: Option<Vec<u8>>,
+    /// The link's topics, as the node last knew them.
+    topics: Mutex<Arc<Vec<MirroredTopic>>>,
+    is_paused: AtomicBool,
+    is_over: AtomicBool,
+    /// When the failures began, and the last of them.
+    trouble: Mutex<Option<(Instant, Instant, String)>>,
+}
+
+impl ActiveLink {
+    pub(crate) fn new(
+        link: &MirrorLink,
+        options: &LinkOptions,
+        (entry, metrics): (&Arc<dyn Entry>, MirrorMetrics),
+    ) -> Result<ActiveLink> {
+        let secret = link.secret.as_ref().map(|secret| secret.0.clone());
+        let security = match secret.as_deref().filter(|bytes| !bytes.is_empty()) {
+            None => Security::default(),
+            Some(bytes) => match serde_json::from_slice::<LinkSecret>(bytes) {
+                Ok(secret) if secret.source == options.settings.source => {
+                    secret.security.for_client()?
+                }
+                _ => {
+                    let message = "its secret is for another source; give it again with `streambus mirror update`";
+                    return Err(MirrorError::Conflict(message.to_owned()));
+                }
+            },
+        };
+        Ok(ActiveLink {
+            name: link.name.clone(),
+            settings: options.settings.clone(),
+            selection: options.settings.selection()?,
+            security,
+            created_ms: options.created_ms,
+            entry: Arc::clone(entry),
+            metrics,
+            slots: Mutex::default(),
+            dispatcher: OnceLock::new(),
+            secret,
+            topics: Mutex::default(),
+            is_paused: AtomicBool::new(options.is_paused),
+            is_over: AtomicBool::new(false),
+            trouble: Mutex::default(),
+        })
+    }
+
+    /// Whether it still stands for this link.
+    pub(crate) fn is(&self, link: &MirrorLink, options: &LinkOptions) -> bool {
+        let secret = link.secret.as_ref().map(|secret| &secret.0);
+        (&self.settings, self.created_ms) == (&options.settings, options.created_ms)
+            && self.secret.as_ref() == secret
+            && options.ending.is_none()
+    }
+
+    /// Takes a change of the metadata. Any change may have moved a leader.
+    pub(crate) fn update(&self, is_paused: bool, topics: Vec<MirroredTopic>) {
+        self.is_paused.store(is_paused, Ordering::Relaxed);
+        *lock(&self.topics) = Arc::new(topics);
+        self.wake();
+    }
+
+    pub(crate) fn topics(&self) -> Arc<Vec<MirroredTopic>> {
+        Arc::clone(&lock(&self.topics))
+    }
+
+    pub(crate) fn is_paused(&self) -> bool {
+        self.is_paused.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn is_over(&self) -> bool {
+        self.is_over.load(Ordering::Relaxed)
+    }
+
+    /// Tells its threads to end.
+    pub(crate) fn end(&self) {
+        self.is_over.store(true, Ordering::Relaxed);
+        self.metrics.set(0, 0, 0);
+        self.wake();
+    }
+
+    /// Tells the dispatcher that a partition needs it.
+    pub(crate) fn wake(&self) {
+        if let Some(thread) = self.dispatcher.get() {
+            thread.unpark();
+        }
+    }
+
+    /// Records a failure that another attempt may not have. It is logged once if it goes on.
+    pub(crate) fn failed(&self, error: &MirrorError) {
+        let (now, mut trouble) = (Instant::now(), lock(&self.trouble));
+        let going_on = trouble
+            .take()
+            .filter(|(_, last, _)| now - *last < TROUBLE_GAP);
+        let (first, last) = going_on.map_or((now, now), |(first, last, _)| (first, last));
+        if last - first < TROUBLE_AFTER && now - first >= TROUBLE_AFTER && !self.is_over() {
+            tracing::warn!(link = self.name, %error, "a mirror does not advance");
+        }
+        *trouble = Some((first, now, error.to_string()));
+    }
+
+    /// The failure that keeps repeating, if there is one.
+    pub(crate) fn trouble(&self) -> Option<String> {
+        let (first, last, message) = lock(&self.trouble).clone()?;
+        (last - first >= TROUBLE_AFTER && last.elapsed() < TROUBLE_AFTER).then_some(message)
+    }
+
+    pub(crate) fn set_metrics(&self) {
+        let (now_ms, mut records, mut lag_ms) = (now_ms(), 0, 0);
+        for slot in lock(&self.slots).values() {
+            let state = slot.state();
+            if state.is_surplus {
+                continue;
+            }
+            records += state.pull.lag_records().unwrap_or(0);
+            lag_ms = lag_ms.max(state.pull.lag_ms(now_ms));
+        }
+        let topics = self.topics();
+        let stopped = topics
+            .iter()
+            .filter(|topic| topic.state == MirrorState::Stopped);
+        self.metrics.set(records, lag_ms, stopped.count());
+    }
+}

@@ -1,0 +1,290 @@
+//! Changes of links, for the commands and the REST API. Nothing here prints, and each may be run
+//! again after a crash.
+
+use std::time::Duration;
+
+use streambus_client::blocking::Client;
+use streambus_client::mirror::{MirrorChange, MirrorState, MirroredTopic, Mirrors};
+use streambus_proto::error_code::ErrorCode;
+
+use crate::error::{MirrorError, Result};
+use crate::options::{Ending, Job, JobKind, LinkOptions, edit, find, latest, retrying, topics_of};
+use crate::pattern::Pattern;
+use crate::requests::now_ms;
+use crate::secret::{LinkSecret, SourceSecurity};
+use crate::settings::{LinkSettings, check_name};
+
+/// The most that the broker stores.
+const SECRET_BYTES_MAX: usize = 64 << 10;
+
+/// What a link is to be.
+pub struct LinkSpec {
+    /// What it copies.
+    pub settings: LinkSettings,
+    /// `None` keeps what the link has.
+    pub security: Option<SourceSecurity>,
+    /// `None` keeps the link as it is.
+    pub is_paused: Option<bool>,
+}
+
+/// Creates a link, or replaces its settings. It does not revive one that has ended.
+///
+/// # Errors
+/// If the input is wrong, or the cluster refuses.
+pub fn put(client: &mut Client, name: &str, spec: &LinkSpec, dry_run: bool) -> Result<()> {
+    check_name(name)?;
+    spec.settings.selection()?;
+    let secret = spec
+        .security
+        .as_ref()
+        .map(|it| secret_of(&spec.settings, it))
+        .transpose()?;
+    retrying(|| {
+        let mirrors = latest(client, false)?;
+        let link = find(&mirrors, name).ok();
+        let before = link.map(LinkOptions::of).transpose()?;
+        let mut after = before.clone().unwrap_or_else(|| LinkOptions {
+            settings: spec.settings.clone(),
+            security: None,
+            created_ms: now_ms(),
+            is_paused: spec.is_paused.unwrap_or(false),
+            ending: None,
+            job: None,
+        });
+        if let Some(security) = &spec.security {
+            after.security = security.summary();
+        } else if after.security.is_some() && after.settings.source != spec.settings.source {
+            return Err(MirrorError::Conflict(format!(
+                "link {name} sends its secret only to {}; give the secret again with the new source",
+                after.settings.source
+            )));
+        }
+        after.settings = spec.settings.clone();
+        if dry_run || (before.as_ref() == Some(&after) && secret.as_ref().is_none_or(Vec::is_empty))
+        {
+            return Ok(());
+        }
+        after.put(client, (name, link), secret.as_deref())
+    })?;
+    match spec.is_paused.filter(|_| !dry_run) {
+        Some(is_paused) => set_paused(client, name, is_paused),
+        None => Ok(()),
+    }
+}
+
+fn secret_of(settings: &LinkSettings, security: &SourceSecurity) -> Result<Vec<u8>> {
+    security.for_client()?;
+    if security.summary().is_none() {
+        return Ok(Vec::new());
+    }
+    let secret = LinkSecret {
+        source: settings.source.clone(),
+        security: security.clone(),
+    };
+    let bytes = serde_json::json!(secret).to_string().into_bytes();
+    if bytes.len() > SECRET_BYTES_MAX {
+        return Err(MirrorError::Invalid(format!(
+            "the certificates, key and password have more than {SECRET_BYTES_MAX} bytes; name only the source's authority"
+        )));
+    }
+    Ok(bytes)
+}
+
+/// Changes the topics of a link that are in one of these states. Returns their names.
+fn alter_topics(
+    client: &mut Client,
+    (name, states): (&str, &[MirrorState]),
+    change: &MirrorChange,
+    dry_run: bool,
+) -> Result<Vec<String>> {
+    let mirrors = latest(client, false)?;
+    let mut changed = Vec::new();
+    for topic in topics_of(&mirrors, name)
+        .into_iter()
+        .filter(|it| states.contains(&it.state))
+    {
+        client.alter_mirror(&topic.name, change, dry_run)?;
+        changed.push(topic.name.clone());
+    }
+    Ok(changed)
+}
+
+fn set_paused(client: &mut Client, name: &str, is_paused: bool) -> Result<()> {
+    let has_ended = edit(client, name, |options, _| {
+        options.is_paused = is_paused;
+        Ok(options.ending.is_some())
+    })?;
+    let (from, change) = if is_paused {
+        (MirrorState::Mirroring, MirrorChange::Pause)
+    } else {
+        (MirrorState::Paused, MirrorChange::Resume)
+    };
+    if !has_ended {
+        alter_topics(client, (name, &[from]), &change, false)?;
+    }
+    Ok(())
+}
+
+/// The options of a link that has not ended.
+fn running(mirrors: &Mirrors, name: &str) -> Result<LinkOptions> {
+    let options = LinkOptions::of(find(mirrors, name)?)?;
+    if options.ending.is_some() {
+        return Err(MirrorError::Conflict(format!(
+            "link {name} has ended, and its topics have switched; `streambus mirror failback` on the other cluster turns the direction round"
+        )));
+    }
+    Ok(options)
+}
+
+/// Pauses a link. Once this returns, its topics take no record.
+///
+/// # Errors
+/// If there is no such link, or it has ended.
+pub fn pause(client: &mut Client, name: &str, dry_run: bool) -> Result<()> {
+    running(&latest(client, false)?, name)?;
+    if dry_run {
+        return Ok(());
+    }
+    set_paused(client, name, true)
+}
+
+/// Resumes a link, and lets its stopped topics try again. Returns the names of those.
+///
+/// # Errors
+/// If there is no such link, or it has ended.
+pub fn resume(client: &mut Client, name: &str, dry_run: bool) -> Result<Vec<String>> {
+    running(&latest(client, false)?, name)?;
+    if !dry_run {
+        set_paused(client, name, false)?;
+    }
+    alter_topics(
+        client,
+        (name, &[MirrorState::Stopped]),
+        &MirrorChange::Resume,
+        dry_run,
+    )
+}
+
+/// Deletes a link. Returns the topics that stay read-only.
+///
+/// # Errors
+/// If there is no such link, or it is being promoted.
+pub fn delete(client: &mut Client, name: &str, dry_run: bool) -> Result<Vec<String>> {
+    let mirrors = latest(client, false)?;
+    let job = LinkOptions::of(find(&mirrors, name)?)
+        .ok()
+        .and_then(|options| options.job);
+    if job.is_some_and(|job| job.kind == JobKind::Promote) {
+        return Err(MirrorError::Conflict(format!(
+            "link {name} is being promoted, and its source may be read-only; wait for that, or fail over"
+        )));
+    }
+    if !dry_run {
+        match client.delete_mirror_link(name).map_err(MirrorError::from) {
+            Err(error) if error.code() == Some(ErrorCode::ResourceNotFound) => {}
+            other => other?,
+        }
+    }
+    let left = topics_of(&mirrors, name)
+        .into_iter()
+        .filter(|topic| topic.state.is_mirror());
+    Ok(left.map(|topic| topic.name.clone()).collect())
+}
+
+/// The topics of a link that a pattern names. A pattern that names none is a mistake.
+pub(crate) fn chosen<'m>(
+    mirrors: &'m Mirrors,
+    name: &str,
+    topics: Option<&str>,
+) -> Result<Vec<&'m MirroredTopic>> {
+    let (pattern, mut found) = (Pattern::or_all(topics)?, topics_of(mirrors, name));
+    if found.is_empty() {
+        find(mirrors, name)?;
+    }
+    found.retain(|topic| pattern.matches(&topic.name));
+    match topics {
+        Some(text) if found.is_empty() => Err(MirrorError::NotFound(format!(
+            "no topic of link {name} matches {text:?}; `streambus mirror describe {name}` shows them"
+        ))),
+        _ => Ok(found),
+    }
+}
+
+/// A job for a link.
+pub struct JobRequest<'r> {
+    /// What to do.
+    pub kind: JobKind,
+    /// A pattern, or `None` for the whole link.
+    pub topics: Option<&'r str>,
+    /// How long a promotion waits for the source to come to rest.
+    pub timeout: Duration,
+}
+
+/// Asks the cluster for a job, and returns its number. If the same job runs, that is its number.
+/// Returns `None` for a promotion that is complete already.
+///
+/// # Errors
+/// If the state of the link forbids the job.
+pub fn begin(
+    client: &mut Client,
+    name: &str,
+    request: &JobRequest<'_>,
+    dry_run: bool,
+) -> Result<Option<i64>> {
+    let mirrors = latest(client, false)?;
+    let topics = chosen(&mirrors, name, request.topics)?;
+    let is_promotion = request.kind == JobKind::Promote;
+    let ending = LinkOptions::of(find(&mirrors, name)?)?.ending;
+    if is_promotion && ending == Some(Ending::Promoted) {
+        return Ok(None);
+    }
+    let options = running(&mirrors, name)?;
+    if is_promotion {
+        check_promotion(name, &options, &topics)?;
+    }
+    edit(client, name, |options, revision| {
+        let topics = request.topics.map(str::to_owned);
+        match &options.job {
+            Some(job) if (job.kind, &job.topics) == (request.kind, &topics) => {
+                return Ok(Some(job.id));
+            }
+            // A comparison changes nothing, so another job may take its place.
+            Some(job) if job.kind == JobKind::Promote => {
+                return Err(MirrorError::Conflict(format!(
+                    "link {name} is being promoted; wait for that"
+                )));
+            }
+            _ if dry_run => {}
+            _ => {
+                options.job = Some(Job {
+                    id: revision,
+                    kind: request.kind,
+                    topics,
+                    timeout_ms: u64::try_from(request.timeout.as_millis()).unwrap_or(u64::MAX),
+                });
+            }
+        }
+        Ok(Some(revision))
+    })
+}
+
+fn check_promotion(name: &str, options: &LinkOptions, topics: &[&MirroredTopic]) -> Result<()> {
+    if options.is_paused {
+        return Err(MirrorError::Conflict(format!(
+            "link {name} is paused; `streambus mirror resume {name}` lets it copy the rest"
+        )));
+    }
+    match topics
+        .iter()
+        .find(|topic| topic.state == MirrorState::Stopped)
+    {
+        None => Ok(()),
+        Some(MirroredTopic {
+            name: topic,
+            reason,
+            ..
+        }) => Err(MirrorError::Conflict(format!(
+            "topic {topic} has stopped ({reason}); delete it to copy it anew, or keep it as it is with `streambus mirror failover {name} --topics {topic}`"
+        ))),
+    }
+}

@@ -1,0 +1,169 @@
+//! A link as the metadata holds it: a map of texts that the broker does not read.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use streambus_client::blocking::Client;
+use streambus_client::mirror::{MirrorLink, MirrorQuery, MirroredTopic, Mirrors};
+use streambus_proto::error_code::ErrorCode;
+use utoipa::ToSchema;
+
+use crate::error::{MirrorError, Result};
+use crate::settings::{LinkSettings, check_name};
+
+/// The key of the options. Other keys are left as they are, for later releases.
+const KEY: &str = "link";
+/// How often a change is decided again, because somebody else changed the link first.
+const ATTEMPTS_MAX: usize = 20;
+
+/// What was asked of a link.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LinkOptions {
+    pub(crate) settings: LinkSettings,
+    /// What may be shown of the secret.
+    pub(crate) security: Option<String>,
+    /// Tells the link from an earlier one of the same name.
+    pub(crate) created_ms: i64,
+    pub(crate) is_paused: bool,
+    /// Once set, the link copies nothing, and all its topics are to be switched.
+    pub(crate) ending: Option<Ending>,
+    pub(crate) job: Option<Job>,
+}
+
+/// How a link came to its end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Ending {
+    Promoted,
+    FailedOver,
+}
+
+/// Work that needs the source. The cluster does it, because only the cluster has the secret.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Job {
+    /// The revision of the link before the job was added.
+    pub(crate) id: i64,
+    pub(crate) kind: JobKind,
+    /// `None` for the whole link.
+    pub(crate) topics: Option<String>,
+    /// How long a promotion waits for the source to come to rest.
+    pub(crate) timeout_ms: u64,
+}
+
+/// What a job does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum JobKind {
+    /// Makes topics writable once they have everything.
+    Promote,
+    /// Compares both sides.
+    Verify,
+}
+
+impl JobKind {
+    pub(crate) fn as_str(self) -> &'static str {
+        match self {
+            JobKind::Promote => "promote",
+            JobKind::Verify => "verify",
+        }
+    }
+}
+
+impl LinkOptions {
+    pub(crate) fn of(link: &MirrorLink) -> Result<LinkOptions> {
+        let text = link.options.get(KEY).map_or("", String::as_str);
+        serde_json::from_str(text).map_err(|error| {
+            MirrorError::Conflict(format!(
+                "this release cannot read the options of link {} ({error}); delete the link and create it again",
+                link.name
+            ))
+        })
+    }
+
+    /// Writes the link, if it is still `before`.
+    pub(crate) fn put(
+        &self,
+        client: &mut Client,
+        (name, before): (&str, Option<&MirrorLink>),
+        secret: Option<&[u8]>,
+    ) -> Result<()> {
+        let mut map = before.map_or_else(BTreeMap::new, |link| link.options.clone());
+        map.insert(KEY.to_owned(), serde_json::json!(self).to_string());
+        let revision = before.map_or(0, |link| link.revision);
+        Ok(client.put_mirror_link(name, &map, secret, Some(revision))?)
+    }
+}
+
+/// The links and their topics, with every change so far.
+pub(crate) fn latest(client: &mut Client, with_forks: bool) -> Result<Mirrors> {
+    let query = MirrorQuery {
+        with_forks,
+        catches_up: true,
+        ..MirrorQuery::default()
+    };
+    Ok(client.describe_mirrors(&query)?)
+}
+
+pub(crate) fn find<'m>(mirrors: &'m Mirrors, name: &str) -> Result<&'m MirrorLink> {
+    let found = mirrors.links.iter().find(|link| link.name == name);
+    found.ok_or_else(|| match check_name(name) {
+        Err(wrong) => wrong,
+        Ok(()) => MirrorError::NotFound(format!(
+            "there is no link {name}; `streambus mirror list` shows the links"
+        )),
+    })
+}
+
+/// The topics that came through a link, also those that have switched.
+pub(crate) fn topics_of<'m>(mirrors: &'m Mirrors, name: &str) -> Vec<&'m MirroredTopic> {
+    let mut topics: Vec<_> = mirrors.topics.iter().collect();
+    topics.retain(|topic| topic.source.link == name);
+    topics.sort_unstable_by_key(|topic| &topic.name);
+    topics
+}
+
+/// Repeats a change that reads and writes a link, until nobody else came in between.
+pub(crate) fn retrying<T>(mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
+    for _ in 1..ATTEMPTS_MAX {
+        match attempt() {
+            Err(error) if error.code() == Some(ErrorCode::InvalidUpdateVersion) => {}
+            ended => return ended,
+        }
+    }
+    attempt()
+}
+
+/// Changes the options of a link. `change` also gets the link's revision.
+pub(crate) fn edit<T>(
+    client: &mut Client,
+    name: &str,
+    mut change: impl FnMut(&mut LinkOptions, i64) -> Result<T>,
+) -> Result<T> {
+    retrying(|| {
+        let mirrors = latest(client, false)?;
+        let link = find(&mirrors, name)?;
+        let before = LinkOptions::of(link)?;
+        let mut after = before.clone();
+        let outcome = change(&mut after, link.revision)?;
+        if after != before {
+            after.put(client, (name, Some(link)), None)?;
+        }
+        Ok(outcome)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stored_options_keep_their_bytes() {
+        let golden = concat!(
+            r#"{"settings":{"source":"a:1","topics":".*","exclude":"","groups":".*","schemas":true,"#,
+            r#""acls":false,"bytes_per_second":2048},"security":"TLS","created_ms":1,"is_paused":false,"#,
+            r#""ending":"failed_over","job":{"id":2,"kind":"promote","topics":null,"timeout_ms":3}}"#
+        );
+        let options: LinkOptions = serde_json::from_str(golden).unwrap();
+        assert_eq!(serde_json::to_string(&options).unwrap(), golden);
+    }
+}

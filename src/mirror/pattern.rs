@@ -1,0 +1,104 @@
+//! Chooses topics and groups by name.
+
+use regex::{Regex, RegexBuilder};
+
+use crate::error::{MirrorError, Result};
+
+const PATTERN_BYTES_MAX: usize = 16 << 10;
+/// The most memory for the compiled form.
+const COMPILED_BYTES_MAX: usize = 4 << 20;
+
+/// Regular expressions, separated by commas. One of them must match the whole name.
+#[derive(Debug, Clone)]
+pub(crate) struct Pattern(Option<Regex>);
+
+impl Pattern {
+    /// An empty text matches nothing. `what` names the option in an error.
+    pub(crate) fn new(what: &str, text: &str) -> Result<Pattern> {
+        if text.len() > PATTERN_BYTES_MAX {
+            let message = format!("{what} may have {PATTERN_BYTES_MAX} bytes; use a wildcard");
+            return Err(MirrorError::Invalid(message));
+        }
+        if text.trim().is_empty() {
+            return Ok(Pattern(None));
+        }
+        let compile = |source: &str| {
+            let built = RegexBuilder::new(source)
+                .size_limit(COMPILED_BYTES_MAX)
+                .build();
+            built.map_err(|error| {
+                let error = error.to_string();
+                let reason = error.lines().last().unwrap_or_default();
+                MirrorError::Invalid(format!(
+                    "{what} {text:?} is no regular expression ({}); write for instance 'orders,payments-.*'",
+                    reason.trim_start_matches("error: ")
+                ))
+            })
+        };
+        let alternatives = parts(text).join("|");
+        // Alone first, because `a)|(b` would escape the anchors.
+        compile(&alternatives)?;
+        Ok(Pattern(Some(compile(&format!("^(?:{alternatives})$"))?)))
+    }
+
+    /// The topics that a command names, or all.
+    pub(crate) fn or_all(text: Option<&str>) -> Result<Pattern> {
+        Pattern::new("topics", text.unwrap_or(".*"))
+    }
+
+    pub(crate) fn matches(&self, name: &str) -> bool {
+        self.0.as_ref().is_some_and(|regex| regex.is_match(name))
+    }
+}
+
+/// Splits at the commas that are not part of an expression, as that of `a{1,3}` is.
+fn parts(text: &str) -> Vec<&str> {
+    let (mut depth, mut is_escaped) = (0_usize, false);
+    let separates = |letter: char| {
+        match letter {
+            _ if std::mem::take(&mut is_escaped) => return false,
+            '\\' => is_escaped = true,
+            '{' | '[' => depth += 1,
+            '}' | ']' => depth = depth.saturating_sub(1),
+            _ => {}
+        }
+        letter == ',' && depth == 0
+    };
+    text.split(separates).map(str::trim).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use streambus_shards::sim::mutated;
+
+    use super::*;
+
+    #[test]
+    fn a_pattern_matches_whole_names() {
+        for (text, name, expected) in [
+            ("orders", "orders", true),
+            ("orders", "orders-eu", false),
+            ("a|b", "ab", false),
+            ("a, pay-.*", "pay-eu", true),
+            ("a{1,2},b", "aa", true),
+            ("^a$", "a", true),
+            ("", "", false),
+        ] {
+            let pattern = Pattern::new("topics", text).unwrap();
+            assert_eq!(pattern.matches(name), expected, "{text} {name}");
+        }
+        for wrong in ["*", "a)|(b", "[a"] {
+            let error = Pattern::new("topics", wrong).unwrap_err().to_string();
+            assert!(error.contains("is no regular expression"), "{error}");
+        }
+    }
+
+    #[test]
+    fn any_bytes_are_a_pattern_or_an_error_of_one_line() {
+        mutated(&[Vec::from("a{1,2},[b,c]\\,(d|e).*")], |bytes| {
+            if let Err(error) = Pattern::new("topics", &String::from_utf8_lossy(bytes)) {
+                assert!(!error.to_string().contains('\n'));
+            }
+        });
+    }
+}

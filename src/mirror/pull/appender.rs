@@ -1,0 +1,141 @@
+//! Hands what a fetcher got to the broker.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::mpsc::Receiver;
+
+use streambus_client::request::Reply;
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::ids::Offset;
+use streambus_proto::messages::mirror_append_request::MirrorAppendPartition;
+use streambus_proto::messages::{FetchRequest, MirrorAppendRequest};
+use streambus_proto::wire::Records;
+
+use super::slot::Slot;
+use crate::error::{MirrorError, Result, check};
+use crate::link::{ActiveLink, Local};
+
+/// How long an append waits for the replicas, if it waits at all.
+const COMMIT_TIMEOUT_MS: i32 = 5_000;
+
+/// The answer to a fetch, and what to append of it.
+pub(super) struct Delivery {
+    pub(super) reply: Reply<FetchRequest<'static>>,
+    pub(super) pieces: Vec<Piece>,
+}
+
+/// The batches for one partition.
+pub(super) struct Piece {
+    pub(super) slot: Arc<Slot>,
+    pub(super) generation: u64,
+    pub(super) expected_end: Offset,
+    /// Where an empty log begins.
+    pub(super) log_start: Option<Offset>,
+    /// Whether the first batch has records from before that.
+    pub(super) begins_early: bool,
+    /// The partition's place in the reply, and the batches' place in its records.
+    pub(super) place: usize,
+    pub(super) bytes: Range<usize>,
+}
+
+impl Piece {
+    fn is_current(&self) -> bool {
+        let state = self.slot.state();
+        state.generation == self.generation && !state.needs_position
+    }
+
+    fn failed(&self, link: &ActiveLink, error: &MirrorError) {
+        let mut state = self.slot.state();
+        if state.generation != self.generation {
+            return;
+        }
+        state.needs_position = true;
+        match error.code() {
+            Some(ErrorCode::InvalidRecord | ErrorCode::MessageTooLarge) => {
+                let from = self.expected_end;
+                state.stop = Some(format!(
+                    "the batches from offset {from} on cannot be stored: {error}"
+                ));
+            }
+            // The topic was paused or switched, or its leader has moved.
+            Some(ErrorCode::PolicyViolation | ErrorCode::NotLeaderOrFollower) => {}
+            _ => link.failed(error),
+        }
+        link.wake();
+    }
+}
+
+/// The appender's thread. It ends with its fetcher.
+pub(super) fn run(link: &ActiveLink, arrivals: &Receiver<Delivery>) {
+    let mut local = Local::new(&link.entry);
+    for mut delivery in arrivals {
+        delivery
+            .pieces
+            .retain(|piece| piece.is_current() && !link.is_over());
+        if delivery.pieces.is_empty() {
+            continue;
+        }
+        if let Err(error) = append(link, &mut local, &delivery) {
+            delivery
+                .pieces
+                .iter()
+                .for_each(|piece| piece.failed(link, &error));
+        }
+    }
+}
+
+fn append(
+    link: &ActiveLink,
+    local: &mut Local,
+    Delivery { reply, pieces }: &Delivery,
+) -> Result<()> {
+    let mut records = Vec::new();
+    for topic in &reply.read()?.responses {
+        records.extend(
+            topic
+                .partitions
+                .iter()
+                .map(|data| data.records.bytes().unwrap_or_default()),
+        );
+    }
+    let partitions = pieces.iter().map(|piece| MirrorAppendPartition {
+        topic_id: piece.slot.local_id,
+        partition: piece.slot.partition.index,
+        expected_end: piece.expected_end.0,
+        log_start: piece.log_start.map_or(-1, |offset| offset.0),
+        records: Records::Bytes(&records[piece.place][piece.bytes.clone()]),
+    });
+    // A leader that dies with uncommitted batches loses nothing: the next one fetches them again.
+    // But only committed records can be deleted.
+    let waits = pieces.iter().any(|piece| piece.begins_early);
+    let request = MirrorAppendRequest {
+        timeout_ms: if waits { COMMIT_TIMEOUT_MS } else { 0 },
+        partitions: partitions.collect(),
+    };
+    let client = local.client()?;
+    let appended = client.call(None, &request)?;
+    let answer = appended.read()?;
+    for (piece, result) in pieces.iter().zip(&answer.partitions) {
+        let partition = &piece.slot.partition;
+        if result.error_code != 0 {
+            let checked = check(
+                &partition.to_string(),
+                result.error_code,
+                result.error_message.as_deref(),
+            );
+            checked.unwrap_or_else(|error| piece.failed(link, &error));
+            continue;
+        }
+        link.metrics.bytes.increment(piece.bytes.len() as u64);
+        if let Some(start) = piece.log_start.filter(|_| piece.begins_early)
+            && let Err(error) = client.delete_records(partition, start)
+        {
+            tracing::warn!(%partition, %error, "a mirror begins with records that its source has deleted");
+        }
+        let mut state = piece.slot.state();
+        if state.generation == piece.generation {
+            state.appended_end = Offset(result.log_end);
+        }
+    }
+    Ok(())
+}

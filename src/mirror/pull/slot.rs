@@ -1,0 +1,110 @@
+//! One mirrored partition, as the dispatcher, a fetcher and an appender share it.
+
+use std::sync::{Mutex, MutexGuard};
+
+use streambus_client::mirror::{MirrorPosition, MirroredTopic};
+use streambus_client::partition::TopicPartition;
+use streambus_proto::ids::{Offset, TopicId};
+use streambus_rules::mirror_pull::{Pull, PullPosition, PullStep, PullStop};
+
+use crate::link::lock;
+
+/// A partition that this node leads.
+pub(crate) struct Slot {
+    pub(super) partition: TopicPartition,
+    pub(super) local_id: TopicId,
+    pub(super) source_id: TopicId,
+    state: Mutex<SlotState>,
+}
+
+pub(crate) struct SlotState {
+    pub(crate) pull: Pull,
+    /// Whether the source lacks this partition. After a failback the mirror may have more.
+    pub(crate) is_surplus: bool,
+    /// Grows with each restart. Requests and batches of an earlier generation are dropped.
+    pub(super) generation: u64,
+    /// Where the log ends after all that was given to an appender.
+    pub(super) queued_end: Offset,
+    /// Where it ended after the last append.
+    pub(super) appended_end: Offset,
+    /// Set after a failed append, until the dispatcher has asked where the log ends.
+    pub(super) needs_position: bool,
+    /// Why the topic must stop.
+    pub(super) stop: Option<String>,
+}
+
+/// A request for a slot. Its answer counts only if the slot still waits for it: when the source's
+/// leader moves, two fetchers have the slot for a moment.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Ticket {
+    generation: u64,
+    pub(super) step: PullStep,
+}
+
+fn tail(position: MirrorPosition) -> PullPosition {
+    PullPosition {
+        end: position.log_end,
+        epoch: position.last_epoch,
+    }
+}
+
+impl Slot {
+    pub(super) fn new(
+        partition: TopicPartition,
+        topic: &MirroredTopic,
+        position: MirrorPosition,
+        followed_ms: i64,
+    ) -> Slot {
+        Slot {
+            partition,
+            local_id: topic.id,
+            source_id: topic.source.topic_id,
+            state: Mutex::new(SlotState {
+                pull: Pull::new(topic.source.topic_id, tail(position), followed_ms),
+                is_surplus: false,
+                generation: 0,
+                queued_end: position.log_end,
+                appended_end: position.log_end,
+                needs_position: false,
+                stop: None,
+            }),
+        }
+    }
+
+    pub(crate) fn state(&self) -> MutexGuard<'_, SlotState> {
+        lock(&self.state)
+    }
+
+    /// Applies the answer to a request. `None` if it came too late, or stops the partition.
+    pub(super) fn answer<T>(
+        &self,
+        ticket: Ticket,
+        apply: impl FnOnce(&mut SlotState) -> Result<T, PullStop>,
+    ) -> Option<T> {
+        let mut state = self.state();
+        if state.ticket() != Some(ticket) {
+            return None;
+        }
+        let outcome = apply(&mut state);
+        outcome
+            .map_err(|stop| state.stop = Some(stop.to_string()))
+            .ok()
+    }
+}
+
+impl SlotState {
+    /// The next request. `None` while the slot waits for the dispatcher.
+    pub(super) fn ticket(&self) -> Option<Ticket> {
+        let (generation, step) = (self.generation, self.pull.step());
+        let waits = self.needs_position || self.stop.is_some() || step == PullStep::Locate;
+        (!waits).then_some(Ticket { generation, step })
+    }
+
+    /// Goes on where the log really ends.
+    pub(super) fn restart(&mut self, position: MirrorPosition) {
+        self.pull.restart(tail(position));
+        self.generation += 1;
+        (self.queued_end, self.appended_end) = (position.log_end, position.log_end);
+        self.needs_position = false;
+    }
+}

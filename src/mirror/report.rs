@@ -1,0 +1,204 @@
+//! What the commands and the REST API say about links.
+
+use serde::Serialize;
+use streambus_client::blocking::Client;
+use streambus_client::mirror::{MirrorLink, MirrorQuery, MirrorState, MirroredTopic, Mirrors};
+use utoipa::ToSchema;
+
+use crate::error::Result;
+use crate::options::{Ending, JobKind, LinkOptions, find, latest, topics_of};
+use crate::requests::now_ms;
+use crate::settings::LinkSettings;
+use crate::status::{self, JobState, JobStatus, LinkStatus};
+
+/// A status is written each second, unless requests to the source run into their timeouts.
+const STALE_MS: i64 = 60_000;
+/// The lag is measured each second, so a smaller one means nothing.
+const LAG_MS_MIN: i64 = 3_000;
+
+/// What a link does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum LinkState {
+    /// The cluster has not looked at the source yet.
+    Starting,
+    /// It copies.
+    Mirroring,
+    /// An operator has paused it.
+    Paused,
+    /// The source does not answer.
+    SourceDown,
+    /// At least one topic has stopped. The others go on.
+    Stopped,
+    /// A promotion runs.
+    Promoting,
+    /// It has ended with a promotion.
+    Promoted,
+    /// It has ended with a failover.
+    FailedOver,
+}
+
+/// A link with its topics.
+#[derive(Debug, Clone, Serialize)]
+pub struct LinkReport {
+    /// Its name.
+    pub name: String,
+    /// What it does.
+    pub state: LinkState,
+    /// What it copies.
+    pub settings: LinkSettings,
+    /// How it secures its connections, without the secret.
+    pub security: Option<String>,
+    /// The sum over its topics.
+    pub lag_records: Option<i64>,
+    /// The largest of its topics.
+    pub lag_seconds: Option<i64>,
+    /// Why it does not advance.
+    pub error: Option<String>,
+    /// What it leaves out, and why.
+    pub notes: Vec<String>,
+    /// The job that runs, or the last one.
+    pub job: Option<JobStatus>,
+    /// Its topics, by name.
+    pub topics: Vec<TopicReport>,
+}
+
+/// A topic that came through a link.
+#[derive(Debug, Clone, Serialize)]
+pub struct TopicReport {
+    /// Its name.
+    pub name: String,
+    /// What it accepts.
+    pub state: &'static str,
+    /// Why it has stopped, or is read-only.
+    pub reason: Option<String>,
+    /// The number of its partitions.
+    pub partitions: i32,
+    /// The offsets that it lacks, by the source's last answer.
+    pub lag_records: Option<i64>,
+    /// It has everything that the source had this long ago.
+    pub lag_seconds: Option<i64>,
+}
+
+fn topic_report(topic: &MirroredTopic, status: Option<&LinkStatus>) -> TopicReport {
+    let known = status.and_then(|status| status.topics.get(&topic.name));
+    let known = known.filter(|_| topic.state.is_mirror());
+    let seconds = |reached_ms: i64| match now_ms() - reached_ms {
+        age_ms if age_ms < LAG_MS_MIN => 0,
+        age_ms => age_ms / 1_000,
+    };
+    TopicReport {
+        name: topic.name.clone(),
+        state: topic.state.as_str(),
+        reason: Some(topic.reason.clone()).filter(|reason| !reason.is_empty()),
+        partitions: topic.partition_count,
+        lag_records: known.map(|known| known.lag_records),
+        lag_seconds: known.map(|known| seconds(known.reached_ms)),
+    }
+}
+
+fn state(
+    options: &LinkOptions,
+    status: Option<&LinkStatus>,
+    topics: &[&MirroredTopic],
+) -> LinkState {
+    match (options.ending, status) {
+        (Some(Ending::Promoted), _) => LinkState::Promoted,
+        (Some(Ending::FailedOver), _) => LinkState::FailedOver,
+        _ if options
+            .job
+            .as_ref()
+            .is_some_and(|job| job.kind == JobKind::Promote) =>
+        {
+            LinkState::Promoting
+        }
+        _ if options.is_paused => LinkState::Paused,
+        (_, Some(status)) if status.is_source_down => LinkState::SourceDown,
+        _ if topics
+            .iter()
+            .any(|topic| topic.state == MirrorState::Stopped) =>
+        {
+            LinkState::Stopped
+        }
+        (_, Some(_)) => LinkState::Mirroring,
+        (_, None) => LinkState::Starting,
+    }
+}
+
+fn link_report(client: &mut Client, link: &MirrorLink, mirrors: &Mirrors) -> Result<LinkReport> {
+    let (options, topics) = (LinkOptions::of(link)?, topics_of(mirrors, &link.name));
+    let (status, unreadable) = match status::of_link(client, &link.name, options.created_ms) {
+        Ok(status) => (status, None),
+        Err(error) => (None, Some(format!("the status cannot be read: {error}"))),
+    };
+    let status = status.as_ref();
+    let live = status.filter(|_| options.ending.is_none());
+    let age_ms = live
+        .map(|status| now_ms() - status.checked_ms)
+        .filter(|age_ms| *age_ms > STALE_MS);
+    let stale = age_ms.map(|age_ms| {
+        format!(
+            "the status is {} s old; see `streambus cluster health`",
+            age_ms / 1_000
+        )
+    });
+    let last_job = status.and_then(|status| status.job.clone());
+    let job = match &options.job {
+        None => last_job.filter(|job| job.state != JobState::Running),
+        Some(job) => last_job
+            .filter(|last| last.id == job.id)
+            .or_else(|| Some(JobStatus::begun(job))),
+    };
+    let reports: Vec<TopicReport> = topics
+        .iter()
+        .map(|topic| topic_report(topic, live))
+        .collect();
+    Ok(LinkReport {
+        name: link.name.clone(),
+        state: state(&options, status, &topics),
+        lag_records: live.map(|_| reports.iter().filter_map(|topic| topic.lag_records).sum()),
+        lag_seconds: live.map(|_| {
+            reports
+                .iter()
+                .filter_map(|topic| topic.lag_seconds)
+                .max()
+                .unwrap_or(0)
+        }),
+        error: unreadable.or(stale).or_else(|| live?.error.clone()),
+        notes: live.map(|status| status.notes.clone()).unwrap_or_default(),
+        settings: options.settings,
+        security: options.security,
+        job,
+        topics: reports,
+    })
+}
+
+/// The links as the node knows them. It needs no controller then.
+fn known(client: &mut Client) -> Result<Mirrors> {
+    match client.impatiently(|client| latest(client, false)) {
+        Ok(mirrors) => Ok(mirrors),
+        Err(_) => Ok(client.describe_mirrors(&MirrorQuery::default())?),
+    }
+}
+
+/// All links, by name.
+///
+/// # Errors
+/// If the cluster does not answer, or refuses.
+pub fn list(client: &mut Client) -> Result<Vec<LinkReport>> {
+    let mirrors = known(client)?;
+    mirrors
+        .links
+        .iter()
+        .map(|link| link_report(client, link, &mirrors))
+        .collect()
+}
+
+/// One link.
+///
+/// # Errors
+/// Also if there is no such link.
+pub fn describe(client: &mut Client, name: &str) -> Result<LinkReport> {
+    let mirrors = known(client)?;
+    link_report(client, find(&mirrors, name)?, &mirrors)
+}

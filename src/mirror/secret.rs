@@ -1,0 +1,157 @@
+//! How a link secures its connections to the source.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use streambus_auth::rustls::RootCertStore;
+use streambus_auth::tls::{Ciphers, authorities, certificates, private_key, system_certificates};
+use streambus_cli::profile::ProfileContents;
+use streambus_client::security::{Hash, Login, Mechanism, Security};
+use utoipa::ToSchema;
+
+use crate::error::{MirrorError, Result};
+
+/// TLS and the login for a source. It is never shown, so it has no `Debug`.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct SourceSecurity {
+    /// Whether to use TLS. Any of the PEM fields turns it on.
+    pub tls: bool,
+    /// The authorities to trust. The default is those of each node's system.
+    pub ca_pem: Option<String>,
+    /// The link's own certificate.
+    pub certificate_pem: Option<String>,
+    /// Its key.
+    #[schema(format = Password)]
+    pub key_pem: Option<String>,
+    /// `SCRAM-SHA-256` (the default with a user), `SCRAM-SHA-512`, `PLAIN` or `OAUTHBEARER`.
+    pub mechanism: Option<String>,
+    /// The user at the source.
+    pub user: Option<String>,
+    /// The password, or the token.
+    #[schema(format = Password)]
+    pub password: Option<String>,
+}
+
+/// The secret of a link in the metadata. It names its source, so that nobody can send it to
+/// another host by changing the link's settings.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct LinkSecret {
+    pub(crate) source: String,
+    pub(crate) security: SourceSecurity,
+}
+
+impl From<ProfileContents> for SourceSecurity {
+    fn from(profile: ProfileContents) -> SourceSecurity {
+        SourceSecurity {
+            tls: profile.tls,
+            ca_pem: profile.ca_pem,
+            certificate_pem: profile.certificate_pem,
+            key_pem: profile.key_pem,
+            mechanism: profile.mechanism.map(|it| it.name().to_owned()),
+            user: profile.user,
+            password: profile.password,
+        }
+    }
+}
+
+impl SourceSecurity {
+    fn has_tls(&self) -> bool {
+        self.tls
+            || self.ca_pem.is_some()
+            || self.certificate_pem.is_some()
+            || self.key_pem.is_some()
+    }
+
+    /// What a client needs.
+    pub(crate) fn for_client(&self) -> Result<Security> {
+        let mut security = Security::default();
+        security.login = self.login().map_err(MirrorError::Invalid)?;
+        if self.has_tls() {
+            security.tls = Some(Arc::new(self.tls_config().map_err(MirrorError::Invalid)?));
+        }
+        Ok(security)
+    }
+
+    fn tls_config(&self) -> Result<streambus_auth::rustls::ClientConfig, String> {
+        let (ciphers, mut roots) = (Ciphers::default(), RootCertStore::empty());
+        match &self.ca_pem {
+            Some(pem) => {
+                roots = authorities(pem.as_bytes()).map_err(|why| format!("ca_pem {why}"))?
+            }
+            None => drop(roots.add_parsable_certificates(system_certificates())),
+        }
+        let identity = match (&self.certificate_pem, &self.key_pem) {
+            (None, None) => None,
+            (Some(chain), Some(key)) => Some(ciphers.identity(
+                certificates(chain.as_bytes()).map_err(|why| format!("certificate_pem {why}"))?,
+                private_key(key.as_bytes()).map_err(|why| format!("key_pem {why}"))?,
+            )?),
+            _ => return Err("certificate_pem and key_pem need each other".to_owned()),
+        };
+        Ok(ciphers.client(roots, identity))
+    }
+
+    fn login(&self) -> Result<Option<Login>, String> {
+        let mechanism = match &self.mechanism {
+            None if self.user.is_none() && self.password.is_none() => return Ok(None),
+            None => Mechanism::Scram(Hash::Sha256),
+            Some(name) => Mechanism::from_name(name).ok_or_else(|| {
+                let known = Mechanism::ALL.map(Mechanism::name).join(", ");
+                format!("the mechanism is not one of {known}")
+            })?,
+        };
+        let lacks = |what: &str| format!("{} needs a {what}", mechanism.name());
+        let password = self.password.clone().ok_or_else(|| lacks("password"))?;
+        let user = || self.user.as_deref().ok_or_else(|| lacks("user"));
+        Ok(Some(match mechanism {
+            Mechanism::OAuthBearer => Login::token(move || Ok(password.trim().to_owned())),
+            Mechanism::Scram(hash) => Login::scram(hash, user()?, &password),
+            Mechanism::Plain => Login::plain(user()?, &password),
+        }))
+    }
+
+    /// What may be shown of it. `None` if it secures nothing.
+    pub(crate) fn summary(&self) -> Option<String> {
+        let tls = self.has_tls().then(|| match self.certificate_pem {
+            Some(_) => "TLS with a certificate".to_owned(),
+            None => "TLS".to_owned(),
+        });
+        let login = self.login().ok().flatten().map(|login| match &self.user {
+            Some(user) => format!("{} as {}", login.mechanism().name(), user.escape_debug()),
+            None => login.mechanism().name().to_owned(),
+        });
+        let parts: Vec<String> = tls.into_iter().chain(login).collect();
+        (!parts.is_empty()).then(|| parts.join(", "))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn neither_a_summary_nor_an_error_shows_the_secret() {
+        for (json, expected) in [
+            (r#"{"user":"a","password":"hush"}"#, "SCRAM-SHA-256 as a"),
+            (
+                r#"{"mechanism":"OAUTHBEARER","password":"hush"}"#,
+                "OAUTHBEARER",
+            ),
+            (r#"{"password":"hush"}"#, "needs a user"),
+            (r#"{"mechanism":"hush"}"#, "not one of"),
+            (r#"{"key_pem":"hush"}"#, "need each other"),
+            (r#"{"ca_pem":"hush"}"#, "it must be PEM"),
+        ] {
+            let security: SourceSecurity = serde_json::from_str(json).unwrap();
+            let shown = match security.for_client() {
+                Ok(_) => security.summary().unwrap(),
+                Err(error) => error.to_string(),
+            };
+            assert!(
+                shown.contains(expected) && !shown.contains("hush"),
+                "{shown}"
+            );
+        }
+    }
+}

@@ -1,0 +1,188 @@
+//! Starts and ends the threads of each link, as the metadata says.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::time::Duration;
+
+use streambus_client::mirror::{MirrorChange, MirrorLink, MirrorQuery, MirroredTopic, Mirrors};
+use streambus_proto::in_process::Entry;
+use streambus_telemetry::{MirrorMetrics, Registry};
+
+use crate::error::Result;
+use crate::link::{ActiveLink, Local, spawn};
+use crate::options::{LinkOptions, latest, topics_of};
+use crate::{follow, pull};
+
+/// How often a node without links looks whether it has one. That takes no request.
+const IDLE_PAUSE: Duration = Duration::from_millis(500);
+/// How often a node with links asks for changes.
+const PAUSE: Duration = Duration::from_millis(100);
+/// The command that began a switch completes it. The service steps in after this time.
+const SETTLE_AFTER: Duration = Duration::from_secs(2);
+
+/// The mirror service of one node. Without links it has one sleeping thread. Dropping it ends all.
+pub struct MirrorService {
+    _stop: Sender<()>,
+}
+
+impl MirrorService {
+    /// Starts the thread. The node need not serve yet.
+    ///
+    /// # Errors
+    /// Why the system refuses the thread.
+    pub fn start(entry: Arc<dyn Entry>, metrics: Registry) -> Result<MirrorService, String> {
+        let (stop, stopped) = channel();
+        let supervisor = Supervisor {
+            local: Local::new(&entry),
+            entry,
+            metrics,
+            mirrors: None,
+            links: BTreeMap::new(),
+            is_settling: Arc::default(),
+        };
+        spawn("mirror", move || supervisor.run(&stopped)).map_err(|error| error.to_string())?;
+        Ok(MirrorService { _stop: stop })
+    }
+}
+
+struct Supervisor {
+    entry: Arc<dyn Entry>,
+    local: Local,
+    metrics: Registry,
+    mirrors: Option<Mirrors>,
+    links: BTreeMap<String, Arc<ActiveLink>>,
+    is_settling: Arc<AtomicBool>,
+}
+
+impl Supervisor {
+    fn run(mut self, stopped: &Receiver<()>) {
+        let mut pause = PAUSE;
+        while stopped.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
+            if self.entry.has_mirror_links() {
+                if let Err(error) = self.look() {
+                    tracing::debug!(%error, "the mirror service cannot read the links");
+                }
+                pause = PAUSE;
+            } else {
+                self.end_all();
+                pause = IDLE_PAUSE;
+            }
+        }
+        self.end_all();
+    }
+
+    fn end_all(&mut self) {
+        std::mem::take(&mut self.links)
+            .values()
+            .for_each(|link| link.end());
+        (self.mirrors, self.local) = (None, Local::new(&self.entry));
+    }
+
+    fn look(&mut self) -> Result<()> {
+        self.links.values().for_each(|link| link.set_metrics());
+        let query = MirrorQuery {
+            with_secrets: true,
+            known_index: self.mirrors.as_ref().map(|known| known.index),
+            ..MirrorQuery::default()
+        };
+        let mirrors = self.local.client()?.describe_mirrors(&query)?;
+        if Some(mirrors.index) != query.known_index {
+            let mut before = std::mem::take(&mut self.links);
+            for link in &mirrors.links {
+                if let Err(error) = self.keep(link, &mirrors, before.remove(&link.name)) {
+                    tracing::error!(link = link.name, %error, "a link cannot start");
+                }
+            }
+            before.values().for_each(|link| link.end());
+            self.mirrors = Some(mirrors);
+        }
+        let is_needed = self
+            .mirrors
+            .as_ref()
+            .is_some_and(|all| !unfinished(all).is_empty());
+        if is_needed && !self.is_settling.swap(true, Ordering::Relaxed) {
+            let (mut local, is_settling) = (Local::new(&self.entry), Arc::clone(&self.is_settling));
+            let started = spawn("mirror-settle", move || {
+                std::thread::sleep(SETTLE_AFTER);
+                if let Err(error) = settle(&mut local) {
+                    tracing::warn!(%error, "a mirrored topic cannot complete its switch yet");
+                }
+                is_settling.store(false, Ordering::Relaxed);
+            });
+            started.inspect_err(|_| self.is_settling.store(false, Ordering::Relaxed))?;
+        }
+        Ok(())
+    }
+
+    /// Keeps a link running, or starts it with its new settings.
+    fn keep(
+        &mut self,
+        link: &MirrorLink,
+        mirrors: &Mirrors,
+        mut running: Option<Arc<ActiveLink>>,
+    ) -> Result<()> {
+        let options = LinkOptions::of(link);
+        let is_current = |old: &ActiveLink| options.as_ref().is_ok_and(|it| old.is(link, it));
+        if let Some(old) = running.take_if(|old| !is_current(old)) {
+            old.end();
+        }
+        let options = options?;
+        if options.ending.is_some() {
+            return Ok(());
+        }
+        let topics = topics_of(mirrors, &link.name)
+            .into_iter()
+            .cloned()
+            .collect();
+        let active = match running {
+            Some(active) => active,
+            None => self.start(link, &options)?,
+        };
+        active.update(options.is_paused, topics);
+        self.links.insert(link.name.clone(), active);
+        Ok(())
+    }
+
+    fn start(&self, link: &MirrorLink, options: &LinkOptions) -> Result<Arc<ActiveLink>> {
+        let metrics = MirrorMetrics::new(&self.metrics, &link.name);
+        let active = Arc::new(ActiveLink::new(link, options, (&self.entry, metrics))?);
+        let (pulled, followed) = (Arc::clone(&active), Arc::clone(&active));
+        let dispatcher = spawn("mirror-link", move || pull::dispatch(&pulled))?;
+        active.dispatcher.get_or_init(|| dispatcher);
+        spawn("mirror-follow", move || follow::run(&followed)).inspect_err(|_| active.end())?;
+        Ok(active)
+    }
+}
+
+/// The topics whose switch or cut was begun, or whose link has ended before they switched.
+fn unfinished(mirrors: &Mirrors) -> Vec<&MirroredTopic> {
+    let of_link = |link: &MirrorLink| {
+        let has_ended = LinkOptions::of(link).is_ok_and(|options| options.ending.is_some());
+        let mut topics = topics_of(mirrors, &link.name);
+        topics.retain(|topic| topic.state.is_unsettled() || (has_ended && topic.state.is_mirror()));
+        topics
+    };
+    mirrors.links.iter().flat_map(of_link).collect()
+}
+
+/// Completes what a command began before it crashed.
+fn settle(local: &mut Local) -> Result<()> {
+    let client = local.client()?;
+    let mirrors = latest(client, false)?;
+    let mut outcome = Ok(());
+    for topic in unfinished(&mirrors) {
+        let step = if topic.state.is_unsettled() {
+            client.settle_mirror(&topic.name).map(drop)
+        } else {
+            client.alter_mirror(
+                &topic.name,
+                &MirrorChange::Switch { source_epoch: None },
+                false,
+            )
+        };
+        outcome = outcome.and(step);
+    }
+    Ok(outcome?)
+}

@@ -1,0 +1,146 @@
+//! What a link copies, and from where.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::error::{MirrorError, Result};
+use crate::pattern::Pattern;
+use crate::status::STATUS_TOPIC;
+
+pub(crate) const SCHEMAS_TOPIC: &str = "_schemas";
+/// Topics in which a cluster keeps its own affairs. Kafka's begin with two underscores.
+const OWN_TOPICS: [&str; 2] = [STATUS_TOPIC, "_audit"];
+const NAME_BYTES_MAX: usize = 64;
+const SOURCE_BYTES_MAX: usize = 4_096;
+/// With less, one batch of the usual largest size would take more than a quarter of an hour.
+const BYTES_PER_SECOND_MIN: u64 = 1_024;
+
+/// The settings of a link. The metadata holds them as JSON.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct LinkSettings {
+    /// Brokers of the source, as `HOST:PORT` with commas between them.
+    pub source: String,
+    /// The topics to copy: regular expressions for whole names, with commas between them.
+    pub topics: String,
+    /// The topics to leave out.
+    pub exclude: String,
+    /// The groups whose offsets follow.
+    pub groups: String,
+    /// Whether `_schemas` follows.
+    pub schemas: bool,
+    /// Whether ACLs follow.
+    pub acls: bool,
+    /// The most that all nodes together copy.
+    pub bytes_per_second: Option<u64>,
+}
+
+impl LinkSettings {
+    /// All topics, groups and schemas of a source, without a limit.
+    pub fn new(source: String) -> LinkSettings {
+        LinkSettings {
+            source,
+            topics: ".*".to_owned(),
+            exclude: String::new(),
+            groups: ".*".to_owned(),
+            schemas: true,
+            acls: false,
+            bytes_per_second: None,
+        }
+    }
+
+    /// Checks the settings, and compiles their patterns.
+    pub(crate) fn selection(&self) -> Result<Selection> {
+        let is_address = |address: &str| {
+            let is_plain =
+                |letter: char| letter.is_ascii_alphanumeric() || ".-_:[]".contains(letter);
+            address.trim().rsplit_once(':').is_some_and(|(host, port)| {
+                let has_port = port.parse::<u16>().is_ok_and(|port| port > 0);
+                has_port && !host.is_empty() && host.chars().all(is_plain)
+            })
+        };
+        if self.source.len() > SOURCE_BYTES_MAX || !self.source.split(',').all(is_address) {
+            let shown: String = self.source.chars().take(100).collect();
+            return Err(MirrorError::Invalid(format!(
+                "source {shown:?} is refused: it must be HOST:PORT, or several with commas between them"
+            )));
+        }
+        if let Some(rate) = self
+            .bytes_per_second
+            .filter(|rate| *rate < BYTES_PER_SECOND_MIN)
+        {
+            return Err(MirrorError::Invalid(format!(
+                "a limit of {rate} bytes a second is refused: give {BYTES_PER_SECOND_MIN} or more, or pause the link"
+            )));
+        }
+        Ok(Selection {
+            topics: Pattern::new("topics", &self.topics)?,
+            exclude: Pattern::new("exclude", &self.exclude)?,
+            groups: Pattern::new("groups", &self.groups)?,
+            schemas: self.schemas,
+        })
+    }
+}
+
+/// The compiled patterns of a link.
+#[derive(Debug, Clone)]
+pub(crate) struct Selection {
+    topics: Pattern,
+    exclude: Pattern,
+    pub(crate) groups: Pattern,
+    schemas: bool,
+}
+
+impl Selection {
+    pub(crate) fn has_topic(&self, name: &str) -> bool {
+        let is_own = name.starts_with("__") || OWN_TOPICS.contains(&name);
+        let is_named = match name {
+            SCHEMAS_TOPIC => self.schemas,
+            _ => self.topics.matches(name),
+        };
+        is_named && !is_own && !self.exclude.matches(name)
+    }
+}
+
+/// A name goes into metrics, paths and the keys of the status topic.
+pub(crate) fn check_name(name: &str) -> Result<()> {
+    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || ".-_".contains(letter);
+    let begins_well = name.starts_with(|letter: char| letter.is_ascii_alphanumeric());
+    if begins_well && name.len() <= NAME_BYTES_MAX && name.chars().all(is_plain) {
+        return Ok(());
+    }
+    let shown: String = name.chars().take(2 * NAME_BYTES_MAX).collect();
+    Err(MirrorError::Invalid(format!(
+        "the name {shown:?} is refused: use up to {NAME_BYTES_MAX} letters, digits, dots, dashes and underscores, and begin with a letter or digit"
+    )))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cluster_keeps_its_own_topics_to_itself() {
+        let mut settings = LinkSettings::new("a:1, [::1]:2".to_owned());
+        settings.exclude = "tmp-.*".to_owned();
+        let selection = settings.selection().unwrap();
+        let names = [
+            "a",
+            "tmp-a",
+            "_b",
+            "_schemas",
+            "_mirrors",
+            "__consumer_offsets",
+        ];
+        let chosen: Vec<_> = names
+            .into_iter()
+            .filter(|name| selection.has_topic(name))
+            .collect();
+        assert_eq!(chosen, ["a", "_b", "_schemas"]);
+        for wrong in ["", "a", "a:0", "a:1,", "http://a:1", "u:pw@a:1"] {
+            assert!(
+                LinkSettings::new(wrong.to_owned()).selection().is_err(),
+                "{wrong}"
+            );
+        }
+    }
+}

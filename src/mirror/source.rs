@@ -1,0 +1,98 @@
+//! A connection to the source, behind a circuit breaker.
+
+use std::time::{Duration, Instant};
+
+use streambus_client::blocking::{Client, ClientConfig, TransportError};
+use streambus_client::error::ClientError;
+use streambus_client::security::Security;
+use streambus_rules::breaker::{Breaker, BreakerSettings};
+use streambus_telemetry::MirrorMetrics;
+
+use crate::error::{MirrorError, Result};
+use crate::link::ActiveLink;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// A source that is down gets one attempt in this time from each thread.
+const BREAKER: BreakerSettings = BreakerSettings {
+    failures: 3,
+    open: Duration::from_secs(2),
+    call: CONNECT_TIMEOUT,
+};
+
+/// How the service and the commands connect to any cluster.
+pub(crate) fn client_config() -> ClientConfig {
+    ClientConfig {
+        client_id: "streambus-mirror".to_owned(),
+        connect_timeout: CONNECT_TIMEOUT,
+        patience: Duration::from_secs(3),
+        ..ClientConfig::default()
+    }
+}
+
+/// Connects to a source. An error names the likely cause.
+pub(crate) fn connect(address: &str, security: &Security) -> Result<Client> {
+    Client::connect_securely(address, client_config(), security.clone()).map_err(|error| {
+        let hint = match error {
+            ClientError::Protocol(_) | ClientError::Transport(TransportError::Closed) => {
+                "; if it needs TLS or a login, give --source-profile"
+            }
+            _ => "",
+        };
+        MirrorError::Conflict(format!(
+            "the source {address} cannot be used: {error}{hint}"
+        ))
+    })
+}
+
+/// One thread's way to the source.
+pub(crate) struct Source {
+    address: String,
+    security: Security,
+    client: Option<Client>,
+    breaker: Breaker,
+    began: Instant,
+    metrics: MirrorMetrics,
+    last_failure: String,
+}
+
+impl Source {
+    pub(crate) fn new(address: String, link: &ActiveLink) -> Source {
+        Source {
+            address,
+            security: link.security.clone(),
+            client: None,
+            breaker: Breaker::SOUND,
+            began: Instant::now(),
+            metrics: link.metrics.clone(),
+            last_failure: String::new(),
+        }
+    }
+
+    /// Runs requests. While the breaker is open, it repeats the last failure at once.
+    pub(crate) fn ask<T>(&mut self, requests: impl FnOnce(&mut Client) -> Result<T>) -> Result<T> {
+        if !self.breaker.admits(BREAKER, self.began.elapsed()) {
+            return Err(MirrorError::Conflict(self.last_failure.clone()));
+        }
+        let client = self
+            .client
+            .take()
+            .map_or_else(|| connect(&self.address, &self.security), Ok);
+        let outcome = client.and_then(|client| requests(self.client.insert(client)));
+        match &outcome {
+            Ok(_) => self.breaker = Breaker::SOUND,
+            Err(error) => {
+                self.breaker.failed(BREAKER, self.began.elapsed());
+                self.metrics.failures.increment(1);
+                (self.client, self.last_failure) = (None, error.to_string());
+            }
+        }
+        outcome
+    }
+
+    /// The client of the last requests, for more whose failure does not mean that the source is
+    /// down.
+    pub(crate) fn client(&mut self) -> Result<&mut Client> {
+        let failed = || MirrorError::Conflict(self.last_failure.clone());
+        self.client.as_mut().ok_or_else(failed)
+    }
+}

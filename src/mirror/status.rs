@@ -1,0 +1,188 @@
+//! What the cluster last saw of a link. It is the newest record with the link's name in a compacted
+//! topic, so that every client and the next node to follow the link can read it.
+
+use std::collections::BTreeMap;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use streambus_client::blocking::{Acks, Client, NewTopic};
+use streambus_client::partition::TopicPartition;
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::messages::LookupKeyRequest;
+use streambus_proto::records::{BatchBuilder, Codec, NewRecord};
+use utoipa::ToSchema;
+
+use crate::error::{MirrorError, Result, check};
+use crate::options::{Job, JobKind};
+use crate::requests::{ENDS, now_ms, offsets_at};
+
+pub(crate) const STATUS_TOPIC: &str = "_mirrors";
+
+/// The state of a link at one time.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct LinkStatus {
+    /// That of the link's options.
+    pub(crate) created_ms: i64,
+    /// The link's revision when this was seen.
+    pub(crate) revision: i64,
+    pub(crate) checked_ms: i64,
+    pub(crate) is_source_down: bool,
+    /// Why the link does not advance.
+    pub(crate) error: Option<String>,
+    /// What the link leaves out, and why.
+    pub(crate) notes: Vec<String>,
+    pub(crate) topics: BTreeMap<String, TopicStatus>,
+    /// The job that runs, or the last one.
+    pub(crate) job: Option<JobStatus>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct TopicStatus {
+    /// The source's high watermarks, as last heard.
+    pub(crate) source_ends: BTreeMap<i32, i64>,
+    /// The highest leader epoch at the source.
+    pub(crate) source_epoch: i32,
+    pub(crate) lag_records: i64,
+    /// The mirror has all that the source had at this time.
+    pub(crate) reached_ms: i64,
+}
+
+/// How far a job is.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct JobStatus {
+    /// Its number.
+    pub id: i64,
+    /// What it does.
+    pub kind: JobKind,
+    /// Whether it has ended, and how.
+    pub state: JobState,
+    /// What it waits for, or its result.
+    pub message: String,
+    /// What an operator should know besides.
+    pub notes: Vec<String>,
+    /// The result of `verify` for each topic.
+    pub topics: Vec<TopicVerdict>,
+}
+
+impl JobStatus {
+    pub(crate) fn begun(job: &Job) -> JobStatus {
+        JobStatus {
+            id: job.id,
+            kind: job.kind,
+            state: JobState::Running,
+            message: "it begins".to_owned(),
+            notes: Vec::new(),
+            topics: Vec::new(),
+        }
+    }
+}
+
+/// The state of a job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum JobState {
+    /// It works or waits.
+    Running,
+    /// It has succeeded.
+    Done,
+    /// It has failed, or has found a difference.
+    Failed,
+}
+
+/// How both sides of a topic compare.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct TopicVerdict {
+    /// Its name.
+    pub name: String,
+    /// `batches`, or `keys` for a compacted topic.
+    pub unit: String,
+    /// How many of them were compared.
+    pub compared: u64,
+    /// Their hash at the source.
+    pub source_hash: String,
+    /// Their hash in the mirror.
+    pub mirror_hash: String,
+    /// The first difference.
+    pub difference: Option<String>,
+}
+
+fn partition() -> TopicPartition {
+    TopicPartition::new(STATUS_TOPIC, 0)
+}
+
+/// Whether the node of an in-process client leads the topic, and so follows all links. Creates the
+/// topic if there is none.
+pub(crate) fn is_led_here(client: &mut Client) -> Result<bool> {
+    if client.metadata(Some(&[STATUS_TOPIC]))?.topics.is_empty() {
+        let configs = [
+            ("cleanup.policy", "compact"),
+            ("max.message.bytes", "16777216"),
+            ("segment.bytes", "16777216"),
+            ("segment.ms", "3600000"),
+        ];
+        let topic = NewTopic {
+            name: STATUS_TOPIC.to_owned(),
+            partitions: Some(1),
+            configs: configs
+                .map(|(name, value)| (name.to_owned(), value.to_owned()))
+                .into(),
+            ..NewTopic::default()
+        };
+        for (name, outcome) in client.create_topics(&[topic], false)? {
+            if let Some(refusal) = outcome
+                .err()
+                .filter(|it| it.code != ErrorCode::TopicAlreadyExists)
+            {
+                check(&name, refusal.code.code(), refusal.message.as_deref())?;
+            }
+        }
+    }
+    Ok(!offsets_at(client, None, &[partition()], ENDS)?.is_empty())
+}
+
+/// The newest value of a key.
+pub(crate) fn read<T: DeserializeOwned>(client: &mut Client, key: &str) -> Result<Option<T>> {
+    if client.metadata(Some(&[STATUS_TOPIC]))?.topics.is_empty() {
+        return Ok(None);
+    }
+    let leader = client.router().leader(&partition());
+    let leaderless = || MirrorError::Conflict(format!("{STATUS_TOPIC} has no leader"));
+    let request = LookupKeyRequest {
+        topic: STATUS_TOPIC.into(),
+        key: key.as_bytes().into(),
+        partitions: vec![0].into(),
+    };
+    let reply = client.call(Some(leader.ok_or_else(leaderless)?), &request)?;
+    let answer = reply.read()?;
+    check(
+        STATUS_TOPIC,
+        answer.error_code,
+        answer.error_message.as_deref(),
+    )?;
+    Ok(answer
+        .value
+        .and_then(|value| serde_json::from_slice(&value).ok()))
+}
+
+/// The status of the link that was created at this time.
+pub(crate) fn of_link(
+    client: &mut Client,
+    name: &str,
+    created_ms: i64,
+) -> Result<Option<LinkStatus>> {
+    Ok(read::<LinkStatus>(client, name)?.filter(|status| status.created_ms == created_ms))
+}
+
+pub(crate) fn write(client: &mut Client, key: &str, value: &impl Serialize) -> Result<()> {
+    let mut batch = BatchBuilder::new(Codec::Lz4);
+    batch.push(&NewRecord {
+        timestamp: now_ms(),
+        key: Some(key.as_bytes()),
+        value: Some(serde_json::json!(value).to_string().as_bytes()),
+        headers: &[],
+    });
+    client.produce_batch(&partition(), &batch.build(), Acks::All)?;
+    Ok(())
+}

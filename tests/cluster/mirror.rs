@@ -1,0 +1,399 @@
+//! Links between two clusters of real processes.
+
+mod nodes;
+mod stops;
+mod switches;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+use streambus_client::blocking::{Client, ConfigResource, OffsetSpec};
+use streambus_client::consumer::Isolation;
+use streambus_client::partition::TopicPartition;
+use streambus_client::producer::ProducerConfig;
+use streambus_harness::metrics::scrape;
+use streambus_proto::ids::Offset;
+use tempfile::TempDir;
+
+use crate::api::Http;
+use crate::cli::{CommandOutput, client, good, run};
+use crate::nodes::free_ports;
+use crate::process::{Broker, command_of, eventually};
+use crate::registry::exchange;
+
+const PROGRAM: &str = env!("CARGO_BIN_EXE_streambus");
+
+/// A cluster of one node. It keeps its address over restarts, so that a link to it never reaches
+/// the broker of another test.
+struct Side {
+    home: TempDir,
+    port: u16,
+    node: Option<Broker>,
+}
+
+fn start_node(data: &Path, port: u16, more: &[(&str, &str)]) -> Broker {
+    let mut command = command_of(Some(PROGRAM.into()), data, more);
+    command.env("STREAMBUS_LISTENERS__NODE__PORT", port.to_string());
+    let mut logs = (0..).map(|life| data.with_extension(format!("{life}.log")));
+    Broker::run_logged(command, &logs.find(|log| !log.exists()).unwrap())
+}
+
+impl Side {
+    fn new() -> Side {
+        let mut side = Side {
+            home: tempfile::tempdir().unwrap(),
+            port: free_ports()[0],
+            node: None,
+        };
+        side.start();
+        side
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.home.path().join(name)
+    }
+
+    fn start(&mut self) {
+        self.node = Some(start_node(&self.path("data"), self.port, &[]));
+    }
+
+    fn kill(&mut self) {
+        self.node.take().unwrap().kill();
+    }
+
+    fn broker(&self) -> &Broker {
+        self.node.as_ref().unwrap()
+    }
+
+    fn client(&self) -> Client {
+        client(self.broker().core)
+    }
+
+    fn run(&self, line: &str, input: &str) -> CommandOutput {
+        let words: Vec<&str> = line.split(' ').collect();
+        run(self.broker().core, &words, input.as_bytes())
+    }
+
+    #[track_caller]
+    fn good(&self, line: &str) -> CommandOutput {
+        let ran = self.run(line, "");
+        assert_eq!(ran.code, Some(0), "{line}: {ran:?}");
+        ran
+    }
+
+    /// Runs a command that must fail with these words.
+    #[track_caller]
+    fn refuses(&self, line: &str, words: &str) {
+        let ran = self.run(line, "");
+        let said = format!("{}{}", ran.out, ran.errors);
+        assert!(
+            ran.code == Some(1) && said.contains(words),
+            "{line}: {ran:?}"
+        );
+    }
+
+    #[track_caller]
+    fn json(&self, line: &str) -> Value {
+        serde_json::from_str(&self.good(&format!("{line} --format=json")).out).unwrap()
+    }
+
+    fn link(&self, name: &str, source: &Side, flags: &str) {
+        let port = source.port;
+        self.good(format!("mirror create {name} --source 127.0.0.1:{port} {flags}").trim());
+    }
+
+    /// Writes one record for each word.
+    #[track_caller]
+    fn write(&self, topic: &str, words: &str) {
+        let ran = self.run(&format!("topic produce {topic}"), &words.replace(' ', "\n"));
+        assert_eq!(ran.code, Some(0), "{ran:?}");
+    }
+
+    fn is_writable(&self, topic: &str) -> bool {
+        self.run(&format!("topic produce {topic}"), "probe").code == Some(0)
+    }
+
+    fn end(&self, topic: &str) -> Option<i64> {
+        let (mut client, partition) = (self.client(), TopicPartition::new(topic, 0));
+        client.metadata(Some(&[topic])).ok()?.topics.pop()?;
+        let found = client.list_offsets(
+            &[(partition.clone(), OffsetSpec::Latest)],
+            Isolation::ReadUncommitted,
+        );
+        Some(found.ok()?[&partition].offset?.0)
+    }
+
+    fn await_records(&self, topic: &str, source: &Side) {
+        let wanted = records(source.broker(), topic);
+        eventually("the mirror has the source's records", || {
+            records(self.broker(), topic) == wanted
+        });
+    }
+
+    /// Waits until a topic of the link `dr` has stopped, and returns the reason.
+    fn await_stop(&self, topic: &str) -> String {
+        let mut reason = None;
+        eventually("the topic stops", || {
+            let link = self.json("mirror describe dr");
+            let mut topics = link["topics"].as_array().unwrap().iter();
+            let found = topics.find(|one| one["name"] == topic && one["state"] == "stopped");
+            reason = found.map(|one| one["reason"].as_str().unwrap().to_owned());
+            reason.is_some()
+        });
+        reason.unwrap()
+    }
+
+    /// Waits until the link `dr` has heard that a topic ends here at its source.
+    fn await_source_end(&self, topic: &str, end: i64) {
+        eventually("the source's end is known", || {
+            let report = self.json(&format!("mirror failover dr --topics {topic} --dry-run"));
+            report["partitions"][0]["source_end"] == end
+        });
+    }
+
+    fn committed(&self, group: &str, topic: &str) -> Option<i64> {
+        let all = self.client().committed_offsets(group).ok()?;
+        Some(all.get(&TopicPartition::new(topic, 0))?.0)
+    }
+
+    fn commit(&self, group: &str, topic: &str, offset: i64) {
+        let offsets = BTreeMap::from([(TopicPartition::new(topic, 0), Offset(offset))]);
+        self.client()
+            .set_committed_offsets(group, &offsets)
+            .unwrap();
+    }
+
+    fn metric(&self, name: &str) -> f64 {
+        let (text, series) = (
+            scrape(self.broker().admin),
+            format!("streambus_mirror_{name}{{link=\"dr\"}} "),
+        );
+        let value = text.lines().find_map(|line| line.strip_prefix(&series));
+        value.map_or(-1.0, |value| value.parse().unwrap())
+    }
+}
+
+/// All records of a topic with their offsets and timestamps. `None` if there is no such topic.
+fn records(broker: &Broker, topic: &str) -> Option<Vec<String>> {
+    let read = run(
+        broker.core,
+        &["topic", "consume", topic, "--format=json"],
+        b"",
+    );
+    let mut lines: Vec<String> = read.out.lines().map(str::to_owned).collect();
+    lines.sort();
+    (read.code == Some(0)).then_some(lines)
+}
+
+fn setting(side: &Side, topic: &str, name: &str) -> Option<String> {
+    let all = side
+        .client()
+        .describe_configs(&ConfigResource::Topic(topic.to_owned()), false);
+    all.ok()?.into_iter().find(|one| one.name == name)?.value
+}
+
+#[test]
+fn records_topics_partitions_settings_groups_and_schemas_follow() {
+    let (source, mirror) = (Side::new(), Side::new());
+    source.good("topic create orders -p 1 -c retention.ms=-1 -c segment.ms=7200000");
+    source.good("topic create other");
+    source.write("orders", "a b c");
+    source
+        .client()
+        .delete_records(&TopicPartition::new("orders", 0), Offset(1))
+        .unwrap();
+    let planned = mirror.good(&format!(
+        "mirror create dr --source 127.0.0.1:{} --topics ord.* --dry-run",
+        source.port
+    ));
+    assert_eq!(
+        (&*planned.out, mirror.json("mirror list")),
+        ("orders\n", json!([]))
+    );
+    mirror.link("dr", &source, "--topics ord.*");
+    mirror.link("dr", &source, "--topics ord.*");
+    mirror.await_records("orders", &source);
+    assert!(!mirror.is_writable("orders"));
+
+    source.good("topic create ordinals -p 1 -c cleanup.policy=compact");
+    assert_eq!(
+        source
+            .run("topic produce ordinals -K:", "k:1\nl:2\nk:3")
+            .code,
+        Some(0)
+    );
+    source.good("topic alter orders --partitions 3 -c retention.ms=86400000");
+    source.write("orders -p 2", "d e");
+    source.commit("billing", "orders", 2);
+    source.commit("eager", "orders", 99);
+    let schema = json!({"schema": "\"int\""});
+    let registered = exchange(
+        source.broker().admin,
+        "POST /registry/subjects/s/versions",
+        "",
+        &schema,
+    );
+    assert_eq!(registered.unwrap().1["id"], 1);
+    for topic in ["orders", "ordinals"] {
+        mirror.await_records(topic, &source);
+    }
+    eventually("settings follow", || {
+        let found =
+            ["retention.ms", "segment.ms"].map(|name| setting(&mirror, "orders", name).unwrap());
+        found == ["86400000", "7200000"]
+    });
+    eventually("offsets follow, up to the end of the log", || {
+        ["billing", "eager"].map(|group| mirror.committed(group, "orders")) == [Some(2), Some(3)]
+    });
+    eventually("schemas follow", || {
+        let found = exchange(
+            mirror.broker().admin,
+            "GET /registry/schemas/ids/1",
+            "",
+            &Value::Null,
+        );
+        found.is_some_and(|(_, body)| body["schema"] == schema["schema"])
+    });
+    assert_eq!(records(mirror.broker(), "other"), None);
+    let verified = mirror.json("mirror verify dr --topics ord.*");
+    let compared = |at: usize| {
+        (
+            &verified["topics"][at]["unit"],
+            verified["topics"][at]["compared"].as_u64().unwrap(),
+        )
+    };
+    assert!(
+        compared(0).0 == "batches" && compared(0).1 >= 2,
+        "{verified}"
+    );
+    assert_eq!(compared(1), (&json!("keys"), 2));
+    assert_eq!(
+        verified["topics"][0]["source_hash"],
+        verified["topics"][0]["mirror_hash"]
+    );
+}
+
+#[test]
+fn a_link_pauses_keeps_its_limit_and_outlasts_its_source() {
+    let (mut source, mirror) = (Side::new(), Side::new());
+    source.good("topic create t -p 1");
+    source.write("t", "a");
+    mirror.link("dr", &source, "");
+    mirror.await_records("t", &source);
+    mirror.good("mirror pause dr");
+    let (mut client, partition) = (source.client(), TopicPartition::new("t", 0));
+    let mut producer = client.producer(ProducerConfig::default());
+    for _ in 0..11 {
+        producer.send(&partition, None, &[b'x'; 20_000]).unwrap();
+        producer.flush().unwrap();
+    }
+    eventually("the lag shows", || {
+        mirror.json("mirror describe dr")["lag_records"] == 11
+    });
+    mirror.refuses("mirror promote dr", "is paused");
+    assert_eq!(mirror.end("t"), Some(1));
+    mirror.good("mirror update dr --bandwidth 100kB");
+    let began = Instant::now();
+    mirror.good("mirror resume dr");
+    eventually("the rest arrives", || mirror.end("t") == Some(12));
+    // A busy machine can only make it slower.
+    assert!(began.elapsed() > Duration::from_millis(1_500));
+
+    source.kill();
+    eventually("the outage shows", || {
+        mirror.json("mirror describe dr")["state"] == "source_down"
+            && mirror.metric("lag_seconds") > 2.0
+            && mirror.metric("source_failures_total") > 0.0
+    });
+    source.start();
+    source.write("t", "b");
+    mirror.await_records("t", &source);
+    eventually("the lag is gone", || {
+        mirror.metric("lag_seconds") < 1.0 && mirror.metric("bytes_total") > 220_000.0
+    });
+}
+
+#[test]
+fn links_in_both_directions_make_no_loop() {
+    let (east, west) = (Side::new(), Side::new());
+    for (side, topic) in [
+        (&east, "east"),
+        (&west, "west"),
+        (&east, "both"),
+        (&west, "both"),
+    ] {
+        side.good(&format!("topic create {topic} -p 1"));
+        side.write(topic, &format!("{topic}-{}", side.port));
+    }
+    east.refuses(
+        &format!("mirror create own --source 127.0.0.1:{}", east.port),
+        "the source is this cluster",
+    );
+    west.link("dr", &east, "");
+    east.link("dr", &west, "");
+    west.await_records("east", &east);
+    east.await_records("west", &west);
+    // The mirror of a deleted topic must not come back as a new one.
+    east.good("topic delete east --yes");
+    assert!(west.await_stop("east").contains("was deleted"));
+    assert_eq!((east.end("east"), west.end("east")), (None, Some(1)));
+    let link = east.json("mirror describe dr");
+    assert_eq!(link["topics"].as_array().unwrap().len(), 1, "{link}");
+    assert!(
+        link["notes"][0]
+            .as_str()
+            .unwrap()
+            .starts_with("topic both is left out"),
+        "{link}"
+    );
+    assert_eq!((east.end("both"), west.end("both")), (Some(1), Some(1)));
+}
+
+#[test]
+fn the_rest_api_runs_a_link_from_creation_to_failover() {
+    let (source, mirror) = (Side::new(), Side::new());
+    for topic in ["a", "b"] {
+        source.good(&format!("topic create {topic} -p 1"));
+        source.write(topic, "1 2");
+    }
+    let http = Http::to("http", mirror.broker());
+    let new = json!({"source": format!("127.0.0.1:{}", source.port)});
+    http.expect(
+        400,
+        "PUT /mirrors/dr",
+        &json!({"source": new["source"], "topics": "*"}),
+    );
+    http.expect(200, "PUT /mirrors/dr?dry_run=true", &new);
+    http.bare(404, "GET /mirrors/dr");
+    http.expect(200, "PUT /mirrors/dr", &new);
+    mirror.await_records("a", &source);
+    mirror.await_records("b", &source);
+    http.bare(200, "POST /mirrors/dr/pause");
+    http.bare(409, "POST /mirrors/dr/promote");
+    http.bare(200, "POST /mirrors/dr/resume");
+    for line in [
+        "POST /mirrors/dr/verify",
+        "POST /mirrors/dr/promote?topics=a",
+    ] {
+        let id = http.bare(202, line)["job"].clone();
+        eventually("the job ends", || {
+            let link = http.get("/mirrors/dr");
+            link["job"]["id"] == id
+                && link["job"]["state"] == "done"
+                && link["state"] == "mirroring"
+        });
+    }
+    assert!(mirror.is_writable("a") && !mirror.is_writable("b"));
+    let report = http.bare(
+        200,
+        "POST /mirrors/dr/failover?topics=b&dry_run=true&int64=string",
+    );
+    assert!(report["partitions"][0]["offset"] == "2" && !mirror.is_writable("b"));
+    http.bare(200, "POST /mirrors/dr/failover");
+    http.expect(200, "PUT /mirrors/dr", &new);
+    assert_eq!(http.get("/mirrors")["items"][0]["state"], "failed_over");
+    http.bare(200, "DELETE /mirrors/dr");
+    assert!(mirror.is_writable("b"));
+}
