@@ -394,6 +394,37 @@ tests:
               summary: Group slow is 55000 records behind, and falls further back.
               runbook_url: ops/manual/runbooks/consumer-lag.md
 
+  # The slowest node of a link counts, and all nodes count the same stopped topics.
+  - interval: 1m
+    input_series:
+      - series: 'streambus_mirror_lag_seconds{job="streambus", instance="a", link="dr"}'
+        values: 0+60x20
+      - series: 'streambus_mirror_lag_seconds{job="streambus", instance="b", link="dr"}'
+        values: 0x20
+      - series: 'streambus_mirror_lag_seconds{job="streambus", instance="a", link="near"}'
+        values: 5x20
+      - series: 'streambus_mirror_stopped_topics{job="streambus", instance="a", link="dr"}'
+        values: 0x5 2x14
+      - series: 'streambus_mirror_stopped_topics{job="streambus", instance="b", link="dr"}'
+        values: 0x5 2x14
+    alert_rule_test:
+      - {alertname: StreamBusMirrorLagging, eval_time: 5m, exp_alerts: []}
+      - {alertname: StreamBusMirrorStopped, eval_time: 5m, exp_alerts: []}
+      - alertname: StreamBusMirrorLagging
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: streambus, link: dr}
+            exp_annotations:
+              summary: The mirror dr is 10m 0s behind its source.
+              runbook_url: ops/manual/runbooks/mirror-lag.md
+      - alertname: StreamBusMirrorStopped
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: streambus, link: dr}
+            exp_annotations:
+              summary: 2 topics of the mirror dr have stopped.
+              runbook_url: ops/manual/runbooks/mirror-lag.md
+
   # Logins that succeed do not count.
   - interval: 1m
     input_series:

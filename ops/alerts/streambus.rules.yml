@@ -190,6 +190,25 @@ groups:
           summary: "Group {{ $labels.group }} is {{ $value }} records behind, and falls further back."
           runbook_url: ops/manual/runbooks/consumer-lag.md
 
+  - name: streambus-mirrors
+    rules:
+      - alert: StreamBusMirrorLagging
+        expr: max without (instance, pod) (streambus_mirror_lag_seconds) > 60
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The mirror {{ $labels.link }} is {{ $value | humanizeDuration }} behind its source."
+          runbook_url: ops/manual/runbooks/mirror-lag.md
+      - alert: StreamBusMirrorStopped
+        expr: max without (instance, pod) (streambus_mirror_stopped_topics) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} topics of the mirror {{ $labels.link }} have stopped."
+          runbook_url: ops/manual/runbooks/mirror-lag.md
+
   - name: streambus-security
     rules:
       - alert: StreamBusLoginFailures

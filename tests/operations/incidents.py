@@ -1,13 +1,14 @@
 """One incident for each runbook. A function has the name of its page."""
 
 import functools
+import json
 import os
 import shutil
 import signal
 import socket
 import threading
 
-from lab import call, eventually
+from lab import SETTINGS, call, eventually
 from runbook import Runbook
 
 ALL = {}
@@ -301,6 +302,32 @@ def consumer_lag(lab, book):
     book.do(node, "Skip the backlog")
     book.is_recovered(node)
     end()
+
+
+@incident
+def mirror_lag(lab, book):
+    for node in lab.machines(2):
+        node.configure({**SETTINGS, "data.dir": node.data, "listeners.main.advertised_host": node.host,
+                        "admin.anonymous": "change"})
+    source, mirror = lab.start()
+    source.must("streambus topic create orders --partitions=1")
+    # With old records and a low limit, the lag is above a minute at once.
+    old = [{"value": "x" * 50_000, "timestamp_ms": 1_000_000_000_000}]
+    (source.home / "old.json").write_text(json.dumps({"records": old}))
+    source.must("for _ in $(seq 20); do curl -sf -o /dev/null -H 'Content-Type: application/json' -d @old.json "
+                "http://127.0.0.1:9644/api/v1/topics/orders/records; done")
+    mirror.must("streambus mirror create dr --source=node-0:9092 --bandwidth=1KiB")
+    book.set(LINK="dr")
+    book.fires("StreamBusMirrorLagging")
+    book.shows(mirror, "limit +1.0 KiB", r"orders +mirroring +1 +1\d")
+    book.do(mirror, "Lift a pause and a limit")
+    book.is_recovered(mirror)
+    source.must("streambus topic delete orders --yes\nstreambus topic create orders")
+    book.fires("StreamBusMirrorStopped")
+    book.shows(mirror, "orders +stopped .*created again")
+    book.is_not_recovered(mirror)
+    book.do(mirror, "Copy a topic anew")
+    book.is_recovered(mirror)
 
 
 @incident
