@@ -1,0 +1,54 @@
+"""Moves topics and groups from Apache Kafka to the broker with `streambus mirror`."""
+
+import pathlib
+import subprocess
+import time
+from collections.abc import Iterator
+
+from lib import kafka, tools
+from lib.broker import READY_S, Broker
+from lib.outcome import Outcome
+
+NAME = "migration"
+STEP_TIMEOUT_S = 400
+SETTINGS = "log.cleaner.backoff.ms=100\ngroup.initial.rebalance.delay.ms=0\noffsets.topic.num.partitions=2\n" \
+           "transaction.state.log.num.partitions=2\n"
+
+
+class Source(kafka.Kafka):
+    """A Kafka that can restart, which raises its leader epochs above those of a new topic."""
+
+    def restart(self) -> None:
+        self._process.terminate()
+        self._process.wait(READY_S)
+        with open(self._log, "ab") as log:
+            self._process = subprocess.Popen(self._java("kafka.Kafka"), stdin=subprocess.DEVNULL, stdout=log,
+                                             stderr=log, cwd=self._home, start_new_session=True)
+        deadline = time.monotonic() + 2 * READY_S
+        while not self._accepts():
+            if self._process.poll() is not None or time.monotonic() > deadline:
+                raise RuntimeError(f"Kafka did not start again, see {self._log}")
+            time.sleep(0.1)
+
+
+def step(*words: object) -> Outcome:
+    """Runs one step of the Python program."""
+    command = [str(word) for word in (tools.python(), tools.HERE / "python" / "migration.py", *words)]
+    try:
+        done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True,
+                              timeout=STEP_TIMEOUT_S, check=False, env=tools.quiet_environment())
+    except subprocess.TimeoutExpired:
+        return Outcome(NAME, "FAIL", f"{words[0]} took more than {STEP_TIMEOUT_S} s")
+    if done.returncode == 0:
+        return Outcome(NAME, "PASS", done.stdout.strip())
+    return Outcome(NAME, "FAIL", " ".join(done.stderr.split())[-900:])
+
+
+def run(binary: pathlib.Path, broker: Broker, logs: pathlib.Path) -> Iterator[Outcome]:
+    """The whole story."""
+    with Source(logs, "kafka-source", SETTINGS) as source:
+        outcome = step("create", source.bootstrap)
+        if outcome.result == "PASS":
+            source.restart()
+            outcome = step("move", source.bootstrap, broker.bootstrap["core"], binary, kafka.classpath())
+        yield outcome
