@@ -10,6 +10,7 @@ mod commands;
 use std::process::ExitCode;
 
 use argh::{ArgsInfo, FromArgs};
+use streambus_backup::BackupCommand;
 use streambus_cli::{
     Format,
     acl::AclCommand,
@@ -32,6 +33,7 @@ use streambus_cli::{
     transaction::TransactionCommand,
     user::UserCommand,
 };
+use streambus_mirror::MirrorCommand;
 use streambus_runner::PerfCommand;
 
 use commands::{
@@ -88,6 +90,8 @@ enum Command {
     Top(TopCommand),
     Debug(DebugCommand),
     Storage(StorageCommand),
+    Mirror(MirrorCommand),
+    Backup(BackupCommand),
     Perf(PerfCommand),
     Completion(CompletionCommand),
     Version(Version),
@@ -168,6 +172,8 @@ fn run(command: Command) -> ExitCode {
         Command::Debug(debug) => outcome(debug.run().map_err(|error| error.to_string())),
         Command::Top(top) => outcome(top.run().map_err(|error| error.to_string())),
         Command::Storage(storage) => storage.run(),
+        Command::Mirror(mirror) => outcome(mirror.run().map_err(|error| error.to_string())),
+        Command::Backup(backup) => outcome(backup.run().map_err(|error| error.to_string())),
         Command::Perf(perf) => perf.run(),
         Command::Completion(completion) => printed(&completion.text::<Arguments>()),
         Command::Version(Version { format }) => printed(&match format {

@@ -14,6 +14,7 @@ use streambus_cli::{
     program,
 };
 use streambus_debug::{DebugService, traced};
+use streambus_mirror::MirrorService;
 use streambus_settings::node::{Advertise, ConsoleMode, LogFormat};
 use streambus_settings::security::AuditOutput;
 use streambus_shards::{catch_stop_signals, chosen_backend};
@@ -142,6 +143,7 @@ fn start_services(
         audit_file: (settings.audit.output == AuditOutput::File)
             .then(|| streambus_audit::file_path(settings)),
     })?;
+    let mirror = MirrorService::start(node.in_process.clone(), node.registry.clone())?;
     let handles = Handles {
         registry: node.registry,
         health: node.health,
@@ -159,7 +161,14 @@ fn start_services(
         admin_address: ops.admin_address(),
         validators: Some(streambus_schemas::validators(schemas.catalog())),
         reporter: Some(reporter),
-        running: Box::new((ops, audit.transpose()?, debug, schemas, schemas_port)),
+        running: Box::new((
+            mirror,
+            ops,
+            audit.transpose()?,
+            debug,
+            schemas,
+            schemas_port,
+        )),
     })
 }
 

@@ -11,6 +11,9 @@ use crate::tables::client_quotas;
 use crate::tables::core_moves;
 use crate::tables::longest_lease;
 use crate::tables::tenants::{self, deletion};
+use crate::tables::mirror_links;
+use crate::tables::mirror_steps;
+use crate::tables::mirror_topics;
 #[cfg(test)]
 use crate::tables::tests;
 use crate::tables::users;
@@ -26,6 +29,11 @@ crate::command::commands! {
     50 => tenants::AlterTenant since 2;
     51 => deletion::DeleteTenant since 2;
     60 => client_quotas::AlterClientQuota since 2;
+    70 => mirror_links::AlterMirrorLink since 2;
+    71 => mirror_topics::CreateMirror since 2;
+    72 => mirror_topics::AlterMirror since 2;
+    73 => mirror_steps::PrepareMirror since 2;
+    74 => mirror_steps::SettleMirror since 2;
     #[cfg(test)]
     65_535 => tests::WriteNote since 2;
 }

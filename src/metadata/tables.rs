@@ -11,6 +11,9 @@ pub mod core_moves;
 pub mod group_configs;
 pub mod longest_lease;
 pub mod tenants;
+pub mod mirror_links;
+pub mod mirror_steps;
+pub mod mirror_topics;
 #[cfg(test)]
 pub mod tests;
 pub mod unclean_elections;
@@ -31,6 +34,10 @@ crate::table::tables! {
     150 => tenants::Tenant since 2;
     151 => tenants::FormerTenant since 2;
     160 => client_quotas::ClientQuota since 2;
+    170 => mirror_links::MirrorLink since 2;
+    171 => mirror_topics::MirrorTopic since 2;
+    172 => mirror_steps::MirrorStep since 2;
+    173 => mirror_steps::SkippedProducerIds since 2;
     #[cfg(test)]
     65_535 => tests::Note since 2;
 }

@@ -15,8 +15,9 @@ const PROGRAM: &str = env!("CARGO_BIN_EXE_streambus");
 
 /// The last words of commands that change something or run a node. All others only read.
 const CHANGING: &str = "start dev completion create alter delete produce abort move \
-    transfer-leader decommission maintenance recommission remove add-voter remove-voter finalize \
-    set unset recover-quorum init certificate use import update suspend activate";
+    restore transfer-leader decommission maintenance recommission remove add-voter remove-voter finalize \
+    update pause resume promote failover failback unfreeze \
+    set unset recover-quorum init certificate use import suspend activate";
 
 /// Commands that run for long without arguments. `perf.rs` tests those that measure.
 const LONG: &str =
@@ -26,12 +27,16 @@ const LONG: &str =
 const ARGUMENTS: &[(&str, &str)] = &[
     ("topic describe", "t"),
     ("topic consume", "t"),
+    ("backup list", "--from=b"),
+    ("backup verify", "--from=b"),
     ("group describe", "g"),
     ("group seek", "g --to=start --dry-run"),
     ("transaction describe", "x"),
     ("node describe", "0"),
     ("tenant get", "a"),
     ("tenant stats", "a"),
+    ("mirror describe", "m"),
+    ("mirror verify", "m"),
     ("schema get", "s"),
     ("schema check", "s s.avsc"),
     ("schema validate", "s message.json"),
@@ -123,6 +128,12 @@ fn prepared(home: &Path) -> Broker {
     good(broker.core, &["topic", "create", "t"], b"");
     good(broker.core, &["topic", "produce", "t"], b"a\nb\n");
     good(broker.core, &["group", "seek", "g", "--to=end", "-tt"], b"");
+    let to = format!("--to={}", home.join("b").display());
+    good(broker.core, &["backup", "create", &to], b"");
+    // A link to the cluster itself copies nothing.
+    let own = format!("--source={}", broker.core);
+    let link = ["mirror", "create", "m", &own, "--no-check"];
+    good(broker.core, &link, b"");
     let (timeout, config) = (Duration::from_mins(1), ProducerConfig::default());
     let mut client = client(broker.core);
     drop(client.transactional_producer("x", timeout, config).unwrap());

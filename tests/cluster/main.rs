@@ -5,6 +5,7 @@
 mod addresses;
 mod admin;
 mod api;
+mod backup;
 mod cli;
 mod cores;
 mod crash;
@@ -27,6 +28,7 @@ mod listeners;
 mod manual;
 mod members;
 mod metrics;
+mod mirror;
 mod monitoring;
 mod nodes;
 mod offsets;

@@ -5,8 +5,10 @@
 mod acls;
 mod api;
 mod audit;
+mod backup;
 mod commands;
 mod logins;
+mod mirror;
 mod nodes;
 mod perf;
 mod subjects;

@@ -9,6 +9,7 @@ mod groups;
 mod load;
 pub(crate) mod log_level;
 pub(crate) mod login;
+mod mirrors;
 mod nodes;
 mod partitions;
 mod reassignments;
@@ -32,6 +33,7 @@ pub(crate) fn all() -> Routes {
         load::routes(),
         log_level::routes(),
         login::routes(),
+        mirrors::routes(),
         nodes::routes(),
         partitions::routes(),
         reassignments::routes(),

@@ -41,19 +41,27 @@ fn from_variable() -> Option<String> {
     Some(value.to_string_lossy().into_owned())
 }
 
-pub(crate) fn connect(bootstrap: &str) -> Result<Client, CliError> {
-    connect_as(bootstrap, CLIENT_ID.to_owned())
+/// Connects with the security of the current profile.
+///
+/// # Errors
+/// [`CliError`], ready to be printed.
+pub fn connect(bootstrap: &str) -> Result<Client, CliError> {
+    connect_as(bootstrap, CLIENT_ID)
 }
 
 /// As [`connect`]. An operator then also sees the topics and users of tenants, as `ID/NAME`.
 pub(crate) fn connect_to_all(bootstrap: &str) -> Result<Client, CliError> {
-    connect_as(bootstrap, format!("{ALL_TENANTS_CLIENT}-{CLIENT_ID}"))
+    connect_as(bootstrap, &format!("{ALL_TENANTS_CLIENT}-{CLIENT_ID}"))
 }
 
-fn connect_as(bootstrap: &str, client_id: String) -> Result<Client, CliError> {
+/// As [`connect`], with another client id.
+///
+/// # Errors
+/// [`CliError`], ready to be printed.
+pub fn connect_as(bootstrap: &str, client_id: &str) -> Result<Client, CliError> {
     check_addresses(bootstrap)?;
     let config = ClientConfig {
-        client_id,
+        client_id: client_id.to_owned(),
         connect_timeout: PATIENCE,
         patience: PATIENCE,
         ..ClientConfig::default()

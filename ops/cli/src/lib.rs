@@ -46,7 +46,7 @@ mod shortfall;
 mod survey;
 pub mod tenant;
 mod tenant_stats;
-mod time;
+pub mod time;
 pub mod top;
 pub mod topic;
 pub mod transaction;

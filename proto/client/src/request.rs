@@ -124,6 +124,13 @@ requests! {
     AlterTenant: AlterTenantRequest<'_> => AlterTenantResponse<'f>;
     DeleteTenant: DeleteTenantRequest<'_> => DeleteTenantResponse<'f>;
     DescribeTenantUse: DescribeTenantUseRequest<'_> => DescribeTenantUseResponse<'f>;
+    DescribeMirrors: DescribeMirrorsRequest<'_> => DescribeMirrorsResponse<'f>;
+    AlterMirrorLink: AlterMirrorLinkRequest<'_> => AlterMirrorLinkResponse<'f>;
+    AlterMirrorTopic: AlterMirrorTopicRequest<'_> => AlterMirrorTopicResponse<'f>;
+    MirrorAppend: MirrorAppendRequest<'_> => MirrorAppendResponse<'f>;
+    SettleMirror: SettleMirrorRequest => SettleMirrorResponse<'f>;
+    ExportCredentials: ExportCredentialsRequest<'_> => ExportCredentialsResponse<'f>;
+    ImportCredentials: ImportCredentialsRequest<'_> => ImportCredentialsResponse<'f>;
 }
 
 /// A request ready to be sent: the written bytes, and where the caller's go in between.

@@ -55,6 +55,7 @@ pub(super) fn body(line: &str) -> Value {
             json!({"topic": "t", "partition": 0, "producer_id": 1})
         }
         "POST /tenants" | "PUT /tenants/t" => json!({"id": "t"}),
+        "PUT /mirrors/t" => json!({"source": "127.0.0.1:1"}),
         "PUT /users/t" => json!({"password": "p"}),
         "POST /acls" => json!({"acls": [allow("all", "t")]}),
         "PUT /log-level" => json!({"level": "info"}),

@@ -39,6 +39,8 @@ const _: fn() = || {
         transactional_producer(_ _ _) wanted_replicas(_) create_acls(_) describe_acls(_)
         delete_acls(_) describe_users() set_password(_ _ _ _) delete_credentials(_ _)
         client_quotas() alter_client_quotas(_ _) tenant_use(_)
+        describe_mirrors(_) put_mirror_link(_ _ _ _) delete_mirror_link(_) alter_mirror(_ _ _)
+        settle_mirror(_) mirror_append(_ _ _ _) mirror_position(_)
     }
     are_send! { AsyncProducer:
         send(_ _ _) append(_ _) offer(_ _) turn_within(_ _) poll() flush()

@@ -177,6 +177,13 @@ pub(crate) const TABLE: &[Row] = table! {
     AlterTenant                  0-0   STRUCTS  [Cluster(Alter)]              InTurn super::tenants::alter_tenant;
     DeleteTenant                 0-0   STRUCTS  [Cluster(Alter)]              InTurn super::tenants::delete_tenant;
     DescribeTenantUse            0-0   STRUCTS  [Cluster(Describe)]           InTurn quotas::describe_tenant_use;
+    DescribeMirrors              0-0   NAMED    [Cluster(Describe)]           InTurn super::mirrors::describe_mirrors;
+    AlterMirrorLink              0-0   STRUCTS  [Cluster(Alter)]              InTurn super::mirrors::alter_mirror_link;
+    AlterMirrorTopic             0-0   NAMED    [Cluster(Alter)]              InTurn super::mirrors::alter_mirror_topic;
+    MirrorAppend                 0-0   STRUCTS  [Cluster(Alter)]              InTurn super::mirrors::mirror_append;
+    SettleMirror                 0-0   STRUCTS  [Cluster(Alter)]              InTurn super::mirrors::settle_mirror;
+    ExportCredentials            0-0   STRUCTS  [Cluster(Alter)]              InTurn super::credentials::export_credentials;
+    ImportCredentials            0-0   STRUCTS  [Cluster(Alter)]              InTurn super::credentials::import_credentials;
 };
 
 /// The rows as `ApiVersions` lists them for a client library. Others than ours do not see our own

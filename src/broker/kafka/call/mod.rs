@@ -19,6 +19,7 @@
 //! | a login, or the users | `logins.rs`, and `proofs.rs` for the callers of services |
 //! | to log a change that is no command | `audit.rs` |
 //! | to pay for a request, or the quotas | `quotas.rs` |
+//! | a link, or the state of a mirrored topic | `mirrors.rs` |
 //! | to name a topic in a span | `spans.rs` |
 //! | to decide or log for the user of a service | `behalf.rs` |
 //! | the limits, counts and metrics of its core | `this_core.rs` |
@@ -28,10 +29,12 @@ mod behalf;
 mod cluster;
 mod commands;
 pub(crate) mod coordinators;
+mod credentials;
 mod group_topics;
 mod groups;
 mod logins;
 mod names;
+mod mirrors;
 mod partitions;
 mod proofs;
 mod quotas;
