@@ -246,7 +246,7 @@ impl Schema {
         match &self.0.model {
             Model::Avro(schema) => schema.decode(body, budget),
             Model::Json(schema) => schema.read(body, budget).map(|value| value.to_string()),
-            Model::Protobuf(schema) => schema.decode(message, body, budget),
+            Model::Protobuf(schema) => schema.decode(message, body, true, budget),
         }
     }
 
@@ -297,6 +297,18 @@ impl Schema {
     pub fn decode_framed(&self, framed: &Framed<'_>) -> Result<String, DataError> {
         let (message, body) = framed.parts(self.format())?;
         self.decode(&message, body)
+    }
+
+    /// As [`Schema::decode_framed`], but Protobuf's 64-bit integers are numbers, not strings.
+    ///
+    /// # Errors
+    /// As [`Schema::validate`].
+    pub fn decode_with_numbers(&self, framed: &Framed<'_>) -> Result<String, DataError> {
+        let (message, body) = framed.parts(self.format())?;
+        let Model::Protobuf(schema) = &self.0.model else {
+            return self.decode(&message, body);
+        };
+        schema.decode(&message, body, false, &mut Budget::of_message(body.len())?)
     }
 
     /// As [`Schema::encode`], with the schema id in front.

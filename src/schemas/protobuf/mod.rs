@@ -139,6 +139,7 @@ impl ProtobufSchema {
         &self,
         indexes: &[i32],
         body: &[u8],
+        quotes_longs: bool,
         budget: &mut Budget,
     ) -> Result<String, DataError> {
         self.validate(indexes, body, budget)?;
@@ -146,6 +147,7 @@ impl ProtobufSchema {
         let message = DynamicMessage::decode(kind, body).map_err(data_error)?;
         let options = SerializeOptions::new()
             .use_proto_field_name(true)
+            .stringify_64_bit_integers(quotes_longs)
             .skip_default_fields(false);
         let mut json = serde_json::Serializer::with_formatter(Vec::new(), Shallow(0));
         message
