@@ -1,1 +1,23 @@
-//! Plans SQL and runs it over streams of rows, without I/O.
+//! Plans SQL and runs it over streams of rows, without I/O and without a clock.
+//!
+//! [`compile`] turns a text into a [`Plan`] of stages. A [`Task`] runs one partition of one stage:
+//! records and the time go in, and an [`Output`] fills with records to write. [`Local`] runs all
+//! stages of a one-off `SELECT` in one process. `ops/manual/sql.md` describes the language.
+
+mod describe;
+mod error;
+mod expr;
+mod functions;
+mod local;
+mod plan;
+mod planner;
+mod task;
+#[cfg(test)]
+mod tests;
+mod values;
+
+pub use error::{Halt, SqlError};
+pub use local::Local;
+pub use plan::{PLAN_VERSION, Plan, Stage};
+pub use planner::{TEXT_BYTES_MAX, compile, compile_stored, split_statements};
+pub use task::{Destination, Emitted, Output, Record, Task, TaskConfig, TaskStatus};

@@ -1,0 +1,273 @@
+//! Expressions, and their value for one row.
+
+use std::borrow::Cow;
+use std::cmp::Ordering;
+
+use crate::functions::Function;
+use crate::functions::pattern::Pattern;
+use crate::values::arithmetic::Arithmetic;
+use crate::values::cast::Type;
+use crate::values::{Failure, Value, json};
+
+/// The longest text that an expression may build.
+pub(crate) const VALUE_BYTES_MAX: usize = 8 << 20;
+
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum Expr {
+    Const(Value<'static>),
+    /// Only while planning. The finished plan has a slot in its place.
+    Leaf(Leaf),
+    /// An index into the row.
+    Slot(usize),
+    Node(Op, Vec<Expr>),
+}
+
+/// Something that a stage's input or operator provides. A row has one value for each in use.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum Leaf {
+    /// A member of the record's value.
+    Field(String),
+    /// The record's value as an object.
+    Object,
+    RawValue,
+    Key,
+    Timestamp,
+    Headers,
+    Partition,
+    Offset,
+    /// The bounds of the window that this stage assigns.
+    WindowStart,
+    WindowEnd,
+    /// The bounds of the window that this stage aggregates.
+    GroupStart,
+    GroupEnd,
+    GroupKey(usize),
+    Aggregate(usize),
+    /// Only while planning: an aggregate of the `SELECT` that is being bound.
+    NewAggregate(usize),
+    /// Only while planning: an expression that the stage before this side evaluates.
+    Upstream(usize, Box<Expr>),
+    /// A side, and a column of its shuffled rows.
+    Column(usize, usize),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) enum Comparison {
+    Equal,
+    Unequal,
+    Less,
+    AtMost,
+    Greater,
+    AtLeast,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum Op {
+    Arithmetic(Arithmetic),
+    Compare(Comparison),
+    And,
+    Or,
+    Not,
+    IsNull,
+    /// `IS NOT DISTINCT FROM`.
+    Same,
+    /// Pairs of a condition and a result, then the result of `ELSE`.
+    Case,
+    Coalesce,
+    In,
+    Cast(Type),
+    /// NULL in place of a failure.
+    Try,
+    /// A member of an object, or an item of an array counted from 1.
+    Get,
+    Call(&'static Function),
+    Pattern(Box<Pattern>),
+}
+
+impl Expr {
+    pub(crate) const NULL: Expr = Expr::Const(Value::Null);
+
+    pub(crate) fn text(text: &str) -> Expr {
+        Expr::Const(text.to_owned().into())
+    }
+
+    pub(crate) fn children(&self) -> &[Expr] {
+        match self {
+            Expr::Node(_, children) => children,
+            Expr::Leaf(Leaf::Upstream(_, inner)) => std::slice::from_ref(inner),
+            _ => &[],
+        }
+    }
+
+    /// The number of nodes, and the depth.
+    pub(crate) fn measure(&self) -> (usize, usize) {
+        let children = self.children().iter().map(Expr::measure);
+        children.fold((1, 1), |all, one| (all.0 + one.0, all.1.max(one.1 + 1)))
+    }
+
+    /// Whether a leaf of this stage passes `test`.
+    pub(crate) fn has_leaf(&self, test: &impl Fn(&Leaf) -> bool) -> bool {
+        match self {
+            Expr::Leaf(leaf) => test(leaf),
+            _ => self.children().iter().any(|child| child.has_leaf(test)),
+        }
+    }
+
+    /// Whether the expression is true. NULL is not.
+    #[inline]
+    pub(crate) fn holds(&self, row: &[Value<'_>]) -> Result<bool, Failure> {
+        Ok(self.truth(row)? == Some(true))
+    }
+
+    #[inline]
+    fn truth(&self, row: &[Value<'_>]) -> Result<Option<bool>, Failure> {
+        match self.eval(row)? {
+            Value::Null => Ok(None),
+            Value::Bool(value) => Ok(Some(value)),
+            other => other.boolean().map(Some),
+        }
+    }
+
+    #[inline]
+    pub(crate) fn eval<'a>(&'a self, row: &'a [Value<'a>]) -> Result<Value<'a>, Failure> {
+        match self {
+            Expr::Const(value) => Ok(value.view()),
+            Expr::Slot(index) => Ok(row[*index].view()),
+            Expr::Node(op, args) => op.eval(args, row),
+            Expr::Leaf(_) => Err("it must be a constant".to_owned()),
+        }
+    }
+}
+
+impl Op {
+    fn eval<'a>(&'a self, args: &'a [Expr], row: &'a [Value<'a>]) -> Result<Value<'a>, Failure> {
+        let arg = |index: usize| args[index].eval(row);
+        let truth = |value: Option<bool>| value.map_or(Value::Null, Value::Bool);
+        Ok(match self {
+            Op::Arithmetic(operator) => operator.apply(&arg(0)?, &arg(1)?)?,
+            Op::Compare(operator) => {
+                truth(compare(&arg(0)?, &arg(1)?)?.map(|order| operator.accepts(order)))
+            }
+            Op::And | Op::Or => {
+                let decisive = Some(matches!(self, Op::Or));
+                match args[0].truth(row)? {
+                    first if first == decisive => truth(first),
+                    first => match args[1].truth(row)? {
+                        second if second == decisive => truth(second),
+                        second => truth(first.and(second)),
+                    },
+                }
+            }
+            Op::Not => truth(args[0].truth(row)?.map(|value| !value)),
+            Op::IsNull => Value::Bool(arg(0)?.is_null()),
+            Op::Same => {
+                let (one, two) = (arg(0)?, arg(1)?);
+                let both_null = one.is_null() && two.is_null();
+                Value::Bool(compare(&one, &two)?.map_or(both_null, Ordering::is_eq))
+            }
+            Op::Case => {
+                for pair in args.chunks_exact(2) {
+                    if pair[0].holds(row)? {
+                        return pair[1].eval(row);
+                    }
+                }
+                arg(args.len() - 1)?
+            }
+            Op::Coalesce => {
+                let mut values = args.iter().map(|arg| arg.eval(row));
+                let found = values.find(|value| !matches!(value, Ok(Value::Null)));
+                found.unwrap_or(Ok(Value::Null))?
+            }
+            Op::In => truth(is_among(&arg(0)?, &args[1..], row)?),
+            Op::Cast(target) => arg(0)?.cast(*target)?,
+            Op::Try => arg(0).unwrap_or(Value::Null),
+            Op::Get => match arg(0)? {
+                Value::Json(Cow::Borrowed(text)) => get(text, &arg(1)?),
+                Value::Json(Cow::Owned(text)) => get(&text, &arg(1)?).into_owned(),
+                _ => Value::Null,
+            },
+            Op::Call(function) => call(function, args, row)?,
+            Op::Pattern(pattern) => pattern.apply(&arg(0)?)?,
+        })
+    }
+}
+
+impl Comparison {
+    fn accepts(self, order: Ordering) -> bool {
+        match self {
+            Comparison::Equal => order.is_eq(),
+            Comparison::Unequal => order.is_ne(),
+            Comparison::Less => order.is_lt(),
+            Comparison::AtMost => order.is_le(),
+            Comparison::Greater => order.is_gt(),
+            Comparison::AtLeast => order.is_ge(),
+        }
+    }
+}
+
+#[inline]
+fn compare(one: &Value<'_>, two: &Value<'_>) -> Result<Option<Ordering>, Failure> {
+    if one.is_null() || two.is_null() {
+        Ok(None)
+    } else {
+        one.compare(two).map(Some)
+    }
+}
+
+fn is_among(value: &Value<'_>, list: &[Expr], row: &[Value<'_>]) -> Result<Option<bool>, Failure> {
+    let mut result = Some(false);
+    for item in list {
+        match compare(value, &item.eval(row)?)? {
+            Some(Ordering::Equal) => return Ok(Some(true)),
+            Some(_) => {}
+            None => result = None,
+        }
+    }
+    Ok(result)
+}
+
+fn get<'a>(text: &'a str, key: &Value<'_>) -> Value<'a> {
+    match key {
+        Value::Text(name) => json::member(text, name),
+        Value::Int(place) => {
+            let items = json::items(text).unwrap_or_default();
+            let steps = usize::try_from(place.unsigned_abs()).unwrap_or(usize::MAX);
+            let index = if *place < 0 {
+                items.len().checked_sub(steps)
+            } else {
+                steps.checked_sub(1)
+            };
+            let item = index.and_then(|index| items.get(index));
+            item.map_or(Value::Null, |item| json::parse(item))
+        }
+        _ => Value::Null,
+    }
+}
+
+fn call(function: &Function, args: &[Expr], row: &[Value<'_>]) -> Result<Value<'static>, Failure> {
+    let (mut few, mut many) = ([Value::Null, Value::Null, Value::Null], Vec::new());
+    let values = if let Some(values) = few.get_mut(..args.len()) {
+        values
+    } else {
+        many.resize(args.len(), Value::Null);
+        &mut many[..]
+    };
+    let mut bytes = 0;
+    for (value, arg) in values.iter_mut().zip(args) {
+        *value = arg.eval(row)?;
+        match value {
+            Value::Null if function.is_strict => return Ok(Value::Null),
+            Value::Text(text) | Value::Json(text) => bytes += text.len(),
+            _ => {}
+        }
+        check_length(bytes)?;
+    }
+    (function.run)(values).map_err(|failure| format!("{}: {failure}", function.name()))
+}
+
+pub(crate) fn check_length(bytes: usize) -> Result<(), Failure> {
+    if bytes > VALUE_BYTES_MAX {
+        return Err(format!("a text would exceed {VALUE_BYTES_MAX} bytes"));
+    }
+    Ok(())
+}

@@ -1,0 +1,303 @@
+//! A compiled query: a tree of stages, joined by shuffle topics.
+//!
+//! A stage reads one topic. Its operator turns records into rows. It assigns windows to the rows,
+//! filters them, and writes them to its exit. All its expressions refer to the same row.
+//!
+//! Workers compile a stored query from its text. Its shuffle and changelog records depend on the
+//! order of stages, keys, columns and aggregates. To change that order, raise [`PLAN_VERSION`] and
+//! keep the old order for the old version.
+
+use std::sync::Arc;
+
+use crate::expr::{Expr, Leaf};
+use crate::values::time::{DAY, SECOND};
+
+/// The version of the rules that turn a text into a plan. Store it with the text.
+pub const PLAN_VERSION: u32 = 1;
+
+/// A compiled query. Clones share it.
+#[derive(Debug, Clone)]
+pub struct Plan(pub(crate) Arc<Compiled>);
+
+#[derive(Debug)]
+pub(crate) struct Compiled {
+    pub(crate) sink: Option<String>,
+    pub(crate) stages: Vec<Stage>,
+    pub(crate) options: Options,
+    pub(crate) paging: Paging,
+}
+
+/// The options of `WITH (...)`. Durations are microseconds.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Options {
+    pub(crate) lateness: Option<i64>,
+    pub(crate) idle_timeout: Option<i64>,
+    pub(crate) close_after: Option<i64>,
+    pub(crate) ahead_max: Option<i64>,
+    pub(crate) expiry: Option<i64>,
+    /// The field whose time `expiry` counts.
+    pub(crate) event_time: Option<String>,
+}
+
+impl Options {
+    pub(crate) fn lateness(&self) -> i64 {
+        self.lateness.unwrap_or(5 * SECOND)
+    }
+
+    pub(crate) fn idle_timeout(&self) -> i64 {
+        self.idle_timeout.unwrap_or(10 * SECOND)
+    }
+
+    pub(crate) fn ahead_max(&self) -> i64 {
+        self.ahead_max.unwrap_or(DAY)
+    }
+}
+
+/// `ORDER BY`, `OFFSET` and `LIMIT` of a one-off query.
+#[derive(Debug, Default)]
+pub(crate) struct Paging {
+    pub(crate) order: Vec<Direction>,
+    pub(crate) order_at: Option<sqlparser::tokenizer::Location>,
+    pub(crate) offset: usize,
+    pub(crate) limit: Option<usize>,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Direction {
+    pub(crate) is_descending: bool,
+    pub(crate) nulls_first: bool,
+}
+
+/// One step of a query. Each partition of its input has a task.
+#[derive(Debug)]
+pub struct Stage {
+    pub(crate) operator: Operator,
+    /// The stages that write its shuffle topic, one for each side.
+    pub(crate) inputs: Vec<usize>,
+    /// What each slot of a row holds.
+    pub(crate) leaves: Vec<Leaf>,
+    pub(crate) windows: Option<Windows>,
+    pub(crate) filters: Vec<Expr>,
+    pub(crate) exit: Exit,
+}
+
+#[derive(Debug)]
+pub(crate) enum Operator {
+    /// One row without columns, for a `SELECT` without `FROM`.
+    Nothing,
+    Read(String),
+    Aggregate(Grouping, Vec<Aggregate>),
+    Join(Join),
+    Lookup(Join),
+    Deduplicate(Keep),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) enum Grouping {
+    /// Windows of this size. A row's time is the last microsecond of its window.
+    Window(i64),
+    /// Sessions with this gap.
+    Session(i64),
+    Running,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) struct Aggregate {
+    pub(crate) fold: Fold,
+    pub(crate) is_distinct: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) enum Fold {
+    Count,
+    Sum,
+    Min,
+    Max,
+    Avg,
+}
+
+#[derive(Debug)]
+pub(crate) struct Join {
+    /// Rows match if the right time minus the left time is within these bounds. A look-up has only
+    /// the upper one.
+    pub(crate) bounds: (i64, i64),
+    pub(crate) is_by_window: bool,
+    /// Whether a left row without a match comes out.
+    pub(crate) is_outer: bool,
+    /// The rest of `ON`.
+    pub(crate) conditions: Vec<Expr>,
+}
+
+/// Which row of a key is kept.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) enum Keep {
+    FirstToArrive,
+    Earliest,
+    Latest,
+}
+
+/// Gives a row to each window that holds its time. The bounds go into slots 0 and 1.
+#[derive(Debug)]
+pub(crate) struct Windows {
+    pub(crate) time: Expr,
+    pub(crate) size: i64,
+    pub(crate) slide: i64,
+}
+
+#[derive(Debug)]
+pub(crate) enum Exit {
+    Sink(Sink),
+    Shuffle(Shuffle),
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Sink {
+    pub(crate) columns: Vec<Column>,
+    pub(crate) key: Option<Expr>,
+    pub(crate) value: Option<Expr>,
+    pub(crate) timestamp: Option<Expr>,
+    pub(crate) headers: Option<Expr>,
+    /// The values that a one-off query sorts by. They travel as the key.
+    pub(crate) order: Vec<Expr>,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct Column {
+    pub(crate) label: Label,
+    pub(crate) expr: Expr,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum Label {
+    Name(String),
+    /// All members of an object, except these.
+    Star(Vec<String>),
+    /// An expression of `ORDER BY`.
+    Order,
+}
+
+#[derive(Debug)]
+pub(crate) struct Shuffle {
+    pub(crate) stage: usize,
+    pub(crate) side: usize,
+    pub(crate) keys: Vec<Expr>,
+    /// The columns of a row, or the argument of each aggregate.
+    pub(crate) columns: Vec<Expr>,
+    pub(crate) timing: Option<Timing>,
+}
+
+/// The event time of shuffled rows.
+#[derive(Debug, Clone)]
+pub(crate) struct Timing {
+    /// What moves the watermark of a stage that reads a topic.
+    pub(crate) clock: Expr,
+    /// The end of the row's window, if the next stage works by window.
+    pub(crate) window_end: Option<Expr>,
+    /// How far the rows of a stage with state may be behind its watermark.
+    pub(crate) delay: i64,
+}
+
+impl Plan {
+    /// The topic of `INSERT INTO`.
+    pub fn sink(&self) -> Option<&str> {
+        self.0.sink.as_deref()
+    }
+
+    /// The topics that the query reads, each once.
+    pub fn topics(&self) -> Vec<&str> {
+        let mut topics = Vec::new();
+        for topic in self.stages().iter().filter_map(Stage::topic) {
+            if !topics.contains(&topic) {
+                topics.push(topic);
+            }
+        }
+        topics
+    }
+
+    /// The names of the result's columns. `*` stands for all fields of a record.
+    pub fn columns(&self) -> Vec<String> {
+        let Some(Exit::Sink(sink)) = self.stages().last().map(|stage| &stage.exit) else {
+            return Vec::new();
+        };
+        let name = |column: &Column| match &column.label {
+            Label::Name(name) => name.clone(),
+            _ => "*".to_owned(),
+        };
+        sink.columns.iter().map(name).collect()
+    }
+
+    /// Each stage comes after those that feed it. The last one writes the result.
+    pub fn stages(&self) -> &[Stage] {
+        &self.0.stages
+    }
+
+    /// Whether the query remembers anything between records.
+    pub fn is_stateful(&self) -> bool {
+        self.stages().len() > 1
+    }
+
+    /// Whether a later row replaces an earlier one with the same key. Its sink should be compacted.
+    pub fn is_updating(&self) -> bool {
+        self.stages()
+            .iter()
+            .any(|stage| stage.operator.is_updating())
+    }
+}
+
+impl Stage {
+    /// The topic that it reads. A stage without one reads its own shuffle topic.
+    pub fn topic(&self) -> Option<&str> {
+        match &self.operator {
+            Operator::Read(topic) => Some(topic),
+            _ => None,
+        }
+    }
+
+    /// Whether its tasks have state to restore. The newest event time of a partition is state too.
+    pub fn has_changelog(&self) -> bool {
+        !self.inputs.is_empty() || self.timing().is_some()
+    }
+
+    /// The stage whose shuffle topic it writes.
+    pub fn target(&self) -> Option<usize> {
+        match &self.exit {
+            Exit::Shuffle(shuffle) => Some(shuffle.stage),
+            Exit::Sink(_) => None,
+        }
+    }
+
+    pub(crate) fn timing(&self) -> Option<&Timing> {
+        match &self.exit {
+            Exit::Shuffle(shuffle) => shuffle.timing.as_ref(),
+            Exit::Sink(_) => None,
+        }
+    }
+}
+
+impl Operator {
+    pub(crate) fn is_updating(&self) -> bool {
+        matches!(
+            self,
+            Operator::Aggregate(Grouping::Running, _) | Operator::Deduplicate(Keep::Latest)
+        )
+    }
+
+    /// Whether a row of this side can come too late.
+    pub(crate) fn has_deadline(&self, side: usize) -> bool {
+        match self {
+            Operator::Aggregate(grouping, _) => *grouping != Grouping::Running,
+            Operator::Join(_) | Operator::Deduplicate(Keep::Earliest) => true,
+            Operator::Lookup(_) => side == 0,
+            _ => false,
+        }
+    }
+
+    /// Whether windows of one key may go to different tasks.
+    pub(crate) fn is_by_window(&self) -> bool {
+        match self {
+            Operator::Aggregate(grouping, _) => matches!(grouping, Grouping::Window(_)),
+            Operator::Join(join) => join.is_by_window,
+            _ => false,
+        }
+    }
+}

@@ -1,0 +1,325 @@
+//! Compiles the text of a query into a [`Plan`].
+//!
+//! Filters and projections add no stage: a column of a subquery stands for its expression. Records
+//! have no schema, so the fields that a stage needs are known only at the end. `lower` then numbers
+//! them, from the last stage to the first.
+
+mod bind;
+mod calls;
+mod from;
+mod group;
+mod join;
+mod lower;
+mod parse;
+mod relation;
+mod select;
+
+use std::sync::Arc;
+
+use sqlparser::ast;
+use sqlparser::tokenizer::Location;
+
+#[cfg(test)]
+pub(crate) use calls::BUILT_IN;
+pub use parse::{TEXT_BYTES_MAX, split_statements};
+use relation::Relation;
+
+use crate::SqlError;
+use crate::expr::{Expr, Leaf};
+use crate::plan::{
+    Column, Compiled, Exit, Grouping, Label, Operator, Options, PLAN_VERSION, Paging, Plan,
+    Shuffle, Sink, Stage, Timing,
+};
+use crate::values::brief;
+
+type Planned<T> = Result<T, SqlError>;
+
+/// Each stage costs a group, topics and transactions.
+const STAGES_MAX: usize = 16;
+const FLINK: &str = "run this job on Flink";
+
+/// Compiles `SELECT ...` or `INSERT INTO topic SELECT ...`.
+///
+/// # Errors
+/// If the text is no such query, or needs something that streams cannot do.
+pub fn compile(text: &str) -> Result<Plan, SqlError> {
+    let statement = parse::parse(text)?;
+    let mut planner = Planner {
+        options: statement.options.clone(),
+        ..Planner::default()
+    };
+    let relation = planner.query(&statement.query, &[])?;
+    let columns = relation.tables.into_iter().flat_map(|table| table.columns);
+    let sink = planner.sink(&statement, columns.collect())?;
+    planner.stages[relation.stage].exit = Exit::Sink(sink);
+    if planner.options.expiry.is_some() && !planner.uses_expiry {
+        return refuse(
+            statement.options_at,
+            "expiry applies only to running aggregates and deduplication; remove it",
+        );
+    }
+    if planner.options.event_time.is_some() && planner.options.expiry.is_none() {
+        return refuse(
+            statement.options_at,
+            "event_time applies only to expiry; windows and joins name their own time",
+        );
+    }
+    lower::lower(&mut planner.stages);
+    let Planner {
+        stages,
+        options,
+        paging,
+        ..
+    } = planner;
+    let sink = statement.sink.map(|(topic, _)| topic);
+    Ok(Plan(Arc::new(Compiled {
+        sink,
+        stages,
+        options,
+        paging,
+    })))
+}
+
+/// Compiles a query that was stored with the [`PLAN_VERSION`] of its time.
+///
+/// # Errors
+/// As [`compile`], and if a later release stored it.
+pub fn compile_stored(text: &str, version: u32) -> Result<Plan, SqlError> {
+    if !(1..=PLAN_VERSION).contains(&version) {
+        return refuse(
+            parse::START,
+            format!(
+                "the query has plan version {version}, and this release knows up to {PLAN_VERSION}; upgrade this worker"
+            ),
+        );
+    }
+    compile(text)
+}
+
+fn refuse<T>(at: Location, message: impl Into<String>) -> Planned<T> {
+    Err(SqlError::new(at, message))
+}
+
+/// A topic and where the text names it. Dots belong to the name.
+fn topic_name(name: &ast::ObjectName) -> Planned<(String, Location)> {
+    let parts: Vec<_> = name
+        .0
+        .iter()
+        .filter_map(ast::ObjectNamePart::as_ident)
+        .collect();
+    let at = parts.first().map_or(parse::START, |part| part.span.start);
+    let topic = parts
+        .iter()
+        .map(|part| part.value.as_str())
+        .collect::<Vec<_>>()
+        .join(".");
+    if topic.is_empty() || topic.contains(char::is_control) {
+        return refuse(
+            at,
+            format!("{:?} is not the name of a topic", brief(&topic)),
+        );
+    }
+    Ok((topic, at))
+}
+
+#[derive(Default)]
+struct Planner {
+    stages: Vec<Stage>,
+    options: Options,
+    paging: Paging,
+    paging_at: Option<Location>,
+    uses_expiry: bool,
+    /// The nodes of all expressions so far.
+    nodes: usize,
+    /// How many queries enclose the current one.
+    depth: usize,
+}
+
+impl Planner {
+    fn add_stage(&mut self, operator: Operator, at: Location) -> Planned<usize> {
+        if self.stages.len() == STAGES_MAX {
+            return refuse(
+                at,
+                format!(
+                    "the query needs more than {STAGES_MAX} stages; split it into several queries"
+                ),
+            );
+        }
+        self.stages.push(Stage {
+            operator,
+            inputs: Vec::new(),
+            leaves: Vec::new(),
+            windows: None,
+            filters: Vec::new(),
+            exit: Exit::Sink(Sink::default()),
+        });
+        Ok(self.stages.len() - 1)
+    }
+
+    /// Sends the rows of stage `from` to the next side of the newest stage.
+    fn connect(
+        &mut self,
+        from: usize,
+        keys: Vec<Expr>,
+        columns: Vec<Expr>,
+        timing: Option<Timing>,
+        at: Location,
+    ) -> Planned<()> {
+        if self.stages[from].operator.is_updating() {
+            return refuse(
+                at,
+                format!(
+                    "the rows of this subquery change over time, so they cannot be grouped or joined; give it a window, write it to a topic and look that up, or {FLINK}"
+                ),
+            );
+        }
+        if matches!(self.stages[from].operator, Operator::Nothing) {
+            return refuse(at, "this needs a topic to read; add FROM");
+        }
+        let stage = self.stages.len() - 1;
+        let side = self.stages[stage].inputs.len();
+        self.stages[stage].inputs.push(from);
+        self.stages[from].exit = Exit::Shuffle(Shuffle {
+            stage,
+            side,
+            keys,
+            columns,
+            timing,
+        });
+        Ok(())
+    }
+
+    /// Makes `time` the event time of a relation's rows.
+    fn timing(&self, relation: &Relation, time: Expr, at: Location) -> Planned<Timing> {
+        let stage = &self.stages[relation.stage];
+        let is_window = |leaf: &Leaf| matches!(leaf, Leaf::WindowStart | Leaf::WindowEnd);
+        let delay = if stage.topic().is_some() {
+            (time.has_leaf(&|_| true) && !time.has_leaf(&is_window)).then_some(0)
+        } else {
+            relation
+                .times
+                .iter()
+                .find(|known| known.0 == time)
+                .map(|known| known.1)
+        };
+        match delay {
+            Some(delay) => Ok(Timing {
+                clock: time,
+                window_end: None,
+                delay,
+            }),
+            None => refuse(
+                at,
+                "this is no event time; use a field of the topic, or after a window its window_end, or after a join the time that the join compares",
+            ),
+        }
+    }
+
+    /// Makes the end of its window the event time of each row.
+    fn window_timing(
+        &self,
+        relation: &Relation,
+        window: &relation::Window,
+        at: Location,
+    ) -> Planned<Timing> {
+        let end = window.ends[0].clone();
+        let timing = match &window.time {
+            Some(time) => self.timing(relation, time.clone(), at)?,
+            None => Timing {
+                clock: end.clone(),
+                window_end: None,
+                delay: 0,
+            },
+        };
+        Ok(Timing {
+            window_end: (!window.is_session).then_some(end),
+            ..timing
+        })
+    }
+
+    /// The time that `expiry` counts, if the query has that option.
+    fn expiry_timing(&mut self, relation: &Relation, at: Location) -> Planned<Option<Timing>> {
+        self.uses_expiry = true;
+        if self.options.expiry.is_none() {
+            return Ok(None);
+        }
+        let time = match (relation.times.first(), self.options.event_time.as_deref()) {
+            (Some((time, _)), _) => time.clone(),
+            (None, None | Some("_timestamp")) => Expr::Leaf(Leaf::Timestamp),
+            (None, Some(path)) => path
+                .split('.')
+                .fold(Expr::Leaf(Leaf::Object), relation::member),
+        };
+        self.timing(relation, time, at).map(Some)
+    }
+
+    fn sink(&self, statement: &parse::Statement, mut columns: Vec<Column>) -> Planned<Sink> {
+        let order = columns.extract_if(.., |column| column.label == Label::Order);
+        let mut sink = Sink {
+            order: order.map(|column| column.expr).collect(),
+            ..Sink::default()
+        };
+        let Some((topic, at)) = &statement.sink else {
+            return Ok(Sink { columns, ..sink });
+        };
+        if let Some(at) = self.paging_at {
+            return refuse(
+                at,
+                format!(
+                    "a stream has no end, so INSERT cannot have ORDER BY or LIMIT; use them in a one-off SELECT, or {FLINK}"
+                ),
+            );
+        }
+        if self.stages.iter().any(|stage| stage.topic() == Some(topic)) {
+            return refuse(
+                *at,
+                format!(
+                    "the query would read its own output in {:?}; write to another topic",
+                    brief(topic)
+                ),
+            );
+        }
+        if self.stages[0].topic().is_none() {
+            return refuse(*at, "INSERT needs a topic to read; add FROM");
+        }
+        if let Some(first) = statement.names.first() {
+            let has_star = columns
+                .iter()
+                .any(|column| matches!(column.label, Label::Star(_)));
+            if has_star || columns.len() != statement.names.len() {
+                return refuse(
+                    first.span.start,
+                    "INSERT must name each column of the select list, which then cannot have *",
+                );
+            }
+            for (column, name) in columns.iter_mut().zip(&statement.names) {
+                column.label = Label::Name(name.value.clone());
+            }
+        }
+        for column in columns {
+            match &column.label {
+                Label::Name(name) if name == "_key" => sink.key = Some(column.expr),
+                Label::Name(name) if name == "_value" => sink.value = Some(column.expr),
+                Label::Name(name) if name == "_timestamp" => sink.timestamp = Some(column.expr),
+                Label::Name(name) if name == "_headers" => sink.headers = Some(column.expr),
+                _ => sink.columns.push(column),
+            }
+        }
+        if sink.value.is_some() && !sink.columns.is_empty() {
+            return refuse(
+                *at,
+                "_value is the whole value of the record; give it another name with AS, or select only _key, _timestamp and _headers beside it",
+            );
+        }
+        Ok(sink)
+    }
+}
+
+/// The grouping of a relation's windows.
+fn grouping_of(window: &relation::Window) -> Grouping {
+    if window.is_session {
+        Grouping::Session(window.length)
+    } else {
+        Grouping::Window(window.length)
+    }
+}

@@ -1,0 +1,346 @@
+//! From text to a syntax tree. `INSERT INTO`, `WITH (...)` and `ASOF` are handled as tokens.
+
+use std::any::TypeId;
+
+use sqlparser::ast::{Ident, Query};
+use sqlparser::dialect::{Dialect, DuckDbDialect};
+use sqlparser::keywords::Keyword;
+use sqlparser::parser::{Parser, ParserError};
+use sqlparser::tokenizer::{Location, Token, TokenWithSpan, Tokenizer};
+
+use super::{Planned, refuse, topic_name};
+use crate::SqlError;
+use crate::plan::Options;
+use crate::values::{brief, time};
+
+/// The longest text of a query.
+pub const TEXT_BYTES_MAX: usize = 64 << 10;
+/// The parser's frames are large, and this many fit a stack of 2 MiB without optimization.
+const NESTING_MAX: usize = 32;
+/// A chain of operators makes a deep tree without recursion in the parser, but dropping it recurses.
+const OPERATORS_MAX: usize = 2000;
+pub(super) const START: Location = Location { line: 1, column: 1 };
+
+/// DuckDB's syntax, without lambdas and named arguments, which would take `a -> 'b'` and `a = b`.
+#[derive(Debug)]
+struct Syntax;
+
+macro_rules! supports {
+    ($($name:ident)*) => { $(fn $name(&self) -> bool { true })* };
+}
+
+impl Dialect for Syntax {
+    fn dialect(&self) -> TypeId {
+        TypeId::of::<DuckDbDialect>()
+    }
+
+    fn is_identifier_start(&self, letter: char) -> bool {
+        letter.is_alphabetic() || letter == '_'
+    }
+
+    fn is_identifier_part(&self, letter: char) -> bool {
+        letter.is_alphanumeric() || letter == '_' || letter == '$'
+    }
+
+    supports! {
+        supports_trailing_commas supports_filter_during_aggregation supports_group_by_expr
+        supports_dictionary_syntax allow_extract_single_quotes supports_select_wildcard_exclude
+        supports_select_wildcard_replace supports_comma_separated_trim
+        supports_numeric_literal_underscores
+    }
+}
+
+pub(super) struct Statement {
+    pub(super) sink: Option<(String, Location)>,
+    /// The names in `INSERT INTO out (a, b)`.
+    pub(super) names: Vec<Ident>,
+    pub(super) query: Box<Query>,
+    pub(super) options: Options,
+    pub(super) options_at: Location,
+}
+
+pub(super) fn parse(text: &str) -> Planned<Statement> {
+    let mut tokens = tokenize(text)?;
+    let end = tokens.last().map_or(START, |token| token.span.end);
+    let (options, options_at) = take_options(&mut tokens)?;
+    rewrite(&mut tokens)?;
+    let parser = Parser::new(&Syntax).with_recursion_limit(NESTING_MAX);
+    let parser = &mut parser.with_tokens_with_locations(tokens);
+    let failed = |error, parser: &Parser<'_>| syntax_error(&error, parser, end);
+    let (mut sink, mut names) = (None, Vec::new());
+    if parser.parse_keywords(&[Keyword::INSERT, Keyword::INTO]) {
+        let name = parser
+            .parse_object_name(false)
+            .map_err(|e| failed(e, parser))?;
+        sink = Some(topic_name(&name)?);
+        let is_query = matches!(
+            keyword(&parser.peek_nth_token(1)),
+            Keyword::SELECT | Keyword::WITH
+        );
+        if !is_query && parser.consume_token(&Token::LParen) {
+            let list = parser.parse_comma_separated(Parser::parse_identifier);
+            names = list.map_err(|e| failed(e, parser))?;
+            parser
+                .expect_token(&Token::RParen)
+                .map_err(|e| failed(e, parser))?;
+        }
+    }
+    let first = parser.peek_token();
+    if !matches!(keyword(&first), Keyword::SELECT | Keyword::WITH) && first.token != Token::LParen {
+        let at = if first.token == Token::EOF {
+            end
+        } else {
+            first.span.start
+        };
+        return refuse(
+            at,
+            "a query is SELECT ..., or INSERT INTO topic SELECT ...; topics need no \
+             declaration, and a name with - or . needs double quotes",
+        );
+    }
+    let query = parser.parse_query().map_err(|e| failed(e, parser))?;
+    while parser.consume_token(&Token::SemiColon) {}
+    let rest = parser.peek_token();
+    if rest.token != Token::EOF {
+        let remedy = match (&rest.token, keyword(&rest)) {
+            (Token::Minus, _) => "write a topic with - in double quotes",
+            (_, Keyword::FOR) => "look a table up with ASOF JOIN t ON a.k = t.k AND a.ts >= t.ts",
+            _ => "check the text before it, and send one statement at a time",
+        };
+        let found = rest.token.to_string();
+        return refuse(
+            rest.span.start,
+            format!("the query should end before {}; {remedy}", brief(&found)),
+        );
+    }
+    Ok(Statement {
+        sink,
+        names,
+        query,
+        options,
+        options_at,
+    })
+}
+
+fn tokenize(text: &str) -> Planned<Vec<TokenWithSpan>> {
+    if text.len() > TEXT_BYTES_MAX {
+        let bytes = text.len();
+        return refuse(
+            START,
+            format!(
+                "the query has {bytes} bytes, and the limit is {TEXT_BYTES_MAX}; split it into several queries"
+            ),
+        );
+    }
+    let mut tokenizer = Tokenizer::new(&Syntax, text.trim_start_matches('\u{feff}'));
+    let tokens = tokenizer.tokenize_with_location();
+    let mut tokens = tokens.map_err(|error| SqlError::new(error.location, error.message))?;
+    tokens.retain(|token| !matches!(token.token, Token::Whitespace(_)));
+    let mut operators = tokens.iter().filter(|token| match &token.token {
+        Token::Word(word) => word.keyword != Keyword::NoKeyword,
+        Token::Number(..) | Token::SingleQuotedString(_) | Token::Comma | Token::RParen => false,
+        _ => true,
+    });
+    if let Some(token) = operators.nth(OPERATORS_MAX) {
+        return refuse(
+            token.span.start,
+            format!(
+                "the query has more than {OPERATORS_MAX} operators and keywords; split it into several queries"
+            ),
+        );
+    }
+    Ok(tokens)
+}
+
+fn keyword(token: &TokenWithSpan) -> Keyword {
+    match &token.token {
+        Token::Word(word) => word.keyword,
+        _ => Keyword::NoKeyword,
+    }
+}
+
+/// sqlparser lacks DuckDB's `ASOF JOIN`, so ClickHouse's `GLOBAL JOIN` carries the mark.
+fn rewrite(tokens: &mut [TokenWithSpan]) -> Planned<()> {
+    for index in 1..tokens.len() {
+        let at = tokens[index - 1].span.start;
+        let is_join = matches!(
+            keyword(&tokens[index]),
+            Keyword::JOIN | Keyword::LEFT | Keyword::INNER
+        );
+        match keyword(&tokens[index - 1]) {
+            Keyword::ASOF if is_join => tokens[index - 1].token = Token::make_keyword("GLOBAL"),
+            Keyword::GLOBAL if is_join => {
+                return refuse(at, "GLOBAL JOIN is not supported; write JOIN");
+            }
+            Keyword::TABLE if tokens[index].token == Token::LParen => {
+                return refuse(
+                    at,
+                    "write a window without TABLE and DESCRIPTOR: FROM TUMBLE(topic, time, INTERVAL '1 minute')",
+                );
+            }
+            _ if tokens[index]
+                .token
+                .to_string()
+                .eq_ignore_ascii_case("changes")
+                && tokens[index - 1]
+                    .token
+                    .to_string()
+                    .eq_ignore_ascii_case("emit") =>
+            {
+                return refuse(
+                    at,
+                    "leave out EMIT CHANGES; a stored query keeps running without it",
+                );
+            }
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+fn syntax_error(error: &ParserError, parser: &Parser<'_>, end: Location) -> SqlError {
+    let here = parser.peek_token_ref().span.start;
+    let here = if here.line == 0 { end } else { here };
+    let (ParserError::ParserError(text) | ParserError::TokenizerError(text)) = error else {
+        return SqlError::new(
+            here,
+            "the query is nested too deeply; split it into several queries",
+        );
+    };
+    let placed = text.rsplit_once(" at Line: ").and_then(|(text, place)| {
+        let (line, column) = place.split_once(", Column: ")?;
+        Some((
+            text,
+            Location::new(line.parse().ok()?, column.parse().ok()?),
+        ))
+    });
+    let (text, at) = placed.unwrap_or((text, if text.ends_with("EOF") { end } else { here }));
+    let text = text
+        .replace("Expected:", "expected")
+        .replace("found: EOF", "found the end");
+    let text: String = text.replace("found:", "found").chars().take(200).collect();
+    SqlError::new(
+        at,
+        format!("{text}; a name that is a keyword or has - or . needs double quotes"),
+    )
+}
+
+/// Removes each `WITH (name = value, ...)`.
+fn take_options(tokens: &mut Vec<TokenWithSpan>) -> Planned<(Options, Location)> {
+    let (mut options, mut at) = (Options::default(), START);
+    let opens = |pair: &[TokenWithSpan]| {
+        keyword(&pair[0]) == Keyword::WITH && pair[1].token == Token::LParen
+    };
+    while let Some(start) = tokens.windows(2).position(opens) {
+        at = tokens[start].span.start;
+        let Some(length) = tokens[start..]
+            .iter()
+            .position(|one| one.token == Token::RParen)
+        else {
+            return refuse(at, "WITH ( lacks its closing parenthesis");
+        };
+        let list: Vec<_> = tokens.drain(start..=start + length).collect();
+        for option in list[2..length].split(|one| one.token == Token::Comma) {
+            match option {
+                [] => {}
+                [name, equals, value @ ..] if equals.token == Token::Eq && !value.is_empty() => {
+                    set_option(&mut options, name, value)?;
+                }
+                [first, ..] => {
+                    return refuse(
+                        first.span.start,
+                        "write an option as lateness = '5 seconds'",
+                    );
+                }
+            }
+        }
+    }
+    Ok((options, at))
+}
+
+fn set_option(options: &mut Options, name: &TokenWithSpan, value: &[TokenWithSpan]) -> Planned<()> {
+    let plain = |token: &TokenWithSpan| match &token.token {
+        Token::SingleQuotedString(text) => text.clone(),
+        Token::Word(word) => word.value.clone(),
+        other => other.to_string(),
+    };
+    let words = value
+        .iter()
+        .filter(|token| keyword(token) != Keyword::INTERVAL);
+    let text = words.map(plain).collect::<Vec<_>>().join(" ");
+    let (at, name) = (name.span.start, plain(name).to_ascii_lowercase());
+    let option = match name.as_str() {
+        "lateness" => &mut options.lateness,
+        "idle_timeout" => &mut options.idle_timeout,
+        "close_after" => &mut options.close_after,
+        "ahead_max" => &mut options.ahead_max,
+        "expiry" => &mut options.expiry,
+        "event_time" => {
+            options.event_time = Some(text);
+            return Ok(());
+        }
+        _ => {
+            let name = brief(&name);
+            return refuse(
+                at,
+                format!(
+                    "there is no option {name:?}; choose from lateness, idle_timeout, close_after, ahead_max, expiry and event_time"
+                ),
+            );
+        }
+    };
+    let least = i64::from(name == "expiry");
+    let duration = if text == "0" {
+        Some(0)
+    } else {
+        time::parse_duration(&text)
+    };
+    let Some(duration) = duration.filter(|micros| (least..=time::DURATION_MAX).contains(micros))
+    else {
+        let text = brief(&text);
+        return refuse(
+            value[0].span.start,
+            format!(
+                "{name} cannot be {text:?}; write a duration of up to 100 years, such as '5 seconds' or '7 days'"
+            ),
+        );
+    };
+    if option.replace(duration).is_some_and(|old| old != duration) {
+        return refuse(
+            at,
+            format!("{name} is set twice; an option holds for the whole query"),
+        );
+    }
+    Ok(())
+}
+
+/// Splits off the statements that a `;` has ended. Returns them and the rest of the text.
+pub fn split_statements(text: &str) -> (Vec<&str>, &str) {
+    let (mut statements, mut start, mut at) = (Vec::new(), 0, 0);
+    let mut has_words = false;
+    while let Some(rest) = text.as_bytes().get(at..).filter(|rest| !rest.is_empty()) {
+        let (opener, closer) = match rest {
+            [b'-', b'-', ..] => (2, "\n"),
+            [b'/', b'*', ..] => (2, "*/"),
+            [b'\'', ..] => (1, "'"),
+            [b'"', ..] => (1, "\""),
+            [b'`', ..] => (1, "`"),
+            [b';', ..] => {
+                statements.extend(has_words.then(|| text[start..at].trim()));
+                (start, at, has_words) = (at + 1, at + 1, false);
+                continue;
+            }
+            _ => {
+                has_words |= !rest[0].is_ascii_whitespace();
+                at += 1;
+                continue;
+            }
+        };
+        has_words |= opener == 1;
+        at += opener;
+        at = text[at..]
+            .find(closer)
+            .map_or(text.len(), |end| at + end + closer.len());
+    }
+    (statements, &text[start..])
+}

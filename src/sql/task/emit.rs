@@ -1,0 +1,329 @@
+//! What happens to a row after its operator: windows, filters, and the stage's exit.
+
+use rustc_hash::FxHashMap;
+
+use super::partial::{self, Partial};
+use super::shuffle::{Mark, Message, Parcel, UNKNOWN, partition_of};
+use super::status::{Problem, Reason};
+use super::{Destination, Output, TaskStatus, sink};
+use crate::expr::Expr;
+use crate::plan::{Aggregate, Exit, Operator, Plan, Shuffle, Stage};
+use crate::values::{Failure, Value, codec, time};
+
+/// Partial aggregates leave at this size, so that no shuffle record is much larger.
+const PARTIALS_BYTES_MAX: usize = 512 << 10;
+
+/// What a row came from.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Origin<'a> {
+    /// The key of its record.
+    pub(super) key: Option<&'a [u8]>,
+    /// The encoded values that it was grouped or joined by.
+    pub(super) group: Option<&'a [u8]>,
+    pub(super) timestamp_ms: Option<i64>,
+    /// It removes its key: from a table that is looked up, or from an updating result.
+    pub(super) is_deletion: bool,
+    /// Its event time, if that is known already.
+    pub(super) time: Option<i64>,
+}
+
+pub(super) struct Emitter {
+    pub(super) status: TaskStatus,
+    /// The watermark of the input partition, if the stage reads a topic.
+    pub(super) late_before: i64,
+    shuffle_partitions: u32,
+    /// The aggregates since the last flush, in order of arrival, by their time and key.
+    partials: Vec<(i64, Box<[u8]>, Partial)>,
+    places: FxHashMap<Box<[u8]>, usize>,
+    partials_bytes: usize,
+    /// Buffers that every row uses.
+    key: Vec<u8>,
+    value: Vec<u8>,
+    record: Vec<u8>,
+    arguments: Vec<Value<'static>>,
+}
+
+impl Emitter {
+    pub(super) fn new(status: TaskStatus, shuffle_partitions: u32) -> Emitter {
+        Emitter {
+            status,
+            late_before: UNKNOWN,
+            shuffle_partitions,
+            partials: Vec::new(),
+            places: FxHashMap::default(),
+            partials_bytes: 0,
+            key: Vec::new(),
+            value: Vec::new(),
+            record: Vec::new(),
+            arguments: Vec::new(),
+        }
+    }
+
+    /// Passes a row on, once for each of its windows. Returns whether a filter let it through.
+    pub(super) fn emit(
+        &mut self,
+        plan: &Plan,
+        row: &mut [Value<'_>],
+        origin: Origin<'_>,
+        out: &mut Output,
+    ) -> Result<bool, Problem> {
+        let stage = &plan.stages()[self.status.stage];
+        let Some(windows) = &stage.windows else {
+            return self.pass(plan, stage, row, origin, out);
+        };
+        let at = match event_time(&windows.time, row) {
+            Ok(at) => at,
+            Err(_) if !self.accepts(stage, row)? => return Ok(false),
+            Err(failure) => return Err(failure.into()),
+        };
+        let (mut start, mut result) = (time::floor(at, windows.slide), Ok(false));
+        while start + windows.size > at {
+            (row[0], row[1]) = (
+                Value::Timestamp(start),
+                Value::Timestamp(start + windows.size),
+            );
+            let passed = self.pass(plan, stage, row, origin, out);
+            result = result.and_then(|before| Ok(before | passed?));
+            start -= windows.slide;
+        }
+        result
+    }
+
+    /// Applies the filters, and counts a row that they drop.
+    pub(super) fn accepts(&mut self, stage: &Stage, row: &[Value<'_>]) -> Result<bool, Failure> {
+        let passes = all_hold(&stage.filters, row)?;
+        self.status.filtered += u64::from(!passes);
+        Ok(passes)
+    }
+
+    fn pass(
+        &mut self,
+        plan: &Plan,
+        stage: &Stage,
+        row: &[Value<'_>],
+        origin: Origin<'_>,
+        out: &mut Output,
+    ) -> Result<bool, Problem> {
+        if !origin.is_deletion && !self.accepts(stage, row)? {
+            return Ok(false);
+        }
+        match &stage.exit {
+            Exit::Sink(sink) => {
+                let buffers = (&mut self.key, &mut self.value);
+                sink::write(
+                    sink,
+                    row,
+                    origin,
+                    stage.operator.is_updating(),
+                    buffers,
+                    out,
+                )?;
+            }
+            Exit::Shuffle(shuffle) => self.shuffle(plan, shuffle, row, origin, out)?,
+        }
+        self.status.records_out += 1;
+        Ok(true)
+    }
+
+    fn shuffle(
+        &mut self,
+        plan: &Plan,
+        shuffle: &Shuffle,
+        row: &[Value<'_>],
+        origin: Origin<'_>,
+        out: &mut Output,
+    ) -> Result<(), Problem> {
+        let target = &plan.stages()[shuffle.stage].operator;
+        // The time comes first, so that it can be cut off the key of a partial aggregate.
+        self.key.clear();
+        self.key.extend([0; 8]);
+        for key in &shuffle.keys {
+            match (target, key.eval(row)?) {
+                (Operator::Join(join) | Operator::Lookup(join), Value::Null)
+                    if shuffle.side == 1 || !join.is_outer =>
+                {
+                    return Ok(());
+                }
+                (Operator::Join(_) | Operator::Lookup(_), key) => {
+                    codec::put_join_key(&key, &mut self.key)
+                }
+                (_, key) => codec::put_group_key(&key, &mut self.key),
+            }
+        }
+        let time = match (&shuffle.timing, origin.time) {
+            (None, _) => 0,
+            (Some(timing), known) => match (&timing.window_end, known) {
+                (Some(end), _) => event_time(end, row)? - 1,
+                (None, Some(time)) => time,
+                (None, None) => event_time(&timing.clock, row)?,
+            },
+        };
+        if time < self.late_before && target.has_deadline(shuffle.side) {
+            return Err(late(target, time, self.late_before));
+        }
+        if let Operator::Aggregate(_, aggregates) = target {
+            self.key[..8].copy_from_slice(&time.to_le_bytes());
+            self.combine(aggregates, &shuffle.columns, time, row)?;
+            if self.partials_bytes > PARTIALS_BYTES_MAX {
+                self.flush_partials(plan, out);
+            }
+            return Ok(());
+        }
+        self.value.clear();
+        for column in shuffle.columns.iter().filter(|_| !origin.is_deletion) {
+            codec::put_value(&column.eval(row)?, &mut self.value);
+        }
+        let (side, is_deletion) = (shuffle.side, origin.is_deletion);
+        let parcel = Parcel {
+            side,
+            time,
+            key: &self.key[8..],
+            payload: &self.value,
+            is_deletion,
+        };
+        send(
+            parcel,
+            (shuffle.stage, target),
+            self.shuffle_partitions,
+            &mut self.record,
+            out,
+        );
+        Ok(())
+    }
+
+    fn combine(
+        &mut self,
+        aggregates: &[Aggregate],
+        columns: &[Expr],
+        time: i64,
+        row: &[Value<'_>],
+    ) -> Result<(), Failure> {
+        // All arguments first: a row counts in every aggregate or in none.
+        let mut values = recycle(std::mem::take(&mut self.arguments));
+        for (aggregate, column) in aggregates.iter().zip(columns) {
+            values.push(partial::check(aggregate.fold, column.eval(row)?)?);
+        }
+        let place = self.places.get(&self.key[..]).copied().unwrap_or_else(|| {
+            self.places.insert(self.key[..].into(), self.partials.len());
+            self.partials
+                .push((time, self.key[8..].into(), Partial::new(aggregates)));
+            self.partials_bytes += self.key.len() + 16 * aggregates.len();
+            self.partials.len() - 1
+        });
+        self.partials_bytes += self.partials[place]
+            .2
+            .add(aggregates, &values, &mut self.value);
+        self.arguments = recycle(values);
+        Ok(())
+    }
+
+    pub(super) fn flush_partials(&mut self, plan: &Plan, out: &mut Output) {
+        let Some(stage) = plan.stages()[self.status.stage].target() else {
+            return;
+        };
+        let target = (stage, &plan.stages()[stage].operator);
+        for (time, key, partial) in self.partials.drain(..) {
+            self.value.clear();
+            partial.put(&mut self.value);
+            let parcel = Parcel {
+                side: 0,
+                time,
+                key: &key,
+                payload: &self.value,
+                is_deletion: false,
+            };
+            send(
+                parcel,
+                target,
+                self.shuffle_partitions,
+                &mut self.record,
+                out,
+            );
+        }
+        self.places.clear();
+        self.partials_bytes = 0;
+    }
+
+    /// Sends a watermark to every partition.
+    pub(super) fn broadcast(&mut self, shuffle: &Shuffle, mark: Mark, out: &mut Output) {
+        assert!(
+            self.partials.is_empty(),
+            "a watermark must not overtake rows"
+        );
+        Message::Mark(shuffle.side, mark).encode(&mut self.record);
+        for partition in 0..self.shuffle_partitions {
+            out.push(
+                Destination::Shuffle {
+                    stage: shuffle.stage,
+                    partition,
+                },
+                None,
+                Some(&self.record),
+            );
+        }
+    }
+}
+
+fn send(
+    parcel: Parcel<'_>,
+    (stage, target): (usize, &Operator),
+    partitions: u32,
+    record: &mut Vec<u8>,
+    out: &mut Output,
+) {
+    let window = if target.is_by_window() {
+        parcel.time
+    } else {
+        0
+    };
+    let partition = partition_of(parcel.key, window, partitions);
+    Message::Parcel(parcel).encode(record);
+    out.push(
+        Destination::Shuffle { stage, partition },
+        None,
+        Some(record),
+    );
+}
+
+/// Whether a stage's rows are the table of a look-up.
+pub(super) fn feeds_table(plan: &Plan, stage: &Stage) -> bool {
+    matches!(&stage.exit, Exit::Shuffle(shuffle)
+        if shuffle.side == 1 && matches!(plan.stages()[shuffle.stage].operator, Operator::Lookup(_)))
+}
+
+pub(super) fn all_hold(conditions: &[Expr], row: &[Value<'_>]) -> Result<bool, Failure> {
+    for condition in conditions {
+        if !condition.holds(row)? {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+pub(super) fn event_time(expr: &Expr, row: &[Value<'_>]) -> Result<i64, Failure> {
+    match expr.eval(row)? {
+        Value::Null => Err("its event time is NULL or missing".to_owned()),
+        value => value
+            .timestamp()
+            .map_err(|failure| format!("event time: {failure}")),
+    }
+}
+
+pub(super) fn late(target: &Operator, at: i64, watermark: i64) -> Problem {
+    let what = if target.is_by_window() {
+        format!("it missed a window that ended at {}", time::iso(at + 1))
+    } else {
+        format!("its time is {}", time::iso(at))
+    };
+    let watermark = time::iso(watermark.clamp(time::RANGE.start, time::RANGE.end));
+    Problem(
+        Reason::Late,
+        format!("{what}, and the watermark was {watermark}"),
+    )
+}
+
+/// Empties a vector and changes its lifetime. The standard library keeps the allocation.
+pub(super) fn recycle<'a>(mut values: Vec<Value<'_>>) -> Vec<Value<'a>> {
+    values.clear();
+    values.into_iter().map(|_| Value::Null).collect()
+}

@@ -1,0 +1,72 @@
+//! Interval and window joins. A window join is an interval join on the window's end.
+//!
+//! A row is stored by its key, time and offset, until no row of the other side can match it. Its
+//! value is whether it has matched, and its columns.
+
+use super::emit::all_hold;
+use super::keyed::{Keyed, values_of};
+use super::shuffle::Parcel;
+use super::store::{Key, Shelf};
+use crate::plan::Join;
+use crate::values::codec::ordered;
+
+impl Keyed<'_> {
+    pub(super) fn join(&mut self, join: &Join, parcel: Parcel<'_>, offset: i64) -> Option<()> {
+        let Parcel {
+            side,
+            key,
+            time,
+            payload,
+            ..
+        } = parcel;
+        let (low, high) = join.bounds;
+        let (own, other, first, last) = match side {
+            0 => (Shelf::Left, Shelf::Right, time + low, time + high),
+            _ => (Shelf::Right, Shelf::Left, time - high, time - low),
+        };
+        let (from, to) = (
+            other.key(&[key, &ordered(first)]),
+            other.key(&[key, &ordered(last), &[0xff; 8]]),
+        );
+        let partners = self.store.range(&from, &to);
+        let partners: Vec<_> = partners
+            .map(|(name, entry)| (Key::clone(name), entry.due, entry.value.clone()))
+            .collect();
+        let mut has_matched = false;
+        for (name, due, mut value) in partners {
+            let mut sides = [Some(payload), Some(value.get(1..)?)];
+            sides.swap(0, side);
+            let mut row = self.joined_row(sides)?;
+            match all_hold(&join.conditions, &row) {
+                Ok(true) => {
+                    has_matched = true;
+                    self.emit(key, &mut row, false);
+                    if join.is_outer && side == 1 && value[0] == 0 {
+                        value[0] = 1;
+                        self.store.put(&name, due, value);
+                    }
+                }
+                Ok(false) => self.emitter.status.filtered += 1,
+                Err(failure) => self.set_aside(failure.into(), key, &row),
+            }
+        }
+        let name = own.key(&[key, &ordered(time), &ordered(offset)]);
+        // Due no earlier than its own time, so that it never comes out ahead of the watermark.
+        self.store.put(
+            &name,
+            last.max(time),
+            [&[u8::from(has_matched)], payload].concat(),
+        );
+        Some(())
+    }
+
+    pub(super) fn expire_rows(&mut self, join: &Join, watermark: i64) -> Option<()> {
+        while let Some((name, entry)) = self.store.pop_due(Shelf::Left, watermark) {
+            if let (true, [0, columns @ ..]) = (join.is_outer, &entry.value[..]) {
+                self.emit_joined(values_of(&name, 16)?, [Some(columns), None])?;
+            }
+        }
+        while self.store.pop_due(Shelf::Right, watermark).is_some() {}
+        Some(())
+    }
+}

@@ -1,0 +1,329 @@
+//! One partition of one stage, as a state machine.
+//!
+//! Whether a record is late depends only on the records before it in its partition, and rows travel
+//! ahead of the watermarks that close them. So the result does not depend on how tasks interleave,
+//! unless a partition falls idle and then delivers old rows.
+
+mod aggregate;
+mod clock;
+mod deduplicate;
+mod emit;
+mod join;
+mod keyed;
+mod lookup;
+mod output;
+mod partial;
+mod shuffle;
+mod sink;
+mod source;
+mod status;
+mod store;
+
+use std::collections::BTreeSet;
+
+pub use output::{Destination, Emitted, Output};
+pub use status::TaskStatus;
+use streambus_schemas::{Schema, SchemaId};
+
+use crate::Halt;
+use crate::plan::{Exit, Grouping, Operator, Plan, Stage};
+use clock::Clock;
+use emit::{Emitter, Origin};
+use keyed::Keyed;
+use shuffle::{Mark, Message, UNKNOWN};
+use source::Source;
+use status::Culprit;
+use store::{NEVER, Shelf, Store};
+
+const CLOCK_KEY: &[u8] = &[Shelf::Clock as u8];
+
+/// Which task of a query this is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TaskConfig {
+    /// An index into [`Plan::stages`].
+    pub stage: usize,
+    /// The partition of the stage's input that it reads.
+    pub partition: u32,
+    /// The partitions of that input.
+    pub partitions: u32,
+    /// The partitions of each shuffle topic. It never changes for a query.
+    pub shuffle_partitions: u32,
+    /// The limit of its state.
+    pub state_bytes_max: usize,
+}
+
+/// A record of a task's input.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Record<'a> {
+    /// Its offset.
+    pub offset: i64,
+    /// Its timestamp, or a negative number.
+    pub timestamp_ms: i64,
+    /// Its key.
+    pub key: Option<&'a [u8]>,
+    /// Its value.
+    pub value: Option<&'a [u8]>,
+    /// Its headers.
+    pub headers: &'a [(&'a [u8], Option<&'a [u8]>)],
+}
+
+/// Who runs a task.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) enum Mode {
+    Stored,
+    /// A one-off query over a live tail. It has no changelog.
+    Live,
+    /// A one-off query whose input ends. An updating result shows only its final rows.
+    Bounded,
+}
+
+/// Runs one partition of one stage. Commit its output and its input's offset in one transaction.
+pub struct Task {
+    plan: Plan,
+    config: TaskConfig,
+    mode: Mode,
+    /// If the stage reads a topic.
+    source: Option<Source>,
+    clock: Clock,
+    store: Store,
+    changed: BTreeSet<Vec<u8>>,
+    emitter: Emitter,
+    /// The last watermark that it has sent.
+    sent: Option<Mark>,
+    is_corrupt: bool,
+}
+
+impl Task {
+    /// A task without state.
+    pub fn new(plan: &Plan, config: TaskConfig) -> Task {
+        Task::with_mode(plan, config, Mode::Stored)
+    }
+
+    pub(crate) fn with_mode(plan: &Plan, config: TaskConfig, mode: Mode) -> Task {
+        let stage = &plan.stages()[config.stage];
+        assert!(
+            config.partition < config.partitions,
+            "no such partition: {config:?}"
+        );
+        assert!(
+            config.shuffle_partitions > 0 || stage.target().is_none(),
+            "{config:?}"
+        );
+        let has_watermarks = mode != Mode::Bounded || plan.0.options.lateness.is_some();
+        let status = TaskStatus {
+            stage: config.stage,
+            partition: config.partition,
+            ..TaskStatus::default()
+        };
+        Task {
+            plan: plan.clone(),
+            config,
+            mode,
+            source: stage.topic().map(|_| Source::new(stage, has_watermarks)),
+            clock: Clock::new(),
+            store: Store::new(mode == Mode::Stored),
+            changed: BTreeSet::new(),
+            emitter: Emitter::new(status, config.shuffle_partitions),
+            sent: None,
+            is_corrupt: false,
+        }
+    }
+
+    fn stage(&self) -> &Stage {
+        &self.plan.stages()[self.config.stage]
+    }
+
+    /// Applies a record of the task's changelog. Apply all, in order, before the first input.
+    ///
+    /// # Errors
+    /// [`Halt::Corrupt`] if the record has an unknown format.
+    pub fn restore(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), Halt> {
+        let corrupt =
+            || Halt::Corrupt("a record of the changelog has an unknown format".to_owned());
+        self.store.restore(key, value).ok_or_else(corrupt)?;
+        if let Some(entry) = self.store.get(CLOCK_KEY).filter(|_| key[1..] == *CLOCK_KEY) {
+            self.clock = Clock::decode(&entry.value).ok_or_else(corrupt)?;
+            if let Some(source) = &mut self.source {
+                source.newest = self.clock.watermark;
+            }
+        }
+        Ok(())
+    }
+
+    /// Supplies a schema, or the reason why the registry has none with this id.
+    pub fn add_schema(&mut self, id: SchemaId, schema: Result<Schema, String>) {
+        if let Some(source) = &mut self.source {
+            source.add_schema(id, schema);
+        }
+    }
+
+    pub(crate) fn check_schemas(&self, record: &Record<'_>) -> Result<(), Halt> {
+        self.source
+            .as_ref()
+            .map_or(Ok(()), |source| source.check_schemas(record))
+    }
+
+    /// Takes the next record. A late or bad one goes to [`Destination::Side`].
+    ///
+    /// # Errors
+    /// If the task has not taken the record. [`Halt`] says what to do.
+    pub fn process(
+        &mut self,
+        record: &Record<'_>,
+        now_ms: i64,
+        out: &mut Output,
+    ) -> Result<(), Halt> {
+        if let Some(source) = &mut self.source {
+            source.check_schemas(record)?;
+            source.process(&self.plan, record, now_ms, &mut self.emitter, out);
+            return Ok(());
+        }
+        let (bytes, bytes_max) = (self.store.bytes(), self.config.state_bytes_max);
+        let message = record
+            .value
+            .and_then(|value| Message::decode(value, self.stage().inputs.len()));
+        let done = match message.filter(|_| !self.is_corrupt) {
+            Some(Message::Mark(side, mark)) => {
+                self.clock
+                    .hear(side, mark, &self.plan.stages()[self.config.stage].operator);
+                let watermark = self.clock.watermark;
+                self.keyed(out).advance(watermark)
+            }
+            Some(Message::Parcel(_)) if bytes > bytes_max => {
+                return Err(Halt::StateFull { bytes, bytes_max });
+            }
+            Some(Message::Parcel(parcel)) => self.keyed(out).accept(parcel, record.offset),
+            None => None,
+        };
+        done.ok_or_else(|| {
+            let offset = record.offset;
+            Halt::Corrupt(format!("offset {offset} of the shuffle topic, or the state that it needs, has an unknown format"))
+        })
+    }
+
+    fn keyed<'a>(&'a mut self, out: &'a mut Output) -> Keyed<'a> {
+        Keyed {
+            plan: &self.plan,
+            stage: &self.plan.stages()[self.config.stage],
+            store: &mut self.store,
+            clock: &self.clock,
+            changed: &mut self.changed,
+            emitter: &mut self.emitter,
+            out,
+        }
+    }
+
+    /// Emits all that a commit must hold: updated rows, partial aggregates, the watermark and the
+    /// changes of the state. Call it regularly even without input, because it notices idleness.
+    /// `is_at_end` says whether the task has read all that its partition has.
+    pub fn flush(&mut self, now_ms: i64, is_at_end: bool, out: &mut Output) {
+        if self.mode != Mode::Bounded {
+            self.is_corrupt |= self.keyed(out).emit_changes().is_none();
+        }
+        self.emitter.flush_partials(&self.plan, out);
+        let stage = &self.plan.stages()[self.config.stage];
+        let (watermark, is_idle) = if let Some(source) = &mut self.source {
+            self.clock.watermark = source.newest;
+            source.tick(&self.plan.0.options, now_ms, is_at_end)
+        } else {
+            // While rows may still come out, the next stage must wait for them.
+            let is_drained = keyed::first_due(&stage.operator, &self.store).is_none();
+            let waiting = self.store.first_due(Shelf::Waiting).unwrap_or(NEVER);
+            (
+                self.clock.watermark.min(waiting),
+                is_drained && self.clock.progress(&stage.operator).is_idle,
+            )
+        };
+        self.emitter.status.is_idle = is_idle;
+        self.emitter.status.watermark_ms =
+            (watermark != UNKNOWN).then(|| watermark.div_euclid(1000));
+        if let Exit::Shuffle(shuffle) = &stage.exit
+            && let Some(timing) = &shuffle.timing
+        {
+            let TaskConfig {
+                partition,
+                partitions,
+                ..
+            } = self.config;
+            let mark = Mark {
+                partition,
+                partitions,
+                watermark: watermark.saturating_sub(timing.delay),
+                is_idle,
+            };
+            if self.sent.replace(mark) != Some(mark) {
+                self.emitter.broadcast(shuffle, mark, out);
+            }
+        }
+        if self.mode == Mode::Stored && stage.has_changelog() {
+            let clock = self.clock.encode();
+            let old = self
+                .store
+                .get(CLOCK_KEY)
+                .map_or_else(|| Clock::new().encode(), |old| old.value.clone());
+            if clock != old {
+                self.store.put(CLOCK_KEY, NEVER, clock);
+            }
+            self.store.log(out);
+        }
+    }
+
+    /// Emits all that is left, because no input follows.
+    pub(crate) fn finish(&mut self, out: &mut Output) -> Result<(), Halt> {
+        let plan = self.plan.clone();
+        let stage = &plan.stages()[self.config.stage];
+        let has_keys = |input: &usize| matches!(&plan.stages()[*input].exit, Exit::Shuffle(shuffle) if !shuffle.keys.is_empty());
+        let is_empty = self.emitter.status.records_in == 0 && !stage.inputs.iter().any(has_keys);
+        let done = match &stage.operator {
+            Operator::Read(_) => Some(()),
+            Operator::Nothing => {
+                if let Err(problem) = self.emitter.emit(&plan, &mut [], Origin::default(), out) {
+                    self.emitter
+                        .status
+                        .set_aside(problem, Culprit::Row(&[], &[]), out);
+                }
+                Some(())
+            }
+            Operator::Aggregate(Grouping::Running, aggregates) if is_empty => {
+                self.keyed(out).emit_empty_group(aggregates)
+            }
+            _ => {
+                let mut keyed = self.keyed(out);
+                keyed.advance(NEVER).and_then(|()| keyed.emit_changes())
+            }
+        };
+        self.emitter.flush_partials(&plan, out);
+        done.ok_or_else(|| Halt::Corrupt("the state has an unknown format".to_owned()))
+    }
+
+    /// Its counts, and its time as of the last flush.
+    pub fn status(&self) -> TaskStatus {
+        let stage = self.stage();
+        let due = keyed::first_due(&stage.operator, &self.store);
+        let progress = match stage.operator {
+            Operator::Lookup(_) => self.clock.side(1),
+            _ => self.clock.progress(&stage.operator),
+        };
+        let (side, partition) = progress.sender;
+        let has_clock = self.store.get(CLOCK_KEY).is_some();
+        let is_timed = stage.timing().is_some() || !stage.inputs.is_empty();
+        TaskStatus {
+            state_bytes: self.store.bytes() as u64,
+            state_entries: (self.store.len() - usize::from(has_clock)) as u64,
+            is_full: self.source.is_none() && self.store.bytes() > self.config.state_bytes_max,
+            is_idle: self.emitter.status.is_idle && is_timed,
+            due_ms: due.map(|due| (due + 1).div_euclid(1000)),
+            held_by: stage
+                .inputs
+                .get(side)
+                .filter(|_| !progress.is_idle)
+                .map(|input| (*input, partition)),
+            absent_fields: self
+                .source
+                .as_ref()
+                .map(Source::absent_fields)
+                .unwrap_or_default(),
+            ..self.emitter.status.clone()
+        }
+    }
+}

@@ -1,0 +1,105 @@
+//! The records of a shuffle topic. They have no key. The value is a version, a kind and a side,
+//! and then a row or a watermark.
+
+use crate::values::codec::{self, Reader};
+
+const VERSION: u8 = 1;
+const MARK: u8 = 0;
+const ROW: u8 = 1;
+const DELETION: u8 = 2;
+/// The watermark of a partition that has had no event time.
+pub(super) const UNKNOWN: i64 = i64::MIN;
+
+/// A sender's promise that no row before `watermark` follows.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(super) struct Mark {
+    pub(super) partition: u32,
+    /// How many senders the side has.
+    pub(super) partitions: u32,
+    pub(super) watermark: i64,
+    /// An idle sender does not hold the others back.
+    pub(super) is_idle: bool,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Parcel<'a> {
+    pub(super) side: usize,
+    pub(super) time: i64,
+    pub(super) key: &'a [u8],
+    /// The columns, or partial aggregates.
+    pub(super) payload: &'a [u8],
+    /// A tombstone of a table.
+    pub(super) is_deletion: bool,
+}
+
+pub(super) enum Message<'a> {
+    /// With its side.
+    Mark(usize, Mark),
+    Parcel(Parcel<'a>),
+}
+
+impl Mark {
+    pub(super) fn put(&self, out: &mut Vec<u8>) {
+        codec::put_count(self.partition.into(), out);
+        codec::put_count(self.partitions.into(), out);
+        codec::put_int(self.watermark, out);
+        out.push(self.is_idle.into());
+    }
+
+    pub(super) fn take(reader: &mut Reader<'_>) -> Option<Mark> {
+        let mark = Mark {
+            partition: reader.count()?.try_into().ok()?,
+            partitions: reader.count()?.try_into().ok()?,
+            watermark: reader.int()?,
+            is_idle: reader.byte()? == 1,
+        };
+        (mark.partition < mark.partitions).then_some(mark)
+    }
+}
+
+impl<'a> Message<'a> {
+    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+        out.clear();
+        match self {
+            Message::Mark(side, mark) => {
+                out.extend([VERSION, MARK, u8::from(*side == 1)]);
+                mark.put(out);
+            }
+            Message::Parcel(parcel) => {
+                let kind = if parcel.is_deletion { DELETION } else { ROW };
+                out.extend([VERSION, kind, u8::from(parcel.side == 1)]);
+                codec::put_int(parcel.time, out);
+                codec::put_bytes(parcel.key, out);
+                out.extend_from_slice(parcel.payload);
+            }
+        }
+    }
+
+    pub(super) fn decode(bytes: &'a [u8], sides: usize) -> Option<Message<'a>> {
+        let mut reader = Reader(bytes);
+        let [version, kind, side] = reader.array()?;
+        let side = usize::from(side);
+        match kind {
+            _ if version != VERSION || side >= sides => None,
+            MARK => Some(Message::Mark(side, Mark::take(&mut reader)?)),
+            ROW | DELETION => Some(Message::Parcel(Parcel {
+                side,
+                time: reader.time()?,
+                key: reader.bytes()?,
+                payload: reader.0,
+                is_deletion: kind == DELETION,
+            })),
+            _ => None,
+        }
+    }
+}
+
+/// FNV-1a with a final mix. State stays in its partition, so this function never changes.
+pub(super) fn partition_of(key: &[u8], window: i64, partitions: u32) -> u32 {
+    let bytes = key.iter().copied().chain(window.to_le_bytes());
+    let hash = bytes.fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
+        (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
+    });
+    let mixed = (hash ^ (hash >> 32)).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
+    u32::try_from((mixed * u64::from(partitions)) >> 32).unwrap_or(0)
+}

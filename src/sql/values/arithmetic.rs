@@ -1,0 +1,119 @@
+//! The arithmetic operators. Integers and decimals fail on overflow; doubles follow IEEE 754.
+
+use super::decimal::Decimal;
+use super::{Failure, Value, time, whole};
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) enum Arithmetic {
+    Add,
+    Subtract,
+    Multiply,
+    /// `/`, whose result is a double.
+    Divide,
+    /// `//`, which truncates if both sides are integers.
+    Quotient,
+    Remainder,
+}
+
+use Arithmetic::{Add, Divide, Multiply, Quotient, Remainder, Subtract};
+
+impl Arithmetic {
+    #[inline]
+    pub(crate) fn apply(self, one: &Value<'_>, two: &Value<'_>) -> Result<Value<'static>, Failure> {
+        let result = match (one, two) {
+            (Value::Null, _) | (_, Value::Null) => Some(Value::Null),
+            (Value::Int(one), Value::Int(two)) => self.integers(*one, *two),
+            _ if one.is_number() && two.is_number() => self.numbers(one, two)?,
+            _ => self.times(one, two)?,
+        };
+        result.ok_or_else(|| {
+            let divides = matches!(self, Divide | Quotient | Remainder);
+            if divides && two.double() == Ok(0.0) {
+                self.failure("division by zero", one, two, "divide by nullif(x, 0)")
+            } else {
+                self.failure("overflow", one, two, "cast to DOUBLE")
+            }
+        })
+    }
+
+    #[cold]
+    fn failure(self, what: &str, one: &Value<'_>, two: &Value<'_>, remedy: &str) -> Failure {
+        let sign = ["+", "-", "*", "/", "//", "%"][self as usize];
+        let (one, two) = (one.described(), two.described());
+        format!("{what} in {one} {sign} {two}; {remedy}")
+    }
+
+    #[inline]
+    fn integers(self, one: i64, two: i64) -> Option<Value<'static>> {
+        match self {
+            Add => one.checked_add(two),
+            Subtract => one.checked_sub(two),
+            Multiply => one.checked_mul(two),
+            Divide => return Some(Value::Double(one as f64 / two as f64)),
+            Quotient => one.checked_div(two),
+            Remainder => (two != 0).then(|| one.wrapping_rem(two)),
+        }
+        .map(Value::Int)
+    }
+
+    fn numbers(self, one: &Value<'_>, two: &Value<'_>) -> Result<Option<Value<'static>>, Failure> {
+        let is_exact = |value: &Value<'_>| match value {
+            Value::Decimal(number) => self != Quotient || number.scale == 0,
+            other => matches!(other, Value::Int(_)),
+        };
+        if self != Divide && is_exact(one) && is_exact(two) {
+            let (one, two) = (one.decimal()?, two.decimal()?);
+            let result = match self {
+                Add => one.aligned(two, i128::checked_add),
+                Subtract => one.aligned(two, i128::checked_sub),
+                Multiply => (one.units.checked_mul(two.units))
+                    .and_then(|units| Decimal::new(units, one.scale + two.scale)),
+                Divide | Quotient => one.aligned(two, i128::checked_div),
+                Remainder => one.aligned(two, i128::checked_rem),
+            };
+            return Ok(result.map(Value::Decimal));
+        }
+        let (one, two) = (one.double()?, two.double()?);
+        Ok(Some(Value::Double(match self {
+            Add => one + two,
+            Subtract => one - two,
+            Multiply => one * two,
+            Quotient if two == 0.0 => return Ok(None),
+            Divide | Quotient => one / two,
+            Remainder => one % two,
+        })))
+    }
+
+    fn times(self, one: &Value<'_>, two: &Value<'_>) -> Result<Option<Value<'static>>, Failure> {
+        use Value::{Date, Int, Interval, Timestamp};
+        let shift = |micros: i64, by: Option<i64>| {
+            let moved = if self == Add {
+                micros.checked_add(by?)
+            } else {
+                micros.checked_sub(by?)
+            };
+            moved.filter(|micros| time::RANGE.contains(micros))
+        };
+        Ok(match (self, one, two) {
+            (Add, Interval(one), Interval(two)) => one.checked_add(*two).map(Interval),
+            (Subtract, Interval(one), Interval(two)) => one.checked_sub(*two).map(Interval),
+            (Add | Subtract, at, Interval(by)) | (Add, Interval(by), at) => {
+                shift(at.timestamp()?, Some(*by)).map(Timestamp)
+            }
+            (Add | Subtract, Date(at), Int(days)) | (Add, Int(days), Date(at)) => {
+                shift(*at, days.checked_mul(time::DAY)).map(Date)
+            }
+            (Subtract, Date(one), Date(two)) => Some(Int((one - two) / time::DAY)),
+            (Subtract, Timestamp(_), _) | (Subtract, _, Timestamp(_)) => {
+                Some(Interval(one.timestamp()? - two.timestamp()?))
+            }
+            (Multiply, Interval(length), by) | (Multiply, by, Interval(length)) => {
+                whole((*length as f64 * by.double()?).round()).map(Interval)
+            }
+            (Divide, Interval(length), by) => {
+                whole((*length as f64 / by.double()?).trunc()).map(Interval)
+            }
+            _ => return Err(self.failure("wrong types", one, two, "add a CAST")),
+        })
+    }
+}

@@ -1,0 +1,163 @@
+//! Conversions between types.
+
+use std::borrow::Cow;
+
+use super::decimal::Decimal;
+use super::{Failure, Value, json, time, whole};
+
+/// The target of a `CAST`.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) enum Type {
+    Boolean,
+    /// With this many bits.
+    Integer(u32),
+    Float,
+    Double,
+    /// With a precision and a scale.
+    Decimal(u8, u8),
+    Text,
+    Timestamp,
+    Date,
+    Json,
+}
+
+impl Value<'_> {
+    fn unfit(&self, kind: &str) -> Failure {
+        format!("cannot convert {} to {kind}", self.described())
+    }
+
+    pub(crate) fn boolean(&self) -> Result<bool, Failure> {
+        match self {
+            Value::Bool(value) => Ok(*value),
+            Value::Text(text) => match text.to_ascii_lowercase().as_str() {
+                "true" | "t" | "yes" | "y" | "1" => Ok(true),
+                "false" | "f" | "no" | "n" | "0" => Ok(false),
+                _ => Err(self.unfit("BOOLEAN")),
+            },
+            number if number.is_number() => Ok(number.double()? != 0.0),
+            _ => Err(self.unfit("BOOLEAN")),
+        }
+    }
+
+    /// The value as an integer, a decimal or a double.
+    pub(crate) fn number(&self) -> Result<Value<'static>, Failure> {
+        match self {
+            Value::Bool(value) => Some(Value::Int((*value).into())),
+            Value::Text(text) => parse_number(text.trim()),
+            number if number.is_number() => Some(number.view().into_owned()),
+            _ => None,
+        }
+        .ok_or_else(|| self.unfit("a number"))
+    }
+
+    pub(crate) fn double(&self) -> Result<f64, Failure> {
+        match self {
+            Value::Double(number) => Ok(*number),
+            Value::Int(number) => Ok(*number as f64),
+            Value::Decimal(number) => Ok(number.double()),
+            Value::Text(text) => text.trim().parse().map_err(|_| self.unfit("DOUBLE")),
+            _ => self.number()?.double(),
+        }
+    }
+
+    /// Doubles round half to even, and decimals away from zero.
+    pub(crate) fn integer(&self) -> Result<i64, Failure> {
+        match self {
+            Value::Int(number) => Some(*number),
+            Value::Double(number) => whole(number.round_ties_even()),
+            Value::Decimal(number) => number.rounded(0).and_then(|n| { n.units }.try_into().ok()),
+            _ => self.number()?.integer().ok(),
+        }
+        .ok_or_else(|| self.unfit("BIGINT"))
+    }
+
+    /// For a value that is not a double.
+    pub(crate) fn decimal(&self) -> Result<Decimal, Failure> {
+        match self.number()? {
+            Value::Int(number) => Ok(Decimal::of(number)),
+            Value::Decimal(number) => Ok(number),
+            _ => Err(self.unfit("DECIMAL")),
+        }
+    }
+
+    /// Microseconds. A number counts milliseconds, as Kafka's timestamps do.
+    #[inline]
+    pub(crate) fn timestamp(&self) -> Result<i64, Failure> {
+        match self {
+            Value::Timestamp(micros) | Value::Date(micros) => Some(*micros),
+            Value::Int(millis) => millis.checked_mul(1000),
+            Value::Double(_) | Value::Decimal(_) => whole((self.double()? * 1000.0).round()),
+            Value::Text(text) => time::parse(text.trim()),
+            _ => None,
+        }
+        .filter(|micros| time::RANGE.contains(micros))
+        .ok_or_else(|| {
+            self.unfit("TIMESTAMP, which takes ISO 8601 text or milliseconds since 1970")
+        })
+    }
+
+    /// The value as `CAST(value AS VARCHAR)` prints it.
+    pub(crate) fn text(&self) -> Cow<'_, str> {
+        match self {
+            Value::Null => "NULL".into(),
+            Value::Text(text) | Value::Json(text) => Cow::Borrowed(text),
+            Value::Bool(value) => value.to_string().into(),
+            Value::Int(number) => number.to_string().into(),
+            Value::Double(number) => double_text(*number).into(),
+            Value::Decimal(number) => number.to_string().into(),
+            Value::Timestamp(micros) => time::timestamp_text(*micros).into(),
+            Value::Date(micros) => time::date_text(*micros).into(),
+            Value::Interval(micros) => time::interval_text(*micros).into(),
+        }
+    }
+
+    pub(crate) fn cast(self, target: Type) -> Result<Self, Failure> {
+        Ok(match (target, &self) {
+            (_, Value::Null) | (Type::Text, Value::Text(_)) => self,
+            (Type::Boolean, _) => Value::Bool(self.boolean()?),
+            (Type::Integer(bits), _) => match self.integer()? {
+                number if matches!(number >> (bits - 1), 0 | -1) => Value::Int(number),
+                _ => return Err(self.unfit(&format!("an integer of {bits} bits"))),
+            },
+            (Type::Float, _) => match self.double()? {
+                number if number.is_finite() && (number as f32).is_infinite() => {
+                    return Err(self.unfit("FLOAT"));
+                }
+                number => Value::Double((number as f32).into()),
+            },
+            (Type::Double, _) => Value::Double(self.double()?),
+            (Type::Decimal(precision, scale), _) => {
+                let number = match self.number()? {
+                    Value::Double(number) if !number.is_finite() => None,
+                    Value::Double(number) => {
+                        let units = number * 10_i128.pow(scale.into()) as f64;
+                        Decimal::new(units.round() as i128, scale)
+                    }
+                    exact => exact.decimal()?.with_scale(scale),
+                };
+                let unfit = || self.unfit(&format!("DECIMAL({precision},{scale})"));
+                Value::Decimal(number.filter(|n| n.fits(precision)).ok_or_else(unfit)?)
+            }
+            (Type::Text, _) => self.text().into_owned().into(),
+            (Type::Timestamp, _) => Value::Timestamp(self.timestamp()?),
+            (Type::Date, _) => Value::Date(time::floor(self.timestamp()?, time::DAY)),
+            (Type::Json, Value::Text(text)) => json::parse_checked(text)?.into_owned(),
+            (Type::Json, _) => self,
+        })
+    }
+}
+
+/// Reads a number as SQL writes it: one with a point is exact, one with an exponent is a double.
+pub(crate) fn parse_number(text: &str) -> Option<Value<'static>> {
+    let exact = text.parse().ok().map(Value::Int);
+    let exact = exact.or_else(|| Decimal::parse(text).map(Value::Decimal));
+    exact.or_else(|| text.parse().ok().map(Value::Double))
+}
+
+fn double_text(number: f64) -> String {
+    let text = format!("{number:?}").to_ascii_lowercase();
+    match text.split_once('e') {
+        Some((digits, exponent)) => format!("{digits}e{:+03}", exponent.parse().unwrap_or(0)),
+        None => text,
+    }
+}

@@ -1,0 +1,158 @@
+//! The bytes of values in shuffle and changelog records. They are stored, so they never change.
+//!
+//! A value is a tag and its content. No value's bytes begin with those of another, so keys with
+//! the same number of values can be searched by prefix.
+
+use super::decimal::Decimal;
+use super::{Value, time, whole};
+
+pub(crate) fn put_count(mut count: u64, out: &mut Vec<u8>) {
+    while count >= 0x80 {
+        out.push(count as u8 | 0x80);
+        count >>= 7;
+    }
+    out.push(count as u8);
+}
+
+pub(crate) fn put_int(number: i64, out: &mut Vec<u8>) {
+    put_count(((number << 1) ^ (number >> 63)).cast_unsigned(), out);
+}
+
+pub(crate) fn put_bytes(bytes: &[u8], out: &mut Vec<u8>) {
+    put_count(bytes.len() as u64, out);
+    out.extend_from_slice(bytes);
+}
+
+/// Eight bytes that sort as the numbers do.
+pub(crate) fn ordered(number: i64) -> [u8; 8] {
+    (number ^ i64::MIN).to_be_bytes()
+}
+
+pub(crate) fn put_value(value: &Value<'_>, out: &mut Vec<u8>) {
+    let mut tagged = |tag: u8, number: i64| {
+        out.push(tag);
+        put_int(number, out);
+    };
+    match value {
+        Value::Null => out.push(0),
+        Value::Bool(value) => out.push(1 + u8::from(*value)),
+        Value::Int(number) => tagged(3, *number),
+        Value::Timestamp(micros) => tagged(4, *micros),
+        Value::Date(micros) => tagged(5, *micros),
+        Value::Interval(micros) => tagged(6, *micros),
+        Value::Double(number) => {
+            out.push(7);
+            out.extend(number.to_be_bytes());
+        }
+        Value::Decimal(number) => {
+            out.extend([8, number.scale]);
+            out.extend(number.units.to_be_bytes());
+        }
+        Value::Text(text) | Value::Json(text) => {
+            out.push(9 + u8::from(matches!(value, Value::Json(_))));
+            put_bytes(text.as_bytes(), out);
+        }
+    }
+}
+
+/// Gives equal numbers equal bytes. JSON writers print the same double as `2` or as `2.0`.
+pub(crate) fn put_group_key(value: &Value<'_>, out: &mut Vec<u8>) {
+    let integer = match value {
+        Value::Double(number) if number.is_nan() => {
+            return put_value(&Value::Double(f64::NAN), out);
+        }
+        Value::Double(number) => whole(*number),
+        Value::Decimal(number) if number.units % number.one() == 0 => value.integer().ok(),
+        _ => None,
+    };
+    put_value(&integer.map_or_else(|| value.view(), Value::Int), out);
+}
+
+/// As [`put_group_key`], and the text `42` equals the number, because record keys are text.
+pub(crate) fn put_join_key(value: &Value<'_>, out: &mut Vec<u8>) {
+    let plain = match value {
+        Value::Text(text) => {
+            let is_plain = text == "0" || !text.starts_with(['0', '+']) && !text.starts_with("-0");
+            text.parse().ok().filter(|_| is_plain).map(Value::Int)
+        }
+        Value::Decimal(number) if number.units % number.one() != 0 => {
+            Some(Value::Double(number.double()))
+        }
+        Value::Date(micros) => Some(Value::Timestamp(*micros)),
+        _ => None,
+    };
+    put_group_key(plain.as_ref().unwrap_or(value), out);
+}
+
+/// Reads from the front of its bytes. Each method returns `None` if they are not what it expects.
+pub(crate) struct Reader<'a>(pub(crate) &'a [u8]);
+
+impl<'a> Reader<'a> {
+    pub(crate) fn array<const N: usize>(&mut self) -> Option<[u8; N]> {
+        let (first, rest) = self.0.split_first_chunk()?;
+        self.0 = rest;
+        Some(*first)
+    }
+
+    pub(crate) fn byte(&mut self) -> Option<u8> {
+        self.array().map(|[byte]| byte)
+    }
+
+    pub(crate) fn count(&mut self) -> Option<u64> {
+        let mut count = 0;
+        for shift in (0..64).step_by(7) {
+            let byte = self.byte()?;
+            count |= u64::from(byte & 0x7f) << shift;
+            if byte < 0x80 {
+                return Some(count);
+            }
+        }
+        None
+    }
+
+    pub(crate) fn int(&mut self) -> Option<i64> {
+        let bits = self.count()?;
+        Some((bits >> 1).cast_signed() ^ -(bits & 1).cast_signed())
+    }
+
+    /// A time that sums of a few times and durations do not overflow.
+    pub(crate) fn time(&mut self) -> Option<i64> {
+        self.int()
+            .filter(|micros| micros.unsigned_abs() < 2 * time::RANGE.end.unsigned_abs())
+    }
+
+    pub(crate) fn bytes(&mut self) -> Option<&'a [u8]> {
+        let length = self.count()?.try_into().ok()?;
+        let (bytes, rest) = self.0.split_at_checked(length)?;
+        self.0 = rest;
+        Some(bytes)
+    }
+
+    pub(crate) fn value(&mut self) -> Option<Value<'a>> {
+        Some(match self.byte()? {
+            0 => Value::Null,
+            tag @ (1 | 2) => Value::Bool(tag == 2),
+            3 => Value::Int(self.int()?),
+            4 => Value::Timestamp(self.time()?),
+            5 => Value::Date(self.time()?),
+            6 => Value::Interval(self.int()?),
+            7 => Value::Double(f64::from_be_bytes(self.array()?)),
+            8 => {
+                let scale = self.byte()?;
+                Value::Decimal(Decimal::new(i128::from_be_bytes(self.array()?), scale)?)
+            }
+            9 => Value::Text(str::from_utf8(self.bytes()?).ok()?.into()),
+            10 => Value::Json(str::from_utf8(self.bytes()?).ok()?.into()),
+            _ => return None,
+        })
+    }
+
+    /// All values that are left.
+    pub(crate) fn values(mut self) -> Option<Vec<Value<'a>>> {
+        let mut values = Vec::new();
+        while !self.0.is_empty() {
+            values.push(self.value()?);
+        }
+        Some(values)
+    }
+}

@@ -1,0 +1,117 @@
+//! Exact numbers of up to 38 digits. With a scale of 0 they also serve as DuckDB's `HUGEINT`.
+
+use std::cmp::Ordering;
+use std::fmt;
+
+pub(crate) const DIGITS_MAX: u8 = 38;
+
+/// `units` divided by ten to the power of `scale`. Packed, so that a value has 32 bytes.
+#[derive(Debug, Clone, Copy, PartialEq)]
+#[repr(C, packed(8))]
+pub(crate) struct Decimal {
+    pub(crate) units: i128,
+    pub(crate) scale: u8,
+}
+
+impl Decimal {
+    /// `None` if it has too many digits.
+    pub(crate) fn new(units: i128, scale: u8) -> Option<Decimal> {
+        let decimal = Decimal { units, scale };
+        (scale <= DIGITS_MAX && decimal.fits(DIGITS_MAX)).then_some(decimal)
+    }
+
+    pub(crate) fn of(number: i64) -> Decimal {
+        let units = number.into();
+        Decimal { units, scale: 0 }
+    }
+
+    /// Reads digits with an optional sign and point.
+    pub(crate) fn parse(text: &str) -> Option<Decimal> {
+        let digits = text.strip_prefix(['-', '+']).unwrap_or(text);
+        let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
+        if whole.is_empty() && fraction.is_empty() {
+            return None;
+        }
+        let mut units: i128 = 0;
+        for digit in whole.chars().chain(fraction.chars()) {
+            units = units.checked_mul(10)?;
+            units = units.checked_add(digit.to_digit(10)?.into())?;
+        }
+        let units = if text.starts_with('-') { -units } else { units };
+        Decimal::new(units, fraction.len().try_into().ok()?)
+    }
+
+    pub(crate) fn fits(self, digits: u8) -> bool {
+        self.units.unsigned_abs() < 10_u128.pow(digits.into())
+    }
+
+    /// The units of the number 1.
+    pub(crate) fn one(self) -> i128 {
+        10_i128.pow(self.scale.into())
+    }
+
+    /// Rounds half away from zero. `digits` may be negative.
+    pub(crate) fn rounded(self, digits: i64) -> Option<Decimal> {
+        let dropped = i64::from(self.scale).saturating_sub(digits);
+        if dropped <= 0 {
+            return Some(self);
+        }
+        let scale = u8::try_from(digits).unwrap_or(0);
+        let Some(step) = u32::try_from(dropped)
+            .ok()
+            .and_then(|n| 10_i128.checked_pow(n))
+        else {
+            return Decimal::new(0, scale);
+        };
+        let units = (self.units + self.units.signum() * (step / 2)) / step;
+        let zeros = u32::try_from(-digits).unwrap_or(0);
+        Decimal::new(units.checked_mul(10_i128.pow(zeros))?, scale)
+    }
+
+    pub(crate) fn with_scale(self, scale: u8) -> Option<Decimal> {
+        match scale.checked_sub(self.scale) {
+            Some(more) => {
+                let factor = 10_i128.checked_pow(more.into())?;
+                Decimal::new(self.units.checked_mul(factor)?, scale)
+            }
+            None => self.rounded(scale.into()),
+        }
+    }
+
+    /// Applies `operation` to the units of both at the larger scale.
+    pub(crate) fn aligned(
+        self,
+        other: Decimal,
+        operation: fn(i128, i128) -> Option<i128>,
+    ) -> Option<Decimal> {
+        let scale = self.scale.max(other.scale);
+        let (one, two) = (self.with_scale(scale)?, other.with_scale(scale)?);
+        Decimal::new(operation(one.units, two.units)?, scale)
+    }
+
+    pub(crate) fn compare(self, other: Decimal) -> Ordering {
+        let scale = self.scale.max(other.scale);
+        let parts = |number: Decimal| {
+            let factor = 10_i128.pow((scale - number.scale).into());
+            let one = number.one();
+            (number.units / one, number.units % one * factor)
+        };
+        parts(self).cmp(&parts(other))
+    }
+
+    pub(crate) fn double(self) -> f64 {
+        self.units as f64 / self.one() as f64
+    }
+}
+
+impl fmt::Display for Decimal {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (units, one) = (self.units.abs(), self.one());
+        let sign = if self.units < 0 { "-" } else { "" };
+        write!(formatter, "{sign}{}", units / one)?;
+        match usize::from(self.scale) {
+            0 => Ok(()),
+            width => write!(formatter, ".{:0width$}", units % one),
+        }
+    }
+}

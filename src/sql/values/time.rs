@@ -1,0 +1,215 @@
+//! The calendar in UTC, and the texts of times. All times are microseconds.
+
+use std::ops::Range;
+
+pub(crate) const SECOND: i64 = 1_000_000;
+pub(crate) const MINUTE: i64 = 60 * SECOND;
+pub(crate) const HOUR: i64 = 60 * MINUTE;
+pub(crate) const DAY: i64 = 24 * HOUR;
+/// The years 1 to 9999. Sums of a few such times cannot overflow.
+pub(crate) const RANGE: Range<i64> = -719_162 * DAY..2_932_897 * DAY;
+/// The longest window, bound or timeout: about 100 years.
+pub(crate) const DURATION_MAX: i64 = 36_600 * DAY;
+
+/// The units of fixed length, longest first, with their short names.
+const UNITS: [(&str, &[&str], i64); 7] = [
+    ("week", &["w"], 7 * DAY),
+    ("day", &["d"], DAY),
+    ("hour", &["h", "hr", "hrs"], HOUR),
+    ("minute", &["m", "min", "mins"], MINUTE),
+    ("second", &["s", "sec", "secs"], SECOND),
+    ("millisecond", &["ms"], 1000),
+    ("microsecond", &["us"], 1),
+];
+
+pub(crate) fn floor(micros: i64, step: i64) -> i64 {
+    micros - micros.rem_euclid(step)
+}
+
+/// The year, month and day. The years of this calculation begin in March.
+pub(crate) fn civil(micros: i64) -> (i64, i64, i64) {
+    let days = micros.div_euclid(DAY) + 719_468;
+    let (era, day) = (days.div_euclid(146_097), days.rem_euclid(146_097));
+    let year = (day - day / 1460 + day / 36_524 - day / 146_096) / 365;
+    let day = day - (365 * year + year / 4 - year / 100);
+    let month = (5 * day + 2) / 153;
+    let day = day - (153 * month + 2) / 5 + 1;
+    (
+        era * 400 + year + i64::from(month >= 10),
+        (month + 2) % 12 + 1,
+        day,
+    )
+}
+
+/// The start of a day. `None` if there is no such day.
+pub(crate) fn midnight(year: i64, month: i64, day: i64) -> Option<i64> {
+    if !((1..=9999).contains(&year) && (1..=12).contains(&month) && (1..=31).contains(&day)) {
+        return None;
+    }
+    let years = year - i64::from(month <= 2);
+    let leaps = years / 4 - years / 100 + years / 400;
+    let days = years * 365 + leaps + (153 * ((month + 9) % 12) + 2) / 5 + day - 1;
+    let micros = (days - 719_468) * DAY;
+    (day <= 28 || civil(micros).2 == day).then_some(micros)
+}
+
+/// The hour, minute, second and microsecond.
+pub(crate) fn time_of_day(micros: i64) -> (i64, i64, i64, i64) {
+    let rest = micros.rem_euclid(DAY);
+    (
+        rest / HOUR,
+        rest / MINUTE % 60,
+        rest / SECOND % 60,
+        rest % SECOND,
+    )
+}
+
+/// Takes one to `width` digits from the front.
+pub(crate) fn take_digits(text: &mut &str, width: usize) -> Option<i64> {
+    let count = text
+        .bytes()
+        .take(width)
+        .take_while(u8::is_ascii_digit)
+        .count();
+    let (digits, rest) = text.split_at(count);
+    *text = rest;
+    digits.parse().ok()
+}
+
+fn take_after(text: &mut &str, separators: &[char], width: usize) -> Option<i64> {
+    *text = text.strip_prefix(separators)?;
+    take_digits(text, width)
+}
+
+/// Takes the digits after a decimal point, and drops those below a microsecond.
+pub(crate) fn take_fraction(text: &mut &str) -> Option<i64> {
+    let before = text.len();
+    let digits = take_digits(text, 6)?;
+    let micros = (before - text.len()..6).fold(digits, |digits, _| digits * 10);
+    *text = text.trim_start_matches(|c: char| c.is_ascii_digit());
+    Some(micros)
+}
+
+/// Takes `Z` or an offset such as `+02:00`. Returns how far the zone is ahead of UTC.
+pub(crate) fn take_zone(text: &mut &str) -> Option<i64> {
+    if let Some(rest) = text.strip_prefix(['Z', 'z']).or(text.strip_prefix("UTC")) {
+        *text = rest;
+        return Some(0);
+    }
+    let sign = if text.starts_with('-') { -1 } else { 1 };
+    let hours = take_after(text, &['+', '-'], 2)?;
+    *text = text.strip_prefix(':').unwrap_or(text);
+    Some(sign * (hours * HOUR + take_digits(text, 2).unwrap_or(0) * MINUTE))
+}
+
+/// Reads ISO 8601. A time without a zone is in UTC.
+pub(crate) fn parse(mut text: &str) -> Option<i64> {
+    let text = &mut text;
+    let year = take_digits(text, 4)?;
+    let month = take_after(text, &['-', '/'], 2)?;
+    let mut micros = midnight(year, month, take_after(text, &['-', '/'], 2)?)?;
+    if text.is_empty() {
+        return Some(micros);
+    }
+    let hour = take_after(text, &['T', 't', ' '], 2).filter(|hour| *hour < 24)?;
+    micros += hour * HOUR + take_after(text, &[':'], 2).filter(|minute| *minute < 60)? * MINUTE;
+    if text.starts_with(':') {
+        micros += take_after(text, &[':'], 2).filter(|second| *second < 60)? * SECOND;
+        if let Some(rest) = text.strip_prefix('.') {
+            *text = rest;
+            micros += take_fraction(text)?;
+        }
+    }
+    *text = text.trim_start();
+    if !text.is_empty() {
+        micros -= take_zone(text)?;
+    }
+    text.is_empty().then_some(micros)
+}
+
+/// The length of a unit such as `minutes`. Months and years have none.
+pub(crate) fn unit(name: &str) -> Option<i64> {
+    let is = |other: &str| name.eq_ignore_ascii_case(other);
+    let singular = name.strip_suffix(['s', 'S']).unwrap_or(name);
+    let mut units = UNITS.iter();
+    let found = units.find(|(long, short, _)| {
+        singular.eq_ignore_ascii_case(long) || short.iter().any(|short| is(short))
+    });
+    found.map(|unit| unit.2)
+}
+
+/// Reads a text such as `1 hour 30 minutes` or `500ms`.
+pub(crate) fn parse_duration(text: &str) -> Option<i64> {
+    let (mut rest, mut total) = (text.trim(), None::<i64>);
+    while !rest.is_empty() {
+        let (count, after) = rest.split_at(rest.find(char::is_alphabetic)?);
+        let end = after.find(|c: char| !c.is_alphabetic());
+        let (name, after) = after.split_at(end.unwrap_or(after.len()));
+        let micros = count.trim().parse::<f64>().ok()? * unit(name)? as f64;
+        total = Some(
+            total
+                .unwrap_or(0)
+                .checked_add(super::whole(micros.round())?)?,
+        );
+        rest = after;
+    }
+    total
+}
+
+/// A duration in its largest whole unit, up to days.
+pub(crate) fn duration_words(micros: i64) -> String {
+    let fits = |unit: &&(&str, &[&str], i64)| micros % unit.2 == 0 && micros != 0;
+    let (name, _, length) = UNITS[1..].iter().find(fits).unwrap_or(&UNITS[4]);
+    let count = micros / length;
+    format!("{count} {name}{}", if count.abs() == 1 { "" } else { "s" })
+}
+
+pub(crate) fn date_text(micros: i64) -> String {
+    let (year, month, day) = civil(micros);
+    format!("{year:04}-{month:02}-{day:02}")
+}
+
+fn clock_text(micros: u64) -> String {
+    let (seconds, fraction) = (micros / 1_000_000, micros % 1_000_000);
+    let (hours, minutes) = (seconds / 3600, seconds / 60 % 60);
+    let text = format!("{hours:02}:{minutes:02}:{:02}.{fraction:06}", seconds % 60);
+    text.trim_end_matches('0').trim_end_matches('.').to_owned()
+}
+
+/// DuckDB's text of a timestamp.
+pub(crate) fn timestamp_text(micros: i64) -> String {
+    let clock = clock_text(micros.rem_euclid(DAY).unsigned_abs());
+    format!("{} {clock}", date_text(micros))
+}
+
+pub(crate) fn interval_text(micros: i64) -> String {
+    let sign = if micros < 0 { "-" } else { "" };
+    format!("{sign}{}", clock_text(micros.unsigned_abs()))
+}
+
+/// Writes ISO 8601 in UTC, with milliseconds, or with microseconds if there are any.
+pub(crate) fn write_iso(micros: i64, out: &mut Vec<u8>) {
+    let ((year, month, day), (hour, minute, second, rest)) = (civil(micros), time_of_day(micros));
+    let fraction = if rest % 1000 == 0 {
+        (rest / 1000, 3, b'Z')
+    } else {
+        (rest, 6, b'Z')
+    };
+    let date = [(year, 4, b'-'), (month, 2, b'-'), (day, 2, b'T')];
+    let clock = [
+        (hour, 2, b':'),
+        (minute, 2, b':'),
+        (second, 2, b'.'),
+        fraction,
+    ];
+    for (number, width, after) in date.into_iter().chain(clock) {
+        super::json::write_digits(number.unsigned_abs(), width, out);
+        out.push(after);
+    }
+}
+
+pub(crate) fn iso(micros: i64) -> String {
+    let mut out = Vec::new();
+    write_iso(micros, &mut out);
+    String::from_utf8_lossy(&out).into_owned()
+}
