@@ -31,6 +31,7 @@ use streambus_cli::{
     user::UserCommand,
 };
 use streambus_runner::PerfCommand;
+use streambus_streams::commands::{QueryCommand, SqlCommand};
 
 use commands::{
     check::{self, Check},
@@ -73,6 +74,8 @@ enum Command {
     Group(GroupCommand),
     Transaction(TransactionCommand),
     Schema(SchemaCommand),
+    Sql(SqlCommand),
+    Query(QueryCommand),
     Cluster(ClusterCommand),
     Node(NodeCommand),
     Partition(PartitionCommand),
@@ -137,6 +140,8 @@ fn run(command: Command) -> ExitCode {
             Ok(is_good) => ExitCode::from(u8::from(!is_good)),
             Err(error) => outcome(Err(error.to_string())),
         },
+        Command::Sql(sql) => outcome(sql.run().map_err(|error| error.to_string())),
+        Command::Query(query) => outcome(query.run().map_err(|error| error.to_string())),
         Command::Node(node) => outcome(node.run().map_err(|error| error.to_string())),
         Command::Cluster(cluster) => match cluster.run() {
             Ok(is_healthy) => ExitCode::from(u8::from(!is_healthy)),

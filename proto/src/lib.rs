@@ -15,6 +15,7 @@ pub mod in_process;
 pub mod messages;
 pub mod partition;
 pub mod principal;
+pub mod queries;
 pub mod records;
 pub mod validation;
 pub mod wire;

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use streambus_proto::in_process::Entry;
+use streambus_proto::queries::QueryService;
 use streambus_proto::validation::Validators;
 use streambus_security::{NodeSecurity, ServerTls, advice};
 use streambus_settings::security::{AuditOutput, WhenFull};
@@ -140,6 +141,8 @@ pub struct Services {
     pub admin_address: Option<SocketAddr>,
     /// What checks records against their schemas. Without it, topics that ask for that take none.
     pub validators: Option<Arc<dyn Validators>>,
+    /// What keeps and runs SQL queries.
+    pub queries: Option<Arc<dyn QueryService>>,
     /// The node drops this after its cores have ended. That must stop the services.
     pub running: Box<dyn Any>,
 }
@@ -191,6 +194,7 @@ pub fn run(
         versions: Versions::OWN,
         guard,
         validators: services.validators.clone(),
+        queries: services.queries.clone(),
         metadata: Box::new(|_: &Image| {}),
     };
     let plan = NodePlan {

@@ -126,6 +126,7 @@ fn start_services(
     let schemas =
         streambus_registry::Registry::start(settings, node.in_process.clone(), &node.registry)?;
     let schemas_port = super::registry::listen(settings, &node, &schemas, &gate)?;
+    let queries = super::queries::start(settings, &node, &schemas)?;
     let api = api.merge(super::registry::routes(&schemas, &gate));
     let handles = Handles {
         registry: node.registry,
@@ -143,6 +144,7 @@ fn start_services(
     Ok(Services {
         admin_address: ops.admin_address(),
         validators: Some(streambus_schemas::validators(schemas.catalog())),
+        queries: Some(queries),
         running: Box::new((ops, audit.transpose()?, debug, schemas, schemas_port)),
     })
 }

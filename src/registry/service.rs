@@ -126,6 +126,22 @@ impl Registry {
     pub fn catalog(&self) -> Arc<dyn Catalog> {
         Arc::new(self.clone())
     }
+
+    /// Answers a GET of this path, with the caller's rights. `None` if what it names does not exist.
+    ///
+    /// # Errors
+    /// The HTTP status and the message of any other refusal.
+    pub async fn get(&self, caller: Caller, path: &str) -> Result<Option<String>, (u16, String)> {
+        let uri = Uri::try_from(path).map_err(|error| (400, error.to_string()))?;
+        let serving = self
+            .service
+            .serve(caller, (Method::GET, uri, ""), Bytes::new());
+        match Box::pin(serving).await {
+            Ok(answer) => Ok(Some(answer)),
+            Err(error) if error.code.status() == 404 => Ok(None),
+            Err(error) => Err((error.code.status(), error.message)),
+        }
+    }
 }
 
 async fn joined<T>(task: JoinHandle<Result<T>>) -> Result<T> {

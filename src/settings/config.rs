@@ -9,6 +9,7 @@ use crate::limits::LimitsConfig;
 use crate::node::{
     AdminConfig, DataConfig, ListenerConfig, LogConfig, MetricsConfig, NodeConfig, ShutdownConfig,
 };
+use crate::queries::QueriesConfig;
 use crate::registry::RegistryConfig;
 use crate::security::{AuditConfig, SecurityConfig};
 use crate::storage::StorageConfig;
@@ -57,6 +58,8 @@ pub struct Config {
     pub admin: AdminConfig,
     /// The schema registry.
     pub registry: RegistryConfig,
+    /// The worker of SQL queries.
+    pub queries: QueriesConfig,
     /// Settings of `/metrics`.
     pub metrics: MetricsConfig,
     /// What is logged.
@@ -114,6 +117,7 @@ impl Default for Config {
             audit: AuditConfig::default(),
             admin: AdminConfig::default(),
             registry: RegistryConfig::default(),
+            queries: QueriesConfig::default(),
             metrics: MetricsConfig::default(),
             log: LogConfig::default(),
             tracing: TracingConfig::default(),
@@ -148,6 +152,7 @@ impl Config {
             ("audit", &self.audit),
             ("admin", &self.admin),
             ("registry", &self.registry),
+            ("queries", &self.queries),
             ("metrics", &self.metrics),
             ("log", &self.log),
             ("tracing", &self.tracing),
@@ -179,6 +184,7 @@ impl Config {
             &mut self.audit,
             &mut self.admin,
             &mut self.registry,
+            &mut self.queries,
             &mut self.metrics,
             &mut self.log,
             &mut self.tracing,

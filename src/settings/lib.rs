@@ -28,6 +28,7 @@ mod kafka;
 pub mod layers;
 pub mod limits;
 pub mod node;
+pub mod queries;
 pub mod registry;
 mod section;
 pub mod security;

@@ -9,6 +9,7 @@ use crate::limits::LimitsConfig;
 use crate::node::{
     AdminConfig, DataConfig, ListenerConfig, LogConfig, MetricsConfig, NodeConfig, ShutdownConfig,
 };
+use crate::queries::QueriesConfig;
 use crate::registry::RegistryConfig;
 use crate::security::{self, AuditConfig, SecurityConfig};
 use crate::storage::StorageConfig;
@@ -35,6 +36,7 @@ const TABLES: &[&[Setting]] = &[
     AuditConfig::SETTINGS,
     AdminConfig::SETTINGS,
     RegistryConfig::SETTINGS,
+    QueriesConfig::SETTINGS,
     MetricsConfig::SETTINGS,
     LogConfig::SETTINGS,
     TracingConfig::SETTINGS,

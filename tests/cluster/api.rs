@@ -41,7 +41,7 @@ impl Http {
     }
 
     /// curl for a line such as `GET /topics`.
-    fn command(&self, line: &str) -> Command {
+    pub(crate) fn command(&self, line: &str) -> Command {
         let (method, path) = line.split_once(' ').unwrap();
         let mut curl = Command::new("curl");
         curl.args([

@@ -15,18 +15,20 @@ const PROGRAM: &str = env!("CARGO_BIN_EXE_streambus");
 
 /// The last words of commands that change something or run a node. All others only read.
 const CHANGING: &str = "start dev completion create alter delete produce abort move \
+    pause resume \
     transfer-leader decommission maintenance recommission remove add-voter remove-voter finalize \
     set unset recover-quorum init certificate use import";
 
 /// Commands that run for long without arguments. `perf.rs` tests those that measure.
-const LONG: &str =
-    "start, dev, perf run, perf suite, perf compare, perf probe, perf agent, debug bundle";
+const LONG: &str = "query worker, start, dev, perf run, perf suite, perf compare, perf probe, perf agent, debug bundle";
 
 /// The arguments of commands that need some.
 const ARGUMENTS: &[(&str, &str)] = &[
     ("topic describe", "t"),
     ("topic consume", "t"),
     ("group describe", "g"),
+    ("query describe", "q"),
+    ("sql", "SELECT(1)"),
     ("group seek", "g --to=start --dry-run"),
     ("transaction describe", "x"),
     ("node describe", "0"),
@@ -119,6 +121,12 @@ fn prepared(home: &Path) -> Broker {
     );
     good(broker.core, &["topic", "create", "t"], b"");
     good(broker.core, &["topic", "produce", "t"], b"a\nb\n");
+    let sql = "--sql=INSERT INTO out SELECT * FROM t";
+    good(
+        broker.core,
+        &["query", "create", "q", sql, "--external"],
+        b"",
+    );
     good(broker.core, &["group", "seek", "g", "--to=end", "-tt"], b"");
     let (timeout, config) = (Duration::from_mins(1), ProducerConfig::default());
     let mut client = client(broker.core);

@@ -36,6 +36,7 @@ mod peers;
 mod perf;
 mod placement;
 mod production;
+mod queries;
 mod rebalance;
 mod records;
 mod registry;

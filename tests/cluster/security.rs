@@ -9,6 +9,7 @@ mod commands;
 mod logins;
 mod nodes;
 mod perf;
+mod queries;
 mod subjects;
 
 use std::fs;

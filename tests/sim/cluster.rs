@@ -324,6 +324,7 @@ async fn begin(
         health,
         admin: None,
         validators: None,
+        queries: None,
         guard: streambus::kafka::Guard::default(),
         began: now(),
         ready: Box::new(|_| {}),

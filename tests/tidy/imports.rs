@@ -25,7 +25,7 @@ const CRATES: &[(&str, &str)] = &[
     ("src/sql", "proto schemas"),
     (
         "src/streams",
-        "admin api cli client proto schemas settings sql telemetry",
+        "cli client proto schemas settings sql telemetry",
     ),
     ("src/settings", "proto"),
     ("src/security", "auth settings telemetry"),
@@ -42,7 +42,7 @@ const CRATES: &[(&str, &str)] = &[
     ("ops/admin", "telemetry"),
     (
         "ops/api",
-        "admin auth cli client proto rules security settings telemetry",
+        "admin auth cli client proto rules security settings streams telemetry",
     ),
     ("ops/audit", "client proto settings telemetry"),
     ("ops/cli", "auth client proto rules schemas settings"),

@@ -4,6 +4,7 @@ mod key;
 mod produce;
 mod read;
 mod scan;
+mod sql;
 mod tail;
 
 use base64::Engine;
@@ -25,6 +26,7 @@ pub(crate) fn routes() -> Routes {
         key::routes(),
         produce::routes(),
         read::routes(),
+        sql::routes(),
         tail::routes(),
     ];
     all.into_iter().fold(Routes::new(), Routes::merge)

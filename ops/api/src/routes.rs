@@ -8,6 +8,7 @@ mod groups;
 pub(crate) mod log_level;
 mod nodes;
 mod partitions;
+mod queries;
 mod reassignments;
 mod restart;
 mod settings;
@@ -26,6 +27,7 @@ pub(crate) fn all() -> Routes {
         log_level::routes(),
         nodes::routes(),
         partitions::routes(),
+        queries::routes(),
         reassignments::routes(),
         restart::routes(),
         settings::routes(),

@@ -8,7 +8,7 @@ use crate::CliError;
 ///
 /// # Errors
 /// [`CliError::Refused`] unless the answer is yes.
-pub(crate) fn confirm_deletion(what: &str) -> Result<(), CliError> {
+pub fn confirm_deletion(what: &str) -> Result<(), CliError> {
     if !stdin().is_terminal() || !stderr().is_terminal() {
         return Ok(());
     }

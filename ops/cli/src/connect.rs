@@ -39,7 +39,11 @@ fn from_variable() -> Option<String> {
     Some(value.to_string_lossy().into_owned())
 }
 
-pub(crate) fn connect(bootstrap: &str) -> Result<Client, CliError> {
+/// Connects with the TLS and the login of the current profile.
+///
+/// # Errors
+/// What is wrong with the address or the profile, or why no broker answers.
+pub fn connect(bootstrap: &str) -> Result<Client, CliError> {
     check_addresses(bootstrap)?;
     let config = ClientConfig {
         client_id: "streambus-cli".to_owned(),

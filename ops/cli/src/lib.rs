@@ -14,7 +14,7 @@ pub mod acl;
 mod arguments;
 pub mod cluster;
 pub mod completion;
-mod confirm;
+pub mod confirm;
 pub mod connect;
 pub mod debug;
 mod error;

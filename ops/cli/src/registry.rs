@@ -46,7 +46,7 @@ pub struct RegistryClient {
 }
 
 /// A part of a URL, with percent escapes.
-pub(crate) fn escaped(text: &str) -> String {
+pub fn escaped(text: &str) -> String {
     let mut escaped = String::new();
     for byte in text.bytes() {
         if byte.is_ascii_alphanumeric() || b"-_.~".contains(&byte) {
@@ -67,7 +67,7 @@ fn beside(bootstrap: &str, has_tls: bool) -> Option<String> {
 }
 
 /// The `:.context:` in front of a subject, or nothing.
-pub(crate) fn context_of(subject: &str) -> &str {
+pub fn context_of(subject: &str) -> &str {
     let end = subject.strip_prefix(":.").and_then(|rest| rest.find(':'));
     end.map_or("", |end| &subject[..end + 3])
 }
@@ -82,7 +82,7 @@ pub(crate) fn referenced(referrer: &str, subject: &str) -> String {
 }
 
 /// The references in an answer, with their contexts.
-pub(crate) fn references(referrer: &str, answer: &Value) -> Vec<Reference> {
+pub fn references(referrer: &str, answer: &Value) -> Vec<Reference> {
     let all: Vec<Reference> =
         serde_json::from_value(answer["references"].clone()).unwrap_or_default();
     let qualified = |one: Reference| Reference {

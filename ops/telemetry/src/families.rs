@@ -216,6 +216,18 @@ families! {
         "Changes of the schema registry that were decided again, because another node wrote first.";
     SCHEMA_SKIPPED = "streambus_registry_skipped_records_total", Kind::Counter,
         "Records of _schemas that could not be read.";
+    QUERY_RECORDS = "streambus_query_records_total", Kind::Counter,
+        "Records of SQL queries in committed transactions, by kind: read, written, rejected.";
+    QUERY_COMMITS = "streambus_query_commits_total", Kind::Counter,
+        "Transactions that tasks of queries committed.";
+    QUERY_RESTARTS = "streambus_query_task_restarts_total", Kind::Counter,
+        "Times a task of a query failed and began again.";
+    QUERY_PAUSES = "streambus_query_pauses_total", Kind::Counter,
+        "Queries that this node paused, for example at their limit of state.";
+    QUERY_TASKS = "streambus_query_tasks", Kind::Gauge,
+        "Tasks of queries on this node, by state: restoring, running, failing.";
+    QUERY_STATE_BYTES = "streambus_query_state_bytes", Kind::Gauge,
+        "Memory for the state of these tasks.";
     LOGINS = "streambus_logins_total", Kind::Counter,
         "SASL logins, by result: success, failure.";
     TLS_HANDSHAKES = "streambus_tls_handshakes_total", Kind::Counter,

@@ -119,6 +119,7 @@ requests! {
     CatchUp: CatchUpRequest => CatchUpResponse;
     AuthorizeSubjects: AuthorizeSubjectsRequest<'_> => AuthorizeSubjectsResponse<'f>;
     LogSubjectChange: LogSubjectChangeRequest<'_> => LogSubjectChangeResponse;
+    CallQueries: CallQueriesRequest<'_> => CallQueriesResponse<'f>;
 }
 
 /// A request ready to be sent: the written bytes, and where the caller's go in between.

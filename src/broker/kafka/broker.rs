@@ -23,6 +23,7 @@ use crate::peers::Network;
 use crate::shard::Shard;
 use streambus_metadata::{Command, Decision, NodeView};
 use streambus_proto::principal::Principal;
+use streambus_proto::queries::QueryService;
 use streambus_settings::Config;
 use streambus_settings::limits::LimitsConfig;
 
@@ -49,6 +50,8 @@ pub struct Broker {
     pub(super) guard: Guard,
     /// The way to other nodes, once the node is part of a cluster.
     pub(super) network: OnceCell<Rc<Network>>,
+    /// The service of SQL queries, if the node has one.
+    pub queries: OnceCell<Arc<dyn QueryService>>,
     pub(super) sessions: RefCell<FetchSessions>,
     producer_ids: Rc<ProducerIds>,
     /// The number of partitions that waiting fetches of this core watch, at least one per fetch.
@@ -94,6 +97,7 @@ impl Broker {
             connections,
             guard,
             network: OnceCell::new(),
+            queries: OnceCell::new(),
             sessions: RefCell::new(sessions),
             producer_ids,
             parked: Cell::new(0),

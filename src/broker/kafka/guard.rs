@@ -7,6 +7,7 @@ use std::sync::Arc;
 use streambus_metadata::NodeView;
 use streambus_proto::acl::{AclOperation, ClientAddress, ResourceType};
 use streambus_proto::principal::Principal;
+use streambus_proto::queries::is_reserved_topic;
 use streambus_rules::access::Requester;
 use streambus_security::NodeSecurity;
 use streambus_telemetry::audit::AuditQueue;
@@ -64,6 +65,10 @@ impl Access for ByAcls {
         operation: Operation,
         resource: ResourceName<'_>,
     ) -> bool {
+        // Whoever could write a stored query could act as any user.
+        if matches!(resource, ResourceName::Topic(name) if is_reserved_topic(name)) {
+            return false;
+        }
         let acls = self.rights.acls();
         acls.allows(self.who(principal), operation.in_acls(), resource.in_acls())
     }

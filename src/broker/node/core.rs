@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use streambus_proto::queries::CATALOGUE_TOPIC;
 use streambus_shards::sync::either;
 use streambus_shards::{
     CoreContext, Queue, disk, halt, now, sleep, spawn, spawn_in, stop_requested, timeout,
@@ -93,6 +94,7 @@ async fn open_and_serve(
         Arc::clone(&start.connections),
         start.around.guard.clone(),
     );
+    offer_queries(&start, &broker);
     let lag = Rc::clone(&broker.groups).keep_lag(start.config.metrics.groups_max);
     spawn_in(Queue::Background, lag).detach();
     if core_stats::is_enabled() {
@@ -118,6 +120,13 @@ async fn open_and_serve(
     }
     start.around.health.end(core);
     Ok(())
+}
+
+/// Lets the requests of this core reach the service of SQL queries.
+fn offer_queries(start: &Start, broker: &Broker) {
+    if let Some(queries) = &start.around.queries {
+        broker.queries.get_or_init(|| Arc::clone(queries));
+    }
 }
 
 /// Starts the tasks that a core runs before it has clients.
@@ -261,6 +270,11 @@ async fn report(shard: Rc<Shard>, start: Arc<Start>) {
         if let Some(metrics) = &of_node {
             health.set_cut_off(shard.is_cut_off());
             shard.image(|image| report_metadata(image, metrics));
+            if let Some(queries) = &start.around.queries
+                && shard.image(|image| image.topic(CATALOGUE_TOPIC).is_some())
+            {
+                queries.wake();
+            }
         }
         shard.space().look(shard.metrics());
         shard.report();

@@ -25,6 +25,7 @@ use crate::peers::Network;
 use streambus_metadata::{
     Endpoint, Identity, Image, JoinRequest, Member, NodeId, Registration, Versions,
 };
+use streambus_proto::queries::QueryService;
 use streambus_proto::validation::Validators;
 
 /// Lane directories are `lane-0`, `lane-1`, and so on.
@@ -60,6 +61,8 @@ pub struct Surroundings {
     pub guard: Guard,
     /// What checks records against their schemas.
     pub validators: Option<Arc<dyn Validators>>,
+    /// What keeps and runs SQL queries.
+    pub queries: Option<Arc<dyn QueryService>>,
 }
 
 impl Surroundings {

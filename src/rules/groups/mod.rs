@@ -327,7 +327,8 @@ impl Groups {
         let mut turn = Turn {
             id,
             settings: &self.settings,
-            own_settings: self.own_settings.get(id).copied().unwrap_or_default(),
+            own_settings: { self.own_settings.get(id).copied() }
+                .unwrap_or_else(|| OwnSettings::unless_set(id)),
             context,
             is_full,
             is_transactional: false,

@@ -63,6 +63,20 @@ pub struct OwnSettings {
     pub assignment_interval: Option<Duration>,
 }
 
+impl OwnSettings {
+    /// Those of a group that has none. The workers of SQL queries replace a dead one within 5 s.
+    pub(crate) fn unless_set(group: &str) -> OwnSettings {
+        if !group.ends_with(streambus_proto::queries::GROUP_SUFFIX) {
+            return OwnSettings::default();
+        }
+        OwnSettings {
+            session_timeout: Some(Duration::from_secs(3)),
+            heartbeat_interval: Some(Duration::from_millis(500)),
+            assignment_interval: Some(Duration::ZERO),
+        }
+    }
+}
+
 /// Whether a group with members may change from one protocol to the other. Empty groups always may.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MigrationPolicy {

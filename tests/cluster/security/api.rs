@@ -34,6 +34,7 @@ fn routes(http: &Http) -> Vec<String> {
         let query = match &*path {
             "/acls/explain" => "?principal=a&operation=read&resource_type=cluster",
             "/topics/t/partitions/0/records" => "?before=0",
+            "/sql" | "/sql/stream" => "?sql=SELECT+k+FROM+t",
             _ => "",
         };
         let methods = methods.as_object().unwrap().keys();
@@ -55,6 +56,7 @@ fn body(line: &str) -> Value {
             json!({"topic": "t", "partition": 0, "producer_id": 1})
         }
         "PUT /users/t" => json!({"password": "p"}),
+        "POST /queries" => json!({"name": "t", "sql": "INSERT INTO out SELECT k FROM t"}),
         "POST /acls" => json!({"acls": [allow("all", "t")]}),
         "PUT /log-level" => json!({"level": "info"}),
         _ if line.ends_with("/settings") && line.starts_with("PATCH") => {
@@ -85,6 +87,7 @@ fn no_route_serves_a_stranger_or_a_user_without_rights() {
         stranger.expect(401, line, &body);
         match &**line {
             "GET /whoami" => assert_eq!(alice.get("/whoami")["admin"], false),
+            "GET /queries" => assert_eq!(alice.get("/queries")["total"], 0),
             "GET /topics" | "GET /groups" | "GET /transactions" | "GET /hanging-transactions" => {
                 assert_eq!(alice.bare(200, line)["total"], 0, "{line}");
             }

@@ -221,6 +221,19 @@ impl<'c, L: RebalanceListener> AsyncGroupConsumer<'c, L> {
         self.consumer.poll(hand_on).await
     }
 
+    /// Stays in the group without fetching, for a caller that reads the partitions by other means.
+    /// Returns them. Call it again within the group's heartbeat interval.
+    ///
+    /// # Errors
+    /// [`ClientError::Group`] if the group does not take it.
+    pub async fn stay(&mut self) -> Result<Vec<TopicPartition>, ClientError> {
+        match self.take_steps().await {
+            Err(error) if is_passing(&error) => self.linked.disconnect(self.consumer.client),
+            taken => taken?,
+        }
+        Ok(self.linked.member.partitions().cloned().collect())
+    }
+
     /// Does what the group asks for, until an answer is awaited or nothing is to be done.
     async fn take_steps(&mut self) -> Result<(), ClientError> {
         loop {

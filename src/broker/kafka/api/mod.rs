@@ -21,6 +21,7 @@ mod log_dirs;
 mod metadata;
 mod offsets;
 pub(super) mod produce;
+mod queries;
 mod quorum;
 mod quotas;
 mod registry;

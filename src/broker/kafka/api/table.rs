@@ -12,8 +12,8 @@ use streambus_proto::wire::Array;
 
 use super::{
     acls, cluster, configs, coordinators, features, group_offsets, groups, keys, log_dirs,
-    metadata, offsets, quorum, quotas, registry, replicas, sasl, services, topic_partitions,
-    topics, transactions, users,
+    metadata, offsets, queries, quorum, quotas, registry, replicas, sasl, services,
+    topic_partitions, topics, transactions, users,
 };
 use crate::kafka::access::Needs::{
     self, Cluster, ClusterEither, Login, Nothing, Resources, ResourcesOr,
@@ -171,6 +171,7 @@ pub(crate) const TABLE: &[Row] = table! {
     CatchUp                      0-0   STRUCTS  [Cluster(Describe)]           InTurn registry::catch_up;
     AuthorizeSubjects            0-0   NAMED    [Login]                       InTurn registry::authorize_subjects;
     LogSubjectChange             0-0   STRUCTS  [Login]                       InTurn registry::log_subject_change;
+    CallQueries                  0-0   STRUCTS  [Login]                       InTurn queries::call_queries;
 };
 
 /// The rows as `ApiVersions` lists them for a client library. Others than ours do not see our own

@@ -31,6 +31,7 @@ mod groups;
 mod logins;
 mod partitions;
 mod proofs;
+mod queries;
 mod racks;
 mod rights;
 mod spans;

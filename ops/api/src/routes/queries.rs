@@ -1,0 +1,102 @@
+//! Stored SQL queries. The service of the node decides; these routes only carry its calls.
+
+use axum::http::StatusCode;
+use axum::response::Response;
+use serde::Deserialize;
+use streambus_client::blocking::Client;
+use streambus_streams::calls::{
+    self, NewQuery, QueryAction, QueryChange, QueryDescription, QuerySummary,
+};
+use streambus_streams::{QueryError, RefusalKind};
+use utoipa::IntoParams;
+use utoipa_axum::routes;
+
+use crate::page::{Page, Paging};
+use crate::session::{Body, Names, Params, Session};
+use crate::{ApiError, Routes};
+
+pub(super) fn routes() -> Routes {
+    Routes::new()
+        .routes(routes!(list_queries, create_query))
+        .routes(routes!(get_query, delete_query))
+        .routes(routes!(pause_query))
+        .routes(routes!(resume_query))
+}
+
+impl From<QueryError> for ApiError {
+    fn from(QueryError { kind, message }: QueryError) -> ApiError {
+        match kind {
+            RefusalKind::Invalid => ApiError::bad_request(message),
+            RefusalKind::Forbidden => ApiError::forbidden(message),
+            RefusalKind::NotFound => ApiError::not_found(message),
+            RefusalKind::Exists => ApiError::already_exists(message),
+            RefusalKind::Conflict => ApiError::conflict(message),
+            RefusalKind::Unavailable => ApiError::unavailable(message),
+        }
+    }
+}
+
+/// The caller's queries. An admin gets those of all users.
+#[utoipa::path(get, path = "/queries", tag = "queries", params(Paging), responses((status = 200, body = Page<QuerySummary>)))]
+async fn list_queries(session: Session, Params(paging): Params<Paging>) -> Response {
+    session
+        .run(move |client, _| paging.of(calls::list(client)?, |query| query.name.clone()))
+        .await
+}
+
+/// Store a query. It runs with the caller's rights until it is deleted.
+#[utoipa::path(post, path = "/queries", tag = "queries", request_body = NewQuery, responses(
+    (status = 201, body = QueryChange),
+    (status = 200, description = "A dry run.", body = QueryChange),
+))]
+async fn create_query(session: Session, Body(new): Body<NewQuery>) -> Response {
+    let work = move |client: &mut Client, session: &Session| {
+        let created = calls::create(client, new, session.dry_run)?;
+        Ok((session.unless_dry(StatusCode::CREATED), created))
+    };
+    session.run_with_status(work).await
+}
+
+/// A query's plan, rates, lag and state, and why rows are missing.
+#[utoipa::path(get, path = "/queries/{query}", tag = "queries", responses((status = 200, body = QueryDescription)))]
+async fn get_query(session: Session, Names(name): Names<String>) -> Response {
+    session
+        .run(move |client, _| Ok(calls::describe(client, name)?))
+        .await
+}
+
+async fn change(session: Session, name: String, action: QueryAction) -> Response {
+    session
+        .run(move |client, session| Ok(calls::change(client, name, action, session.dry_run)?))
+        .await
+}
+
+/// Delete a query with its state and its side topic. The sink stays.
+#[utoipa::path(delete, path = "/queries/{query}", tag = "queries", responses((status = 200, body = QueryChange)))]
+async fn delete_query(session: Session, Names(name): Names<String>) -> Response {
+    change(session, name, QueryAction::Delete).await
+}
+
+/// Stop a query's tasks. Their state and positions stay.
+#[utoipa::path(post, path = "/queries/{query}/pause", tag = "queries", responses((status = 200, body = QueryChange)))]
+async fn pause_query(session: Session, Names(name): Names<String>) -> Response {
+    change(session, name, QueryAction::Pause).await
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+struct ResumeParams {
+    /// Another limit for the state of each task.
+    #[param(minimum = 1024)]
+    state_bytes_max: Option<u64>,
+}
+
+/// Let a paused query go on where it stopped.
+#[utoipa::path(post, path = "/queries/{query}/resume", tag = "queries", params(ResumeParams), responses((status = 200, body = QueryChange)))]
+async fn resume_query(
+    session: Session,
+    Names(name): Names<String>,
+    Params(ResumeParams { state_bytes_max }): Params<ResumeParams>,
+) -> Response {
+    change(session, name, QueryAction::Resume { state_bytes_max }).await
+}

@@ -1,0 +1,275 @@
+//! What commands, routes and workers ask a node, and its answers. Both are JSON in the body of a
+//! `CallQueries` request.
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use streambus_client::blocking::Client;
+use streambus_client::driver::AsyncClient;
+use streambus_client::error::ClientError;
+use streambus_proto::messages::{CallQueriesRequest, CallQueriesResponse};
+use streambus_proto::queries::BODY_BYTES_MAX;
+use utoipa::ToSchema;
+
+use crate::error::{QueryError, RefusalKind, Result, check};
+use crate::reports::WorkerReport;
+
+/// A query to be stored.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewQuery {
+    /// 1 to 64 letters, digits, `_` and `-`.
+    pub name: String,
+    /// `INSERT INTO topic SELECT …`.
+    pub sql: String,
+    /// Begin behind the last record of each source, instead of at the first.
+    #[serde(default)]
+    pub from_end: bool,
+    /// The tasks of each stage that groups or joins, and the partitions of a new sink. The default
+    /// is the most partitions of a source.
+    #[schema(minimum = 1, maximum = 256)]
+    pub partitions: Option<u32>,
+    /// The most state of each task. The default is 64 MiB.
+    #[schema(minimum = 1024)]
+    pub state_bytes_max: Option<u64>,
+    /// The shortest time between two transactions of a task. The default is 100.
+    #[schema(minimum = 10, maximum = 60_000)]
+    pub commit_interval_ms: Option<u64>,
+    /// Run it only on workers of `streambus query worker`, and not on the nodes.
+    #[serde(default)]
+    pub external: bool,
+    /// Write plain JSON, even if the registry has the subject `SINK-value`.
+    #[serde(default)]
+    pub plain: bool,
+}
+
+/// What a query does now.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum QueryState {
+    /// A task has no worker yet, or restores its state.
+    Starting,
+    /// All tasks run.
+    Running,
+    /// A task has an error, and tries again.
+    Failing,
+    /// No task runs until somebody resumes the query.
+    Paused,
+}
+
+/// A query in a list.
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+pub struct QuerySummary {
+    /// Its name.
+    pub name: String,
+    /// What it does now.
+    pub state: QueryState,
+    /// The user that it acts as.
+    pub owner: String,
+    /// Its text.
+    pub sql: String,
+    /// The topics that it reads.
+    pub sources: Vec<String>,
+    /// The topic that it writes.
+    pub sink: String,
+    /// Records of the sources, over the last seconds.
+    pub read_per_second: u64,
+    /// Rows of the sink, over the last seconds.
+    pub written_per_second: u64,
+    /// The memory for the state of all tasks.
+    pub state_bytes: u64,
+}
+
+/// Everything about a query.
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+pub struct QueryDescription {
+    /// What a list shows.
+    #[serde(flatten)]
+    pub summary: QuerySummary,
+    /// Why rows are missing, or come later. Empty if nothing holds any back.
+    pub why: Vec<String>,
+    /// The plan in words.
+    pub plan: Vec<String>,
+    /// When it was created, in milliseconds since 1970.
+    pub created_ms: i64,
+    /// The topic of late and undecodable records.
+    pub side_topic: String,
+    /// The id of the schema that rows are written with. Null for plain JSON.
+    pub sink_schema: Option<i32>,
+    /// The most state of each task.
+    pub state_bytes_max: u64,
+    /// The shortest time between two transactions of a task.
+    pub commit_interval_ms: u64,
+    /// Whether only workers of `streambus query worker` run it.
+    pub external: bool,
+    /// Records of the sources since its creation. Like the next two, it counts only tasks that run.
+    pub read: u64,
+    /// Rows of the sink.
+    pub written: u64,
+    /// Records of the side topic.
+    pub rejected: u64,
+    /// The lag of all tasks. Null if one is not known.
+    pub lag: Option<u64>,
+    /// By stage and partition.
+    pub tasks: Vec<TaskDescription>,
+}
+
+/// The work of one stage on one partition.
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+pub struct TaskDescription {
+    /// The stage, from 0.
+    pub stage: usize,
+    /// The topic that it reads.
+    pub topic: String,
+    /// The partition.
+    pub partition: i32,
+    /// `restoring`, `running`, `failing`, or `stopped` if no worker runs it.
+    pub state: String,
+    /// Who runs it.
+    pub worker: Option<String>,
+    /// Offsets behind its last commit. Markers of transactions have one too.
+    pub lag: Option<u64>,
+    /// The memory for its state.
+    pub state_bytes: u64,
+    /// How far its event time has come, in milliseconds since 1970.
+    pub watermark_ms: Option<i64>,
+    /// Why it fails.
+    pub error: Option<String>,
+}
+
+/// What became of a change.
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+pub struct QueryChange {
+    /// Whether it was only checked.
+    pub dry_run: bool,
+    /// The query's name.
+    pub name: String,
+    /// What else the caller should know.
+    pub notes: Vec<String>,
+}
+
+/// A change of a stored query.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum QueryAction {
+    /// Stops its tasks. Their state and positions stay.
+    Pause,
+    /// Lets its tasks go on.
+    Resume {
+        /// Another limit for the state of each task.
+        state_bytes_max: Option<u64>,
+    },
+    /// Removes it with its internal topics and groups. The sink stays.
+    Delete,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum ServiceCall {
+    Create {
+        query: NewQuery,
+        dry_run: bool,
+    },
+    Change {
+        name: String,
+        action: QueryAction,
+        dry_run: bool,
+    },
+    List,
+    Describe {
+        name: String,
+    },
+    /// The definitions of the caller's own queries, for a worker.
+    Owned,
+    Report(WorkerReport),
+    /// A worker pauses a query, unless that has changed since this revision.
+    Halt {
+        name: String,
+        id: String,
+        revision: u64,
+        reason: String,
+    },
+    /// A schema that a record of this topic names.
+    Schema {
+        topic: String,
+        id: String,
+    },
+}
+
+/// Stores a query, and creates its topics.
+///
+/// # Errors
+/// Why the query is refused. After [`RefusalKind::Unavailable`] it may exist anyway.
+pub fn create(client: &mut Client, query: NewQuery, dry_run: bool) -> Result<QueryChange> {
+    ask(client, &ServiceCall::Create { query, dry_run })
+}
+
+/// Pauses, resumes or deletes a query.
+///
+/// # Errors
+/// As [`create`].
+pub fn change(
+    client: &mut Client,
+    name: String,
+    action: QueryAction,
+    dry_run: bool,
+) -> Result<QueryChange> {
+    let call = ServiceCall::Change {
+        name,
+        action,
+        dry_run,
+    };
+    ask(client, &call)
+}
+
+/// The caller's queries by name. An admin gets those of all users.
+///
+/// # Errors
+/// If the node or the catalogue does not serve.
+pub fn list(client: &mut Client) -> Result<Vec<QuerySummary>> {
+    ask(client, &ServiceCall::List)
+}
+
+/// Describes a query.
+///
+/// # Errors
+/// If it does not exist, or is another user's.
+pub fn describe(client: &mut Client, name: String) -> Result<QueryDescription> {
+    ask(client, &ServiceCall::Describe { name })
+}
+
+pub(crate) fn ask<T: DeserializeOwned>(client: &mut Client, call: &ServiceCall) -> Result<T> {
+    // This finds out whether the node has closed an idle connection. A change is sent only once.
+    client.metadata(Some(&[]))?;
+    answer(&client.call(None, &request(call)?)?.read()?)
+}
+
+pub(crate) async fn ask_async<T: DeserializeOwned>(
+    client: &mut AsyncClient,
+    call: &ServiceCall,
+) -> Result<T> {
+    let request = request(call)?;
+    let reply = match client.call(None, &request).await {
+        // Each call of a worker may be repeated.
+        Err(ClientError::Transport(_)) => client.call(None, &request).await?,
+        reply => reply?,
+    };
+    answer(&reply.read()?)
+}
+
+fn request(call: &ServiceCall) -> Result<CallQueriesRequest<'static>> {
+    let body = serde_json::to_vec(call).expect("all keys are text");
+    if body.len() > BODY_BYTES_MAX {
+        return Err(RefusalKind::Invalid.because("the request has more than 1 MiB; shorten it"));
+    }
+    Ok(CallQueriesRequest { body: body.into() })
+}
+
+fn answer<T: DeserializeOwned>(response: &CallQueriesResponse<'_>) -> Result<T> {
+    check("the service of queries", response.error_code, None)?;
+    let read: Result<Result<T, QueryError>, _> = serde_json::from_slice(&response.body);
+    read.map_err(|error| {
+        RefusalKind::Unavailable.because(format!(
+            "the node's answer can't be read ({error}); use the node's release of this program"
+        ))
+    })?
+}

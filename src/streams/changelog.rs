@@ -1,0 +1,103 @@
+//! The records of a changelog topic, and how a task is restored from them.
+//!
+//! A key is the task's partition in four bytes, a byte for its kind, and the engine's key. Tasks of
+//! partitions that a source got later share a partition of the changelog with others.
+//!
+//! The position of a task is here too, and not only in its group. A group forgets its offsets after
+//! a week without members, and an operator may move them. Either would count records twice.
+
+use serde::{Deserialize, Serialize};
+use streambus_client::driver::{AsyncClient, OffsetSpec};
+use streambus_client::partition::TopicPartition;
+use streambus_proto::records::Record;
+use streambus_sql::{Halt, Task};
+
+use crate::catalogue::read_range;
+use crate::connector::offset_of;
+use crate::error::{QueryError, RefusalKind, Result};
+use crate::reports::Totals;
+
+const CHECKPOINT: u8 = 0;
+const STATE: u8 = 1;
+
+/// The last record of each transaction of a task, as JSON.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Checkpoint {
+    /// The next offset to read.
+    pub(crate) offset: i64,
+    pub(crate) totals: Totals,
+}
+
+fn key_prefix(partition: i32, kind: u8) -> [u8; 5] {
+    let [a, b, c, d] = partition.to_be_bytes();
+    [a, b, c, d, kind]
+}
+
+pub(crate) fn checkpoint_key(partition: i32) -> [u8; 5] {
+    key_prefix(partition, CHECKPOINT)
+}
+
+/// Replaces `key` with the record's key for a key of the engine.
+pub(crate) fn write_state_key(partition: i32, of_engine: &[u8], key: &mut Vec<u8>) {
+    key.clear();
+    key.extend(key_prefix(partition, STATE));
+    key.extend(of_engine);
+}
+
+/// The error that pauses a query.
+pub(crate) fn halted(halt: &Halt) -> QueryError {
+    let remedy = match halt {
+        Halt::StateFull { .. } => "; `--state-limit` of `streambus query resume` sets the limit",
+        _ => "",
+    };
+    RefusalKind::Conflict.because(format!("{halt}{remedy}"))
+}
+
+/// Gives the engine the committed state of a task. Call it only after the task's transactional id
+/// is initialized: that ends the last transaction of the task's predecessor, and fences it.
+pub(crate) async fn restore(
+    client: &mut AsyncClient,
+    changelog: &TopicPartition,
+    partition: i32,
+    engine: &mut Task,
+) -> Result<Option<Checkpoint>> {
+    let start = offset_of(client, changelog, OffsetSpec::Earliest).await?;
+    let end = offset_of(client, changelog, OffsetSpec::Latest).await?;
+    let (mut checkpoint, mut failure) = (None, None);
+    let take = |record: &Record<'_>| {
+        let key = record.key.unwrap_or_default();
+        if key == checkpoint_key(partition) {
+            checkpoint = Some(serde_json::from_slice(record.value.unwrap_or_default()));
+        } else if let Some(key) = key.strip_prefix(&key_prefix(partition, STATE))
+            && failure.is_none()
+        {
+            failure = engine.restore(key, record.value).err();
+        }
+    };
+    read_range(client, changelog, start..end, take).await?;
+    if let Some(halt) = failure {
+        return Err(halted(&halt));
+    }
+    checkpoint.transpose().map_err(|error| {
+        RefusalKind::Conflict.because(format!(
+            "the position in {changelog} can't be read ({error}); delete the query and create it again"
+        ))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn golden_bytes_stay() {
+        let golden = r#"{"offset":7,"totals":{"read":3,"written":2,"rejected":1}}"#;
+        let checkpoint: Checkpoint = serde_json::from_str(golden).unwrap();
+        assert_eq!((checkpoint.offset, checkpoint.totals.written), (7, 2));
+        assert_eq!(serde_json::to_string(&checkpoint).unwrap(), golden);
+        assert_eq!(checkpoint_key(258), [0, 0, 1, 2, 0]);
+        let mut key = vec![9];
+        write_state_key(258, b"k", &mut key);
+        assert_eq!(key, b"\0\0\x01\x02\x01k");
+    }
+}

@@ -1,0 +1,225 @@
+//! `streambus sql`: one-off `SELECT`s, from the command line, a file or a prompt.
+
+use std::io::{BufRead, IsTerminal, Read, stdin};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use argh::{ArgsInfo, FromArgs};
+use streambus_cli::connect::{connect, local_broker};
+use streambus_cli::interrupt::stop_flag;
+use streambus_cli::output::{self, count, plain};
+use streambus_cli::{CliError, Format};
+use streambus_sql::split_statements;
+
+use super::query::is_end;
+use super::rows::RowTable;
+use super::{FILE_BYTES_MAX, planned, print, read_sql, size, with_large_stack};
+use crate::select::{Extent, Select};
+
+/// After this time without a row, a person who follows a query learns why.
+const EXPLAIN_AFTER: Duration = Duration::from_secs(5);
+const HELP: &str = "End a SELECT with ; to run it. Ctrl-C stops it.
+\\follow   switch between the stored records and the live tail
+\\topics   list the topics
+\\quit     leave, as Ctrl-D does";
+
+/// Run a SELECT over topics, to their end or on their live tail. Without one, open a shell.
+#[derive(FromArgs, ArgsInfo)]
+#[argh(subcommand, name = "sql")]
+pub struct SqlCommand {
+    /// the SELECT, or several with ; between them
+    #[argh(positional)]
+    text: Option<String>,
+    /// a file with the text
+    #[argh(option)]
+    file: Option<String>,
+    /// keep reading new records until Ctrl-C or the LIMIT
+    #[argh(switch, short = 'f')]
+    follow: bool,
+    /// where --follow begins: start or end (default: end)
+    #[argh(option, from_str_fn(is_end))]
+    from: Option<bool>,
+    /// print the plan, and run nothing
+    #[argh(switch)]
+    explain: bool,
+    /// the most memory for groups, joins and sorting (default: 1GiB)
+    #[argh(option, default = "1 << 30", from_str_fn(size))]
+    state_limit: u64,
+    /// text, or json for one object a line
+    #[argh(option, default = "Format::Text")]
+    format: Format,
+    /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
+    #[argh(option, short = 'b', default = "local_broker()")]
+    bootstrap: String,
+}
+
+impl SqlCommand {
+    /// Runs the statements, or the shell.
+    ///
+    /// # Errors
+    /// That of the first statement that fails. The shell prints errors and goes on.
+    pub fn run(&self) -> Result<(), CliError> {
+        if self.from == Some(true) && !self.follow {
+            return Err(CliError::Refused("--from end needs --follow".to_owned()));
+        }
+        let text = match (&self.text, &self.file) {
+            (Some(_), Some(_)) => {
+                return Err(CliError::Refused(
+                    "give a text or --file, not both".to_owned(),
+                ));
+            }
+            (Some(text), None) => Some(text.clone()),
+            (None, Some(file)) => Some(read_sql(file)?),
+            (None, None) if stdin().is_terminal() => None,
+            (None, None) => Some(read_sql("-")?),
+        };
+        let stop = stop_flag().map_err(CliError::Signals)?;
+        with_large_stack(|| {
+            let Some(text) = text else {
+                return self.shell(&stop);
+            };
+            let (mut statements, rest) = split_statements(&text);
+            statements.extend((statements.is_empty() || !is_blank(rest)).then_some(rest));
+            let mut all = statements
+                .into_iter()
+                .take_while(|_| !stop.load(Ordering::Relaxed));
+            all.try_for_each(|statement| self.select(statement, self.follow, &stop))
+        })
+    }
+
+    fn shell(&self, stop: &AtomicBool) -> Result<(), CliError> {
+        connect(&self.bootstrap)?;
+        eprintln!("{HELP}");
+        let (mut typed, mut follows) = (String::new(), self.follow);
+        loop {
+            let prompt = if follows { "tail" } else { " sql" };
+            eprint!(
+                "{}> ",
+                if typed.is_empty() { prompt } else { " ..." }.trim_start()
+            );
+            let mut line = String::new();
+            let read = stdin().lock().take(FILE_BYTES_MAX).read_line(&mut line);
+            if read.map_err(CliError::Input)? == 0 {
+                eprintln!();
+                return Ok(());
+            }
+            // Ctrl-C at the prompt discards what was typed before it.
+            if stop.swap(false, Ordering::Relaxed) {
+                typed.clear();
+            }
+            let mut outcomes = Vec::new();
+            match line.trim() {
+                "\\quit" | "\\q" => return Ok(()),
+                "quit" | "exit" | "quit;" | "exit;" if typed.is_empty() => return Ok(()),
+                "\\follow" => follows = !follows,
+                "\\topics" => outcomes.push(self.topics()),
+                word if word.starts_with('\\') || (word == "help" && typed.is_empty()) => {
+                    eprintln!("{HELP}")
+                }
+                _ => typed += &line,
+            }
+            let (statements, rest) = split_statements(&typed);
+            for statement in statements {
+                outcomes.push(self.select(statement, follows, stop));
+                stop.store(false, Ordering::Relaxed);
+            }
+            typed = if is_blank(rest) {
+                String::new()
+            } else {
+                rest.to_owned()
+            };
+            for error in outcomes.into_iter().filter_map(Result::err) {
+                eprintln!("{error}");
+            }
+        }
+    }
+
+    fn topics(&self) -> Result<(), CliError> {
+        let topics = connect(&self.bootstrap)?.list_topics()?;
+        let mut shown = topics.iter().filter(|topic| !topic.name.starts_with('_'));
+        shown.try_for_each(|topic| print(&format!("{}\n", plain(&topic.name))))
+    }
+
+    fn select(&self, text: &str, follows: bool, stop: &AtomicBool) -> Result<(), CliError> {
+        let plan = planned(text)?;
+        if self.explain {
+            let lines: Vec<String> = plan.describe().iter().map(|line| plain(line)).collect();
+            return print(&match self.format {
+                Format::Text => lines.join("\n") + "\n",
+                Format::Json => format!("{}\n", serde_json::json!({ "plan": lines })),
+            });
+        }
+        let extent = match (follows, self.from) {
+            (false, _) => Extent::Stored,
+            (true, Some(false)) => Extent::StoredAndTail,
+            (true, _) => Extent::Tail,
+        };
+        let (mut reader, mut asker) = (connect(&self.bootstrap)?, connect(&self.bootstrap)?);
+        let limit = usize::try_from(self.state_limit).unwrap_or(usize::MAX);
+        let mut select = Select::new(&mut asker, text, extent, limit)?;
+        if follows {
+            eprintln!(
+                "following {}; Ctrl-C stops",
+                plain(&plan.topics().join(", "))
+            );
+        }
+        let (mut table, mut printed, mut total) = (RowTable::default(), Ok(true), 0);
+        let (mut quiet_since, mut rejected) = (Some(Instant::now()), 0);
+        let ran = select.run(&mut reader, &mut asker, &mut |select, rows| {
+            if !rows.is_empty() {
+                printed = output::print(&match self.format {
+                    Format::Text => table.lines(&rows),
+                    Format::Json => rows.join("\n") + "\n",
+                });
+                (total, quiet_since) = (total + rows.len() as u64, Some(Instant::now()));
+            }
+            if follows
+                && quiet_since
+                    .take_if(|it| it.elapsed() > EXPLAIN_AFTER)
+                    .is_some()
+            {
+                for line in select.why() {
+                    eprintln!("{}", plain(&line));
+                }
+            }
+            for new in select
+                .rejections()
+                .iter()
+                .skip(rejected)
+                .filter(|_| follows)
+            {
+                eprintln!("a record is {}: {}", plain(&new.reason), plain(&new.first));
+                rejected += 1;
+            }
+            matches!(printed, Ok(true)) && !stop.load(Ordering::Relaxed)
+        });
+        for one in select.rejections() {
+            let (records, reason) = (count(one.count, "record"), plain(&one.reason));
+            eprintln!(
+                "{records} gave no row ({reason}); the first is {}",
+                plain(&one.first)
+            );
+        }
+        let (has_ended, has_reader) = (ran?, printed.map_err(CliError::Output)?);
+        if !has_ended && has_reader && !follows {
+            return Err(CliError::Refused(
+                "stopped before the end; rows are missing".to_owned(),
+            ));
+        }
+        if self.format == Format::Text {
+            eprintln!(
+                "{} from {}",
+                count(total, "row"),
+                count(select.records_read(), "record")
+            );
+        }
+        Ok(())
+    }
+}
+
+/// Whether a text has only space and comments of whole lines.
+fn is_blank(text: &str) -> bool {
+    text.lines()
+        .map(str::trim)
+        .all(|line| line.is_empty() || line.starts_with("--"))
+}

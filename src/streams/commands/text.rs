@@ -1,0 +1,111 @@
+//! Lists and descriptions of queries, for people.
+
+use std::fmt::Write as _;
+
+use serde_json::json;
+use streambus_cli::output::{bytes, plain, table};
+
+use crate::calls::{QueryDescription, QueryState, QuerySummary, TaskDescription};
+
+fn state(state: QueryState) -> String {
+    json!(state).as_str().unwrap_or_default().to_owned()
+}
+
+fn or_dash(value: Option<impl ToString>) -> String {
+    value.map_or_else(|| "-".to_owned(), |value| value.to_string())
+}
+
+pub(super) fn list(queries: &[QuerySummary]) -> String {
+    let row = |query: &QuerySummary| {
+        let cells = [
+            query.name.clone(),
+            state(query.state),
+            query.owner.clone(),
+            query.sources.join(","),
+            query.sink.clone(),
+            query.read_per_second.to_string(),
+            query.written_per_second.to_string(),
+            bytes(query.state_bytes),
+        ];
+        cells.iter().map(|cell| plain(cell)).collect()
+    };
+    let heads = [
+        "QUERY",
+        "STATE",
+        "OWNER",
+        "SOURCES",
+        "SINK",
+        "READ/S",
+        "WRITTEN/S",
+        "MEMORY",
+    ];
+    table(&heads, &queries.iter().map(row).collect::<Vec<_>>())
+}
+
+pub(super) fn description(query: &QueryDescription) -> String {
+    let (summary, mut out) = (&query.summary, String::new());
+    let mut section = |head: &str, text: &str| {
+        for (number, line) in text.lines().enumerate() {
+            let head = if number == 0 { head } else { "" };
+            let _ = writeln!(out, "{head:<10}{}", plain(&line.replace('\t', "    ")));
+        }
+    };
+    section("query", &summary.name);
+    section("state", &state(summary.state));
+    section("why", &query.why.join("\n"));
+    section("owner", &summary.owner);
+    section("sql", summary.sql.trim());
+    section("plan", &query.plan.join("\n"));
+    let format = query
+        .sink_schema
+        .map_or_else(|| "as JSON".to_owned(), |id| format!("with schema {id}"));
+    let (sources, sink) = (summary.sources.join(", "), &summary.sink);
+    if summary.state != QueryState::Paused {
+        section(
+            "read",
+            &format!(
+                "{} from {sources}, {}/s",
+                query.read, summary.read_per_second
+            ),
+        );
+        section(
+            "written",
+            &format!(
+                "{} to {sink} {format}, {}/s",
+                query.written, summary.written_per_second
+            ),
+        );
+        section(
+            "rejected",
+            &format!("{} to {}", query.rejected, query.side_topic),
+        );
+    }
+    section("lag", &or_dash(query.lag));
+    let (used, limit) = (bytes(summary.state_bytes), bytes(query.state_bytes_max));
+    section("memory", &format!("{used}; each task may have {limit}"));
+    let row = |task: &TaskDescription| {
+        let cells = [
+            task.stage.to_string(),
+            task.partition.to_string(),
+            task.state.clone(),
+            or_dash(task.worker.as_ref()),
+            or_dash(task.lag),
+            bytes(task.state_bytes),
+            or_dash(task.watermark_ms.map(streambus_telemetry::audit::rfc_3339)),
+        ];
+        cells.iter().map(|cell| plain(cell)).collect()
+    };
+    let heads = [
+        "STAGE",
+        "PARTITION",
+        "STATE",
+        "WORKER",
+        "LAG",
+        "MEMORY",
+        "WATERMARK",
+    ];
+    format!(
+        "{out}\n{}",
+        table(&heads, &query.tasks.iter().map(row).collect::<Vec<_>>())
+    )
+}

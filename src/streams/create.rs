@@ -1,0 +1,302 @@
+//! Checks a new query, creates its topics, and stores it.
+
+use std::ops::RangeInclusive;
+
+use streambus_cli::operations::VERSION_FEATURE;
+use streambus_client::consumer::Isolation;
+use streambus_client::driver::{NewTopic, OffsetSpec};
+use streambus_client::router::Topic;
+use streambus_proto::acl::{AclOperation, ResourceType};
+use streambus_sql::{PLAN_VERSION, Plan};
+
+use crate::calls::{NewQuery, QueryChange};
+use crate::catalogue::{Decision, Stored, create_topic, new_topic};
+use crate::connector::{
+    existing_topic, find_topic, now_ms, offsets_of, partition_count, random_id,
+};
+use crate::definition::{Definition, FORMAT, Source, check_name, key};
+use crate::error::{RefusalKind, Result};
+use crate::outlets::OWN_RECORD_BYTES_MAX;
+use crate::rights::Visitor;
+use crate::schemas::TopicSchemas;
+use crate::service::Service;
+use crate::threads::apart;
+
+/// Each node keeps all queries in memory.
+const QUERIES_MAX: usize = 4_096;
+const QUERIES_OF_TENANT_MAX: usize = 256;
+/// Each task has a few connections and a transactional id.
+const TASKS_MAX: u32 = 512;
+pub(crate) const STATE_BYTES: RangeInclusive<u64> = 1 << 10..=1 << 40;
+
+/// The value, if it is in the range.
+pub(crate) fn within<T: PartialOrd + std::fmt::Display>(
+    what: &str,
+    value: T,
+    range: &RangeInclusive<T>,
+) -> Result<T> {
+    if range.contains(&value) {
+        return Ok(value);
+    }
+    let (least, most) = (range.start(), range.end());
+    Err(RefusalKind::Invalid.because(format!("{what} is {value}; use {least} to {most}")))
+}
+
+pub(crate) async fn create(
+    service: &Service,
+    visitor: &mut Visitor,
+    new: NewQuery,
+    dry_run: bool,
+) -> Result<QueryChange> {
+    check_name(&new.name)?;
+    let text = new.sql.clone();
+    let plan = apart(move || Ok(streambus_sql::compile(&text)?)).await?;
+    let sink = sink_of(&plan)?;
+    visitor.require_name(&new.name).await?;
+    check_version(visitor).await?;
+    let mut sources = Vec::new();
+    for name in plan.topics() {
+        let right = (AclOperation::Read, ResourceType::Topic, name);
+        visitor.require(&new.name, right).await?;
+        sources.push(existing_topic(&mut visitor.client, name).await?);
+    }
+    let mut query = define(visitor, &new, &sources).await?;
+    let topics = own_topics(&query, &plan)?;
+    check_rights(visitor, &query, &plan, sink).await?;
+    let key = key(&query.owner, &query.name);
+    check_room(&*service.catalogue.current().await?, &key, &query)?;
+    let mut notes = Vec::new();
+    if !new.plain {
+        query.sink_schema = sink_schema(service, visitor, sink, &mut notes).await?;
+    }
+    let mut wanted = vec![new_topic(
+        &query.side_topic(),
+        1,
+        &[("cleanup.policy", "delete"), LARGE],
+    )];
+    if find_topic(&mut visitor.client, sink).await?.is_none() {
+        let policy = [("cleanup.policy", "compact")];
+        let configs = if plan.is_updating() { &policy[..] } else { &[] };
+        wanted.push(new_topic(sink, query.partitions, configs));
+        notes.push(format!("topic {sink} is new, with the cluster's defaults"));
+    }
+    wanted.extend(topics);
+    for topic in &wanted {
+        create_topic(&mut visitor.client, topic, true).await?;
+    }
+    if !dry_run {
+        visitor.log("create", &query).await?;
+        Box::pin(store(service, visitor, &query, &plan, &wanted)).await?;
+    }
+    Ok(QueryChange {
+        dry_run,
+        name: new.name,
+        notes,
+    })
+}
+
+fn sink_of(plan: &Plan) -> Result<&str> {
+    let why = match plan.sink() {
+        None => "a stored query needs a topic for its rows: begin it with INSERT INTO topic, or run it once with `streambus sql`".to_owned(),
+        Some(_) if plan.topics().is_empty() => "a stored query needs a topic to read: add FROM topic".to_owned(),
+        Some(sink) => return Ok(sink),
+    };
+    Err(RefusalKind::Invalid.because(why))
+}
+
+/// Nodes of the first version would let any client write the catalogue.
+async fn check_version(visitor: &mut Visitor) -> Result<()> {
+    let brokers: Vec<_> = visitor
+        .client
+        .router()
+        .brokers()
+        .map(|one| one.id)
+        .collect();
+    let mut failure = RefusalKind::Unavailable.because("no broker serves; try again");
+    for broker in brokers {
+        match Box::pin(visitor.client.feature(broker, VERSION_FEATURE)).await {
+            Ok(Some(version)) if version.finalized >= 2 => return Ok(()),
+            Ok(_) => {
+                return Err(RefusalKind::Conflict.because(
+                    "stored queries need cluster version 2; see `streambus cluster upgrade`",
+                ));
+            }
+            Err(error) => failure = error.into(),
+        }
+    }
+    Err(failure)
+}
+
+async fn define(visitor: &mut Visitor, new: &NewQuery, topics: &[Topic]) -> Result<Definition> {
+    let mut sources = Vec::new();
+    for topic in topics {
+        let mut starts = Vec::new();
+        if new.from_end {
+            let (end, committed) = (OffsetSpec::Latest, Isolation::ReadCommitted);
+            starts = offsets_of(&mut visitor.client, topic, end, committed).await?;
+        }
+        sources.push(Source {
+            topic: topic.name.to_string(),
+            id: topic.id.to_string(),
+            starts,
+            partitions: partition_count(topic),
+        });
+    }
+    let widest = topics.iter().map(partition_count).max().unwrap_or(1);
+    let partitions = new.partitions.unwrap_or(widest.min(256));
+    let state_bytes_max = new.state_bytes_max.unwrap_or(64 << 20);
+    let interval_ms = new.commit_interval_ms.unwrap_or(100);
+    Ok(Definition {
+        format: FORMAT,
+        name: new.name.clone(),
+        id: random_id(),
+        revision: 0,
+        owner: visitor.who.clone(),
+        created_ms: now_ms(),
+        sql: new.sql.clone(),
+        plan_version: PLAN_VERSION,
+        paused: None,
+        sources,
+        sink_schema: None,
+        partitions: within("the number of partitions", partitions, &(1..=256))?,
+        state_bytes_max: within("the limit of state in bytes", state_bytes_max, &STATE_BYTES)?,
+        commit_interval_ms: within("the commit interval in ms", interval_ms, &(10..=60_000))?,
+        is_external: new.external,
+    })
+}
+
+/// Room for the largest record and its batch.
+const LARGE: (&str, &str) = ("max.message.bytes", "16777216");
+const _: () = assert!(OWN_RECORD_BYTES_MAX < 16_777_216);
+
+/// The shuffle and changelog topics. Their records must stay until a task removes them.
+fn own_topics(query: &Definition, plan: &Plan) -> Result<Vec<NewTopic>> {
+    let safe = ("unclean.leader.election.enable", "false");
+    let changelog = [("cleanup.policy", "compact"), safe, LARGE];
+    let kept = [("retention.ms", "-1"), ("retention.bytes", "-1")];
+    let shuffle = [("cleanup.policy", "delete"), kept[0], kept[1], safe, LARGE];
+    let (mut topics, mut tasks) = (Vec::new(), 0);
+    for (index, stage) in plan.stages().iter().enumerate() {
+        let count = query.changelog_partitions(plan, index);
+        topics.push(new_topic(&query.changelog_topic(index), count, &changelog));
+        if stage.topic().is_none() {
+            topics.push(new_topic(&query.shuffle_topic(index), count, &shuffle));
+        }
+        tasks += count;
+    }
+    if tasks > TASKS_MAX {
+        return Err(RefusalKind::Invalid.because(format!(
+            "the query would have {tasks} tasks, one for each partition of each stage, and may have {TASKS_MAX}; give it fewer partitions, or run it on Flink"
+        )));
+    }
+    Ok(topics)
+}
+
+/// Refuses now what the broker would refuse the tasks later.
+async fn check_rights(
+    visitor: &mut Visitor,
+    query: &Definition,
+    plan: &Plan,
+    sink: &str,
+) -> Result<()> {
+    use AclOperation::{Create, Delete, Read, Write};
+    let name = &query.name;
+    visitor
+        .require(name, (Write, ResourceType::Topic, sink))
+        .await?;
+    let mut topics = query.own_topics(plan);
+    topics.push(query.side_topic());
+    for topic in &topics {
+        for operation in [Create, Read, Write, Delete] {
+            visitor
+                .require(name, (operation, ResourceType::Topic, topic))
+                .await?;
+        }
+    }
+    for stage in 0..plan.stages().len() {
+        let (group, id) = (query.group(stage), query.transactional_id(stage, 0));
+        visitor
+            .require(name, (Read, ResourceType::Group, &group))
+            .await?;
+        visitor
+            .require(name, (Write, ResourceType::TransactionalId, &id))
+            .await?;
+    }
+    Ok(())
+}
+
+fn check_room(stored: &Stored, key: &str, new: &Definition) -> Result<()> {
+    let name = &new.name;
+    if stored.contains_key(key) {
+        return Err(RefusalKind::Exists.because(format!(
+            "query {name} exists; choose another name, or `streambus query delete {name}`"
+        )));
+    }
+    let known = stored.values().flatten();
+    let of_tenant = known.filter(|one| one.owner.tenant == new.owner.tenant);
+    if stored.len() >= QUERIES_MAX || of_tenant.count() >= QUERIES_OF_TENANT_MAX {
+        return Err(RefusalKind::Conflict.because(format!(
+            "a tenant may have {QUERIES_OF_TENANT_MAX} queries, and a cluster {QUERIES_MAX}; delete one"
+        )));
+    }
+    Ok(())
+}
+
+/// The latest schema of the sink. It stays the query's, so that all workers write the same.
+async fn sink_schema(
+    service: &Service,
+    visitor: &mut Visitor,
+    sink: &str,
+    notes: &mut Vec<String>,
+) -> Result<Option<i32>> {
+    let schemas = TopicSchemas::of(&service.registry, visitor, sink).await?;
+    let subject = &schemas.subject;
+    match schemas.latest().await {
+        Ok(id) => {
+            notes.extend(id.map(|id| format!("rows are written with schema {id} of {subject}")));
+            Ok(id)
+        }
+        Err(error) if error.kind == RefusalKind::Forbidden => {
+            notes.push(format!(
+                "rows are plain JSON: the user may not read subject {subject}"
+            ));
+            Ok(None)
+        }
+        Err(error) => Err(error),
+    }
+}
+
+/// Creates the topics before the record, so that a worker finds them.
+async fn store(
+    service: &Service,
+    visitor: &mut Visitor,
+    query: &Definition,
+    plan: &Plan,
+    topics: &[NewTopic],
+) -> Result<()> {
+    let mut is_sent = false;
+    let stored = async {
+        service.catalogue.prepare().await?;
+        for topic in topics {
+            create_topic(&mut visitor.client, topic, false).await?;
+        }
+        let key = key(&query.owner, &query.name);
+        let decide = |stored: &Stored| {
+            check_room(stored, &key, query)?;
+            Ok(Decision::Put(Box::new(query.clone())))
+        };
+        is_sent = true;
+        service.catalogue.change(&key, decide).await.map(drop)
+    }
+    .await;
+    // A query that may be stored keeps its topics.
+    if stored
+        .as_ref()
+        .is_err_and(|error| !is_sent || error.kind != RefusalKind::Unavailable)
+    {
+        let own = query.own_topics(plan);
+        let names: Vec<&str> = own.iter().map(String::as_str).collect();
+        let _ = Box::pin(visitor.client.delete_topics(&names)).await;
+    }
+    stored
+}

@@ -1,0 +1,304 @@
+//! Lists and describes queries, and says why their rows are missing.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use streambus_cli::output::count;
+use streambus_client::consumer::Isolation::{ReadCommitted, ReadUncommitted};
+use streambus_client::driver::AsyncClient;
+use streambus_client::driver::OffsetSpec::{Earliest, Latest};
+use streambus_client::router::Topic;
+use streambus_sql::Plan;
+
+use crate::calls::{QueryDescription, QueryState, QuerySummary, TaskDescription};
+use crate::connector::{existing_topic, find_topic, offsets_of, partitions_of};
+use crate::definition::Definition;
+use crate::error::Result;
+use crate::reports::{RecentReports, ReportedTasks, TaskPhase, TaskReport};
+use crate::rights::Visitor;
+use crate::service::Service;
+use crate::threads::apart;
+
+/// A description without lags is better than none.
+const PATIENCE: Duration = Duration::from_secs(3);
+/// The most reasons of one kind.
+const ERRORS_SHOWN_MAX: usize = 3;
+
+pub(crate) async fn list(service: &Service, visitor: &mut Visitor) -> Result<Vec<QuerySummary>> {
+    let (stored, is_admin) = (
+        service.catalogue.current().await?,
+        visitor.is_admin().await?,
+    );
+    let who = &visitor.who;
+    let queries: Vec<Arc<Definition>> = { stored.values().flatten() }
+        .filter(|one| one.owner.is(who) || (is_admin && one.owner.tenant == who.tenant))
+        .cloned()
+        .collect();
+    if queries.is_empty() {
+        return Ok(Vec::new());
+    }
+    let reports = recent_reports(service).await?;
+    let mut summaries = Vec::new();
+    for query in queries {
+        let planned = Arc::clone(&query);
+        let plan = apart(move || planned.plan()).await.ok();
+        let mut tasks = 0;
+        for stage in plan.iter().flat_map(Plan::stages) {
+            tasks += match stage.topic() {
+                Some(name) => {
+                    let topic = find_topic(&mut visitor.client, name).await?;
+                    topic.map_or(1, |topic| topic.partitions.len())
+                }
+                None => query.partitions as usize,
+            };
+        }
+        summaries.push(summary(&query, plan.as_ref(), &reports, tasks));
+    }
+    Ok(summaries)
+}
+
+async fn recent_reports(service: &Service) -> Result<RecentReports> {
+    let mut client = service.itself.connect_within(PATIENCE).await?;
+    Box::pin(RecentReports::read(&mut client)).await
+}
+
+fn sum(tasks: &ReportedTasks<'_>, of: impl Fn(&TaskReport) -> u64) -> u64 {
+    let values = tasks.values().map(|(_, task)| of(task));
+    values.fold(0, u64::saturating_add)
+}
+
+fn summary(
+    query: &Definition,
+    plan: Option<&Plan>,
+    reports: &RecentReports,
+    task_count: usize,
+) -> QuerySummary {
+    let tasks = reports.tasks_of(query);
+    let in_phase = |phase| {
+        tasks
+            .values()
+            .filter(|(_, task)| task.phase == phase)
+            .count()
+    };
+    let state = if query.paused.is_some() {
+        QueryState::Paused
+    } else if in_phase(TaskPhase::Failing) > 0 || reports.of(query).any(|one| one.error.is_some()) {
+        QueryState::Failing
+    } else if in_phase(TaskPhase::Running) < task_count.max(1) {
+        QueryState::Starting
+    } else {
+        QueryState::Running
+    };
+    QuerySummary {
+        name: query.name.clone(),
+        state,
+        owner: format!("User:{}", query.owner.user),
+        sql: query.sql.clone(),
+        sources: query.sources.iter().map(|one| one.topic.clone()).collect(),
+        sink: plan.and_then(Plan::sink).unwrap_or_default().to_owned(),
+        read_per_second: sum(&tasks, |task| task.read_per_second),
+        written_per_second: sum(&tasks, |task| task.written_per_second),
+        state_bytes: sum(&tasks, |task| task.status.state_bytes),
+    }
+}
+
+pub(crate) async fn describe(
+    service: &Service,
+    visitor: &mut Visitor,
+    name: &str,
+) -> Result<QueryDescription> {
+    let query = visitor
+        .find(&*service.catalogue.current().await?, name)
+        .await?;
+    let planned = Arc::clone(&query);
+    let plan = apart(move || planned.plan()).await?;
+    let mut notes = Vec::new();
+    let reports = recent_reports(service).await.unwrap_or_else(|error| {
+        notes.push(format!("the reports of the workers can't be read: {error}"));
+        RecentReports::default()
+    });
+    let reported = reports.tasks_of(&query);
+    let mut client = service
+        .connector(&query.owner)
+        .connect_within(PATIENCE)
+        .await?;
+    let (mut tasks, mut is_whole) = (Vec::new(), true);
+    for stage in 0..plan.stages().len() {
+        let topic = match existing_topic(&mut client, &query.input_topic(&plan, stage)).await {
+            Ok(topic) => topic,
+            Err(error) => {
+                notes.push(error.message);
+                is_whole = false;
+                continue;
+            }
+        };
+        let lags = Box::pin(lags(&mut client, &query, stage, &topic, &mut notes)).await;
+        let lags = lags.unwrap_or_else(|error| {
+            notes.push(format!("the lag in {} is not known: {error}", topic.name));
+            Vec::new()
+        });
+        for (place, partition) in topic.partitions.keys().enumerate() {
+            let (at, lag) = ((stage, *partition), lags.get(place).copied());
+            tasks.push(task_of(at, &topic.name, lag, reported.get(&at).copied()));
+        }
+    }
+    let lag = tasks.iter().map(|task| task.lag).sum::<Option<u64>>();
+    Ok(QueryDescription {
+        summary: summary(&query, Some(&plan), &reports, tasks.len()),
+        why: why(&query, &plan, &reports, &tasks, notes),
+        plan: plan.describe(),
+        created_ms: query.created_ms,
+        side_topic: query.side_topic(),
+        sink_schema: query.sink_schema,
+        state_bytes_max: query.state_bytes_max,
+        commit_interval_ms: query.commit_interval_ms,
+        external: query.is_external,
+        read: sum(&reported, |task| task.totals.read),
+        written: sum(&reported, |task| task.totals.written),
+        rejected: sum(&reported, |task| task.totals.rejected),
+        lag: lag.filter(|_| is_whole),
+        tasks,
+    })
+}
+
+fn task_of(
+    (stage, partition): (usize, i32),
+    topic: &str,
+    lag: Option<u64>,
+    reported: Option<(&str, &TaskReport)>,
+) -> TaskDescription {
+    let (worker, task) = reported.unzip();
+    let state = match task.map(|task| task.phase) {
+        None => "stopped",
+        Some(TaskPhase::Restoring) => "restoring",
+        Some(TaskPhase::Running) => "running",
+        Some(TaskPhase::Failing) => "failing",
+    };
+    TaskDescription {
+        stage,
+        topic: topic.to_owned(),
+        partition,
+        state: state.to_owned(),
+        worker: worker.map(str::to_owned),
+        lag,
+        state_bytes: task.map_or(0, |task| task.status.state_bytes),
+        watermark_ms: task.and_then(|task| task.status.watermark_ms),
+        error: task.and_then(|task| task.error.clone()),
+    }
+}
+
+/// The lag of each partition. Notes what a source holds back.
+async fn lags(
+    client: &mut AsyncClient,
+    query: &Definition,
+    stage: usize,
+    topic: &Topic,
+    notes: &mut Vec<String>,
+) -> Result<Vec<u64>> {
+    let committed = Box::pin(client.committed_offsets(&query.group(stage))).await?;
+    let firsts = offsets_of(client, topic, Earliest, ReadUncommitted).await?;
+    let ends = offsets_of(client, topic, Latest, ReadUncommitted).await?;
+    let stable = offsets_of(client, topic, Latest, ReadCommitted).await?;
+    let (mut lags, mut is_empty) = (Vec::new(), true);
+    let is_source = query.source(&topic.name).is_some();
+    for (place, partition) in partitions_of(topic).enumerate() {
+        let start = query.start(&topic.name, partition.index);
+        let start = start.unwrap_or(0).max(firsts[place]);
+        let next = committed
+            .get(&partition)
+            .map_or(start, |it| it.0.max(start));
+        lags.push(u64::try_from(ends[place] - next).unwrap_or(0));
+        is_empty &= ends[place] <= start;
+        if is_source && next >= stable[place] && stable[place] < ends[place] {
+            notes.push(format!(
+                "an open transaction holds back the records of {partition} from offset {}; `streambus transaction list` shows its producer",
+                stable[place]
+            ));
+        }
+    }
+    if is_source && is_empty {
+        notes.push(format!(
+            "topic {} has no records for the query yet",
+            topic.name
+        ));
+    }
+    Ok(lags)
+}
+
+/// The reasons for missing rows, the most pressing first.
+fn why(
+    query: &Definition,
+    plan: &Plan,
+    reports: &RecentReports,
+    tasks: &[TaskDescription],
+    notes: Vec<String>,
+) -> Vec<String> {
+    let name = &query.name;
+    if let Some(reason) = &query.paused {
+        let paused =
+            format!("it is paused: {reason}; `streambus query resume {name}` lets it go on");
+        return std::iter::once(paused).chain(notes).collect();
+    }
+    let of_workers = reports.of(query).filter_map(|report| {
+        let error = report.error.as_ref()?;
+        Some(format!("{} can't take part: {error}", report.worker))
+    });
+    let mut why: Vec<String> = of_workers.take(ERRORS_SHOWN_MAX).collect();
+    let of_tasks = tasks.iter().filter_map(|task| {
+        let (topic, partition, error) = (&task.topic, task.partition, task.error.as_ref()?);
+        Some(format!(
+            "the task of {topic}-{partition} fails, and tries again: {error}"
+        ))
+    });
+    why.extend(of_tasks.take(ERRORS_SHOWN_MAX));
+    let in_state = |state| tasks.iter().filter(|task| task.state == state).count() as u64;
+    if let stopped @ 1.. = in_state("stopped") {
+        let remedy = if query.is_external {
+            format!(
+                "start `streambus query worker` as User:{}",
+                query.owner.user
+            )
+        } else {
+            "one takes them within seconds, unless all nodes have queries.threads=0".to_owned()
+        };
+        why.push(format!(
+            "no worker runs {}; {remedy}",
+            count(stopped, "task")
+        ));
+    }
+    if let restoring @ 1.. = in_state("restoring") {
+        why.push(format!(
+            "the state of {} is being restored",
+            count(restoring, "task")
+        ));
+    }
+    why.extend(notes);
+    let reported = reports.tasks_of(query);
+    let behind = tasks.iter().filter(|task| {
+        let report = reported.get(&(task.stage, task.partition));
+        task.lag > Some(0)
+            && report.is_some_and(|(_, it)| it.phase == TaskPhase::Running && !it.is_at_end)
+    });
+    if let Some(task) = behind.max_by_key(|task| task.lag) {
+        let (topic, partition, lag) = (&task.topic, task.partition, task.lag.unwrap_or(0));
+        why.push(format!(
+            "it catches up: {} of {topic}-{partition} to go",
+            count(lag, "offset")
+        ));
+    }
+    if reported.len() >= tasks.len() {
+        let statuses: Vec<_> = reported
+            .values()
+            .map(|(_, task)| task.status.clone())
+            .collect();
+        why.extend(plan.explain(&statuses));
+    }
+    if let rejected @ 1.. = sum(&reported, |task| task.totals.rejected) {
+        why.push(format!(
+            "it has rejected {}; `streambus topic consume {}` shows the reasons",
+            count(rejected, "record"),
+            query.side_topic()
+        ));
+    }
+    why
+}

@@ -1,0 +1,240 @@
+//! The topics that a task writes, and its transaction.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde_json::json;
+use streambus_cli::operations::Partitioner;
+use streambus_client::driver::{AsyncClient, AsyncTransactionalProducer, ConfigResource};
+use streambus_client::member::GroupMetadata;
+use streambus_client::partition::TopicPartition;
+use streambus_client::producer::ProducerConfig;
+use streambus_proto::ids::Offset;
+use streambus_proto::records::{Header, NewRecord};
+use streambus_schemas::{Schema, SchemaId};
+use streambus_sql::{Destination, Emitted, Output};
+
+use crate::changelog::{Checkpoint, checkpoint_key, write_state_key};
+use crate::connector::{existing_topic, now_ms};
+use crate::error::{QueryError, RefusalKind, Result};
+use crate::task::{TaskSpec, fetch_schema};
+
+/// The largest record of a shuffle, changelog or side topic.
+pub(crate) const OWN_RECORD_BYTES_MAX: usize = 15 << 20;
+/// More than the header of a batch and the framing of a record with a few headers.
+const FRAMING_BYTES: usize = 256;
+/// The most of a refused row that the side topic gets.
+const SHOWN_BYTES_MAX: usize = 64 << 10;
+
+/// The sink, for a task of the last stage.
+struct SinkOutlet {
+    topic: Arc<str>,
+    partitions: usize,
+    partitioner: Partitioner,
+    /// Its `max.message.bytes`.
+    bytes_max: usize,
+    schema: Option<(i32, Schema)>,
+}
+
+pub(crate) struct Outlets {
+    input: TopicPartition,
+    group: String,
+    pub(crate) changelog: TopicPartition,
+    side: TopicPartition,
+    /// By stage.
+    shuffles: Vec<Arc<str>>,
+    sink: Option<SinkOutlet>,
+    /// Side records of the task itself, for the next transaction.
+    pub(crate) notices: Vec<String>,
+}
+
+impl SinkOutlet {
+    async fn open(client: &mut AsyncClient, name: &str, schema: Option<i32>) -> Result<SinkOutlet> {
+        let topic = existing_topic(client, name).await?;
+        let resource = ConfigResource::Topic(name.to_owned());
+        let configs = Box::pin(client.describe_configs(&resource, false)).await;
+        let configs = match configs.map_err(QueryError::from) {
+            Err(error) if error.kind == RefusalKind::Forbidden => Vec::new(),
+            configs => configs?,
+        };
+        let limit = configs
+            .into_iter()
+            .find(|one| one.name == "max.message.bytes");
+        let limit = limit.and_then(|one| one.value?.parse::<usize>().ok());
+        let mut sink = SinkOutlet {
+            partitions: topic.partitions.len(),
+            partitioner: Partitioner::new(topic.partitions.len()),
+            topic: topic.name,
+            bytes_max: limit.unwrap_or(1 << 20).min(OWN_RECORD_BYTES_MAX),
+            schema: None,
+        };
+        if let Some(id) = schema {
+            let found = fetch_schema(client, name, SchemaId::Number(id)).await?;
+            sink.schema = Some((id, found.map_err(|why| RefusalKind::Conflict.because(why))?));
+        }
+        Ok(sink)
+    }
+
+    /// The row in the sink's schema, if that has one. The error is why the sink can't take the row.
+    fn encode(&self, row: &Emitted<'_>) -> Result<Option<Vec<u8>>, String> {
+        let mut encoded = None;
+        if let (Some((id, schema)), Some(json)) = (&self.schema, row.value) {
+            let framed = schema.encode_framed(*id, &[], &String::from_utf8_lossy(json));
+            encoded =
+                Some(framed.map_err(|why| format!("the row does not fit schema {id}: {why}"))?);
+        }
+        let parts = [row.key, encoded.as_deref().or(row.value)];
+        let of_headers = row.headers.iter().map(|(name, value)| {
+            name.len() + value.as_ref().map_or(0, Vec::len) + 2 * size_of::<i32>()
+        });
+        let size = parts
+            .iter()
+            .flatten()
+            .map(|part| part.len())
+            .chain(of_headers)
+            .sum::<usize>();
+        if size + FRAMING_BYTES > self.bytes_max {
+            return Err(format!(
+                "the row has {size} bytes, too many for max.message.bytes of {}",
+                self.topic
+            ));
+        }
+        Ok(encoded)
+    }
+
+    /// Rows without a key keep the order of their task.
+    fn partition(&mut self, key: Option<&[u8]>, of_task: i32) -> TopicPartition {
+        let index = match key {
+            Some(_) => self.partitioner.choose(key),
+            None => of_task.unsigned_abs() as usize % self.partitions,
+        };
+        TopicPartition::new(Arc::clone(&self.topic), i32::try_from(index).unwrap_or(0))
+    }
+}
+
+impl Outlets {
+    pub(crate) async fn open(client: &mut AsyncClient, spec: &TaskSpec) -> Result<Outlets> {
+        let (query, stages) = (&spec.run.query, spec.plan.stages());
+        let changelog = existing_topic(client, &query.changelog_topic(spec.stage)).await?;
+        // The count at the query's creation. More partitions, added by hand, must not move a task.
+        let count = query
+            .changelog_partitions(&spec.plan, spec.stage)
+            .cast_signed();
+        let mut sink = None;
+        if let Some(name) = spec.plan.sink().filter(|_| spec.stage + 1 == stages.len()) {
+            sink = Some(Box::pin(SinkOutlet::open(client, name, query.sink_schema)).await?);
+        }
+        Ok(Outlets {
+            input: spec.input.clone(),
+            group: query.group(spec.stage),
+            changelog: TopicPartition::new(changelog.name, spec.input.index % count),
+            side: TopicPartition::new(existing_topic(client, &query.side_topic()).await?.name, 0),
+            shuffles: (0..stages.len())
+                .map(|at| query.shuffle_topic(at).into())
+                .collect(),
+            sink,
+            notices: Vec::new(),
+        })
+    }
+
+    pub(crate) fn producer_config(&self) -> ProducerConfig {
+        let usual = ProducerConfig::default();
+        let of_sink = self
+            .sink
+            .as_ref()
+            .map_or(usize::MAX, |sink| sink.bytes_max / 2);
+        ProducerConfig {
+            batch_bytes_max: usual.batch_bytes_max.min(of_sink),
+            record_bytes_max: OWN_RECORD_BYTES_MAX,
+            // A transaction sends all its records at once, so only full batches leave early.
+            linger_ms: 1_000,
+            delivery_timeout_ms: 20_000,
+            ..usual
+        }
+    }
+
+    /// Writes the output, the state and the position in one transaction. Returns the checkpoint
+    /// with its new totals. After an error, the task must be restored.
+    pub(crate) async fn commit(
+        &mut self,
+        producer: &mut AsyncTransactionalProducer<'_>,
+        output: &Output,
+        mut checkpoint: Checkpoint,
+    ) -> Result<Checkpoint> {
+        producer.begin().await?;
+        let (now, mut state_key) = (now_ms(), Vec::new());
+        for emitted in output.iter() {
+            let encoded;
+            let headers = headers_of(&emitted);
+            let mut record = NewRecord {
+                timestamp: now,
+                key: emitted.key,
+                value: emitted.value,
+                headers: &headers,
+            };
+            let partition = match (emitted.to, &mut self.sink) {
+                (Destination::Sink, None) => unreachable!("only the last stage writes the sink"),
+                (Destination::Sink, Some(sink)) => {
+                    encoded = match sink.encode(&emitted) {
+                        Ok(encoded) => encoded,
+                        Err(why) => {
+                            self.notices.push(unwritable(&why, &emitted));
+                            continue;
+                        }
+                    };
+                    record.value = encoded.as_deref().or(emitted.value);
+                    record.timestamp = emitted.timestamp_ms.filter(|it| *it >= 0).unwrap_or(now);
+                    checkpoint.totals.written += 1;
+                    sink.partition(emitted.key, self.input.index)
+                }
+                (Destination::Shuffle { stage, partition }, _) => {
+                    TopicPartition::new(Arc::clone(&self.shuffles[stage]), partition.cast_signed())
+                }
+                (Destination::Changelog, _) => {
+                    write_state_key(
+                        self.input.index,
+                        emitted.key.unwrap_or_default(),
+                        &mut state_key,
+                    );
+                    record.key = Some(&state_key);
+                    self.changelog.clone()
+                }
+                (Destination::Side, _) => {
+                    checkpoint.totals.rejected += 1;
+                    self.side.clone()
+                }
+            };
+            producer.append(&partition, &record).await?;
+        }
+        for notice in std::mem::take(&mut self.notices) {
+            checkpoint.totals.rejected += 1;
+            producer.send(&self.side, None, notice.as_bytes()).await?;
+        }
+        let value = serde_json::to_vec(&checkpoint).expect("all keys are text");
+        let key = checkpoint_key(self.input.index);
+        producer.send(&self.changelog, Some(&key), &value).await?;
+        // The transactional id fences an earlier owner, so the offsets need no member.
+        let offsets = BTreeMap::from([(self.input.clone(), Offset(checkpoint.offset))]);
+        let group = GroupMetadata::without_member(self.group.clone());
+        producer.send_offsets(group, offsets).await?;
+        producer.commit().await?;
+        Ok(checkpoint)
+    }
+}
+
+fn headers_of<'a>(emitted: &Emitted<'a>) -> Vec<Header<'a>> {
+    let header = |(name, value): &'a (String, Option<Vec<u8>>)| Header {
+        key: name.as_bytes(),
+        value: value.as_deref(),
+    };
+    emitted.headers.iter().map(header).collect()
+}
+
+/// The side record for a row that the sink can't take.
+fn unwritable(why: &str, row: &Emitted<'_>) -> String {
+    let shown = |bytes: &[u8]| {
+        String::from_utf8_lossy(&bytes[..bytes.len().min(SHOWN_BYTES_MAX)]).into_owned()
+    };
+    let (key, value) = (row.key.map(shown), row.value.map(shown));
+    json!({"reason": "unwritable", "detail": why, "key": key, "value": value}).to_string()
+}

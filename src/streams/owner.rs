@@ -1,0 +1,63 @@
+//! Whom a stored query acts as.
+
+use std::net::IpAddr;
+
+use serde::{Deserialize, Serialize};
+use streambus_proto::in_process::Caller;
+use streambus_proto::principal::Principal;
+
+use crate::error::{RefusalKind, Result};
+
+/// A [`Caller`] as the catalogue stores it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Owner {
+    /// `None` for the default tenant.
+    pub(crate) tenant: Option<String>,
+    pub(crate) user: String,
+    /// Where the query was created from. ACLs may name a host.
+    pub(crate) address: IpAddr,
+}
+
+impl Owner {
+    /// Refuses a caller that could not be restored exactly, because its query would act as another.
+    pub(crate) fn of(caller: &Caller) -> Result<Owner> {
+        let owner = Owner {
+            tenant: None,
+            user: caller.principal.name().to_owned(),
+            address: caller.address,
+        };
+        if owner.caller() != *caller {
+            let message = format!("{} can have no queries", caller.principal);
+            return Err(RefusalKind::Forbidden.because(message));
+        }
+        Ok(owner)
+    }
+
+    pub(crate) fn caller(&self) -> Caller {
+        Caller {
+            principal: Principal::user(&self.user),
+            address: self.address,
+        }
+    }
+
+    /// Whether both are the same user, wherever they connect from.
+    pub(crate) fn is(&self, other: &Owner) -> bool {
+        (&self.tenant, &self.user) == (&other.tenant, &other.user)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_service_owns_no_query() {
+        let caller = |principal| Caller {
+            principal,
+            address: [10, 0, 0, 1].into(),
+        };
+        let alice = caller(Principal::user("alice"));
+        assert_eq!(Owner::of(&alice).unwrap().caller(), alice);
+        assert!(Owner::of(&caller(Principal::service("alice"))).is_err());
+    }
+}

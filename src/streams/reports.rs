@@ -1,0 +1,150 @@
+//! What workers report of their tasks. A node appends each report to a topic, and reads the last
+//! seconds of that topic when somebody asks about a query.
+
+use std::collections::{BTreeMap, HashMap};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use streambus_client::consumer::Isolation;
+use streambus_client::driver::{Acks, AsyncClient, OffsetSpec};
+use streambus_client::partition::TopicPartition;
+use streambus_proto::queries::REPORTS_TOPIC;
+use streambus_proto::records::Record;
+use streambus_sql::TaskStatus;
+
+use crate::catalogue::{batch_of, read_range};
+use crate::connector::{find_topic, now_ms, offset_of};
+use crate::definition::{Definition, key};
+use crate::error::Result;
+
+/// A worker reports at least this often, also if nothing has changed.
+pub(crate) const REPORT_EVERY: Duration = Duration::from_secs(4);
+/// An older report is of a dead worker. Two may be missed.
+const VALID_MS: i64 = 12_000;
+
+/// All tasks of one query on one worker.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct WorkerReport {
+    pub(crate) name: String,
+    pub(crate) id: String,
+    pub(crate) revision: u64,
+    pub(crate) worker: String,
+    /// Why the worker cannot take part.
+    pub(crate) error: Option<String>,
+    pub(crate) tasks: Vec<TaskReport>,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum TaskPhase {
+    #[default]
+    Restoring,
+    Running,
+    Failing,
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct TaskReport {
+    pub(crate) stage: usize,
+    pub(crate) partition: i32,
+    pub(crate) phase: TaskPhase,
+    pub(crate) error: Option<String>,
+    /// The next offset after its last commit.
+    pub(crate) committed: Option<i64>,
+    /// Committed, since the query was created.
+    pub(crate) totals: Totals,
+    pub(crate) read_per_second: u64,
+    pub(crate) written_per_second: u64,
+    /// Whether it has read all that there is.
+    pub(crate) is_at_end: bool,
+    pub(crate) status: TaskStatus,
+}
+
+/// What a task has done. It is part of the changelog, so fields may only be added.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Totals {
+    /// Records of a source.
+    pub(crate) read: u64,
+    /// Rows of the sink.
+    pub(crate) written: u64,
+    /// Records of the side topic.
+    pub(crate) rejected: u64,
+}
+
+/// The recent reports of all queries, the oldest first.
+#[derive(Default)]
+pub(crate) struct RecentReports(HashMap<String, Vec<WorkerReport>>);
+
+fn partition() -> TopicPartition {
+    TopicPartition::new(REPORTS_TOPIC, 0)
+}
+
+/// `key` is the query's in the catalogue. The node knows it, so no worker reports for another user.
+pub(crate) async fn append(
+    client: &mut AsyncClient,
+    key: &str,
+    report: &WorkerReport,
+) -> Result<()> {
+    let value = serde_json::to_vec(report).expect("all keys are text");
+    let batch = batch_of(key, Some(&value));
+    if client.router().leader(&partition()).is_none() {
+        find_topic(client, REPORTS_TOPIC).await?;
+    }
+    Box::pin(client.produce_batch(&partition(), &batch, Acks::Leader)).await?;
+    Ok(())
+}
+
+impl RecentReports {
+    pub(crate) async fn read(client: &mut AsyncClient) -> Result<RecentReports> {
+        let mut recent = RecentReports::default();
+        if find_topic(client, REPORTS_TOPIC).await?.is_none() {
+            return Ok(recent);
+        }
+        let since = [(partition(), OffsetSpec::Timestamp(now_ms() - VALID_MS))];
+        let found = Box::pin(client.list_offsets(&since, Isolation::ReadUncommitted)).await?;
+        if let Some(start) = found.values().find_map(|listed| listed.offset) {
+            let end = offset_of(client, &partition(), OffsetSpec::Latest).await?;
+            let take = |record: &Record<'_>| {
+                if let Ok(report) = serde_json::from_slice(record.value.unwrap_or_default()) {
+                    let key = String::from_utf8_lossy(record.key.unwrap_or_default());
+                    recent.add(key.into_owned(), report);
+                }
+            };
+            read_range(client, &partition(), start..end, take).await?;
+        }
+        Ok(recent)
+    }
+
+    pub(crate) fn add(&mut self, key: String, report: WorkerReport) {
+        let reports = self.0.entry(key).or_default();
+        reports.retain(|one| {
+            (&one.worker, &one.id, one.revision) != (&report.worker, &report.id, report.revision)
+        });
+        reports.push(report);
+    }
+
+    /// The last report of each worker of a query.
+    pub(crate) fn of<'a>(
+        &'a self,
+        query: &'a Definition,
+    ) -> impl Iterator<Item = &'a WorkerReport> {
+        let reports = self.0.get(&key(&query.owner, &query.name));
+        let reports = reports.into_iter().flatten();
+        reports.filter(|one| one.id == query.id && one.revision == query.revision)
+    }
+
+    /// By stage and partition, the worker that reported the task last, and its report.
+    pub(crate) fn tasks_of<'a>(&'a self, query: &'a Definition) -> ReportedTasks<'a> {
+        let mut tasks = BTreeMap::new();
+        for report in self.of(query) {
+            for task in &report.tasks {
+                tasks.insert((task.stage, task.partition), (&*report.worker, task));
+            }
+        }
+        tasks
+    }
+}
+
+pub(crate) type ReportedTasks<'a> = BTreeMap<(usize, i32), (&'a str, &'a TaskReport)>;

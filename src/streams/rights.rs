@@ -1,0 +1,122 @@
+//! Who may do what with a query. The broker decides by its ACLs, and writes the audit log.
+
+use std::sync::Arc;
+
+use streambus_client::driver::AsyncClient;
+use streambus_proto::acl::{AclOperation, CLUSTER_NAME, ResourceType};
+use streambus_proto::messages::CheckRightsRequest;
+
+use crate::catalogue::Stored;
+use crate::definition::{Definition, check_name, key, prefix};
+use crate::error::{RefusalKind, Result, check};
+use crate::owner::Owner;
+
+/// An operation on a resource.
+pub(crate) type Permission<'a> = (AclOperation, ResourceType, &'a str);
+
+const ADMIN: Permission<'static> = (AclOperation::Alter, ResourceType::Cluster, CLUSTER_NAME);
+
+/// One call: its caller, and a client that acts as the caller.
+pub(crate) struct Visitor {
+    pub(crate) who: Owner,
+    pub(crate) client: AsyncClient,
+}
+
+impl Visitor {
+    async fn decide(
+        &mut self,
+        (operation, kind, name): Permission<'_>,
+        is_quiet: bool,
+        change: Option<&str>,
+    ) -> Result<bool> {
+        let request = CheckRightsRequest {
+            resource_type: kind.code(),
+            resource_name: name.into(),
+            operation: operation.code(),
+            is_quiet,
+            change: change.map(Into::into),
+        };
+        let reply = self.client.call(None, &request).await?;
+        let answer = reply.read()?;
+        match check(name, answer.error_code, None).map_err(crate::QueryError::from) {
+            Err(error) if error.kind == RefusalKind::Forbidden => Ok(false),
+            checked => checked.map(|()| answer.is_allowed),
+        }
+    }
+
+    pub(crate) async fn is_admin(&mut self) -> Result<bool> {
+        self.decide(ADMIN, true, None).await
+    }
+
+    /// Fails if the caller lacks a right that the query with this name needs.
+    pub(crate) async fn require(&mut self, query: &str, right: Permission<'_>) -> Result<()> {
+        if self.decide(right, false, None).await? {
+            return Ok(());
+        }
+        let ((operation, kind, name), own) = (right, prefix(query));
+        let user = self.who.user.escape_debug();
+        let remedy = if name.starts_with(&own) {
+            format!(
+                "an admin grants what the query needs with `streambus acl create --user {user} --operation all --prefix --topic {own} --group {own} --transactional-id {own}`"
+            )
+        } else {
+            "an admin's `streambus acl explain` shows why".to_owned()
+        };
+        Err(RefusalKind::Forbidden.because(format!(
+            "User:{user} lacks the right to {} {} {name}, and a query has only its creator's rights; {remedy}",
+            operation.as_str(),
+            kind.as_str(),
+        )))
+    }
+
+    /// Fails if the caller could have no query of this name.
+    pub(crate) async fn require_name(&mut self, name: &str) -> Result<()> {
+        check_name(name)?;
+        let own = prefix(name);
+        let right = (AclOperation::Write, ResourceType::TransactionalId, &*own);
+        self.require(name, right).await
+    }
+
+    /// The query with this name, for its creator or an admin.
+    pub(crate) async fn find(&mut self, stored: &Stored, name: &str) -> Result<Arc<Definition>> {
+        check_name(name)?;
+        let found = stored.get(&key(&self.who, name));
+        if let Some(Some(query)) = found
+            && query.owner.is(&self.who)
+        {
+            return Ok(Arc::clone(query));
+        }
+        let is_admin = self.is_admin().await?;
+        if !is_admin {
+            self.require_name(name).await?;
+        }
+        match found {
+            None => Err(no_query(name)),
+            Some(None) => Err(RefusalKind::Conflict.because(format!(
+                "query {name} is of a later release; ask a node of that release"
+            ))),
+            Some(Some(query)) if is_admin => Ok(Arc::clone(query)),
+            Some(Some(_)) => Err(RefusalKind::Forbidden.because(format!(
+                "query {name} is another user's; only its creator and admins may see or change it"
+            ))),
+        }
+    }
+
+    /// Has the broker log a change that is about to be made. A creator who has lost the rights of
+    /// a query may still stop it; the audit log then has the denial.
+    pub(crate) async fn log(&mut self, verb: &str, query: &Definition) -> Result<()> {
+        let (own, change) = (prefix(&query.name), format!("{verb} query {}", query.name));
+        let right = if query.owner.is(&self.who) {
+            (AclOperation::Write, ResourceType::TransactionalId, &*own)
+        } else {
+            ADMIN
+        };
+        self.decide(right, false, Some(&change)).await.map(drop)
+    }
+}
+
+pub(crate) fn no_query(name: &str) -> crate::QueryError {
+    RefusalKind::NotFound.because(format!(
+        "query {name} does not exist; `streambus query list` shows those that do"
+    ))
+}

@@ -1,0 +1,161 @@
+//! Schemas of the registry. A node looks them up with its caller's rights, and the caller parses
+//! them.
+
+use std::collections::HashMap;
+use std::pin::Pin;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use streambus_cli::registry::{context_of, escaped, references};
+use streambus_client::driver::ConfigResource;
+use streambus_proto::in_process::Caller;
+use streambus_schemas::{
+    Dependency, Format, Reference, Schema, SchemaError, SchemaId, dependencies,
+};
+
+use crate::calls::ServiceCall;
+use crate::error::{QueryError, RefusalKind, Result};
+use crate::rights::Visitor;
+
+/// Sends a GET to the node's registry as a caller. It yields `None` for what does not exist, and
+/// the HTTP status with the message for any other refusal.
+pub type RegistryGet = Arc<dyn Fn(Caller, String) -> RegistryAnswer + Send + Sync>;
+type RegistryAnswer = Pin<Box<dyn Future<Output = Result<Option<String>, (u16, String)>> + Send>>;
+
+/// A schema with all that it refers to.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct SchemaTexts {
+    format: String,
+    text: String,
+    /// The name and the text of each.
+    dependencies: Vec<(String, String)>,
+}
+
+pub(crate) fn schema_call(topic: &str, id: SchemaId) -> ServiceCall {
+    ServiceCall::Schema {
+        topic: topic.to_owned(),
+        id: id.to_string(),
+    }
+}
+
+/// The schema in the answer to [`schema_call`], or why records with its id can't be decoded.
+pub(crate) fn parsed(id: SchemaId, texts: Option<SchemaTexts>) -> Result<Schema, String> {
+    let texts = texts.ok_or_else(|| format!("the registry has no schema {id}"))?;
+    let others = texts.dependencies.into_iter();
+    let others: Vec<_> = others
+        .map(|(name, text)| Dependency { name, text })
+        .collect();
+    Schema::parse_stored(texts.format.parse::<Format>()?, &texts.text, &others)
+        .map_err(|error| format!("schema {id} can't be used: {error}"))
+}
+
+/// The registry, as one caller sees the subjects of one topic.
+pub(crate) struct TopicSchemas<'a> {
+    registry: &'a RegistryGet,
+    caller: Caller,
+    /// The subject of the topic's values, with its context.
+    pub(crate) subject: String,
+}
+
+/// Why the walk over references stopped.
+enum Unresolved {
+    Missing(Reference),
+    Refused(SchemaError),
+}
+
+impl From<SchemaError> for Unresolved {
+    fn from(error: SchemaError) -> Unresolved {
+        Unresolved::Refused(error)
+    }
+}
+
+impl<'a> TopicSchemas<'a> {
+    pub(crate) async fn of(
+        registry: &'a RegistryGet,
+        visitor: &mut Visitor,
+        topic: &str,
+    ) -> Result<TopicSchemas<'a>> {
+        let mut context = String::new();
+        if crate::connector::find_topic(&mut visitor.client, topic)
+            .await?
+            .is_some()
+        {
+            let resource = ConfigResource::Topic(topic.to_owned());
+            let configs = Box::pin(visitor.client.describe_configs(&resource, false)).await;
+            let configs = match configs.map_err(QueryError::from) {
+                // Like `topic consume`, a user who may not read the setting gets its default.
+                Err(error) if error.kind == RefusalKind::Forbidden => Vec::new(),
+                configs => configs?,
+            };
+            let setting = configs.into_iter().find(|one| one.name == "schema.context");
+            context = setting.and_then(|one| one.value).unwrap_or_default();
+        }
+        let subject = match context.trim_matches(':').trim_start_matches('.') {
+            "" => format!("{topic}-value"),
+            context => format!(":.{context}:{topic}-value"),
+        };
+        Ok(TopicSchemas {
+            registry,
+            caller: visitor.who.caller(),
+            subject,
+        })
+    }
+
+    async fn get(&self, path: String) -> Result<Option<Value>> {
+        match (self.registry)(self.caller.clone(), path).await {
+            Ok(text) => Ok(text.and_then(|text| serde_json::from_str(&text).ok())),
+            Err((403, message)) => Err(RefusalKind::Forbidden.because(message)),
+            // No schema can have such an id or subject.
+            Err((400..500, _)) => Ok(None),
+            Err((_, message)) => Err(RefusalKind::Unavailable.because(message)),
+        }
+    }
+
+    /// The id of the subject's latest version.
+    pub(crate) async fn latest(&self) -> Result<Option<i32>> {
+        let path = format!("/subjects/{}/versions/latest", escaped(&self.subject));
+        let id = self.get(path).await?.and_then(|found| found["id"].as_i64());
+        Ok(id.and_then(|id| i32::try_from(id).ok()))
+    }
+
+    /// `id` is a number or a GUID.
+    pub(crate) async fn texts(&self, id: &str) -> Result<Option<SchemaTexts>> {
+        let path = match id.parse::<i32>() {
+            Ok(id) => format!(
+                "/schemas/ids/{id}?subject={}",
+                escaped(context_of(&self.subject))
+            ),
+            Err(_) => format!("/schemas/guids/{}", escaped(id)),
+        };
+        let Some(found) = self.get(path).await? else {
+            return Ok(None);
+        };
+        let text = |found: &Value| found["schema"].as_str().unwrap_or_default().to_owned();
+        let (first, mut known) = (references(&self.subject, &found), HashMap::new());
+        // The walk does not wait, so it begins again after each schema that it lacked.
+        let others = loop {
+            let fetch = |one: &Reference| {
+                let known = known.get(one).cloned();
+                known.ok_or_else(|| Unresolved::Missing(one.clone()))
+            };
+            let one = match dependencies(&first, fetch) {
+                Ok(others) => break others,
+                Err(Unresolved::Refused(error)) => return Err(error.into()),
+                Err(Unresolved::Missing(one)) => one,
+            };
+            let (subject, version) = (escaped(&one.subject), one.version);
+            let path = format!("/subjects/{subject}/versions/{version}?deleted=true");
+            let Some(other) = self.get(path).await? else {
+                return Ok(None);
+            };
+            let further = references(&one.subject, &other);
+            known.insert(one, (text(&other), further));
+        };
+        Ok(Some(SchemaTexts {
+            format: found["schemaType"].as_str().unwrap_or("AVRO").to_owned(),
+            text: text(&found),
+            dependencies: others.into_iter().map(|one| (one.name, one.text)).collect(),
+        }))
+    }
+}

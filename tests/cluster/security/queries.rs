@@ -1,0 +1,150 @@
+//! A query has its creator's rights, and nobody gains any through the catalogue or a worker.
+
+use serde_json::{Value, json};
+use streambus_proto::queries::{CATALOGUE_TOPIC, REPORTS_TOPIC};
+use streambus_proto::records::{BatchBuilder, Codec, NewRecord};
+
+use super::*;
+use crate::api::{Http, column};
+use crate::queries::{WorkerProcess, committed};
+
+fn grant(admin: &mut Client, user: &str, rights: &[&str]) {
+    let acls = rights
+        .iter()
+        .map(|right| acl(&format!("allow {user} {right}")));
+    admin.create_acls(&acls.collect::<Vec<_>>()).unwrap();
+}
+
+const OWN: [&str; 3] = [
+    "all topic _query.+",
+    "all group _query.+",
+    "all transactional_id _query.+",
+];
+
+fn copy(name: &str, source: &str, external: bool) -> Value {
+    let sql = format!("INSERT INTO out SELECT v FROM {source}");
+    json!({"name": name, "sql": sql, "external": external})
+}
+
+/// A node with alice, bob, and the topics `t`, `secret` and `out`.
+fn prepared(site: &Site) -> (Broker, Client, [Http; 3]) {
+    let broker = site.start(
+        0,
+        &format!("{SECURED} audit.output=file audit.file=@audit.log"),
+    );
+    let mut admin = site.admin(&broker, &["alice", "bob"]);
+    for topic in ["t", "secret", "out"] {
+        admin.create_topic(topic, 1, 1).unwrap();
+    }
+    produce(&mut admin, "t", br#"{"v":1}"#).unwrap();
+    let login = |user| Http::to("http", &broker).with("-u", &format!("{user}:{PASSWORD}"));
+    let logins = ["admin", "alice", "bob"].map(login);
+    (broker, admin, logins)
+}
+
+#[test]
+fn a_query_has_only_its_creators_rights() {
+    let site = Site::new();
+    let (_broker, mut admin, [root, alice, bob]) = prepared(&site);
+    let lacks =
+        |query: &Value| alice.expect(403, "POST /queries", query)["error"]["message"].to_string();
+    assert!(lacks(&copy("q", "t", false)).contains("--prefix --topic _query.q."));
+    grant(&mut admin, "alice", &OWN);
+    grant(&mut admin, "bob", &OWN);
+    grant(&mut admin, "alice", &["read topic t"]);
+    assert!(lacks(&copy("q", "secret", false)).contains("topic secret"));
+    assert!(lacks(&copy("q", "t", false)).contains("topic out"));
+    grant(&mut admin, "alice", &["write topic out"]);
+    alice.expect(201, "POST /queries", &copy("q", "t", false));
+    eventually("the row arrives", || {
+        committed(&mut admin, "out").len() == 1
+    });
+
+    for line in [
+        "GET /queries/q",
+        "POST /queries/q/pause",
+        "DELETE /queries/q",
+    ] {
+        bob.bare(403, line);
+    }
+    assert_eq!(bob.get("/queries")["total"], 0);
+    assert_eq!(
+        column(&root.get("/queries"), "owner"),
+        json!(["User:alice"])
+    );
+    let await_failure = || {
+        eventually("the query fails", || {
+            let query = root.get("/queries/q");
+            query["state"] == "failing" && query["why"].to_string().contains("AUTHORIZATION")
+        });
+    };
+    admin
+        .create_acls(&[acl("deny alice read topic t")])
+        .unwrap();
+    await_failure();
+    // An admin who resumes it lends it no rights.
+    root.bare(200, "POST /queries/q/pause");
+    produce(&mut admin, "t", br#"{"v":2}"#).unwrap();
+    root.bare(200, "POST /queries/q/resume");
+    await_failure();
+    assert_eq!(committed(&mut admin, "out").len(), 1);
+    alice.bare(200, "DELETE /queries/q");
+    eventually("the audit log has the changes", || {
+        let log = fs::read_to_string(site.path("audit.log")).unwrap();
+        let verbs = ["create", "pause", "resume", "delete"];
+        verbs
+            .iter()
+            .all(|verb| log.contains(&format!("{verb} query q")))
+    });
+}
+
+#[test]
+fn no_acl_reaches_the_catalogue_and_a_worker_gets_only_its_own_queries() {
+    let site = Site::new();
+    let (broker, mut admin, [_, alice, bob]) = prepared(&site);
+    for user in ["alice", "bob"] {
+        grant(&mut admin, user, &OWN);
+        grant(&mut admin, user, &["all topic *"]);
+    }
+    alice.expect(201, "POST /queries", &copy("of-alice", "t", true));
+    bob.expect(201, "POST /queries", &copy("of-bob", "secret", true));
+    let record = json!({"records": [{"key": "/x", "value": "{}"}]});
+    for topic in [CATALOGUE_TOPIC, REPORTS_TOPIC] {
+        bob.expect(403, &format!("POST /topics/{topic}/records"), &record);
+        bob.bare(403, &format!("GET /topics/{topic}/records"));
+        bob.bare(403, &format!("DELETE /topics/{topic}"));
+        let sql = format!("INSERT INTO {topic} SELECT v FROM t");
+        bob.expect(403, "POST /queries", &json!({"name": "x", "sql": sql}));
+    }
+    // A topic's id is no secret.
+    let (mut batch, catalogue) = (
+        BatchBuilder::new(Codec::None),
+        admin.wait_for_topic(CATALOGUE_TOPIC),
+    );
+    batch.push(&NewRecord::default());
+    let request = streambus_proto::messages::AppendAtRequest {
+        topic_id: catalogue.unwrap().id,
+        batch: batch.build().into(),
+        ..Default::default()
+    };
+    let code = wire_of(&broker, "bob").ask(&request, 0, |it| it.error_code);
+    assert_eq!(
+        code,
+        streambus_proto::error_code::ErrorCode::TopicAuthorizationFailed.code()
+    );
+
+    site.good(&format!(
+        "profile create bob --bootstrap={} --ca-file=ca.pem --user=bob --password-file=admin.password",
+        broker.core
+    ));
+    let mut worker = site.command("query worker --threads=1 --profile=bob");
+    let _worker = WorkerProcess(worker.stderr(std::process::Stdio::null()).spawn().unwrap());
+    eventually("bob's query runs", || {
+        bob.get("/queries/of-bob")["state"] == "running"
+    });
+    assert_eq!(
+        alice.get("/queries/of-alice")["tasks"][0]["state"],
+        "stopped"
+    );
+    assert_eq!(committed(&mut admin, "out").len(), 0);
+}
