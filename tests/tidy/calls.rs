@@ -41,13 +41,15 @@ const BANNED_IN_PURE: [&str; 8] = [
 ];
 
 /// These files do not run on the cores of a node.
-const AT_THE_EDGE: [&str; 6] = [
+const AT_THE_EDGE: [&str; 8] = [
     "src/registry",
     "src/security",
     "src/main.rs",
     "src/commands",
     "src/broker/check.rs",
     "src/broker/config",
+    "src/sql/planner/mod.rs",
+    "src/streams",
 ];
 
 #[test]

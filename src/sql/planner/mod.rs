@@ -36,6 +36,9 @@ type Planned<T> = Result<T, SqlError>;
 
 /// Each stage costs a group, topics and transactions.
 const STAGES_MAX: usize = 16;
+/// Without optimization the parser takes about 200 KiB for each level, which is too much for the
+/// stack of a caller. Only the pages in use take memory.
+const STACK_BYTES: usize = 32 << 20;
 const FLINK: &str = "run this job on Flink";
 
 /// Compiles `SELECT ...` or `INSERT INTO topic SELECT ...`.
@@ -43,6 +46,23 @@ const FLINK: &str = "run this job on Flink";
 /// # Errors
 /// If the text is no such query, or needs something that streams cannot do.
 pub fn compile(text: &str) -> Result<Plan, SqlError> {
+    std::thread::scope(|scope| {
+        let thread = std::thread::Builder::new()
+            .name("sql-planner".to_owned())
+            .stack_size(STACK_BYTES);
+        match thread.spawn_scoped(scope, || plan(text)) {
+            Ok(thread) => thread
+                .join()
+                .unwrap_or_else(|panic| std::panic::resume_unwind(panic)),
+            Err(error) => refuse(
+                parse::START,
+                format!("the planner's thread did not start: {error}; try again"),
+            ),
+        }
+    })
+}
+
+fn plan(text: &str) -> Planned<Plan> {
     let statement = parse::parse(text)?;
     let mut planner = Planner {
         options: statement.options.clone(),

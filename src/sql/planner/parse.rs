@@ -15,7 +15,7 @@ use crate::values::{brief, time};
 
 /// The longest text of a query.
 pub const TEXT_BYTES_MAX: usize = 64 << 10;
-/// The parser's frames are large, and this many fit a stack of 2 MiB without optimization.
+/// The parser's recursion. A subquery takes two levels.
 const NESTING_MAX: usize = 32;
 /// A chain of operators makes a deep tree without recursion in the parser, but dropping it recurses.
 const OPERATORS_MAX: usize = 2000;

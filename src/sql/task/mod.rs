@@ -2,7 +2,7 @@
 //!
 //! Whether a record is late depends only on the records before it in its partition, and rows travel
 //! ahead of the watermarks that close them. So the result does not depend on how tasks interleave,
-//! unless a partition falls idle and then delivers old rows.
+//! unless a partition falls idle and then delivers old rows, or a row of a looked-up table is late.
 
 mod aggregate;
 mod clock;

@@ -1,1 +1,59 @@
-//! Tests.
+//! Tests of the whole engine. `tests/sql/run` compares it with DuckDB.
+
+mod cluster;
+mod expressions;
+mod formats;
+mod mutations;
+mod refusals;
+mod restore;
+mod results;
+mod time;
+
+use crate::{Destination, Local, Output, Record, compile};
+
+/// A seeded source of numbers (xorshift).
+struct Dice(u64);
+
+impl Dice {
+    fn new(seed: u64) -> Dice {
+        Dice(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1)
+    }
+
+    fn below(&mut self, bound: usize) -> usize {
+        self.0 ^= self.0 << 13;
+        self.0 ^= self.0 >> 7;
+        self.0 ^= self.0 << 17;
+        usize::try_from(self.0 >> 33).unwrap() % bound
+    }
+}
+
+fn texts(out: &Output, to: Destination) -> Vec<String> {
+    let values = out
+        .iter()
+        .filter(|one| one.to == to)
+        .map(|one| one.value.unwrap_or(b"-"));
+    values
+        .map(|value| String::from_utf8(value.to_vec()).unwrap())
+        .collect()
+}
+
+/// Runs a one-off query. Each of its topics has these values.
+fn once(sql: &str, values: &[&str]) -> Output {
+    let plan = compile(sql).unwrap_or_else(|error| panic!("{sql}: {error}"));
+    let (mut local, mut out) = (
+        Local::new(&plan, &[], true, 1 << 24).unwrap(),
+        Output::default(),
+    );
+    for topic in plan.topics() {
+        for (offset, value) in (0..).zip(values) {
+            let record = Record {
+                offset,
+                value: Some(value.as_bytes()),
+                ..Record::default()
+            };
+            local.process(topic, 0, &record, 0, &mut out).unwrap();
+        }
+    }
+    local.finish(&mut out).unwrap();
+    out
+}

@@ -1,0 +1,160 @@
+//! Expressions where DuckDB cannot judge: failures, and values without a schema.
+
+use super::{once, texts};
+use crate::Destination;
+use crate::functions::Function;
+
+const RECORD: &str = r#"{"i": 7, "z": 0, "max": 9223372036854775807, "d": 2.5, "s": "a\u00e9\ud83d\ude00\n", "Up": 1,
+    "ms": 1700000000123, "iso": "2023-11-14T23:13:20+01:00", "n": null, "doc": "{\"a\":[1,2]}",
+    "o": {"list": [10, {"x": "y z"}], "a b": true}, "huge": 18446744073709551616}"#;
+
+#[test]
+fn expressions_have_these_values() {
+    let cases = [
+        ("s", "\"aé😀\\n\""),
+        ("up + I", "8"),
+        ("absent.x[1]", "null"),
+        ("o", r#"{"list":[10,{"x":"y z"}],"a b":true}"#),
+        ("t.o.list[2].x", r#""y z""#),
+        ("o.list[-2] + (o -> 'list' -> 0)", "20"),
+        ("o['a b'] AND o.\"a b\"", "true"),
+        ("doc ->> '$.a[1]'", r#""2""#),
+        ("CAST(doc AS JSON).a", "[1,2]"),
+        ("{'a': [i, n], 'b': d}", r#"{"a":[7,null],"b":2.5}"#),
+        ("if(i = 7 AND z = 0, 1, 2)", "1"),
+        ("huge + 1", "18446744073709551617"),
+        ("-9223372036854775808", "-9223372036854775808"),
+        ("0.1 + 0.2", "0.3"),
+        ("i * 0.908", "6.356"),
+        (
+            "[i / 2, i // 2, -i % 2, i / z, z / z]",
+            r#"[3.5,3,-1,"Infinity","NaN"]"#,
+        ),
+        ("[d::INT, 2.5::INT, '2.5'::INT, round(d)]", "[2,3,3,3.0]"),
+        ("[1e16::TEXT, 1e-5::TEXT]", r#"["1e+16","1e-05"]"#),
+        (
+            "[n AND false, n OR true, n AND true, i IN (1, n)]",
+            "[false,true,null,null]",
+        ),
+        ("z <> 0 AND i // z > 1", "false"),
+        ("i = '7'", "true"),
+        ("ms + INTERVAL 1 DAY", r#""2023-11-15T22:13:20.123Z""#),
+        ("iso::TIMESTAMP", r#""2023-11-14T22:13:20.000Z""#),
+        ("epoch_ms(ms::TIMESTAMP - iso::TIMESTAMP)", "123"),
+        (
+            "TIMESTAMP '2024-02-29 00:00:00.000001'",
+            r#""2024-02-29T00:00:00.000001Z""#,
+        ),
+        ("TRY_CAST('2023-02-29' AS DATE)", "null"),
+        ("from_base64(to_base64(s)) = s", "true"),
+        (
+            "trim(BOTH 'x' FROM 'xax') || substring('abc' FROM 2 FOR 1) || position('c' IN 'abc')",
+            r#""ab3""#,
+        ),
+    ];
+    for (expr, wanted) in cases {
+        let out = once(&format!("SELECT {expr} AS x FROM t"), &[RECORD]);
+        let rows = [
+            texts(&out, Destination::Sink),
+            texts(&out, Destination::Side),
+        ]
+        .concat();
+        assert_eq!(rows, [format!(r#"{{"x":{wanted}}}"#)], "{expr}");
+    }
+}
+
+#[test]
+fn a_failure_sets_the_record_aside_with_the_reason() {
+    let cases = [
+        (
+            "max + 1",
+            "overflow in BIGINT 9223372036854775807 + BIGINT 1",
+        ),
+        ("i % z", "division by zero"),
+        ("iso::INT", "cannot convert VARCHAR"),
+        ("max::INTEGER", "an integer of 32 bits"),
+        ("iso * 2", "add a CAST"),
+        ("iso > 1", "to a number"),
+        ("year(max)", "milliseconds since 1970"),
+        ("repeat(s, max)", "would exceed"),
+        ("sum(s)", "sum and avg take numbers"),
+    ];
+    for (expr, wanted) in cases {
+        let side = texts(
+            &once(&format!("SELECT {expr} FROM t"), &[RECORD]),
+            Destination::Side,
+        );
+        assert!(
+            side[0].starts_with(r#"{"reason":"failed""#) && side[0].contains(wanted),
+            "{expr}: {side:?}"
+        );
+    }
+}
+
+#[test]
+fn no_function_panics_on_any_type_or_extreme() {
+    let values = [
+        "i",
+        "z",
+        "-i",
+        "max",
+        "-max - 1",
+        "huge * huge // huge",
+        "99999999999999999999999999999999999999",
+        "0.00000000000000000000000000000000000001",
+        "1e308",
+        "z / z",
+        "s",
+        "''",
+        "o",
+        "o.list",
+        "true",
+        "DATE '0001-01-01'",
+        "TIMESTAMP '9999-12-31 23:59:59'",
+        "INTERVAL 1 DAY * 100000000",
+    ];
+    let mut forms: Vec<String> = ["+", "-", "*", "/", "//", "%", "<"]
+        .map(|sign| format!("(#) {sign} (@)"))
+        .into();
+    forms.extend(
+        ["INT", "DECIMAL(38,38)", "FLOAT", "DATE", "TEXT", "JSON"]
+            .map(|kind| format!("(#)::{kind}")),
+    );
+    for function in
+        Function::all().filter(|function| function.name().starts_with(char::is_alphabetic))
+    {
+        let lists = ["#", "#, @", "s, #, @", "'week', #, @", "'year', #"];
+        forms.extend(lists.map(|list| format!("{}({list})", function.name())));
+    }
+    let mut ran = 0;
+    for form in forms {
+        for one in values {
+            let others = if form.contains('@') {
+                &values[..]
+            } else {
+                &values[..1]
+            };
+            let list: Vec<_> = others
+                .iter()
+                .map(|two| format!("try({})", form.replace('#', one).replace('@', two)))
+                .collect();
+            let sql = format!("SELECT [{}] AS x FROM t", list.join(", "));
+            if crate::compile(&sql).is_ok() {
+                ran += once(&sql, &[RECORD]).len();
+            }
+        }
+    }
+    assert!(ran > 1000, "{ran}");
+}
+
+#[test]
+fn the_manual_lists_every_function() {
+    let page = include_str!("../../../ops/manual/sql.md");
+    let names = Function::all().flat_map(|function| function.names.split(' '));
+    for name in names.chain(crate::planner::BUILT_IN.split(' ')) {
+        assert!(
+            page.contains(&format!("`{name}`")) || page.contains(&format!("`{name}(")),
+            "{name}"
+        );
+    }
+}
