@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use streambus_proto::in_process::Entry;
 use streambus_proto::in_process::Reporter;
+use streambus_proto::queries::QueryService;
 use streambus_proto::validation::Validators;
 use streambus_security::{NodeSecurity, ServerTls, advice};
 use streambus_settings::security::{AuditOutput, WhenFull};
@@ -143,6 +144,8 @@ pub struct Services {
     pub validators: Option<Arc<dyn Validators>>,
     /// What answers the services of other nodes.
     pub reporter: Option<Arc<dyn Reporter>>,
+    /// What keeps and runs SQL queries.
+    pub queries: Option<Arc<dyn QueryService>>,
     /// The node drops this after its cores have ended. That must stop the services.
     pub running: Box<dyn Any>,
 }
@@ -195,6 +198,7 @@ pub fn run(
         guard,
         validators: services.validators.clone(),
         reporter: services.reporter.clone(),
+        queries: services.queries.clone(),
         metadata: Box::new(|_: &Image| {}),
     };
     let plan = NodePlan {

@@ -144,6 +144,7 @@ fn start_services(
             .then(|| streambus_audit::file_path(settings)),
     })?;
     let mirror = MirrorService::start(node.in_process.clone(), node.registry.clone())?;
+    let queries = super::queries::start(settings, &node, &schemas)?;
     let handles = Handles {
         registry: node.registry,
         health: node.health,
@@ -160,6 +161,7 @@ fn start_services(
     Ok(Services {
         admin_address: ops.admin_address(),
         validators: Some(streambus_schemas::validators(schemas.catalog())),
+        queries: Some(queries),
         reporter: Some(reporter),
         running: Box::new((
             mirror,

@@ -10,10 +10,10 @@ use crate::tables::auto_rebalance;
 use crate::tables::client_quotas;
 use crate::tables::core_moves;
 use crate::tables::longest_lease;
-use crate::tables::tenants::{self, deletion};
 use crate::tables::mirror_links;
 use crate::tables::mirror_steps;
 use crate::tables::mirror_topics;
+use crate::tables::tenants::{self, deletion};
 #[cfg(test)]
 use crate::tables::tests;
 use crate::tables::users;

@@ -10,10 +10,10 @@ pub mod client_quotas;
 pub mod core_moves;
 pub mod group_configs;
 pub mod longest_lease;
-pub mod tenants;
 pub mod mirror_links;
 pub mod mirror_steps;
 pub mod mirror_topics;
+pub mod tenants;
 #[cfg(test)]
 pub mod tests;
 pub mod unclean_elections;

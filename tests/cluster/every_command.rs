@@ -20,8 +20,7 @@ const CHANGING: &str = "start dev completion create alter delete produce abort m
     set unset recover-quorum init certificate use import suspend activate";
 
 /// Commands that run for long without arguments. `perf.rs` tests those that measure.
-const LONG: &str =
-    "start, dev, perf run, perf suite, perf compare, perf probe, perf agent, debug bundle";
+const LONG: &str = "query worker, start, dev, perf run, perf suite, perf compare, perf probe, perf agent, debug bundle";
 
 /// The arguments of commands that need some.
 const ARGUMENTS: &[(&str, &str)] = &[
@@ -30,6 +29,8 @@ const ARGUMENTS: &[(&str, &str)] = &[
     ("backup list", "--from=b"),
     ("backup verify", "--from=b"),
     ("group describe", "g"),
+    ("query describe", "q"),
+    ("sql", "SELECT(1)"),
     ("group seek", "g --to=start --dry-run"),
     ("transaction describe", "x"),
     ("node describe", "0"),
@@ -127,6 +128,12 @@ fn prepared(home: &Path) -> Broker {
     good(broker.core, &["tenant", "create", "a"], b"");
     good(broker.core, &["topic", "create", "t"], b"");
     good(broker.core, &["topic", "produce", "t"], b"a\nb\n");
+    let sql = "--sql=INSERT INTO out SELECT * FROM t";
+    good(
+        broker.core,
+        &["query", "create", "q", sql, "--external"],
+        b"",
+    );
     good(broker.core, &["group", "seek", "g", "--to=end", "-tt"], b"");
     let to = format!("--to={}", home.join("b").display());
     good(broker.core, &["backup", "create", &to], b"");

@@ -38,6 +38,7 @@ mod peers;
 mod perf;
 mod placement;
 mod production;
+mod queries;
 mod quotas;
 mod rebalance;
 mod records;

@@ -11,6 +11,7 @@ mod logins;
 mod mirror;
 mod nodes;
 mod perf;
+mod queries;
 mod subjects;
 mod tenants;
 

@@ -97,6 +97,7 @@ fn start_services(
         admin_address: ops.admin_address(),
         validators: None,
         reporter: None,
+        queries: None,
         running: Box::new(ops),
     })
 }

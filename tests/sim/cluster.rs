@@ -325,6 +325,7 @@ async fn begin(
         admin: None,
         validators: None,
         reporter: None,
+        queries: None,
         guard: streambus::kafka::Guard::default(),
         began: now(),
         ready: Box::new(|_| {}),

@@ -186,6 +186,33 @@ spec:
       for: 15m
       labels:
         severity: warning
+    - alert: StreamBusTenantNearQuota
+      annotations:
+        runbook_url: ops/manual/runbooks/tenant-quota.md
+        summary: Tenant {{ $labels.tenant }} uses {{ $value | humanizePercentage }} of its {{ $labels.quota }}.
+      expr: "max without (instance, pod) (\n  streambus_tenant_quota_used{quota=~\"stored_bytes|connections|producers|consumers|groups\"\
+        }\n  / (streambus_tenant_quota_limit > 0)\n) >= 0.9\n"
+      for: 15m
+      labels:
+        severity: warning
+  - name: streambus-mirrors
+    rules:
+    - alert: StreamBusMirrorLagging
+      annotations:
+        runbook_url: ops/manual/runbooks/mirror-lag.md
+        summary: The mirror {{ $labels.link }} is {{ $value | humanizeDuration }} behind its source.
+      expr: max without (instance, pod) (streambus_mirror_lag_seconds) > 60
+      for: 5m
+      labels:
+        severity: warning
+    - alert: StreamBusMirrorStopped
+      annotations:
+        runbook_url: ops/manual/runbooks/mirror-lag.md
+        summary: '{{ $value }} topics of the mirror {{ $labels.link }} have stopped.'
+      expr: max without (instance, pod) (streambus_mirror_stopped_topics) > 0
+      for: 1m
+      labels:
+        severity: warning
   - name: streambus-security
     rules:
     - alert: StreamBusLoginFailures

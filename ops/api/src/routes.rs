@@ -12,6 +12,7 @@ pub(crate) mod login;
 mod mirrors;
 mod nodes;
 mod partitions;
+mod queries;
 mod reassignments;
 mod restart;
 mod settings;
@@ -36,6 +37,7 @@ pub(crate) fn all() -> Routes {
         mirrors::routes(),
         nodes::routes(),
         partitions::routes(),
+        queries::routes(),
         reassignments::routes(),
         restart::routes(),
         settings::routes(),

@@ -131,6 +131,7 @@ requests! {
     SettleMirror: SettleMirrorRequest => SettleMirrorResponse<'f>;
     ExportCredentials: ExportCredentialsRequest<'_> => ExportCredentialsResponse<'f>;
     ImportCredentials: ImportCredentialsRequest<'_> => ImportCredentialsResponse<'f>;
+    CallQueries: CallQueriesRequest<'_> => CallQueriesResponse<'f>;
 }
 
 /// A request ready to be sent: the written bytes, and where the caller's go in between.

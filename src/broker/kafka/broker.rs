@@ -25,6 +25,7 @@ use crate::shard::Shard;
 use streambus_metadata::{Command, Decision, NodeView};
 use streambus_proto::in_process::Reporter;
 use streambus_proto::principal::Principal;
+use streambus_proto::queries::QueryService;
 use streambus_settings::Config;
 use streambus_settings::limits::LimitsConfig;
 
@@ -53,6 +54,8 @@ pub struct Broker {
     pub(super) network: OnceCell<Rc<Network>>,
     /// What answers the services of other nodes.
     pub reporter: OnceCell<Arc<dyn Reporter>>,
+    /// The service of SQL queries, if the node has one.
+    pub queries: OnceCell<Arc<dyn QueryService>>,
     pub(super) sessions: RefCell<FetchSessions>,
     producer_ids: Rc<ProducerIds>,
     /// The number of partitions that waiting fetches of this core watch, at least one per fetch.
@@ -99,6 +102,7 @@ impl Broker {
             guard,
             network: OnceCell::new(),
             reporter: OnceCell::new(),
+            queries: OnceCell::new(),
             sessions: RefCell::new(sessions),
             producer_ids,
             parked: Cell::new(0),

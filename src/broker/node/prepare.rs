@@ -26,6 +26,7 @@ use streambus_metadata::{
     Endpoint, Identity, Image, JoinRequest, Member, NodeId, Registration, Versions,
 };
 use streambus_proto::in_process::Reporter;
+use streambus_proto::queries::QueryService;
 use streambus_proto::validation::Validators;
 
 /// Lane directories are `lane-0`, `lane-1`, and so on.
@@ -63,6 +64,8 @@ pub struct Surroundings {
     pub validators: Option<Arc<dyn Validators>>,
     /// What answers the services of other nodes.
     pub reporter: Option<Arc<dyn Reporter>>,
+    /// What keeps and runs SQL queries.
+    pub queries: Option<Arc<dyn QueryService>>,
 }
 
 impl Surroundings {

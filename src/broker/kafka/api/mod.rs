@@ -23,6 +23,7 @@ mod metadata;
 mod mirrors;
 mod offsets;
 pub(super) mod produce;
+mod queries;
 mod quorum;
 mod quotas;
 mod registry;

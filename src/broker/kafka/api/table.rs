@@ -12,8 +12,8 @@ use streambus_proto::wire::Array;
 
 use super::{
     acls, cluster, configs, coordinators, features, group_offsets, groups, keys, log_dirs,
-    metadata, offsets, quorum, quotas, registry, replicas, sasl, services, topic_partitions,
-    topics, transactions, users,
+    metadata, offsets, queries, quorum, quotas, registry, replicas, sasl, services,
+    topic_partitions, topics, transactions, users,
 };
 use crate::kafka::access::Needs::{
     self, Cluster, ClusterEither, Login, Nothing, Resources, ResourcesOr,
@@ -184,6 +184,7 @@ pub(crate) const TABLE: &[Row] = table! {
     SettleMirror                 0-0   STRUCTS  [Cluster(Alter)]              InTurn super::mirrors::settle_mirror;
     ExportCredentials            0-0   STRUCTS  [Cluster(Alter)]              InTurn super::credentials::export_credentials;
     ImportCredentials            0-0   STRUCTS  [Cluster(Alter)]              InTurn super::credentials::import_credentials;
+    CallQueries                  0-0   STRUCTS  [Login]                       InTurn queries::call_queries;
 };
 
 /// The rows as `ApiVersions` lists them for a client library. Others than ours do not see our own
