@@ -120,6 +120,9 @@ impl Shard {
         if is_known || used < limit {
             return Ok(held);
         }
+        // Otherwise the home would count it until the next report, and might refuse others for it.
+        drop(held);
+        self.exchange(home, accounts, None).await;
         Err(used)
     }
 
