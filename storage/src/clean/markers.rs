@@ -83,3 +83,32 @@ fn with_horizon(batch: &BatchView<'_>, horizon_ms: i64) -> Result<Vec<u8>, Recor
     builder.stretch_to(batch.last_offset_delta());
     Ok(builder.build())
 }
+
+#[cfg(test)]
+mod tests {
+    use streambus_proto::ids::{ProducerEpoch, ProducerId};
+
+    use super::*;
+
+    #[test]
+    fn the_marker_that_resets_producers_never_expires() {
+        let policy = CleanPolicy {
+            min_compaction_lag_ms: 0,
+            max_compaction_lag_ms: 0,
+            min_cleanable_dirty_ppm: 0,
+            delete_retention_ms: 0,
+            keeps_tombstones: false,
+        };
+        let marker = EndTransactionMarker {
+            kind: ControlKind::Abort,
+            coordinator_epoch: 0,
+            decision: None,
+        };
+        for (producer, stays) in [(ProducerId(1), false), (RESET_PRODUCER, true)] {
+            let bytes = marker.to_batch(producer, ProducerEpoch(0), 1);
+            let batch = BatchView::whole(&bytes).unwrap();
+            let remains = PassState::default().marker(&batch, &policy, 9, false);
+            assert_eq!(remains == Ok(Remains::Whole), stays);
+        }
+    }
+}

@@ -226,7 +226,12 @@ async fn topic_command(
     let caught_up = call.catch_up().await;
     caught_up.map_err(|code| Refusal::new(code, "no controller has answered; try again"))?;
     let topic = call.resolve(Operation::Write, &*request.topic);
-    let id = topic.map_err(|code| unresolved(call, code))?.id;
+    let topic = topic.map_err(|code| unresolved(call, code))?;
+    // The controller checks this too, but no oversized command may travel there.
+    if request.cut_offsets.len() > topic.partitions.len() {
+        return Err(invalid("there are more offsets than partitions"));
+    }
+    let id = topic.id;
     Ok(AlterMirror { id, transition }.into())
 }
 

@@ -18,6 +18,9 @@ use super::audit::with_resource;
 use crate::kafka::access::ResourceName;
 use crate::shard::asks::{AppendRefusal, MirrorOutcome, MirroredBatches, SettleLeaders};
 
+/// The partitions whose offsets an audit event lists.
+const CUT_OFFSETS_MAX: usize = 256;
+
 impl Call {
     /// Reads the links. Their secrets are for services only.
     pub(crate) fn mirror_links<T>(&self, look: impl Fn(&str, &MirrorLink) -> T) -> Vec<T> {
@@ -124,5 +127,26 @@ pub(super) fn audit_event(image: &Image, command: &DerivedCommand) -> Option<Val
     })
 }
 
-/// The partitions whose offsets an event lists.
-const CUT_OFFSETS_MAX: usize = 256;
+#[cfg(test)]
+mod tests {
+    use streambus_metadata::commands::AlterMirrorLink;
+    use streambus_metadata::tables::users::SecretBytes;
+
+    use super::*;
+
+    #[test]
+    fn the_event_of_a_link_has_no_value_and_no_secret() {
+        let command = AlterMirrorLink {
+            name: "dr".to_owned(),
+            expected_revision: None,
+            options: Some(vec![("source".to_owned(), "east:9092".to_owned())]),
+            secret: Some(SecretBytes(b"password".to_vec())),
+        };
+        let details = json!({"options": ["source"], "sets_secret": true});
+        let expected = json!({"action": "alter_link", "resource_type": "link", "resource": "dr", "details": details});
+        assert_eq!(
+            audit_event(&Image::default(), &command.into()),
+            Some(expected)
+        );
+    }
+}

@@ -344,3 +344,17 @@ fn no_bytes_are_too_much_for_the_decoder() {
         }
     });
 }
+
+#[test]
+fn a_reset_forgets_all_producers_but_those_with_open_transactions() {
+    let (mut producers, mut log_end) = (Producers::default(), 0);
+    offer(&mut producers, &mut log_end, batch(1, 5, 0, 1));
+    offer(&mut producers, &mut log_end, transactional(2, 0, 0));
+    assert_ne!(producers.check(&batch(1, 5, 0, 1)), Verdict::New);
+    let reset = end(RESET_PRODUCER.0, 0, ControlKind::Abort, None);
+    assert!(!producers.record_end(&reset, Offset(log_end), 1_000));
+    assert_eq!(producers.check(&batch(1, 5, 0, 1)), Verdict::New);
+    assert_eq!(producers.check(&batch(1, 0, 0, 1)), Verdict::New);
+    assert_eq!(producers.len(), 1);
+    assert_eq!(producers.first_unstable(), Some(Offset(1)));
+}
