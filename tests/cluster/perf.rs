@@ -98,7 +98,7 @@ fn a_noisy_neighbour_is_measured_as_another_tenant() {
     let run = &perf(home.path(), words)["runs"][0];
     assert!(positive(&run["verified_records"]), "{run}");
     assert!(positive(&run["figures"]["produce_p99_to_quiet"]), "{run}");
-    assert!(run["figures"]["background_to_quota"].is_number(), "{run}");
+    assert!(positive(&run["figures"]["background_to_quota"]), "{run}");
 }
 
 #[test]

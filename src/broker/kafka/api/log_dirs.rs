@@ -115,6 +115,7 @@ async fn describe(
     let mut steps = Steps::default();
     let mut results = Vec::with_capacity(dirs.len());
     for dir in dirs {
+        let is_known = dir.total_bytes > 0;
         let mut topics: BTreeMap<Rc<str>, Vec<DescribeLogDirsPartition>> = BTreeMap::new();
         for (id, index, size_bytes) in &dir.sizes {
             steps.next().await;
@@ -142,8 +143,17 @@ async fn describe(
         results.push(DescribeLogDirsResult {
             log_dir: dir.path.clone().into(),
             topics: listed.finish(),
-            total_bytes: signed(dir.total_bytes),
-            usable_bytes: signed(dir.usable_bytes),
+            // Kafka's -1 says that the space is not known. A zero would say that the disk is full.
+            total_bytes: if is_known {
+                signed(dir.total_bytes)
+            } else {
+                -1
+            },
+            usable_bytes: if is_known {
+                signed(dir.usable_bytes)
+            } else {
+                -1
+            },
             ..DescribeLogDirsResult::default()
         });
     }
