@@ -211,7 +211,7 @@ impl CreateLink {
         let what = format!("link {name} from {}", settings.source);
         let spec = LinkSpec {
             settings,
-            security: Some(security),
+            security: self.source_profile.is_some().then_some(security),
             is_paused: None,
         };
         put(client, name, &spec, self.dry_run)?;

@@ -378,7 +378,7 @@ impl FailBack {
         );
         let spec = LinkSpec {
             settings,
-            security: Some(security),
+            security: self.source_profile.is_some().then_some(security),
             is_paused: None,
         };
         put(client, name, &spec, self.dry_run)?;
