@@ -1,5 +1,7 @@
 //! Tenants: their lives, their logins, and the names that are their own.
 
+mod backup;
+mod mirrors;
 mod names;
 mod services;
 mod walk;

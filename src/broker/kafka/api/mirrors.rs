@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use streambus_metadata::commands::{AlterMirror, AlterMirrorLink, CreateMirror};
 use streambus_metadata::tables::MirrorLink;
+use streambus_metadata::tables::mirror_links::LINK_OPTIONS_MAX;
 use streambus_metadata::tables::mirror_steps::Fork;
 use streambus_metadata::tables::mirror_topics::{
     MIRROR_TEXT_BYTES_MAX, MirrorSource, MirrorTransition,
@@ -156,7 +157,8 @@ pub(crate) async fn alter_mirror_link(
     call: &Call,
     request: &AlterMirrorLinkRequest<'_>,
 ) -> Result<AlterMirrorLinkResponse<'static>, CloseReason> {
-    let options = request.options.iter();
+    // One more than the limit is enough for the refusal.
+    let options = request.options.iter().take(LINK_OPTIONS_MAX + 1);
     let options = options.map(|one| (one.name.into_owned(), one.value.into_owned()));
     let secret = request.secret.as_ref();
     let command = AlterMirrorLink {

@@ -35,7 +35,8 @@ impl Call {
         self.broker.shard.image(|image| {
             let ids = image.table::<MirrorTopic>().keys();
             let topics = ids.filter_map(|id| image.topic_by_id(*id));
-            let seen = topics.filter(|topic| self.may_see(ResourceName::Topic(&topic.name)));
+            let own = topics.filter(|topic| self.reaches(topic));
+            let seen = own.filter(|topic| self.may_see(ResourceName::Topic(&topic.name)));
             seen.cloned().collect()
         })
     }

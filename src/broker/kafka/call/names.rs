@@ -116,6 +116,10 @@ impl<H: Host> Call<H> {
                 let message = topic_name::check(name).err().unwrap_or_default();
                 return Err(Refusal::new(ErrorCode::InvalidTopicException, message));
             }
+            Command::Derived(DerivedCommand::CreateMirror(it)) if is_foreign(&it.name) => {
+                let message = topic_name::check(&it.name).err().unwrap_or_default();
+                return Err(Refusal::new(ErrorCode::InvalidTopicException, message));
+            }
             Command::CreatePartitions { topic, .. } | Command::AlterTopicConfig { topic, .. }
                 if is_foreign(topic) =>
             {
