@@ -1,7 +1,5 @@
 //! The registry as a router.
 
-use std::sync::Arc;
-
 use axum::body::{Body, to_bytes};
 use axum::extract::Request;
 use axum::http::{Method, StatusCode, header};
@@ -94,10 +92,7 @@ async fn serve(
             "The body is cut off, or has more than {BODY_BYTES_MAX} bytes"
         ))
     })?;
-    let service = match caller.principal.tenant() {
-        None => Arc::clone(&registry.service),
-        Some(tenant) => registry.tenants.of(tenant),
-    };
+    let service = registry.of_tenant(caller.principal.tenant());
     service
         .serve(caller, (head.method, head.uri, prefix), body)
         .await

@@ -161,15 +161,19 @@ impl Registry {
         Arc::new(self.clone())
     }
 
-    /// Answers a GET of this path, with the caller's rights. `None` if what it names does not exist.
+    /// The registry of a tenant, or that of the default one.
+    pub(crate) fn of_tenant(&self, tenant: Option<&str>) -> Arc<Service> {
+        tenant.map_or_else(|| Arc::clone(&self.service), |id| self.tenants.of(id))
+    }
+
+    /// Answers a GET of this path with the caller's rights. `None` if what it names is missing.
     ///
     /// # Errors
     /// The HTTP status and the message of any other refusal.
     pub async fn get(&self, caller: Caller, path: &str) -> Result<Option<String>, (u16, String)> {
         let uri = Uri::try_from(path).map_err(|error| (400, error.to_string()))?;
-        let serving = self
-            .service
-            .serve(caller, (Method::GET, uri, ""), Bytes::new());
+        let service = self.of_tenant(caller.principal.tenant());
+        let serving = service.serve(caller, (Method::GET, uri, ""), Bytes::new());
         match Box::pin(serving).await {
             Ok(answer) => Ok(Some(answer)),
             Err(error) if error.code.status() == 404 => Ok(None),

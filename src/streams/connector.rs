@@ -36,8 +36,12 @@ impl Connector {
     }
 
     pub(crate) async fn connect_within(&self, patience: Duration) -> Result<AsyncClient> {
+        self.connect_as("streambus-query", patience).await
+    }
+
+    pub(crate) async fn connect_as(&self, id: &str, patience: Duration) -> Result<AsyncClient> {
         let mut config = ClientConfig {
-            client_id: "streambus-query".to_owned(),
+            client_id: id.to_owned(),
             connect_timeout: patience,
             patience,
             ..ClientConfig::default()

@@ -13,7 +13,7 @@
 //! |---|---|
 //! | what commands, routes and workers ask a node | `calls.rs`, `service.rs` |
 //! | what is stored, and the names of a query's topics and groups | `definition.rs`, `catalogue.rs` |
-//! | whom a query acts as, and who may change it | `owner.rs`, `rights.rs` |
+//! | whom a query acts as, and who may change it | `owner.rs`, `rights.rs`, `orphans.rs` |
 //! | how a query is created, paused, deleted and described | `create.rs`, `changes.rs`, `describe.rs` |
 //! | which tasks run where | `worker.rs`, `runner.rs`, `board.rs` |
 //! | what a task reads, restores and commits | `task.rs`, `changelog.rs`, `outlets.rs` |
@@ -35,6 +35,7 @@ mod create;
 mod definition;
 mod describe;
 mod error;
+mod orphans;
 mod outlets;
 mod owner;
 mod reports;

@@ -22,7 +22,7 @@ impl Owner {
     /// Refuses a caller that could not be restored exactly, because its query would act as another.
     pub(crate) fn of(caller: &Caller) -> Result<Owner> {
         let owner = Owner {
-            tenant: None,
+            tenant: caller.principal.tenant().map(str::to_owned),
             user: caller.principal.name().to_owned(),
             address: caller.address,
         };
@@ -35,7 +35,7 @@ impl Owner {
 
     pub(crate) fn caller(&self) -> Caller {
         Caller {
-            principal: Principal::user(&self.user),
+            principal: Principal::user(&self.user).within(self.tenant.as_deref()),
             address: self.address,
         }
     }
@@ -56,7 +56,7 @@ mod tests {
             principal,
             address: [10, 0, 0, 1].into(),
         };
-        let alice = caller(Principal::user("alice"));
+        let alice = caller(Principal::user("alice").within(Some("a")));
         assert_eq!(Owner::of(&alice).unwrap().caller(), alice);
         assert!(Owner::of(&caller(Principal::service("alice"))).is_err());
     }

@@ -2,10 +2,11 @@
 //!
 //! Until a query exists it has one sleeping thread, and no connection, topic, timer or metric.
 
+use std::collections::HashMap;
 use std::net::Ipv4Addr;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use serde::Serialize;
@@ -18,7 +19,7 @@ use streambus_proto::queries::QueryService;
 use streambus_settings::Config;
 use streambus_telemetry::Registry;
 use tokio::sync::{Mutex, Notify, Semaphore, mpsc, oneshot};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::calls::ServiceCall;
 use crate::catalogue::Catalogue;
@@ -31,12 +32,14 @@ use crate::rights::Visitor;
 use crate::schemas::{RegistryGet, TopicSchemas};
 use crate::threads::{RuntimeThread, survive_panics};
 use crate::worker::{LOOK_EVERY, Worker, WorkerConfig};
-use crate::{changes, create, describe, reports};
+use crate::{changes, create, describe, orphans, reports};
 
 /// The most calls that wait. Each holds a megabyte at most.
 const WAITING_MAX: usize = 256;
 /// The most calls at work. Each has a few connections.
 const WORKING_MAX: usize = 64;
+/// What one user may report to a node in a second: about 2,000 tasks that change all the time.
+const REPORTED_BYTES_MAX: usize = 2 << 20;
 /// Less than a client waits for an answer. The work goes on after it.
 const ANSWER_WITHIN: Duration = Duration::from_secs(25);
 /// How soon a worker learns of a change that was made through another node.
@@ -60,6 +63,8 @@ pub(crate) struct Service {
     pub(crate) catalogue: Catalogue,
     pub(crate) registry: RegistryGet,
     reporter: Mutex<Option<AsyncClient>>,
+    /// The start of this second, and the bytes that each user has reported in it.
+    reported: std::sync::Mutex<(Instant, HashMap<String, usize>)>,
 }
 
 impl Queries {
@@ -86,6 +91,7 @@ impl Queries {
             itself,
             registry,
             reporter: Mutex::default(),
+            reported: std::sync::Mutex::new((Instant::now(), HashMap::new())),
         });
         let config = WorkerConfig {
             name: String::new(),
@@ -98,7 +104,11 @@ impl Queries {
         let waking = Arc::clone(&woken);
         thread.handle.spawn(async move {
             waking.notified().await;
-            tokio::join!(service.follow(), service.work(config, &metrics));
+            tokio::join!(
+                service.follow(),
+                service.keep_sweeping(),
+                service.work(config, &metrics)
+            );
         });
         Ok(Queries {
             calls,
@@ -140,6 +150,15 @@ impl Service {
                 tracing::debug!(%error, "the stored queries can't be read");
             }
             sleep(FOLLOW_EVERY).await;
+        }
+    }
+
+    async fn keep_sweeping(&self) {
+        loop {
+            sleep(orphans::SWEEP_EVERY).await;
+            if let Err(error) = Box::pin(orphans::sweep(self, None)).await {
+                tracing::debug!(%error, "the queries of deleted tenants stay for now");
+            }
         }
     }
 
@@ -201,6 +220,11 @@ impl Service {
             RefusalKind::Invalid.because(format!("the node does not know this call: {error}"))
         })?;
         let who = Owner::of(caller)?;
+        if who.tenant.is_some()
+            && !matches!(call, ServiceCall::Report(_) | ServiceCall::Schema { .. })
+        {
+            Box::pin(orphans::sweep(self, who.tenant.as_deref())).await?;
+        }
         match call {
             ServiceCall::Create { query, dry_run } => {
                 let visitor = &mut self.visitor(who).await?;
@@ -226,7 +250,10 @@ impl Service {
                 let owned = stored.values().flatten().filter(|one| one.owner.is(&who));
                 Ok(owned.map(|query| json!(**query)).collect())
             }
-            ServiceCall::Report(report) => as_json(self.take_report(&who, &report).await),
+            ServiceCall::Report(report) => {
+                self.admit_report(&who, body.len())?;
+                as_json(self.take_report(&who, &report).await)
+            }
             ServiceCall::Halt {
                 name,
                 id,
@@ -244,6 +271,20 @@ impl Service {
     async fn visitor(&self, who: Owner) -> Result<Visitor> {
         let client = self.connector(&who).connect().await?;
         Ok(Visitor { who, client })
+    }
+
+    /// The service writes reports, so no quota counts them.
+    fn admit_report(&self, who: &Owner, bytes: usize) -> Result<()> {
+        let mut reported = self.reported.lock().unwrap_or_else(PoisonError::into_inner);
+        if reported.0.elapsed() >= Duration::from_secs(1) {
+            *reported = (Instant::now(), HashMap::new());
+        }
+        let sum = reported.1.entry(key(who, &who.user)).or_default();
+        *sum += bytes;
+        if *sum > REPORTED_BYTES_MAX {
+            return Err(RefusalKind::Unavailable.because("this user's workers report too much"));
+        }
+        Ok(())
     }
 
     async fn take_report(&self, who: &Owner, report: &WorkerReport) -> Result<()> {

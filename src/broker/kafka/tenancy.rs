@@ -7,7 +7,7 @@ use streambus_metadata::{Image, NodeView};
 use streambus_proto::acl::{AclOperation, ClientAddress, ResourceType};
 use streambus_proto::api::ApiKey;
 use streambus_proto::principal::Principal;
-use streambus_proto::tenant::{TenantStatus, marked_prefix};
+use streambus_proto::tenant::{ALL_TENANTS_CLIENT, TenantStatus, marked_prefix};
 use streambus_rules::access::Requester;
 
 use super::access::{Access, Operation, ResourceName};
@@ -114,7 +114,31 @@ pub(crate) fn is_open_to_tenants(api: ApiKey) -> bool {
             | A::CatchUp
             | A::AuthorizeSubjects
             | A::LogSubjectChange
+            | A::CallQueries
     )
+}
+
+/// The tenant that a request visits. An operator names it with the client id `__all_tenants@ID`,
+/// and so reaches its groups and ACLs, which have no names outside of it. Backups need that.
+#[inline]
+pub(super) fn visited_tenant(api: ApiKey, client_id: Option<&str>) -> Option<&str> {
+    use ApiKey as A;
+    let is_about_groups_or_acls = matches!(
+        api,
+        A::FindCoordinator
+            | A::ListGroups
+            | A::OffsetFetch
+            | A::OffsetCommit
+            | A::ListConfigResources
+            | A::DescribeConfigs
+            | A::IncrementalAlterConfigs
+            | A::DescribeAcls
+            | A::CreateAcls
+    );
+    let client_id = client_id.filter(|_| is_about_groups_or_acls)?;
+    client_id
+        .strip_prefix(ALL_TENANTS_CLIENT)?
+        .strip_prefix('@')
 }
 
 /// The rights within a tenant. The cluster's super users and ACLs mean nothing there.

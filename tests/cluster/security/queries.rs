@@ -148,3 +148,57 @@ fn no_acl_reaches_the_catalogue_and_a_worker_gets_only_its_own_queries() {
     );
     assert_eq!(committed(&mut admin, "out").len(), 0);
 }
+
+#[test]
+fn a_tenants_query_sees_only_the_tenant_and_ends_with_it() {
+    let site = Site::new();
+    let (broker, mut admin, [root, ..]) = prepared(&site);
+    let avro =
+        |field| json!({"type": "record", "name": "R", "fields": [{"name": field, "type": "int"}]});
+    let register = |http: &Http, field| {
+        let body = json!({"schema": avro(field).to_string()});
+        eventually("the schema is registered", || {
+            let line = "POST /registry/subjects/t-value/versions";
+            http.outside_the_api().call(line, &body).1["id"] == 1
+        });
+    };
+    let new_tenant = |id: &str| {
+        root.expect(201, "POST /tenants", &json!({"id": id, "admins": ["boss"]}));
+        let (line, user) = (format!("PUT /users/{id}%2Fboss"), format!("{id}/boss"));
+        root.expect(200, &line, &json!({ "password": PASSWORD }));
+        let http = Http::to("http", &broker).with("-u", &format!("{user}:{PASSWORD}"));
+        (site.client(&broker, &user), http)
+    };
+    // The same names, and the same id of a schema, mean something else for each.
+    register(&root, "other");
+    root.expect(201, "POST /queries", &copy("q", "t", false));
+    let ((mut a, of_a), (_, of_b)) = (new_tenant("a"), new_tenant("b"));
+    register(&of_a, "v");
+    a.create_topic("t", 1, 1).unwrap();
+    produce(&mut a, "t", &[0, 0, 0, 0, 1, 14]).unwrap();
+    of_a.expect(404, "POST /queries", &copy("q", "secret", false));
+    of_a.expect(201, "POST /queries", &copy("q", "t", false));
+    for (client, v) in [(&mut a, 7), (&mut admin, 1)] {
+        eventually("the row arrives", || !committed(client, "out").is_empty());
+        assert_eq!(committed(client, "out"), [json!({ "v": v })]);
+    }
+    eventually("it is described", || of_a.get("/queries/q")["written"] == 1);
+    assert_eq!(
+        of_a.get("/sql?sql=SELECT+v+FROM+t")["rows"],
+        json!([{"v": 7}])
+    );
+    assert_eq!(
+        column(&root.get("/queries"), "owner"),
+        json!(["User:admin"])
+    );
+    assert_eq!(of_b.get("/queries")["total"], 0);
+    of_b.bare(404, "DELETE /queries/q");
+
+    root.bare(200, "DELETE /tenants/a?force=true");
+    eventually("the tenant is gone", || {
+        root.call("GET /tenants/a", &Value::Null).0 == 404
+    });
+    let (_, later) = new_tenant("a");
+    assert_eq!(later.get("/queries")["total"], 0);
+    assert_eq!(root.get("/queries")["total"], 1);
+}

@@ -32,6 +32,12 @@ const OPEN: &[&str] = &[
     "/users/{user}",
     "/acls",
     "/acls/explain",
+    "/queries",
+    "/queries/{query}",
+    "/queries/{query}/pause",
+    "/queries/{query}/resume",
+    "/sql",
+    "/sql/stream",
 ];
 
 /// Marks the requests of a service that keeps tenants apart by itself.

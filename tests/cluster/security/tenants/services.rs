@@ -38,6 +38,8 @@ fn no_route_shows_or_changes_anything_of_another_tenant() {
         "/transactions",
         "/users",
         "/acls",
+        "/queries",
+        "/sql",
     ];
     let all = routes(&Http::to("http", &broker));
     for line in &all {
