@@ -4,17 +4,36 @@ pub(crate) mod groups;
 pub(crate) mod logs;
 pub(crate) mod rights;
 pub(crate) mod settings;
+pub(crate) mod tenants;
 
 use std::time::{Duration, Instant};
 
+use streambus_cli::CliError;
+use streambus_cli::connect::connect_as;
 use streambus_client::blocking::Client;
 use streambus_client::error::{ClientError, Refusal};
 use streambus_client::reaction::{Reaction, reaction};
 use streambus_proto::error_code::ErrorCode;
+use streambus_proto::tenant::{ALL_TENANTS_CLIENT, split};
 
 /// How long a call is tried again. Electing a new controller and then a leader takes far less.
 const PATIENCE: Duration = Duration::from_mins(1);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// A client that also sees the topics and users of tenants, if its user is an operator.
+pub(crate) fn connect(bootstrap: &str) -> Result<Client, CliError> {
+    connect_as(bootstrap, &format!("{ALL_TENANTS_CLIENT}-backup"))
+}
+
+/// The tenant in the name of a topic or a user. `None` for the default tenant.
+pub(crate) fn tenant_of(name: &str) -> Option<&str> {
+    split(name).map(|(id, _)| id)
+}
+
+/// Whether a topic holds the schemas of the cluster or of a tenant.
+pub(crate) fn holds_schemas(topic: &str) -> bool {
+    split(topic).map_or(topic, |(_, own)| own) == "_schemas"
+}
 
 /// Tries until the call works, fails for good, or patience ends.
 pub(crate) fn patiently<T>(

@@ -1,13 +1,12 @@
 //! `streambus backup create`.
 
 mod survey;
-mod tenants;
 
 use std::collections::BTreeMap;
 
 use argh::{ArgsInfo, FromArgs};
 use regex::Regex;
-use streambus_cli::connect::{connect, local_broker};
+use streambus_cli::connect::local_broker;
 use streambus_cli::output::{bytes, count};
 use streambus_cli::{CliError, Format};
 use streambus_client::blocking::Client;
@@ -15,10 +14,10 @@ use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::TopicId;
 
 use crate::clock::{datetime, now_ms};
-use crate::cluster::logs;
+use crate::cluster::{connect, logs};
 use crate::copier::{Bounds, CHUNK_BYTES, Copier, CopyRules, Incident};
 use crate::digest::random_hex;
-use crate::manifest::{Contents, Manifest, SavedPartition, SavedTopic, Summary};
+use crate::manifest::{Contents, Manifest, SavedPartition, SavedTenant, SavedTopic, Summary};
 use crate::meter::Meter;
 use crate::repository::Repository;
 use crate::warnings::Warnings;
@@ -94,11 +93,12 @@ impl CreateBackup {
         let mut client = connect(&self.bootstrap)?;
         let (mut warnings, mut omissions) = (Warnings::default(), Warnings::default());
         let started_ms = now_ms();
-        let mut survey = Survey::take(&mut client, self.topics.as_ref(), &mut omissions)?;
-        if self.topics.is_none() {
-            let users = &mut survey.contents.users;
-            tenants::leave_out(&mut client, &self.bootstrap, users, &mut omissions)?;
-        }
+        let survey = Survey::take(
+            &mut client,
+            &self.bootstrap,
+            self.topics.as_ref(),
+            &mut omissions,
+        )?;
         drop(client);
         let id = new_id(started_ms)?;
         if let Some(later) = ids.last().filter(|last| **last > id) {
@@ -205,14 +205,23 @@ impl CreateBackup {
             object["warnings"] = warnings.into();
             return crate::print(&format!("{object}\n"));
         }
+        let with_tenants = |own: usize, of: fn(&SavedTenant) -> usize| {
+            (own + contents.tenants.iter().map(of).sum::<usize>()) as u64
+        };
         crate::print(&format!(
             "created backup {}: {}, {}, {}, {}, {}; {}, of which {} are new\n",
             summary.id,
             count(summary.topics, "topic"),
             count(summary.records, "record"),
-            count(contents.groups.len() as u64, "group"),
+            count(
+                with_tenants(contents.groups.len(), |one| one.groups.len()),
+                "group"
+            ),
             count(contents.users.len() as u64, "user"),
-            count(contents.acls.len() as u64, "ACL"),
+            count(
+                with_tenants(contents.acls.len(), |one| one.acls.len()),
+                "ACL"
+            ),
             bytes(summary.bytes),
             bytes(summary.new_bytes),
         ))

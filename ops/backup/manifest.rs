@@ -61,6 +61,23 @@ pub(crate) struct Contents {
     pub(crate) users: Vec<SavedUser>,
     pub(crate) acls: Vec<SavedAcl>,
     pub(crate) quotas: Vec<SavedQuota>,
+    /// By id. Their topics and users are among those above, as `ID/NAME`.
+    pub(crate) tenants: Vec<SavedTenant>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct SavedTenant {
+    pub(crate) id: String,
+    pub(crate) name: String,
+    pub(crate) is_suspended: bool,
+    pub(crate) metadata: BTreeMap<String, String>,
+    pub(crate) admins: Vec<String>,
+    /// Only those that limit something.
+    pub(crate) quotas: BTreeMap<String, i64>,
+    /// Their offsets name topics as `ID/NAME`.
+    pub(crate) groups: Vec<SavedGroup>,
+    pub(crate) acls: Vec<SavedAcl>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

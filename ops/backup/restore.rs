@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 
 use argh::{ArgsInfo, FromArgValue, FromArgs};
 use serde_json::{Value, json};
-use streambus_cli::connect::{connect, local_broker};
+use streambus_cli::connect::local_broker;
 use streambus_cli::output::{count, plain, table};
 use streambus_cli::time::parse_datetime;
 use streambus_cli::{CliError, Format};
@@ -25,15 +25,12 @@ use streambus_proto::error_code::ErrorCode;
 use crate::clock::datetime;
 use crate::cluster::groups::{self, TopicNames};
 use crate::cluster::settings::{self, Owner};
-use crate::cluster::{code_of, rights};
+use crate::cluster::{code_of, connect, rights, tenant_of, tenants};
 use crate::manifest::{Contents, Manifest, SavedGroup, SavedOffset};
 use crate::repository::Repository;
 use crate::warnings::Warnings;
 use crate::workers;
 use plan::Target;
-
-/// The topic of the schema registry.
-pub(crate) const SCHEMAS_TOPIC: &str = "_schemas";
 
 /// Restore a backup into a running cluster, at the same offsets. Nothing that the cluster has is
 /// replaced. If it is interrupted, run it again.
@@ -141,6 +138,8 @@ struct Report {
     failures: Warnings,
     /// How many of each [`Part`] were added.
     added: [usize; Part::ALL.len()],
+    /// How many tenants were created.
+    tenants: usize,
 }
 
 impl Report {
@@ -223,31 +222,68 @@ impl RestoreBackup {
                 settings::add(client, Owner::Cluster, "", &contents.settings),
             )?;
         }
+        // An error ends the restore: without its tenant, a user would belong to the default one.
+        if self.topic.is_empty() {
+            report.tenants = tenants::add(client, &contents.tenants)?;
+        }
+        for target in targets.iter_mut() {
+            if self.waits_for_tenant(target) {
+                self.validate(client, target, &mut report.warnings)?;
+            }
+        }
         if self.has(Part::Users) {
             report.count(Part::Users, rights::add_users(client, &contents.users))?;
         }
         if self.has(Part::Acls) {
             report.count(Part::Acls, rights::add_acls(client, &contents.acls))?;
+            for tenant in contents.tenants.iter().filter(|one| !one.acls.is_empty()) {
+                let mut within = tenants::connect_within(&self.bootstrap, &tenant.id)?;
+                report.count(Part::Acls, rights::add_acls(&mut within, &tenant.acls))?;
+            }
         }
         topics::create(client, targets, &mut report.warnings)?;
         self.fill(repository, targets, report)?;
         // Before the switch, so that a group has its offsets when the topic gets new records.
         if self.has(Part::Groups) {
-            let filled = targets.iter().filter(|target| target.is_filled());
-            let names: TopicNames = filled
-                .map(|target| (target.id, target.name.clone()))
-                .collect();
-            for group in &contents.groups {
+            self.restore_groups(client, contents, targets, report)?;
+        }
+        self.switch(targets, &mut report.warnings)?;
+        // Last, because they could slow the restore down, or refuse a part of it.
+        if self.has(Part::Quotas) {
+            report.count(Part::Quotas, rights::add_quotas(client, &contents.quotas))?;
+            report.count(Part::Quotas, tenants::add_quotas(client, &contents.tenants))?;
+        }
+        Ok(())
+    }
+
+    fn restore_groups(
+        &self,
+        client: &mut Client,
+        contents: &Contents,
+        targets: &[Target<'_>],
+        report: &mut Report,
+    ) -> Result<(), CliError> {
+        let filled = targets.iter().filter(|target| target.is_filled());
+        let names: TopicNames = filled
+            .map(|target| (target.id, target.name.clone()))
+            .collect();
+        let mut restore = |client: &mut Client, groups: &[SavedGroup]| {
+            groups.iter().try_for_each(|group| {
                 report.count(
                     Part::Groups,
                     self.restore_group(client, group, targets, &names),
+                )
+            })
+        };
+        restore(client, &contents.groups)?;
+        for tenant in contents.tenants.iter().filter(|one| !one.groups.is_empty()) {
+            let mut chosen = self.topic.iter();
+            if self.topic.is_empty() || chosen.any(|name| tenant_of(name) == Some(&tenant.id)) {
+                restore(
+                    &mut tenants::connect_within(&self.bootstrap, &tenant.id)?,
+                    &tenant.groups,
                 )?;
             }
-        }
-        self.switch(targets, &mut report.warnings)?;
-        // Last, because they could slow the restore down.
-        if self.has(Part::Quotas) {
-            report.count(Part::Quotas, rights::add_quotas(client, &contents.quotas))?;
         }
         Ok(())
     }
@@ -319,6 +355,7 @@ impl RestoreBackup {
             let mut object = json!({
                 "id": manifest.summary.id,
                 "topics": topics.collect::<Value>(),
+                "tenants": report.tenants,
                 "warnings": warnings,
                 "failures": failures,
             });
@@ -338,10 +375,11 @@ impl RestoreBackup {
                 &["TOPIC", "PARTITIONS", "STATE"],
                 &rows.collect::<Vec<_>>(),
             ))?;
-            let nouns = ["group", "setting", "user", "ACL", "quota"];
+            let nouns = ["group", "setting", "user", "ACL", "quota", "tenant"];
             let added = report
                 .added
                 .iter()
+                .chain([&report.tenants])
                 .zip(nouns)
                 .filter(|(added, _)| **added > 0);
             let added: Vec<_> = added

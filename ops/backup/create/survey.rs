@@ -13,10 +13,9 @@ use streambus_proto::messages::CatchUpRequest;
 use super::Pattern;
 use crate::cluster::groups::{self, TopicNames};
 use crate::cluster::settings::{self, Owner};
-use crate::cluster::{check, code_of, logs, patiently, rights};
+use crate::cluster::{check, code_of, holds_schemas, logs, patiently, rights, tenant_of, tenants};
 use crate::copier::Bounds;
 use crate::manifest::{Contents, SavedGroup, SavedPartition, SavedTopic};
-use crate::restore::SCHEMAS_TOPIC;
 use crate::warnings::Warnings;
 
 /// How often the topics are listed, if one is deleted meanwhile.
@@ -33,6 +32,7 @@ pub(super) struct Survey {
 impl Survey {
     pub(super) fn take(
         client: &mut Client,
+        bootstrap: &str,
         pattern: Option<&Pattern>,
         omissions: &mut Warnings,
     ) -> Result<Survey, CliError> {
@@ -46,8 +46,8 @@ impl Survey {
             survey.read_cluster(client, omissions)?;
         }
         for tries in 1.. {
-            match survey.read_topics(client, pattern) {
-                Err(error)
+            match survey.read_topics(client, bootstrap, pattern) {
+                Err(CliError::Client { error })
                     if code_of(&error) == Some(ErrorCode::UnknownTopicOrPartition)
                         && tries < TRIES_MAX => {}
                 read => {
@@ -56,6 +56,7 @@ impl Survey {
                 }
             }
         }
+        survey.drop_users_of_deleted_tenants(bootstrap)?;
         match pattern {
             Some(pattern) if survey.contents.topics.is_empty() => Err(CliError::Refused(format!(
                 "--topics {:?} matches the whole name of no topic that this user may see; `streambus topic list` shows them",
@@ -103,8 +104,9 @@ impl Survey {
     fn read_topics(
         &mut self,
         client: &mut Client,
+        bootstrap: &str,
         pattern: Option<&Pattern>,
-    ) -> Result<(), ClientError> {
+    ) -> Result<(), CliError> {
         let mut topics = patiently(client, Client::list_topics)?;
         topics.retain(|topic| {
             !topic.is_internal && pattern.is_none_or(|one| one.whole.is_match(&topic.name))
@@ -115,19 +117,73 @@ impl Survey {
         {
             *topic = client.wait_for_topic(&topic.name)?;
         }
+        self.read_tenants(client, bootstrap, &mut topics, pattern.is_none())?;
         self.contents.topics = saved_topics(client, &topics)?;
         self.contents.groups = saved_groups(client, &topics, pattern.is_none())?;
         self.bounds.clear();
         for is_last in [false, true] {
             let some = topics
                 .iter()
-                .filter(|topic| (&*topic.name == SCHEMAS_TOPIC) == is_last);
+                .filter(|topic| holds_schemas(&topic.name) == is_last);
             let partitions = some.flat_map(|topic| {
                 let indexes = (0..).take(topic.partitions.len());
                 indexes.map(|index| TopicPartition::new(topic.name.clone(), index))
             });
             self.bounds
                 .extend(logs::bounds(client, &partitions.collect::<Vec<_>>())?);
+        }
+        Ok(())
+    }
+
+    /// Reads all tenants, or those of the chosen topics. Removes the topics of tenants that are
+    /// being deleted.
+    fn read_tenants(
+        &mut self,
+        client: &mut Client,
+        bootstrap: &str,
+        topics: &mut Vec<Topic>,
+        is_whole: bool,
+    ) -> Result<(), CliError> {
+        let mut own: BTreeMap<String, Vec<Topic>> = BTreeMap::new();
+        for topic in topics.iter() {
+            if let Some(id) = tenant_of(&topic.name) {
+                own.entry(id.to_owned()).or_default().push(topic.clone());
+            }
+        }
+        if !is_whole && own.is_empty() {
+            return Ok(());
+        }
+        let mut all = tenants::list(client)?;
+        all.retain(|tenant| is_whole || own.contains_key(&tenant.id));
+        topics.retain(|topic| {
+            tenant_of(&topic.name).is_none_or(|id| tenants::find(&all, id).is_some())
+        });
+        for tenant in &mut all {
+            let mut within = tenants::connect_within(bootstrap, &tenant.id)?;
+            let topics = own.remove(&tenant.id).unwrap_or_default();
+            tenant.groups = saved_groups(&mut within, &topics, is_whole)?;
+            if is_whole {
+                tenant.acls = rights::acls(&mut within)?;
+            }
+        }
+        self.contents.tenants = all;
+        Ok(())
+    }
+
+    /// Without its tenant, a restored `ID/NAME` would be a user of the default tenant.
+    fn drop_users_of_deleted_tenants(&mut self, bootstrap: &str) -> Result<(), CliError> {
+        let Contents {
+            users,
+            tenants: saved,
+            ..
+        } = &mut self.contents;
+        let lacks_tenant =
+            |name: &str| tenant_of(name).is_some_and(|id| tenants::find(saved, id).is_none());
+        if users.iter().any(|user| lacks_tenant(&user.name)) {
+            // An ordinary client sees only the users of the default tenant.
+            let shown = streambus_cli::connect::connect(bootstrap)?.describe_users()?;
+            let shown: BTreeSet<String> = shown.into_iter().map(|user| user.name).collect();
+            users.retain(|user| !lacks_tenant(&user.name) || shown.contains(&user.name));
         }
         Ok(())
     }

@@ -39,6 +39,19 @@ fn sample_topic() -> SavedTopic {
     }
 }
 
+fn sample_tenant() -> SavedTenant {
+    SavedTenant {
+        id: "shop".to_owned(),
+        name: "Shop".to_owned(),
+        is_suspended: true,
+        metadata: settings("owner", "web"),
+        admins: vec!["boss".to_owned()],
+        quotas: [("topics".to_owned(), 2)].into(),
+        groups: Vec::new(),
+        acls: Vec::new(),
+    }
+}
+
 fn sample() -> Manifest {
     let text = str::to_owned;
     let offset = SavedOffset {
@@ -93,6 +106,7 @@ fn sample() -> Manifest {
             }],
             acls: vec![acl],
             quotas: vec![quota],
+            tenants: vec![sample_tenant()],
         },
     }
 }

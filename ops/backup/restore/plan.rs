@@ -11,17 +11,17 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
 use streambus_settings::cluster::{FOLLOWER_REPLICAS, LEADER_REPLICAS};
 
-use super::{RestoreBackup, SCHEMAS_TOPIC};
+use super::RestoreBackup;
 use crate::clock::datetime;
-use crate::cluster::code_of;
+use crate::cluster::{code_of, holds_schemas, tenant_of};
 use crate::manifest::{Manifest, SavedTopic};
 use crate::repository::Repository;
 use crate::warnings::{Warnings, some_of};
 
 /// Begins the label of a restored topic. The backup's id follows, and then `--until`.
 const LABEL: &str = "restore:";
-/// The usual topic of the audit log. A cluster that logs there has it from its start.
-const AUDIT_TOPIC: &str = "_audit";
+/// The topics of the audit log and of mirror links. A new cluster may have made its own.
+const OWN_TOPICS: [&str; 2] = ["_audit", "_mirrors"];
 
 /// A topic to restore.
 pub(super) struct Target<'a> {
@@ -192,11 +192,11 @@ impl RestoreBackup {
             // A record may use a schema that is younger than the record's timestamp.
             let until_ms = self
                 .until
-                .filter(|_| saved.name != SCHEMAS_TOPIC || !self.topic.is_empty());
+                .filter(|_| !holds_schemas(&saved.name) || !self.topic.is_empty());
             let source = source(manifest, saved, until_ms);
             let earlier = mirrors.get(name).filter(|mirror| mirror.source == source);
             if earlier.is_none() && present.contains(&**name) {
-                if self.skip_existing || (name == AUDIT_TOPIC && self.topic.is_empty()) {
+                if self.skip_existing || (OWN_TOPICS.contains(&&**name) && self.topic.is_empty()) {
                     warnings.add(&format!("topic {name} exists and is left as it is; --topic and --as restore it under another name"));
                 } else {
                     taken.push(&**name);
@@ -221,16 +221,23 @@ impl RestoreBackup {
         targets.sort_by(|one, other| one.saved.name.cmp(&other.saved.name));
         check_files(repository, &targets)?;
         for target in &mut targets {
-            self.validate(client, target, warnings)?;
+            if !self.waits_for_tenant(target) {
+                self.validate(client, target, warnings)?;
+            }
         }
         Ok(targets)
+    }
+
+    /// Whether the topic can only be validated once the restore has created the tenants.
+    pub(super) fn waits_for_tenant(&self, target: &Target<'_>) -> bool {
+        self.topic.is_empty() && tenant_of(&target.name).is_some()
     }
 
     fn creation(&self, saved: &SavedTopic, source: MirrorSource) -> MirrorChange {
         let mut settings = saved.settings.clone();
         // They name brokers of the other cluster.
         settings.retain(|name, _| ![LEADER_REPLICAS, FOLLOWER_REPLICAS].contains(&&**name));
-        if saved.name != SCHEMAS_TOPIC || !self.topic.is_empty() {
+        if !holds_schemas(&saved.name) || !self.topic.is_empty() {
             settings.extend(self.set.iter().cloned());
         }
         MirrorChange::Create {
@@ -242,7 +249,7 @@ impl RestoreBackup {
     }
 
     /// Asks whether the cluster would create the topic. A smaller cluster chooses the replicas.
-    fn validate(
+    pub(super) fn validate(
         &self,
         client: &mut Client,
         target: &mut Target<'_>,

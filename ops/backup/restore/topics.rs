@@ -3,7 +3,6 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use streambus_cli::CliError;
-use streambus_cli::connect::connect;
 use streambus_cli::output::count;
 use streambus_client::blocking::Client;
 use streambus_client::mirror::MirrorChange;
@@ -14,8 +13,8 @@ use streambus_proto::records::{Batches, RecordsError};
 use super::plan::Target;
 use super::{Report, RestoreBackup, cut};
 use crate::clock::now_ms;
-use crate::cluster::patiently;
 use crate::cluster::settings::{self, Owner};
+use crate::cluster::{connect, patiently};
 use crate::manifest::SavedPartition;
 use crate::meter::Meter;
 use crate::repository::Repository;

@@ -149,6 +149,39 @@ impl Broker {
         conn
     }
 
+    /// The connection as which an operator's request runs within a tenant, also a suspended one.
+    /// This gives no new power: an operator can make any user an admin of the tenant.
+    ///
+    /// # Errors
+    /// Why the connection closes. The request must not run in the default tenant instead.
+    pub(super) fn visit(&self, conn: &Conn, id: &str) -> Result<Rc<Conn>, String> {
+        let is_allowed = self.shard.image(|image| {
+            let (principal, alter) = (&conn.principal, super::access::Operation::Alter);
+            let cluster = super::access::ResourceName::Cluster;
+            let access = conn.access.as_ref();
+            let is_operator = conn.tenant.is_none()
+                && access.is_none_or(|access| access.allows(image, principal, alter, cluster));
+            is_operator && image.lasting_tenant(id).is_ok()
+        });
+        if !is_allowed {
+            return Err(
+                "the client's id names a tenant that does not exist, or its user is no operator"
+                    .to_owned(),
+            );
+        }
+        let principal = conn.principal.clone().within(Some(id));
+        let mut visitor = self.conn(conn.view.clone(), conn.peer, principal);
+        let tenant = visitor.tenant.clone().expect("its principal has a tenant");
+        visitor.restrict(Box::new(TenantAccess {
+            tenant,
+            rights: Rc::clone(self.shard.rights()),
+            address: conn.peer.ip().into(),
+            has_acls: false,
+        }));
+        visitor.set_client_id(Some(&conn.client_id()));
+        Ok(Rc::new(visitor))
+    }
+
     /// Confines a connection to the tenant of its principal, if that has one.
     fn confine(&self, conn: &mut Conn) {
         let tenant = self.shard.image(|image| {

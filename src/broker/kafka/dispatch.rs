@@ -164,10 +164,14 @@ pub(crate) async fn dispatch(
     let message_bytes = reader.rest().len();
     let bytes_max = broker.limits_config().request_memory_bytes_max;
     let memory = row.memory(message_bytes, bytes_max)?;
+    let caller = match super::tenancy::visited_tenant(row.api, header.client_id.as_deref()) {
+        None => Rc::clone(conn),
+        Some(id) => broker.visit(conn, id).map_err(CloseReason::NoTenant)?,
+    };
     if row.needs != Needs::Nothing && broker.pay_request(conn, row.api) {
         Box::pin(broker.pay_first(conn, row.api)).await;
     }
-    let call = Call::new(Rc::clone(broker), Rc::clone(conn), version, memory);
+    let call = Call::new(Rc::clone(broker), caller, version, memory);
     let body = Body {
         start: frame.len() - message_bytes,
         frame,

@@ -8,7 +8,7 @@ use streambus_proto::messages::{ExportCredentialsRequest, ImportCredentialsReque
 use super::*;
 
 /// Runs a command as a user.
-fn run_as(site: &Site, broker: &Broker, user: &str, line: &str) -> CommandOutput {
+pub(super) fn run_as(site: &Site, broker: &Broker, user: &str, line: &str) -> CommandOutput {
     let profile = format!("{user}-{}", broker.node.port());
     site.run(&format!(
         "profile create {profile} --bootstrap {} --user {user} --password-file admin.password --ca-file ca.pem",

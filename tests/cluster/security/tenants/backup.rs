@@ -1,0 +1,99 @@
+//! Tenants in a backup.
+
+use super::super::backup::run_as;
+use super::*;
+
+fn committed(client: &mut Client, group: &str) -> Vec<String> {
+    let offsets = client.committed_offsets(group).unwrap();
+    offsets
+        .iter()
+        .map(|(partition, offset)| format!("{partition}:{offset}"))
+        .collect()
+}
+
+#[test]
+fn a_backup_brings_each_tenant_back_with_what_is_its_own() {
+    let site = Site::new();
+    let old = site.start(0, SECURED);
+    for (id, offset) in [("a", 1), ("b", 0)] {
+        let mut boss = tenant(&site, &old, id);
+        boss.create_topic("orders", 1, 1).unwrap();
+        produce(&mut boss, "orders", id.as_bytes()).unwrap();
+        commit(&mut boss, "g", "orders", offset);
+        boss.create_acls(&[acl(&format!("allow {id} read topic orders"))])
+            .unwrap();
+    }
+    let good = |broker: &Broker, line: &str| {
+        let ran = run_as(&site, broker, "admin", line);
+        assert_eq!(ran.code, Some(0), "{line}: {ran:?}");
+        ran.out
+    };
+    // The tenant has more topics than this quota allows.
+    good(&old, "tenant update a --topics=0 --metadata=owner=web");
+    good(&old, "tenant suspend b");
+    good(&old, "backup create --to b");
+
+    let new = site.start(1, SECURED);
+    let restored = good(&new, "backup restore --from b");
+    assert!(
+        restored.contains("2 groups, 2 users, 2 ACLs, 1 quota, 2 tenants"),
+        "{restored}"
+    );
+    let list = "tenant list --format=json";
+    assert_eq!(good(&new, list), good(&old, list));
+    good(&new, "tenant activate b");
+    for (id, offset) in [("a", 1), ("b", 0)] {
+        let mut boss = site.client(&new, &format!("{id}/boss"));
+        assert_eq!(consume(&mut boss, "orders"), [id.as_bytes()]);
+        assert_eq!(committed(&mut boss, "g"), [format!("orders-0:{offset}")]);
+        let acls = boss.describe_acls(&AclFilter::default()).unwrap();
+        assert_eq!(acls, [acl(&format!("allow {id} read topic orders"))]);
+        produce(&mut boss, "orders", b"more").unwrap();
+    }
+    let mut admin = site.client(&new, "admin");
+    assert!(topics(&mut admin).iter().all(|name| name.starts_with("__")));
+    assert!(groups(&mut admin).is_empty());
+    assert!(
+        admin
+            .describe_acls(&AclFilter::default())
+            .unwrap()
+            .is_empty()
+    );
+    good(&new, "backup restore --from b --topic a/orders --as b/copy");
+    assert_eq!(consume(&mut site.client(&new, "b/boss"), "copy"), [b"a"]);
+}
+
+#[test]
+fn only_an_operator_visits_a_tenant() {
+    let site = Site::new();
+    let broker = site.start(0, SECURED);
+    let rule = acl("allow till read topic orders");
+    tenant(&site, &broker, "a")
+        .create_acls(std::slice::from_ref(&rule))
+        .unwrap();
+    tenant(&site, &broker, "b");
+    let mut admin = site.admin(&broker, &["alice"]);
+    admin
+        .create_acls(&[acl("allow alice describe cluster kafka-cluster")])
+        .unwrap();
+    let acls_within = |user: &str, id: &str| {
+        drop(site.client(&broker, user));
+        let config = ClientConfig {
+            client_id: format!("__all_tenants@{id}"),
+            patience: std::time::Duration::ZERO,
+            ..ClientConfig::default()
+        };
+        let security = site.tls().with_login(scram(user));
+        let client = Client::connect_securely(&broker.core.to_string(), config, security);
+        client.unwrap().describe_acls(&AclFilter::default()).ok()
+    };
+    assert_eq!(acls_within("admin", "a"), Some(vec![rule]));
+    for (user, id) in [
+        ("alice", "a"),
+        ("b/boss", "a"),
+        ("admin", "absent"),
+        ("admin", ""),
+    ] {
+        assert_eq!(acls_within(user, id), None, "{user} in {id}");
+    }
+}
