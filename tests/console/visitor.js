@@ -110,8 +110,13 @@ export class Visitor {
       const excess = await page.evaluate(() => document.documentElement.scrollWidth - innerWidth);
       if (excess > 0) this.#errors.push(`${name}, ${look}: the page is ${excess} pixels too wide`);
       if (!only) continue;
+      // The later rows of a table are like the first, and would take most of the time.
       const { violations } = await page.evaluate(
-        (only) => window.axe.run({ ...only, resultTypes: ["violations"], preload: false }),
+        (only) =>
+          window.axe.run(
+            { exclude: ["tbody tr:nth-child(n+9)"] },
+            { ...only, resultTypes: ["violations"], preload: false },
+          ),
         only,
       );
       for (const { id, nodes } of violations.filter(({ impact }) => impact === "serious" || impact === "critical")) {

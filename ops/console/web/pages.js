@@ -1,4 +1,5 @@
 // The views of the console and their places in the menu. A view is loaded when it is first opened.
+import { session } from "./kit/session.js";
 
 /**
  * A view gets the names of its path as properties.
@@ -18,21 +19,34 @@ export const VIEWS = [
   ["groups", () => import("./views/groups.js")],
   ["groups/:group", () => import("./views/group.js")],
   ["transactions", () => import("./views/transactions.js")],
+  ["queries/:name?", () => import("./views/queries.js")],
+  ["mirrors/:name?", () => import("./views/mirrors.js")],
   ["schemas", () => import("./views/schemas.js")],
   ["schemas/:subject", () => import("./views/subject.js")],
   ["security", () => import("./views/users.js")],
   ["security/acls", () => import("./views/acls.js")],
   ["security/explain", () => import("./views/explain.js")],
   ["security/audit", () => import("./views/audit.js")],
+  ["tenants", () => import("./views/tenants.js")],
+  ["tenants/:id", () => import("./views/tenant.js")],
 ];
 
 /** @type {{ section: string, name: string, path: string, icon: import("./kit/icons.js").IconName }[]} */
-export const MENU = [
+const MENU = [
   { section: "Cluster", name: "Overview", path: "", icon: "overview" },
   { section: "Cluster", name: "Nodes and cores", path: "nodes", icon: "nodes" },
   { section: "Data", name: "Topics", path: "topics", icon: "topics" },
   { section: "Data", name: "Groups", path: "groups", icon: "groups" },
   { section: "Data", name: "Transactions", path: "transactions", icon: "transactions" },
   { section: "Data", name: "Schemas", path: "schemas", icon: "schemas" },
+  { section: "Data", name: "Queries", path: "queries", icon: "queries" },
+  { section: "Data", name: "Mirrors", path: "mirrors", icon: "mirrors" },
   { section: "Access", name: "Security", path: "security", icon: "security" },
+  { section: "Access", name: "Tenants", path: "tenants", icon: "tenants" },
 ];
+
+/** The users of a tenant may call only the routes of these pages. */
+const OF_TENANTS = ["topics", "groups", "transactions", "schemas", "queries", "security"];
+
+/** The entries of the menu for who is logged in. */
+export const ownMenu = () => MENU.filter(({ path }) => !session.value?.tenant || OF_TENANTS.includes(path));

@@ -1,9 +1,18 @@
 // What the views of security share.
 import { words } from "../kit/format.js";
 import { href } from "../kit/router.js";
+import { session } from "../kit/session.js";
 import { badge, mono, muted, page, row, tabs } from "../kit/ui.js";
 
 /** @typedef {import("../api.js").AclRule} AclRule */
+
+/** @type {[string, string][]} */
+const TABS = [
+  ["Users", href`security`],
+  ["ACLs", href`security/acls`],
+  ["Why denied?", href`security/explain`],
+  ["Audit log", href`security/audit`],
+];
 
 /** @type {Record<string, import("../api.js").AclOperation[]>} The operations that mean something for each type of resource. */
 export const OPERATIONS = {
@@ -31,12 +40,7 @@ export const principalOf = (name) => (name.startsWith("User:") ? name : `User:${
 export const securityPage = (actions, ...body) =>
   page(
     { title: "Security", about: "Who may log in, what they may do, and what they did.", actions },
-    tabs([
-      ["Users", href`security`],
-      ["ACLs", href`security/acls`],
-      ["Why denied?", href`security/explain`],
-      ["Audit log", href`security/audit`],
-    ]),
+    tabs(TABS.filter(([name]) => name !== "Audit log" || !session.value?.tenant)),
     body,
   );
 

@@ -5,7 +5,7 @@ import { html, useState } from "../kit/dom.js";
 import { icon } from "../kit/icons.js";
 import { useQuery } from "../kit/query.js";
 import { href, navigate } from "../kit/router.js";
-import { MENU } from "../pages.js";
+import { ownMenu } from "../pages.js";
 
 const FOUND_MAX = 6;
 
@@ -39,7 +39,7 @@ export function Finder() {
   const found = useQuery(() => find(search), [search]);
   /** @type {Place[]} */
   const places = [
-    ...MENU.map((entry) => ({ ...entry, url: href`${entry.path}`, kind: "Page" })),
+    ...ownMenu().map((entry) => ({ ...entry, url: href`${entry.path}`, kind: "Page" })),
     ...(found.data ?? []),
   ].filter(({ name }) => name.toLowerCase().includes(search.toLowerCase()));
   /** @param {Place} place */

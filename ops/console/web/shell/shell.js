@@ -8,7 +8,7 @@ import { address, href, match, navigate } from "../kit/router.js";
 import { logOut } from "../kit/session.js";
 import { empty, failed, loading } from "../kit/states.js";
 import { badge, button, card, link, notice, page } from "../kit/ui.js";
-import { MENU, VIEWS } from "../pages.js";
+import { VIEWS, ownMenu } from "../pages.js";
 import { HealthBadge } from "../parts/health.js";
 import { Finder } from "./finder.js";
 
@@ -24,7 +24,9 @@ const openFinder = () => openDialog({ title: "Go to" }, h(Finder, {}));
 
 /** @param {{ identity: Identity }} props */
 export function Shell({ identity }) {
-  const { pathname } = address.use();
+  const asked = address.use().pathname;
+  // The overview is of the whole cluster, so a tenant begins at its topics.
+  const pathname = identity.tenant && match("", asked) ? href`topics` : asked;
   const [menuOpen, setMenuOpen] = useState(false);
   const main = useRef(/** @type {HTMLElement | null} */ (null));
   const shown = useRef(pathname);
@@ -62,7 +64,7 @@ export function Shell({ identity }) {
       <button type="button" class="finder-button" onClick=${openFinder}>
         ${icon("search")}<span>Go to a topic, group or page</span><kbd>Ctrl K</kbd>
       </button>
-      ${!identity.may_change && badge([icon("lock"), "Read-only"], "warn")} ${h(HealthBadge, {})}
+      ${!identity.may_change && badge([icon("lock"), "Read-only"], "warn")} ${!identity.tenant && h(HealthBadge, {})}
     </header>
     ${h(Menu, { identity, pathname })}
     <main ref=${main} tabindex="-1">
@@ -79,14 +81,17 @@ function Menu({ identity, pathname }) {
   const chosen = theme.use();
   const isDark = chosen ? chosen === "dark" : matchMedia("(prefers-color-scheme: dark)").matches;
   const [other, isUtc] = [isDark ? "light" : "dark", zone.value === "utc"];
-  const sections = [...new Set(MENU.map(({ section }) => section))].map((section) => [
+  const role = identity.admin && !identity.anonymous ? "Admin, on" : "On";
+  const sections = [...new Set(ownMenu().map(({ section }) => section))].map((section) => [
     html`<span class="menu-section">${section}</span>`,
-    MENU.filter((entry) => entry.section === section).map(
-      (entry) =>
-        html`<a href=${href`${entry.path}`} aria-current=${entry.path === here ? "page" : undefined}>
+    ownMenu()
+      .filter((entry) => entry.section === section)
+      .map(
+        (entry) =>
+          html`<a href=${href`${entry.path}`} aria-current=${entry.path === here ? "page" : undefined}>
           ${icon(entry.icon)}${entry.name}
         </a>`,
-    ),
+      ),
   ]);
   const leave = () => logOut().catch((error) => openDialog({ title: "You are still logged in" }, failed(error)));
   const quiet = /** @type {const} */ ({ kind: "quiet", small: true });
@@ -101,7 +106,7 @@ function Menu({ identity, pathname }) {
       <span class="avatar" aria-hidden="true">${[...identity.user.replace(/^User:/, "")][0]}</span>
       <div>
         <strong>${identity.anonymous ? "Not logged in" : identity.user.replace(/^User:/, "")}</strong>
-        <small>${identity.admin && !identity.anonymous ? "Admin, on" : "On"} node ${identity.node}</small>
+        <small>${identity.tenant ? `Tenant ${identity.tenant}` : `${role} node ${identity.node}`}</small>
       </div>
       ${identity.has_session && button("Log out", leave, { ...quiet, icon: "logout", iconOnly: true })}
       ${identity.anonymous && identity.has_logins && button("Log in", () => navigate(href`login`), quiet)}

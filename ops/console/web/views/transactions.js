@@ -6,6 +6,7 @@ import { isSought, searchBox } from "../kit/form.js";
 import { duration, time } from "../kit/format.js";
 import { useApi, usePages, useQuery } from "../kit/query.js";
 import { href, param, setParams } from "../kit/router.js";
+import { session } from "../kit/session.js";
 import { empty, loaded } from "../kit/states.js";
 import { table } from "../kit/table.js";
 import { badge, button, card, changeButton, facts, link, mono, muted, page, row, segments } from "../kit/ui.js";
@@ -19,34 +20,10 @@ const AGES = [
 ];
 
 export default function Transactions() {
-  const age = param("age") || AGES[0][0];
-  const hanging = usePages("GET /hanging-transactions", { older_than_ms: Number(age) }, REFRESH_MS);
   const known = useQuery(() => all("GET /transactions"), [], REFRESH_MS);
   return page(
     { title: "Transactions", about: "Consumers of committed records wait behind each open transaction." },
-    card(
-      {
-        title: "Hanging",
-        about: "Open in a partition, and unknown to their coordinator. They never end by themselves.",
-        actions: [muted("Silent for"), segments("Silent for", AGES, age, (chosen) => setParams({ age: chosen }))],
-      },
-      loaded(hanging, ({ items }) =>
-        table({
-          label: "Hanging transactions",
-          rows: items,
-          paging: hanging.paging,
-          empty: empty("No transaction hangs", "If a consumer is stuck, also look at younger ones.", undefined, "good"),
-          columns: [
-            { title: "Topic", cell: (open) => link(open.topic, href`topics/${open.topic}`) },
-            { title: "Partition", number: true, cell: (open) => open.partition },
-            { title: "Blocks from offset", number: true, cell: (open) => mono(open.start_offset) },
-            { title: "Producer", wide: true, cell: (open) => mono(open.producer_id) },
-            { title: "Last write", wide: true, cell: (open) => time(open.last_write_ms) },
-            { title: "", cell: (open) => changeButton("Abort", () => abort(open), { small: true }) },
-          ],
-        }),
-      ),
-    ),
+    !session.value?.tenant && h(Hanging, {}),
     card(
       { title: "Transactional ids", actions: searchBox("Search ids") },
       loaded(known, (items) =>
@@ -66,6 +43,34 @@ export default function Transactions() {
           ],
         }),
       ),
+    ),
+  );
+}
+
+function Hanging() {
+  const age = param("age") || AGES[0][0];
+  const hanging = usePages("GET /hanging-transactions", { older_than_ms: Number(age) }, REFRESH_MS);
+  return card(
+    {
+      title: "Hanging",
+      about: "Open in a partition, and unknown to their coordinator. They never end by themselves.",
+      actions: [muted("Silent for"), segments("Silent for", AGES, age, (chosen) => setParams({ age: chosen }))],
+    },
+    loaded(hanging, ({ items }) =>
+      table({
+        label: "Hanging transactions",
+        rows: items,
+        paging: hanging.paging,
+        empty: empty("No transaction hangs", "If a consumer is stuck, also look at younger ones.", undefined, "good"),
+        columns: [
+          { title: "Topic", cell: (open) => link(open.topic, href`topics/${open.topic}`) },
+          { title: "Partition", number: true, cell: (open) => open.partition },
+          { title: "Blocks from offset", number: true, cell: (open) => mono(open.start_offset) },
+          { title: "Producer", wide: true, cell: (open) => mono(open.producer_id) },
+          { title: "Last write", wide: true, cell: (open) => time(open.last_write_ms) },
+          { title: "", cell: (open) => changeButton("Abort", () => abort(open), { small: true }) },
+        ],
+      }),
     ),
   );
 }
