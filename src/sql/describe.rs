@@ -104,7 +104,8 @@ impl Plan {
                         format!("join stages {left} and {right} in equal windows")
                     }
                     _ => format!(
-                        "join stage {left} with the rows of stage {right} from {low} to {high} later"
+                        "join stage {left} with the rows of stage {right} from {low} \
+                         to {high} later"
                     ),
                 };
                 how + if join.is_outer {
@@ -167,21 +168,40 @@ impl Plan {
         }
         let options = &self.0.options;
         let why = match holder {
-            None if options.close_after.is_some() => "All input is idle, so the clock moves time on after close_after.".to_owned(),
-            None => "All input is idle, so time stands still until newer records come. To close windows by the clock, add WITH (close_after = '1 minute').".to_owned(),
+            None if options.close_after.is_some() => {
+                "All input is idle, so the clock moves time on after close_after.".to_owned()
+            }
+            None => "All input is idle, so time stands still until newer records come. To \
+                close windows by the clock, add WITH (close_after = '1 minute')."
+                .to_owned(),
             Some((stage, partition)) => {
-                let name = self.stages()[stage].topic().map_or(format!("stage {stage}"), |topic| format!("topic {topic}"));
-                let state = match find((stage, partition)) {
+                let name = self.stages()[stage]
+                    .topic()
+                    .map_or(format!("stage {stage}"), |topic| format!("topic {topic}"));
+                let reason = match find((stage, partition)) {
                     None => "its task does not run".to_owned(),
-                    Some(TaskStatus { watermark_ms: None, is_idle: true, .. }) => "it has had no record, and a join waits for both sides".to_owned(),
-                    Some(TaskStatus { watermark_ms: None, .. }) => format!("it has had no record, and is idle after {}", duration_words(options.idle_timeout())),
-                    Some(TaskStatus { watermark_ms: Some(at), .. }) => format!(
-                        "its watermark is {}, which is its newest event time minus the lateness of {}",
+                    Some(TaskStatus {
+                        watermark_ms: None,
+                        is_idle: true,
+                        ..
+                    }) => "it has had no record, and a join waits for both sides".to_owned(),
+                    Some(TaskStatus {
+                        watermark_ms: None, ..
+                    }) => format!(
+                        "it has had no record, and is idle after {}",
+                        duration_words(options.idle_timeout())
+                    ),
+                    Some(TaskStatus {
+                        watermark_ms: Some(at),
+                        ..
+                    }) => format!(
+                        "its watermark is {}, which is its newest event time minus \
+                         the lateness of {}",
                         iso_ms(*at),
                         duration_words(options.lateness())
                     ),
                 };
-                format!("Partition {partition} of {name} holds time back: {state}.")
+                format!("Partition {partition} of {name} holds time back: {reason}.")
             }
         };
         Some(format!(
@@ -206,7 +226,10 @@ fn losses(name: &str, stage: &Stage, own: &[&TaskStatus]) -> Vec<String> {
     let mut lines = Vec::new();
     if let Some(full) = own.iter().find(|status| status.is_full) {
         let (partition, bytes) = (full.partition, full.state_bytes);
-        lines.push(format!("The state of partition {partition} of {name} is at its limit, with {bytes} bytes. Raise the limit, or keep less with shorter windows or an expiry."));
+        lines.push(format!(
+            "The state of partition {partition} of {name} is at its limit, with {bytes} \
+             bytes. Raise the limit, or keep less with shorter windows or an expiry."
+        ));
     }
     if read == 0 && stage.topic().is_some() {
         lines.push(format!(
@@ -234,6 +257,30 @@ fn losses(name: &str, stage: &Stage, own: &[&TaskStatus]) -> Vec<String> {
             aside.join(", ")
         ));
     }
+    lines.extend(absent_fields(name, own));
+    if passed == 0 && read > 0 {
+        lines.extend(match stage.operator {
+            Operator::Lookup(_) if filtered > 0 => Some(format!(
+                "All {} of {name} found no match or were filtered out. A row matches \
+                 only table rows that are not newer than it.",
+                counted(filtered, "row")
+            )),
+            _ if filtered > 0 => Some(format!(
+                "The conditions have dropped every row of {name}: {filtered} so far."
+            )),
+            Operator::Join(_) => Some(format!(
+                "The join of {name} has had {}, but no two with equal keys and close \
+                 times.",
+                counted(read, "row")
+            )),
+            _ => None,
+        });
+    }
+    lines
+}
+
+fn absent_fields(name: &str, own: &[&TaskStatus]) -> Vec<String> {
+    let mut lines = Vec::new();
     let readers: Vec<_> = own
         .iter()
         .filter(|status| status.records_in > status.undecodable)
@@ -247,16 +294,11 @@ fn losses(name: &str, stage: &Stage, own: &[&TaskStatus]) -> Vec<String> {
             .iter()
             .all(|status| status.absent_fields.contains(field))
         {
-            lines.push(format!("No record of {name} has had the field {field:?}, so it is NULL. Check its spelling, and write text in single quotes."));
+            lines.push(format!(
+                "No record of {name} has had the field {field:?}, so it is NULL. Check \
+                 its spelling, and write text in single quotes."
+            ));
         }
-    }
-    if passed == 0 && read > 0 {
-        lines.extend(match stage.operator {
-            Operator::Lookup(_) if filtered > 0 => Some(format!("All {} of {name} found no match or were filtered out. A row matches only table rows that are not newer than it.", counted(filtered, "row"))),
-            _ if filtered > 0 => Some(format!("The conditions have dropped every row of {name}: {filtered} so far.")),
-            Operator::Join(_) => Some(format!("The join of {name} has had {}, but no two with equal keys and close times.", counted(read, "row"))),
-            _ => None,
-        });
     }
     lines
 }

@@ -1,4 +1,4 @@
-"""Generates disordered records, and queries in two spellings: ours, and DuckDB's without window functions of ours."""
+"""Generates disordered records, and queries in two spellings: ours and DuckDB's."""
 
 import dataclasses
 
@@ -13,12 +13,14 @@ COLUMNS = {
     "flag": "BOOLEAN",
     "o": "STRUCT(x BIGINT, tags VARCHAR[])",
 }
-TEXTS = ["", " ", "a", "Ab", "abc abc", " pad ", "a,b,,c", "12", "-7", "2.5", "1e3", "true", "Straße", "日本語", 'q"\\', "😀%_"]
+TEXTS = ["", " ", "a", "Ab", "abc abc", " pad ", "a,b,,c", "12", "-7", "2.5", "1e3", "true"]
+TEXTS += ["Straße", "日本語", 'q"\\', "😀%_"]
 BIG = [0, 1, -1, 127, 128, 2**31 - 1, 2**31, -(2**31), 3037000500, 2**62, 2**63 - 1, -(2**63)]
 # The forms of each type. A capital letter in braces is an operand: Integer, Double, eXact, Text, Boolean, Moment.
 FORMS = {
     "I": """({I} + {I}); ({I} - {I}); ({I} % 9 * ({I} % 9)); ({I} // nullif({I}, 0)); ({I} % nullif({I}, 0)); (- {I})
-        abs({I}); length({T}); strlen({T}); strpos({T}, {T}); CAST(sign({D}) AS BIGINT); greatest({I}, {I}); least({I}, {I})
+        abs({I}); length({T}); strlen({T}); strpos({T}, {T}); CAST(sign({D}) AS BIGINT)
+        greatest({I}, {I}); least({I}, {I})
         TRY_CAST({D} AS BIGINT); CAST({X} AS BIGINT); CAST({B} AS BIGINT); TRY_CAST(s AS BIGINT); round({I}, -1)
         year({M}); quarter({M}); month({M}); week({M}); day({M}); hour({M}); minute({M}); second({M}); dayofweek({M})
         dayofyear({M}); extract(isodow FROM {M}); date_part('millisecond', {M}); epoch_ms({M}); ({I} & 6)
@@ -34,9 +36,11 @@ FORMS = {
         right({T}, {I} % 5); lpad({T}, 6, '*-'); rpad({T}, 3, '.'); replace({T}, 'a', {T}); repeat({T}, 2); reverse({T})
         split_part({T}, ',', {I} % 4); md5({T}); CAST({I} AS VARCHAR); CAST(d AS VARCHAR); CAST({M} AS VARCHAR)
         CAST(v * 0.25 AS VARCHAR); strftime({M}, '%Y/%m/%d %H:%M:%S.%g %a %b %j %I%p'); o.tags[{I} % 3]
-        regexp_extract({T}, '([a-c]+)(.)', 2); regexp_replace({T}, '([ab])', '<\\1>', 'g'); CAST(CAST({M} AS DATE) AS TEXT)""",
+        regexp_extract({T}, '([a-c]+)(.)', 2); regexp_replace({T}, '([ab])', '<\\1>', 'g')
+        CAST(CAST({M} AS DATE) AS TEXT)""",
     "B": """({B} AND {B}); ({B} OR {B}); (NOT {B}); ({I} < {I}); ({I} = {I}); ({D} >= {I}); ({X} > {I}); ({T} <= {T})
         ({T} <> {T}); ({M} < {M}); ({I} IS NULL); ({T} IS NOT NULL); ({B} IS NOT TRUE); ({I} IS DISTINCT FROM {I})
+        ({T} || {I} + v * g % 5 - {I} = {T} OR NOT {I} // 2 < {I} AND {I} + 1 & 3 | 4 = 5)
         ({I} BETWEEN {I} AND {I}); ({I} IN (1, 2, {I})); ({I} NOT IN (3, NULL)); ({T} LIKE 'a%'); ({T} ILIKE '_B%')
         ({T} NOT LIKE '%!%%' ESCAPE '!'); contains({T}, 'b'); starts_with({T}, {T}); ends_with({T}, 'c')
         regexp_matches({T}, '^[a-z]+$'); TRY_CAST(s AS BOOLEAN); ({M} > '2023-11-14 22:13:50')""",
@@ -55,8 +59,8 @@ LEAVES = {
 }
 # These may overflow or not convert. DuckDB then fails the query, so both sides ask for NULL instead.
 RISKY = """big + v; big - v; big * v; - big; abs(big); v // g; v % g; big // v; big * big; CAST(big AS INTEGER)
-    CAST(big AS TINYINT); CAST(big AS DECIMAL(12, 2)); CAST(big * 1e0 AS BIGINT); CAST(s AS DECIMAL(4, 1)); v / g; d // g
-    d % g; CAST(big AS HUGEINT) * big; sqrt(d); CAST(s AS SMALLINT)"""
+    CAST(big AS TINYINT); CAST(big AS DECIMAL(12, 2)); CAST(big * 1e0 AS BIGINT); CAST(s AS DECIMAL(4, 1))
+    v / g; d // g; d % g; CAST(big AS HUGEINT) * big; sqrt(d); CAST(s AS SMALLINT)"""
 
 
 @dataclasses.dataclass
@@ -168,7 +172,8 @@ class Generator:
     def session(self):
         gap = self.random.choice([200, 500, 2000])
         over = f"PARTITION BY {self.keys}true ORDER BY ts"
-        rows = f"SELECT *, ts - lag(ts, 1, ts) OVER ({over}) > {gap} AS opens FROM {self.on_time('a')} WHERE {self.where}"
+        rows = f"SELECT *, ts - lag(ts, 1, ts) OVER ({over}) > {gap} AS opens"
+        rows += f" FROM {self.on_time('a')} WHERE {self.where}"
         numbered = f"SELECT *, sum(opens::INT) OVER ({over}) AS number FROM ({rows})"
         whole = f"OVER (PARTITION BY {self.keys}number)"
         bounds = f"epoch_ms(min(ts) {whole}) AS window_start, epoch_ms(max(ts) {whole} + {gap}) AS window_end"

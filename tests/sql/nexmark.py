@@ -46,7 +46,8 @@ def windows(table, slide, size):
     return f"(SELECT *, {bounds} FROM {table}, range({size // slide}) steps(step))"
 
 
-SESSIONS = """(SELECT *, epoch_ms(min(ts) OVER whole) AS window_start, epoch_ms(max(ts) OVER whole + 10000) AS window_end
+SESSIONS = """(SELECT *, epoch_ms(min(ts) OVER whole) AS window_start,
+        epoch_ms(max(ts) OVER whole + 10000) AS window_end
     FROM (SELECT *, sum(opens::INT) OVER (PARTITION BY bidder ORDER BY ts) AS number
         FROM (SELECT *, ts - lag(ts, 1, ts) OVER (PARTITION BY bidder ORDER BY ts) > 10000 AS opens FROM bid))
     WINDOW whole AS (PARTITION BY bidder, number))"""
@@ -91,8 +92,8 @@ QUERIES = {
             length(extra) - length(replace(extra, 'c', '')) AS letters
         FROM bid WHERE 0.908 * price > 1000000 AND 0.908 * price < 50000000""",
     "q15": f"SELECT {DAY} AS date, {BIDS}, {BIDDERS}, {AUCTIONS} FROM bid GROUP BY date",
-    "q16": f"""SELECT channel, {DAY} AS date, max(strftime(epoch_ms(ts), '%H:%M')) AS last, {BIDS}, {BIDDERS}, {AUCTIONS}
-        FROM bid GROUP BY channel, date""",
+    "q16": f"""SELECT channel, {DAY} AS date, max(strftime(epoch_ms(ts), '%H:%M')) AS last,
+        {BIDS}, {BIDDERS}, {AUCTIONS} FROM bid GROUP BY channel, date""",
     "q17": f"""SELECT auction, {DAY} AS date, {BIDS}, min(price) AS low, max(price) AS high, avg(price) AS mean,
         sum(price) AS total FROM bid GROUP BY auction, date""",
     "q18": """SELECT auction, bidder, price, ts FROM bid

@@ -85,7 +85,8 @@ impl<'a> Binder<'a> {
             return refuse(
                 self.at,
                 format!(
-                    "the expression is more than {DEPTH_MAX} levels deep; use IN for a long chain of OR, or split the query"
+                    "the expression is more than {DEPTH_MAX} levels deep; use IN for \
+                     a long chain of OR, or split the query"
                 ),
             );
         }
@@ -296,7 +297,8 @@ impl<'a> Binder<'a> {
             None => refuse(
                 locate(right).unwrap_or(self.at),
                 format!(
-                    "the operator {op} is not supported; use a function such as pow or regexp_matches"
+                    "the operator {op} is not supported; use a function such as pow \
+                     or regexp_matches"
                 ),
             ),
         }
@@ -322,7 +324,9 @@ impl<'a> Binder<'a> {
                 return refuse(
                     at,
                     format!(
-                        "more than one table may have {shown:?}; write the table's name or alias before it, or name the columns of the subquery"
+                        "more than one table may have {shown:?}; write the table's \
+                         name or alias before it, or name the columns of the \
+                         subquery"
                     ),
                 );
             }
@@ -363,10 +367,13 @@ impl<'a> Binder<'a> {
             (None, _, field) | (_, Aliases::Hidden, field) => field,
             (Some(alias), Aliases::First, _) => Ok(alias.clone()),
             (_, _, field) if is_field => field,
-            (Some(alias), Aliases::AfterFields, Ok(field)) => Ok(match alias.has_leaf(&|_| true) {
-                true => Expr::Node(Op::Coalesce, vec![field, alias.clone()]),
-                false => field,
-            }),
+            (Some(alias), Aliases::AfterFields, Ok(field)) => {
+                // A constant such as `'***' AS email` masks the field that `WHERE` tests.
+                if !alias.has_leaf(&|_| true) {
+                    return Ok(field);
+                }
+                Ok(Expr::Node(Op::Coalesce, vec![field, alias.clone()]))
+            }
             (Some(alias), ..) => Ok(alias.clone()),
         }
     }
@@ -442,7 +449,8 @@ impl<'a> Binder<'a> {
                 return refuse(
                     self.at,
                     format!(
-                        "the type {} is not supported; choose from BOOLEAN, INTEGER, BIGINT, DOUBLE, DECIMAL, VARCHAR, TIMESTAMP, DATE and JSON",
+                        "the type {} is not supported; choose from BOOLEAN, INTEGER, \
+                         BIGINT, DOUBLE, DECIMAL, VARCHAR, TIMESTAMP, DATE and JSON",
                         brief(&text)
                     ),
                 );
@@ -464,7 +472,16 @@ impl<'a> Binder<'a> {
                 Expr::Node(Op::Arithmetic(Arithmetic::Multiply), vec![count, length])
             }),
         };
-        expr.map_or_else(|| refuse(self.at, "write an interval as INTERVAL '10 seconds', in units from microseconds to weeks; months and years have no fixed length"), Ok)
+        expr.map_or_else(
+            || {
+                refuse(
+                    self.at,
+                    "write an interval as INTERVAL '10 seconds', in units from microseconds to \
+                     weeks; months and years have no fixed length",
+                )
+            },
+            Ok,
+        )
     }
 
     pub(super) fn pattern(&mut self, value: Expr, regex: &str, action: Action) -> Planned<Expr> {

@@ -21,7 +21,9 @@ impl Binder<'_> {
             return refuse(
                 at,
                 format!(
-                    "OVER works only in QUALIFY row_number() OVER (PARTITION BY key ORDER BY time) = 1; for top-N and other analytic functions, {FLINK}"
+                    "OVER works only in QUALIFY row_number() OVER (PARTITION BY key \
+                     ORDER BY time) = 1; for top-N and other analytic functions, \
+                     {FLINK}"
                 ),
             );
         }
@@ -93,7 +95,8 @@ impl Binder<'_> {
         if !self.allows_aggregates {
             return refuse(
                 self.at,
-                "an aggregate cannot stand here; use it in the select list or in HAVING, and not inside another one",
+                "an aggregate cannot stand here; use it in the select list or in \
+                 HAVING, and not inside another one",
             );
         }
         self.allows_aggregates = false;
@@ -268,6 +271,13 @@ impl Binder<'_> {
                 );
                 self.scalar(name, &args)
             }
+            _ => self.nested(ast),
+        }
+    }
+
+    /// Arrays and objects, the last kinds of expressions.
+    fn nested(&mut self, ast: &Ast) -> Planned<Expr> {
+        match ast {
             Ast::Array(array) => Ok(call("json_array", self.bind_all(&array.elem)?)),
             Ast::Dictionary(fields) => {
                 let mut args = Vec::new();
@@ -283,7 +293,8 @@ impl Binder<'_> {
             _ => refuse(
                 self.at,
                 format!(
-                    "this kind of expression is not supported; see the manual's page on SQL, or {FLINK}"
+                    "this kind of expression is not supported; see the manual's page \
+                     on SQL, or {FLINK}"
                 ),
             ),
         }

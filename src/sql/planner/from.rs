@@ -32,7 +32,8 @@ impl Planner {
             [_, second, ..] => {
                 return refuse(
                     place(&second.relation).unwrap_or(at),
-                    "a comma joins every row with every other; write JOIN ... ON with a key and a bound of time",
+                    "a comma joins every row with every other; write JOIN ... ON \
+                     with a key and a bound of time",
                 );
             }
         };
@@ -73,7 +74,8 @@ impl Planner {
                 return refuse(
                     at,
                     format!(
-                        "FROM takes a topic, a subquery, TUMBLE, HOP or SESSION; for anything else, {FLINK}"
+                        "FROM takes a topic, a subquery, TUMBLE, HOP or SESSION; for \
+                         anything else, {FLINK}"
                     ),
                 );
             }
@@ -132,7 +134,8 @@ impl Planner {
         else {
             return refuse(
                 at,
-                "write TUMBLE(topic, time, size), HOP(topic, time, slide, size) or SESSION(topic, time, gap), with lengths such as INTERVAL '1 minute'",
+                "write TUMBLE(topic, time, size), HOP(topic, time, slide, size) or \
+                 SESSION(topic, time, gap), with lengths such as INTERVAL '1 minute'",
             );
         };
         let mut relation = match source {
@@ -145,7 +148,8 @@ impl Planner {
                 return refuse(
                     at,
                     format!(
-                        "{kind} first takes a topic, or a subquery in parentheses; a topic with - needs double quotes"
+                        "{kind} first takes a topic, or a subquery in parentheses; a \
+                         topic with - needs double quotes"
                     ),
                 );
             }
@@ -153,23 +157,7 @@ impl Planner {
         let mut binder = Binder::new(&relation, &mut self.nodes, at);
         let time = binder.bind(time)?;
         let time_at = binder.at;
-        let lengths = lengths.iter().map(|ast| match binder.constant(ast)? {
-            Value::Interval(length @ 1..=time::DURATION_MAX) => Ok(length),
-            _ => refuse(
-                binder.at,
-                "write a positive length of up to 100 years, such as INTERVAL '1 minute'",
-            ),
-        });
-        let lengths = lengths.collect::<Planned<Vec<i64>>>()?;
-        let (slide, size) = (lengths[0], lengths[lengths.len() - 1]);
-        if slide > size || size / slide > WINDOWS_A_ROW_MAX {
-            return refuse(
-                at,
-                format!(
-                    "HOP takes the slide and then the size, which must be 1 to {WINDOWS_A_ROW_MAX} slides"
-                ),
-            );
-        }
+        let (slide, size) = slide_and_size(&mut binder, lengths, at)?;
         self.timing(&relation, time.clone(), time_at)?;
         let stage = &mut self.stages[relation.stage];
         if stage.windows.is_some() {
@@ -201,6 +189,29 @@ impl Planner {
         });
         Ok(relation)
     }
+}
+
+/// `lengths` has both, or one that is both.
+fn slide_and_size(binder: &mut Binder<'_>, lengths: &[&Ast], at: Location) -> Planned<(i64, i64)> {
+    let lengths = lengths.iter().map(|ast| match binder.constant(ast)? {
+        Value::Interval(length @ 1..=time::DURATION_MAX) => Ok(length),
+        _ => refuse(
+            binder.at,
+            "write a positive length of up to 100 years, such as INTERVAL '1 minute'",
+        ),
+    });
+    let lengths = lengths.collect::<Planned<Vec<i64>>>()?;
+    let (slide, size) = (lengths[0], lengths[lengths.len() - 1]);
+    if slide > size || size / slide > WINDOWS_A_ROW_MAX {
+        return refuse(
+            at,
+            format!(
+                "HOP takes the slide and then the size, which must be 1 to \
+                 {WINDOWS_A_ROW_MAX} slides"
+            ),
+        );
+    }
+    Ok((slide, size))
 }
 
 fn rename(relation: &mut Relation, alias: &ast::TableAlias) -> Planned<()> {

@@ -70,7 +70,8 @@ impl Planner {
         {
             return refuse(
                 at,
-                "a session's bounds are known only when it ends; use them outside aggregates and keys",
+                "a session's bounds are known only when it ends; use them outside \
+                 aggregates and keys",
             );
         }
         let regroup = |expr: &mut Expr, at| regroup(expr, &keys, grouped, at);
@@ -91,31 +92,7 @@ impl Planner {
             self.stages[stage].filters = conjuncts(having);
         }
         self.connect(input.stage, keys, arguments, timing, at)?;
-        let (start, end) = (Expr::Leaf(Leaf::GroupStart), Expr::Leaf(Leaf::GroupEnd));
-        let (times, window) = match grouping {
-            Grouping::Window(length) => {
-                let times = vec![(end.clone(), 0), (start.clone(), length)];
-                let (starts, ends) = (vec![start], vec![end]);
-                (
-                    times,
-                    Some(Window {
-                        starts,
-                        ends,
-                        length,
-                        is_session: false,
-                        time: None,
-                    }),
-                )
-            }
-            Grouping::Session(_) => (vec![(end, 0)], None),
-            Grouping::Running => (Vec::new(), None),
-        };
-        Ok(Relation {
-            stage,
-            times,
-            window,
-            ..Relation::default()
-        })
+        Ok(groups(stage, grouping))
     }
 
     pub(super) fn deduplicate(
@@ -172,6 +149,35 @@ impl Planner {
     }
 }
 
+/// The rows of an aggregating stage, still without names.
+fn groups(stage: usize, grouping: Grouping) -> Relation {
+    let (start, end) = (Expr::Leaf(Leaf::GroupStart), Expr::Leaf(Leaf::GroupEnd));
+    let (times, window) = match grouping {
+        Grouping::Window(length) => {
+            let times = vec![(end.clone(), 0), (start.clone(), length)];
+            let (starts, ends) = (vec![start], vec![end]);
+            (
+                times,
+                Some(Window {
+                    starts,
+                    ends,
+                    length,
+                    is_session: false,
+                    time: None,
+                }),
+            )
+        }
+        Grouping::Session(_) => (vec![(end, 0)], None),
+        Grouping::Running => (Vec::new(), None),
+    };
+    Relation {
+        stage,
+        times,
+        window,
+        ..Relation::default()
+    }
+}
+
 /// Rewrites an expression over input rows into one over groups.
 fn regroup(expr: &mut Expr, keys: &[Expr], window: Option<&Window>, at: Location) -> Planned<()> {
     let leaf = match (keys.iter().position(|key| key == expr), window) {
@@ -187,7 +193,8 @@ fn regroup(expr: &mut Expr, keys: &[Expr], window: Option<&Window>, at: Location
                 return refuse(
                     at,
                     format!(
-                        "{what} has many values in a group; add it to GROUP BY, or put it in an aggregate such as max"
+                        "{what} has many values in a group; add it to GROUP BY, or \
+                         put it in an aggregate such as max"
                     ),
                 );
             }

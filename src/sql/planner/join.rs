@@ -43,7 +43,8 @@ impl Planner {
                 return refuse(
                     at,
                     format!(
-                        "only JOIN and LEFT JOIN are supported; swap the sides of a RIGHT JOIN, or {FLINK}"
+                        "only JOIN and LEFT JOIN are supported; swap the sides of a \
+                         RIGHT JOIN, or {FLINK}"
                     ),
                 );
             }
@@ -167,7 +168,9 @@ impl Planner {
         else {
             return refuse(
                 at,
-                "ASOF JOIN takes equal keys and one comparison of times, as in ON a.k = t.k AND a._timestamp >= t._timestamp; put other conditions in WHERE",
+                "ASOF JOIN takes equal keys and one comparison of times, as in ON \
+                 a.k = t.k AND a._timestamp >= t._timestamp; put other conditions in \
+                 WHERE",
             );
         };
         conditions.clear();
@@ -250,7 +253,10 @@ impl Planner {
         let Some((times, low, high)) = found else {
             return refuse(
                 at,
-                "this join would keep every row forever; add AND b.ts BETWEEN a.ts AND a.ts + INTERVAL '1 minute' to ON, join equal windows, or look a table up with ASOF JOIN t ON a.k = t.k AND a._timestamp >= t._timestamp",
+                "this join would keep every row forever; add AND b.ts BETWEEN a.ts \
+                 AND a.ts + INTERVAL '1 minute' to ON, join equal windows, or look a \
+                 table up with ASOF JOIN t ON a.k = t.k AND a._timestamp >= \
+                 t._timestamp",
             );
         };
         if low > high {

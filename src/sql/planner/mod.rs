@@ -109,7 +109,8 @@ pub fn compile_stored(text: &str, version: u32) -> Result<Plan, SqlError> {
         return refuse(
             parse::START,
             format!(
-                "the query has plan version {version}, and this release knows up to {PLAN_VERSION}; upgrade this worker"
+                "the query has plan version {version}, and this release knows up to \
+                 {PLAN_VERSION}; upgrade this worker"
             ),
         );
     }
@@ -189,7 +190,9 @@ impl Planner {
             return refuse(
                 at,
                 format!(
-                    "the rows of this subquery change over time, so they cannot be grouped or joined; give it a window, write it to a topic and look that up, or {FLINK}"
+                    "the rows of this subquery change over time, so they cannot be \
+                     grouped or joined; give it a window, write it to a topic and \
+                     look that up, or {FLINK}"
                 ),
             );
         }
@@ -230,7 +233,8 @@ impl Planner {
             }),
             None => refuse(
                 at,
-                "this is no event time; use a field of the topic, or after a window its window_end, or after a join the time that the join compares",
+                "this is no event time; use a field of the topic, or after a window \
+                 its window_end, or after a join the time that the join compares",
             ),
         }
     }
@@ -286,7 +290,8 @@ impl Planner {
             return refuse(
                 at,
                 format!(
-                    "a stream has no end, so INSERT cannot have ORDER BY or LIMIT; use them in a one-off SELECT, or {FLINK}"
+                    "a stream has no end, so INSERT cannot have ORDER BY or LIMIT; \
+                     use them in a one-off SELECT, or {FLINK}"
                 ),
             );
         }
@@ -328,7 +333,8 @@ impl Planner {
         if sink.value.is_some() && !sink.columns.is_empty() {
             return refuse(
                 *at,
-                "_value is the whole value of the record; give it another name with AS, or select only _key, _timestamp and _headers beside it",
+                "_value is the whole value of the record; give it another name with \
+                 AS, or select only _key, _timestamp and _headers beside it",
             );
         }
         Ok(sink)

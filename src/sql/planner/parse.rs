@@ -3,7 +3,7 @@
 use std::any::TypeId;
 
 use sqlparser::ast::{Ident, Query};
-use sqlparser::dialect::{Dialect, DuckDbDialect};
+use sqlparser::dialect::{Dialect, DuckDbDialect, Precedence};
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Location, Token, TokenWithSpan, Tokenizer};
@@ -17,7 +17,7 @@ use crate::values::{brief, time};
 pub const TEXT_BYTES_MAX: usize = 64 << 10;
 /// The parser's recursion. A subquery takes two levels.
 const NESTING_MAX: usize = 32;
-/// A chain of operators makes a deep tree without recursion in the parser, but dropping it recurses.
+/// The parser builds a chain of operators in a loop, but dropping the tree recurses.
 const OPERATORS_MAX: usize = 2000;
 pub(super) const START: Location = Location { line: 1, column: 1 };
 
@@ -40,6 +40,14 @@ impl Dialect for Syntax {
 
     fn is_identifier_part(&self, letter: char) -> bool {
         letter.is_alphanumeric() || letter == '_' || letter == '$'
+    }
+
+    /// As in DuckDB, these bind less than `+` and more than comparisons.
+    fn get_next_precedence(&self, parser: &Parser<'_>) -> Option<Result<u8, ParserError>> {
+        use Token::{Ampersand, Arrow, LongArrow, Pipe, StringConcat};
+        let token = &parser.peek_token_ref().token;
+        let is_other = matches!(token, StringConcat | Ampersand | Pipe | Arrow | LongArrow);
+        is_other.then(|| Ok(self.prec_value(Precedence::PlusMinus) - 1))
     }
 
     supports! {
@@ -102,10 +110,9 @@ pub(super) fn parse(text: &str) -> Planned<Statement> {
     while parser.consume_token(&Token::SemiColon) {}
     let rest = parser.peek_token();
     if rest.token != Token::EOF {
-        let remedy = match (&rest.token, keyword(&rest)) {
-            (Token::Minus, _) => "write a topic with - in double quotes",
-            (_, Keyword::FOR) => "look a table up with ASOF JOIN t ON a.k = t.k AND a.ts >= t.ts",
-            _ => "check the text before it, and send one statement at a time",
+        let remedy = match rest.token {
+            Token::Minus => "write a topic with - in double quotes",
+            _ => "send one statement at a time, and write a keyword as a name in double quotes",
         };
         let found = rest.token.to_string();
         return refuse(
@@ -128,7 +135,8 @@ fn tokenize(text: &str) -> Planned<Vec<TokenWithSpan>> {
         return refuse(
             START,
             format!(
-                "the query has {bytes} bytes, and the limit is {TEXT_BYTES_MAX}; split it into several queries"
+                "the query has {bytes} bytes, and the limit is {TEXT_BYTES_MAX}; \
+                 split it into several queries"
             ),
         );
     }
@@ -145,7 +153,8 @@ fn tokenize(text: &str) -> Planned<Vec<TokenWithSpan>> {
         return refuse(
             token.span.start,
             format!(
-                "the query has more than {OPERATORS_MAX} operators and keywords; split it into several queries"
+                "the query has more than {OPERATORS_MAX} operators and keywords; \
+                 split it into several queries"
             ),
         );
     }
@@ -159,41 +168,35 @@ fn keyword(token: &TokenWithSpan) -> Keyword {
     }
 }
 
-/// sqlparser lacks DuckDB's `ASOF JOIN`, so ClickHouse's `GLOBAL JOIN` carries the mark.
+/// Refuses the syntax of other stream processors with ours, and marks each `ASOF JOIN`.
 fn rewrite(tokens: &mut [TokenWithSpan]) -> Planned<()> {
+    let bare = |token: &TokenWithSpan| match &token.token {
+        Token::Word(word) if word.quote_style.is_none() => word.value.to_ascii_uppercase(),
+        Token::LParen => "(".to_owned(),
+        _ => String::new(),
+    };
     for index in 1..tokens.len() {
-        let at = tokens[index - 1].span.start;
-        let is_join = matches!(
-            keyword(&tokens[index]),
-            Keyword::JOIN | Keyword::LEFT | Keyword::INNER
-        );
-        match keyword(&tokens[index - 1]) {
-            Keyword::ASOF if is_join => tokens[index - 1].token = Token::make_keyword("GLOBAL"),
-            Keyword::GLOBAL if is_join => {
-                return refuse(at, "GLOBAL JOIN is not supported; write JOIN");
+        let remedy = match (&*bare(&tokens[index - 1]), &*bare(&tokens[index])) {
+            ("ASOF", "JOIN" | "LEFT" | "INNER") => {
+                // sqlparser lacks DuckDB's form, so `GLOBAL JOIN` carries the mark.
+                tokens[index - 1].token = Token::make_keyword("GLOBAL");
+                continue;
             }
-            Keyword::TABLE if tokens[index].token == Token::LParen => {
-                return refuse(
-                    at,
-                    "write a window without TABLE and DESCRIPTOR: FROM TUMBLE(topic, time, INTERVAL '1 minute')",
-                );
+            ("GLOBAL", "JOIN" | "LEFT" | "INNER") => "GLOBAL JOIN is not supported; write JOIN",
+            ("TABLE" | "DESCRIPTOR", "(") | ("WINDOW", "TUMBLING" | "HOPPING" | "SESSION") => {
+                "write a window without TABLE, DESCRIPTOR and WINDOW: \
+                 FROM TUMBLE(topic, time, INTERVAL '1 minute') GROUP BY window_start"
             }
-            _ if tokens[index]
-                .token
-                .to_string()
-                .eq_ignore_ascii_case("changes")
-                && tokens[index - 1]
-                    .token
-                    .to_string()
-                    .eq_ignore_ascii_case("emit") =>
-            {
-                return refuse(
-                    at,
-                    "leave out EMIT CHANGES; a stored query keeps running without it",
-                );
+            ("FOR", "SYSTEM_TIME") => {
+                "look a table up with ASOF JOIN t ON a.k = t.k AND a._timestamp >= t._timestamp"
             }
-            _ => {}
-        }
+            ("EMIT", "CHANGES" | "FINAL") => "leave out EMIT; a stored query keeps running",
+            ("ROLLUP" | "CUBE", "(") | ("GROUPING", "SETS") => {
+                "a query has one grouping; write one query for each"
+            }
+            _ => continue,
+        };
+        return refuse(tokens[index - 1].span.start, remedy);
     }
     Ok(())
 }
@@ -284,7 +287,8 @@ fn set_option(options: &mut Options, name: &TokenWithSpan, value: &[TokenWithSpa
             return refuse(
                 at,
                 format!(
-                    "there is no option {name:?}; choose from lateness, idle_timeout, close_after, ahead_max, expiry and event_time"
+                    "there is no option {name:?}; choose from lateness, \
+                     idle_timeout, close_after, ahead_max, expiry and event_time"
                 ),
             );
         }
@@ -301,7 +305,8 @@ fn set_option(options: &mut Options, name: &TokenWithSpan, value: &[TokenWithSpa
         return refuse(
             value[0].span.start,
             format!(
-                "{name} cannot be {text:?}; write a duration of up to 100 years, such as '5 seconds' or '7 days'"
+                "{name} cannot be {text:?}; write a duration of up to 100 years, \
+                 such as '5 seconds' or '7 days'"
             ),
         );
     };

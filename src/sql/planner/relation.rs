@@ -58,7 +58,7 @@ pub(super) fn find<'a>(columns: &'a [Column], name: &str) -> Option<&'a Expr> {
     found.map(|column| &column.expr)
 }
 
-/// A member of an object. It is taken as early as possible, so that only it is decoded and shuffled.
+/// A member of an object. It is taken early, so that only it is decoded and shuffled.
 pub(super) fn member(object: Expr, name: &str) -> Expr {
     match object {
         Expr::Leaf(Leaf::Object) => Expr::Leaf(Leaf::Field(name.to_owned())),

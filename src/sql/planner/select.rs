@@ -80,7 +80,8 @@ impl Planner {
             return refuse(
                 at,
                 format!(
-                    "a subquery cannot have ORDER BY or LIMIT; move them to the outer SELECT, or for top-N {FLINK}"
+                    "a subquery cannot have ORDER BY or LIMIT; move them to the \
+                     outer SELECT, or for top-N {FLINK}"
                 ),
             );
         }
@@ -108,7 +109,9 @@ impl Planner {
         if matches!(select.distinct, Some(ast::Distinct::On(_))) && !order.is_empty() {
             return refuse(
                 at,
-                "DISTINCT ON keeps the first row to arrive, whatever ORDER BY says; write QUALIFY row_number() OVER (PARTITION BY key ORDER BY time) = 1",
+                "DISTINCT ON keeps the first row to arrive, whatever ORDER BY says; \
+                 write QUALIFY row_number() OVER (PARTITION BY key ORDER BY time) = \
+                 1",
             );
         }
         let mut relation = self.from(&select.from, ctes, at)?;
@@ -335,7 +338,8 @@ impl Binder<'_> {
             if name.0.len() > 1 {
                 return refuse(
                     at,
-                    "EXCLUDE takes plain names; to drop a nested field, build its object again with {'name': value}",
+                    "EXCLUDE takes plain names; to drop a nested field, build its \
+                     object again with {'name': value}",
                 );
             }
             except.push(text);
@@ -378,7 +382,8 @@ impl Binder<'_> {
                 {
                     return refuse(
                         at,
-                        "DISTINCT cannot compare * with EXCLUDE or REPLACE; write DISTINCT ON (key)",
+                        "DISTINCT cannot compare * with EXCLUDE or REPLACE; write \
+                         DISTINCT ON (key)",
                     );
                 }
                 self.select_list
@@ -433,7 +438,8 @@ impl Binder<'_> {
         refuse(
             at,
             format!(
-                "QUALIFY takes only row_number() OVER (PARTITION BY key ORDER BY time) = 1; for top-N, {FLINK}"
+                "QUALIFY takes only row_number() OVER (PARTITION BY key ORDER BY \
+                 time) = 1; for top-N, {FLINK}"
             ),
         )
     }
@@ -453,7 +459,8 @@ fn check_clauses(select: &ast::Select, at: Location) -> Planned<()> {
     if has_other || select.projection.is_empty() {
         return refuse(
             at,
-            "a SELECT has columns, and only the clauses FROM, WHERE, GROUP BY, HAVING, QUALIFY, ORDER BY and LIMIT",
+            "a SELECT has columns, and only the clauses FROM, WHERE, GROUP BY, \
+             HAVING, QUALIFY, ORDER BY and LIMIT",
         );
     }
     Ok(())

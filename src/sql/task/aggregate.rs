@@ -1,9 +1,9 @@
 //! Aggregates by window, by session, and without end.
 //!
-//! A group's key is its values, and for a window also its time. Its value is a flag, the time of its
-//! first row, and the accumulators. Each distinct value is an entry of its own, so that a commit
-//! logs only the new ones. Rows of sessions wait until the watermark passes them. They are then
-//! taken in order of time, so two sessions never need to merge.
+//! A group's key is its values, and for a window also its time. Its value is a flag, the time of
+//! its first row, and the accumulators. Each distinct value is an entry of its own, so that a
+//! commit logs only the new ones. Rows of sessions wait until the watermark passes them. They are
+//! then taken in order of time, so two sessions never need to merge.
 
 use super::keyed::{Keyed, values_of};
 use super::partial::Accumulator;

@@ -145,7 +145,7 @@ impl Emitter {
                     return Ok(());
                 }
                 (Operator::Join(_) | Operator::Lookup(_), key) => {
-                    codec::put_join_key(&key, &mut self.key)
+                    codec::put_join_key(&key, &mut self.key);
                 }
                 (_, key) => codec::put_group_key(&key, &mut self.key),
             }
@@ -287,8 +287,10 @@ fn send(
 
 /// Whether a stage's rows are the table of a look-up.
 pub(super) fn feeds_table(plan: &Plan, stage: &Stage) -> bool {
-    matches!(&stage.exit, Exit::Shuffle(shuffle)
-        if shuffle.side == 1 && matches!(plan.stages()[shuffle.stage].operator, Operator::Lookup(_)))
+    let Exit::Shuffle(shuffle) = &stage.exit else {
+        return false;
+    };
+    shuffle.side == 1 && matches!(plan.stages()[shuffle.stage].operator, Operator::Lookup(_))
 }
 
 pub(super) fn all_hold(conditions: &[Expr], row: &[Value<'_>]) -> Result<bool, Failure> {

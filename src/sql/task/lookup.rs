@@ -1,8 +1,8 @@
 //! Look-ups in a table as of event time.
 //!
-//! Each version of a key is stored by its time, until a later one hides it from all rows to come. Its
-//! value is whether it exists, and its columns. A row waits until the table has passed its time, or
-//! is idle.
+//! Each version of a key is stored by its time, until a later one hides it from all rows to come.
+//! Its value is whether it exists, and its columns. A row waits until the table has passed its
+//! time, or is idle.
 
 use super::keyed::{Keyed, values_of};
 use super::shuffle::Parcel;

@@ -197,7 +197,10 @@ impl Task {
         };
         done.ok_or_else(|| {
             let offset = record.offset;
-            Halt::Corrupt(format!("offset {offset} of the shuffle topic, or the state that it needs, has an unknown format"))
+            Halt::Corrupt(format!(
+                "offset {offset} of the shuffle topic, or the state that it needs, has \
+                 an unknown format"
+            ))
         })
     }
 
@@ -272,7 +275,10 @@ impl Task {
     pub(crate) fn finish(&mut self, out: &mut Output) -> Result<(), Halt> {
         let plan = self.plan.clone();
         let stage = &plan.stages()[self.config.stage];
-        let has_keys = |input: &usize| matches!(&plan.stages()[*input].exit, Exit::Shuffle(shuffle) if !shuffle.keys.is_empty());
+        let has_keys = |input: &usize| match &plan.stages()[*input].exit {
+            Exit::Shuffle(shuffle) => !shuffle.keys.is_empty(),
+            Exit::Sink(_) => false,
+        };
         let is_empty = self.emitter.status.records_in == 0 && !stage.inputs.iter().any(has_keys);
         let done = match &stage.operator {
             Operator::Read(_) => Some(()),

@@ -80,7 +80,7 @@ fn write_plain(value: &Value<'_>, out: &mut Vec<u8>) -> bool {
     match value {
         Value::Null => return false,
         Value::Text(_) | Value::Date(_) | Value::Interval(_) => {
-            out.extend_from_slice(value.text().as_bytes())
+            out.extend_from_slice(value.text().as_bytes());
         }
         Value::Timestamp(micros) => crate::values::time::write_iso(*micros, out),
         other => json::write(other, out),

@@ -19,6 +19,15 @@ const SCHEMAS_MAX: usize = 1000;
 /// How often an idle partition's time moves with the clock.
 const STEP: i64 = time::SECOND;
 
+/// What a stage reads of a record.
+#[derive(Debug)]
+struct Parts {
+    key: bool,
+    /// `_value`, which may be any text.
+    raw_value: bool,
+    object: bool,
+}
+
 #[derive(Debug)]
 pub(super) struct Source {
     /// The latest event time of the partition.
@@ -30,10 +39,7 @@ pub(super) struct Source {
     schemas: HashMap<SchemaId, Result<Schema, String>>,
     /// Each field with its slot, and whether a record has had it.
     fields: Vec<(String, usize, bool)>,
-    reads_key: bool,
-    reads_raw_value: bool,
-    /// A query that reads only `_value` takes any text.
-    needs_object: bool,
+    reads: Parts,
     row: Vec<Value<'static>>,
 }
 
@@ -48,16 +54,18 @@ impl Source {
                 _ => None,
             });
         let fields: Vec<_> = fields.collect();
-        let reads_raw_value = stage.leaves.contains(&Leaf::RawValue);
+        let reads = Parts {
+            key: stage.leaves.contains(&Leaf::Key),
+            raw_value: stage.leaves.contains(&Leaf::RawValue),
+            object: !fields.is_empty() || stage.leaves.contains(&Leaf::Object),
+        };
         Source {
             newest: UNKNOWN,
             has_watermarks,
             quiet_since_ms: None,
             schemas: HashMap::new(),
-            needs_object: !fields.is_empty() || stage.leaves.contains(&Leaf::Object),
             fields,
-            reads_key: stage.leaves.contains(&Leaf::Key),
-            reads_raw_value,
+            reads,
             row: Vec::new(),
         }
     }
@@ -70,10 +78,10 @@ impl Source {
     }
 
     pub(super) fn check_schemas(&self, record: &Record<'_>) -> Result<(), Halt> {
-        let key = record.key.filter(|_| self.reads_key);
+        let key = record.key.filter(|_| self.reads.key);
         let value = record
             .value
-            .filter(|_| self.needs_object || self.reads_raw_value);
+            .filter(|_| self.reads.object || self.reads.raw_value);
         for (data, header) in [(key, KEY_HEADER), (value, VALUE_HEADER)] {
             if let Some(framed) = data.and_then(|data| framed(data, header, record))
                 && !self.schemas.contains_key(&framed.id)
@@ -114,7 +122,7 @@ impl Source {
     ) -> Result<(), Problem> {
         let stage = &plan.stages()[emitter.status.stage];
         let is_deletion = record.value.is_none() && emit::feeds_table(plan, stage);
-        if record.value.is_none() && !is_deletion && !self.reads_raw_value {
+        if record.value.is_none() && !is_deletion && !self.reads.raw_value {
             emitter.status.filtered += 1;
             return Ok(());
         }
@@ -122,7 +130,7 @@ impl Source {
             |part: &str, why: Failure| Problem(Reason::Undecodable, format!("{part}: {why}"));
         let key = record
             .key
-            .filter(|_| self.reads_key)
+            .filter(|_| self.reads.key)
             .map(|key| self.key(key, record));
         let key = key
             .transpose()
@@ -130,7 +138,7 @@ impl Source {
             .unwrap_or_default();
         let value = record
             .value
-            .filter(|_| self.needs_object || self.reads_raw_value);
+            .filter(|_| self.reads.object || self.reads.raw_value);
         let value = value
             .map(|value| self.text(value, VALUE_HEADER, record))
             .transpose();
@@ -143,7 +151,7 @@ impl Source {
                 .iter()
                 .map(|leaf| of_record(leaf, record, partition, &key, value.as_deref())),
         );
-        if let Some(text) = value.as_deref().filter(|_| self.needs_object) {
+        if let Some(text) = value.as_deref().filter(|_| self.reads.object) {
             self.read_fields(object(text), &mut row)
                 .map_err(|why| undecodable("value", why))?;
         }
@@ -155,7 +163,11 @@ impl Source {
             if time.saturating_sub(now_ms.saturating_mul(1000)) > options.ahead_max() {
                 // One such record would make all that follow it late.
                 let (time, limit) = (time::iso(time), time::duration_words(options.ahead_max()));
-                return Err(format!("its time {time} is more than {limit} ahead of the clock; correct it, or raise ahead_max").into());
+                return Err(format!(
+                    "its time {time} is more than {limit} ahead of the clock; correct \
+                     it, or raise ahead_max"
+                )
+                .into());
             }
             emitter.late_before = self.newest.saturating_sub(options.lateness());
             self.newest = self.newest.max(time);

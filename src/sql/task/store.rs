@@ -167,14 +167,14 @@ impl Store {
     }
 
     pub(super) fn first_due(&self, shelf: Shelf) -> Option<i64> {
-        self.timers[shelf as usize].first().map(|timer| timer.0)
+        self.timers[shelf as usize].first().map(|(due, _)| *due)
     }
 
     /// Removes the entry that is due first, if `watermark` has passed it.
     pub(super) fn pop_due(&mut self, shelf: Shelf, watermark: i64) -> Option<(Key, Entry)> {
         let (_, key) = self.timers[shelf as usize]
             .first()
-            .filter(|timer| timer.0 < watermark)?;
+            .filter(|(due, _)| *due < watermark)?;
         let key = Key::clone(key);
         self.remove(&key).map(|entry| (key, entry))
     }

@@ -4,7 +4,8 @@ use super::{once, texts};
 use crate::Destination;
 use crate::functions::Function;
 
-const RECORD: &str = r#"{"i": 7, "z": 0, "max": 9223372036854775807, "d": 2.5, "s": "a\u00e9\ud83d\ude00\n", "Up": 1,
+const RECORD: &str = r#"{"i": 7, "z": 0, "max": 9223372036854775807, "d": 2.5,
+    "s": "a\u00e9\ud83d\ude00\n", "Up": 1,
     "ms": 1700000000123, "iso": "2023-11-14T23:13:20+01:00", "n": null, "doc": "{\"a\":[1,2]}",
     "o": {"list": [10, {"x": "y z"}], "a b": true}, "huge": 18446744073709551616}"#;
 
@@ -22,6 +23,9 @@ fn expressions_have_these_values() {
         ("CAST(doc AS JSON).a", "[1,2]"),
         ("{'a': [i, n], 'b': d}", r#"{"a":[7,null],"b":2.5}"#),
         ("if(i = 7 AND z = 0, 1, 2)", "1"),
+        ("'x' || i + 1", r#""x8""#),
+        ("doc ->> '$.a[0]' = '1' AND 1 | 2 & 2 = 2", "true"),
+        ("1 + i // 2 * 2", "7"),
         ("huge + 1", "18446744073709551617"),
         ("-9223372036854775808", "-9223372036854775808"),
         ("0.1 + 0.2", "0.3"),

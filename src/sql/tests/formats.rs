@@ -10,7 +10,8 @@ use crate::{Destination, Halt, Local, Output, Plan, Record, Task, TaskConfig, co
 /// Plan version 1. After a release these never change. The shuffle records stand before the bar.
 pub(super) const GOLDEN: [(&str, &str); 7] = [
     (
-        "SELECT k, count(DISTINCT v), avg(v), min(k) FROM TUMBLE(a, ts, INTERVAL 1 SECOND) GROUP BY k, window_end",
+        "SELECT k, count(DISTINCT v), avg(v), min(k) FROM TUMBLE(a, ts, INTERVAL 1 \
+         SECOND) GROUP BY k, window_end",
         "010100fe887a0309016100000203060209016103000306 0100000001cfbfe10400 | \
          010209016180000000000f423f000306=feffffffffffffffff01 \
          010109016180000000000f423f=fe887a00fe887a020002030602090161 \
@@ -29,7 +30,8 @@ pub(super) const GOLDEN: [(&str, &str); 7] = [
          0100=feffffffffffffffff01fface204000001fface20400",
     ),
     (
-        "SELECT a.v, b.o, a._timestamp FROM a LEFT JOIN b ON a.k = b.k AND b.ts BETWEEN a.ts AND a.ts + INTERVAL 1 SECOND",
+        "SELECT a.v, b.o, a._timestamp FROM a LEFT JOIN b ON a.k = b.k AND b.ts \
+         BETWEEN a.ts AND a.ts + INTERVAL 1 SECOND",
         "010100b06d0309016103060400 0100000001cfbfe10400 010101b06d030901610a025b5d \
          0100010001cfbfe10400 | 01040901618000000000001b588000000000000000=b0f67a0103060400 \
          01050901618000000000001b588000000000000000=b06d010a025b5d \

@@ -4,10 +4,12 @@ use super::{Dice, once};
 use crate::values::{Value, json, time};
 use crate::{Output, Record, Task, TaskConfig, compile};
 
-const JOIN: &str = "WITH c AS (SELECT k, window_end, count(DISTINCT v) AS n FROM HOP(t, ts, INTERVAL 1 SECOND, \
-    INTERVAL '2 s') WHERE k LIKE 'a%' GROUP BY 1, window_end HAVING sum(v) > 0.5) SELECT DISTINCT c.n, u.*, \
-    CASE WHEN u.o['x'] IS NULL THEN round(u.v, 1) END AS r FROM c LEFT JOIN u ON c.k = u.k AND u.ts BETWEEN \
-    c.window_end - INTERVAL 1 HOUR AND c.window_end ORDER BY r DESC LIMIT 5 WITH (lateness = '1s')";
+const JOIN: &str = "WITH c AS (SELECT k, window_end, count(DISTINCT v) AS n \
+    FROM HOP(t, ts, INTERVAL 1 SECOND, INTERVAL '2 s') WHERE k LIKE 'a%' \
+    GROUP BY 1, window_end HAVING sum(v) > 0.5) SELECT DISTINCT c.n, u.*, \
+    CASE WHEN u.o['x'] IS NULL THEN round(u.v, 1) END AS r FROM c LEFT JOIN u ON c.k = u.k \
+    AND u.ts BETWEEN c.window_end - INTERVAL 1 HOUR AND c.window_end \
+    ORDER BY r DESC LIMIT 5 WITH (lateness = '1s')";
 
 fn mutated<T: Clone>(dice: &mut Dice, items: &[T], pool: &[T]) -> Vec<T> {
     let mut items = items.to_vec();

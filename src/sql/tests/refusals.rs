@@ -2,102 +2,112 @@
 
 use crate::{PLAN_VERSION, compile, compile_stored};
 
+/// Each text with a part of its message. `^` marks the position.
+const REFUSALS: &[(&str, &str)] = &[
+    (
+        "SELECT 1 FROM t JOIN u ^FOR SYSTEM_TIME AS OF ts",
+        "ASOF JOIN",
+    ),
+    (
+        "SELECT k FROM t ^WINDOW TUMBLING (SIZE 1 HOUR)",
+        "FROM TUMBLE",
+    ),
+    ("SELECT k FROM t GROUP BY ^ROLLUP (k)", "one query for each"),
+    ("^DELETE FROM t", "a query is SELECT"),
+    ("SELECT k FROM t WHERE^", "found the end"),
+    ("SELECT k FROM my^-topic", "double quotes"),
+    ("SELECT ^'k FROM t", "Unterminated"),
+    ("SELECT k FROM t; ^SELECT 1", "one statement"),
+    ("SELECT k,\r\n  ^lenght(k) FROM t", "did you mean length?"),
+    ("SELECT ^lower(k, 1) FROM t", "takes 1 argument, not 2"),
+    ("SELECT ^now() FROM t", "use _timestamp"),
+    ("SELECT ^k::BLOB FROM t", "choose from BOOLEAN"),
+    ("SELECT ts + INTERVAL ^1 MONTH FROM t", "no fixed length"),
+    ("SELECT regexp_matches(k, ^'(') FROM t", "unclosed group"),
+    ("SELECT k LIKE ^v FROM t", "constant"),
+    ("SELECT date_trunc('eon', ^ts) FROM t", "not a unit"),
+    ("SELECT ^v FROM (SELECT k FROM t)", "choose from k"),
+    (
+        "SELECT ^v, count(*) FROM t GROUP BY k",
+        "add it to GROUP BY",
+    ),
+    ("SELECT k FROM t WHERE ^sum(v) > 1", "HAVING"),
+    ("SELECT ^lag(v) OVER (ORDER BY ts) FROM t", "Flink"),
+    (
+        "SELECT k FROM t QUALIFY ^row_number() OVER (ORDER BY v) <= 3",
+        "top-N",
+    ),
+    (
+        "SELECT k FROM t WHERE v > (^SELECT max(v) FROM t)",
+        "write a JOIN",
+    ),
+    (
+        "SELECT k FROM t UNION ALL ^SELECT k FROM u",
+        "the same topic",
+    ),
+    (
+        "SELECT t.k FROM t JOIN ^u ON t.k = u.k",
+        "keep every row forever",
+    ),
+    (
+        "SELECT t.k FROM t JOIN ^u ON u.v BETWEEN t.v AND t.v + 5",
+        "INTERVAL",
+    ),
+    (
+        "SELECT t.k FROM t FULL JOIN ^u ON t.k = u.k",
+        "only JOIN and LEFT JOIN",
+    ),
+    ("SELECT t.k FROM t, ^u", "write JOIN"),
+    (
+        "SELECT t.k FROM t ASOF JOIN ^u ON t.k = u.k AND t.ts <= u.ts",
+        "ASOF JOIN takes",
+    ),
+    (
+        "SELECT ^k FROM t ASOF JOIN u ON t.k = u.k AND t.ts >= u.ts",
+        "alias before it",
+    ),
+    (
+        "^SELECT max(n) FROM (SELECT count(*) AS n FROM t GROUP BY k)",
+        "change over time",
+    ),
+    (
+        "^SELECT count(*) FROM TUMBLE(t, ts, INTERVAL 1 HOUR)",
+        "add window_start",
+    ),
+    ("SELECT k FROM TUMBLE(t, ts, ^60)", "INTERVAL '1 minute'"),
+    (
+        "SELECT k FROM ^HOP(t, ts, INTERVAL 2 HOUR, INTERVAL 1 HOUR)",
+        "the slide and then the size",
+    ),
+    (
+        "^SELECT k FROM SESSION(t, ts, INTERVAL 1 HOUR)",
+        "needs GROUP BY",
+    ),
+    (
+        "SELECT k FROM ^TABLE(TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL 1 HOUR))",
+        "without TABLE",
+    ),
+    (
+        "SELECT * FROM TUMBLE((SELECT DISTINCT v FROM t), ^v, INTERVAL 1 HOUR)",
+        "no event time",
+    ),
+    ("INSERT INTO out SELECT k FROM t ORDER BY ^k", "one-off"),
+    ("INSERT INTO ^t SELECT k FROM t", "its own output"),
+    (
+        "SELECT k FROM t WITH (^latenes = '1s')",
+        "choose from lateness",
+    ),
+    ("SELECT k FROM t WITH (lateness = ^5)", "'5 seconds'"),
+    (
+        "SELECT k FROM t ^WITH (expiry = '1 day')",
+        "applies only to",
+    ),
+];
+
 #[test]
 fn a_refusal_has_its_position_and_a_remedy() {
-    // `^` marks the position.
-    let cases = [
-        ("^DELETE FROM t", "a query is SELECT"),
-        ("SELECT k FROM t WHERE^", "found the end"),
-        ("SELECT k FROM my^-topic", "double quotes"),
-        ("SELECT ^'k FROM t", "Unterminated"),
-        ("SELECT k FROM t; ^SELECT 1", "one statement"),
-        ("SELECT k,\r\n  ^lenght(k) FROM t", "did you mean length?"),
-        ("SELECT ^lower(k, 1) FROM t", "takes 1 argument, not 2"),
-        ("SELECT ^now() FROM t", "use _timestamp"),
-        ("SELECT ^k::BLOB FROM t", "choose from BOOLEAN"),
-        ("SELECT ts + INTERVAL ^1 MONTH FROM t", "no fixed length"),
-        ("SELECT regexp_matches(k, ^'(') FROM t", "unclosed group"),
-        ("SELECT k LIKE ^v FROM t", "constant"),
-        ("SELECT date_trunc('eon', ^ts) FROM t", "not a unit"),
-        ("SELECT ^v FROM (SELECT k FROM t)", "choose from k"),
-        (
-            "SELECT ^v, count(*) FROM t GROUP BY k",
-            "add it to GROUP BY",
-        ),
-        ("SELECT k FROM t WHERE ^sum(v) > 1", "HAVING"),
-        ("SELECT ^lag(v) OVER (ORDER BY ts) FROM t", "Flink"),
-        (
-            "SELECT k FROM t QUALIFY ^row_number() OVER (ORDER BY v) <= 3",
-            "top-N",
-        ),
-        (
-            "SELECT k FROM t WHERE v > (^SELECT max(v) FROM t)",
-            "write a JOIN",
-        ),
-        (
-            "SELECT k FROM t UNION ALL ^SELECT k FROM u",
-            "the same topic",
-        ),
-        (
-            "SELECT t.k FROM t JOIN ^u ON t.k = u.k",
-            "keep every row forever",
-        ),
-        (
-            "SELECT t.k FROM t JOIN ^u ON u.v BETWEEN t.v AND t.v + 5",
-            "INTERVAL",
-        ),
-        (
-            "SELECT t.k FROM t FULL JOIN ^u ON t.k = u.k",
-            "only JOIN and LEFT JOIN",
-        ),
-        ("SELECT t.k FROM t, ^u", "write JOIN"),
-        (
-            "SELECT t.k FROM t ASOF JOIN ^u ON t.k = u.k AND t.ts <= u.ts",
-            "ASOF JOIN takes",
-        ),
-        (
-            "SELECT ^k FROM t ASOF JOIN u ON t.k = u.k AND t.ts >= u.ts",
-            "alias before it",
-        ),
-        (
-            "^SELECT max(n) FROM (SELECT count(*) AS n FROM t GROUP BY k)",
-            "change over time",
-        ),
-        (
-            "^SELECT count(*) FROM TUMBLE(t, ts, INTERVAL 1 HOUR)",
-            "add window_start",
-        ),
-        ("SELECT k FROM TUMBLE(t, ts, ^60)", "INTERVAL '1 minute'"),
-        (
-            "SELECT k FROM ^HOP(t, ts, INTERVAL 2 HOUR, INTERVAL 1 HOUR)",
-            "the slide and then the size",
-        ),
-        (
-            "^SELECT k FROM SESSION(t, ts, INTERVAL 1 HOUR)",
-            "needs GROUP BY",
-        ),
-        (
-            "SELECT k FROM ^TABLE(TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL 1 HOUR))",
-            "without TABLE",
-        ),
-        (
-            "SELECT * FROM TUMBLE((SELECT DISTINCT v FROM t), ^v, INTERVAL 1 HOUR)",
-            "no event time",
-        ),
-        ("INSERT INTO out SELECT k FROM t ORDER BY ^k", "one-off"),
-        ("INSERT INTO ^t SELECT k FROM t", "its own output"),
-        (
-            "SELECT k FROM t WITH (^latenes = '1s')",
-            "choose from lateness",
-        ),
-        ("SELECT k FROM t WITH (lateness = ^5)", "'5 seconds'"),
-        (
-            "SELECT k FROM t ^WITH (expiry = '1 day')",
-            "applies only to",
-        ),
-    ];
     let mut wrong = Vec::new();
-    for (marked, remedy) in cases {
+    for (marked, remedy) in REFUSALS {
         let text = marked.replace('^', "");
         let error = compile(&text).expect_err(marked);
         let column = marked.lines().find_map(|line| line.find('^')).unwrap();

@@ -25,7 +25,8 @@ fn queries() -> Vec<String> {
         format!("SELECT x.ts, y.* FROM a x LEFT JOIN b y ON {BOUND} AND x.v < y.v"),
         format!("SELECT x.ts, y.ts FROM {a} x LEFT JOIN {b} y USING (k, window_end)"),
         grouped(&format!(
-            "TUMBLE((SELECT x.ts, x.k, y.v FROM a x LEFT JOIN b y ON {BOUND}), ts, INTERVAL 1 SECOND)"
+            "TUMBLE((SELECT x.ts, x.k, y.v FROM a x LEFT JOIN b y ON {BOUND}), ts, \
+             INTERVAL 1 SECOND)"
         )),
         format!(
             "SELECT window_start, max(n) FROM ({}) GROUP BY 1",
@@ -33,7 +34,8 @@ fn queries() -> Vec<String> {
         ),
         "SELECT x.ts, y.ts FROM a x ASOF LEFT JOIN sorted y ON x.k = y.k AND x.ts > y.ts".into(),
         format!(
-            "SELECT window_end, sum(y.v) FROM {a} x ASOF JOIN sorted y ON x.k = y.k AND x.ts >= y.ts GROUP BY 1"
+            "SELECT window_end, sum(y.v) FROM {a} x ASOF JOIN sorted y ON x.k = y.k \
+             AND x.ts >= y.ts GROUP BY 1"
         ),
         format!("SELECT * FROM a {first}) = 1 WITH (expiry = '3 seconds')"),
         format!("SELECT * FROM a {first} DESC) = 1"),

@@ -3,7 +3,8 @@
 use super::cluster::Cluster;
 use crate::{Destination, Halt, Local, Output, Record, compile};
 
-const COUNT: &str = "INSERT INTO out SELECT count(*) AS n FROM TUMBLE(t, ts, INTERVAL 10 SECOND) GROUP BY window_end";
+const COUNT: &str = "INSERT INTO out SELECT count(*) AS n \
+    FROM TUMBLE(t, ts, INTERVAL 10 SECOND) GROUP BY window_end";
 const NONE: [&str; 0] = [];
 
 fn at(cluster: &mut Cluster, partition: u32, times: &[i64]) {
@@ -86,7 +87,8 @@ fn close_after_lets_the_clock_close_windows_through_all_stages() {
     let counts =
         "SELECT k, window_end, count(*) AS n FROM TUMBLE(t, ts, INTERVAL 1 MINUTE) GROUP BY ALL";
     let sql = format!(
-        "INSERT INTO out SELECT max(n) AS n FROM ({counts}) GROUP BY window_end WITH (close_after = '20s')"
+        "INSERT INTO out SELECT max(n) AS n FROM ({counts}) GROUP BY window_end WITH \
+         (close_after = '20s')"
     );
     let mut cluster = Cluster::new(&sql);
     at(&mut cluster, 0, &[1000, 30_000]);
@@ -106,14 +108,15 @@ fn a_time_far_ahead_of_the_clock_does_not_make_other_records_late() {
 
 #[test]
 fn a_look_up_sees_the_table_as_of_the_row_and_does_not_wait_for_an_idle_table() {
-    let sql = "INSERT INTO out SELECT o.id, c.name FROM o ASOF LEFT JOIN c ON o.id = c._key AND o.ts >= c._timestamp";
+    let sql = "INSERT INTO out SELECT o.id, c.name FROM o ASOF LEFT JOIN c ON o.id = c._key \
+        AND o.ts >= c._timestamp";
     let mut cluster = Cluster::new(sql);
     for value in [Some(r#"{"name":"old"}"#), Some(r#"{"name":"new"}"#), None] {
         cluster.produce("c", 0, "7", value);
         cluster.wait(1000);
     }
     let order = |cluster: &mut Cluster, ts: i64| {
-        cluster.produce("o", 0, "", Some(&format!(r#"{{"id":7,"ts":{ts}}}"#)))
+        cluster.produce("o", 0, "", Some(&format!(r#"{{"id":7,"ts":{ts}}}"#)));
     };
     order(&mut cluster, 999);
     assert_eq!(cluster.wait(0), NONE);
@@ -131,7 +134,8 @@ fn a_look_up_sees_the_table_as_of_the_row_and_does_not_wait_for_an_idle_table() 
 #[test]
 fn an_inner_join_waits_for_a_side_that_has_had_no_record() {
     let mut cluster = Cluster::new(
-        "INSERT INTO out SELECT t.ts FROM t JOIN u ON t.k = u.k AND u.ts BETWEEN t.ts AND t.ts + INTERVAL 1 SECOND",
+        "INSERT INTO out SELECT t.ts FROM t JOIN u ON t.k = u.k AND u.ts BETWEEN \
+         t.ts AND t.ts + INTERVAL 1 SECOND",
     );
     at(&mut cluster, 0, &[1000, 60_000]);
     cluster.wait(60_000);
