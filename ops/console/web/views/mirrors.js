@@ -1,0 +1,267 @@
+// Links that copy topics of other clusters, and their switches.
+import { all, api } from "../kit/api.js";
+import { openForm } from "../kit/dialog.js";
+import { h } from "../kit/dom.js";
+import { checkbox, fields, input, select, textarea } from "../kit/form.js";
+import { byteRate, count, duration, plural } from "../kit/format.js";
+import { useApi, useQuery } from "../kit/query.js";
+import { href, navigate } from "../kit/router.js";
+import { empty, loaded } from "../kit/states.js";
+import { table } from "../kit/table.js";
+import { badge, card, changeButton, facts, link, mono, notice, page, stats } from "../kit/ui.js";
+
+/** @typedef {import("../api.js").Mirror} Mirror */
+
+const REFRESH_MS = 2000;
+/** @type {Record<string, import("../kit/ui.js").Tone>} */
+const TONES = {
+  mirroring: "good",
+  done: "good",
+  paused: "warn",
+  source_down: "bad",
+  stopped: "bad",
+  failed: "bad",
+  promoting: "info",
+  switching: "info",
+  running: "info",
+};
+
+/** @param {string} state */
+const stateBadge = (state) => badge(state[0].toUpperCase() + state.slice(1).replace("_", " "), TONES[state]);
+
+/** @param {{ lag_seconds?: number | null }} lagging */
+const behind = ({ lag_seconds }) => duration(lag_seconds == null ? null : lag_seconds * 1000);
+
+/** @param {{ name?: string }} names */
+export default function Mirrors({ name }) {
+  return name ? h(Link, { name, key: name }) : h(Links, {});
+}
+
+function Links() {
+  const links = useQuery(() => all("GET /mirrors"), [], REFRESH_MS);
+  return page(
+    {
+      title: "Mirrors",
+      about: "A link copies topics of another cluster into this one, at the same offsets.",
+      actions: changeButton("Create link", create, { kind: "primary" }),
+    },
+    card(
+      {},
+      loaded(links, (rows) =>
+        table({
+          label: "Links",
+          rows,
+          key: ({ name }) => name,
+          empty: empty("No links", "Create one to keep a copy for a disaster, or to move from Kafka."),
+          columns: [
+            { title: "Link", cell: ({ name }) => link(name, href`mirrors/${name}`) },
+            { title: "State", cell: ({ state }) => stateBadge(state) },
+            { title: "Source", wide: true, cell: ({ settings }) => mono(settings.source) },
+            { title: "Topics", number: true, cell: ({ topics }) => count(topics.length) },
+            { title: "Lag", number: true, cell: ({ lag_records }) => count(lag_records) },
+            { title: "Behind by", number: true, cell: behind },
+          ],
+        }),
+      ),
+    ),
+  );
+}
+
+/** @param {{ name: string }} props */
+function Link({ name }) {
+  const query = useApi("GET /mirrors/{link}", { link: name }, REFRESH_MS);
+  const { data } = query;
+  return page(
+    {
+      title: name,
+      parent: ["Mirrors", href`mirrors`],
+      status: data && stateBadge(data.state),
+      actions: data && actions(data),
+    },
+    loaded(query, (mirror) => [
+      mirror.error && notice("bad", "The link does not advance", mirror.error),
+      mirror.notes.map((note) => notice("warn", "Note", note)),
+      stats([
+        { label: "Lag", value: count(mirror.lag_records), note: "offsets" },
+        { label: "Behind by", value: behind(mirror), note: "what a failover would lose" },
+        { label: "Topics", value: count(mirror.topics.length) },
+      ]),
+      mirror.job && jobCard(mirror.job),
+      card({ title: "Topics" }, topicsTable(mirror)),
+      card({ title: "Settings", about: "Change them with streambus mirror update." }, settingsFacts(mirror)),
+    ]),
+  );
+}
+
+/** @param {Mirror} mirror */
+const topicsTable = ({ topics }) =>
+  table({
+    label: "Mirrored topics",
+    rows: topics,
+    key: ({ name }) => name,
+    empty: empty("No topics", "No topic of the source matches the link yet."),
+    columns: [
+      { title: "Topic", cell: ({ name }) => link(name, href`topics/${name}`), value: ({ name }) => name },
+      { title: "State", cell: ({ state }) => stateBadge(state), value: ({ state }) => state },
+      { title: "Partitions", number: true, cell: ({ partitions }) => count(partitions) },
+      { title: "Lag", number: true, cell: (one) => count(one.lag_records), value: (one) => Number(one.lag_records) },
+      { title: "Behind by", number: true, cell: behind },
+      { title: "Reason", wide: true, cell: ({ reason }) => reason },
+    ],
+  });
+
+/** @param {Mirror} mirror */
+const settingsFacts = ({ settings, security }) =>
+  facts([
+    ["Source", mono(settings.source)],
+    ["Security", security ?? "None"],
+    ["Topics", mono(settings.topics)],
+    ["Excluded", settings.exclude ? mono(settings.exclude) : "None"],
+    ["Groups", settings.groups ? mono(settings.groups) : "None"],
+    ["Schemas", settings.schemas ? "Follow" : "Do not follow"],
+    ["ACLs", settings.acls ? "Follow" : "Do not follow"],
+    ["Bandwidth", settings.bytes_per_second ? byteRate(settings.bytes_per_second) : "No limit"],
+  ]);
+
+/** @param {import("../api.js").JobStatus} job */
+const jobCard = ({ kind, state, message, notes, topics }) =>
+  card(
+    {
+      title: kind === "promote" ? "Promotion" : "Comparison",
+      about: [message, ...notes].join("; "),
+      actions: stateBadge(state),
+    },
+    topics.length > 0 &&
+      table({
+        label: "Compared topics",
+        rows: topics,
+        columns: [
+          { title: "Topic", cell: ({ name }) => name },
+          { title: "By", cell: ({ unit }) => unit },
+          { title: "Compared", number: true, cell: ({ compared }) => count(compared) },
+          { title: "Result", wide: true, cell: ({ difference }) => difference ?? "Equal" },
+        ],
+      }),
+  );
+
+/** @param {Mirror} mirror */
+function actions({ name, state }) {
+  const deletion = changeButton("Delete", () => remove(name));
+  if (state === "promoted" || state === "failed_over") return deletion;
+  return [
+    state !== "paused" && changeButton("Pause", () => confirm(name, "pause", "The lag grows until you resume it.")),
+    (state === "paused" || state === "stopped") &&
+      changeButton("Resume", () => confirm(name, "resume", "Stopped topics try again too.")),
+    changeButton("Verify", () => confirm(name, "verify", "The cluster reads all topics on both sides.")),
+    changeButton("Promote", () => promote(name)),
+    changeButton("Fail over", () => failOver(name)),
+    deletion,
+  ];
+}
+
+/**
+ * @param {string} name
+ * @param {"pause" | "resume" | "verify"} verb
+ * @param {string} about
+ */
+function confirm(name, verb, about) {
+  const word = verb[0].toUpperCase() + verb.slice(1);
+  openForm({
+    title: `${word} ${name}?`,
+    about,
+    action: `${word} link`,
+    submit: async () => void (await api(`POST /mirrors/{link}/${verb}`, { link: name })),
+  });
+}
+
+/** @param {string} name */
+function promote(name) {
+  openForm({
+    title: `Promote ${name}?`,
+    about:
+      "Stop the source's clients first. A StreamBus source becomes read-only, the rest is copied, " +
+      "and the topics here become writable. Nothing is lost.",
+    action: "Promote link",
+    typeToConfirm: name,
+    submit: async () => {
+      await api("POST /mirrors/{link}/promote", { link: name });
+      return "The promotion has begun.";
+    },
+  });
+}
+
+/** @param {string} name */
+function failOver(name) {
+  openForm({
+    title: `Fail over ${name}?`,
+    about: "The topics here become writable without the source. What was not copied is missing then.",
+    action: "Fail over now",
+    danger: true,
+    size: "wide",
+    typeToConfirm: name,
+    fields: () => null,
+    preview: async () => {
+      const { partitions } = await api("POST /mirrors/{link}/failover", { link: name, dry_run: true });
+      return table({
+        label: "Partitions",
+        rows: partitions,
+        pageRows: 10,
+        columns: [
+          { title: "Topic", cell: ({ topic }) => topic },
+          { title: "Partition", number: true, cell: ({ partition }) => partition },
+          { title: "Offset", number: true, cell: ({ offset }) => mono(offset) },
+          { title: "Source's end", number: true, cell: ({ source_end }) => count(source_end) },
+          { title: "Open transactions", number: true, cell: ({ aborted_count }) => aborted_count },
+        ],
+      });
+    },
+    submit: async () => {
+      const { partitions } = await api("POST /mirrors/{link}/failover", { link: name });
+      return `${plural(partitions.length, "partition")} failed over.`;
+    },
+  });
+}
+
+/** @param {string} name */
+function remove(name) {
+  openForm({
+    title: `Delete ${name}?`,
+    about: "Its topics stay. Those that still mirror stop, and stay read-only until streambus mirror failover.",
+    action: "Delete link",
+    danger: true,
+    typeToConfirm: name,
+    submit: async () => {
+      await api("DELETE /mirrors/{link}", { link: name });
+      navigate(href`mirrors`);
+      return "The link is deleted.";
+    },
+  });
+}
+
+function create() {
+  openForm({
+    title: "Create a link",
+    action: "Create",
+    fields: ({ tls }) => [
+      fields(
+        input("name", "Name", { required: true }),
+        input("source", "Source", { required: true, placeholder: "HOST:PORT" }),
+      ),
+      input("topics", "Topics", { value: ".*", hint: "Names or regular expressions, with commas between them." }),
+      checkbox("acls", "Copy ACLs too"),
+      fields(
+        input("user", "User at the source"),
+        input("password", "Password", { type: "password", autocomplete: "new-password" }),
+        select("mechanism", "Mechanism", ["SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN"]),
+      ),
+      checkbox("tls", "Use TLS"),
+      tls && textarea("ca", "Authority", { rows: 3, hint: "As PEM. Leave it empty to trust those of the nodes." }),
+    ],
+    submit: async ({ name, source, topics, acls, user, password, mechanism, tls, ca }) => {
+      if ((await all("GET /mirrors")).some((known) => known.name === name)) throw new Error(`The link ${name} exists.`);
+      const security = { tls: Boolean(tls), ca_pem: ca || undefined, ...(user ? { user, password, mechanism } : {}) };
+      await api("PUT /mirrors/{link}", { link: name }, { source, topics, acls: Boolean(acls), security });
+      navigate(href`mirrors/${name}`);
+    },
+  });
+}

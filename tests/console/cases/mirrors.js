@@ -1,0 +1,37 @@
+import assert from "node:assert/strict";
+import { Cluster, until } from "../cluster.js";
+
+export async function a_link_is_created_verified_and_failed_over(visitor, cluster) {
+  const other = new Cluster(cluster.binary, { open: true });
+  try {
+    await other.start(1);
+    await other.api("POST /topics", { name: "mirrored", partitions: 1 });
+    await other.api("POST /topics/mirrored/records", { records: [{ value: "a" }, { value: "b" }] });
+    await visitor.open("mirrors");
+    await visitor.see("No links");
+    await visitor.click("Create link");
+    await visitor.fill({ Name: "dr", Source: `127.0.0.1:${other.nodes[0].kafka}`, Topics: "mirror.*" });
+    await visitor.submit("Create");
+    await visitor.row("Mirrored topics", "mirrored", "Mirroring").waitFor();
+    await until("the records arrive", async () => Number((await cluster.api("GET /topics/mirrored")).records) === 2);
+    await visitor.click("Verify");
+    await visitor.submit("Verify link");
+    await visitor.row("Compared topics", "mirrored", "Equal").waitFor();
+    await visitor.check("mirror");
+
+    await visitor.click("Fail over");
+    await visitor.fill({ "Type dr to confirm": "dr" });
+    await visitor.click("Preview");
+    await visitor.row("Partitions", "mirrored", "2").waitFor();
+    await visitor.submit("Fail over now");
+    await visitor.row("Mirrored topics", "mirrored", "Writable").waitFor();
+    await visitor.click("Delete");
+    await visitor.fill({ "Type dr to confirm": "dr" });
+    await visitor.submit("Delete link");
+    await visitor.see("No links");
+    assert.equal((await cluster.api("GET /mirrors")).total, 0);
+    for (const topic of ["mirrored", "_mirrors"]) await cluster.api(`DELETE /topics/${topic}`);
+  } finally {
+    other.stop();
+  }
+}
