@@ -33,6 +33,7 @@ const OTHER_NAMES: &[&str] = &[
     "ssl.ca.location",
     "streambus.replication.factor",
     "streambus.version",
+    "topic.retention.ms",
     "transaction.timeout.ms",
     "transaction.version",
     "transactional.id",

@@ -29,6 +29,10 @@ pub(crate) async fn describe_tenants(
     call: &Call,
     request: &DescribeTenantsRequest<'_>,
 ) -> Result<DescribeTenantsResponse<'static>, CloseReason> {
+    if { request.id.as_deref() }.is_some_and(|id| call.tenant(id).is_none()) {
+        // Another node may just have created it. Without a controller, this node's image answers.
+        let _ = call.catch_up().await;
+    }
     let mut found = match request.id.as_deref() {
         None => call.tenants(&request.after, PAGE_MAX + 1),
         Some(id) => Vec::from_iter(call.tenant(id).map(|tenant| (id.to_owned(), tenant))),

@@ -1,13 +1,13 @@
 //! The traps of names: ids, patterns, collisions, lengths, and the header `tenant-id`.
 
-use streambus_proto::ids::TopicId;
+use streambus_proto::ids::{ProducerEpoch, ProducerId, TopicId};
 use streambus_proto::messages::{
     ConsumerGroupHeartbeatRequest, DescribeTransactionsRequest, ListTransactionsRequest,
 };
 use streambus_proto::records::{BatchBuilder, Codec, Header, NewRecord};
 
 use super::*;
-use crate::records::{PRODUCE, send};
+use crate::records::{PRODUCE, request, send};
 
 #[test]
 fn names_collide_only_within_a_tenant() {
@@ -46,6 +46,35 @@ fn names_collide_only_within_a_tenant() {
     ab.delete_topics(&["x.z"]).unwrap();
     eventually("they go", || ab.committed_offsets("c").unwrap().len() == 1);
     assert_eq!(a.committed_offsets("b-c").unwrap().len(), 2);
+}
+
+#[test]
+fn a_batch_for_the_topic_id_of_another_tenant_holds_up_no_producer() {
+    // A core remembers a refused batch, and then refuses the later ones of its producer.
+    let site = Site::new();
+    let broker = site.start(0, &format!("{SECURED} node.cores=1"));
+    let [mut a, _] = ["a", "b"].map(|id| tenant(&site, &broker, id));
+    let id = a.create_topic("t", 1, 1).unwrap().id;
+    produce(&mut a, "t", b"first").unwrap();
+    let batch = |sequence| {
+        let mut batch = BatchBuilder::new(Codec::None);
+        batch.set_producer(ProducerId(1 << 40), ProducerEpoch(0), sequence);
+        batch.push(&NewRecord::default());
+        batch.build()
+    };
+    let earlier = batch(0);
+    let mut by_id = request("", &earlier);
+    let mut topic = by_id.topic_data.iter().next().unwrap();
+    topic.topic_id = id;
+    by_id.topic_data = vec![topic].into();
+    let code = wire_of(&broker, "b/boss").ask(&by_id, 13, |it| {
+        let topic = it.responses.iter().next().unwrap();
+        let only = topic.partition_responses.iter().next().unwrap();
+        only.error_code
+    });
+    assert_eq!(code, 100, "the id is unknown, not denied");
+    let later = send(&mut wire_of(&broker, "a/boss"), "t", &batch(3), PRODUCE);
+    assert_eq!((later.code, later.base_offset), (0, 1));
 }
 
 /// The topics that a member gets for a pattern.

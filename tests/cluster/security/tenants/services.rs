@@ -53,10 +53,8 @@ fn no_route_shows_or_changes_anything_of_another_tenant() {
         assert!(!leaks.iter().any(|it| text.contains(it)), "{line}: {text}");
         if line.starts_with("GET") && path.split('/').nth(2) == Some("t") {
             let is_created = path.starts_with("/users");
-            assert!(
-                status >= 400 || is_created || answer["total"] == 0,
-                "{line}: {text}"
-            );
+            let is_empty = answer["total"] == 0 || answer["points"] == json!([]);
+            assert!(status >= 400 || is_created || is_empty, "{line}: {text}");
         }
     }
     for line in ["GET /debug/stats", "GET /debug/settings"] {
