@@ -3,6 +3,10 @@
 use super::{once, texts};
 use crate::Destination;
 use crate::functions::Function;
+use crate::values::arithmetic::Arithmetic;
+use crate::values::cast::Type;
+use crate::values::decimal::Decimal;
+use crate::values::{Value, time};
 
 const RECORD: &str = r#"{"i": 7, "z": 0, "max": 9223372036854775807, "d": 2.5,
     "s": "a\u00e9\ud83d\ude00\n", "Up": 1,
@@ -95,60 +99,54 @@ fn a_failure_sets_the_record_aside_with_the_reason() {
     }
 }
 
+fn extremes() -> Vec<Value<'static>> {
+    let mut values = vec![Value::Bool(true), Value::Date(time::RANGE.start)];
+    values.extend([0, 7, -7, i64::MAX, i64::MIN].map(Value::Int));
+    values.extend([1e308, -0.5, f64::NAN].map(Value::Double));
+    let units = 10_i128.pow(38) - 1;
+    let decimals = [(units, 0), (-units, 38), (1, 38)];
+    values.extend(decimals.map(|(units, scale)| Value::Decimal(Decimal { units, scale })));
+    values.extend(["", "aé😀", "week", "year", "%b %Y"].map(|text| Value::Text(text.into())));
+    values.extend(["{}", "[1]"].map(|text| Value::Json(text.into())));
+    values.extend([time::DAY, i64::MIN].map(Value::Interval));
+    values.push(Value::Timestamp(time::RANGE.end - 1));
+    values
+}
+
 #[test]
-fn no_function_panics_on_any_type_or_extreme() {
-    let values = [
-        "i",
-        "z",
-        "-i",
-        "max",
-        "-max - 1",
-        "huge * huge // huge",
-        "99999999999999999999999999999999999999",
-        "0.00000000000000000000000000000000000001",
-        "1e308",
-        "z / z",
-        "s",
-        "''",
-        "o",
-        "o.list",
-        "true",
-        "DATE '0001-01-01'",
-        "TIMESTAMP '9999-12-31 23:59:59'",
-        "INTERVAL 1 DAY * 100000000",
-    ];
-    let mut forms: Vec<String> = ["+", "-", "*", "/", "//", "%", "<"]
-        .map(|sign| format!("(#) {sign} (@)"))
-        .into();
-    forms.extend(
-        ["INT", "DECIMAL(38,38)", "FLOAT", "DATE", "TEXT", "JSON"]
-            .map(|kind| format!("(#)::{kind}")),
-    );
-    for function in
-        Function::all().filter(|function| function.name().starts_with(char::is_alphabetic))
+fn no_function_or_operator_panics_on_any_type_or_extreme() {
+    use Arithmetic::{Add, Divide, Multiply, Quotient, Remainder, Subtract};
+    let (values, mut successes) = (extremes(), 0);
+    for (one, two) in values
+        .iter()
+        .flat_map(|one| values.iter().map(move |two| (one, two)))
     {
-        let lists = ["#", "#, @", "s, #, @", "'week', #, @", "'year', #"];
-        forms.extend(lists.map(|list| format!("{}({list})", function.name())));
-    }
-    let mut ran = 0;
-    for form in forms {
-        for one in values {
-            let others = if form.contains('@') {
+        assert_eq!(one.order(two), two.order(one).reverse());
+        for operator in [Add, Subtract, Multiply, Divide, Quotient, Remainder] {
+            successes += usize::from(operator.apply(one, two).is_ok());
+        }
+        for target in [
+            Type::Integer(8),
+            Type::Decimal(38, 38),
+            Type::Float,
+            Type::Date,
+            Type::Text,
+        ] {
+            successes += usize::from(one.view().cast(target).is_ok());
+        }
+        for function in Function::all() {
+            let count = function.arity.1.min(3);
+            for third in if count == 3 {
                 &values[..]
             } else {
                 &values[..1]
-            };
-            let list: Vec<_> = others
-                .iter()
-                .map(|two| format!("try({})", form.replace('#', one).replace('@', two)))
-                .collect();
-            let sql = format!("SELECT [{}] AS x FROM t", list.join(", "));
-            if crate::compile(&sql).is_ok() {
-                ran += once(&sql, &[RECORD]).len();
+            } {
+                let args = [one.view(), two.view(), third.view()];
+                successes += usize::from((function.run)(&args[..count]).is_ok());
             }
         }
     }
-    assert!(ran > 1000, "{ran}");
+    assert!(successes > 10_000, "{successes}");
 }
 
 #[test]
