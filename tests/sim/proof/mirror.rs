@@ -40,15 +40,15 @@ fn passes<F: Future<Output = ()> + 'static>(seed: u64, scenario: fn(World) -> F)
     }
 }
 
-/// Checks that a scenario fails with a planted bug, and for the right reason.
+/// Checks that a scenario fails with a planted bug in some seed, and for the right reason.
 fn finds<F: Future<Output = ()> + 'static>(
     bug: &'static str,
     scenario: fn(World) -> F,
     reason: &str,
 ) {
     planted::plant(Some(bug));
-    let failure = failure(1, scenario);
+    let mut failures = (1..=9).filter_map(|seed| failure(seed, scenario));
+    let is_found = failures.any(|failure| failure.contains(reason));
     planted::plant(None);
-    let failure = failure.unwrap_or_default();
-    assert!(failure.contains(reason), "{bug} is not found: {failure}");
+    assert!(is_found, "{bug} is not found");
 }

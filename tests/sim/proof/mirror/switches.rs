@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
-use streambus_client::mirror::{Fork, MirrorChange, MirrorState};
+use streambus_client::mirror::{Fork, MirrorChange, MirrorState, MirroredTopic};
 use streambus_client::partition::TopicPartition;
 use streambus_client::versions::TransactionVersion;
 use streambus_proto::error_code::ErrorCode;
@@ -223,8 +223,36 @@ async fn writers(site: &Site, acknowledged: &Acknowledged, id: i64) -> Vec<Task<
     tasks
 }
 
+async fn cut_at_forks(east: &Site, switched: &MirroredTopic) {
+    let cut = MirrorChange::Cut {
+        source: source(switched.id),
+        offsets: switched.forks.iter().map(|fork| fork.offset).collect(),
+    };
+    assert_eq!(east.alter(&cut).await, Ok(()));
+    assert_eq!(east.settle().await.state, MirrorState::Mirroring);
+}
+
+/// Ends all faults, and checks that all six replicas of each partition have the same batches.
+async fn assert_equal(
+    world: &World,
+    [east, west]: [&Site; 2],
+    ends: Vec<i64>,
+    in_west: &Acknowledged,
+) {
+    world.network().heal_all();
+    east.revive();
+    west.revive();
+    for (index, end) in (0..).zip(ends) {
+        let log = west.log(index, 0, 0, end).await;
+        assert_kept(in_west, index, &log);
+        west.assert_log(index, 0, &log).await;
+        east.assert_log(index, 0, &log).await;
+    }
+}
+
 async fn there_and_back(world: World) {
-    let (is_planned, ids_collide) = (world.seed() % 2 == 0, world.seed() % 3 != 0);
+    let seed = world.seed();
+    let (is_planned, ids_collide) = (seed.is_multiple_of(2), !seed.is_multiple_of(3));
     let (east, west) = (Site::start(&world, 0).await, Site::start(&world, 1).await);
     let link = world.add_host(IpAddr::from([10, 0, 1, 2]));
     world.boot(link);
@@ -260,6 +288,9 @@ async fn there_and_back(world: World) {
         None => west.producer_id().await,
     };
     let west_writers = writers(&west, &in_west, west_id).await;
+    while in_west.borrow().is_empty() {
+        sleep(PAUSE).await;
+    }
     sleep(millis(&world, 500, 3_000)).await;
 
     assert_eq!(
@@ -279,29 +310,12 @@ async fn there_and_back(world: World) {
     drop(pullers);
 
     world.note("the failback begins");
-    let cut = MirrorChange::Cut {
-        source: source(switched.id),
-        offsets: switched.forks.iter().map(|fork| fork.offset).collect(),
-    };
-    assert_eq!(east.alter(&cut).await, Ok(()));
-    assert_eq!(east.settle().await.state, MirrorState::Mirroring);
+    cut_at_forks(&east, &switched).await;
     let _pullers = Pullers::start(&world, link, [&west, &east], switched.id);
     sleep(millis(&world, 500, 2_000)).await;
     let ends = drain(&west, &east).await;
     drop((faults, west_writers));
-    world.network().heal_all();
-    east.revive();
-    west.revive();
-    for (index, end) in (0..).zip(ends) {
-        let log = west.log(index, 0, 0, end).await;
-        assert_kept(&in_west, index, &log);
-        west.assert_log(index, 0, &log).await;
-        east.assert_log(index, 0, &log).await;
-    }
-    assert!(
-        !in_west.borrow().is_empty(),
-        "nothing was written after the switch"
-    );
+    assert_equal(&world, [&east, &west], ends, &in_west).await;
 }
 
 #[test]
