@@ -9,12 +9,15 @@ use streambus_proto::messages::MetadataRequest;
 
 use crate::api::Http;
 use crate::cli::{good, run};
-use crate::process::{Broker, eventually};
+use crate::process::{Broker, command_of, eventually};
 use crate::wire::Wire;
 
 /// A broker whose listener of cores belongs to the tenant `a`, which has these quotas.
 fn with_tenant(home: &std::path::Path, quotas: &Value) -> (Broker, Http) {
-    let broker = Broker::start(home, &[("STREAMBUS_LISTENERS__CORE__TENANT", "a")]);
+    let program = Some(env!("CARGO_BIN_EXE_streambus").into());
+    let bound = [("STREAMBUS_LISTENERS__CORE__TENANT", "a")];
+    let command = command_of(program, &home.join("data"), &bound);
+    let broker = Broker::run_logged(command, &home.join("log"));
     let http = Http::to("http", &broker);
     let tenant = json!({"id": "a", "name": "A", "quotas": quotas});
     http.expect(201, "POST /tenants", &tenant);
@@ -139,6 +142,7 @@ fn the_time_of_requests_is_paid_by_pauses() {
         "quota set --client-id test --request-percentage 0.0001",
     );
     let (mut wire, request) = (Wire::connect(broker.core), MetadataRequest::default());
+    wire.ask(&request, 12, |_| ());
     assert!(wire.ask(&request, 12, |answer| answer.throttle_time_ms) > 0);
     done(broker.core, "quota delete --client-id test");
     assert_eq!(wire.ask(&request, 12, |answer| answer.throttle_time_ms), 0);

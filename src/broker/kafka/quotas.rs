@@ -117,13 +117,14 @@ impl ConnQuotas {
         self.with(|it| it.limit(Rate::RequestTime).is_some()) == Some(true)
     }
 
-    /// Runs one step of a request, and pays for its time.
+    /// Runs one step of a request, and pays for its time. The response may be written by then, so
+    /// the pause comes with the next request, whose response can report it.
     pub(super) fn timed<T>(&self, step: impl FnOnce() -> T) -> T {
         let began = self.is_timed().then(now);
         let done = step();
         if let Some(began) = began {
             let nanos = u64::try_from(began.elapsed().as_nanos()).unwrap_or(u64::MAX);
-            self.with(|it| it.spend(Rate::RequestTime, nanos));
+            self.with(|it| it.pay(Rate::RequestTime, nanos, now()));
         }
         done
     }
@@ -151,6 +152,12 @@ impl Metering {
     pub(super) fn spend(&mut self, rate: Rate, amount: u64) -> Instant {
         let now = now();
         self.pause(now, self.pay(rate, amount, now))
+    }
+
+    /// Pays for one request, and pauses for the time of earlier ones.
+    pub(super) fn spend_request(&mut self) {
+        self.spend(Rate::Requests, 1);
+        self.spend(Rate::RequestTime, 0);
     }
 
     /// Pauses the connection for at least this long. Returns the end of that time.

@@ -10,6 +10,7 @@ use streambus_shards::{Instant, now, sleep, timeout};
 
 use super::broker::Broker;
 use super::conn::Conn;
+use super::quotas::Metering;
 use crate::shard::quotas::messages::QuotaOwner;
 use crate::shard::quotas::{Account, Held};
 
@@ -43,7 +44,7 @@ impl Broker {
         let is_first = conn.quotas.with(|metering| {
             let is_first = !metering.has_spent[rates_of(api)[0] as usize];
             if !is_first {
-                metering.spend(Rate::Requests, 1);
+                metering.spend_request();
             }
             is_first
         });
@@ -70,13 +71,13 @@ impl Broker {
         }
         self.wait_for_debts(conn, rates, now() + FIRST_WAIT_MAX)
             .await;
-        conn.quotas.with(|it| it.spend(Rate::Requests, 1));
+        conn.quotas.with(Metering::spend_request);
     }
 
     /// Waits until a pause ends: at `until`, or once its debts are paid or its quota is gone.
     pub(super) async fn sit_out(&self, conn: &Conn, until: Instant) {
         if self.wait_for_debts(conn, &Rate::ALL, until).await {
-            conn.quotas.with(super::quotas::Metering::resume);
+            conn.quotas.with(Metering::resume);
         }
     }
 
