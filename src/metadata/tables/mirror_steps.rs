@@ -87,7 +87,7 @@ impl Record for SkippedProducerIds {
 }
 
 impl SkippedProducerIds {
-    /// Whether a mirror may store batches with ids from `first` to `last` without [`PrepareMirror`].
+    /// Whether a mirror may store producer ids from `first` to `last` without [`PrepareMirror`].
     pub fn allows(image: &Image, id: TopicId, (first, last): (i64, i64)) -> bool {
         let topic = image.table::<MirrorTopic>().get(&id);
         let skipped = image.table::<SkippedProducerIds>().get(&());
