@@ -268,6 +268,7 @@ fn operators_see_and_move_the_partitions_of_tenants_on_all_nodes() {
         count(&user) == 3 && count(&http) == 0
     });
 
+    assert_eq!(user.get("/topics/t/partitions")["total"], 3);
     assert_eq!(health()["partitions"], 6);
     let safety = http.get("/nodes/2/restart-safety").to_string();
     assert!(safety.contains("a/t"), "{safety}");

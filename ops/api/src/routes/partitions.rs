@@ -51,6 +51,7 @@ struct ReplicaView {
 
 fn views(
     client: &mut Client,
+    session: &Session,
     topic: &Topic,
     some: &[&Partition],
 ) -> Result<Vec<PartitionView>, ApiError> {
@@ -61,7 +62,9 @@ fn views(
     let sizes = facts::sizes(client, &[topic])?
         .remove(&*topic.name)
         .unwrap_or_default();
-    let sees_nodes = Right::on_cluster(AclOperation::Describe).is_held(client)?;
+    // The right of a tenant on the cluster ends at the tenant.
+    let sees_nodes = session.caller.principal.tenant().is_none()
+        && Right::on_cluster(AclOperation::Describe).is_held(client)?;
     let nodes = if sees_nodes {
         facts::nodes(client)?
     } else {
@@ -97,10 +100,10 @@ async fn list_partitions(
     Names(name): Names<String>,
     Params(paging): Params<Paging>,
 ) -> Response {
-    let work = move |client: &mut Client, _: &Session| {
+    let work = move |client: &mut Client, session: &Session| {
         let topic = facts::topic(client, &name)?;
         let page = paging.of(topic.partitions.values(), |one| padded(one.index))?;
-        Ok(page.with(views(client, &topic, &page.items)?))
+        Ok(page.with(views(client, session, &topic, &page.items)?))
     };
     session.run(work).await
 }
@@ -108,10 +111,10 @@ async fn list_partitions(
 /// One partition.
 #[utoipa::path(get, path = "/topics/{topic}/partitions/{partition}", tag = "topics", responses((status = 200, body = PartitionView)))]
 async fn get_partition(session: Session, Names((name, index)): Names<(String, i32)>) -> Response {
-    let work = move |client: &mut Client, _: &Session| {
+    let work = move |client: &mut Client, session: &Session| {
         let topic = facts::topic(client, &name)?;
         facts::partition(&topic, index)?;
-        Ok(views(client, &topic, &[&topic.partitions[&index]])?.remove(0))
+        Ok(views(client, session, &topic, &[&topic.partitions[&index]])?.remove(0))
     };
     session.run(work).await
 }

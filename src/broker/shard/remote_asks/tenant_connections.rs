@@ -14,19 +14,19 @@ pub struct CountNodeConnections(pub String);
 
 /// The answer to [`CountNodeConnections`].
 #[derive(Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
-pub struct NodeConnections(pub u64);
+pub struct TenantConnections(pub u64);
 
 impl RemoteAsk for CountNodeConnections {
-    type Answer = NodeConnections;
+    type Answer = TenantConnections;
 
-    async fn answer(self, shard: Rc<Shard>) -> NodeConnections {
+    async fn answer(self, shard: Rc<Shard>) -> TenantConnections {
         let mut count = 0;
         for core in shard.all_cores() {
             // A core that has stopped has none.
             let own = shard.ask(core, CountConnections(self.0.clone())).await;
             count += own.unwrap_or(0);
         }
-        NodeConnections(count)
+        TenantConnections(count)
     }
 }
 
@@ -61,11 +61,11 @@ mod tests {
         }
     }
 
-    impl Golden for NodeConnections {
+    impl Golden for TenantConnections {
         const BYTES: &'static [u8] = b"\x07\x00\x00\x00\x00\x00\x00\x00";
 
-        fn sample() -> NodeConnections {
-            NodeConnections(7)
+        fn sample() -> TenantConnections {
+            TenantConnections(7)
         }
     }
 }
