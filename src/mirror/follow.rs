@@ -6,6 +6,7 @@
 mod acls;
 mod groups;
 mod promote;
+mod tenants;
 mod topics;
 mod verify;
 
@@ -50,6 +51,7 @@ struct Follower {
     /// The groups that this pass has not visited yet.
     groups: VecDeque<String>,
     settings_compared: Option<Instant>,
+    tenants_counted: Option<Instant>,
     promotion: Option<promote::Promotion>,
     verification: Option<verify::Verification>,
 }
@@ -122,6 +124,7 @@ impl Follower {
             has_new_topics: false,
             groups: VecDeque::new(),
             settings_compared: None,
+            tenants_counted: None,
             promotion: None,
             verification: None,
         })
@@ -216,6 +219,7 @@ impl Follower {
                 .unwrap_or_else(|error| failed("ACLs", error));
             self.note("ACLs", notes);
         }
+        self.note_tenants();
         self.settings_compared = Some(Instant::now());
     }
 

@@ -92,7 +92,9 @@ pub(crate) struct Selection {
 
 impl Selection {
     pub(crate) fn has_topic(&self, name: &str) -> bool {
-        let is_own = name.starts_with("__") || OWN_TOPICS.contains(&name);
+        // A query does not follow, so its state would be of no use.
+        let is_of_query = name.starts_with("_query.") && !name.ends_with(".rejected");
+        let is_own = name.starts_with("__") || OWN_TOPICS.contains(&name) || is_of_query;
         let is_named = match name {
             SCHEMAS_TOPIC => self.schemas,
             _ => self.topics.matches(name),
@@ -129,6 +131,7 @@ mod tests {
             "_b",
             "_schemas",
             "_mirrors",
+            "_query.q.0badcafe.1.shuffle",
             "__consumer_offsets",
         ];
         let chosen: Vec<_> = names

@@ -397,3 +397,29 @@ fn the_rest_api_runs_a_link_from_creation_to_failover() {
     http.bare(200, "DELETE /mirrors/dr");
     assert!(mirror.is_writable("b"));
 }
+
+#[test]
+fn a_link_copies_the_tenant_that_it_connects_to_and_names_the_others() {
+    let ([own, shop, _], home, mirror) = (free_ports(), tempfile::tempdir().unwrap(), Side::new());
+    let listener = [
+        ("STREAMBUS_LISTENERS__SHOP__PORT", &*shop.to_string()),
+        ("STREAMBUS_LISTENERS__SHOP__ADVERTISE", "node"),
+        ("STREAMBUS_LISTENERS__SHOP__TENANT", "shop"),
+    ];
+    let source = start_node(&home.path().join("data"), own, &listener);
+    good(source.core, &["tenant", "create", "shop"], b"");
+    let of_shop = ([127, 0, 0, 1], shop).into();
+    good(of_shop, &["topic", "create", "t", "-p", "1"], b"");
+    good(of_shop, &["topic", "produce", "t"], b"a");
+    mirror.good(&format!("mirror create all --source 127.0.0.1:{own}"));
+    eventually("the link names what it leaves out", || {
+        mirror
+            .good("mirror describe all")
+            .out
+            .contains("tenants are left out (1)")
+    });
+    assert_eq!(mirror.end("t"), None);
+    mirror.good(&format!("mirror create dr --source {of_shop}"));
+    eventually("the tenant's record arrives", || mirror.end("t") == Some(1));
+    mirror.good("mirror promote dr");
+}

@@ -409,7 +409,8 @@ impl FailBack {
             .unwrap_or_else(|| format!("{}-tail", self.name));
         let folder = PathBuf::from(expand_home(&folder).map_err(CliError::Refused)?);
         edit(client, &self.name, |options, _| {
-            options.ending = None;
+            // A pause from before the switch is over too.
+            options.is_paused &= options.ending.take().is_none();
             Ok(())
         })?;
         left().try_for_each(|topic| topic.freeze(client))?;
