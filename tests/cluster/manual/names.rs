@@ -49,6 +49,7 @@ const OTHER_ENDS: &[&str] = &[
     "md",
     "new",
     "password",
+    "crt",
     "pem",
     "profile",
     "properties",
