@@ -112,6 +112,34 @@ pub(crate) fn check_announced(
     Ok(())
 }
 
+/// Checks that the connection's tenant is served, and that its login allows the request.
+#[inline]
+fn admit(broker: &Broker, conn: &Conn, row: &Row) -> Result<(), CloseReason> {
+    if let Some(tenant) = &conn.tenant {
+        let served = broker.shard.image(|image| tenant.check(image));
+        served.map_err(CloseReason::NoTenant)?;
+    }
+    if let Some(session) = &conn.session {
+        let admitted = session.admits(row.api, row.needs == Needs::Nothing);
+        admitted.map_err(CloseReason::NotLoggedIn)?;
+    }
+    Ok(())
+}
+
+/// Responds in version 0, so that the client learns which versions are served (KIP-511).
+fn served_versions(
+    broker: &Broker,
+    conn: &Conn,
+    mut reply_to: ReplyTo,
+) -> Result<Answer, CloseReason> {
+    reply_to.version = 0;
+    let versions = broker.shard.image(|image| {
+        let cluster = ClusterFacts::new(image, &conn.view);
+        features::versions(ErrorCode::UnsupportedVersion, served(""), cluster)
+    });
+    Ok(Answer::Now(reply_to.with(&versions)?))
+}
+
 /// Starts a request, and adds the memory for its entries to `charge`. When this returns, the
 /// batches of a produce request are in the log or on their way to another core, in order. All other
 /// requests do their work when their answer is awaited.
@@ -133,15 +161,8 @@ pub(crate) async fn dispatch(
     let name = row.api.info().name;
     broker.shard.metrics().request(api_key, name);
     conn.set_client_id(header.client_id.as_deref());
-    if let Some(tenant) = &conn.tenant {
-        let served = broker.shard.image(|image| tenant.check(image));
-        served.map_err(CloseReason::NoTenant)?;
-    }
-    if let Some(session) = &conn.session {
-        let admitted = session.admits(row.api, row.needs == Needs::Nothing);
-        admitted.map_err(CloseReason::NotLoggedIn)?;
-    }
-    let mut reply_to = ReplyTo {
+    admit(broker, conn, row)?;
+    let reply_to = ReplyTo {
         api: row.api,
         version,
         correlation_id: header.correlation_id,
@@ -153,13 +174,7 @@ pub(crate) async fn dispatch(
         if row.api != ApiKey::ApiVersions {
             return Err(not_served);
         }
-        // Respond in version 0, so that the client learns which versions are served (KIP-511).
-        reply_to.version = 0;
-        let versions = broker.shard.image(|image| {
-            let cluster = ClusterFacts::new(image, &conn.view);
-            features::versions(ErrorCode::UnsupportedVersion, served(""), cluster)
-        });
-        return Ok(Answer::Now(reply_to.with(&versions)?));
+        return served_versions(broker, conn, reply_to);
     }
     let message_bytes = reader.rest().len();
     let bytes_max = broker.limits_config().request_memory_bytes_max;
