@@ -152,6 +152,16 @@ impl Node {
             .collect()
     }
 
+    fn set_for_cluster(&mut self, name: &str, value: &str) {
+        let change = ConfigChange {
+            name: name.to_owned(),
+            operation: ConfigOperation::Set(value.to_owned()),
+        };
+        self.client
+            .alter_configs(&ConfigResource::AllBrokers, &[change], false)
+            .unwrap();
+    }
+
     fn setting(&mut self, resource: &ConfigResource, name: &str) -> Option<String> {
         let all = self.client.describe_configs(resource, false).unwrap();
         all.into_iter().find(|one| one.name == name)?.value
@@ -177,13 +187,7 @@ fn a_new_cluster_gets_records_offsets_settings_and_schemas() {
     old.client
         .delete_records(&first("emptied"), Offset(2))
         .unwrap();
-    let change = ConfigChange {
-        name: "log.retention.ms".to_owned(),
-        operation: ConfigOperation::Set("987654321".to_owned()),
-    };
-    old.client
-        .alter_configs(&ConfigResource::AllBrokers, &[change], false)
-        .unwrap();
+    old.set_for_cluster("log.retention.ms", "987654321");
     std::fs::write(home.path().join("s.avsc"), "\"int\"").unwrap();
     old.good(&format!(
         "schema create s s.avsc --registry={}/registry",

@@ -125,8 +125,14 @@ fn killed_and_simultaneous_commands_harm_nothing() {
     old.good("topic create t -p 1");
     old.write("t", "a");
     old.back_up();
-    streambus_harness::topics::fill(old.broker.node, "large", 2, 36);
-    let spawn = |mut command: Command| command.stdout(Stdio::null()).spawn().unwrap();
+    streambus_harness::topics::fill(old.broker.node, "large", 2, 18);
+    let spawn = |mut command: Command| {
+        command
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .spawn()
+            .unwrap()
+    };
     let mut killed = spawn(old.command("backup create --to b --parallel 1"));
     eventually("a chunk is written", || {
         files(&home.path().join("b/chunks")).len() > 1
