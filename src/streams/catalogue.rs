@@ -217,7 +217,7 @@ pub(crate) async fn read_range(
 }
 
 /// A batch of one record with the current time.
-pub(crate) fn batch_of(key: &str, value: Option<&[u8]>) -> Vec<u8> {
+fn batch_of(key: &str, value: Option<&[u8]>) -> Vec<u8> {
     let mut batch = BatchBuilder::new(Codec::None);
     batch.push(&NewRecord {
         timestamp: now_ms(),

@@ -9,11 +9,12 @@ use streambus_client::consumer::Isolation;
 use streambus_client::driver::{Acks, AsyncClient, OffsetSpec};
 use streambus_client::partition::TopicPartition;
 use streambus_proto::queries::REPORTS_TOPIC;
-use streambus_proto::records::Record;
+use streambus_proto::records::{BatchBuilder, Codec, NewRecord, Record};
 use streambus_sql::TaskStatus;
+use tokio::sync::mpsc::Receiver;
 
-use crate::catalogue::{batch_of, read_range};
-use crate::connector::{find_topic, now_ms, offset_of};
+use crate::catalogue::read_range;
+use crate::connector::{Connector, find_topic, now_ms, offset_of};
 use crate::definition::{Definition, key};
 use crate::error::Result;
 
@@ -21,6 +22,8 @@ use crate::error::Result;
 pub(crate) const REPORT_EVERY: Duration = Duration::from_secs(4);
 /// An older report is of a dead worker. Two may be missed.
 const VALID_MS: i64 = 12_000;
+/// A batch takes no further report from this size on, and so stays below `max.message.bytes`.
+const BATCH_BYTES: usize = 256 << 10;
 
 /// All tasks of one query on one worker.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -81,18 +84,46 @@ fn partition() -> TopicPartition {
     TopicPartition::new(REPORTS_TOPIC, 0)
 }
 
-/// `key` is the query's in the catalogue. The node knows it, so no worker reports for another user.
-pub(crate) async fn append(
-    client: &mut AsyncClient,
-    key: &str,
-    report: &WorkerReport,
-) -> Result<()> {
-    let value = serde_json::to_vec(report).expect("all keys are text");
-    let batch = batch_of(key, Some(&value));
-    if client.router().leader(&partition()).is_none() {
-        find_topic(client, REPORTS_TOPIC).await?;
+/// The key of a query in the catalogue, and a report about it. The node knows the key, so no worker
+/// reports for another user.
+pub(crate) type KeyedReport = (String, Vec<u8>);
+
+/// Appends the reports that wait as one batch, so that they share a sync. What fails is not tried
+/// again, because workers repeat their reports.
+pub(crate) async fn keep_appending(service: Connector, mut waiting: Receiver<KeyedReport>) {
+    let mut client = None;
+    while let Some(first) = waiting.recv().await {
+        let (mut batch, mut next, mut bytes) = (BatchBuilder::new(Codec::None), Some(first), 0);
+        while let Some((key, value)) = next {
+            batch.push(&NewRecord {
+                timestamp: now_ms(),
+                key: Some(key.as_bytes()),
+                value: Some(&value),
+                headers: &[],
+            });
+            bytes += key.len() + value.len();
+            next = (bytes < BATCH_BYTES)
+                .then(|| waiting.try_recv().ok())
+                .flatten();
+        }
+        if let Err(error) = Box::pin(append(&service, &mut client, &batch.build())).await {
+            tracing::debug!(%error, "reports of workers are lost");
+        }
     }
-    Box::pin(client.produce_batch(&partition(), &batch, Acks::Leader)).await?;
+}
+
+async fn append(service: &Connector, kept: &mut Option<AsyncClient>, batch: &[u8]) -> Result<()> {
+    let mut client = match kept.take() {
+        Some(client) => client,
+        None => service.connect_within(REPORT_EVERY).await?,
+    };
+    if client.router().leader(&partition()).is_none() {
+        find_topic(&mut client, REPORTS_TOPIC).await?;
+    }
+    client
+        .produce_batch(&partition(), batch, Acks::Leader)
+        .await?;
+    *kept = Some(client);
     Ok(())
 }
 

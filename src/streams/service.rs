@@ -6,19 +6,18 @@ use std::collections::HashMap;
 use std::net::Ipv4Addr;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use serde::Serialize;
 use serde_json::{Value, json};
-use streambus_client::driver::AsyncClient;
 use streambus_proto::in_process::{Caller, Entry};
 use streambus_proto::messages::CheckRightsRequest;
 use streambus_proto::principal::Principal;
 use streambus_proto::queries::QueryService;
 use streambus_settings::Config;
 use streambus_telemetry::Registry;
-use tokio::sync::{Mutex, Notify, Semaphore, mpsc, oneshot};
+use tokio::sync::{Notify, Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::calls::ServiceCall;
@@ -40,6 +39,8 @@ const WAITING_MAX: usize = 256;
 const WORKING_MAX: usize = 64;
 /// What one user may report to a node in a second: about 2,000 tasks that change all the time.
 const REPORTED_BYTES_MAX: usize = 2 << 20;
+/// The most reports that wait for their topic. Most have less than a kilobyte.
+const REPORTS_WAITING_MAX: usize = 1_024;
 /// Less than a client waits for an answer. The work goes on after it.
 const ANSWER_WITHIN: Duration = Duration::from_secs(25);
 /// How soon a worker learns of a change that was made through another node.
@@ -62,9 +63,9 @@ pub(crate) struct Service {
     pub(crate) itself: Connector,
     pub(crate) catalogue: Catalogue,
     pub(crate) registry: RegistryGet,
-    reporter: Mutex<Option<AsyncClient>>,
+    reporter: mpsc::Sender<reports::KeyedReport>,
     /// The start of this second, and the bytes that each user has reported in it.
-    reported: std::sync::Mutex<(Instant, HashMap<String, usize>)>,
+    reported: Mutex<(Instant, HashMap<String, usize>)>,
 }
 
 impl Queries {
@@ -85,13 +86,17 @@ impl Queries {
             address: Ipv4Addr::LOCALHOST.into(),
         };
         let itself = Connector::in_process(&entry, caller);
+        let (reporter, reported) = mpsc::channel(REPORTS_WAITING_MAX);
+        thread
+            .handle
+            .spawn(reports::keep_appending(itself.clone(), reported));
         let service = Arc::new(Service {
             entry,
             catalogue: Catalogue::new(itself.clone()),
             itself,
             registry,
-            reporter: Mutex::default(),
-            reported: std::sync::Mutex::new((Instant::now(), HashMap::new())),
+            reporter,
+            reported: Mutex::new((Instant::now(), HashMap::new())),
         });
         let config = WorkerConfig {
             name: String::new(),
@@ -252,7 +257,7 @@ impl Service {
             }
             ServiceCall::Report(report) => {
                 self.admit_report(&who, body.len())?;
-                as_json(self.take_report(&who, &report).await)
+                as_json(self.take_report(&who, &report))
             }
             ServiceCall::Halt {
                 name,
@@ -287,23 +292,15 @@ impl Service {
         Ok(())
     }
 
-    async fn take_report(&self, who: &Owner, report: &WorkerReport) -> Result<()> {
+    fn take_report(&self, who: &Owner, report: &WorkerReport) -> Result<()> {
         let key = key(who, &report.name);
         let query = self.catalogue.stored.borrow().get(&key).cloned().flatten();
         if !query.is_some_and(|query| query.owner.is(who) && query.id == report.id) {
             return Err(crate::rights::no_query(&report.name));
         }
-        // Reports that wait for a leader must not take the places of other calls.
-        let soon = Duration::from_secs(2);
-        let late = |_| RefusalKind::Unavailable.because("the topic of the reports does not serve");
-        let mut kept = timeout(soon, self.reporter.lock()).await.map_err(late)?;
-        let mut client = match kept.take() {
-            Some(client) => client,
-            None => self.itself.connect_within(soon).await?,
-        };
-        reports::append(&mut client, &key, report).await?;
-        *kept = Some(client);
-        Ok(())
+        let value = serde_json::to_vec(report).expect("all keys are text");
+        let full = |_| RefusalKind::Unavailable.because("too many reports wait for their topic");
+        self.reporter.try_send((key, value)).map_err(full)
     }
 }
 

@@ -157,7 +157,7 @@ impl SqlCommand {
         let (mut reader, mut asker) = (connect(&self.bootstrap)?, connect(&self.bootstrap)?);
         let limit = usize::try_from(self.state_limit).unwrap_or(usize::MAX);
         let mut select = Select::new(&mut asker, text, extent, limit)?;
-        if follows {
+        if follows && !plan.topics().is_empty() {
             eprintln!(
                 "following {}; Ctrl-C stops",
                 plain(&plan.topics().join(", "))
