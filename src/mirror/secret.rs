@@ -77,7 +77,7 @@ impl SourceSecurity {
         let (ciphers, mut roots) = (Ciphers::default(), RootCertStore::empty());
         match &self.ca_pem {
             Some(pem) => {
-                roots = authorities(pem.as_bytes()).map_err(|why| format!("ca_pem {why}"))?
+                roots = authorities(pem.as_bytes()).map_err(|why| format!("ca_pem {why}"))?;
             }
             None => drop(roots.add_parsable_certificates(system_certificates())),
         }

@@ -74,9 +74,9 @@ impl Supervisor {
     }
 
     fn end_all(&mut self) {
-        std::mem::take(&mut self.links)
-            .values()
-            .for_each(|link| link.end());
+        for link in std::mem::take(&mut self.links).values() {
+            link.end();
+        }
         (self.mirrors, self.local) = (None, Local::new(&self.entry));
     }
 
@@ -95,7 +95,9 @@ impl Supervisor {
                     tracing::error!(link = link.name, %error, "a link cannot start");
                 }
             }
-            before.values().for_each(|link| link.end());
+            for link in before.values() {
+                link.end();
+            }
             self.mirrors = Some(mirrors);
         }
         let is_needed = self

@@ -216,7 +216,7 @@ section! {
         /// only on a loopback address. Health and metrics never need a login.
         anonymous: AnonymousAccess = AnonymousAccess::Auto, OneOf(AnonymousAccess::NAMES), File,
             Tested("who_needs_a_login_follows_from_the_settings");
-        /// The web console at the server's address: "on", "read_only" or "off". "read_only" refuses
+        /// The web console at the server's address: `on`, `read_only` or `off`. `read_only` refuses
         /// all changes from browsers, whatever the user's rights.
         console: ConsoleMode = ConsoleMode::On, OneOf(ConsoleMode::NAMES), File,
             Tested("the_console_is_served_unless_it_is_off_and_can_be_read_only");

@@ -145,6 +145,19 @@ impl Plan {
         lines
     }
 
+    /// A sentence for each field that no record has had. These are also part of [`Plan::explain`].
+    pub fn absent_fields(&self, statuses: &[TaskStatus]) -> Vec<String> {
+        let mut lines = Vec::new();
+        for (index, stage) in self.stages().iter().enumerate() {
+            if let Some(topic) = stage.topic() {
+                let own: Vec<_> = statuses.iter().filter(|it| it.stage == index).collect();
+                lines.extend(absent_fields(&format!("topic {topic}"), &own));
+            }
+        }
+        lines.dedup();
+        lines
+    }
+
     fn waiting(&self, index: usize, own: &[&TaskStatus], all: &[TaskStatus]) -> Option<String> {
         let (due_ms, first) = own
             .iter()
@@ -178,29 +191,7 @@ impl Plan {
                 let name = self.stages()[stage]
                     .topic()
                     .map_or(format!("stage {stage}"), |topic| format!("topic {topic}"));
-                let reason = match find((stage, partition)) {
-                    None => "its task does not run".to_owned(),
-                    Some(TaskStatus {
-                        watermark_ms: None,
-                        is_idle: true,
-                        ..
-                    }) => "it has had no record, and a join waits for both sides".to_owned(),
-                    Some(TaskStatus {
-                        watermark_ms: None, ..
-                    }) => format!(
-                        "it has had no record, and is idle after {}",
-                        duration_words(options.idle_timeout())
-                    ),
-                    Some(TaskStatus {
-                        watermark_ms: Some(at),
-                        ..
-                    }) => format!(
-                        "its watermark is {}, which is its newest event time minus \
-                         the lateness of {}",
-                        iso_ms(*at),
-                        duration_words(options.lateness())
-                    ),
-                };
+                let reason = self.holds_back(find((stage, partition)), all);
                 format!("Partition {partition} of {name} holds time back: {reason}.")
             }
         };
@@ -208,6 +199,30 @@ impl Plan {
             "Stage {index} has {what}. The next is due when the watermark reaches {}. {why}",
             iso_ms(due_ms)
         ))
+    }
+
+    /// Why the task of a source holds time back.
+    fn holds_back(&self, status: Option<&TaskStatus>, all: &[TaskStatus]) -> String {
+        let Some(status) = status else {
+            return "its task does not run".to_owned();
+        };
+        let options = &self.0.options;
+        let timeout = duration_words(options.idle_timeout());
+        let is_empty = |one: &TaskStatus| one.stage != status.stage || one.watermark_ms.is_none();
+        match (status.watermark_ms, status.is_idle) {
+            (None, true) if all.iter().all(is_empty) => {
+                "it has had no record, and a join waits for both sides".to_owned()
+            }
+            (_, true) => format!(
+                "it is idle, but records have come after a pause, so it has {timeout} to follow"
+            ),
+            (None, false) => format!("it has had no record, and is idle after {timeout}"),
+            (Some(at), false) => format!(
+                "its watermark is {}, which is its newest event time minus the lateness of {}",
+                iso_ms(at),
+                duration_words(options.lateness())
+            ),
+        }
     }
 }
 

@@ -14,7 +14,7 @@ pub(crate) struct Board(Mutex<Postings>);
 
 #[derive(Default)]
 pub(crate) struct Postings {
-    /// By a number that each start of a task gets, because a stopping task and its successor overlap.
+    /// By a number for each start of a task, because a stopping task and its successor overlap.
     pub(crate) tasks: BTreeMap<u64, TaskReport>,
     /// Why the worker is not in the group of a stage.
     pub(crate) errors: BTreeMap<usize, String>,

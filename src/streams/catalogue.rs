@@ -1,7 +1,8 @@
 //! A node's copy of the stored queries.
 //!
 //! There is no elected writer. A node decides a change on the log up to some offset, and appends it
-//! with `AppendAt`, which succeeds only at that offset. If another node was faster, it decides again.
+//! with `AppendAt`, which succeeds only at that offset. If another node was faster, it decides
+//! again.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

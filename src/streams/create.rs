@@ -78,7 +78,14 @@ pub(crate) async fn create(
         let policy = [("cleanup.policy", "compact")];
         let configs = if plan.is_updating() { &policy[..] } else { &[] };
         wanted.push(new_topic(sink, query.partitions, configs));
-        notes.push(format!("topic {sink} is new, with the cluster's defaults"));
+        let kind = if plan.is_updating() {
+            " and compacted"
+        } else {
+            ""
+        };
+        notes.push(format!(
+            "topic {sink} is new{kind}, with the cluster's defaults"
+        ));
     }
     wanted.extend(topics);
     for topic in &wanted {
@@ -99,6 +106,9 @@ fn sink_of(plan: &Plan) -> Result<&str> {
     let why = match plan.sink() {
         None => "a stored query needs a topic for its rows: begin it with INSERT INTO topic, or run it once with `streambus sql`".to_owned(),
         Some(_) if plan.topics().is_empty() => "a stored query needs a topic to read: add FROM topic".to_owned(),
+        Some(sink) if matches!(sink, "__consumer_offsets" | "__transaction_state") || sink.starts_with("__streambus_") => {
+            format!("topic {sink} belongs to the cluster; write to another topic")
+        }
         Some(sink) => return Ok(sink),
     };
     Err(RefusalKind::Invalid.because(why))

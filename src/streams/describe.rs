@@ -17,6 +17,7 @@ use crate::error::Result;
 use crate::reports::{RecentReports, ReportedTasks, TaskPhase, TaskReport};
 use crate::rights::Visitor;
 use crate::service::Service;
+use crate::task::BEGIN_AGAIN;
 use crate::threads::apart;
 
 /// A description without lags is better than none.
@@ -142,6 +143,13 @@ pub(crate) async fn describe(
             tasks.push(task_of(at, &topic.name, lag, reported.get(&at).copied()));
         }
     }
+    if let Some(sink) = plan.sink()
+        && matches!(find_topic(&mut client, sink).await, Ok(None))
+    {
+        notes.push(format!(
+            "the sink {sink} does not exist, or the creator may not see it; the query goes on after `streambus topic create {sink}`"
+        ));
+    }
     let lag = tasks.iter().map(|task| task.lag).sum::<Option<u64>>();
     Ok(QueryDescription {
         summary: summary(&query, Some(&plan), &reports, tasks.len()),
@@ -168,7 +176,7 @@ fn task_of(
     reported: Option<(&str, &TaskReport)>,
 ) -> TaskDescription {
     let (worker, task) = reported.unzip();
-    let state = match task.map(|task| task.phase) {
+    let phase = match task.map(|task| task.phase) {
         None => "stopped",
         Some(TaskPhase::Restoring) => "restoring",
         Some(TaskPhase::Running) => "running",
@@ -178,7 +186,7 @@ fn task_of(
         stage,
         topic: topic.to_owned(),
         partition,
-        state: state.to_owned(),
+        state: phase.to_owned(),
         worker: worker.map(str::to_owned),
         lag,
         state_bytes: task.map_or(0, |task| task.status.state_bytes),
@@ -235,8 +243,11 @@ fn why(
 ) -> Vec<String> {
     let name = &query.name;
     if let Some(reason) = &query.paused {
-        let paused =
-            format!("it is paused: {reason}; `streambus query resume {name}` lets it go on");
+        let paused = if reason.ends_with(BEGIN_AGAIN) {
+            format!("it is paused: {reason}")
+        } else {
+            format!("it is paused: {reason}; `streambus query resume {name}` lets it go on")
+        };
         return std::iter::once(paused).chain(notes).collect();
     }
     let of_workers = reports.of(query).filter_map(|report| {

@@ -133,6 +133,11 @@ impl Select {
         self.plan.explain(&self.engine.statuses())
     }
 
+    /// A warning for each field of the query that no record has had.
+    pub fn absent_fields(&self) -> Vec<String> {
+        self.plan.absent_fields(&self.engine.statuses())
+    }
+
     /// Reads with `reader`, and asks for schemas with `asker`. After each round it gives `take` the
     /// new rows, each a JSON object, also if there are none. `take` returns whether to go on.
     /// Returns whether the query has ended by itself.
@@ -246,7 +251,7 @@ impl Select {
         for emitted in self.output.iter() {
             match (emitted.to, emitted.value) {
                 (Destination::Sink, Some(row)) => {
-                    rows.push(String::from_utf8_lossy(row).into_owned())
+                    rows.push(String::from_utf8_lossy(row).into_owned());
                 }
                 (Destination::Side, Some(notice)) => count_rejection(&mut self.rejections, notice),
                 _ => {}
@@ -286,6 +291,12 @@ fn count_rejection(rejections: &mut Vec<Rejection>, notice: &[u8]) {
         .find(|one| one.reason == text("reason"))
     {
         Some(known) => known.count += 1,
+        // A row behind a shuffle has no offset.
+        None if notice["offset"].is_null() => rejections.push(Rejection {
+            reason: text("reason").to_owned(),
+            count: 1,
+            first: format!("a row with the key {}: {}", text("key"), text("detail")),
+        }),
         None => rejections.push(Rejection {
             reason: text("reason").to_owned(),
             count: 1,

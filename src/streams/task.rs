@@ -45,6 +45,8 @@ const LEADER_WAIT: Duration = Duration::from_millis(50);
 const RETRY_PAUSES: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(5)];
 /// With this much output, a task commits before its interval ends.
 const OUTPUT_BYTES_MAX: usize = 4 << 20;
+/// Ends the reason of a pause after which resuming does not help.
+pub(crate) const BEGIN_AGAIN: &str = "; delete the query and create it again";
 
 pub(crate) struct TaskSpec {
     pub(crate) run: Arc<QueryRun>,
@@ -116,7 +118,7 @@ pub(crate) async fn run(spec: TaskSpec, mut stop: StopSignal) {
 pub(crate) fn check_source(query: &Definition, topic: &Topic) -> Result<()> {
     match query.source(&topic.name) {
         Some(source) if source.id != topic.id.to_string() => Err(RefusalKind::Conflict.because(format!(
-            "topic {} was deleted and created again, so the query's positions are void; delete the query and create it again",
+            "topic {} was deleted and created again, so the query's positions are void{BEGIN_AGAIN}",
             topic.name
         ))),
         _ => Ok(()),
@@ -205,9 +207,7 @@ async fn find_position(
             spec.input
         );
         if !spec.is_source(spec.stage) {
-            return Err(
-                RefusalKind::Conflict.because(lost + "; delete the query and create it again")
-            );
+            return Err(RefusalKind::Conflict.because(lost + BEGIN_AGAIN));
         }
         let notice = json!({"reason": "expired", "detail": lost, "topic": &**topic, "partition": index, "offset": from});
         outlets.notices.push(notice.to_string());

@@ -1,4 +1,4 @@
-//! The threads that plan and run users' queries, and how their work is told to stop.
+//! The threads that plan and run users' queries, and how their work is stopped.
 
 use std::sync::Once;
 use std::thread::Builder;

@@ -215,14 +215,8 @@ fn a_new_cluster_gets_records_offsets_settings_and_schemas() {
     assert_eq!(new.read("orders"), "1:b 2:c 3:d 4:e");
     assert_eq!(new.bounds("emptied"), [2, 2]);
     assert_eq!(new.committed("billing"), ["orders-0:2"]);
-    assert_eq!(
-        new.client
-            .wait_for_topic("orders")
-            .unwrap()
-            .partitions
-            .len(),
-        3
-    );
+    let orders = new.client.wait_for_topic("orders").unwrap();
+    assert_eq!(orders.partitions.len(), 3);
     let topic = ConfigResource::Topic("orders".to_owned());
     assert_eq!(new.setting(&topic, "retention.ms").unwrap(), "123456789");
     assert_eq!(

@@ -136,6 +136,8 @@ fn sql_reads_a_topic_to_its_end_and_stores_nothing() {
     assert_eq!(ran.out, "k     d\nb     4\nn\n2\n");
     assert!(refused(&broker, &["sql", "SELECT k FROM nowhere"]).contains("nowhere does not exist"));
     assert!(refused(&broker, &["sql", "SELECT k,\n  nope(k) FROM t"]).contains("line 2, column 3"));
+    let misspelt = good(broker.core, &["sql", "SELECT k FROM t WHERE vv > 1"], b"");
+    assert!(misspelt.errors.contains("the field \"vv\""), "{misspelt:?}");
     assert!(refused(&broker, &["sql", DOUBLED]).contains("query create"));
     assert_eq!(words(&broker, "query list --format=json"), "[]\n");
     assert_eq!(topics(&broker), ["t"]);
@@ -407,11 +409,29 @@ fn a_query_says_what_became_of_its_source() {
         "out",
         &json!([{"k": "a", "d": 4}, {"k": "a", "d": 6}]),
     );
+    words(&broker, "topic delete out");
+    await_why(&broker, "the sink out does not exist");
+    produce(&broker, [row(4)]);
+    words(&broker, "topic create out");
+    await_rows(&broker, "out", &json!([{"k": "a", "d": 8}]));
     words(&broker, "topic delete t");
     await_why(&broker, "topic t does not exist");
     words(&broker, "topic create t");
     await_why(&broker, "deleted and created again");
-    assert_eq!(described(&broker)["state"], "paused");
+    let query = described(&broker);
+    assert_eq!(query["state"], "paused");
+    assert!(!query["why"].to_string().contains("resume"), "{query}");
+}
+
+#[test]
+fn a_topic_of_the_cluster_is_no_sink() {
+    let home = tempfile::tempdir().unwrap();
+    let broker = prepared(home.path(), &[]);
+    for sink in ["__consumer_offsets", "__streambus_queries"] {
+        let sql = format!("INSERT INTO {sink} SELECT k FROM t");
+        let errors = refused(&broker, &["query", "create", "q", "--sql", &sql]);
+        assert!(errors.contains("belongs to the cluster"), "{errors}");
+    }
 }
 
 #[test]

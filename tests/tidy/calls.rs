@@ -29,7 +29,9 @@ const BANNED: [&str; 17] = [
 /// Crates that only make decisions, without I/O or clocks.
 const PURE: [&str; 3] = ["src/rules", "src/settings", "src/metadata"];
 /// What they may not use, besides [`BANNED`].
-const BANNED_IN_PURE: [&str; 8] = [
+const BANNED_IN_PURE: [&str; 10] = [
+    "src/mirror",
+    "src/sql/examples",
     "streambus_shards",
     "streambus_storage",
     "async fn",

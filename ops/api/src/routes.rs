@@ -25,7 +25,7 @@ mod users;
 use crate::Routes;
 
 pub(crate) fn all() -> Routes {
-    let all = [
+    let all = vec![
         acls::routes(),
         cluster::routes(),
         decommission::routes(),

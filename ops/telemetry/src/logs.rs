@@ -137,9 +137,15 @@ fn without_aliases(level: &str) -> String {
 /// The levels of a filter, from the least to the most detailed.
 const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
 /// The parts of the program that log. A filter may name one of them, or a module inside.
-const PARTS: [&str; 9] = [
+const PARTS: [&str; 15] = [
     "streambus",
     "streambus_api",
+    "streambus_audit",
+    "streambus_debug",
+    "streambus_mirror",
+    "streambus_registry",
+    "streambus_security",
+    "streambus_streams",
     "streambus_shards",
     "streambus_storage",
     "streambus_proto",

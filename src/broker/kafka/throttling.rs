@@ -15,7 +15,7 @@ use crate::shard::quotas::messages::QuotaOwner;
 use crate::shard::quotas::{Account, Held};
 
 /// How long a new connection waits for a debt of others. Otherwise a client that connects for each
-/// request would never pause. It is not told about this wait, so it must be below its timeouts.
+/// request would never pause. No answer announces this wait, so it must be below its timeouts.
 const FIRST_WAIT_MAX: Duration = Duration::from_secs(5);
 /// A claim is tried again after this time, in which the home learns what other cores have closed.
 const SECOND_TRY_AFTER: Duration = Duration::from_millis(300);

@@ -148,10 +148,8 @@ impl Follower {
             let name = &topic.name;
             match topic.state {
                 MirrorState::Stopped => {
-                    return Err(Hindrance::Fail(format!(
-                        "topic {name} has stopped: {}",
-                        topic.reason
-                    )));
+                    let why = format!("topic {name} has stopped: {}", topic.reason);
+                    return Err(Hindrance::Fail(why));
                 }
                 MirrorState::Mirroring if survey.source_of(topic).is_some() => {}
                 MirrorState::Mirroring => {
@@ -180,11 +178,8 @@ impl Follower {
         }
         let local = self.local.client()?;
         for topic in &topics {
-            let source_epoch = self
-                .status
-                .topics
-                .get(&topic.name)
-                .map(|it| LeaderEpoch(it.source_epoch));
+            let known = self.status.topics.get(&topic.name);
+            let source_epoch = known.map(|it| LeaderEpoch(it.source_epoch));
             local.alter_mirror(&topic.name, &MirrorChange::Switch { source_epoch }, false)?;
         }
         for topic in topics.iter().chain(&begun) {
@@ -283,7 +278,7 @@ impl Follower {
                 Err(ClientError::Refused { refusal, .. })
                     if refusal.code == ErrorCode::PolicyViolation =>
                 {
-                    is_frozen = false
+                    is_frozen = false;
                 }
                 Err(ClientError::Refused { refusal, .. })
                     if reaction(refusal.code) == Reaction::GiveUp =>

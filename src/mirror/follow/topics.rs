@@ -169,7 +169,7 @@ impl Follower {
             match configs.and_then(|configs| create(local, topic, source, &configs)) {
                 Ok(()) => has_changed = true,
                 Err(error) => {
-                    notes.push(format!("topic {} cannot be created: {error}", topic.name))
+                    notes.push(format!("topic {} cannot be created: {error}", topic.name));
                 }
             }
         }
@@ -210,11 +210,9 @@ impl Follower {
                 }
                 Some(_) => Ok(()),
             };
-            notes.extend(
-                outcome
-                    .err()
-                    .map(|error| format!("topic {} does not follow: {error}", topic.name)),
-            );
+            if let Err(error) = outcome {
+                notes.push(format!("topic {} does not follow: {error}", topic.name));
+            }
         }
         self.note("topics", notes);
         Ok(has_changed)
@@ -302,7 +300,7 @@ mod tests {
     #[test]
     fn settings_follow_except_those_of_placement() {
         let set = |value: &str| Some(ConfigOperation::Set(value.to_owned()));
-        // Each row: a setting, its value and origin at the source and in the mirror, and the change.
+        // A setting, its value and origin at the source and in the mirror, and the change.
         for (name, source, mirror, expected) in [
             ("segment.ms", ("1", OWN), ("2", DEFAULT), set("1")),
             ("segment.ms", ("1", OWN), ("1", OWN), None),

@@ -159,7 +159,9 @@ impl FetchLoop {
             let slots = lock(&assigned).clone();
             drop(assigned);
             if let Err(error) = self.round(&slots) {
-                slots.iter().for_each(|slot| slot.state().pull.doubt());
+                for slot in &*slots {
+                    slot.state().pull.doubt();
+                }
                 self.link.failed(&error);
                 self.link.wake();
             }

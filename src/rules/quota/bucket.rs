@@ -7,7 +7,7 @@ const DEBT_SECONDS_MAX: f64 = 600.0;
 
 /// Fills at a rate, up to a burst.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(super) struct Bucket {
+pub(super) struct QuotaBucket {
     /// Tokens for each second. Above zero.
     rate: f64,
     burst_seconds: f64,
@@ -16,10 +16,10 @@ pub(super) struct Bucket {
     at: Duration,
 }
 
-impl Bucket {
-    pub(super) fn full(rate: f64, burst_seconds: f64, now: Duration) -> Bucket {
+impl QuotaBucket {
+    pub(super) fn full(rate: f64, burst_seconds: f64, now: Duration) -> QuotaBucket {
         assert!(rate > 0.0, "a debt can be paid at a rate of {rate}");
-        Bucket {
+        QuotaBucket {
             rate,
             burst_seconds,
             balance: rate * burst_seconds,
@@ -44,7 +44,7 @@ impl Bucket {
     }
 
     /// Takes tokens that were spent some time since the last change. What was earned meanwhile pays
-    /// for them, also above the burst, but for no more than `late`.
+    /// for them, also above the burst. That covers `late` at most.
     pub(super) fn take_late(&mut self, tokens: f64, late: Duration, now: Duration) {
         let then = now.saturating_sub(late).max(self.at);
         self.take(tokens, then);

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use super::bucket::Bucket;
-use super::{EXCHANGE_EVERY, Grant, PAUSE_MAX, Rate, Spending, WHOLE_PPM};
+use super::bucket::QuotaBucket;
+use super::{EXCHANGE_EVERY, PAUSE_MAX, QuotaGrant, Rate, Spending, WHOLE_PPM};
 
 /// The smallest share, so that a core that was idle can begin.
 const SHARE_MIN: f64 = 0.001;
@@ -24,9 +24,9 @@ struct Quota {
     limit: u64,
     share: f64,
     /// The core's share of the rate and of the balance.
-    own: Bucket,
+    own: QuotaBucket,
     /// The cluster's bucket, without what other cores have spent since the last grant.
-    whole: Bucket,
+    whole: QuotaBucket,
     /// Whether the last report had no answer.
     is_cut_off: bool,
     /// Whether a request had to wait since the last report.
@@ -53,7 +53,7 @@ impl Budget {
             }
             return;
         }
-        let full = Bucket::full(limit as f64, rate.burst_seconds(), now);
+        let full = QuotaBucket::full(limit as f64, rate.burst_seconds(), now);
         // What was spent without a quota is no debt.
         self.spent = 0;
         self.quota = Some(Box::new(Quota {
@@ -110,7 +110,7 @@ impl Budget {
     }
 
     /// Follows the home's answer to the last report.
-    pub fn granted(&mut self, grant: Grant, now: Duration) {
+    pub fn granted(&mut self, grant: QuotaGrant, now: Duration) {
         let Some(quota) = &mut self.quota else {
             return;
         };
@@ -150,8 +150,8 @@ impl Quota {
         if self.is_cut_off {
             return own;
         }
-        // A client waits as long as it is told. One large batch on a small share would take long,
-        // but the next exchange spreads its debt over the whole quota.
+        // A client waits as long as the answer says. One large batch on a small share would take
+        // long, but the next exchange spreads its debt over the whole quota.
         own.min(EXCHANGE_EVERY + self.whole.delay(now))
     }
 }

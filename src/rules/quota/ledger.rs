@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use rustc_hash::FxHashMap;
 
-use super::bucket::Bucket;
-use super::{Count, Counts, EXCHANGE_EVERY, Grant, Rate, Spending, WHOLE_PPM};
+use super::bucket::QuotaBucket;
+use super::{Count, Counts, EXCHANGE_EVERY, QuotaGrant, Rate, Spending, WHOLE_PPM};
 
 /// A demand ends after this time without a report, so that its share goes to other cores.
 const DEMAND_LASTS: Duration = Duration::from_millis(600);
@@ -36,7 +36,7 @@ struct CoreEntry {
 
 #[derive(Debug, Default)]
 struct Meter {
-    bucket: Option<Bucket>,
+    bucket: Option<QuotaBucket>,
     total: u64,
     /// The average for a second, at the time `averaged_at`.
     average: f64,
@@ -61,7 +61,7 @@ impl Ledger {
         rate: Rate,
         spending: Spending,
         now: Duration,
-    ) -> Option<Grant> {
+    ) -> Option<QuotaGrant> {
         let demand_ppm = spending.demand_ppm.clamp(1, WHOLE_PPM);
         self.heard(core, now).demands_ppm[rate as usize] = demand_ppm;
         let meter = &mut self.meters[rate as usize];
@@ -72,7 +72,7 @@ impl Ledger {
             meter.bucket = None;
             return None;
         };
-        let full = || Bucket::full(limit, rate.burst_seconds(), now);
+        let full = || QuotaBucket::full(limit, rate.burst_seconds(), now);
         let bucket = meter.bucket.get_or_insert_with(full);
         bucket.take_late(spending.spent as f64, EXCHANGE_EVERY, now);
         bucket.set(limit, bucket.balance(now), now);
@@ -81,7 +81,7 @@ impl Ledger {
         let active = active.filter(|entry| now.saturating_sub(entry.heard_at) <= DEMAND_LASTS);
         let demands = active.map(|entry| u64::from(entry.demands_ppm[rate as usize]));
         let share_ppm = u64::from(demand_ppm) * u64::from(WHOLE_PPM) / demands.sum::<u64>();
-        Some(Grant {
+        Some(QuotaGrant {
             share_ppm: share_ppm as u32,
             balance_milli: (balance * 1_000.0) as i64,
         })

@@ -107,7 +107,7 @@ pub struct Spending {
 
 /// What the home answers about one rate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Grant {
+pub struct QuotaGrant {
     /// The core's part of the quota and of the balance.
     pub share_ppm: u32,
     /// The balance of the whole cluster, in thousandths. A debt is negative.

@@ -70,6 +70,7 @@ pub(super) struct Statement {
 pub(super) fn parse(text: &str) -> Planned<Statement> {
     let mut tokens = tokenize(text)?;
     let end = tokens.last().map_or(START, |token| token.span.end);
+    refuse_other_statements(&tokens)?;
     let (options, options_at) = take_options(&mut tokens)?;
     rewrite(&mut tokens)?;
     let parser = Parser::new(&Syntax).with_recursion_limit(NESTING_MAX);
@@ -112,6 +113,9 @@ pub(super) fn parse(text: &str) -> Planned<Statement> {
     if rest.token != Token::EOF {
         let remedy = match rest.token {
             Token::Minus => "write a topic with - in double quotes",
+            _ if keyword(&rest) == Keyword::WITHIN => {
+                "bound a join in ON: AND b.ts BETWEEN a.ts AND a.ts + INTERVAL '1 hour'"
+            }
             _ => "send one statement at a time, and write a keyword as a name in double quotes",
         };
         let found = rest.token.to_string();
@@ -168,6 +172,30 @@ fn keyword(token: &TokenWithSpan) -> Keyword {
     }
 }
 
+/// Names what does the job of a statement that other systems have.
+fn refuse_other_statements(tokens: &[TokenWithSpan]) -> Planned<()> {
+    let Some(first) = tokens.first() else {
+        return Ok(());
+    };
+    let remedy = match &*first.token.to_string().to_ascii_uppercase() {
+        "SHOW" | "LIST" => "`streambus topic list` and `streambus query list` show what exists",
+        "DESCRIBE" | "DESC" | "PRINT" | "FROM" => {
+            "SELECT * FROM topic LIMIT 10 shows a topic's records and their fields"
+        }
+        "CREATE" => {
+            "topics need no declaration, and `streambus query create NAME --sql \"INSERT INTO \
+             topic SELECT ...\"` keeps one running"
+        }
+        "DROP" | "TERMINATE" => "`streambus query delete NAME` ends a stored one",
+        "EXPLAIN" => "`streambus sql --explain` prints its plan",
+        _ => return Ok(()),
+    };
+    refuse(
+        first.span.start,
+        format!("a query is SELECT ..., or INSERT INTO topic SELECT ...; {remedy}"),
+    )
+}
+
 /// Refuses the syntax of other stream processors with ours, and marks each `ASOF JOIN`.
 fn rewrite(tokens: &mut [TokenWithSpan]) -> Planned<()> {
     let bare = |token: &TokenWithSpan| match &token.token {
@@ -190,7 +218,17 @@ fn rewrite(tokens: &mut [TokenWithSpan]) -> Planned<()> {
             ("FOR", "SYSTEM_TIME") => {
                 "look a table up with ASOF JOIN t ON a.k = t.k AND a._timestamp >= t._timestamp"
             }
-            ("EMIT", "CHANGES" | "FINAL") => "leave out EMIT; a stored query keeps running",
+            ("EMIT", "CHANGES" | "FINAL") => {
+                "leave out EMIT; a stored query keeps running, and so does `streambus sql --follow`"
+            }
+            // It would be read as a field that no record has, and sort nothing.
+            ("ORDER", "BY")
+                if tokens
+                    .get(index + 1)
+                    .is_some_and(|next| bare(next) == "ALL") =>
+            {
+                "ORDER BY ALL is not supported; name the columns, or write ORDER BY 1, 2"
+            }
             ("ROLLUP" | "CUBE", "(") | ("GROUPING", "SETS") => {
                 "a query has one grouping; write one query for each"
             }

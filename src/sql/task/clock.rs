@@ -28,12 +28,24 @@ impl Progress {
     }
 }
 
+/// After a pause, records reach the partitions at about the same time, but one sender reports
+/// first. If the others still counted as idle, its time would make their records late.
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Grace {
+    Over,
+    /// It begins with the next tick.
+    Due,
+    Since(i64),
+}
+
 #[derive(Debug)]
 pub(super) struct Clock {
     /// It never moves back.
     pub(super) watermark: i64,
     /// The last mark of each sender, by side and partition.
     marks: [BTreeMap<u32, Mark>; 2],
+    /// Until it is over, idle senders hold time back too. It is not stored: a restore begins one.
+    grace: Grace,
 }
 
 impl Clock {
@@ -41,15 +53,45 @@ impl Clock {
         Clock {
             watermark: UNKNOWN,
             marks: Default::default(),
+            grace: Grace::Over,
         }
     }
 
     pub(super) fn hear(&mut self, side: usize, mark: Mark, operator: &Operator) {
+        // The table of a look-up does not move the stage's time.
+        let sides = 0..=usize::from(matches!(operator, Operator::Join(_)));
+        let wakes = !mark.is_idle && sides.contains(&side) && self.side(side).is_idle;
         self.marks[side].insert(mark.partition, mark);
+        if wakes && self.grace == Grace::Over {
+            self.grace = Grace::Due;
+        } else if sides.into_iter().all(|side| self.side(side).is_idle) {
+            self.grace = Grace::Over;
+        }
         self.watermark = self.watermark.max(self.progress(operator).watermark);
     }
 
+    /// Ends a grace that has lasted `timeout`. Returns whether the watermark has moved.
+    pub(super) fn tick(&mut self, now_ms: i64, timeout: i64, operator: &Operator) -> bool {
+        let since_ms = match self.grace {
+            Grace::Over => return false,
+            Grace::Due => now_ms,
+            Grace::Since(since_ms) => since_ms.min(now_ms),
+        };
+        if now_ms.saturating_sub(since_ms).saturating_mul(1000) < timeout {
+            self.grace = Grace::Since(since_ms);
+            return false;
+        }
+        self.grace = Grace::Over;
+        let before = self.watermark;
+        self.watermark = before.max(self.progress(operator).watermark);
+        self.watermark > before
+    }
+
     pub(super) fn side(&self, side: usize) -> Progress {
+        self.senders(side, Grace::Over)
+    }
+
+    fn senders(&self, side: usize, grace: Grace) -> Progress {
         let marks = &self.marks[side];
         let partitions = marks
             .values()
@@ -60,7 +102,7 @@ impl Clock {
             let mark = marks.get(&partition);
             Progress {
                 watermark: mark.map_or(UNKNOWN, |mark| mark.watermark),
-                is_idle: mark.is_some_and(|mark| mark.is_idle),
+                is_idle: grace == Grace::Over && mark.is_some_and(|mark| mark.is_idle),
                 sender: (side, partition),
             }
         };
@@ -71,10 +113,10 @@ impl Clock {
 
     pub(super) fn progress(&self, operator: &Operator) -> Progress {
         let Operator::Join(join) = operator else {
-            return self.side(0);
+            return self.senders(0, self.grace);
         };
         let [left, right] = [0, 1].map(|side| {
-            let progress = self.side(side);
+            let progress = self.senders(side, self.grace);
             // An inner join has no result before both sides have rows, so waiting loses nothing.
             let waits = !join.is_outer && progress.watermark == UNKNOWN;
             Progress {
@@ -105,6 +147,9 @@ impl Clock {
         };
         while let Some(side) = reader.byte() {
             let mark = Mark::take(&mut reader)?;
+            if !mark.is_idle {
+                clock.grace = Grace::Due;
+            }
             clock
                 .marks
                 .get_mut(usize::from(side))?

@@ -32,9 +32,11 @@ impl Keyed<'_> {
         self.emitter.status.records_in += 1;
         let operator = &self.stage.operator;
         if parcel.time < self.clock.watermark && operator.has_deadline(parcel.side) {
-            let problem = emit::late(operator, parcel.time, self.clock.watermark);
+            let mut problem = emit::late(operator, parcel.time, self.clock.watermark);
+            problem.1 += "; time went on while its partition was idle (see idle_timeout)";
             let row = match operator {
                 Operator::Aggregate(_, aggregates) => {
+                    problem.1 += "; this row sums up one or more records of its group";
                     super::aggregate::results(aggregates, parcel.payload)?
                 }
                 _ => Reader(parcel.payload).values()?,

@@ -220,6 +220,12 @@ impl Task {
     /// changes of the state. Call it regularly even without input, because it notices idleness.
     /// `is_at_end` says whether the task has read all that its partition has.
     pub fn flush(&mut self, now_ms: i64, is_at_end: bool, out: &mut Output) {
+        let operator = &self.plan.stages()[self.config.stage].operator;
+        let timeout = self.plan.0.options.idle_timeout();
+        if self.clock.tick(now_ms, timeout, operator) {
+            let watermark = self.clock.watermark;
+            self.is_corrupt |= self.keyed(out).advance(watermark).is_none();
+        }
         if self.mode != Mode::Bounded {
             self.is_corrupt |= self.keyed(out).emit_changes().is_none();
         }

@@ -10,7 +10,7 @@ use super::shuffle::UNKNOWN;
 use super::status::{Culprit, Problem, Reason};
 use super::{Output, Record};
 use crate::Halt;
-use crate::expr::Leaf;
+use crate::expr::{Expr, Leaf, Op};
 use crate::plan::{Options, Plan, Stage};
 use crate::values::{Failure, Value, json, time};
 
@@ -37,7 +37,7 @@ pub(super) struct Source {
     /// Since when it has been at the end of its partition without a record.
     quiet_since_ms: Option<i64>,
     schemas: HashMap<SchemaId, Result<Schema, String>>,
-    /// Each field with its slot, and whether a record has had it.
+    /// Each field with its slot, and whether a record has had it or none needs to.
     fields: Vec<(String, usize, bool)>,
     reads: Parts,
     row: Vec<Value<'static>>,
@@ -50,7 +50,10 @@ impl Source {
             .iter()
             .enumerate()
             .filter_map(|(slot, leaf)| match leaf {
-                Leaf::Field(name) => Some((name.clone(), slot, false)),
+                Leaf::Field(name) => {
+                    let is_optional = stage.filters.iter().any(|it| has_fallback(it, slot));
+                    Some((name.clone(), slot, is_optional))
+                }
                 _ => None,
             });
         let fields: Vec<_> = fields.collect();
@@ -263,6 +266,13 @@ impl Source {
             .map(|field| field.0.clone())
             .collect()
     }
+}
+
+/// Whether something stands in for a missing field, as an alias does in `WHERE`.
+fn has_fallback(expr: &Expr, slot: usize) -> bool {
+    let children = expr.children();
+    (matches!(expr, Expr::Node(Op::Coalesce, _)) && children.first() == Some(&Expr::Slot(slot)))
+        || children.iter().any(|child| has_fallback(child, slot))
 }
 
 /// JSON never begins with the bytes of a schema id.

@@ -166,13 +166,13 @@ impl Store {
         }
     }
 
-    pub(super) fn first_due(&self, shelf: Shelf) -> Option<i64> {
-        self.timers[shelf as usize].first().map(|(due, _)| *due)
+    pub(super) fn first_due(&self, on: Shelf) -> Option<i64> {
+        self.timers[on as usize].first().map(|(due, _)| *due)
     }
 
     /// Removes the entry that is due first, if `watermark` has passed it.
-    pub(super) fn pop_due(&mut self, shelf: Shelf, watermark: i64) -> Option<(Key, Entry)> {
-        let (_, key) = self.timers[shelf as usize]
+    pub(super) fn pop_due(&mut self, on: Shelf, watermark: i64) -> Option<(Key, Entry)> {
+        let (_, key) = self.timers[on as usize]
             .first()
             .filter(|(due, _)| *due < watermark)?;
         let key = Key::clone(key);

@@ -65,6 +65,52 @@ fn an_idle_partition_stops_holding_time_back_and_its_old_rows_are_late() {
     at(&mut cluster, 1, &[2000]);
     assert_eq!(cluster.wait(0), NONE);
     assert_has(&cluster.side[0], r#""reason":"late""#);
+    assert_has(&cluster.side[0], "sums up one or more records");
+}
+
+#[test]
+fn the_first_partition_to_wake_after_a_pause_does_not_make_the_others_late() {
+    for crashes in [false, true] {
+        let mut cluster = Cluster::new(COUNT);
+        assert_eq!(cluster.wait(60_000), NONE);
+        at(&mut cluster, 0, &[1000, 20_000]);
+        assert_eq!(cluster.wait(1000), NONE);
+        assert_has(&cluster.explain(), "has 10 seconds to follow");
+        if crashes {
+            cluster.crash(2);
+            cluster.crash(3);
+            at(&mut cluster, 0, &[21_000]);
+            assert_eq!(cluster.wait(1000), NONE);
+        }
+        at(&mut cluster, 1, &[2000, 20_000]);
+        assert_eq!(cluster.wait(0), [r#"{"n":2}"#]);
+        assert_eq!(cluster.side, NONE);
+    }
+}
+
+#[test]
+fn a_partition_that_stays_idle_after_a_pause_holds_time_back_for_one_timeout() {
+    let mut cluster = Cluster::new(COUNT);
+    cluster.wait(60_000);
+    at(&mut cluster, 0, &[1000, 20_000]);
+    assert_eq!(cluster.wait(9000), NONE);
+    at(&mut cluster, 0, &[21_000]);
+    assert_eq!(cluster.wait(1000), [r#"{"n":1}"#]);
+    at(&mut cluster, 0, &[40_000]);
+    assert_eq!(cluster.wait(0), [r#"{"n":2}"#]);
+}
+
+#[test]
+fn the_first_side_of_a_join_to_wake_does_not_make_the_other_late() {
+    let mut cluster = Cluster::new(
+        "INSERT INTO out SELECT u.ts FROM t LEFT JOIN u ON t.k = u.k AND u.ts BETWEEN \
+         t.ts AND t.ts + INTERVAL 1 SECOND",
+    );
+    cluster.wait(60_000);
+    at(&mut cluster, 0, &[1000, 60_000]);
+    assert_eq!(cluster.wait(1000), NONE);
+    cluster.produce("u", 0, "", Some(r#"{"k":"k","ts":2000}"#));
+    assert_eq!(cluster.wait(0), [r#"{"ts":2000}"#]);
 }
 
 #[test]
@@ -194,7 +240,7 @@ fn explain_names_missing_input_wrong_fields_and_filters() {
     ] {
         assert_has(&cluster.explain(), part);
     }
-    cluster = Cluster::new("INSERT INTO out SELECT k FROM t");
+    cluster = Cluster::new("INSERT INTO out SELECT ts * 2 AS d FROM t WHERE d > 1");
     at(&mut cluster, 0, &[5]);
     cluster.settle();
     assert_eq!(cluster.explain(), "");

@@ -34,6 +34,7 @@ enum QueryVerb {
 /// Store a query, which then runs with your rights until it is deleted.
 #[derive(FromArgs, ArgsInfo)]
 #[argh(subcommand, name = "create")]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 struct CreateQuery {
     /// its name: letters, digits, _ and -
     #[argh(positional)]

@@ -114,7 +114,7 @@ impl SqlCommand {
                 "\\follow" => follows = !follows,
                 "\\topics" => outcomes.push(self.topics()),
                 word if word.starts_with('\\') || (word == "help" && typed.is_empty()) => {
-                    eprintln!("{HELP}")
+                    eprintln!("{HELP}");
                 }
                 _ => typed += &line,
             }
@@ -158,10 +158,8 @@ impl SqlCommand {
         let limit = usize::try_from(self.state_limit).unwrap_or(usize::MAX);
         let mut select = Select::new(&mut asker, text, extent, limit)?;
         if follows && !plan.topics().is_empty() {
-            eprintln!(
-                "following {}; Ctrl-C stops",
-                plain(&plan.topics().join(", "))
-            );
+            let topics = plain(&plan.topics().join(", "));
+            eprintln!("following {topics}; Ctrl-C stops");
         }
         let (mut table, mut printed, mut total) = (RowTable::default(), Ok(true), 0);
         let (mut quiet_since, mut rejected) = (Some(Instant::now()), 0);
@@ -182,24 +180,14 @@ impl SqlCommand {
                     eprintln!("{}", plain(&line));
                 }
             }
-            for new in select
-                .rejections()
-                .iter()
-                .skip(rejected)
-                .filter(|_| follows)
-            {
+            let rejections = select.rejections();
+            for new in rejections.iter().skip(rejected).filter(|_| follows) {
                 eprintln!("a record is {}: {}", plain(&new.reason), plain(&new.first));
                 rejected += 1;
             }
             matches!(printed, Ok(true)) && !stop.load(Ordering::Relaxed)
         });
-        for one in select.rejections() {
-            let (records, reason) = (count(one.count, "record"), plain(&one.reason));
-            eprintln!(
-                "{records} gave no row ({reason}); the first is {}",
-                plain(&one.first)
-            );
-        }
+        warn(&select);
         let (has_ended, has_reader) = (ran?, printed.map_err(CliError::Output)?);
         if !has_ended && has_reader && !follows {
             return Err(CliError::Refused(
@@ -214,6 +202,20 @@ impl SqlCommand {
             );
         }
         Ok(())
+    }
+}
+
+/// Says what may have made the result wrong.
+fn warn(select: &Select) {
+    for one in select.rejections() {
+        let (records, reason) = (count(one.count, "record"), plain(&one.reason));
+        eprintln!(
+            "{records} gave no row ({reason}); the first is {}",
+            plain(&one.first)
+        );
+    }
+    for line in select.absent_fields() {
+        eprintln!("{}", plain(&line));
     }
 }
 

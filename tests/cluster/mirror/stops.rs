@@ -13,13 +13,15 @@ fn retention_that_overtakes_and_a_new_topic_of_the_same_name_stop_their_topics()
         source.write(topic, "a b");
     }
     mirror.link("dr", &source, "");
-    topics
-        .iter()
-        .for_each(|topic| mirror.await_records(topic, &source));
+    for topic in &topics {
+        mirror.await_records(topic, &source);
+    }
     mirror.good("mirror pause dr");
     source.good("topic delete recreated --yes");
     source.good("topic create recreated -p 1");
-    topics.iter().for_each(|topic| source.write(topic, "c d e"));
+    for topic in &topics {
+        source.write(topic, "c d e");
+    }
     source
         .client()
         .delete_records(&TopicPartition::new("overtaken", 0), Offset(5))

@@ -6,7 +6,7 @@ use super::*;
 use crate::cli::command;
 
 /// The values that a reader of committed records gets.
-fn committed(side: &Side, topic: &str) -> String {
+pub(super) fn committed(side: &Side, topic: &str) -> String {
     let (mut client, mut values) = (side.client(), Vec::new());
     let mut consumer = client.consumer(ConsumerConfig {
         isolation: Isolation::ReadCommitted,
@@ -125,6 +125,10 @@ fn a_failover_aborts_open_transactions_and_a_failback_saves_the_tail() {
     new.commit("billing", "t", 5);
     assert_eq!(committed(&new, "t"), "a b c d e");
 
+    check_the_failback(&mut old, &new);
+}
+
+fn check_the_failback(old: &mut Side, new: &Side) {
     old.start();
     let back = format!(
         "mirror failback back --source 127.0.0.1:{} --save-to {}",
@@ -142,13 +146,13 @@ fn a_failover_aborts_open_transactions_and_a_failback_saves_the_tail() {
     // A file that cannot be written leaves the records where they are.
     std::fs::write(old.path("tail"), "").unwrap();
     old.refuses(&back, "can't be written");
-    assert_eq!(committed(&old, "t"), "a b torn lost");
+    assert_eq!(committed(old, "t"), "a b torn lost");
     std::fs::remove_file(old.path("tail")).unwrap();
     let file = old.json(&back)["partitions"][0]["file"]
         .as_str()
         .unwrap()
         .to_owned();
-    old.await_records("t", &new);
+    old.await_records("t", new);
     assert_eq!(old.json(&back)["partitions"], json!([]));
     let saved = std::fs::read_to_string(file).unwrap();
     let saved: Vec<Value> = saved
@@ -161,7 +165,7 @@ fn a_failover_aborts_open_transactions_and_a_failback_saves_the_tail() {
     old.good("mirror promote back");
     old.write("t", "f");
     old.refuses(&back, "has switched back to this cluster");
-    assert_eq!(committed(&old, "t"), "a b c d e f");
+    assert_eq!(committed(old, "t"), "a b c d e f");
     assert_eq!(old.committed("billing", "t"), Some(5));
     // The first direction again.
     new.good(&format!(
@@ -169,5 +173,5 @@ fn a_failover_aborts_open_transactions_and_a_failback_saves_the_tail() {
         old.port,
         new.path("tail").display()
     ));
-    new.await_records("t", &old);
+    new.await_records("t", old);
 }

@@ -74,7 +74,11 @@ fn a_link_logs_in_over_tls_copies_acls_and_never_shows_its_secret() {
         promoted.errors.contains("the source still accepts records"),
         "{promoted:?}"
     );
-    let http = Http::to("http", &mirror).with("-u", &format!("admin:{PASSWORD}"));
+    check_that_nothing_shows_the_secret(&site, &mirror);
+}
+
+fn check_that_nothing_shows_the_secret(site: &Site, mirror: &Broker) {
+    let http = Http::to("http", mirror).with("-u", &format!("admin:{PASSWORD}"));
     let described = site.good("mirror describe dr --profile here").out;
     assert!(
         described.contains("TLS, SCRAM-SHA-256 as link"),

@@ -84,7 +84,10 @@ fn two_tenants_both_have_orders() {
         assert_eq!(consume(client, "orders"), [value]);
         assert_eq!(groups(client), ["g"]);
         let committed = client.committed_offsets("g").unwrap();
-        assert_eq!(Vec::from_iter(committed.into_values()), [Offset(offset)]);
+        assert_eq!(
+            committed.into_values().collect::<Vec<_>>(),
+            [Offset(offset)]
+        );
     }
     let all = site.good(&format!("topic list --all-tenants -b {}", broker.node));
     assert!(all.out.contains("a/orders"), "{all:?}");

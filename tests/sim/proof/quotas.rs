@@ -194,7 +194,7 @@ impl Tenancy {
         sleep(Duration::from_secs(2)).await;
         stored.set(0);
         sleep(MEASURED).await;
-        assert!(throttled.get(), "clients are told of their pauses");
+        assert!(throttled.get(), "answers name the pauses");
         stored.get() / MEASURED.as_secs()
     }
 }

@@ -197,10 +197,10 @@ impl Selection {
     /// Waits while the caller is behind.
     fn stream(mut self, events: &mpsc::Sender<String>, duration: Duration) -> Result<(), ApiError> {
         let session = &self.session;
-        let mut checker = session.api.backend.connect(session.caller.clone())?;
+        let mut client = session.api.backend.connect(session.caller.clone())?;
         // A fetch does not notice that a password was changed.
         let mut check_login = || match &session.login {
-            Some(login) if !login.holds(&mut checker)? => Err(ApiError::unauthenticated(
+            Some(login) if !login.holds(&mut client)? => Err(ApiError::unauthenticated(
                 "the login has ended; log in again",
             )),
             _ => Ok(()),
@@ -267,7 +267,7 @@ async fn select_rows(
 
 /// Send the rows of a `SELECT` as server-sent events, by default those of its topics' live tail.
 ///
-/// The data of an event has the shape of the answer of `/sql`, with the new rows. The last event has
+/// The data of an event is like the answer of `/sql`, with the new rows. The last event has
 /// the type `end`, or the type `failure` and an error. A stream cannot be continued.
 #[utoipa::path(get, path = "/sql/stream", tag = "queries", params(StreamParams), responses(
     (status = 200, description = "The events.", content_type = "text/event-stream"),

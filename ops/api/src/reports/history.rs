@@ -56,7 +56,7 @@ impl TopicFigures {
 /// The load of a node between two samples.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 struct Interval {
-    /// Its start and end: times in a [`History`], and ages in a [`NodeLoad`].
+    /// Its start and end: times in a [`History`], and ages in a [`RecentLoad`].
     from_ms: u64,
     until_ms: u64,
     /// Bytes in, bytes out, records in and requests, for each second.
@@ -68,7 +68,7 @@ struct Interval {
 
 /// A node's answer about its load.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct NodeLoad {
+pub(crate) struct RecentLoad {
     pub(crate) cores: BTreeMap<u32, CoreFigures>,
     /// The oldest first.
     intervals: Vec<Interval>,
@@ -153,13 +153,13 @@ impl History {
         }
     }
 
-    pub(super) fn load(&self, now_ms: u64, last_ms: u64) -> NodeLoad {
+    pub(super) fn load(&self, now_ms: u64, last_ms: u64) -> RecentLoad {
         let aged = self.intervals.iter().map(|one| Interval {
             from_ms: now_ms - one.from_ms,
             until_ms: now_ms - one.until_ms,
             ..one.clone()
         });
-        NodeLoad {
+        RecentLoad {
             cores: self.cores.clone(),
             intervals: aged.filter(|one| one.until_ms <= last_ms).collect(),
         }
@@ -194,7 +194,7 @@ pub(crate) struct LoadPoint {
 
 /// The sums of the nodes at the multiples of [`STEP_MS`] after `since_ms`, the oldest first. They
 /// end where the first node has no figures yet, so that the last point is not too low.
-pub(crate) fn points(nodes: &[&NodeLoad], now_ms: u64, since_ms: u64) -> Vec<LoadPoint> {
+pub(crate) fn points(nodes: &[&RecentLoad], now_ms: u64, since_ms: u64) -> Vec<LoadPoint> {
     let newest = nodes.iter().filter_map(|node| node.intervals.last());
     let end_ms = now_ms.saturating_sub(newest.map(|one| one.until_ms).max().unwrap_or(0));
     let first = since_ms.max(now_ms.saturating_sub(KEPT_MS)) / STEP_MS + 1;

@@ -13,7 +13,7 @@ use utoipa_axum::routes;
 
 use super::facts;
 use crate::reports::history::{
-    CoreFigures, KEPT_MS, LoadPoint, NodeLoad, STEP_MS, TopicFigures, points,
+    CoreFigures, KEPT_MS, LoadPoint, RecentLoad, STEP_MS, TopicFigures, points,
 };
 use crate::reports::{Question, ask_all};
 use crate::rights::Right;
@@ -80,8 +80,8 @@ async fn get_load(session: Session, Params(query): Params<LoadQuery>) -> Respons
         Right::on_cluster(AclOperation::Describe).require(client)?;
         let (now_ms, since_ms) = (now_ms(), query.since_ms.unwrap_or(0));
         let last_ms = now_ms.saturating_sub(since_ms).min(KEPT_MS) + STEP_MS;
-        let answers = ask_all::<NodeLoad>(session, &Question::Load { last_ms })?;
-        let loads: Vec<&NodeLoad> = answers.by_node.iter().map(|(_, load)| load).collect();
+        let answers = ask_all::<RecentLoad>(session, &Question::Load { last_ms })?;
+        let loads: Vec<&RecentLoad> = answers.by_node.iter().map(|(_, load)| load).collect();
         let cores = answers.by_node.iter().flat_map(|(node, load)| {
             load.cores.iter().map(|(core, figures)| CoreLoad {
                 node: *node,

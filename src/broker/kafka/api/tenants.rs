@@ -12,7 +12,7 @@ use streambus_proto::messages::{
     AlterTenantRequest, AlterTenantResponse, DeleteTenantRequest, DeleteTenantResponse,
     DescribeTenantsRequest, DescribeTenantsResponse,
 };
-use streambus_proto::tenant::TenantStatus;
+use streambus_proto::tenant::{TenantStatus, split};
 
 use super::admin::NO_CONTROLLER;
 use super::topics::code_and_message;
@@ -93,8 +93,8 @@ fn alteration(request: &AlterTenantRequest<'_>) -> Result<AlterTenant, Refusal> 
     let invalid = |message: String| Refusal::new(ErrorCode::InvalidRequest, message);
     let (metadata, admins) = (request.metadata.as_ref(), request.admins.as_ref());
     let entries = request.quotas.len()
-        + metadata.map_or(0, |all| all.len())
-        + admins.map_or(0, |all| all.len());
+        + metadata.map_or(0, streambus_proto::wire::Array::len)
+        + admins.map_or(0, streambus_proto::wire::Array::len);
     if entries > ENTRIES_MAX {
         return Err(invalid(format!(
             "{entries} quotas, admins and entries of metadata are more than a tenant can have"
@@ -103,6 +103,9 @@ fn alteration(request: &AlterTenantRequest<'_>) -> Result<AlterTenant, Refusal> 
     let status = TenantStatus::from_code(request.status);
     if status.is_none() && request.status != -1 {
         return Err(invalid(format!("there is no status {}", request.status)));
+    }
+    for admin in admins.into_iter().flat_map(|all| all.iter()) {
+        check_admin(&request.id, &admin).map_err(invalid)?;
     }
     let quotas = request.quotas.iter();
     Ok(AlterTenant {
@@ -117,6 +120,19 @@ fn alteration(request: &AlterTenantRequest<'_>) -> Result<AlterTenant, Refusal> 
         admins: admins.map(|all| all.iter().map(Cow::into_owned).collect()),
         quotas: quotas.map(|it| (it.name.into(), it.value)).collect(),
     })
+}
+
+/// Refuses a login or a principal in place of a user's name, which would make nobody an admin.
+fn check_admin(id: &str, admin: &str) -> Result<(), String> {
+    let user = admin.strip_prefix("User:").unwrap_or(admin);
+    let own = split(user).filter(|(of, _)| *of == id);
+    let own = own.map_or(user, |(_, own)| own);
+    if own == admin {
+        return Ok(());
+    }
+    Err(format!(
+        "the admin \"{admin:.255}\" must be a user's name within the tenant; write \"{own:.255}\""
+    ))
 }
 
 /// `DeleteTenant`.

@@ -251,11 +251,10 @@ impl<H: Host> Call<H> {
                 event("alter_client_quotas", Cluster, super::quotas::audited(it))
             }
             // Commands hide their secrets when they are printed.
-            other => event(
-                "alter_cluster",
-                Cluster,
-                json!({"command": short(&format!("{other:?}"))}),
-            ),
+            other => {
+                let details = json!({"command": short(&format!("{other:?}"))});
+                event("alter_cluster", Cluster, details)
+            }
         }
     }
 }

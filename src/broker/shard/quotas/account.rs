@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use streambus_metadata::Image;
 use streambus_proto::tenant::Quota;
-use streambus_rules::quota::{Budget, Count, Counts, Grant, Rate};
+use streambus_rules::quota::{Budget, Count, Counts, QuotaGrant, Rate};
 use streambus_shards::{Instant, now};
 
 use super::messages::{AccountGrant, AccountReport, QuotaOwner, RateReport};
@@ -267,7 +267,7 @@ impl Account {
         };
         self.stock.borrow_mut().others = grant.others;
         for of_rate in &grant.rates {
-            let granted = Grant {
+            let granted = QuotaGrant {
                 share_ppm: of_rate.share_ppm,
                 balance_milli: of_rate.balance_milli,
             };

@@ -20,7 +20,10 @@ const REPORTS_MAX: usize = 128;
 
 impl Shard {
     pub(super) fn own_place(&self) -> RemoteCore {
-        (self.image(|image| image.node()), self.core().0)
+        (
+            self.image(streambus_metadata::NodeView::node),
+            self.core().0,
+        )
     }
 
     /// The core that keeps an owner's ledger. Each node in service draws a number for the owner,

@@ -51,7 +51,7 @@ pub(super) struct AccountReport {
     pub(super) refusals: u64,
 }
 
-/// A [`Grant`](streambus_rules::quota::Grant), with the number of its rate.
+/// A [`QuotaGrant`](streambus_rules::quota::QuotaGrant), with the number of its rate.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub(super) struct RateGrant {
     pub(super) rate: u8,

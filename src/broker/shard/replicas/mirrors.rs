@@ -107,7 +107,7 @@ impl Shard {
         self.cut_as_leader(key, Cut::All(start), true).await
     }
 
-    /// With `keeps_followers`, those that copy already are told that the log starts elsewhere.
+    /// With `keeps_followers`, those that copy already learn that the log starts elsewhere.
     async fn cut_as_leader(
         self: &Rc<Self>,
         key: PartitionKey,

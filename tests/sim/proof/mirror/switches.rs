@@ -41,7 +41,7 @@ async fn trouble(world: World, sites: [Site; 2], link: HostId) {
         let (at, number, kind) = (draw(2), draw(3), draw(8));
         world.note(format!("fault {kind} of node {number} in cluster {at}"));
         let (site, node) = (&sites[at], &sites[at].nodes[number]);
-        let hosts = site.nodes.iter().map(|node| node.host());
+        let hosts = site.nodes.iter().map(streambus_tests::cluster::Node::host);
         match kind {
             0 | 1 => node.kill(Kill::Power),
             2 => node.kill(Kill::Process),
