@@ -61,11 +61,16 @@ WRONG = [
     ({"external": {"enabled": True, "domain": "example.com"}}, "allowInsecure"),
     (SECURED | {"external": {"enabled": True}}, "needs external.domain"),
     (SHARED["ports"] | {"replicas": 11}, "up to 10 nodes"),
+    ({"external": SHARED["ports"]["external"] | {"sourceRanges": ["192.0.2.0/24"]}}, "protects nothing with NodePort"),
+    ({"listeners": {"client": {"port": 8092}}}, "has another use"),
+    ({"listeners": {"client": {"port": 8644}}}, "has another use"),
+    ({"external": SHARED["ports"]["external"] | {"port": 10093}}, "has another use"),
 ]
 WRONG_FOR_THE_CHART = [
     ({"fullnameOverride": "a.b"}, "fullnameOverride"),
     ({"settings": {"data": {"dir": "/tmp"}}}, "data.dir, which follows from other values"),
     ({"settings": {"topics": {"a = 1\nb": 1}}}, "no name of a setting"),
+    ({"settings": {"topics": {"retention_bytes": 2**63 - 1}}}, "put it in quotes"),
     ({"listeners": {"client": {"port": 9093}}}, "must differ"),
     ({"tracing": {"exporter": "zipkin"}}, "needs tracing.endpoint"),
     ({"monitoring": {"serviceMonitor": True, "podMonitor": True}}, "choose one"),
@@ -181,10 +186,17 @@ class Chart(unittest.TestCase):
             ({"decommissioned": [4]}, "would stop node 3"),
             ({"replicas": 5, "storage": {"size": "20G"}}, "storage cannot change"),
             ({"replicas": 5, "tls": SECURED["tls"]}, "tls.enabled cannot change"),
+            ({"replicas": 5, "clusterDomain": "k8s.example"}, "clusterDomain cannot change.*set it to cluster.local"),
+            ({"replicas": 5, "fullnameOverride": "other"}, "replace the cluster streambus by an empty one"),
         ):
             with self.assertRaisesRegex(Refused, reason):
                 upgrade(**values)
         self.assertEqual(upgrade(decommissioned=[3, 4])["replicas"], 3)
+
+    def test_the_command_line_in_a_pod_finds_another_client_port(self):
+        objects = chart("default", {"listeners": {"client": {"port": 19092}}}, "--no-hooks")
+        pod = next(one for one in objects if one["kind"] == "StatefulSet")["spec"]["template"]["spec"]
+        self.assertIn({"name": "STREAMBUS_BOOTSTRAP", "value": "127.0.0.1:19092"}, pod["containers"][0]["env"])
 
     def test_an_empty_list_of_peers_admits_nobody(self):
         values = {"networkPolicy": {"enabled": True, "clients": [], "admins": []}}

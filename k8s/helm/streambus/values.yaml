@@ -30,7 +30,7 @@ checkSettings: true
 resources: {"requests": {"cpu": "1", "memory": "2Gi"}, "limits": {"memory": "2Gi"}}
 
 storage:
-  # The size of each node's volume.
+  # The size of each node's volume: a whole number with `Gi`, `Ti`, `G` or `T`.
   size: "20Gi"
   # The storage class. Empty takes the default one.
   className: ""
@@ -39,7 +39,7 @@ listeners:
   client:
     # The port for clients inside Kubernetes.
     port: 9092
-    # What these clients see as a broker. Cores listen from this port plus 1,000 on.
+    # What these clients see as a broker. Cores keep the ports 1,000 to 1,255 above the client port.
     advertise: "core"
 
 external:
@@ -55,7 +55,7 @@ external:
   firstNodePort: 31090
   # Annotations of these Services.
   annotations: {}
-  # The addresses that balancers admit. Empty admits all.
+  # The networks that balancers admit, as in `192.0.2.0/24`. Empty admits all. Not for `NodePort`.
   sourceRanges: []
   # Whether external access may go without TLS or logins.
   allowInsecure: false

@@ -107,7 +107,7 @@ spec:
                   size:
                     type: string
                     pattern: ^[1-9][0-9]{0,5}(Gi|Ti|G|T)$
-                    description: The size of each node's volume.
+                    description: 'The size of each node''s volume: a whole number with `Gi`, `Ti`, `G` or `T`.'
                     default: 20Gi
                   className:
                     type: string
@@ -132,7 +132,8 @@ spec:
                         enum:
                         - core
                         - node
-                        description: What these clients see as a broker. Cores listen from this port plus 1,000 on.
+                        description: What these clients see as a broker. Cores keep the ports 1,000 to 1,255 above the client
+                          port.
                         default: core
                     default: {}
                 default: {}
@@ -179,7 +180,7 @@ spec:
                     items:
                       type: string
                       minLength: 1
-                    description: The addresses that balancers admit. Empty admits all.
+                    description: The networks that balancers admit, as in `192.0.2.0/24`. Empty admits all. Not for `NodePort`.
                     default: []
                   allowInsecure:
                     type: boolean
@@ -431,6 +432,12 @@ spec:
               message: external.enabled needs external.domain, except for NodePort without TLS
             - rule: '!self.external.enabled || self.external.type != ''NodePort'' || self.replicas <= 10'
               message: NodePort serves up to 10 nodes; use LoadBalancer
+            - rule: '!self.external.enabled || self.external.type != ''NodePort'' || size(self.external.sourceRanges) == 0'
+              message: external.sourceRanges protects nothing with NodePort; use LoadBalancer, or remove it and use a firewall
+            - rule: 'self.listeners.client.advertise != ''core'' || [9093, 9644, self.external.enabled ? self.external.port
+                : 0].all(port, port < self.listeners.client.port + 1000 || port > self.listeners.client.port + 1255)'
+              message: cores listen at listeners.client.port plus 1,000 to 1,255, where 9093, 9644 or external.port has another
+                use; change listeners.client.port or external.port
             - rule: self.tls.enabled == oldSelf.tls.enabled && self.auth.enabled == oldSelf.auth.enabled
               message: tls.enabled and auth.enabled cannot change while nodes run; create the resource again on its volumes
             - rule: self.storage.className == oldSelf.storage.className

@@ -107,6 +107,9 @@ securityContext:
 {{- if or $v.tls.enabled $v.auth.enabled }}
 - name: STREAMBUS_PROFILE
   value: /etc/streambus/admin.profile
+{{- else if ne (int $v.listeners.client.port) 9092 }}
+- name: STREAMBUS_BOOTSTRAP
+  value: 127.0.0.1:{{ int $v.listeners.client.port }}
 {{- end }}
 {{- with $v.env }}
 {{ toYaml . }}

@@ -6,6 +6,8 @@
     {{- fail (printf "settings has %q, which is no name of a setting; `streambus config show` lists them" $path) }}
   {{- else if kindIs "map" $value }}
     {{- include "streambus.flatten" (dict "table" $value "prefix" (print $path ".") "into" $.into) }}
+  {{- else if and (kindIs "float64" $value) (or (ge $value 9007199254740992.0) (le $value -9007199254740992.0)) }}
+    {{- fail (printf "settings has %s, whose number is so large that Helm rounds it; put it in quotes" $path) }}
   {{- else if not (kindIs "invalid" $value) }}
     {{- $_ := set $.into $path $value }}
   {{- end }}

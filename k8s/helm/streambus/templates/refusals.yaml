@@ -27,10 +27,22 @@
     {{- fail "external.enabled needs external.domain, except for NodePort without TLS" }}
   {{- else if and $isNodePort (gt (include "streambus.replicasMax" . | int) 10) }}
     {{- fail "external.type NodePort serves up to 10 nodes; use LoadBalancer" }}
+  {{- else if and $isNodePort $v.external.sourceRanges }}
+    {{- fail "external.sourceRanges protects nothing with NodePort; use LoadBalancer, or remove it and use a firewall" }}
   {{- end }}
 {{- end }}
 {{- if ne (len $ports) (len (uniq $ports)) }}
   {{- fail "listeners.client.port and external.port must differ from each other, and from 9093 and 9644" }}
+{{- end }}
+{{- if eq $v.listeners.client.advertise "core" }}
+  {{- /* A node has up to 256 cores. The Pod that checks the settings does not know how many. */}}
+  {{- $first := add $v.listeners.client.port 1000 }}
+  {{- $last := add $first 255 }}
+  {{- range $ports }}
+    {{- if and (ge . $first) (le . $last) }}
+      {{- fail (printf "cores listen at the ports %d to %d, and %d has another use; change listeners.client.port or external.port" $first $last .) }}
+    {{- end }}
+  {{- end }}
 {{- end }}
 
 {{- if and (has $v.tracing.exporter (list "otlp-grpc" "otlp-http" "zipkin")) (not $v.tracing.endpoint) }}
@@ -66,5 +78,22 @@
   {{- end }}
   {{- if ne (eq (first .spec.template.spec.containers).readinessProbe.httpGet.scheme "HTTPS") $v.tls.enabled }}
     {{- fail "tls.enabled cannot change while nodes run; uninstall the release, which keeps the volumes, and install it again" }}
+  {{- end }}
+  {{- range (first .spec.template.spec.containers).env }}
+    {{- if and (eq .name "STREAMBUS_CLUSTER__ADDRESS") (contains "$(POD_NAMESPACE).svc." (.value | default "")) }}
+      {{- $domain := splitList "$(POD_NAMESPACE).svc." .value | last | trimSuffix ":9093" }}
+      {{- if ne $domain $v.clusterDomain }}
+        {{- fail (printf "clusterDomain cannot change while nodes run, because their addresses contain it; set it to %s" $domain) }}
+      {{- end }}
+    {{- end }}
+  {{- end }}
+{{- else }}
+  {{- if .Release.IsUpgrade }}
+    {{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items }}
+      {{- $isOurs := eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" .) $.Release.Name }}
+      {{- if and $isOurs (eq (dig "metadata" "labels" "app.kubernetes.io/name" "" .) "streambus") }}
+        {{- fail (printf "this would replace the cluster %s by an empty one named %s; set fullnameOverride to %s" .metadata.name $name .metadata.name) }}
+      {{- end }}
+    {{- end }}
   {{- end }}
 {{- end }}

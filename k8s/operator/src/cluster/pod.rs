@@ -15,6 +15,8 @@ const FILES: [(&str, &str); 2] = [
 ];
 /// Further nodes then change no template, and restart no Pod.
 const SEEDS_MAX: u32 = 3;
+/// Where the command line looks for a broker, unless it is told another address.
+const COMMAND_LINE_PORT: u16 = 9092;
 
 pub(super) fn template(cluster: &Cluster) -> Result<Value, Error> {
     let spec = &cluster.spec;
@@ -38,6 +40,9 @@ pub(super) fn template(cluster: &Cluster) -> Result<Value, Error> {
             "STREAMBUS_PROFILE",
             literal("/etc/streambus/admin.profile"),
         ));
+    } else if spec.listeners.client.port != COMMAND_LINE_PORT {
+        let address = format!("127.0.0.1:{}", spec.listeners.client.port);
+        variables.push(named("STREAMBUS_BOOTSTRAP", literal(&address)));
     }
     variables.extend_from_slice(&spec.env);
 
