@@ -96,6 +96,40 @@ fn a_tenant_has_stats_and_metrics() {
 }
 
 #[test]
+fn a_new_tenant_does_not_inherit_the_counters_of_its_id() {
+    let home = tempfile::tempdir().unwrap();
+    let (broker, http) = with_tenant(home.path(), &json!({"connections": 1}));
+    let served = || {
+        let mut wire = Wire::connect(broker.core);
+        wire.ask(&MetadataRequest::default(), 12, |_| ());
+        wire
+    };
+    let stats = || http.get("/tenants/a/stats");
+    let _first = served();
+    assert_eq!(Wire::connect(broker.core).receive(), None);
+    eventually("the refusal is counted", || stats()["refusals"] == 1);
+    http.bare(200, "DELETE /tenants/a?force=true");
+    http.expect(201, "POST /tenants", &json!({"id": "a"}));
+    // An open connection keeps the ledger from expiring.
+    let _second = served();
+    eventually("it begins at zero", || stats()["refusals"] == 0);
+}
+
+#[test]
+fn an_admin_is_named_as_within_its_tenant() {
+    let home = tempfile::tempdir().unwrap();
+    let (broker, _) = with_tenant(home.path(), &json!({}));
+    for line in [
+        "tenant update a --admin=a/boss",
+        "tenant update a --admin=User:boss",
+        "tenant create b --admin=User:b/boss",
+    ] {
+        assert_refused(broker.node, line, b"", "write \"boss\"");
+    }
+    done(broker.node, "tenant update a --admin=boss --admin=host/app");
+}
+
+#[test]
 fn client_quotas_are_set_listed_and_deleted_and_survive_a_restart() {
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(home.path(), &[]);
@@ -149,7 +183,7 @@ fn the_time_of_requests_is_paid_by_pauses() {
 }
 
 #[test]
-fn a_login_above_the_quota_of_connections_is_told_why() {
+fn a_login_above_the_quota_of_connections_gets_the_reason() {
     let home = tempfile::tempdir().unwrap();
     let sasl = ("STREAMBUS_LISTENERS__CORE__SASL", "SCRAM-SHA-256");
     let broker = Broker::start(home.path(), &[sasl]);

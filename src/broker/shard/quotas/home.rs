@@ -47,6 +47,11 @@ impl Ledgers {
         self.0.borrow().is_empty()
     }
 
+    /// Drops the ledger of a deleted tenant, so that the next one with its id begins at zero.
+    pub(super) fn forget(&self, tenant: &str) {
+        self.0.borrow_mut().remove(&QuotaOwner::of_tenant(tenant));
+    }
+
     fn book(&self, from: Reporter, report: AccountReport, now: Duration) -> Option<AccountGrant> {
         let mut all = self.0.borrow_mut();
         let is_client = report.owner.as_tenant().is_none();

@@ -51,6 +51,9 @@ impl CoreQuotas {
     }
 
     pub(super) fn absorb(&self, delta: &Delta) {
+        for deleted in delta.edits::<Tenant>().filter(|it| it.record.is_none()) {
+            self.ledgers.forget(&deleted.key);
+        }
         let has_tenants = delta.edits::<Tenant>().next().is_some();
         if has_tenants || delta.edits::<ClientQuota>().next().is_some() {
             self.changes.set(self.changes.get() + 1);
