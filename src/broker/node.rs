@@ -113,6 +113,8 @@ pub struct ReadyListener {
     pub address: SocketAddr,
     /// What clients need, such as `SASL_SSL`.
     pub protocol: &'static str,
+    /// The tenant that it is bound to.
+    pub tenant: Option<String>,
     /// Whether it shows the node or each core as a broker.
     pub advertise: Advertise,
     /// The ports of the cores, if it shows each core as a broker.

@@ -201,6 +201,9 @@ fn banner(ready: &Ready, plan: &CorePlan, io: &str, program: &str, has_console: 
         if listener.protocol != "PLAINTEXT" {
             let _ = write!(out, ", {}", listener.protocol);
         }
+        if let Some(tenant) = &listener.tenant {
+            let _ = write!(out, ", for tenant {tenant}");
+        }
         let _ = match listener.advertise {
             Advertise::Core => writeln!(out, ", cores at {})", ports(&listener.core_ports)),
             Advertise::Node => writeln!(out, ", as one broker)"),
@@ -213,7 +216,8 @@ fn banner(ready: &Ready, plan: &CorePlan, io: &str, program: &str, has_console: 
             let _ = writeln!(out, "  console   {scheme}://{}/", reachable(address));
         }
     }
-    if let Some(listener) = ready.listeners.first() {
+    // A tenant's listener serves nobody until that tenant is created.
+    if let Some(listener) = ready.listeners.iter().find(|it| it.tenant.is_none()) {
         let profile = if listener.protocol == "PLAINTEXT" {
             ""
         } else {
@@ -287,6 +291,7 @@ mod tests {
                     name: "main".to_owned(),
                     address: ([0, 0, 0, 0], 9092).into(),
                     protocol: "PLAINTEXT",
+                    tenant: None,
                     advertise: Advertise::Core,
                     core_ports: (10092..10097).collect(),
                 },
@@ -294,6 +299,7 @@ mod tests {
                     name: "one".to_owned(),
                     address: ([127, 0, 0, 1], 9093).into(),
                     protocol: "PLAINTEXT",
+                    tenant: Some("a".to_owned()),
                     advertise: Advertise::Node,
                     core_ports: Vec::new(),
                 },
@@ -310,7 +316,7 @@ mod tests {
              data      ./streambus-data\n  \
              memory    up to 3.5 GiB for records under load, 100 MiB of it for what tables have (storage.memtables_kept_bytes, for each lane)\n  \
              kafka     0.0.0.0:9092 (main, cores at 10092, 10093, 10094, 10095, ...)\n  \
-             kafka     127.0.0.1:9093 (one, as one broker)\n  \
+             kafka     127.0.0.1:9093 (one, for tenant a, as one broker)\n  \
              admin     http://127.0.0.1:9644/health and /metrics\n  \
              console   http://127.0.0.1:9644/\n  \
              try       ./streambus topic create hello --partitions=6 --bootstrap=127.0.0.1:9092\n",

@@ -80,7 +80,7 @@ pub fn connect_as(bootstrap: &str, client_id: &str) -> Result<Client, CliError> 
             "{bootstrap} speaks TLS, or is no Kafka broker; for TLS, give a --profile: see `streambus profile create --help`"
         )),
         ClientError::Transport(TransportError::Closed) | ClientError::Protocol(_) => CliError::Refused(format!(
-            "{error}; if {bootstrap} needs {lacks}, give a --profile with that: see `streambus profile create --help`; a broker also closes the connections of a tenant that is suspended or does not exist"
+            "{error}; if {bootstrap} needs {lacks}, give a --profile with that: see `streambus profile create --help`; a broker also closes the connections of a tenant that is suspended or does not exist, or is at its quota of connections"
         )),
         error => error.into(),
     })

@@ -546,6 +546,7 @@ impl Start {
                     name: taken.name.clone(),
                     address: taken.address,
                     protocol: taken.config.protocol(),
+                    tenant: taken.config.tenant.clone(),
                     advertise: taken.config.advertise,
                     core_ports: taken.core_ports.clone(),
                 })
