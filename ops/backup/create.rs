@@ -32,7 +32,7 @@ const CANDIDATES_MAX: usize = 100;
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "create")]
 pub(crate) struct CreateBackup {
-    /// a folder, or s3://BUCKET/PREFIX with credentials in the usual AWS variables
+    /// a folder, or `s3://BUCKET/PREFIX` with credentials in the usual AWS variables
     #[argh(option)]
     to: String,
     /// only the topics whose whole name matches this regular expression, with their group offsets
@@ -145,7 +145,7 @@ impl CreateBackup {
             match repository.summary(id) {
                 Err(error) => warnings.add(&error.to_string()),
                 Ok(summary) if summary.cluster_id != cluster_id => {
-                    other_cluster = Some(summary.cluster_id)
+                    other_cluster = Some(summary.cluster_id);
                 }
                 Ok(summary)
                     if summary.pattern.as_ref() == self.topics.as_ref().map(|one| &one.text) =>

@@ -15,7 +15,7 @@ use crate::workers;
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "list")]
 pub(crate) struct ListBackups {
-    /// a folder, or s3://BUCKET/PREFIX
+    /// a folder, or `s3://BUCKET/PREFIX`
     #[argh(option)]
     from: String,
     /// list the topics of this backup

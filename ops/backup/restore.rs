@@ -37,7 +37,7 @@ use plan::Target;
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "restore")]
 pub(crate) struct RestoreBackup {
-    /// a folder, or s3://BUCKET/PREFIX with credentials in the usual AWS variables
+    /// a folder, or `s3://BUCKET/PREFIX` with credentials in the usual AWS variables
     #[argh(option)]
     from: String,
     /// the backup (default: the newest; with --topic, the newest that has the topic)

@@ -21,7 +21,7 @@ const PROBLEMS_MAX: usize = 20;
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "verify")]
 pub(crate) struct VerifyBackups {
-    /// a folder, or s3://BUCKET/PREFIX
+    /// a folder, or `s3://BUCKET/PREFIX`
     #[argh(option)]
     from: String,
     /// only this backup (default: all)

@@ -90,11 +90,13 @@ mod tests {
             3,
             || Ok(()),
             |(), job, stop| -> Result<(), _> {
-                while *job != 2 {
+                if *job == 2 {
+                    return Err(CliError::Refused("the cause".to_owned()));
+                }
+                loop {
                     stop.check()?;
                     std::thread::yield_now();
                 }
-                Err(CliError::Refused("the cause".to_owned()))
             },
         );
         assert_eq!(failed.unwrap_err().to_string(), "the cause");

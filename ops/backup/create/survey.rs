@@ -9,6 +9,8 @@ use streambus_client::partition::TopicPartition;
 use streambus_client::router::Topic;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::messages::CatchUpRequest;
+use streambus_proto::queries::{CATALOGUE_TOPIC, is_reserved_topic};
+use streambus_proto::tenant::split;
 
 use super::Pattern;
 use crate::cluster::groups::{self, TopicNames};
@@ -59,7 +61,7 @@ impl Survey {
         survey.drop_users_of_deleted_tenants(bootstrap)?;
         match pattern {
             Some(pattern) if survey.contents.topics.is_empty() => Err(CliError::Refused(format!(
-                "--topics {:?} matches the whole name of no topic that this user may see; `streambus topic list` shows them",
+                "--topics {:?} matches the whole name of no topic that this user may see; `streambus topic list` shows them, and 'a|b' names several",
                 pattern.text
             ))),
             _ => Ok(survey),
@@ -85,6 +87,14 @@ impl Survey {
             }
             Err(error) => return Err(error.into()),
         }
+        let topics = patiently(client, Client::list_topics)?;
+        if topics
+            .iter()
+            .any(|topic| own_name(&topic.name) == CATALOGUE_TOPIC)
+        {
+            omissions
+                .add("stored queries are not in the backup; create them again after a restore");
+        }
         self.contents.acls = rights::acls(client)?;
         self.contents.quotas = rights::quotas(client)?;
         let described = settings::describe(client, Owner::Cluster, &[""])?
@@ -108,9 +118,7 @@ impl Survey {
         pattern: Option<&Pattern>,
     ) -> Result<(), CliError> {
         let mut topics = patiently(client, Client::list_topics)?;
-        topics.retain(|topic| {
-            !topic.is_internal && pattern.is_none_or(|one| one.whole.is_match(&topic.name))
-        });
+        topics.retain(|topic| !topic.is_internal && is_chosen(&topic.name, pattern));
         for topic in topics
             .iter_mut()
             .filter(|topic| topic.partitions.is_empty())
@@ -189,6 +197,18 @@ impl Survey {
     }
 }
 
+fn own_name(topic: &str) -> &str {
+    split(topic).map_or(topic, |(_, own)| own)
+}
+
+/// Whether a topic belongs in the backup. The positions of stored queries are bound to the ids of
+/// topics, so their state is of no use after a restore. The records that they rejected are.
+fn is_chosen(topic: &str, pattern: Option<&Pattern>) -> bool {
+    let own = own_name(topic);
+    let is_query_state = own.starts_with("_query.") && own.rsplit('.').next() != Some("rejected");
+    !is_reserved_topic(own) && pattern.map_or(!is_query_state, |one| one.whole.is_match(topic))
+}
+
 /// Waits until the node knows every topic and user that exists now.
 fn catch_up(client: &mut Client) -> Result<(), ClientError> {
     let caught_up = patiently(client, |client| {
@@ -264,4 +284,24 @@ fn saved_groups(
         }
     }
     Ok(saved)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_state_of_queries_is_left_out() {
+        let all = crate::create::pattern(".*").unwrap();
+        for (topic, by_default, on_request) in [
+            ("orders", true, true),
+            ("_query.q.rejected", true, true),
+            ("_query.q.0badcafe.1.shuffle", false, true),
+            ("shop/_query.q.0badcafe.1.shuffle", false, true),
+            (CATALOGUE_TOPIC, false, false),
+        ] {
+            assert_eq!(is_chosen(topic, None), by_default, "{topic}");
+            assert_eq!(is_chosen(topic, Some(&all)), on_request, "{topic}");
+        }
+    }
 }

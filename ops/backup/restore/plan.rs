@@ -6,7 +6,9 @@ use streambus_cli::CliError;
 use streambus_cli::output::plain;
 use streambus_client::blocking::Client;
 use streambus_client::error::ClientError;
-use streambus_client::mirror::{MirrorChange, MirrorQuery, MirrorSource, MirroredTopic};
+use streambus_client::mirror::{
+    MirrorChange, MirrorQuery, MirrorSource, MirrorState, MirroredTopic,
+};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
 use streambus_settings::cluster::{FOLLOWER_REPLICAS, LEADER_REPLICAS};
@@ -210,7 +212,7 @@ impl RestoreBackup {
                 name: name.clone(),
                 id: TopicId::ZERO,
                 creation: earlier.is_none().then(|| self.creation(saved, source)),
-                was_filled: was_complete || state.is_some_and(|state| state.is_unsettled()),
+                was_filled: was_complete || state.is_some_and(MirrorState::is_unsettled),
                 was_complete,
                 until_ms,
                 ends: Vec::new(),

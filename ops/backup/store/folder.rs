@@ -41,7 +41,7 @@ impl Folder {
                 Err(error) => return Err(error),
                 Ok(file) if file.is_file() => drop(found.insert(name, file.len())),
                 Ok(file) if file.is_dir() && depth < DEPTH_MAX => {
-                    self.walk(&name, depth + 1, found)?
+                    self.walk(&name, depth + 1, found)?;
                 }
                 Ok(_) => {}
             }
