@@ -3,6 +3,9 @@
 //! A topic becomes read-only, its tail goes into a file, and only then is it cut. A topic that is a
 //! mirror already is left alone, so a second run cuts nothing twice.
 
+pub(crate) mod groups;
+
+use std::collections::HashSet;
 use std::fs::{File, OpenOptions};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::{BufWriter, Write};
@@ -123,6 +126,23 @@ pub(crate) fn returns(
         });
     }
     Ok(found)
+}
+
+/// The selected topics of this cluster that neither return nor are mirrors.
+pub(crate) fn left_out(
+    local: &mut Client,
+    selection: &Selection,
+    returning: &[Return],
+) -> Result<Vec<String>> {
+    let (ours, view) = (latest(local, false)?, local.metadata(None)?);
+    let mirrors = ours.topics.iter().filter(|one| one.state.is_mirror());
+    let covered: HashSet<&str> = mirrors
+        .map(|one| one.name.as_str())
+        .chain(returning.iter().map(|one| &*one.own.name))
+        .collect();
+    let names = view.topics.iter().map(|topic| &*topic.name);
+    let names = names.filter(|name| selection.has_topic(name) && !covered.contains(name));
+    Ok(names.map(str::to_owned).collect())
 }
 
 impl Return {

@@ -1,5 +1,6 @@
 //! Links between two clusters of real processes.
 
+mod crashes;
 mod nodes;
 mod stops;
 mod switches;
@@ -257,6 +258,10 @@ fn records_topics_partitions_settings_groups_and_schemas_follow() {
         found.is_some_and(|(_, body)| body["schema"] == schema["schema"])
     });
     assert_eq!(records(mirror.broker(), "other"), None);
+    check_the_verification(&mirror);
+}
+
+fn check_the_verification(mirror: &Side) {
     let verified = mirror.json("mirror verify dr --topics ord.*");
     let compared = |at: usize| {
         (
@@ -286,7 +291,9 @@ fn a_link_pauses_keeps_its_limit_and_outlasts_its_source() {
     let (mut client, partition) = (source.client(), TopicPartition::new("t", 0));
     let mut producer = client.producer(ProducerConfig::default());
     for _ in 0..11 {
-        producer.send(&partition, None, &[b'x'; 20_000]).unwrap();
+        producer
+            .send(&partition, None, &vec![b'x'; 20_000])
+            .unwrap();
         producer.flush().unwrap();
     }
     eventually("the lag shows", || {

@@ -17,13 +17,13 @@ use super::links::{replace, source_of};
 use super::show::or_dash;
 use super::{done, show};
 use crate::error::{MirrorError, Result};
-use crate::failback::{Return, Tail, returns};
+use crate::failback::{Return, Tail, groups, left_out, returns};
 use crate::failover::{PartitionSwitch, failover, switches};
 use crate::operations::{JobRequest, LinkSpec, begin, put};
 use crate::options::{JobKind, LinkOptions, edit, find, latest};
 use crate::pattern::Pattern;
 use crate::report::{LinkState, describe};
-use crate::settings::LinkSettings;
+use crate::settings::{LinkSettings, SCHEMAS_TOPIC};
 use crate::status::{self, JobState, JobStatus};
 
 const POLL_PAUSE: Duration = Duration::from_millis(100);
@@ -75,7 +75,7 @@ pub(super) struct PromoteLink {
     format: Format,
 }
 
-/// Switch to this cluster without the source: abort open transactions, and make the topics writable.
+/// Switch to this cluster without the source: abort open transactions, and make topics writable.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "failover")]
 pub(super) struct FailOver {
@@ -96,7 +96,7 @@ pub(super) struct FailOver {
     format: Format,
 }
 
-/// On the old source: save what was never mirrored, remove it, and mirror the cluster that took over.
+/// On the old source: save what was never mirrored, remove it, and mirror the other cluster.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "failback")]
 pub(super) struct FailBack {
@@ -118,7 +118,7 @@ pub(super) struct FailBack {
     /// the folder for the records that were never mirrored (default: ./NAME-tail)
     #[argh(option)]
     save_to: Option<String>,
-    /// how long to wait for open transactions to end (default: 2m)
+    /// how long to wait for open transactions to end, and for groups to empty (default: 2m)
     #[argh(option, from_str_fn(duration), default = "TIMEOUT")]
     timeout: Duration,
     /// only show where each partition would be cut
@@ -371,6 +371,12 @@ impl FailBack {
                 settings.source
             )));
         }
+        for topic in left_out(client, &selection, &topics)? {
+            eprintln!(
+                "note: topic {topic} stays as it is, and is no mirror: {} has not taken it over from this cluster",
+                settings.source
+            );
+        }
         let what = format!(
             "{} from {} through link {name}",
             count(topics.len() as u64, "topic"),
@@ -387,6 +393,14 @@ impl FailBack {
         // Also after a failure, because some topics may be cut.
         self.show(&tails)?;
         outcome?;
+        if tails
+            .iter()
+            .any(|tail| tail.topic == SCHEMAS_TOPIC && tail.cut < tail.end)
+        {
+            eprintln!(
+                "note: {SCHEMAS_TOPIC} loses records; after the failback, restart this cluster's nodes, so that every registry forgets them"
+            );
+        }
         done(self.dry_run, ("now mirroring", "mirror"), &what);
         Ok(())
     }
@@ -398,10 +412,17 @@ impl FailBack {
         all: &mut Vec<Tail>,
     ) -> Result<(), CliError> {
         let left = || topics.iter().filter(|topic| !topic.is_cut);
-        if self.dry_run {
-            return Ok(
-                left().try_for_each(|topic| topic.tails(client).map(|tails| all.extend(tails)))?
+        let earlier = topics.iter().filter(|topic| topic.is_cut).count();
+        if earlier > 0 {
+            eprintln!(
+                "note: an earlier run has cut {}; what it saved is in the folder of its --save-to, by default {}-tail",
+                count(earlier as u64, "topic"),
+                self.name
             );
+        }
+        if self.dry_run {
+            left().try_for_each(|topic| topic.tails(client).map(|tails| all.extend(tails)))?;
+            return self.move_groups(client, all);
         }
         let folder = self
             .save_to
@@ -414,17 +435,35 @@ impl FailBack {
             Ok(())
         })?;
         left().try_for_each(|topic| topic.freeze(client))?;
+        let mut places = Vec::new();
         for topic in left() {
             topic.await_rest(client, self.timeout)?;
             let mut tails = topic.tails(client)?;
             topic.save(client, &mut tails, &folder)?;
-            let cut = topic.cut_at(client, &tails);
+            places.push(all.len()..all.len() + tails.len());
             all.extend(tails);
-            cut?;
+        }
+        // Before the cuts, because a second run no longer knows them.
+        self.move_groups(client, all)?;
+        for (topic, place) in left().zip(places) {
+            topic.cut_at(client, &all[place])?;
         }
         Ok(topics
             .iter()
             .try_for_each(|topic| client.settle_mirror(&topic.own.name).map(drop))?)
+    }
+
+    fn move_groups(&self, client: &mut Client, tails: &[Tail]) -> Result<(), CliError> {
+        for (group, cuts) in groups::beyond(client, tails)? {
+            eprintln!(
+                "note: group {group:?} has read beyond the cut in {}; it moves back once it has no members here",
+                count(cuts.len() as u64, "partition")
+            );
+            if !self.dry_run {
+                groups::move_back(client, (&group, &cuts), self.timeout)?;
+            }
+        }
+        Ok(())
     }
 
     fn show(&self, tails: &[Tail]) -> Result<(), CliError> {

@@ -1,0 +1,63 @@
+//! Moves groups back to the cut. Other records get the later offsets, and no group may skip them.
+
+use std::time::{Duration, Instant};
+
+use streambus_client::blocking::Client;
+use streambus_client::partition::TopicPartition;
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::ids::Offset;
+
+use super::{Tail, WAIT_PAUSE};
+use crate::error::{MirrorError, Result};
+use crate::requests::Offsets;
+
+/// The groups that have committed an offset beyond a cut, each with the cuts of these partitions.
+pub(crate) fn beyond(local: &mut Client, tails: &[Tail]) -> Result<Vec<(String, Offsets)>> {
+    let cuts = tails.iter().filter(|tail| tail.cut < tail.end).map(|tail| {
+        let partition = TopicPartition::new(tail.topic.as_str(), tail.partition);
+        (partition, Offset(tail.cut))
+    });
+    let (cuts, mut found): (Offsets, _) = (cuts.collect(), Vec::new());
+    if cuts.is_empty() {
+        return Ok(found);
+    }
+    let mut groups = local.list_groups()?;
+    groups.retain(|group| group.kind != "share");
+    for group in groups {
+        let committed = local.committed_offsets(&group.id)?.into_iter();
+        let back = committed.filter_map(|(partition, offset)| {
+            let cut = *cuts.get(&partition)?;
+            (offset > cut).then_some((partition, cut))
+        });
+        let back: Offsets = back.collect();
+        if !back.is_empty() {
+            found.push((group.id, back));
+        }
+    }
+    Ok(found)
+}
+
+/// Sets a group's offsets once it has no members. Those that ended with their cluster are members
+/// until their sessions time out.
+pub(crate) fn move_back(
+    local: &mut Client,
+    (group, cuts): (&str, &Offsets),
+    timeout: Duration,
+) -> Result<()> {
+    let began = Instant::now();
+    loop {
+        let outcome = local.set_committed_offsets(group, cuts);
+        let why = match outcome.map_err(MirrorError::from) {
+            Ok(()) => return Ok(()),
+            Err(error) if error.code() != Some(ErrorCode::UnknownMemberId) => error.to_string(),
+            Err(_) if began.elapsed() >= timeout => "it has members here; stop them".to_owned(),
+            Err(_) => {
+                std::thread::sleep(WAIT_PAUSE);
+                continue;
+            }
+        };
+        return Err(MirrorError::Conflict(format!(
+            "group {group:?} has read beyond the cut, and cannot move back ({why}); the topics stay read-only and uncut until you run this again"
+        )));
+    }
+}
