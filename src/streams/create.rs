@@ -106,9 +106,6 @@ fn sink_of(plan: &Plan) -> Result<&str> {
     let why = match plan.sink() {
         None => "a stored query needs a topic for its rows: begin it with INSERT INTO topic, or run it once with `streambus sql`".to_owned(),
         Some(_) if plan.topics().is_empty() => "a stored query needs a topic to read: add FROM topic".to_owned(),
-        Some(sink) if matches!(sink, "__consumer_offsets" | "__transaction_state") || sink.starts_with("__streambus_") => {
-            format!("topic {sink} belongs to the cluster; write to another topic")
-        }
         Some(sink) => return Ok(sink),
     };
     Err(RefusalKind::Invalid.because(why))
@@ -214,6 +211,13 @@ async fn check_rights(
     visitor
         .require(name, (Write, ResourceType::Topic, sink))
         .await?;
+    if matches!(sink, "__consumer_offsets" | "__transaction_state")
+        || sink.starts_with("__streambus_")
+    {
+        return Err(RefusalKind::Invalid.because(format!(
+            "topic {sink} belongs to the cluster; write to another topic"
+        )));
+    }
     let mut topics = query.own_topics(plan);
     topics.push(query.side_topic());
     for topic in &topics {

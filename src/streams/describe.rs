@@ -233,6 +233,13 @@ async fn lags(
     Ok(lags)
 }
 
+fn paused(name: &str, reason: &str) -> String {
+    if reason.ends_with(BEGIN_AGAIN) {
+        return format!("it is paused: {reason}");
+    }
+    format!("it is paused: {reason}; `streambus query resume {name}` lets it go on")
+}
+
 /// The reasons for missing rows, the most pressing first.
 fn why(
     query: &Definition,
@@ -243,12 +250,7 @@ fn why(
 ) -> Vec<String> {
     let name = &query.name;
     if let Some(reason) = &query.paused {
-        let paused = if reason.ends_with(BEGIN_AGAIN) {
-            format!("it is paused: {reason}")
-        } else {
-            format!("it is paused: {reason}; `streambus query resume {name}` lets it go on")
-        };
-        return std::iter::once(paused).chain(notes).collect();
+        return std::iter::once(paused(name, reason)).chain(notes).collect();
     }
     let of_workers = reports.of(query).filter_map(|report| {
         let error = report.error.as_ref()?;
