@@ -29,9 +29,7 @@ const BANNED: [&str; 17] = [
 /// Crates that only make decisions, without I/O or clocks.
 const PURE: [&str; 3] = ["src/rules", "src/settings", "src/metadata"];
 /// What they may not use, besides [`BANNED`].
-const BANNED_IN_PURE: [&str; 10] = [
-    "src/mirror",
-    "src/sql/examples",
+const BANNED_IN_PURE: [&str; 8] = [
     "streambus_shards",
     "streambus_storage",
     "async fn",
@@ -43,7 +41,9 @@ const BANNED_IN_PURE: [&str; 10] = [
 ];
 
 /// These files do not run on the cores of a node.
-const AT_THE_EDGE: [&str; 8] = [
+const AT_THE_EDGE: [&str; 10] = [
+    "src/mirror",
+    "src/sql/examples",
     "src/registry",
     "src/security",
     "src/main.rs",

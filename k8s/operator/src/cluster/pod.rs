@@ -15,7 +15,7 @@ const FILES: [(&str, &str); 2] = [
 ];
 /// Further nodes then change no template, and restart no Pod.
 const SEEDS_MAX: u32 = 3;
-/// Where the command line looks for a broker, unless it is told another address.
+/// Where the command line looks for a broker, unless a flag names another address.
 const COMMAND_LINE_PORT: u16 = 9092;
 
 pub(super) fn template(cluster: &Cluster) -> Result<Value, Error> {
