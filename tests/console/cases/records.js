@@ -119,9 +119,9 @@ export async function markup_formulas_and_huge_records_stay_text(visitor, cluste
   await cluster.api("POST /topics/odd/records", {
     records: [
       { key: "binary", value: binary.toString("base64"), value_encoding: "base64" },
-      { key: "deep", value: deep },
+      { key: "deep\0", value: deep },
       { key: "=1+1", value: '@SUM("a",\nb)' },
-      { key: "gone", value: null },
+      { key: "gone;=1+1;\n@A1", value: null },
     ],
   });
   await visitor.open("topics/odd");
@@ -134,10 +134,10 @@ export async function markup_formulas_and_huge_records_stay_text(visitor, cluste
   await visitor.row("Records").first().click();
   await visitor.row("Headers", "<b>name", MARKUP).waitFor();
   await visitor.click("Close");
-  await visitor.row("Records", "deep").click();
+  await visitor.row("Records", "64 65 65 70 00").click();
   await visitor.see("This is the first 32 KiB");
   await visitor.click("Close");
-  await visitor.row("Records", "binary").click();
+  await visitor.row("Records", "ff fe fd fc").click();
   await visitor.see("ff fe fd fc");
   await visitor.check("record-binary");
   assert.ok(binary.equals(await download(visitor, "Download the value")));
@@ -153,5 +153,8 @@ export async function markup_formulas_and_huge_records_stay_text(visitor, cluste
   await visitor.dialog.waitFor({ state: "detached" });
   await visitor.click("Export");
   await visitor.fill({ Format: "CSV" });
-  assert.ok(String(await download(visitor, "Export")).includes(`,"'=1+1","text","'@SUM(""a"",\nb)","text",`));
+  const csv = String(await download(visitor, "Export"));
+  assert.ok(csv.includes(`,"'=1+1","text","'@SUM(""a"",\nb)","text",`));
+  assert.ok(csv.includes(`,"gone;'=1+1;\n'@A1","text",`), "no formula if a spreadsheet splits at semicolons");
+  assert.ok(csv.includes(`,"${btoa("deep\0")}","base64",`), "control characters are binary");
 }

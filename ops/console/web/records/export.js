@@ -2,6 +2,7 @@
 import { openForm } from "../kit/dialog.js";
 import { select } from "../kit/form.js";
 import { bytes, plural } from "../kit/format.js";
+import { payloadOf } from "./payload.js";
 import { readOne } from "./reader.js";
 
 /** @typedef {import("../api.js").RecordView} RecordView */
@@ -22,12 +23,14 @@ export function save(name, parts) {
 
 /**
  * A spreadsheet runs a cell that begins with one of `=+-@` as a formula, also within quotes. An apostrophe makes it text.
+ * One that splits at semicolons or tabs ignores our quotes, so a cell may also begin after these or a line break.
  * @param {string | number | null | undefined} value
  */
 function cell(value) {
   if (value == null) return "";
   const text = String(value);
-  return `"${/^(\s*[=+\-@＝＋－＠]|[\t\r\n])/.test(text) ? "'" : ""}${text.replaceAll('"', '""')}"`;
+  const start = /^(\s*[=+\-@＝＋－＠]|[\t\r\n])/.test(text) ? "'" : "";
+  return `"${start}${text.replace(/[;\t\r\n](?=( *|"*)[=+\-@＝＋－＠])/g, "$&'").replaceAll('"', '""')}"`;
 }
 
 /** @param {RecordView} record */
@@ -35,7 +38,12 @@ function csvLine(record) {
   /** @param {"key" | "value"} side */
   const pair = (side) => {
     const json = record[`${side}_decoded`]?.json;
-    return json == null ? [record[side], record[`${side}_encoding`]] : [json, "decoded"];
+    if (json != null) return [json, "decoded"];
+    const payload = payloadOf(record, side);
+    // Spreadsheets drop control characters, or end the cell at one.
+    const hasControls = payload.text === undefined && record[`${side}_encoding`] === "text";
+    if (!hasControls) return [record[side], record[`${side}_encoding`]];
+    return [btoa(Array.from(payload.bytes(), (byte) => String.fromCharCode(byte)).join("")), "base64"];
   };
   const time = new Date(record.timestamp_ms).toJSON() ?? record.timestamp_ms;
   return [record.partition, record.offset, time, ...pair("key"), ...pair("value"), JSON.stringify(record.headers)]
