@@ -35,3 +35,19 @@ export async function a_link_is_created_verified_and_failed_over(visitor, cluste
     other.stop();
   }
 }
+
+export async function a_link_that_does_not_work_does_not_look_well(visitor, { binary }) {
+  const own = new Cluster(binary, { open: true });
+  try {
+    await own.start(1);
+    await own.api("PUT /mirrors/loop", { source: `127.0.0.1:${own.nodes[0].kafka}` });
+    await visitor.page.goto(`${own.nodes[0].url}/ui/mirrors`);
+    const row = visitor.row("Links", "loop", /Failing|Source down/);
+    assert.doesNotMatch(await row.innerText(), /0 ms/);
+    await visitor.follow("loop");
+    await visitor.see("They appear once the link works.");
+    await visitor.page.goto("about:blank");
+  } finally {
+    own.stop();
+  }
+}

@@ -6,7 +6,7 @@ import { checkbox, fields, input, select, textarea } from "../kit/form.js";
 import { byteRate, count, duration, plural } from "../kit/format.js";
 import { useApi, useQuery } from "../kit/query.js";
 import { href, navigate } from "../kit/router.js";
-import { empty, loaded } from "../kit/states.js";
+import { empty, loaded, sentence } from "../kit/states.js";
 import { table } from "../kit/table.js";
 import { badge, card, changeButton, facts, link, mono, notice, page, stats } from "../kit/ui.js";
 
@@ -21,6 +21,7 @@ const TONES = {
   source_down: "bad",
   stopped: "bad",
   failed: "bad",
+  failing: "bad",
   promoting: "info",
   switching: "info",
   running: "info",
@@ -31,6 +32,16 @@ const stateBadge = (state) => badge(state[0].toUpperCase() + state.slice(1).repl
 
 /** @param {{ lag_seconds?: number | null }} lagging */
 const behind = ({ lag_seconds }) => duration(lag_seconds == null ? null : lag_seconds * 1000);
+
+/**
+ * The lag is that of the link's topics. If an error keeps it from finding any, 0 says nothing about the source.
+ * @param {Mirror} mirror
+ */
+const lagOf = (mirror) =>
+  mirror.error && mirror.topics.length === 0 ? { lag_records: null, lag_seconds: null } : mirror;
+
+/** @param {Mirror} mirror */
+const linkBadge = ({ state, error }) => stateBadge(error && state === "mirroring" ? "failing" : state);
 
 /** @param {{ name?: string }} names */
 export default function Mirrors({ name }) {
@@ -43,7 +54,7 @@ function Links() {
     {
       title: "Mirrors",
       about: "A link copies topics of another cluster into this one, at the same offsets.",
-      actions: changeButton("Create link", create, { kind: "primary" }),
+      actions: changeButton("Create link", create, { kind: "primary", icon: "plus" }),
     },
     card(
       {},
@@ -55,11 +66,11 @@ function Links() {
           empty: empty("No links", "Create one to keep a copy for a disaster, or to move from Kafka."),
           columns: [
             { title: "Link", cell: ({ name }) => link(name, href`mirrors/${name}`) },
-            { title: "State", cell: ({ state }) => stateBadge(state) },
+            { title: "State", cell: linkBadge },
             { title: "Source", wide: true, cell: ({ settings }) => mono(settings.source) },
             { title: "Topics", number: true, cell: ({ topics }) => count(topics.length) },
-            { title: "Lag", number: true, cell: ({ lag_records }) => count(lag_records) },
-            { title: "Behind by", number: true, cell: behind },
+            { title: "Lag", number: true, cell: (mirror) => count(lagOf(mirror).lag_records) },
+            { title: "Behind by", number: true, cell: (mirror) => behind(lagOf(mirror)) },
           ],
         }),
       ),
@@ -75,15 +86,15 @@ function Link({ name }) {
     {
       title: name,
       parent: ["Mirrors", href`mirrors`],
-      status: data && stateBadge(data.state),
+      status: data && linkBadge(data),
       actions: data && actions(data),
     },
     loaded(query, (mirror) => [
-      mirror.error && notice("bad", "The link does not advance", mirror.error),
+      mirror.error && notice("bad", "The link does not advance", sentence(mirror.error)),
       mirror.notes.map((note) => notice("warn", "Note", note)),
       stats([
-        { label: "Lag", value: count(mirror.lag_records), note: "offsets" },
-        { label: "Behind by", value: behind(mirror), note: "what a failover would lose" },
+        { label: "Lag", value: count(lagOf(mirror).lag_records), note: "offsets" },
+        { label: "Behind by", value: behind(lagOf(mirror)), note: "what a failover would lose" },
         { label: "Topics", value: count(mirror.topics.length) },
       ]),
       mirror.job && jobCard(mirror.job),
@@ -94,12 +105,12 @@ function Link({ name }) {
 }
 
 /** @param {Mirror} mirror */
-const topicsTable = ({ topics }) =>
+const topicsTable = ({ topics, error }) =>
   table({
     label: "Mirrored topics",
     rows: topics,
     key: ({ name }) => name,
-    empty: empty("No topics", "No topic of the source matches the link yet."),
+    empty: empty("No topics", error ? "They appear once the link works." : "No topic of the source matches it yet."),
     columns: [
       { title: "Topic", cell: ({ name }) => link(name, href`topics/${name}`), value: ({ name }) => name },
       { title: "State", cell: ({ state }) => stateBadge(state), value: ({ state }) => state },
@@ -146,7 +157,7 @@ const jobCard = ({ kind, state, message, notes, topics }) =>
 
 /** @param {Mirror} mirror */
 function actions({ name, state }) {
-  const deletion = changeButton("Delete", () => remove(name));
+  const deletion = changeButton("Delete", () => remove(name), { icon: "trash" });
   if (state === "promoted" || state === "failed_over") return deletion;
   return [
     state !== "paused" && changeButton("Pause", () => confirm(name, "pause", "The lag grows until you resume it.")),

@@ -3,7 +3,7 @@ import { all, api, send, urlOf } from "../kit/api.js";
 import { openForm } from "../kit/dialog.js";
 import { h, html, useEffect, useRef, useState } from "../kit/dom.js";
 import { input, submitted, textarea } from "../kit/form.js";
-import { bytes, count, cut, plural, time } from "../kit/format.js";
+import { bytes, count, cut, plural, time, words } from "../kit/format.js";
 import { useApi, useQuery } from "../kit/query.js";
 import { href, navigate, param, setParams } from "../kit/router.js";
 import { empty, loaded, sentence } from "../kit/states.js";
@@ -39,7 +39,7 @@ export default function Queries({ name }) {
 }
 
 /** @param {string} state */
-const stateBadge = (state) => badge(state, TONES[state] ?? "plain");
+const stateBadge = (state) => badge(words(state), TONES[state] ?? "plain");
 
 function Overview() {
   const stored = useQuery(() => all("GET /queries"), [], REFRESH_MS);
@@ -226,7 +226,7 @@ function Details({ name }) {
     state &&
     row(
       changeButton(isPaused ? "Resume" : "Pause", () => (isPaused ? resume(name) : pause(name))),
-      changeButton("Delete", () => remove(name), { kind: "danger" }),
+      changeButton("Delete", () => remove(name), { icon: "trash" }),
     );
   return page(
     { title: name, parent: ["Queries", href`queries`], status: state && stateBadge(state), actions },
