@@ -43,3 +43,16 @@ export async function offsets_are_reset_after_a_preview(visitor, cluster) {
   await visitor.submit("Delete group");
   await assert.rejects(cluster.api(`GET ${path}`), /404/);
 }
+
+export async function a_group_named_with_dots_says_why_it_cannot_be_shown(visitor) {
+  // Our calls could not create such a group either, so it joins the list on its way to the page.
+  await visitor.page.route(/\/api\/v1\/groups\?/, async (route) => {
+    const json = await (await route.fetch()).json();
+    await route.fulfill({ json: { ...json, items: [{ ...json.items[0], id: ".." }] } });
+  });
+  await visitor.open("groups");
+  await visitor.follow("..");
+  await visitor.page.unrouteAll({ behavior: "ignoreErrors" });
+  await visitor.page.reload();
+  await visitor.see('A browser cannot put the name ".." into a URL');
+}

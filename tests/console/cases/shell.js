@@ -57,6 +57,36 @@ export async function a_login_leads_to_the_link_and_a_logout_ends_the_session(vi
   await visitor.see("Log in to StreamBus");
 }
 
+export async function a_form_outlives_a_session_only_for_its_user(visitor, cluster) {
+  visitor.expectError(/status of 40[13]/);
+  const value = visitor.dialog.getByLabel("Value", { exact: true });
+  const logInAgain = async (User, Password) => {
+    await visitor.context.clearCookies();
+    await visitor.see("Your session has ended");
+    await visitor.fill({ User, Password });
+    await visitor.click("Log in");
+    await visitor.see("Ctrl K");
+  };
+  await cluster.api("PUT /users/successor", { password: cluster.password });
+  await visitor.open("topics/orders");
+  await visitor.click("Produce");
+  await visitor.fill({ "Value format": "base64", Value: "aGFsZg==" });
+  await logInAgain("admin", cluster.password);
+  assert.equal(await value.inputValue(), "aGFsZg==");
+  assert.equal(await visitor.dialog.getByLabel("Value format").inputValue(), "base64");
+  await visitor.click("Cancel");
+  await visitor.click("Produce");
+  assert.equal(await value.inputValue(), "");
+  await visitor.fill({ Value: "private" });
+  await logInAgain("successor", cluster.password);
+  await visitor.see("You may not see this");
+  assert.equal(await visitor.dialog.count(), 0);
+  await visitor.follow("Mirrors");
+  await visitor.see(/You lack the right to \w+ \w+/);
+  await visitor.page.goto("about:blank");
+  await cluster.api("DELETE /users/successor");
+}
+
 export async function the_first_load_is_small_and_from_the_node_alone(visitor, cluster) {
   const { url } = cluster.nodes[0];
   const response = await visitor.page.goto(url);

@@ -3,6 +3,8 @@ import { Store, h, html, useLayoutEffect, useRef, useState } from "./dom.js";
 import { input, submitted, valuesOf } from "./form.js";
 import { icon } from "./icons.js";
 import { refresh } from "./query.js";
+import { address } from "./router.js";
+import { session } from "./session.js";
 import { sentence } from "./states.js";
 import { button, notice } from "./ui.js";
 
@@ -16,7 +18,18 @@ const current = new Store(/** @type {Child} */ (null));
 const toasts = new Store(/** @type {{ text: string }[]} */ ([]));
 let opened = 0;
 
-export const closeDialog = () => current.set(null);
+/** What was typed into the open form. A login takes the form off the screen, and it returns with these values. */
+let draft = /** @type {Values} */ ({});
+/** Who has opened the dialog, and on which page. */
+let origin = { user: "", path: "" };
+
+export function closeDialog() {
+  draft = {};
+  current.set(null);
+}
+
+session.listen(() => session.value && session.value.user !== origin.user && closeDialog());
+address.listen(() => !session.value && address.value.pathname !== origin.path && closeDialog());
 
 /**
  * Says that something has succeeded.
@@ -35,6 +48,8 @@ export function toast(text) {
  */
 export function openDialog(frame, body) {
   opened += 1;
+  draft = {};
+  origin = { user: session.value?.user ?? "", path: address.value.pathname };
   current.set(h(Dialog, { ...frame, body, key: opened }));
 }
 
@@ -82,9 +97,23 @@ function Dialog({ title, size, body }) {
  */
 export const openForm = (options) => openDialog(options, h(Form, options));
 
+/**
+ * Fills a form again, except for its passwords and its confirmation.
+ * @param {HTMLFormElement | null} form
+ * @param {Values} values
+ */
+function restore(form, values) {
+  if (Object.keys(values).length === 0) return;
+  for (const field of /** @type {NodeListOf<HTMLInputElement>} */ (form?.querySelectorAll("[name]") ?? [])) {
+    if (field.type === "checkbox") field.checked = Boolean(values[field.name]);
+    else if (field.type !== "password" && field.name !== "confirmation")
+      field.value = values[field.name] ?? field.value;
+  }
+}
+
 /** @param {FormOptions} props */
 function Form({ about, fields, action, submit, preview, previewAction = "Preview", typeToConfirm, danger }) {
-  const [values, setValues] = useState(/** @type {Values} */ ({}));
+  const [values, setValues] = useState(draft);
   const [outcome, setOutcome] = useState(/** @type {{ error?: unknown, shown?: Child, of?: string }} */ ({}));
   const [busy, setBusy] = useState(false);
   const form = useRef(/** @type {HTMLFormElement | null} */ (null));
@@ -112,7 +141,12 @@ function Form({ about, fields, action, submit, preview, previewAction = "Preview
     }
     setBusy(false);
   };
+  const edited = () => {
+    draft = valuesOf(form.current);
+    setValues(draft);
+  };
   useLayoutEffect(() => {
+    restore(form.current, draft);
     if (preview && !fields) run(valuesOf(form.current));
     else setValues(valuesOf(form.current));
   }, []);
@@ -120,7 +154,7 @@ function Form({ about, fields, action, submit, preview, previewAction = "Preview
 
   const problem = outcome.error !== undefined && notice("bad", "That did not work", sentence(outcome.error));
   const kind = danger && !needsPreview ? "danger" : "primary";
-  return html`<form ref=${form} aria-busy=${busy} onSubmit=${submitted(run)} onInput=${() => setValues(valuesOf(form.current))}>
+  return html`<form ref=${form} aria-busy=${busy} onSubmit=${submitted(run)} onInput=${edited}>
     <div class="dialog-body">
       ${about && html`<p>${about}</p>`} ${fields?.(values)}
       ${typeToConfirm !== undefined && input("confirmation", `Type ${typeToConfirm} to confirm`)}

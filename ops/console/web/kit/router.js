@@ -6,12 +6,21 @@ const ROOT = "/ui/";
 export const address = new Store(new URL(location.href));
 
 /**
+ * Browsers resolve the names `.` and `..`, so these get a `$` in front. In every other name, that sign is encoded.
+ * @param {string | number} name
+ */
+const encode = (name) => encodeURIComponent(name).replace(/^\.\.?$/, (dots) => `$${dots}`);
+
+/** @param {string} part */
+const decode = (part) => decodeURIComponent(part.replace(/^\$(?=\.\.?$)/, ""));
+
+/**
  * The URL of a view, with names encoded: href`topics/${name}`.
  * @param {TemplateStringsArray} parts
  * @param {(string | number)[]} names
  */
 export function href(parts, ...names) {
-  return ROOT + parts.reduce((path, part, index) => path + encodeURIComponent(names[index - 1]) + part);
+  return ROOT + parts.reduce((path, part, index) => path + encode(names[index - 1]) + part);
 }
 
 /**
@@ -60,7 +69,7 @@ export function match(pattern, path) {
       continue;
     }
     try {
-      names[part.replace(/[:?]/g, "")] = decodeURIComponent(given[index]);
+      names[part.replace(/[:?]/g, "")] = decode(given[index]);
     } catch {
       return null;
     }

@@ -7,6 +7,10 @@ import { Store } from "./dom.js";
 /** Undefined until the server has answered, and null if it wants a login. */
 export const session = new Store(/** @type {Identity | null | undefined} */ (undefined));
 
+/** The last user who was logged in on this page. Without a session, that user's has ended. */
+export let lastUser = /** @type {string | undefined} */ (undefined);
+session.listen(() => (lastUser = session.value?.has_session ? session.value.user : lastUser));
+
 export async function identify() {
   try {
     const state = await api("GET /session");

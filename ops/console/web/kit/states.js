@@ -33,6 +33,7 @@ export const loading = () =>
 export function sentence(error) {
   // Messages name Kafka's error code, and denials a route. Neither is of use here.
   const text = messageOf(error)
+    .replace(/^(\w+): \w+_AUTHORIZATION_FAILED;.*$/s, "You lack the right to see $1")
     .replace(/^(.+): \w+_AUTHORIZATION_FAILED;.*$/s, "You lack the right to $1")
     .replace(/^.*?: [A-Z]+(_[A-Z]+)+: /, "")
     .replace(/^[a-z]+ /, (word) => word[0].toUpperCase() + word.slice(1));

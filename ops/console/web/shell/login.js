@@ -1,10 +1,9 @@
 // The login, by password or token. It keeps the URL, so a link leads to its view afterwards.
 import { ApiError } from "../kit/api.js";
-import { closeDialog } from "../kit/dialog.js";
 import { html, useEffect, useState } from "../kit/dom.js";
 import { input, submitted } from "../kit/form.js";
 import { address, href, navigate } from "../kit/router.js";
-import { logIn } from "../kit/session.js";
+import { lastUser, logIn } from "../kit/session.js";
 import { sentence } from "../kit/states.js";
 import { button, notice } from "../kit/ui.js";
 
@@ -12,7 +11,6 @@ export function Login() {
   const [byToken, setByToken] = useState(false);
   const [problem, setProblem] = useState("");
   useEffect(() => {
-    closeDialog();
     document.title = "Log in · StreamBus";
     document.querySelector("input")?.focus();
   }, [byToken]);
@@ -38,6 +36,7 @@ export function Login() {
     <form class="card" onSubmit=${submitted(submit)}>
       <img src="/console/icon.svg" alt="" width="44" height="44" />
       <div><h1>Log in to StreamBus</h1><p class="muted">${location.host}</p></div>
+      ${lastUser && !problem && notice("info", "Your session has ended", "Log in again to continue where you were.")}
       ${controls} ${problem && notice("bad", problem)}
       ${!isSecureContext && notice("warn", "This connection is not encrypted", "Others on the network can read your password.")}
       ${button("Log in", "submit", { kind: "primary" })}

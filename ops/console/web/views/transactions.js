@@ -61,7 +61,12 @@ function Hanging() {
         label: "Hanging transactions",
         rows: items,
         paging: hanging.paging,
-        empty: empty("No transaction hangs", "If a consumer is stuck, also look at younger ones.", undefined, "good"),
+        empty: empty(
+          "No transaction hangs",
+          "That holds for the topics that you may see. If a consumer is stuck, also look at younger ones.",
+          undefined,
+          "good",
+        ),
         columns: [
           { title: "Topic", cell: (open) => link(open.topic, href`topics/${open.topic}`) },
           { title: "Partition", number: true, cell: (open) => open.partition },
