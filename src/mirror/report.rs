@@ -153,11 +153,14 @@ fn link_report(client: &mut Client, link: &MirrorLink, mirrors: &Mirrors) -> Res
         .iter()
         .map(|topic| topic_report(topic, live))
         .collect();
+    // A link that fails before it has a topic has copied nothing, so 0 would mislead.
+    let measured =
+        live.filter(|it| !reports.is_empty() || (it.error.is_none() && !it.is_source_down));
     Ok(LinkReport {
         name: link.name.clone(),
         state: state(&options, status, &topics),
-        lag_records: live.map(|_| reports.iter().filter_map(|topic| topic.lag_records).sum()),
-        lag_seconds: live.map(|_| {
+        lag_records: measured.map(|_| reports.iter().filter_map(|topic| topic.lag_records).sum()),
+        lag_seconds: measured.map(|_| {
             reports
                 .iter()
                 .filter_map(|topic| topic.lag_seconds)

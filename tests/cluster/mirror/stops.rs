@@ -102,3 +102,19 @@ fn a_source_that_goes_back_to_an_older_disk_stops_the_mirror() {
         assert_eq!(mirror.end(topic), Some(4));
     }
 }
+
+#[test]
+fn a_link_that_fails_before_it_has_a_topic_reports_no_lag() {
+    let (mut source, mirror) = (Side::new(), Side::new());
+    mirror.link("dr", &source, "--topics none-yet");
+    source.kill();
+    let mut link = Value::Null;
+    eventually("the source is down", || {
+        link = mirror.json("mirror describe dr");
+        link["state"] == "source_down"
+    });
+    assert!(
+        link["lag_records"].is_null() && link["lag_seconds"].is_null(),
+        "{link}"
+    );
+}
