@@ -142,6 +142,8 @@ async fn moves_with_crashes(rig: Rc<Rig>) {
         node.kill(Kill::Power);
         revive(node).await;
     }
+    // A leader that has just started may name an older high watermark, until its replicas confirm.
+    assert_eq!(rig.produce(3, 30_000).await, 3);
     rig.verify().await;
     rig.same_metadata();
 }
@@ -155,7 +157,7 @@ fn the_only_replica_moves_between_cores_and_survives_crashes() {
 
 #[test]
 fn replicas_of_a_cluster_move_between_cores_and_survive_crashes() {
-    for seed in 0..10 {
+    for seed in 0..20 {
         clustered(seed, 3, moves_with_crashes);
     }
 }

@@ -8,6 +8,7 @@ use rustc_hash::FxHashMap;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_rules::partition::Verification;
+use streambus_rules::partition::refusals::TopicRef;
 use streambus_shards::sync::Place;
 use streambus_shards::{Buf, Instant, now};
 use streambus_storage::PartitionKey;
@@ -231,6 +232,7 @@ impl Shard {
         let mut by_owner = self.by_owner(items).await;
         let own = by_owner.remove(&self.core());
         for (core, (places, items)) in by_owner {
+            self.remember_if_moving(&items);
             let asked = self.send(core, Append(items)).await;
             appending.remote.push((places, asked));
         }
@@ -239,6 +241,21 @@ impl Shard {
             appending.appended = traced_now();
         }
         appending
+    }
+
+    /// Remembers batches for partitions that move between this node's cores. The old core may refuse
+    /// one while the producer's next batch goes to the new core, and only this core sees both. If the
+    /// old core appends it, the partition knows the producer, and the entry has no effect.
+    fn remember_if_moving(&self, items: &[AppendItem]) {
+        self.image(|image| {
+            for item in items {
+                if image.core_move(item.key, image.node()).is_some() {
+                    let topic = TopicRef::Id(item.key.topic);
+                    self.refused()
+                        .remember(topic, item.key.index, &item.records);
+                }
+            }
+        });
     }
 
     async fn committed_in_stages(
