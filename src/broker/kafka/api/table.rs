@@ -172,7 +172,6 @@ pub(crate) const TABLE: &[Row] = table! {
     CatchUp                      0-0   STRUCTS  [Cluster(Describe)]           InTurn registry::catch_up;
     AuthorizeSubjects            0-0   NAMED    [Login]                       InTurn registry::authorize_subjects;
     LogSubjectChange             0-0   STRUCTS  [Login]                       InTurn registry::log_subject_change;
-    AskService                   0-0   STRUCTS  [Cluster(Alter)]              InTurn services::ask_service;
     DescribeTenants              0-0   STRUCTS  [Cluster(Describe)]           InTurn super::tenants::describe_tenants;
     AlterTenant                  0-0   STRUCTS  [Cluster(Alter)]              InTurn super::tenants::alter_tenant;
     DeleteTenant                 0-0   STRUCTS  [Cluster(Alter)]              InTurn super::tenants::delete_tenant;
@@ -185,6 +184,7 @@ pub(crate) const TABLE: &[Row] = table! {
     ExportCredentials            0-0   STRUCTS  [Cluster(Alter)]              InTurn super::credentials::export_credentials;
     ImportCredentials            0-0   STRUCTS  [Cluster(Alter)]              InTurn super::credentials::import_credentials;
     CallQueries                  0-0   STRUCTS  [Login]                       InTurn queries::call_queries;
+    AskService                   0-0   STRUCTS  [Cluster(Alter)]              InTurn services::ask_service;
 };
 
 /// The rows as `ApiVersions` lists them for a client library. Others than ours do not see our own
