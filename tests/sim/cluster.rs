@@ -44,8 +44,15 @@ pub struct Node {
     images: Images,
 }
 
-/// The index and the checksum of every image that a core had since the first start.
-type Images = Arc<Mutex<BTreeSet<(u64, u32)>>>;
+type Images = Arc<Mutex<SeenImages>>;
+
+#[derive(Default)]
+struct SeenImages {
+    /// The index and the checksum of every image that a core had since the first start.
+    all: BTreeSet<(u64, u32)>,
+    /// The addresses of the members in the last one.
+    addresses: Vec<String>,
+}
 
 struct Life {
     running: Process<()>,
@@ -258,7 +265,17 @@ impl Node {
     /// # Panics
     /// If a core panicked while it added one.
     pub fn images(&self) -> BTreeSet<(u64, u32)> {
-        self.images.lock().expect("nobody panics with it").clone()
+        let images = self.images.lock().expect("nobody panics with it");
+        images.all.clone()
+    }
+
+    /// The addresses of the cluster's members, according to its metadata.
+    ///
+    /// # Panics
+    /// If a core has panicked while it noted an image.
+    pub fn member_addresses(&self) -> Vec<String> {
+        let images = self.images.lock().expect("nobody panics with it");
+        images.addresses.clone()
     }
 
     /// The metrics of its latest start, as Prometheus reads them.
@@ -331,7 +348,8 @@ async fn begin(
         ready: Box::new(|_| {}),
         metadata: Box::new(move |image: &Image| {
             let mut images = images.lock().expect("nobody panics with it");
-            images.insert((image.index().0, image.hash()));
+            images.all.insert((image.index().0, image.hash()));
+            images.addresses = image.members().map(|one| one.address.clone()).collect();
         }),
     };
     let prepared = match take_listeners(&config, cores) {

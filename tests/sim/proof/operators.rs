@@ -120,6 +120,12 @@ async fn new_addresses(rig: Rc<Rig>) {
     }
     rig.nodes().for_each(Node::start);
     rig.all_serve().await;
+    let end = now() + Duration::from_mins(1);
+    let addresses = || rig.nodes().flat_map(Node::member_addresses);
+    while !addresses().all(|address| address.ends_with(":5000")) {
+        assert!(now() < end, "{:?}", addresses().collect::<Vec<_>>());
+        sleep(Duration::from_millis(100)).await;
+    }
     // The metadata have the addresses, so no seed is needed any more.
     for (number, node) in rig.nodes().enumerate() {
         node.kill(Kill::Power);
