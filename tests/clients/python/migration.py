@@ -81,12 +81,15 @@ def log(bootstrap: str, topic: str) -> list[tuple]:
 
 
 def librdkafka_reads(bootstrap: str, count: int) -> list[str]:
-    consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": "librdkafka", "auto.offset.reset": "earliest"})
+    # On its own, the library may store the offset of a marker behind records that were not polled yet.
+    consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": "librdkafka", "auto.offset.reset": "earliest",
+                         "enable.auto.offset.store": False})
     consumer.subscribe(READ)
     values, deadline = [], time.monotonic() + PATIENCE_S
     while len(values) < count and time.monotonic() < deadline:
         if (one := consumer.poll(0.2)) is not None and not one.error():
             values.append(one.value().decode())
+            consumer.store_offsets(one)
     consumer.close()
     return values
 
