@@ -139,6 +139,9 @@ function serveFromDisk(route) {
   return route.fulfill({
     body: readFileSync(join(WEB, file)),
     contentType,
-    headers: { "Content-Security-Policy": "default-src 'self'" },
+    headers: {
+      "Content-Security-Policy":
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'",
+    },
   });
 }

@@ -90,7 +90,7 @@ export async function a_form_outlives_a_session_only_for_its_user(visitor, clust
 export async function the_first_load_is_small_and_from_the_node_alone(visitor, cluster) {
   const { url } = cluster.nodes[0];
   const response = await visitor.page.goto(url);
-  assert.match(response.headers()["content-security-policy"], /default-src 'self'/);
+  assert.match(response.headers()["content-security-policy"], /^default-src 'none'; script-src 'self';/);
   assert.doesNotMatch(response.headers()["content-security-policy"], /unsafe/);
   await visitor.row("Busiest topics", "page-views").waitFor();
   const loads = await visitor.page.evaluate(() =>
