@@ -86,10 +86,10 @@ impl Queries {
             address: Ipv4Addr::LOCALHOST.into(),
         };
         let itself = Connector::in_process(&entry, caller);
-        let (reporter, reported) = mpsc::channel(REPORTS_WAITING_MAX);
+        let (reporter, waiting_reports) = mpsc::channel(REPORTS_WAITING_MAX);
         thread
             .handle
-            .spawn(reports::keep_appending(itself.clone(), reported));
+            .spawn(reports::keep_appending(itself.clone(), waiting_reports));
         let service = Arc::new(Service {
             entry,
             catalogue: Catalogue::new(itself.clone()),
