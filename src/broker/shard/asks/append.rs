@@ -243,9 +243,9 @@ impl Shard {
         appending
     }
 
-    /// Remembers batches for partitions that move between this node's cores. The old core may refuse
-    /// one while the producer's next batch goes to the new core, and only this core sees both. If the
-    /// old core appends it, the partition knows the producer, and the entry has no effect.
+    /// Remembers batches for partitions that move between this node's cores. The old core may
+    /// refuse one while the producer's next batch goes to the new core, and only this core sees
+    /// both. If the old core appends it, the partition knows the producer and ignores the entry.
     fn remember_if_moving(&self, items: &[AppendItem]) {
         self.image(|image| {
             for item in items {
