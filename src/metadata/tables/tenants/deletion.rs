@@ -2,10 +2,11 @@
 
 use rkyv::{Archive, Deserialize, Serialize};
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::tenant::{TenantStatus, split_marked};
+use streambus_proto::tenant::{TenantStatus, split, split_marked};
 
 use super::{FormerTenant, TENANTS_MAX, Tenant, unknown_tenant};
 use crate::apply::delete_topic;
+use crate::tables::client_quotas::{ClientEntity, ClientQuota, EntityName};
 use crate::tables::{AclExists, GroupConfigs, User};
 use crate::{Change, Decide, Image, NodeFile, Refusal};
 
@@ -45,7 +46,10 @@ impl Decide for DeleteTenant {
         let groups = image.table::<GroupConfigs>().keys();
         let groups = groups.filter(|group| split_marked(group).is_some_and(|(of, _)| of == id));
         let groups = groups.cloned().map(Change::remove::<GroupConfigs>);
-        let all = topics.chain(users.chain(acls).chain(groups).map(Ok));
+        let quotas = image.table::<ClientQuota>().keys();
+        let quotas = quotas.filter(|entity| names_a_user_of(entity, id));
+        let quotas = quotas.cloned().map(Change::remove::<ClientQuota>);
+        let all = topics.chain(users.chain(acls).chain(groups).chain(quotas).map(Ok));
         let mut changes = all.take(REMOVED_AT_ONCE).collect::<Result<Vec<_>, _>>()?;
         if changes.len() == REMOVED_AT_ONCE {
             if tenant.status != TenantStatus::Deleting {
@@ -65,4 +69,8 @@ impl Decide for DeleteTenant {
         changes.push(Change::put(id.clone(), FormerTenant { deleted }));
         Ok(changes)
     }
+}
+
+fn names_a_user_of(entity: &ClientEntity, id: &str) -> bool {
+    matches!(&entity.user, EntityName::Exact(user) if split(user).is_some_and(|(of, _)| of == id))
 }

@@ -5,6 +5,7 @@ use super::deletion::DeleteTenant;
 use super::*;
 use crate::commands::{AlterUser, CreateAcls};
 use crate::derived::Golden;
+use crate::tables::client_quotas::{AlterClientQuota, ClientEntity, ClientQuota, EntityName};
 use crate::test_cluster::{TestCluster, auto, map};
 use crate::{Command, Edit};
 
@@ -198,4 +199,31 @@ fn a_deletion_removes_all_of_one_tenant_in_steps() {
     // A late step spares the next tenant with this id.
     cluster.decide(&new("a").into()).unwrap();
     assert!(cluster.decide(&step(true)).is_err());
+}
+
+#[test]
+fn a_deletion_removes_the_quotas_of_the_tenants_users() {
+    let mut cluster = with_tenants(&["a", "ab"]);
+    let entity = |user: &str| ClientEntity {
+        user: EntityName::Exact(user.to_owned()),
+        client_id: EntityName::Default,
+    };
+    for user in ["a", "a/u", "ab/u"] {
+        let (entity, values, removed) = (entity(user), [Some(1_f64.to_bits()); 4], [false; 4]);
+        let set = ClientQuota { values };
+        let command = AlterClientQuota {
+            entity,
+            set,
+            removed,
+        };
+        cluster.decide(&command.into()).unwrap();
+    }
+    let deletion = DeleteTenant {
+        id: "a".to_owned(),
+        created: cluster.0.tenant("a").unwrap().created,
+        force: false,
+    };
+    cluster.decide(&deletion.into()).unwrap();
+    let left: Vec<_> = cluster.0.table::<ClientQuota>().keys().cloned().collect();
+    assert_eq!(left, [entity("a"), entity("ab/u")]);
 }
