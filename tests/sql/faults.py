@@ -195,17 +195,20 @@ def prove(cluster: Cluster, seed: int, seconds: float) -> None:
     until("three nodes run", lambda: cluster.attempt("node", "list").stdout.count("running") == 3)
     for topic in TOPICS:
         cluster.run("topic", "create", topic, f"--partitions={generate.PARTITIONS}")
+    # A node that joins a group first keeps its task. So only these are sure to run on the workers.
+    external = [query.kind for query in queries[seed % 2 :: 2]]
     for query in queries:
         # No partition falls idle, so the rows do not depend on how long a fault lasts.
         sql = f"INSERT INTO \"{query.kind}-out\" {query.ours} WITH (idle_timeout = '1 day')"
-        cluster.run("query", "create", query.kind, "--partitions=2", f"--sql={sql}")
+        where = ["--external"] if query.kind in external else []
+        cluster.run("query", "create", query.kind, "--partitions=2", f"--sql={sql}", *where)
     for name in ["worker-0", "worker-1"]:
         cluster.start(name)
 
     def has_a_worker(name: str) -> bool:
         return any(str(task["worker"]).startswith("worker") for task in cluster.described(name).get("tasks", []))
 
-    until("the workers share the tasks", lambda: any(has_a_worker(query.kind) for query in queries))
+    until("the workers share the tasks", lambda: all(map(has_a_worker, external)))
     is_over = threading.Event()
     feeder = threading.Thread(target=feed, args=(cluster, closed, is_over), daemon=True)
     feeder.start()
