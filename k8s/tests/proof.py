@@ -450,7 +450,12 @@ def by_operator(kubelet, options):
     saboteur.stopped.set()
     say(f"the operator was killed after each of {len(saboteur.steps)} steps")
     assert not [request for request in site.plane.operator_requests() if request[2] == 403 and request[0] != "watch"]
-    assert site.plane.call("GET", f"{site.api}/events?fieldSelector=involvedObject.kind=StreamBusCluster")["items"]
+    # An operator that is killed after a step loses the step's event. Nobody kills it after this one.
+    saboteur.join()
+    site.change({"paused": True})
+    events = f"{site.api}/events?fieldSelector=involvedObject.kind=StreamBusCluster,reason=Paused"
+    wait_for("an event", lambda: site.plane.call("GET", events)["items"])
+    site.change({"paused": False})
     site.remove()
     assert len(site.claims()) == 3
 
