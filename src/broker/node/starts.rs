@@ -48,11 +48,14 @@ impl Starts {
         let all = [own].into_iter().chain(registered).chain(earlier);
         match disk::replace_file(&self.path, encode(&all.take(STARTS_MAX).collect())).await {
             // The node must start on a full disk. The old file would make its next start suspect.
-            Err(DiskError::NoSpace { .. }) if disk::exists(&self.path) => {
-                disk::remove_file(&self.path).await?;
-                disk::sync_dir(self.path.parent().unwrap_or(Path::new("."))).await
+            Err(DiskError::NoSpace { .. }) => {
+                let files = [self.path.with_extension("new"), self.path.clone()];
+                for file in files.iter().filter(|file| disk::exists(file)) {
+                    disk::remove_file(file).await?;
+                    disk::sync_dir(self.path.parent().unwrap_or(Path::new("."))).await?;
+                }
+                Ok(())
             }
-            Err(DiskError::NoSpace { .. }) => Ok(()),
             done => done,
         }
     }
