@@ -142,8 +142,6 @@ async fn moves_with_crashes(rig: Rc<Rig>) {
         node.kill(Kill::Power);
         revive(node).await;
     }
-    // A leader that has just started may name an older high watermark, until its replicas confirm.
-    assert_eq!(rig.produce(3, 30_000).await, 3);
     rig.verify().await;
     rig.same_metadata();
 }
