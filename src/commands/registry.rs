@@ -3,8 +3,8 @@
 use std::net::SocketAddr;
 
 use streambus::node::NodeHandles;
-use streambus_admin::{CurrentTls, OpsError, OpsThread, axum::Router, serve_apart};
 use streambus_api::{Gate, Policy};
+use streambus_http::{CurrentTls, OpsError, OpsThread, axum::Router, serve_apart};
 use streambus_registry::{ADMIN_PREFIX, Registry};
 use streambus_settings::Config;
 use streambus_telemetry::os_reason;

@@ -7,13 +7,13 @@ use streambus::{
     config::{CorePlan, LoadedConfig},
     node::{self, NodeHandles, Ready, Services},
 };
-use streambus_admin::{CurrentTls, Handles, OpsConfig};
 use streambus_api::ReportSources;
 use streambus_cli::{
     output::{count, print},
     program,
 };
 use streambus_debug::{DebugService, traced};
+use streambus_http::{CurrentTls, Handles, OpsConfig};
 use streambus_mirror::MirrorService;
 use streambus_settings::node::{Advertise, ConsoleMode, LogFormat};
 use streambus_settings::security::AuditOutput;
@@ -154,7 +154,7 @@ fn start_services(
             .admin_tls
             .map(|tls| Box::new(move || tls.config()) as CurrentTls),
     };
-    let ops = streambus_admin::start(&config, handles).map_err(|error| error.to_string())?;
+    let ops = streambus_http::start(&config, handles).map_err(|error| error.to_string())?;
     let audit = node
         .audit
         .map(|lines| streambus_audit::start(settings, lines, node.in_process));

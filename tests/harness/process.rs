@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use streambus::config::{self, Sources};
 use streambus::node::{self, NodeHandles, Ready, Services};
-use streambus_admin::{Handles, OpsConfig};
+use streambus_http::{Handles, OpsConfig};
 use streambus_shards::{ask_to_stop, catch_stop_signals, polls, sleep, spawn};
 use streambus_telemetry::logs;
 
@@ -92,7 +92,7 @@ fn start_services(
         routes: crate::service::routes(node.in_process),
         tls: None,
     };
-    let ops = streambus_admin::start(&config, handles).map_err(|error| error.to_string())?;
+    let ops = streambus_http::start(&config, handles).map_err(|error| error.to_string())?;
     Ok(Services {
         admin_address: ops.admin_address(),
         validators: None,

@@ -7,12 +7,6 @@ use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
 use std::time::Duration;
 
-use streambus_admin::axum::Router;
-use streambus_admin::axum::extract::{Path, State};
-use streambus_admin::axum::http::StatusCode;
-use streambus_admin::axum::response::{IntoResponse, Response};
-use streambus_admin::axum::routing::post;
-use streambus_admin::error_response;
 use streambus_client::consumer::{ConsumerConfig, Isolation, Start};
 use streambus_client::driver::{
     AsyncClient, ClientConfig, InProcess, Pending, Stream, Tcp, Transport, TransportError,
@@ -20,6 +14,12 @@ use streambus_client::driver::{
 use streambus_client::error::ClientError;
 use streambus_client::partition::TopicPartition;
 use streambus_client::producer::ProducerConfig;
+use streambus_http::axum::Router;
+use streambus_http::axum::extract::{Path, State};
+use streambus_http::axum::http::StatusCode;
+use streambus_http::axum::response::{IntoResponse, Response};
+use streambus_http::axum::routing::post;
+use streambus_http::error_response;
 use streambus_proto::ids::Offset;
 use streambus_proto::in_process::{Caller, Entry};
 use streambus_proto::principal::Principal;

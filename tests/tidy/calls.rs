@@ -41,17 +41,16 @@ const BANNED_IN_PURE: [&str; 8] = [
 ];
 
 /// These files do not run on the cores of a node.
-const AT_THE_EDGE: [&str; 10] = [
-    "src/mirror",
+const AT_THE_EDGE: [&str; 9] = [
+    "src/services",
     "src/sql/examples",
-    "src/registry",
     "src/security",
     "src/main.rs",
     "src/commands",
     "src/broker/check.rs",
     "src/broker/config",
     "src/sql/planner/mod.rs",
-    "src/streams",
+    "src/telemetry",
 ];
 
 #[test]
@@ -119,14 +118,14 @@ fn unsafe_code_stays_in_shards() {
         "src/settings",
         "src/metadata",
         "proto/auth/src",
-        "ops/audit/src",
+        "src/services/audit/src",
         "ops/debug/src",
         "shards/planted",
         "proto/src",
         "proto/client/src",
         "storage/src",
-        "ops/admin/src",
-        "ops/telemetry/src",
+        "src/services/http/src",
+        "src/telemetry/src",
         "ops/cli/src",
         "perf/runner/src",
     ];

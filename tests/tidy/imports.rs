@@ -19,12 +19,12 @@ const CRATES: &[(&str, &str)] = &[
     ("src/rules", "planted proto"),
     ("src/schemas", "proto"),
     (
-        "src/registry",
-        "admin client proto schemas settings telemetry",
+        "src/services/registry",
+        "client http proto schemas settings telemetry",
     ),
     ("src/sql", "proto schemas"),
     (
-        "src/streams",
+        "src/services/streams",
         "cli client proto schemas settings sql telemetry",
     ),
     ("src/settings", "proto"),
@@ -35,34 +35,31 @@ const CRATES: &[(&str, &str)] = &[
         "auth metadata planted proto rules security settings shards storage telemetry",
     ),
     (
-        "src/mirror",
+        "src/services/mirror",
         "auth cli client proto rules settings telemetry",
     ),
-    ("ops/telemetry", "proto"),
-    ("ops/admin", "telemetry"),
+    ("src/telemetry", "proto"),
+    ("src/services/http", "telemetry"),
     (
         "ops/api",
-        "admin auth cli client mirror proto rules schemas security settings streams telemetry",
+        "auth cli client http mirror proto rules schemas security settings streams telemetry",
     ),
-    ("ops/audit", "client proto settings telemetry"),
+    ("src/services/audit", "client proto settings telemetry"),
     ("ops/cli", "auth client proto rules schemas settings"),
     ("ops/backup", "cli client proto settings"),
-    ("ops/debug", "admin auth profile settings telemetry"),
-    ("ops/console", "admin"),
+    ("ops/debug", "auth http profile settings telemetry"),
+    ("ops/console", "http"),
     ("perf", "proto shards storage"),
     ("perf/runner", "cli client mapped proto settings"),
     (
         ".",
-        "admin api audit auth backup broker cli console debug features metadata mirror profile proto registry runner schemas security settings shards storage streams telemetry",
+        "api audit auth backup broker cli console debug features http metadata mirror profile proto registry runner schemas security settings shards storage streams telemetry",
     ),
     (
         "tests",
         "broker client metadata planted proto settings shards storage telemetry",
     ),
-    (
-        "tests/harness",
-        "admin broker client proto shards telemetry",
-    ),
+    ("tests/harness", "broker client http proto shards telemetry"),
     ("tests/librdkafka", ""),
     ("tests/sim/proof", ""),
     ("tests/tidy", ""),
@@ -163,7 +160,7 @@ fn every_dependency_is_used() {
 fn the_broker_and_the_simulator_do_not_depend_on_the_command_line_or_http() {
     // Proves that an edit of those, or of the client, compiles no unit test of the broker again.
     let heavy = [
-        "streambus-admin",
+        "streambus-http",
         "streambus-cli",
         "streambus-client",
         "streambus-tests",

@@ -152,6 +152,6 @@ impl From<CliError> for ApiError {
 
 impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
-        streambus_admin::error_response(self.status, self.code, &self.message)
+        streambus_http::error_response(self.status, self.code, &self.message)
     }
 }

@@ -17,7 +17,7 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::Response;
-use streambus_admin::Peer;
+use streambus_http::Peer;
 use streambus_proto::in_process::{Caller, Entry};
 use streambus_proto::principal::Principal;
 use streambus_settings::Config;
@@ -49,7 +49,7 @@ pub struct Policy {
 impl Default for Policy {
     fn default() -> Policy {
         Policy {
-            error: streambus_admin::error_response,
+            error: streambus_http::error_response,
             any_host_outside_browsers: false,
             is_change: |method, _| !method.is_safe(),
         }

@@ -12,7 +12,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
 use serde_json::{Value, json};
-use streambus_admin::error_response;
+use streambus_http::error_response;
 use streambus_profile::ProfileError;
 use streambus_settings::Config;
 use streambus_telemetry::traces::{Tracer, tracer};

@@ -9,7 +9,7 @@ use axum::http::header::{AUTHORIZATION, CACHE_CONTROL, SET_COOKIE};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
 use serde::Serialize;
-use streambus_admin::Peer;
+use streambus_http::Peer;
 use utoipa::ToSchema;
 use utoipa_axum::routes;
 

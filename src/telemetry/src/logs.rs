@@ -128,7 +128,7 @@ fn without_aliases(level: &str) -> String {
     let items = level
         .split(',')
         .map(|item| match item.strip_prefix("streambus_ops") {
-            Some(rest) => format!("streambus_telemetry{rest},streambus_admin{rest}"),
+            Some(rest) => format!("streambus_telemetry{rest},streambus_http{rest}"),
             None => item.to_owned(),
         });
     items.collect::<Vec<_>>().join(",")
@@ -150,7 +150,7 @@ const PARTS: [&str; 15] = [
     "streambus_storage",
     "streambus_proto",
     "streambus_telemetry",
-    "streambus_admin",
+    "streambus_http",
     "streambus_ops",
     "streambus_tests",
 ];
@@ -451,7 +451,7 @@ mod tests {
     #[test]
     fn streambus_ops_names_telemetry_and_the_admin_server() {
         let filter = filter("warn, streambus_ops=debug").unwrap().to_string();
-        for item in ["warn", "streambus_telemetry=debug", "streambus_admin=debug"] {
+        for item in ["warn", "streambus_telemetry=debug", "streambus_http=debug"] {
             assert!(filter.split(',').any(|have| have == item), "{filter}");
         }
     }

@@ -295,7 +295,7 @@ mod tests {
     #[test]
     fn the_manual_lists_every_metric() {
         // Proves: nobody adds or removes a metric without telling the people who read the table.
-        let page = include_str!("../../manual/metrics.md");
+        let page = include_str!("../../../ops/manual/metrics.md");
         let (_, table) = page.split_once("## All metrics").expect("the heading");
         let rows = table.lines().filter_map(|line| {
             let name = line.strip_prefix("| `")?;

@@ -1,4 +1,4 @@
-//! Metrics, health and logs, as the broker emits them. `streambus-admin` serves them over HTTP.
+//! Metrics, health and logs, as the broker emits them. `streambus-http` serves them over HTTP.
 //!
 //! Cores write to atomics ([`CoreMetrics`], [`Health`]) or to a bounded queue without waiting
 //! ([`logs`], [`audit`], [`traces`]). A core waits for a lock only to create a new metric series,
