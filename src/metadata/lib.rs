@@ -56,5 +56,5 @@ pub use record::RecordError;
 pub use table::{Edit, Listed, Record, Table};
 pub use tables::core_moves::{MoveStage, MoveStep};
 pub use takeover::take_over;
-pub use versions::{FIRST_VERSION, SECOND_VERSION, Versions};
+pub use versions::{FIRST_VERSION, SECOND_VERSION, THIRD_VERSION, Versions};
 pub use view::{Identity, NodeFile, NodeView, ShownSettings};

@@ -16,6 +16,8 @@ use super::image::Image;
 pub const FIRST_VERSION: u8 = 1;
 /// The version with tables of records, derived encodings, and one port between nodes.
 pub const SECOND_VERSION: u8 = 2;
+/// The version with the formats of release 0.3. The manual's page on upgrades lists them.
+pub const THIRD_VERSION: u8 = 3;
 
 /// The versions of a cluster that a release can take part in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,7 +42,7 @@ impl Versions {
     /// Those of this release. A release with a new format raises `newest`.
     pub const OWN: Versions = Versions {
         oldest: FIRST_VERSION,
-        newest: SECOND_VERSION,
+        newest: THIRD_VERSION,
     };
 
     /// Whether `version` is one of them.

@@ -16,7 +16,7 @@ impl Rig {
     /// Whether the cluster has left version 1. Asking for that version again changes nothing.
     async fn is_past_version_1(&self) -> bool {
         let refusal = self.finalize(1).await;
-        refusal.is_some_and(|text| text.contains("has finalized version 2"))
+        refusal.is_some_and(|text| text.contains("can't go back to 1"))
     }
 
     /// How many of the ports that the system has chosen for the nodes accept a connection.
@@ -80,9 +80,9 @@ fn a_new_node_leaves_an_old_cluster_at_its_version() {
 fn a_node_that_is_alone_finalizes_by_itself() {
     rigged(0, async |rig: Rc<Rig>| {
         assert!(rig.is_past_version_1().await);
-        assert_eq!(rig.install(&rig.node, 1, 3).await, Ok(()));
-        let refusal = rig.finalize(2).await.unwrap();
-        assert!(refusal.contains("has finalized version 3"), "{refusal}");
+        assert_eq!(rig.install(&rig.node, 1, 4).await, Ok(()));
+        let refusal = rig.finalize(3).await.unwrap();
+        assert!(refusal.contains("has finalized version 4"), "{refusal}");
     });
 }
 
