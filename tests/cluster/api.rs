@@ -1,4 +1,4 @@
-//! The REST API, through curl.
+//! The REST API.
 
 mod cluster;
 mod console;
@@ -7,134 +7,18 @@ pub(crate) mod records;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 
 use serde_json::{Value, json};
 use streambus_client::partition::TopicPartition;
 use streambus_client::producer::ProducerConfig;
+pub(crate) use streambus_harness::http::{Http, column};
 
 use crate::cli::{CommandOutput, client};
 use crate::process::{Broker, command_of, eventually};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_streambus");
-
-/// A caller of one node.
-#[derive(Clone)]
-pub(crate) struct Http {
-    base: String,
-    flags: Vec<String>,
-}
-
-impl Http {
-    pub(crate) fn to(scheme: &str, broker: &Broker) -> Http {
-        Http {
-            base: format!("{scheme}://127.0.0.1:{}/api/v1", broker.admin.port()),
-            flags: Vec::new(),
-        }
-    }
-
-    /// The same caller with a further flag of curl.
-    pub(crate) fn with(&self, flag: &str, value: &str) -> Http {
-        let mut http = self.clone();
-        http.flags.extend([flag.to_owned(), value.to_owned()]);
-        http
-    }
-
-    /// The same caller for paths that do not begin with `/api/v1`.
-    pub(crate) fn outside_the_api(&self) -> Http {
-        let mut http = self.clone();
-        http.base = http.base.replace("/api/v1", "");
-        http
-    }
-
-    /// curl for a line such as `GET /topics`.
-    pub(crate) fn command(&self, line: &str) -> Command {
-        let (method, path) = line.split_once(' ').unwrap();
-        let mut curl = Command::new("curl");
-        curl.args([
-            "-q",
-            "-sSgN",
-            "--noproxy",
-            "*",
-            "--max-time",
-            "120",
-            "-X",
-            method,
-        ]);
-        curl.args(&self.flags).arg(format!("{}{path}", self.base));
-        curl.stdin(Stdio::piped()).stdout(Stdio::piped());
-        curl
-    }
-
-    /// The status and the body of a call. A null body is none.
-    pub(crate) fn call(&self, line: &str, body: &Value) -> (u16, Value) {
-        let mut curl = self.command(line);
-        curl.args(["-w", "\n%{http_code}"]);
-        if !body.is_null() {
-            curl.args([
-                "-H",
-                "Content-Type: application/json",
-                "--data-binary",
-                "@-",
-            ]);
-        }
-        let mut curl = curl.spawn().unwrap();
-        // Without a body, curl may have ended already.
-        let _ = curl
-            .stdin
-            .take()
-            .unwrap()
-            .write_all(body.to_string().as_bytes());
-        let out = String::from_utf8(curl.wait_with_output().unwrap().stdout).unwrap();
-        let (body, status) = out.rsplit_once('\n').unwrap();
-        (
-            status.parse().unwrap(),
-            serde_json::from_str(body).unwrap_or_else(|_| body.into()),
-        )
-    }
-
-    /// The body of a call that must have this status.
-    #[track_caller]
-    pub(crate) fn expect(&self, status: u16, line: &str, body: &Value) -> Value {
-        let (found, answer) = self.call(line, body);
-        assert_eq!(found, status, "{line}: {answer}");
-        let error = &answer["error"];
-        assert_eq!(
-            status >= 400,
-            error["code"].is_string() && error["message"].is_string(),
-            "{answer}"
-        );
-        answer
-    }
-
-    /// The body of a call without one, which must have this status.
-    #[track_caller]
-    pub(crate) fn bare(&self, status: u16, line: &str) -> Value {
-        self.expect(status, line, &Value::Null)
-    }
-
-    #[track_caller]
-    pub(crate) fn get(&self, path: &str) -> Value {
-        self.bare(200, &format!("GET {path}"))
-    }
-
-    /// Waits until a part of an answer has this value.
-    fn until(&self, path: &str, pointer: &str, value: &Value) {
-        eventually(&format!("{path} has {value} at {pointer}"), || {
-            self.call(&format!("GET {path}"), &Value::Null)
-                .1
-                .pointer(pointer)
-                == Some(value)
-        });
-    }
-}
-
-/// One field of each item of a page.
-pub(crate) fn column(page: &Value, field: &str) -> Value {
-    let items = page["items"].as_array().unwrap().iter();
-    items.map(|item| item[field].clone()).collect()
-}
 
 /// Starts the real program: the broker in the tests' binary has no API.
 fn start(home: &Path, node: usize, settings: &[(&str, &str)]) -> (Broker, Http) {
@@ -392,11 +276,11 @@ fn an_open_node_refuses_other_sites_and_what_its_settings_forbid() {
     ] {
         let caller = headers
             .iter()
-            .fold(http.clone(), |http, one| http.with("-H", one));
+            .fold(http.clone(), |http, one| http.header(one));
         caller.expect(403, "POST /topics", &new);
         caller.bare(403, "GET /topics");
     }
-    http.with("-H", &format!("Origin: http://{}", broker.admin))
+    http.header(&format!("Origin: http://{}", broker.admin))
         .expect(201, "POST /topics", &new);
     broker.stop();
 

@@ -2,37 +2,19 @@
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::SocketAddr;
-use std::process::{Child, ChildStdin, Command, Output, Stdio};
+use std::process::{Child, ChildStdin, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use streambus_client::blocking::{Client, ClientConfig, OffsetSpec};
 use streambus_client::consumer::Isolation;
 use streambus_client::partition::TopicPartition;
+pub(crate) use streambus_harness::command::CommandOutput;
 
 use crate::process::Broker;
 
 /// More than enough on a busy machine.
 const PATIENCE: Duration = Duration::from_mins(1);
 const PROGRAM: &str = env!("CARGO_BIN_EXE_streambus");
-
-/// A finished command.
-#[derive(Debug)]
-pub(crate) struct CommandOutput {
-    pub(crate) code: Option<i32>,
-    pub(crate) out: String,
-    pub(crate) errors: String,
-}
-
-impl From<Output> for CommandOutput {
-    fn from(output: Output) -> Self {
-        let text = |bytes| String::from_utf8(bytes).unwrap();
-        CommandOutput {
-            code: output.status.code(),
-            out: text(output.stdout),
-            errors: text(output.stderr),
-        }
-    }
-}
 
 pub(crate) fn command(broker: SocketAddr, arguments: &[&str]) -> Command {
     let mut command = Command::new(PROGRAM);

@@ -6,6 +6,7 @@ mod addresses;
 mod admin;
 mod api;
 mod backup;
+mod bed;
 mod cli;
 mod cores;
 mod crash;
@@ -63,6 +64,8 @@ mod volume;
 mod waiting;
 
 use streambus_harness::{process, wire};
+
+const PROGRAM: &str = env!("CARGO_BIN_EXE_streambus");
 
 #[test]
 fn is_the_broker_when_asked() {

@@ -2,10 +2,9 @@
 
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Stdio;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread;
 
 use streambus_proto::error_code::ErrorCode;
@@ -18,18 +17,7 @@ use crate::records::{honest, list_offset, send};
 use crate::scrub::{damage, tables};
 use crate::wire::Wire;
 use streambus_harness::metrics::{counter, scrape};
-
-/// Ports that must be known before a node starts, and must stay free while it restarts. So they lie
-/// below the range from which the kernel chooses, and no two tests get the same.
-pub(crate) fn free_ports() -> [u16; 3] {
-    static USED: AtomicU32 = AtomicU32::new(0);
-    // Another run of these tests starts elsewhere.
-    let first = 20_000 + std::process::id() % 60 * 200;
-    let mut free = std::iter::repeat_with(|| first + USED.fetch_add(1, Ordering::Relaxed))
-        .map(|port| u16::try_from(port).unwrap())
-        .filter(|port| TcpListener::bind(("0.0.0.0", *port)).is_ok());
-    [(); 3].map(|()| free.next().unwrap())
-}
+pub(crate) use streambus_harness::ports::free_ports;
 
 pub(crate) fn start(home: &Path, node: usize, ports: [u16; 3]) -> Broker {
     let address = |port: u16| format!("localhost:{port}");

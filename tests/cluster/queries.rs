@@ -472,15 +472,7 @@ fn routes_manage_queries_and_send_rows() {
     );
     http.bare(400, "GET /sql?sql=SELECT+FROM");
     http.bare(404, "GET /sql/stream?sql=SELECT+v+FROM+nowhere");
-    let mut curl = http
-        .command("GET /sql/stream?sql=SELECT+v+FROM+t+LIMIT+1")
-        .spawn()
-        .unwrap();
-    let lines = BufReader::new(curl.stdout.take().unwrap())
-        .lines()
-        .map(Result::unwrap);
-    let mut events =
-        lines.filter_map(|line| serde_json::from_str::<Value>(line.strip_prefix("data: ")?).ok());
+    let mut events = http.events("/sql/stream?sql=SELECT+v+FROM+t+LIMIT+1");
     assert_eq!(events.next().unwrap()["rows"], json!([]));
     produce(&broker, [json!({"v": 4})]);
     let events: Vec<Value> = events.collect();
@@ -492,5 +484,4 @@ fn routes_manage_queries_and_send_rows() {
         json!([rows, events.last().unwrap()["complete"]]),
         json!([[{"v": 4}], true])
     );
-    assert!(curl.wait().unwrap().success());
 }

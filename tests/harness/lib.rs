@@ -6,9 +6,14 @@
     reason = "a test fails by panic"
 )]
 
+pub mod bed;
+pub mod command;
+pub mod http;
 pub mod metrics;
+pub mod ports;
 pub mod process;
 pub mod service;
+pub mod site;
 pub mod topics;
 pub mod wire;
 

@@ -200,6 +200,19 @@ pub fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
     }
 }
 
+/// Repeats `attempt` until it succeeds, or fails with its last error.
+#[track_caller]
+pub fn within<T>(time: Duration, mut attempt: impl FnMut() -> Result<T, String>) -> T {
+    let deadline = Instant::now() + time;
+    loop {
+        match attempt() {
+            Ok(found) => return found,
+            Err(last) => assert!(Instant::now() < deadline, "after {time:?}: {last}"),
+        }
+        std::thread::sleep(Duration::from_millis(100));
+    }
+}
+
 impl Broker {
     /// Starts a broker on ports that the system chooses; returns when it serves.
     pub fn start(data_dir: &Path, settings: &[(&str, &str)]) -> Self {

@@ -59,7 +59,10 @@ const CRATES: &[(&str, &str)] = &[
         "tests",
         "broker client metadata planted proto settings shards storage telemetry",
     ),
-    ("tests/harness", "broker client http proto shards telemetry"),
+    (
+        "tests/harness",
+        "auth broker client http proto shards telemetry",
+    ),
     ("tests/librdkafka", ""),
     ("tests/sim/proof", ""),
     ("tests/tidy", ""),

@@ -4,14 +4,6 @@ use super::cluster::three;
 use super::*;
 use crate::nodes::free_ports;
 
-/// The same caller outside `/api/v1`.
-fn at_root(http: &Http) -> Http {
-    Http {
-        base: http.base.replace("/api/v1", ""),
-        ..http.clone()
-    }
-}
-
 #[test]
 fn the_console_is_served_unless_it_is_off_and_can_be_read_only() {
     let home = tempfile::tempdir().unwrap();
@@ -22,15 +14,20 @@ fn the_console_is_served_unless_it_is_off_and_can_be_read_only() {
         (2, "off", 404, 201),
     ] {
         let (_broker, http) = start(home.path(), node, &[("STREAMBUS_ADMIN__CONSOLE", mode)]);
-        let root = at_root(&http).with("-D", "-");
+        let root = http.outside_the_api();
         for path in ["/", "/ui/topics/a%2Fb", "/console/main.js"] {
-            let (status, answer) = root.call(&format!("GET {path}"), &Value::Null);
-            let has_policy = answer.to_string().contains("default-src 'none'");
+            let answer = root.send(&format!("GET {path}"), &Value::Null).unwrap();
+            let (status, policy) = (
+                answer.status().as_u16(),
+                answer.headers().get("content-security-policy"),
+            );
+            let has_policy = format!("{policy:?}").contains("default-src 'none'");
             assert_eq!((status, has_policy), (page, page == 200), "{mode} {path}");
         }
-        at_root(&http).bare(404, "GET /console/api.d.ts");
-        at_root(&http).bare(404, "GET /console/%2E%2E/lib.rs");
-        let browser = http.with("-A", "Mozilla/5.0");
+        http.outside_the_api().bare(404, "GET /console/api.d.ts");
+        http.outside_the_api()
+            .bare(404, "GET /console/%2E%2E/lib.rs");
+        let browser = http.header("User-Agent: Mozilla/5.0");
         assert_eq!(browser.get("/whoami")["may_change"], change == 201);
         browser.expect(change, "POST /topics", &new);
         http.expect(201, "POST /topics", &json!({"name": "by-a-program"}));
@@ -99,7 +96,7 @@ fn records_are_encoded_decoded_searched_and_cut() {
     let schema = json!({"type": "record", "name": "R", "fields": [{"name": "n", "type": "long"}]});
     let schema = json!({"schema": schema.to_string()});
     let register = "POST /registry/subjects/t-value/versions";
-    let id = at_root(&http).expect(200, register, &schema)["id"].clone();
+    let id = http.outside_the_api().expect(200, register, &schema)["id"].clone();
     let large = r#"{"n":9007199254740993}"#;
     let records = json!([
         {"value": large, "value_schema_id": id},

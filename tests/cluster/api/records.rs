@@ -1,6 +1,6 @@
 //! Records over HTTP.
 
-use std::io::{BufRead, BufReader};
+use streambus_harness::http::EventStream;
 
 use super::*;
 
@@ -171,29 +171,18 @@ fn a_key_has_its_latest_committed_value() {
 }
 
 /// A live tail.
-pub(crate) struct Events(
-    std::process::Child,
-    std::io::Lines<BufReader<std::process::ChildStdout>>,
-);
+pub(crate) struct Events(EventStream);
 
 impl Events {
     /// Returns once the tail has its first position.
     pub(crate) fn open(http: &Http) -> Events {
-        let mut curl = http
-            .command("GET /topics/t/tail?key_contains=k")
-            .spawn()
-            .unwrap();
-        let lines = BufReader::new(curl.stdout.take().unwrap()).lines();
-        let mut events = Events(curl, lines);
+        let mut events = Events(http.events("/topics/t/tail?key_contains=k"));
         assert_eq!(events.next()["items"], json!([]));
         events
     }
 
     fn next(&mut self) -> Value {
-        let data = self
-            .1
-            .find_map(|line| serde_json::from_str(line.ok()?.strip_prefix("data: ")?).ok());
-        data.expect("the stream goes on")
+        self.0.next().expect("the stream goes on")
     }
 
     /// The code of the error that ends the stream. No record may come before it.
@@ -223,13 +212,6 @@ impl Events {
     }
 }
 
-impl Drop for Events {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
 #[test]
 fn a_tail_resumes_after_a_restart_without_a_gap() {
     let home = tempfile::tempdir().unwrap();
@@ -255,7 +237,7 @@ fn a_tail_resumes_after_a_restart_without_a_gap() {
 
     let (_broker, http) = start(home.path(), 0, &[]);
     produce(&http, "k3 k4");
-    let mut events = Events::open(&http.with("-H", &format!("Last-Event-ID: {cursor}")));
+    let mut events = Events::open(&http.header(&format!("Last-Event-ID: {cursor}")));
     assert_eq!(events.take(2).0, [3, 4]);
     let others: Vec<Events> = (1..16).map(|_| Events::open(&http)).collect();
     http.bare(429, "GET /topics/t/tail");

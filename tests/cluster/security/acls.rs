@@ -17,7 +17,6 @@ use streambus_proto::records::{BatchBuilder, Codec, NewRecord};
 use streambus_proto::wire::Records;
 
 use super::*;
-use crate::nodes::free_ports;
 use crate::wire::PATIENCE;
 
 fn fetch(max_wait_ms: i32) -> FetchRequest<'static> {
@@ -51,9 +50,9 @@ fn fetched(answer: FetchResponse<'_>) -> (i16, i32) {
 #[test]
 fn acls_decide_on_every_node_and_survive() {
     // The metadata log is small, so the node that is down catches up by a snapshot.
-    let (site, ports) = (Site::new(), free_ports());
+    let site = Site::with_certificates(PROGRAM);
     let settings = format!("{SECURED} {NODE_TLS} data.metadata_log_bytes=256KiB");
-    let mut nodes = site.cluster(ports, &settings);
+    let mut nodes = site.cluster(&settings);
     let mut admin = site.admin(&nodes[0], &["alice", "gone"]);
     for topic in ["a", "a-denied", "far", "revoked"] {
         admin.create_topic(topic, 1, 3).unwrap();
@@ -84,13 +83,13 @@ fn acls_decide_on_every_node_and_survive() {
         [acl(rules[3])]
     );
     admin.delete_credentials("gone", &Hash::ALL).unwrap();
-    nodes.push(site.member(2, ports, &settings));
+    nodes.push(site.member(2, &settings));
     all_show(&nodes, &["a"]);
     assert!(connect(nodes[2].core, site.tls().with_login(scram("gone"))).is_err());
     produce(&mut site.client(&nodes[2], "alice"), "a", b"1").unwrap();
 
     drop(nodes);
-    let mut nodes = site.cluster(ports, &settings);
+    let mut nodes = site.cluster(&settings);
     all_show(&nodes, &["a"]);
     nodes.remove(0).stop();
     let mut admin = site.client(&nodes[0], "admin");
@@ -107,7 +106,7 @@ fn acls_decide_on_every_node_and_survive() {
 
 #[test]
 fn a_revoked_right_ends_sessions_and_waiting_requests() {
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     let broker = site.start(
         0,
         &format!("{SECURED} node.cores=1 limits.fetch_wait_max_ms=60000"),
@@ -239,7 +238,7 @@ fn three_users(site: &Site) -> (Broker, Client, [Wire; 3]) {
 
 #[test]
 fn nobody_continues_the_transaction_of_another() {
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     let (broker, mut admin, [mut writer, ..]) = three_users(&site);
     let mut owner = site.client(&broker, "admin");
     let mut producer = owner
@@ -262,7 +261,7 @@ fn nobody_continues_the_transaction_of_another() {
 
 #[test]
 fn no_side_door_leads_past_a_missing_right() {
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     let (_broker, _, [mut writer, mut reader, mut looker]) = three_users(&site);
     assert_eq!(reader.ask(&fetch(0), 12, fetched).0, 0);
     assert_eq!(
@@ -318,7 +317,7 @@ fn no_side_door_leads_past_a_missing_right() {
 
 #[test]
 fn neither_a_wrong_setting_nor_a_wrong_name_is_looked_at_before_the_right() {
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     let (broker, _, [_, mut reader, _]) = three_users(&site);
     for (resource_type, name, code) in [
         (2, "t", 29),

@@ -7,10 +7,9 @@ use streambus_proto::messages::CheckLoginRequest;
 
 use super::*;
 use crate::api::{Http, column, records::Events};
-use crate::nodes::free_ports;
 
 fn login(http: &Http, user: &str) -> Http {
-    http.with("-u", &format!("{user}:{PASSWORD}"))
+    http.login(user, PASSWORD)
 }
 
 fn allow(operation: &str, topic: &str) -> Value {
@@ -71,7 +70,7 @@ pub(super) fn body(line: &str) -> Value {
 #[test]
 fn no_route_serves_a_stranger_or_a_user_without_rights() {
     // The routes come from the document, so a new one is tested too.
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     let broker = site.start(0, SECURED);
     let stranger = Http::to("http", &broker);
     let (admin, alice) = (login(&stranger, "admin"), login(&stranger, "alice"));
@@ -113,11 +112,11 @@ fn no_route_serves_a_stranger_or_a_user_without_rights() {
 
 #[test]
 fn acls_and_the_audit_log_apply_to_calls_on_every_node() {
-    let (site, ports) = (Site::new(), free_ports());
+    let site = Site::with_certificates(PROGRAM);
     let settings = format!(
         "node.cores=1 cluster.session_timeout_ms=10000 audit.output=file {SECURED} {NODE_TLS}"
     );
-    let nodes = site.cluster(ports, &settings);
+    let nodes = site.cluster(&settings);
     let http = Http::to("http", &nodes[0]);
     let (admin, alice) = (login(&http, "admin"), login(&http, "alice"));
     eventually("all nodes run", || {
@@ -168,7 +167,7 @@ fn acls_and_the_audit_log_apply_to_calls_on_every_node() {
         &json!({"password": "new", "mechanisms": ["SCRAM-SHA-512"]}),
     );
     alice.bare(401, "GET /whoami");
-    let alice = http.with("-u", "alice:new");
+    let alice = http.login("alice", "new");
     assert_eq!(alice.get("/whoami")["user"], "alice");
     admin.bare(200, "DELETE /users/alice");
     alice.bare(401, "GET /whoami");
@@ -196,30 +195,28 @@ fn check_the_audit_log(site: &Site) {
 
 #[test]
 fn a_token_or_a_certificate_names_the_caller() {
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     let token = super::logins::issuer(&site);
     let settings = "admin.tls_cert_file=@node-localhost.pem admin.tls_key_file=@node-localhost.key \
         admin.tls_client_auth=optional admin.tls_ca_file=@ca.pem \
         security.oauth_jwks_file=@keys.json security.oauth_issuer=i security.oauth_audience=a";
     let broker = site.start(0, settings);
     site.good("security certificate c --dir .");
-    let file = |name: &str| site.path(name).display().to_string();
-    let http = Http::to("https", &broker).with("--cacert", &file("ca.pem"));
+    let file = |name: &str| site.path(name);
+    let http = Http::to("https", &broker).trusting(&file("ca.pem"));
     http.bare(401, "GET /whoami");
-    let bearer = |seconds| http.with("-H", &format!("Authorization: Bearer {}", token(seconds)));
+    let bearer = |seconds| http.header(&format!("Authorization: Bearer {}", token(seconds)));
     assert_eq!(bearer(600).get("/whoami")["user"], "admin");
     bearer(-600).bare(401, "GET /whoami");
-    let certified = http
-        .with("--cert", &file("client-c.pem"))
-        .with("--key", &file("client-c.key"));
+    let certified = http.certified(&file("client-c.pem"), &file("client-c.key"));
     assert_eq!(certified.get("/whoami")["user"], "CN=c");
     // A wrong password is no reason to fall back to the certificate.
-    certified.with("-u", "c:wrong").bare(401, "GET /whoami");
+    certified.login("c", "wrong").bare(401, "GET /whoami");
 }
 
 #[test]
 fn a_reader_changes_nothing_and_loses_the_tail_with_the_login() {
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     let broker = site.start(0, SECURED);
     let http = Http::to("http", &broker);
     let (admin, alice) = (login(&http, "admin"), login(&http, "alice"));
@@ -246,33 +243,33 @@ fn a_reader_changes_nothing_and_loses_the_tail_with_the_login() {
 
 #[test]
 fn a_session_acts_as_its_user_until_a_logout_or_a_new_password() {
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     let broker = site.start(0, &format!("audit.output=file {SECURED}"));
     let stranger = Http::to("http", &broker);
     let admin = login(&stranger, "admin");
     admin.expect(200, "PUT /users/alice", &json!({ "password": PASSWORD }));
     assert_eq!(stranger.get("/session")["needs_login"], true);
     stranger.bare(401, "POST /session");
-    stranger
-        .with("-u", "alice:wrong")
-        .bare(401, "POST /session");
+    stranger.login("alice", "wrong").bare(401, "POST /session");
     let log_in = || {
-        let shown = login(&stranger, "alice").with("-D", "-");
-        let answer = shown.bare(200, "POST /session");
-        let (_, cookie) = answer.as_str().unwrap().split_once("set-cookie: ").unwrap();
+        let answer = login(&stranger, "alice")
+            .send("POST /session", &Value::Null)
+            .unwrap();
+        assert_eq!(answer.status(), 200);
+        let cookie = answer.headers()["set-cookie"].to_str().unwrap();
         let (cookie, rest) = cookie.split_once(';').unwrap();
         assert!(
             rest.starts_with(" Path=/; HttpOnly; SameSite=Strict"),
             "{rest}"
         );
-        stranger.with("-b", cookie)
+        stranger.header(&format!("Cookie: {cookie}"))
     };
     let (first, second) = (log_in(), log_in());
     assert_eq!(first.get("/session")["needs_login"], false);
     assert_eq!(first.get("/whoami")["user"], "alice");
     first.expect(403, "POST /topics", &json!({"name": "t"}));
     first.bare(401, "POST /session");
-    let other_site = first.with("-H", "Origin: http://127.0.0.1:1");
+    let other_site = first.header("Origin: http://127.0.0.1:1");
     other_site.bare(403, "DELETE /session");
     first.bare(200, "DELETE /session");
     first.bare(401, "GET /whoami");
@@ -288,7 +285,7 @@ fn a_session_acts_as_its_user_until_a_logout_or_a_new_password() {
 
 #[test]
 fn decoding_needs_a_right_on_the_subject_and_admins_see_what_has_happened() {
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     let settings = format!("audit.output=topic tracing.slow_request_ms=1 {SECURED}");
     let broker = site.start(0, &settings);
     let stranger = Http::to("http", &broker);
@@ -296,8 +293,11 @@ fn decoding_needs_a_right_on_the_subject_and_admins_see_what_has_happened() {
     admin.expect(200, "PUT /users/alice", &json!({ "password": PASSWORD }));
     admin.expect(201, "POST /topics", &json!({"name": "t"}));
     admin.expect(200, "POST /acls", &json!({"acls": [allow("read", "t")]}));
-    let register = "POST /../../registry/subjects/t-value/versions";
-    let id = admin.expect(200, register, &json!({"schema": "\"long\""}))["id"].clone();
+    let register = "POST /registry/subjects/t-value/versions";
+    let id = admin
+        .outside_the_api()
+        .expect(200, register, &json!({"schema": "\"long\""}))["id"]
+        .clone();
     let records = json!({"records": [{"value": "7", "value_schema_id": id}]});
     admin.expect(200, "POST /topics/t/records", &records);
     let decoded =

@@ -5,7 +5,6 @@ use streambus_client::blocking::{ConfigChange, ConfigOperation, ConfigResource};
 use streambus_proto::ids::Offset;
 
 use super::*;
-use crate::nodes::free_ports;
 
 /// An event in a few words.
 pub(super) fn summary(line: &str) -> String {
@@ -35,7 +34,7 @@ fn set(name: &str, value: &str) -> ConfigChange {
 
 #[test]
 fn the_audit_log_has_logins_denials_and_changes() {
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     for (grants, file) in [(false, "data-0/audit/audit.log"), (true, "own/audit")] {
         let own = if grants { "audit.file=@own/audit" } else { "" };
         let broker = site.start(
@@ -108,7 +107,7 @@ fn the_audit_log_has_logins_denials_and_changes() {
 #[test]
 fn a_log_that_cannot_be_written_drops_events_or_stops_changes() {
     for (node, when_full) in ["drop", "refuse"].into_iter().enumerate() {
-        let site = Site::new();
+        let site = Site::with_certificates(PROGRAM);
         let full = format!(
             "audit.output=file audit.file=@own/log audit.queue_bytes_max=4KiB audit.when_full={when_full}"
         );
@@ -151,11 +150,8 @@ fn a_log_that_cannot_be_written_drops_events_or_stops_changes() {
 #[test]
 fn all_nodes_write_the_audit_topic_and_no_client_does() {
     // Two of the nodes reach the leader through the port between nodes.
-    let site = Site::new();
-    let nodes = site.cluster(
-        free_ports(),
-        &format!("{SECURED} {NODE_TLS} audit.output=topic"),
-    );
+    let site = Site::with_certificates(PROGRAM);
+    let nodes = site.cluster(&format!("{SECURED} {NODE_TLS} audit.output=topic"));
     let mut admins: Vec<Client> = nodes
         .iter()
         .map(|node| site.client(node, "admin"))
@@ -187,7 +183,7 @@ fn a_large_change_is_logged_or_refused() {
         WritableTxnMarker, WritableTxnMarkerTopic,
     };
     use streambus_proto::messages::{DeleteRecordsRequest, WriteTxnMarkersRequest};
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     let broker = site.start(0, "audit.output=file");
     let mut wire = Wire::connect(broker.node);
     for (count, code) in [(5_000, 3), (20_000, 42)] {

@@ -42,7 +42,7 @@ fn import(client: &mut Client, name: &str, key_bytes: usize) -> ErrorCode {
 
 #[test]
 fn users_log_in_with_their_old_passwords_and_have_their_rights() {
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     let old = site.start(0, SECURED);
     let mut admin = site.admin(&old, &["alice", "bob"]);
     // More than one response holds.
@@ -92,7 +92,7 @@ fn users_log_in_with_their_old_passwords_and_have_their_rights() {
 
 #[test]
 fn only_a_super_user_copies_credentials_and_the_audit_log_says_so() {
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     let broker = site.start(0, &format!("{SECURED} audit.output=file"));
     let mut admin = site.admin(&broker, &["alice"]);
     admin.create_topic("t", 1, 1).unwrap();

@@ -8,7 +8,7 @@ use super::*;
 
 #[test]
 fn init_writes_safe_settings_and_keeps_what_exists() {
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     site.good("security init --dir pki --hosts a.example,10.0.0.2 --days 10");
     let read = |name: &str| fs::read(site.path("pki").join(name)).unwrap();
     let kept = ["ca.key", "admin.password", "node-a.example.pem"];
@@ -70,7 +70,7 @@ fn init_writes_safe_settings_and_keeps_what_exists() {
 
 #[test]
 fn an_admin_gives_rights_and_explains_them() {
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     let broker = site.start(0, SECURED);
     let at = broker.core;
     assert!(

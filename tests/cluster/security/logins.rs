@@ -48,7 +48,7 @@ fn total(broker: &Broker, name: &str, label: &str) -> u64 {
 
 #[test]
 fn a_client_logs_in_over_tls_with_each_mechanism() {
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     let token = issuer(&site);
     let oauth = "listeners.core.sasl=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512,OAUTHBEARER \
         security.oauth_jwks_file=@keys.json security.oauth_issuer=i security.oauth_audience=a";
@@ -68,7 +68,9 @@ fn a_client_logs_in_over_tls_with_each_mechanism() {
         produce(&mut client, "t", written.last().unwrap()).unwrap();
         assert!(consume(&mut client, "t") == written, "{bytes}");
     }
-    let stranger = Site::new().tls().with_login(scram("admin"));
+    let stranger = Site::with_certificates(PROGRAM)
+        .tls()
+        .with_login(scram("admin"));
     for (security, part) in [
         (
             site.tls().with_login(Login::token(move || Ok(token(-600)))),
@@ -93,7 +95,10 @@ fn a_client_logs_in_over_tls_with_each_mechanism() {
 
 #[test]
 fn a_certificate_names_its_user() {
-    let (site, other) = (Site::new(), Site::new());
+    let (site, other) = (
+        Site::with_certificates(PROGRAM),
+        Site::with_certificates(PROGRAM),
+    );
     let of = |issuer: &Site, name: &str| {
         issuer.good(&format!("security certificate {name} --dir ."));
         let [certificate, key] =
@@ -130,7 +135,7 @@ fn a_certificate_names_its_user() {
 
 #[test]
 fn unknown_users_and_wrong_passwords_look_alike() {
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     let broker = site.start(0, &format!("{SECURED} security.failed_login_delay_ms=300"));
     site.admin(&broker, &["alice"]);
     for login in [Login::plain, |user: &str, password: &str| {
@@ -156,7 +161,7 @@ fn unknown_users_and_wrong_passwords_look_alike() {
 
 #[test]
 fn a_stranger_gets_little_time_and_memory() {
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     let broker = site.start(0, &format!("{SECURED} security.login_timeout_ms=3000"));
     let began = Instant::now();
     let mut silent = [broker.node, broker.core].map(Wire::connect);
@@ -208,7 +213,7 @@ fn a_stranger_gets_little_time_and_memory() {
 
 #[test]
 fn a_session_ends_unless_it_is_renewed() {
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     let broker = site.start(0, &format!("{SECURED} security.reauthenticate_ms=2000"));
     let mut admin = site.admin(&broker, &["alice"]);
     let [mut renewed, mut expired, mut swapped] = [(); 3].map(|()| wire_of(&broker, "alice"));
@@ -228,7 +233,7 @@ fn a_session_ends_unless_it_is_renewed() {
 
 #[test]
 fn the_connections_of_a_deleted_user_close() {
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     let broker = site.start(0, SECURED);
     let mut admin = site.admin(&broker, &["alice", "bob"]);
     let [mut alice, mut bob] = ["alice", "bob"].map(|user| wire_of(&broker, user));
@@ -270,7 +275,7 @@ fn the_connections_of_a_deleted_user_close() {
 
 #[test]
 fn the_admin_port_speaks_https() {
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     let https = "admin.tls_cert_file=@node-localhost.pem admin.tls_key_file=@node-localhost.key \
         admin.tls_client_auth=required admin.tls_ca_file=@ca.pem";
     let broker = site.start(0, https);

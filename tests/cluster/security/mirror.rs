@@ -9,7 +9,7 @@ const SECRET: &str = "only-for-the-link";
 
 #[test]
 fn a_link_logs_in_over_tls_copies_acls_and_never_shows_its_secret() {
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     let (source, mirror) = (site.start(0, SECURED), site.start(1, SECURED));
     let (mut there, mut here) = (site.admin(&source, &[]), site.admin(&mirror, &[]));
     there
@@ -78,7 +78,7 @@ fn a_link_logs_in_over_tls_copies_acls_and_never_shows_its_secret() {
 }
 
 fn check_that_nothing_shows_the_secret(site: &Site, mirror: &Broker) {
-    let http = Http::to("http", mirror).with("-u", &format!("admin:{PASSWORD}"));
+    let http = Http::to("http", mirror).login("admin", PASSWORD);
     let described = site.good("mirror describe dr --profile here").out;
     assert!(
         described.contains("TLS, SCRAM-SHA-256 as link"),

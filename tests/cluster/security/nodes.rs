@@ -12,8 +12,8 @@ use crate::nodes::free_ports;
 #[test]
 fn a_running_cluster_is_secured_node_by_node() {
     // The steps of the manual. After each restart, a record needs all three nodes.
-    let (site, ports) = (Site::new(), free_ports());
-    let mut nodes = site.cluster(ports, "node.cores=1");
+    let site = Site::with_certificates(PROGRAM);
+    let mut nodes = site.cluster("node.cores=1");
     let old_client = |node: &Broker| crate::cli::client(node.node);
     crate::cli::good(
         nodes[0].node,
@@ -32,7 +32,7 @@ fn a_running_cluster_is_secured_node_by_node() {
         |nodes: &mut Vec<Broker>, settings: &str, client: &dyn Fn(&Broker) -> Client| {
             for node in 0..3 {
                 nodes.remove(node).stop();
-                nodes.insert(node, site.member(node, ports, settings));
+                nodes.insert(node, site.member(node, settings));
                 written.push(written.len().to_string().into_bytes());
                 produce(&mut client(&nodes[node]), "t", written.last().unwrap()).unwrap();
             }
@@ -52,7 +52,7 @@ fn a_running_cluster_is_secured_node_by_node() {
 
 #[test]
 fn only_a_node_reaches_the_port_of_nodes() {
-    let (site, [port, ..]) = (Site::new(), free_ports());
+    let (site, [port, ..]) = (Site::with_certificates(PROGRAM), free_ports());
     let _node = site.start(0, &format!("{NODE_TLS} cluster.address=localhost:{port}"));
     site.good("security certificate localhost --dir .");
     // The greeting of a node that knows the versions 1 and 2.

@@ -6,7 +6,7 @@ use super::*;
 
 #[test]
 fn each_side_of_a_comparison_connects_with_its_own_profile() {
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     let broker = site.start(0, SECURED);
     site.admin(&broker, &[]);
     let login = "user = 'admin'\npassword_file = 'admin.password'\n";

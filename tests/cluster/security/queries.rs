@@ -37,14 +37,14 @@ fn prepared(site: &Site) -> (Broker, Client, [Http; 3]) {
         admin.create_topic(topic, 1, 1).unwrap();
     }
     produce(&mut admin, "t", br#"{"v":1}"#).unwrap();
-    let login = |user| Http::to("http", &broker).with("-u", &format!("{user}:{PASSWORD}"));
+    let login = |user| Http::to("http", &broker).login(user, PASSWORD);
     let logins = ["admin", "alice", "bob"].map(login);
     (broker, admin, logins)
 }
 
 #[test]
 fn a_query_has_only_its_creators_rights() {
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     let (_broker, mut admin, [root, alice, bob]) = prepared(&site);
     let lacks =
         |query: &Value| alice.expect(403, "POST /queries", query)["error"]["message"].to_string();
@@ -100,7 +100,7 @@ fn a_query_has_only_its_creators_rights() {
 
 #[test]
 fn no_acl_reaches_the_catalogue_and_a_worker_gets_only_its_own_queries() {
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     let (broker, mut admin, [_, alice, bob]) = prepared(&site);
     for user in ["alice", "bob"] {
         grant(&mut admin, user, &OWN);
@@ -151,7 +151,7 @@ fn no_acl_reaches_the_catalogue_and_a_worker_gets_only_its_own_queries() {
 
 #[test]
 fn a_tenants_query_sees_only_the_tenant_and_ends_with_it() {
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     let (broker, mut admin, [root, ..]) = prepared(&site);
     let avro =
         |field| json!({"type": "record", "name": "R", "fields": [{"name": field, "type": "int"}]});
@@ -166,7 +166,7 @@ fn a_tenants_query_sees_only_the_tenant_and_ends_with_it() {
         root.expect(201, "POST /tenants", &json!({"id": id, "admins": ["boss"]}));
         let (line, user) = (format!("PUT /users/{id}%2Fboss"), format!("{id}/boss"));
         root.expect(200, &line, &json!({ "password": PASSWORD }));
-        let http = Http::to("http", &broker).with("-u", &format!("{user}:{PASSWORD}"));
+        let http = Http::to("http", &broker).login(&user, PASSWORD);
         (site.client(&broker, &user), http)
     };
     // The same names, and the same id of a schema, mean something else for each.

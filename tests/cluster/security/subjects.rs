@@ -4,7 +4,6 @@ use serde_json::{Value, json};
 use streambus_proto::messages::DescribeAclsRequest;
 
 use super::*;
-use crate::nodes::free_ports;
 use crate::registry::{exchange, schema};
 
 /// Sends a request as a user. Returns the answer, or its error code.
@@ -35,7 +34,7 @@ fn ask(broker: &Broker, user: &str, line: &str, body: &Value) -> Value {
     reason = "one user's rights, from their grant to the log"
 )]
 fn subjects_have_acls_and_audit_events() {
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     let broker = site.start(0, &format!("{SECURED} audit.output=file"));
     let mut admin = site.admin(&broker, &["alice"]);
     let profile = |user: &str| {
@@ -162,8 +161,8 @@ fn subjects_have_acls_and_audit_events() {
 #[test]
 fn each_node_of_a_secured_cluster_changes_the_registry() {
     // Proves that the service reaches the leader of its topic without a login at a listener.
-    let site = Site::new();
-    let nodes = site.cluster(free_ports(), &format!("node.cores=1 {SECURED} {NODE_TLS}"));
+    let site = Site::with_certificates(PROGRAM);
+    let nodes = site.cluster(&format!("node.cores=1 {SECURED} {NODE_TLS}"));
     for (id, node) in (1..).zip(&nodes) {
         let attempt = |_| {
             ask(

@@ -16,14 +16,13 @@ use streambus_proto::messages::MetadataRequest;
 use super::*;
 use crate::api::{Http, column};
 use crate::cli::client;
-use crate::nodes::free_ports;
 use crate::wire::PATIENCE;
 
 /// An open node. The listener `core` is bound to the tenant `a`, and `node` is the operator's.
 const BOUND: &str = "listeners.core.tenant=a";
 
 fn login(broker: &Broker, user: &str) -> Http {
-    Http::to("http", broker).with("-u", &format!("{user}:{PASSWORD}"))
+    Http::to("http", broker).login(user, PASSWORD)
 }
 
 /// Creates a tenant with the admin `boss`. Returns the admin's client.
@@ -59,7 +58,7 @@ fn is_served(wire: &mut Wire) -> bool {
 
 #[test]
 fn two_tenants_both_have_orders() {
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     let broker = site.start(0, BOUND);
     assert!(!is_served(&mut Wire::connect(broker.core)), "no tenant yet");
     let http = Http::to("http", &broker);
@@ -99,7 +98,7 @@ fn two_tenants_both_have_orders() {
 
 #[test]
 fn a_suspended_tenant_keeps_its_data_and_a_deleted_one_leaves_none() {
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     let broker = site.start(0, BOUND);
     let http = Http::to("http", &broker);
     let cli = |line: &str| site.run(&format!("tenant {line} -b {}", broker.node));
@@ -159,7 +158,7 @@ fn a_suspended_tenant_keeps_its_data_and_a_deleted_one_leaves_none() {
 
 #[test]
 fn an_admin_manages_the_users_and_acls_of_the_tenant_alone() {
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     let broker = site.start(0, &format!("{SECURED} audit.output=file"));
     let mut operator = site.admin(&broker, &["alice"]);
     let [mut a, mut b] = ["a", "b"].map(|id| tenant(&site, &broker, id));
@@ -207,7 +206,7 @@ fn an_admin_manages_the_users_and_acls_of_the_tenant_alone() {
 
 #[test]
 fn a_bound_listener_takes_only_the_logins_of_its_tenant() {
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     let broker = site.start(0, &format!("{SECURED} listeners.node.tenant=a"));
     let [mut a, _] = ["a", "b"].map(|id| tenant(&site, &broker, id));
     site.admin(&broker, &["alice"]);
@@ -225,13 +224,13 @@ fn a_bound_listener_takes_only_the_logins_of_its_tenant() {
 
 #[test]
 fn the_token_of_a_deleted_tenant_logs_nobody_in() {
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     let token = super::logins::issuer_for(&site, "a/app");
     let oauth = "listeners.node.sasl=OAUTHBEARER security.oauth_jwks_file=@keys.json \
         security.oauth_issuer=i security.oauth_audience=a admin.anonymous=change";
     let broker = site.start(0, oauth);
     let operator = Http::to("http", &broker);
-    let app = || operator.with("-H", &format!("Authorization: Bearer {}", token(600)));
+    let app = || operator.header(&format!("Authorization: Bearer {}", token(600)));
     operator.expect(201, "POST /tenants", &json!({"id": "a"}));
     let who = app().get("/whoami");
     assert_eq!([&who["tenant"], &who["user"]], ["a", "app"]);
@@ -241,9 +240,9 @@ fn the_token_of_a_deleted_tenant_logs_nobody_in() {
 
 #[test]
 fn operators_see_and_move_the_partitions_of_tenants_on_all_nodes() {
-    let (site, ports) = (Site::new(), free_ports());
+    let site = Site::with_certificates(PROGRAM);
     let settings = "node.cores=1 cluster.session_timeout_ms=10000 listeners.node.tenant=a";
-    let nodes = site.cluster(ports, settings);
+    let nodes = site.cluster(settings);
     let http = Http::to("http", &nodes[0]);
     let health = || http.call("GET /cluster/health", &Value::Null).1;
     eventually("all nodes run", || health()["healthy"] == true);

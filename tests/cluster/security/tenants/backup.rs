@@ -13,7 +13,7 @@ fn committed(client: &mut Client, group: &str) -> Vec<String> {
 
 #[test]
 fn a_backup_brings_each_tenant_back_with_what_is_its_own() {
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     let old = site.start(0, SECURED);
     for (id, offset) in [("a", 1), ("b", 0)] {
         let mut boss = tenant(&site, &old, id);
@@ -65,7 +65,7 @@ fn a_backup_brings_each_tenant_back_with_what_is_its_own() {
 
 #[test]
 fn only_an_operator_visits_a_tenant() {
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     let broker = site.start(0, SECURED);
     let rule = acl("allow till read topic orders");
     tenant(&site, &broker, "a")

@@ -9,7 +9,7 @@ use super::*;
 
 #[test]
 fn only_an_operator_who_asks_for_all_tenants_reaches_their_mirrors() {
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     let broker = site.start(0, BOUND);
     Http::to("http", &broker).expect(201, "POST /tenants", &json!({"id": "a"}));
     let create = MirrorChange::Create {

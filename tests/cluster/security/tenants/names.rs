@@ -11,7 +11,7 @@ use crate::records::{PRODUCE, request, send};
 
 #[test]
 fn names_collide_only_within_a_tenant() {
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     let broker = site.start(0, SECURED);
     let [mut a, mut ab] = ["a", "a-b"].map(|id| tenant(&site, &broker, id));
     let longest = "n".repeat(249);
@@ -51,7 +51,7 @@ fn names_collide_only_within_a_tenant() {
 #[test]
 fn a_batch_for_the_topic_id_of_another_tenant_holds_up_no_producer() {
     // A core remembers a refused batch, and then refuses the later ones of its producer.
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     let broker = site.start(0, &format!("{SECURED} node.cores=1"));
     let [mut a, _] = ["a", "b"].map(|id| tenant(&site, &broker, id));
     let id = a.create_topic("t", 1, 1).unwrap().id;
@@ -102,7 +102,7 @@ fn matched(wire: &mut Wire, pattern: &str) -> Vec<TopicId> {
 
 #[test]
 fn patterns_and_members_see_the_names_of_their_tenant() {
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     let broker = site.start(0, SECURED);
     let [a, b] = ["a", "b"].map(|id| tenant(&site, &broker, id));
     let operator = site.client(&broker, "admin");
@@ -150,7 +150,7 @@ fn patterns_and_members_see_the_names_of_their_tenant() {
 
 #[test]
 fn an_open_transaction_shows_the_own_topics_and_does_not_look_hanging() {
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     let broker = site.start(0, SECURED);
     let mut a = tenant(&site, &broker, "a");
     a.create_topic("t", 1, 1).unwrap();
@@ -183,7 +183,7 @@ fn an_open_transaction_shows_the_own_topics_and_does_not_look_hanging() {
 
 #[test]
 fn a_header_cannot_name_another_tenant() {
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     let broker = site.start(0, BOUND);
     Http::to("http", &broker).expect(201, "POST /tenants", &json!({"id": "a"}));
     let batch = |codec, count: usize, last: Option<&[u8]>| {

@@ -22,7 +22,7 @@ fn registry(broker: &Broker, user: &str, line: &str, body: &Value) -> (u16, Valu
 #[test]
 fn no_route_shows_or_changes_anything_of_another_tenant() {
     // The routes come from the document, so a new one is tested too. All names in them are `t`.
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     let broker = site.start(0, SECURED);
     let [mut other, _] = ["t", "b"].map(|id| tenant(&site, &broker, id));
     let mut operator = site.client(&broker, "admin");
@@ -73,7 +73,7 @@ fn no_route_shows_or_changes_anything_of_another_tenant() {
 
 #[test]
 fn each_tenant_has_its_own_subjects_and_schema_ids() {
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     let broker = site.start(0, SECURED);
     let [mut a, _] = ["a", "b"].map(|id| tenant(&site, &broker, id));
     let register = |user, subject: &str, name| {

@@ -244,7 +244,7 @@ fn walk(broker: &Broker, user: &str, subjects: &[Subject<'_>], ids: &[TopicId]) 
 
 #[test]
 fn no_api_shows_or_changes_anything_of_another_tenant() {
-    let site = Site::new();
+    let site = Site::with_certificates(PROGRAM);
     let broker = site.start(0, SECURED);
     let [mut alpha, ..] = ["alpha", "bet1", "bet2"].map(|id| tenant(&site, &broker, id));
     // A user of the default tenant who may do all but alter the cluster.

@@ -1,0 +1,44 @@
+//! Ports that are known before a node starts, and stay free while it restarts.
+//!
+//! They lie below the range from which the kernel chooses. A process claims a block of them by
+//! listening on the block's first port, so test runs beside each other share none. The Python
+//! launcher claims its blocks in the same way.
+
+use std::net::TcpListener;
+use std::ops::Range;
+use std::sync::Mutex;
+
+const ALL: Range<u16> = 20_000..32_000;
+const BLOCK_PORTS: u16 = 100;
+
+/// The claims of this process, and what is left of the last one.
+static CLAIMED: Mutex<(Vec<TcpListener>, Range<u16>)> = Mutex::new((Vec::new(), 0..0));
+
+fn listen(port: u16) -> Option<TcpListener> {
+    TcpListener::bind(("127.0.0.1", port)).ok()
+}
+
+/// The first of `count` free ports in a row. No other call returns any of them.
+pub fn free_range(count: u16) -> u16 {
+    assert!(count < BLOCK_PORTS, "{count} ports do not fit a block");
+    let (claims, left) = &mut *CLAIMED.lock().unwrap();
+    loop {
+        if left.len() < count.into() {
+            let claim = ALL.step_by(BLOCK_PORTS.into()).find_map(listen);
+            let claim = claim.expect("other test runs leave a block of ports");
+            let first = claim.local_addr().unwrap().port();
+            claims.push(claim);
+            *left = first + 1..first + BLOCK_PORTS;
+        }
+        let first = left.start;
+        left.start += count;
+        if (first..left.start).all(|port| listen(port).is_some()) {
+            return first;
+        }
+    }
+}
+
+/// Three free ports.
+pub fn free_ports() -> [u16; 3] {
+    [(); 3].map(|()| free_range(1))
+}
