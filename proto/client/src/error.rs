@@ -21,6 +21,24 @@ pub struct Refusal {
     pub message: Option<String>,
 }
 
+impl Refusal {
+    /// The error for this refusal of a topic, a partition or a request.
+    pub fn of(self, what: impl Into<String>) -> ClientError {
+        ClientError::Refused {
+            what: what.into(),
+            refusal: self,
+        }
+    }
+
+    /// Stands for what an answer leaves out. It is worth asking again.
+    pub(crate) fn left_out() -> Refusal {
+        Refusal {
+            code: ErrorCode::NetworkException,
+            message: Some("the broker's answer leaves it out".to_owned()),
+        }
+    }
+}
+
 /// Why a call failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
@@ -74,18 +92,33 @@ impl From<ConnectionError> for ClientError {
 }
 
 impl ClientError {
-    /// A refusal, if the code is one.
-    pub(crate) fn check(
+    /// Checks the error code of an answer.
+    ///
+    /// # Errors
+    /// [`ClientError::Refused`], unless the code says that all is well.
+    pub fn check(
         what: impl Into<String>,
         code: i16,
         message: Option<&str>,
     ) -> Result<(), ClientError> {
-        match refusal(code, message) {
-            None => Ok(()),
-            Some(refusal) => Err(ClientError::Refused {
-                what: what.into(),
-                refusal,
-            }),
+        refusal(code, message).map_or(Ok(()), |refusal| Err(refusal.of(what)))
+    }
+
+    /// A refusal with a reason. The code decides its category.
+    pub fn refused(
+        what: impl Into<String>,
+        code: ErrorCode,
+        why: impl Into<String>,
+    ) -> ClientError {
+        let message = Some(why.into());
+        Refusal { code, message }.of(what)
+    }
+
+    /// The code, if this is [`ClientError::Refused`].
+    pub fn code(&self) -> Option<ErrorCode> {
+        match self {
+            ClientError::Refused { refusal, .. } => Some(refusal.code),
+            _ => None,
         }
     }
 

@@ -191,6 +191,10 @@ impl<R: Request> Reply<R> {
         }
     }
 
+    pub(crate) fn frame(&self) -> &[u8] {
+        &self.answer.frame
+    }
+
     /// The version it is in.
     pub fn version(&self) -> i16 {
         self.answer.request.version

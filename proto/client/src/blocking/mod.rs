@@ -38,14 +38,17 @@ mod producers;
 mod transport;
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 
 use streambus_auth::scram::Hash;
 use streambus_proto::acl::{Acl, AclFilter};
-use streambus_proto::ids::{BrokerId, Offset, ProducerEpoch, ProducerId};
+use streambus_proto::ids::{BrokerId, Offset, ProducerEpoch, ProducerId, TopicId};
+use streambus_proto::records::{BatchView, Record};
 
 pub use crate::driver::{
     Acks, ClientConfig, ClusterDescription, ConfigChange, ConfigEntry, ConfigOperation,
@@ -54,13 +57,19 @@ pub use crate::driver::{
     OpenTransaction, Outcome, ProduceReceipt, QuorumDescription, RebalanceListener, ReplicaOnDisk,
     TransactionDescription, TransactionFilter, TransportError, UserDescription,
 };
-pub use crate::driver::{QuotaEntity, QuotaUse, QuotaValues, TenantUse};
+pub use crate::driver::{
+    CommittedOffset, ConfigOwner, ConfigSet, CreatedTopic, EpochEnds, EpochQuery, FetchOutcome,
+    FetchPosition, FetchedBatches, KeyRecord, LogRanges, Offsets, QuotaEntity, QuotaUse,
+    QuotaValues, RangeCursor, RightDecision, RightQuery, StoredCredential, TenantChange,
+    TenantDescription, TenantUse,
+};
 pub use consumers::{BlockingConsumer, GroupConsumer};
 pub use producers::{BlockingProducer, TransactionalProducer};
 
 use crate::consumer::Isolation;
 use crate::driver::{AsyncClient, Secured, Stream};
-use crate::error::ClientError;
+use crate::error::{ClientError, Refusal};
+use crate::gathered::Gathered;
 use crate::mirror::{MirrorChange, MirrorPosition, MirrorQuery, MirroredTopic, Mirrors};
 use crate::partition::TopicPartition;
 use crate::request::{Reply, Request};
@@ -118,12 +127,43 @@ impl Client {
 
     /// Runs calls that try again for only half a second: for what may also stay unknown.
     pub fn impatiently<T>(&mut self, calls: impl FnOnce(&mut Client) -> T) -> T {
-        let usual = self
-            .driver
-            .set_patience(std::time::Duration::from_millis(500));
+        self.with_patience(Duration::from_millis(500), calls)
+    }
+
+    /// Runs calls with another patience. With zero, each has one attempt.
+    pub fn with_patience<T>(
+        &mut self,
+        patience: Duration,
+        calls: impl FnOnce(&mut Client) -> T,
+    ) -> T {
+        let usual = self.driver.set_patience(patience);
         let done = calls(self);
         self.driver.set_patience(usual);
         done
+    }
+
+    /// Repeats several calls as one, by the [policy](crate::retry) and with the client's patience.
+    pub fn retrying<T>(
+        &mut self,
+        mut attempt: impl FnMut(&mut Client) -> Result<T, ClientError>,
+    ) -> Result<T, ClientError> {
+        let retry = self.driver.retry();
+        loop {
+            let pause = match attempt(self) {
+                Ok(done) => return Ok(done),
+                Err(error) => retry.pause_after(&error).ok_or(error)?,
+            };
+            finish(self.driver.pause_for_retry(pause));
+        }
+    }
+
+    /// See [`AsyncClient::call_repeatable`].
+    pub fn call_repeatable<R: Request>(
+        &mut self,
+        broker: Option<BrokerId>,
+        request: &R,
+    ) -> Result<Reply<R>, ClientError> {
+        finish(self.driver.call_repeatable(broker, request))
     }
 
     /// See [`AsyncClient::version_of`].
@@ -212,6 +252,9 @@ impl Client {
         wait fn alter_client_quotas(
             entity: &QuotaEntity, changes: &[(&str, Option<f64>)]
         ) -> Result<(), ClientError>;
+        wait fn update_client_quotas(
+            entity: &QuotaEntity, changes: &[(&str, Option<f64>)], validate_only: bool
+        ) -> Result<(), ClientError>;
         wait fn tenant_use(tenant: &str) -> Result<TenantUse, ClientError>;
         wait fn describe_mirrors(query: &MirrorQuery) -> Result<Mirrors, ClientError>;
         wait fn put_mirror_link(
@@ -229,6 +272,98 @@ impl Client {
         ) -> Result<MirrorPosition, ClientError>;
         wait fn mirror_position(partition: &TopicPartition) -> Result<MirrorPosition, ClientError>;
         wait fn abort_in_partition(open: &OpenTransaction) -> Result<(), ClientError>;
+        wait fn gather_groups() -> Result<Gathered<Vec<ListedGroup>>, ClientError>;
+        wait fn group_commits(
+            group: &str, require_stable: bool
+        ) -> Result<BTreeMap<TopicPartition, CommittedOffset>, ClientError>;
+        wait fn set_group_commits(
+            group: &str, commits: &[(TopicPartition, CommittedOffset)]
+        ) -> Result<(), ClientError>;
+        wait fn gather_transactions(
+            filter: &TransactionFilter
+        ) -> Result<Gathered<Vec<ListedTransaction>>, ClientError>;
+        wait fn gather_offsets(
+            wanted: &[(TopicPartition, OffsetSpec)], isolation: Isolation
+        ) -> Gathered<BTreeMap<TopicPartition, ListedOffset>>;
+        wait fn end_offset(
+            partition: &TopicPartition, isolation: Isolation
+        ) -> Result<Offset, ClientError>;
+        wait fn end_offsets(
+            partitions: &[TopicPartition], isolation: Isolation
+        ) -> Gathered<Offsets>;
+        wait fn start_offsets(partitions: &[TopicPartition]) -> Gathered<Offsets>;
+        wait fn log_range(
+            partition: &TopicPartition, isolation: Isolation
+        ) -> Result<Range<Offset>, ClientError>;
+        wait fn log_ranges(
+            partitions: &[TopicPartition], isolation: Isolation
+        ) -> Gathered<LogRanges>;
+        wait fn log_ranges_at(
+            broker: Option<BrokerId>, partitions: &[TopicPartition], isolation: Isolation
+        ) -> Result<Gathered<LogRanges>, ClientError>;
+        wait fn epoch_ends_at(
+            broker: Option<BrokerId>, queries: &[EpochQuery]
+        ) -> Result<Gathered<EpochEnds>, ClientError>;
+        wait fn fetch_from(
+            broker: Option<BrokerId>, positions: &[FetchPosition], isolation: Isolation,
+            bounds: FetchBounds
+        ) -> Result<Vec<FetchOutcome>, ClientError>;
+        wait fn fetch(
+            position: &FetchPosition, isolation: Isolation, bounds: FetchBounds
+        ) -> Result<Option<FetchedBatches>, ClientError>;
+        wait fn read_next(cursor: &mut RangeCursor) -> Result<Option<FetchedBatches>, ClientError>;
+        wait fn read_range(
+            cursor: RangeCursor, hand_on: impl FnMut(&BatchView<'_>, &Record<'_>)
+        ) -> Result<Offset, ClientError>;
+        wait fn read_to_end(
+            partition: &TopicPartition, isolation: Isolation,
+            hand_on: impl FnMut(&BatchView<'_>, &Record<'_>)
+        ) -> Result<Offset, ClientError>;
+        wait fn lookup_key(
+            topic: &str, partitions: &[i32], key: &[u8]
+        ) -> Result<Option<KeyRecord>, ClientError>;
+        wait fn gather_sizes(
+            partitions: &[TopicPartition]
+        ) -> Gathered<BTreeMap<TopicPartition, i64>>;
+        wait fn gather_configs(
+            owner: ConfigOwner, names: &[&str], keys: Option<&[&str]>
+        ) -> Result<Gathered<BTreeMap<String, ConfigSet>>, ClientError>;
+        wait fn inherited_configs(topic: &str) -> Result<BTreeMap<String, String>, ClientError>;
+        wait fn configured_groups() -> Result<Vec<String>, ClientError>;
+        wait fn alter_configs_of(
+            owner: ConfigOwner, name: &str, changes: &[ConfigChange], validate_only: bool
+        ) -> Result<(), ClientError>;
+        wait fn add_topic(
+            topic: &NewTopic, validate_only: bool
+        ) -> Result<CreatedTopic, ClientError>;
+        wait fn ensure_topic(topic: &NewTopic) -> Result<bool, ClientError>;
+        wait fn describe_topics(
+            names: &[&str]
+        ) -> Result<BTreeMap<String, Result<Topic, Refusal>>, ClientError>;
+        wait fn grow_topic(
+            topic: &str, count: i32, assignments: &[Vec<BrokerId>], validate_only: bool
+        ) -> Result<(), ClientError>;
+        wait fn update_feature(
+            name: &str, version: i16, validate_only: bool
+        ) -> Result<(), ClientError>;
+        wait fn catch_up() -> Result<(), ClientError>;
+        wait fn check_right(query: RightQuery<'_>) -> Result<RightDecision, ClientError>;
+        wait fn append_at(
+            partition: &TopicPartition, topic_id: TopicId, end: Offset, batch: &[u8]
+        ) -> Result<(), ClientError>;
+        wait fn export_credentials(
+        ) -> Result<BTreeMap<String, Vec<StoredCredential>>, ClientError>;
+        wait fn import_credentials(
+            user: &str, credentials: &[StoredCredential]
+        ) -> Result<(), ClientError>;
+        wait fn describe_tenants(id: Option<&str>) -> Result<Vec<TenantDescription>, ClientError>;
+        wait fn alter_tenant(
+            id: &str, is_new: bool, change: &TenantChange, validate_only: bool
+        ) -> Result<(), ClientError>;
+        wait fn delete_tenant(
+            id: &str, force: bool, validate_only: bool
+        ) -> Result<(), ClientError>;
+        change fn set_patience(patience: Duration) -> Duration;
     }
 }
 
@@ -236,7 +371,7 @@ impl Client {
 pub fn open(
     host: &str,
     port: u16,
-    timeout: std::time::Duration,
+    timeout: Duration,
     security: &Security,
 ) -> Result<Box<dyn Stream>, ClientError> {
     let transport = Secured::new(Arc::new(BlockingTcp), security.clone());

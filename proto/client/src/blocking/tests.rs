@@ -1,6 +1,8 @@
 //! The client against brokers that follow a script on the loopback: what a well-behaved broker
 //! never does.
 
+mod wholeness;
+
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -64,7 +64,7 @@ impl AsyncClient {
         for some in acls.chunks(CREATED_AT_ONCE) {
             let creations = some.iter().map(creation).collect();
             let request = CreateAclsRequest { creations };
-            let reply = patiently!(self, |client| client.call(None, &request).await)?;
+            let reply = self.call_repeatable(None, &request).await?;
             for (acl, result) in some.iter().zip(&reply.read()?.results) {
                 if result.error_code != 0 {
                     ClientError::check(
@@ -116,7 +116,7 @@ impl AsyncClient {
 
     async fn describe_acls_once(&mut self, filter: &AclFilter) -> Result<Vec<Acl>, ClientError> {
         let request = on_the_wire!(DescribeAclsRequest, filter);
-        let reply = patiently!(self, |client| client.call(None, &request).await)?;
+        let reply = self.call_repeatable(None, &request).await?;
         let (answer, mut found) = (reply.read()?, Vec::new());
         ClientError::check(
             "list ACLs",

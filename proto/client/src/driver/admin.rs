@@ -17,6 +17,7 @@ use streambus_proto::messages::delete_topics_request::{DeleteTopicState, DeleteT
 use streambus_proto::messages::describe_cluster_request::DescribeClusterRequest;
 
 use super::AsyncClient;
+use super::groups::unanswered;
 use crate::error::{ClientError, Refusal, refusal};
 use crate::partition::TopicPartition;
 use crate::request::{Reply, Request};
@@ -35,6 +36,16 @@ pub struct NewTopic {
     pub assignments: BTreeMap<i32, Vec<BrokerId>>,
     /// Settings other than the broker's.
     pub configs: Vec<(String, String)>,
+}
+
+/// The size that a new topic gets. Kafka before 2.4 says -1 for both.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct CreatedTopic {
+    /// The number of its partitions.
+    pub partitions: i32,
+    /// The replicas of each.
+    pub replication_factor: i16,
 }
 
 /// The description of a cluster.
@@ -71,15 +82,7 @@ impl AsyncClient {
             replication_factor: Some(replication_factor),
             ..NewTopic::default()
         };
-        let outcomes = self
-            .create_topics(std::slice::from_ref(&new), false)
-            .await?;
-        for (name, outcome) in outcomes {
-            outcome.map_err(|refusal| ClientError::Refused {
-                what: name,
-                refusal,
-            })?;
-        }
+        self.add_topic(&new, false).await?;
         self.wait_for_topic(name).await
     }
 
@@ -92,6 +95,45 @@ impl AsyncClient {
         topics: &[NewTopic],
         validate_only: bool,
     ) -> Result<Vec<Outcome>, ClientError> {
+        let outcomes = self.add_topics(topics, validate_only).await?.into_iter();
+        Ok(outcomes
+            .map(|(name, outcome)| (name, outcome.map(drop)))
+            .collect())
+    }
+
+    /// Creates one topic, or with `validate_only` only checks that. Does not wait for its leaders.
+    ///
+    /// # Errors
+    /// [`ClientError::Refused`], among others because it exists.
+    pub async fn add_topic(
+        &mut self,
+        topic: &NewTopic,
+        validate_only: bool,
+    ) -> Result<CreatedTopic, ClientError> {
+        let outcome = self
+            .add_topics(std::slice::from_ref(topic), validate_only)
+            .await?
+            .pop();
+        let (name, outcome) = outcome.ok_or_else(|| unanswered(&topic.name))?;
+        outcome.map_err(|refusal| refusal.of(name))
+    }
+
+    /// Creates a topic unless one has its name. Returns whether it is new.
+    ///
+    /// # Errors
+    /// [`ClientError::Refused`].
+    pub async fn ensure_topic(&mut self, topic: &NewTopic) -> Result<bool, ClientError> {
+        match self.add_topic(topic, false).await {
+            Err(error) if error.code() == Some(ErrorCode::TopicAlreadyExists) => Ok(false),
+            added => added.map(|_| true),
+        }
+    }
+
+    async fn add_topics(
+        &mut self,
+        topics: &[NewTopic],
+        validate_only: bool,
+    ) -> Result<Vec<(String, Result<CreatedTopic, Refusal>)>, ClientError> {
         let request = CreateTopicsRequest {
             topics: topics.iter().map(creatable).collect(),
             timeout_ms: ADMIN_TIMEOUT_MS,
@@ -110,7 +152,11 @@ impl AsyncClient {
         let answer = reply.read()?;
         let outcome = answer.topics.iter().map(|topic| {
             let refused = refusal(topic.error_code, topic.error_message.as_deref());
-            (topic.name.into_owned(), refused.map_or(Ok(()), Err))
+            let created = CreatedTopic {
+                partitions: topic.num_partitions,
+                replication_factor: topic.replication_factor,
+            };
+            (topic.name.into_owned(), refused.map_or(Ok(created), Err))
         });
         Ok(outcome.collect())
     }
@@ -180,6 +226,31 @@ impl AsyncClient {
         Ok(outcomes)
     }
 
+    /// Each of these topics, or why the broker does not show it: it may be unknown, or denied.
+    ///
+    /// # Errors
+    /// [`ClientError`] if no broker answers within the client's patience.
+    pub async fn describe_topics(
+        &mut self,
+        names: &[&str],
+    ) -> Result<BTreeMap<String, Result<Topic, Refusal>>, ClientError> {
+        let (view, reply) =
+            patiently!(self, |client| client.refresh_with_reply(Some(names)).await)?;
+        let left_out = |name: &&str| ((*name).to_owned(), Err(Refusal::left_out()));
+        let mut topics: BTreeMap<_, _> = names.iter().map(left_out).collect();
+        for topic in &reply.read()?.topics {
+            if let (Some(name), Some(refusal)) = (topic.name, refusal(topic.error_code, None)) {
+                topics.insert(name.into_owned(), Err(refusal));
+            }
+        }
+        topics.extend(
+            view.topics
+                .into_iter()
+                .map(|topic| (topic.name.to_string(), Ok(topic))),
+        );
+        Ok(topics)
+    }
+
     /// All topics, by name.
     ///
     /// # Errors
@@ -201,6 +272,20 @@ impl AsyncClient {
         count: i32,
         assignments: &[Vec<BrokerId>],
     ) -> Result<(), ClientError> {
+        self.grow_topic(topic, count, assignments, false).await
+    }
+
+    /// As [`AsyncClient::create_partitions`]; with `validate_only` only says whether it would.
+    ///
+    /// # Errors
+    /// [`ClientError::Refused`].
+    pub async fn grow_topic(
+        &mut self,
+        topic: &str,
+        count: i32,
+        assignments: &[Vec<BrokerId>],
+        validate_only: bool,
+    ) -> Result<(), ClientError> {
         let assigned = |brokers: &Vec<BrokerId>| CreatePartitionsAssignment {
             broker_ids: brokers.iter().map(|broker| broker.0).collect(),
         };
@@ -213,7 +298,7 @@ impl AsyncClient {
         let request = CreatePartitionsRequest {
             topics: vec![wanted].into(),
             timeout_ms: ADMIN_TIMEOUT_MS,
-            ..Default::default()
+            validate_only,
         };
         let reply = self
             .ask_controller(&request, |reply| {
@@ -239,7 +324,7 @@ impl AsyncClient {
     /// [`ClientError`] if no broker answers.
     pub async fn describe_cluster(&mut self) -> Result<ClusterDescription, ClientError> {
         let request = DescribeClusterRequest::default();
-        let reply = patiently!(self, |client| client.call(None, &request).await)?;
+        let reply = self.call_repeatable(None, &request).await?;
         let answer = reply.read()?;
         let message = answer.error_message.as_deref();
         ClientError::check("describe cluster", answer.error_code, message)?;

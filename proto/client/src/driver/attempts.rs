@@ -5,11 +5,8 @@
 
 use std::time::Duration;
 
-use super::{AsyncClient, RETRY_PAUSE};
-use crate::error::ClientError;
-use crate::member::GroupError;
-use crate::reaction::{Reaction, reaction};
-use crate::transactional::TransactionError;
+use super::AsyncClient;
+use crate::retry::Retry;
 
 /// Works with the connection to a broker (`None`: to any), and forgets the connection if it fails.
 macro_rules! on_link {
@@ -36,15 +33,15 @@ macro_rules! patiently {
         patiently!($owner, $owner.config.patience, |$client| $attempt)
     };
     ($owner:expr, $patience:expr, |$client:ident| $attempt:expr) => {{
-        let end_ms = $owner.after_ms($patience);
+        let retry = $crate::retry::Retry::within($patience);
         let $client = &mut *$owner;
         loop {
             let tried: Result<_, ClientError> = async { $attempt }.await;
-            match tried {
-                Err(error) if $client.may_retry(&error, end_ms) => {}
-                ended => break ended,
-            }
-            $client.pause_for_retry().await;
+            let Some(pause) = tried.as_ref().err().and_then(|it| retry.pause_after(it)) else {
+                break tried;
+            };
+            drop(tried);
+            $client.pause_for_retry(pause).await;
         }
     }};
 }
@@ -62,27 +59,14 @@ macro_rules! ask_coordinator {
 }
 
 impl AsyncClient {
-    /// The client's time after `patience`.
-    pub(super) fn after_ms(&self, patience: Duration) -> u64 {
-        let patience_ms = u64::try_from(patience.as_millis()).unwrap_or(u64::MAX);
-        self.now_ms().saturating_add(patience_ms)
-    }
-
-    /// Whether another try may succeed, and there is time for it.
-    pub(super) fn may_retry(&self, error: &ClientError, end_ms: u64) -> bool {
-        let passes = match error {
-            ClientError::Transport(_)
-            | ClientError::Transaction(TransactionError::Retriable(_))
-            | ClientError::Group(GroupError::Retriable(_)) => true,
-            ClientError::Refused { refusal, .. } => reaction(refusal.code) != Reaction::GiveUp,
-            _ => false,
-        };
-        passes && self.now_ms() < end_ms
+    /// The attempts of a call that begins now.
+    pub(crate) fn retry(&self) -> Retry {
+        Retry::within(self.config.patience)
     }
 
     /// Between two tries the metadata is taken for doubtful.
-    pub(super) async fn pause_for_retry(&mut self) {
+    pub(crate) async fn pause_for_retry(&mut self, pause: Duration) {
         self.router.suspect();
-        self.sleep(RETRY_PAUSE).await;
+        self.sleep(pause).await;
     }
 }

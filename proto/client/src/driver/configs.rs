@@ -3,20 +3,17 @@
 use std::collections::BTreeMap;
 
 use streambus_proto::ids::BrokerId;
-use streambus_proto::messages::describe_configs_request::{
-    DescribeConfigsRequest, DescribeConfigsResource,
-};
 use streambus_proto::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
 
 use super::AsyncClient;
+use super::config_sets::{ConfigOwner, entries, request};
+use super::groups::unanswered;
 use crate::error::ClientError;
 
 /// The setting in which StreamBus shows a replication factor that a topic has not reached.
 const WANTED_REPLICAS: &str = "streambus.replication.factor";
-/// The most topics in one request for it.
-const TOPICS_AT_ONCE: usize = 1_000;
 
 /// Whose settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -122,32 +119,13 @@ impl AsyncClient {
         &mut self,
         topics: &[&str],
     ) -> Result<BTreeMap<String, usize>, ClientError> {
-        let resource = |name: &&str| {
-            let (resource_type, name) = ConfigResource::Topic((*name).to_owned()).to_wire();
-            DescribeConfigsResource {
-                resource_type,
-                resource_name: name.into(),
-                configuration_keys: Some(vec![WANTED_REPLICAS.into()].into()),
-            }
-        };
-        let mut wanted = BTreeMap::new();
-        for some in topics.chunks(TOPICS_AT_ONCE) {
-            let request = DescribeConfigsRequest {
-                resources: some.iter().map(resource).collect(),
-                ..Default::default()
-            };
-            let reply = patiently!(self, |client| client.call(None, &request).await)?;
-            for result in &reply.read()?.results {
-                let found = result
-                    .configs
-                    .iter()
-                    .find(|one| one.name == WANTED_REPLICAS);
-                if let Some(factor) = found.and_then(|one| one.value?.parse().ok()) {
-                    wanted.insert(result.resource_name.into_owned(), factor);
-                }
-            }
-        }
-        Ok(wanted)
+        let gathered = self.gather_configs(ConfigOwner::Topic, topics, Some(&[WANTED_REPLICAS]));
+        // A topic whose settings the user may not see is left out too.
+        let (sets, _) = gathered.await?.partial();
+        let factors = sets
+            .into_iter()
+            .filter_map(|(name, set)| Some((name, set.value(WANTED_REPLICAS)?.parse().ok()?)));
+        Ok(factors.collect())
     }
 
     async fn describe_configs_at(
@@ -157,33 +135,13 @@ impl AsyncClient {
         with_documentation: bool,
     ) -> Result<Vec<ConfigEntry>, ClientError> {
         let (resource_type, resource_name) = resource.to_wire();
-        let wanted = DescribeConfigsResource {
-            resource_type,
-            resource_name: resource_name.as_str().into(),
-            configuration_keys: None,
-        };
-        let request = DescribeConfigsRequest {
-            resources: vec![wanted].into(),
-            include_documentation: with_documentation,
-            ..Default::default()
-        };
+        let mut request = request(resource_type, &[&resource_name], None);
+        request.include_documentation = with_documentation;
         patiently!(self, |client| {
             let reply = client.call(broker, &request).await?;
-            let mut entries = Vec::new();
-            for result in &reply.read()?.results {
-                let message = result.error_message.as_deref();
-                ClientError::check(resource_name.as_str(), result.error_code, message)?;
-                entries.extend(result.configs.iter().map(|config| ConfigEntry {
-                    name: config.name.into_owned(),
-                    value: config.value.map(std::borrow::Cow::into_owned),
-                    source: config.config_source,
-                    read_only: config.read_only,
-                    is_sensitive: config.is_sensitive,
-                    documentation: config.documentation.map(std::borrow::Cow::into_owned),
-                }));
-            }
-            entries.sort_unstable_by(|a, b| a.name.cmp(&b.name));
-            Ok(entries)
+            let result = reply.read()?.results.iter().next();
+            let result = result.ok_or_else(|| unanswered("the settings"))?;
+            entries(&result).map_err(|refusal| refusal.of(&resource_name))
         })
     }
 
@@ -197,7 +155,22 @@ impl AsyncClient {
         changes: &[ConfigChange],
         validate_only: bool,
     ) -> Result<(), ClientError> {
-        let (resource_type, resource_name) = resource.to_wire();
+        self.alter_configs_at(
+            resource.broker(),
+            resource.to_wire(),
+            changes,
+            validate_only,
+        )
+        .await
+    }
+
+    pub(super) async fn alter_configs_at(
+        &mut self,
+        broker: Option<BrokerId>,
+        (resource_type, resource_name): (i8, String),
+        changes: &[ConfigChange],
+        validate_only: bool,
+    ) -> Result<(), ClientError> {
         let configs = changes.iter().map(|change| {
             let (config_operation, value) = match &change.operation {
                 ConfigOperation::Set(value) => (0, Some(value)),
@@ -221,7 +194,7 @@ impl AsyncClient {
             validate_only,
         };
         patiently!(self, |client| {
-            let reply = client.call(resource.broker(), &request).await?;
+            let reply = client.call(broker, &request).await?;
             for result in &reply.read()?.responses {
                 let message = result.error_message.as_deref();
                 ClientError::check(resource_name.as_str(), result.error_code, message)?;

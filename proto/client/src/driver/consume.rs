@@ -1,18 +1,14 @@
 //! Consuming assigned partitions through a [`Consumer`].
 
-use std::collections::BTreeMap;
-
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::ids::{BrokerId, LeaderEpoch, Offset, ProducerId, TopicId};
+use streambus_proto::ids::{BrokerId, LeaderEpoch, Offset, TopicId};
 use streambus_proto::messages::FetchRequest;
-use streambus_proto::messages::fetch_request::{FetchPartition, FetchTopic};
 use streambus_proto::messages::fetch_response::PartitionData;
 use streambus_proto::records::{BatchView, Record};
 
+use super::fetch::{FetchPosition, aborted, fetch_request, readable_until};
 use super::{AsyncClient, RETRY_PAUSE};
-use crate::consumer::{
-    AbortedTransaction, Consumer, ConsumerConfig, FetchedPartition, Isolation, Start,
-};
+use crate::consumer::{Consumer, ConsumerConfig, FetchedPartition, Isolation, Start};
 use crate::error::ClientError;
 use crate::partition::TopicPartition;
 use crate::reaction::Reaction;
@@ -105,7 +101,8 @@ impl AsyncConsumer<'_> {
         self.core.position(partition)
     }
 
-    /// Whether every partition was read to the end its last fetch knew of.
+    /// Whether every partition was read to the end its last fetch knew of. A new leader may know
+    /// of less than was acknowledged: to read everything, go by [`AsyncClient::end_offsets`].
     pub fn at_end(&self) -> bool {
         self.core.at_end()
     }
@@ -143,7 +140,10 @@ impl AsyncConsumer<'_> {
             .core
             .take_lookups(|partition| router.leader(partition), now_ms);
         for (broker, lookups) in lookups {
-            let found = self.client.look_up(broker, &lookups, self.isolation).await;
+            let found = self
+                .client
+                .look_up(Some(broker), &lookups, self.isolation)
+                .await;
             let now_ms = self.client.now_ms();
             // What the answer leaves out was not answered.
             for lookup in &lookups {
@@ -203,32 +203,14 @@ impl AsyncConsumer<'_> {
         failure.map_or(Ok(Some(count)), Err)
     }
 
-    fn request<'n>(&self, partitions: &'n [(TopicPartition, Offset)]) -> FetchRequest<'n> {
-        let mut by_topic: BTreeMap<&str, Vec<FetchPartition>> = BTreeMap::new();
-        for (partition, offset) in partitions {
-            by_topic
-                .entry(&partition.topic)
-                .or_default()
-                .push(FetchPartition {
-                    partition: partition.index,
-                    fetch_offset: offset.0,
-                    partition_max_bytes: self.bounds.partition_bytes_max,
-                    ..Default::default()
-                });
-        }
-        let topics = by_topic.into_iter().map(|(name, partitions)| FetchTopic {
-            topic: name.into(),
-            topic_id: self.topic_id(name),
-            partitions: partitions.into(),
+    fn request(&self, partitions: &[(TopicPartition, Offset)]) -> FetchRequest<'static> {
+        let positions = partitions.iter().map(|(partition, offset)| FetchPosition {
+            partition: partition.clone(),
+            topic_id: self.topic_id(&partition.topic),
+            leader_epoch: None,
+            offset: *offset,
         });
-        FetchRequest {
-            max_wait_ms: self.bounds.wait_ms_max,
-            min_bytes: self.bounds.bytes_min,
-            max_bytes: self.bounds.bytes_max,
-            isolation_level: self.isolation.to_wire(),
-            topics: topics.collect(),
-            ..Default::default()
-        }
+        fetch_request(&positions.collect::<Vec<_>>(), self.isolation, self.bounds)
     }
 
     fn topic_id(&self, name: &str) -> TopicId {
@@ -292,21 +274,9 @@ impl AsyncConsumer<'_> {
             }
             return self.failed(name, code).map(|()| 0);
         }
-        let aborted: Vec<AbortedTransaction> = data
-            .aborted_transactions
-            .iter()
-            .flatten()
-            .map(|begun| AbortedTransaction {
-                first_offset: Offset(begun.first_offset),
-                producer_id: ProducerId(begun.producer_id),
-            })
-            .collect();
         let fetched = FetchedPartition {
-            high_watermark: match self.isolation {
-                Isolation::ReadUncommitted => Some(Offset(data.high_watermark)),
-                Isolation::ReadCommitted => Some(Offset(data.last_stable_offset)),
-            },
-            aborted: &aborted,
+            high_watermark: Some(readable_until(data, self.isolation)),
+            aborted: &aborted(data),
             records: data.records.bytes().unwrap_or_default(),
         };
         Ok(self

@@ -1,12 +1,17 @@
 //! What brokers keep on their disks.
 
+use std::collections::BTreeMap;
+
 use streambus_proto::ids::BrokerId;
 use streambus_proto::messages::describe_log_dirs_request::{
     DescribableLogDirTopic, DescribeLogDirsRequest,
 };
 
 use super::AsyncClient;
+use super::leaders::{LeaderQuestion, PartitionAnswers, by_topic};
+use super::transport::Pending;
 use crate::error::ClientError;
+use crate::gathered::Gathered;
 use crate::partition::TopicPartition;
 
 /// A replica in a directory.
@@ -33,7 +38,47 @@ pub struct LogDir {
     pub replicas: Vec<ReplicaOnDisk>,
 }
 
+/// A request may name only some thousands of topics. For more, it asks for all.
+const TOPICS_NAMED_MAX: usize = 1_000;
+
+struct SizeQuestion;
+
+impl LeaderQuestion for SizeQuestion {
+    type Answer = i64;
+
+    fn ask<'a>(
+        &'a self,
+        client: &'a mut AsyncClient,
+        leader: BrokerId,
+        partitions: &'a [TopicPartition],
+    ) -> Pending<'a, Result<PartitionAnswers<i64>, ClientError>> {
+        let topics = by_topic(partitions.iter().map(|one| (one, one.index)));
+        let named = topics.map(|(name, indexes)| DescribableLogDirTopic {
+            topic: name.into(),
+            partitions: indexes.into(),
+        });
+        let topics = (named.len() <= TOPICS_NAMED_MAX).then(|| named.collect());
+        Box::pin(async move {
+            let dirs = client
+                .log_dirs_at(leader, &DescribeLogDirsRequest { topics })
+                .await?;
+            let replicas = dirs.into_iter().flat_map(|dir| dir.replicas);
+            Ok(replicas
+                .map(|one| (one.partition, Ok(one.size_bytes)))
+                .collect())
+        })
+    }
+}
+
 impl AsyncClient {
+    /// The bytes that partitions take on their leaders' disks.
+    pub async fn gather_sizes(
+        &mut self,
+        partitions: &[TopicPartition],
+    ) -> Gathered<BTreeMap<TopicPartition, i64>> {
+        self.ask_leaders(partitions, &SizeQuestion).await
+    }
+
     /// The directories of a broker and what they hold of these partitions of a topic.
     ///
     /// # Errors
@@ -51,31 +96,37 @@ impl AsyncClient {
         let request = DescribeLogDirsRequest {
             topics: Some(vec![topic].into()),
         };
-        patiently!(self, |client| {
-            let reply = client.call(Some(broker), &request).await?;
-            let answer = reply.read()?;
-            ClientError::check("describe log dirs", answer.error_code, None)?;
-            let mut dirs = Vec::new();
-            for dir in &answer.results {
-                let path = dir.log_dir.into_owned();
-                ClientError::check(path.as_str(), dir.error_code, None)?;
-                let mut replicas = Vec::new();
-                for topic in &dir.topics {
-                    replicas.extend(topic.partitions.iter().map(|partition| ReplicaOnDisk {
-                        partition: TopicPartition::new(&*topic.name, partition.partition_index),
-                        size_bytes: partition.partition_size,
-                        offset_lag: partition.offset_lag,
-                    }));
-                }
-                let said = |bytes: i64| (bytes >= 0).then_some(bytes);
-                dirs.push(LogDir {
-                    path,
-                    total_bytes: said(dir.total_bytes),
-                    usable_bytes: said(dir.usable_bytes),
-                    replicas,
-                });
+        patiently!(self, |client| client.log_dirs_at(broker, &request).await)
+    }
+
+    async fn log_dirs_at(
+        &mut self,
+        broker: BrokerId,
+        request: &DescribeLogDirsRequest<'_>,
+    ) -> Result<Vec<LogDir>, ClientError> {
+        let reply = self.call(Some(broker), request).await?;
+        let answer = reply.read()?;
+        ClientError::check("describe log dirs", answer.error_code, None)?;
+        let mut dirs = Vec::new();
+        for dir in &answer.results {
+            let path = dir.log_dir.into_owned();
+            ClientError::check(path.as_str(), dir.error_code, None)?;
+            let mut replicas = Vec::new();
+            for topic in &dir.topics {
+                replicas.extend(topic.partitions.iter().map(|partition| ReplicaOnDisk {
+                    partition: TopicPartition::new(&*topic.name, partition.partition_index),
+                    size_bytes: partition.partition_size,
+                    offset_lag: partition.offset_lag,
+                }));
             }
-            Ok(dirs)
-        })
+            let said = |bytes: i64| (bytes >= 0).then_some(bytes);
+            dirs.push(LogDir {
+                path,
+                total_bytes: said(dir.total_bytes),
+                usable_bytes: said(dir.usable_bytes),
+                replicas,
+            });
+        }
+        Ok(dirs)
     }
 }

@@ -56,6 +56,19 @@ impl AsyncClient {
     /// # Errors
     /// [`ClientError::Refused`] with the reason.
     pub async fn finalize_feature(&mut self, name: &str, version: i16) -> Result<(), ClientError> {
+        self.update_feature(name, version, false).await
+    }
+
+    /// As [`AsyncClient::finalize_feature`]; with `validate_only` only says whether it would.
+    ///
+    /// # Errors
+    /// [`ClientError::Refused`] with the reason.
+    pub async fn update_feature(
+        &mut self,
+        name: &str,
+        version: i16,
+        validate_only: bool,
+    ) -> Result<(), ClientError> {
         let update = FeatureUpdateKey {
             feature: name.into(),
             max_version_level: version,
@@ -63,9 +76,10 @@ impl AsyncClient {
         };
         let request = UpdateFeaturesRequest {
             feature_updates: vec![update].into(),
+            validate_only,
             ..Default::default()
         };
-        let reply = patiently!(self, |client| client.call(None, &request).await)?;
+        let reply = self.call_repeatable(None, &request).await?;
         let answer = reply.read()?;
         ClientError::check(
             name.to_owned(),
@@ -85,7 +99,7 @@ impl AsyncClient {
             voter_id: broker.0,
             ..Default::default()
         };
-        let reply = patiently!(self, |client| client.call(None, &request).await)?;
+        let reply = self.call_repeatable(None, &request).await?;
         let answer = reply.read()?;
         ClientError::check(
             format!("broker {broker}"),
@@ -104,7 +118,7 @@ impl AsyncClient {
             voter_id: broker.0,
             ..Default::default()
         };
-        let reply = patiently!(self, |client| client.call(None, &request).await)?;
+        let reply = self.call_repeatable(None, &request).await?;
         let answer = reply.read()?;
         ClientError::check(
             format!("broker {broker}"),

@@ -4,6 +4,9 @@ use std::collections::BTreeMap;
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{BrokerId, Offset};
+use streambus_proto::messages::offset_commit_request::{
+    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
 use streambus_proto::messages::{
     ConsumerGroupDescribeRequest, DeleteGroupsRequest, DescribeGroupsRequest,
     FindCoordinatorRequest, ListGroupsRequest, OffsetFetchRequest,
@@ -11,10 +14,14 @@ use streambus_proto::messages::{
 };
 
 use super::AsyncClient;
+use super::leaders::by_topic;
+use super::listings::Listing;
 use crate::error::{ClientError, refusal};
+use crate::gathered::Gathered;
 use crate::member::subscription::read_assignment;
 use crate::member::{COMMIT_BY_NAME_LAST, GroupMetadata, commit_request};
 use crate::partition::TopicPartition;
+use crate::request::Reply;
 use crate::router::CoordinatorOf;
 
 /// The last version of `FindCoordinator` that asks for a single coordinator, in the same fields as
@@ -22,6 +29,10 @@ use crate::router::CoordinatorOf;
 const FIND_ONE_LAST: i16 = 3;
 /// The last version of `OffsetFetch` that asks for one group.
 const FETCH_ONE_LAST: i16 = 7;
+/// Where coordinators keep groups.
+const STATE_TOPIC: &str = "__consumer_offsets";
+/// The most offsets with metadata in one commit.
+const COMMITTED_AT_ONCE: usize = 1_000;
 /// The protocol type of groups whose members read topics.
 const CONSUMERS: &str = "consumer";
 /// What brokers say of a group that does not exist, where they have no error for it.
@@ -72,32 +83,32 @@ pub struct GroupMember {
     pub assignment: Vec<TopicPartition>,
 }
 
+/// What a group has committed for a partition.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CommittedOffset {
+    /// The next offset that it will read.
+    pub offset: Offset,
+    /// The consumer's own text. Kafka Streams keeps its time here.
+    pub metadata: String,
+}
+
 impl AsyncClient {
     /// The groups of all brokers, by id.
     ///
     /// # Errors
-    /// [`ClientError`] if any broker does not answer: its groups would be missing.
+    /// [`ClientError`] if any coordinator is away: its groups would be missing.
     pub async fn list_groups(&mut self) -> Result<Vec<ListedGroup>, ClientError> {
-        let brokers = self.brokers_in_service().await?;
-        let mut groups = BTreeMap::new();
-        for broker in brokers {
-            let listed = patiently!(self, |client| {
-                let reply = client
-                    .call(Some(broker), &ListGroupsRequest::default())
-                    .await?;
-                let answer = reply.read()?;
-                ClientError::check("list groups", answer.error_code, None)?;
-                let listed = answer.groups.iter().map(|group| ListedGroup {
-                    id: group.group_id.into_owned(),
-                    state: group.group_state.into_owned(),
-                    kind: group.group_type.into_owned(),
-                    protocol_type: group.protocol_type.into_owned(),
-                });
-                Ok(listed.collect::<Vec<_>>())
-            })?;
-            groups.extend(listed.into_iter().map(|group| (group.id.clone(), group)));
-        }
-        Ok(groups.into_values().collect())
+        self.gather_groups().await?.or_cause()
+    }
+
+    /// The groups of the coordinators that answer within the client's patience, by id.
+    ///
+    /// # Errors
+    /// [`ClientError`] if no broker answers, or one refuses for good.
+    pub async fn gather_groups(&mut self) -> Result<Gathered<Vec<ListedGroup>>, ClientError> {
+        Listing::new(STATE_TOPIC, ListGroupsRequest::default(), read_groups)
+            .gather(self)
+            .await
     }
 
     /// A group and its members, whichever protocol they speak.
@@ -229,6 +240,22 @@ impl AsyncClient {
         group: &str,
         require_stable: bool,
     ) -> Result<BTreeMap<TopicPartition, Offset>, ClientError> {
+        let commits = self.group_commits(group, require_stable).await?.into_iter();
+        Ok(commits
+            .map(|(partition, one)| (partition, one.offset))
+            .collect())
+    }
+
+    /// As [`AsyncClient::committed_offsets`], with each offset's metadata. With `require_stable` it
+    /// waits for transactions that commit offsets.
+    ///
+    /// # Errors
+    /// [`ClientError::Refused`].
+    pub async fn group_commits(
+        &mut self,
+        group: &str,
+        require_stable: bool,
+    ) -> Result<BTreeMap<TopicPartition, CommittedOffset>, ClientError> {
         let request = OffsetFetchRequest {
             group_id: group.into(),
             topics: None,
@@ -247,7 +274,9 @@ impl AsyncClient {
                     let name = TopicPartition::new(&*topic.name, partition.partition_index);
                     ClientError::check(name.to_string(), partition.error_code, None)?;
                     if partition.committed_offset >= 0 {
-                        offsets.insert(name, Offset(partition.committed_offset));
+                        let offset = Offset(partition.committed_offset);
+                        let metadata = partition.metadata.unwrap_or_default().into_owned();
+                        offsets.insert(name, CommittedOffset { offset, metadata });
                     }
                 }
             }
@@ -266,10 +295,35 @@ impl AsyncClient {
         offsets: &BTreeMap<TopicPartition, Offset>,
     ) -> Result<(), ClientError> {
         let nobody = GroupMetadata::without_member(group);
-        let request = commit_request(&nobody, offsets);
+        self.commit_for(group, &commit_request(&nobody, offsets))
+            .await
+    }
+
+    /// As [`AsyncClient::set_committed_offsets`], with each offset's metadata. The offsets get no
+    /// leader epoch: a Java consumer waits forever for a higher epoch than the cluster has.
+    ///
+    /// # Errors
+    /// As [`AsyncClient::set_committed_offsets`].
+    pub async fn set_group_commits(
+        &mut self,
+        group: &str,
+        commits: &[(TopicPartition, CommittedOffset)],
+    ) -> Result<(), ClientError> {
+        for some in commits.chunks(COMMITTED_AT_ONCE) {
+            self.commit_for(group, &commit_with_metadata(group, some))
+                .await?;
+        }
+        Ok(())
+    }
+
+    async fn commit_for(
+        &mut self,
+        group: &str,
+        request: &OffsetCommitRequest<'_>,
+    ) -> Result<(), ClientError> {
         ask_coordinator!(self, group, |client, coordinator| {
             let reply = client
-                .call_up_to(Some(coordinator), COMMIT_BY_NAME_LAST, &request)
+                .call_up_to(Some(coordinator), COMMIT_BY_NAME_LAST, request)
                 .await?;
             for topic in &reply.read()?.topics {
                 for partition in &topic.partitions {
@@ -305,8 +359,62 @@ impl AsyncClient {
         if self.router.broker(coordinator).is_none() {
             self.refresh(Some(&[])).await?;
         }
+        if self.router.broker(coordinator).is_none() {
+            let (what, why) = (
+                format!("coordinator of {id}"),
+                format!("broker {coordinator} has left"),
+            );
+            return Err(ClientError::refused(
+                what,
+                ErrorCode::CoordinatorNotAvailable,
+                why,
+            ));
+        }
         self.router.learn_coordinator(of, id, coordinator);
         Ok(coordinator)
+    }
+}
+
+fn read_groups(
+    reply: &Reply<ListGroupsRequest<'_>>,
+    _: BrokerId,
+    groups: &mut BTreeMap<String, ListedGroup>,
+) -> Result<(), ClientError> {
+    let answer = reply.read()?;
+    for group in &answer.groups {
+        let listed = ListedGroup {
+            id: group.group_id.into_owned(),
+            state: group.group_state.into_owned(),
+            kind: group.group_type.into_owned(),
+            protocol_type: group.protocol_type.into_owned(),
+        };
+        groups.insert(listed.id.clone(), listed);
+    }
+    ClientError::check("list groups", answer.error_code, None)
+}
+
+fn commit_with_metadata<'a>(
+    group: &'a str,
+    commits: &'a [(TopicPartition, CommittedOffset)],
+) -> OffsetCommitRequest<'a> {
+    let entries = commits.iter().map(|(partition, one)| {
+        let entry = OffsetCommitRequestPartition {
+            partition_index: partition.index,
+            committed_offset: one.offset.0,
+            committed_leader_epoch: -1,
+            committed_metadata: Some(one.metadata.as_str().into()),
+        };
+        (partition, entry)
+    });
+    let topics = by_topic(entries).map(|(name, partitions)| OffsetCommitRequestTopic {
+        name: name.into(),
+        partitions: partitions.into(),
+        ..Default::default()
+    });
+    OffsetCommitRequest {
+        group_id: group.into(),
+        topics: topics.collect(),
+        ..Default::default()
     }
 }
 

@@ -13,7 +13,7 @@ use streambus_proto::records::Batches;
 use streambus_proto::wire::Records;
 
 use super::AsyncClient;
-use crate::error::{ClientError, Refusal};
+use crate::error::ClientError;
 use crate::mirror::{MirrorChange, MirrorPosition, MirrorQuery, MirroredTopic, Mirrors};
 use crate::partition::TopicPartition;
 
@@ -141,7 +141,11 @@ impl AsyncClient {
             let found = client.mirrored_topic(topic).await?;
             if found.state.is_unsettled() {
                 let message = format!("it is {} until each partition has a leader", found.state);
-                return Err(refused(topic, ErrorCode::LeaderNotAvailable, message));
+                return Err(ClientError::refused(
+                    topic,
+                    ErrorCode::LeaderNotAvailable,
+                    message,
+                ));
             }
             Ok(found)
         })
@@ -156,7 +160,7 @@ impl AsyncClient {
         };
         let found = self.describe_mirrors(&query).await?.topics.pop();
         let message = "no mirrored topic has this name".to_owned();
-        found.ok_or_else(|| refused(topic, ErrorCode::ResourceNotFound, message))
+        found.ok_or_else(|| ClientError::refused(topic, ErrorCode::ResourceNotFound, message))
     }
 
     /// Appends whole batches as they are, if the log ends at `expected_end`. Returns once they are
@@ -249,12 +253,4 @@ fn lacking(batches: &[u8], position: MirrorPosition) -> Option<&[u8]> {
         }
     }
     None
-}
-
-fn refused(topic: &str, code: ErrorCode, message: String) -> ClientError {
-    let message = Some(message);
-    ClientError::Refused {
-        what: topic.to_owned(),
-        refusal: Refusal { code, message },
-    }
 }

@@ -11,26 +11,36 @@
 mod attempts;
 mod acls;
 mod admin;
+mod config_sets;
 mod configs;
 mod consume;
+mod credentials;
 mod disks;
+mod epochs;
 mod features;
+mod fetch;
 mod group_consumer;
 mod groups;
 #[cfg(feature = "tokio")]
 mod in_process;
+mod keys;
+mod leaders;
 mod link;
 mod linked_member;
+mod listings;
 mod mirrors;
 mod offsets;
 mod produce;
 mod producer;
 mod quorum;
 mod quotas;
+mod ranges;
 mod replicas;
 mod secured;
+mod services;
 #[cfg(feature = "tokio")]
 mod tcp;
+mod tenants;
 mod transactional;
 mod transactions;
 pub(crate) mod transport;
@@ -44,20 +54,28 @@ use streambus_proto::ids::BrokerId;
 use streambus_proto::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
 
 pub use crate::produce::Acks;
-pub use admin::{ClusterDescription, NewTopic, Outcome};
+pub use admin::{ClusterDescription, CreatedTopic, NewTopic, Outcome};
+pub use config_sets::{ConfigOwner, ConfigSet};
 pub use configs::{ConfigChange, ConfigEntry, ConfigOperation, ConfigResource};
 pub use consume::{AsyncConsumer, FetchBounds};
+pub use credentials::StoredCredential;
 pub use disks::{LogDir, ReplicaOnDisk};
+pub use epochs::{EpochEnds, EpochQuery};
 pub use features::Feature;
+pub use fetch::{FetchOutcome, FetchPosition, FetchedBatches, fetch_request};
 pub use group_consumer::{AsyncGroupConsumer, RebalanceListener};
-pub use groups::{GroupDescription, GroupMember, ListedGroup};
-pub use offsets::{ListedOffset, OffsetSpec};
+pub use groups::{CommittedOffset, GroupDescription, GroupMember, ListedGroup};
+pub use keys::KeyRecord;
+pub use offsets::{ListedOffset, LogRanges, OffsetSpec, Offsets};
 pub use produce::ProduceReceipt;
 pub use producer::AsyncProducer;
 pub use quorum::QuorumDescription;
 pub use quotas::{QuotaEntity, QuotaUse, QuotaValues, TenantUse};
+pub use ranges::RangeCursor;
 pub use replicas::{Election, MovingPartition};
 pub use secured::{Secured, open};
+pub use services::{RightDecision, RightQuery};
+pub use tenants::{TenantChange, TenantDescription};
 pub use transactional::AsyncTransactionalProducer;
 pub use transactions::{
     ListedTransaction, OpenTransaction, TransactionDescription, TransactionFilter,
@@ -72,6 +90,7 @@ use crate::connection::ConnectionConfig;
 use crate::error::ClientError;
 use crate::partition::TopicPartition;
 use crate::request::{Reply, Request};
+use crate::retry::PAUSE_MIN as RETRY_PAUSE;
 use crate::router::{ClusterView, Router, cluster_view};
 use link::{Link, LinkConfig};
 use transport::Clock;
@@ -113,9 +132,6 @@ pub struct AsyncClient {
     clock: Clock,
     transport: Arc<dyn Transport>,
 }
-
-/// The pause between two tries of a call.
-const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 impl AsyncClient {
     /// Connects to a cluster by the addresses of any of its brokers: `host:port`, several
@@ -173,6 +189,19 @@ impl AsyncClient {
         on_link!(self, broker, |link| link.call(request).await)
     }
 
+    /// As [`AsyncClient::call`], for a request that does no harm if it arrives twice. It is sent
+    /// again while the broker does not answer.
+    ///
+    /// # Errors
+    /// [`ClientError`]. The codes in the answer are the caller's to check.
+    pub async fn call_repeatable<R: Request>(
+        &mut self,
+        broker: Option<BrokerId>,
+        request: &R,
+    ) -> Result<Reply<R>, ClientError> {
+        patiently!(self, |client| client.call(broker, request).await)
+    }
+
     /// As [`AsyncClient::call`], in no later version than `last`.
     async fn call_up_to<R: Request>(
         &mut self,
@@ -194,8 +223,8 @@ impl AsyncClient {
         on_link!(self, broker, |link| link.version(R::KEY))
     }
 
-    /// Returns the patience before.
-    pub(crate) fn set_patience(&mut self, patience: Duration) -> Duration {
+    /// Sets for how long calls try again. Returns the patience before.
+    pub fn set_patience(&mut self, patience: Duration) -> Duration {
         std::mem::replace(&mut self.config.patience, patience)
     }
 
@@ -210,7 +239,6 @@ impl AsyncClient {
         self.links[&broker].early_len()
     }
 
-    /// Forgets a connection that failed. What it led to is asked for again.
     /// A broker has said that it does not read this client's connection for a while.
     fn throttled(&mut self, broker: BrokerId, throttle_time_ms: i32) {
         if let Some(link) = self.links.get_mut(&broker) {
@@ -218,6 +246,7 @@ impl AsyncClient {
         }
     }
 
+    /// Forgets a connection that failed. What it led to is asked for again.
     fn drop_link(&mut self, broker: Option<BrokerId>) {
         match broker {
             Some(id) => drop(self.links.remove(&id)),
@@ -294,18 +323,14 @@ impl AsyncClient {
 
     /// Asks for metadata and remembers it.
     async fn refresh(&mut self, topics: Option<&[&str]>) -> Result<ClusterView, ClientError> {
-        let wanted = topics.map(|names| {
-            let named = |name: &&str| MetadataRequestTopic {
-                name: Some((*name).to_owned().into()),
-                ..Default::default()
-            };
-            names.iter().map(named).collect()
-        });
-        let request = MetadataRequest {
-            topics: wanted,
-            allow_auto_topic_creation: false,
-            ..Default::default()
-        };
+        Ok(self.refresh_with_reply(topics).await?.0)
+    }
+
+    async fn refresh_with_reply(
+        &mut self,
+        topics: Option<&[&str]>,
+    ) -> Result<(ClusterView, Reply<MetadataRequest<'static>>), ClientError> {
+        let request = metadata_request(topics);
         self.router.asked(self.clock.now_ms());
         // A broken connection is common after a pause, and another broker may do: twice.
         let reply = match self.call(None, &request).await {
@@ -317,16 +342,17 @@ impl AsyncClient {
             self.router.forget(name);
         }
         self.router.learn(view.clone(), self.clock.now_ms());
-        Ok(view)
+        Ok((view, reply))
     }
 
     /// Makes sure that the leaders of these partitions are known, asking if they are not, or if
     /// something seems to have moved.
     async fn find_leaders(&mut self, partitions: &[TopicPartition]) -> Result<(), ClientError> {
         let mut topics: Vec<&str> = Vec::new();
-        let mut unknown = false;
+        let (mut unknown, mut is_new) = (false, false);
         for partition in partitions {
             unknown |= self.router.leader(partition).is_none();
+            is_new |= self.router.topic(&partition.topic).is_none();
             if topics.last() != Some(&&*partition.topic) {
                 topics.push(&partition.topic);
             }
@@ -336,10 +362,27 @@ impl AsyncClient {
         if unknown {
             self.router.suspect();
         }
-        if !topics.is_empty() && self.router.refresh_due(self.clock.now_ms()) {
+        // A call with one attempt cannot wait for the pause between two refreshes.
+        let cannot_wait = is_new && self.config.patience.is_zero();
+        if !topics.is_empty() && (cannot_wait || self.router.refresh_due(self.clock.now_ms())) {
             self.refresh(Some(&topics)).await?;
         }
         Ok(())
+    }
+}
+
+fn metadata_request(topics: Option<&[&str]>) -> MetadataRequest<'static> {
+    let wanted = topics.map(|names| {
+        let named = |name: &&str| MetadataRequestTopic {
+            name: Some((*name).to_owned().into()),
+            ..Default::default()
+        };
+        names.iter().map(named).collect()
+    });
+    MetadataRequest {
+        topics: wanted,
+        allow_auto_topic_creation: false,
+        ..Default::default()
     }
 }
 

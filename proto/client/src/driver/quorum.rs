@@ -32,7 +32,7 @@ impl AsyncClient {
         let request = DescribeQuorumRequest {
             topics: vec![log].into(),
         };
-        let reply = patiently!(self, |client| client.call(None, &request).await)?;
+        let reply = self.call_repeatable(None, &request).await?;
         let answer = reply.read()?;
         ClientError::check(
             "describe quorum",

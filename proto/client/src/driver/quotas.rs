@@ -64,7 +64,7 @@ impl AsyncClient {
         &mut self,
     ) -> Result<BTreeMap<QuotaEntity, QuotaValues>, ClientError> {
         let request = DescribeClientQuotasRequest::default();
-        let reply = patiently!(self, |client| client.call(None, &request).await)?;
+        let reply = self.call_repeatable(None, &request).await?;
         let answer = reply.read()?;
         let message = answer.error_message.as_deref();
         ClientError::check("list quotas", answer.error_code, message)?;
@@ -89,6 +89,19 @@ impl AsyncClient {
         entity: &QuotaEntity,
         changes: &[(&str, Option<f64>)],
     ) -> Result<(), ClientError> {
+        self.update_client_quotas(entity, changes, false).await
+    }
+
+    /// As [`AsyncClient::alter_client_quotas`]; with `validate_only` only says whether it would.
+    ///
+    /// # Errors
+    /// [`ClientError::Refused`].
+    pub async fn update_client_quotas(
+        &mut self,
+        entity: &QuotaEntity,
+        changes: &[(&str, Option<f64>)],
+        validate_only: bool,
+    ) -> Result<(), ClientError> {
         let names = entity.iter().map(|(kind, name)| EntityData {
             entity_type: kind.as_str().into(),
             entity_name: name.as_deref().map(Into::into),
@@ -104,9 +117,9 @@ impl AsyncClient {
         };
         let request = AlterClientQuotasRequest {
             entries: vec![entry].into(),
-            validate_only: false,
+            validate_only,
         };
-        let reply = self.call(None, &request).await?;
+        let reply = self.call_repeatable(None, &request).await?;
         for result in &reply.read()?.entries {
             let message = result.error_message.as_deref();
             ClientError::check("change quotas", result.error_code, message)?;

@@ -80,7 +80,7 @@ impl AsyncClient {
             timeout_ms: TIMEOUT_MS,
             ..AlterPartitionReassignmentsRequest::default()
         };
-        let reply = patiently!(self, |client| client.call(None, &request).await)?;
+        let reply = self.call_repeatable(None, &request).await?;
         let answer = reply.read()?;
         let message = answer.error_message.as_deref();
         ClientError::check("move partitions", answer.error_code, message)?;
@@ -103,7 +103,7 @@ impl AsyncClient {
             timeout_ms: TIMEOUT_MS,
             topics: None,
         };
-        let reply = patiently!(self, |client| client.call(None, &request).await)?;
+        let reply = self.call_repeatable(None, &request).await?;
         let answer = reply.read()?;
         let message = answer.error_message.as_deref();
         ClientError::check("list reassignments", answer.error_code, message)?;
@@ -139,7 +139,7 @@ impl AsyncClient {
             topic_partitions: Some(topics.collect()),
             timeout_ms: TIMEOUT_MS,
         };
-        let reply = patiently!(self, |client| client.call(None, &request).await)?;
+        let reply = self.call_repeatable(None, &request).await?;
         let answer = reply.read()?;
         ClientError::check("elect leaders", answer.error_code, None)?;
         let mut outcomes = Vec::new();
@@ -161,7 +161,7 @@ impl AsyncClient {
         let request = UnregisterBrokerRequest {
             broker_id: broker.0,
         };
-        let reply = patiently!(self, |client| client.call(None, &request).await)?;
+        let reply = self.call_repeatable(None, &request).await?;
         let answer = reply.read()?;
         let message = answer.error_message.as_deref();
         ClientError::check(format!("broker {broker}"), answer.error_code, message)

@@ -27,6 +27,7 @@ const _: fn() = || {
     is_send(any::<&mut AsyncConsumer<'_>>().poll(&mut |_, _, _| ()));
     is_send(any::<&mut AsyncGroupConsumer<'_>>().poll(&mut |_, _, _| ()));
     is_send(any::<AsyncGroupConsumer<'_>>().leave());
+    is_send(any::<&mut AsyncClient>().read_to_end(any(), any(), |_, _| ()));
     are_send! { AsyncClient:
         create_topic(_ _ _) create_topics(_ _) wait_for_topic(_) delete_topics(_) list_topics()
         create_partitions(_ _ _) describe_cluster() delete_records(_ _) describe_configs(_ _)
@@ -38,9 +39,17 @@ const _: fn() = || {
         list_transactions(_) describe_transaction(_) open_transactions(_) abort_in_partition(_)
         transactional_producer(_ _ _) wanted_replicas(_) create_acls(_) describe_acls(_)
         delete_acls(_) describe_users() set_password(_ _ _ _) delete_credentials(_ _)
-        client_quotas() alter_client_quotas(_ _) tenant_use(_)
+        client_quotas() alter_client_quotas(_ _) update_client_quotas(_ _ _) tenant_use(_)
         describe_mirrors(_) put_mirror_link(_ _ _ _) delete_mirror_link(_) alter_mirror(_ _ _)
         settle_mirror(_) mirror_append(_ _ _ _) mirror_position(_)
+        gather_groups() group_commits(_ _) set_group_commits(_ _) gather_transactions(_)
+        gather_offsets(_ _) end_offset(_ _) end_offsets(_ _) start_offsets(_) log_range(_ _)
+        log_ranges(_ _) log_ranges_at(_ _ _) epoch_ends_at(_ _) fetch_from(_ _ _ _) fetch(_ _ _)
+        read_next(_) lookup_key(_ _ _) gather_sizes(_) gather_configs(_ _ _) inherited_configs(_)
+        configured_groups() alter_configs_of(_ _ _ _) add_topic(_ _) ensure_topic(_)
+        describe_topics(_) grow_topic(_ _ _ _) update_feature(_ _ _) catch_up() check_right(_)
+        append_at(_ _ _ _) export_credentials() import_credentials(_ _) describe_tenants(_)
+        alter_tenant(_ _ _ _) delete_tenant(_ _ _)
     }
     are_send! { AsyncProducer:
         send(_ _ _) append(_ _) offer(_ _) turn_within(_ _) poll() flush()

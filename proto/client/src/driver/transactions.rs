@@ -16,10 +16,15 @@ use streambus_proto::messages::{
 
 use super::AsyncClient;
 use super::groups::unanswered;
+use super::listings::Listing;
 use crate::error::ClientError;
+use crate::gathered::Gathered;
 use crate::partition::TopicPartition;
+use crate::request::Reply;
 use crate::router::CoordinatorOf;
 
+/// Where coordinators keep transactions.
+const STATE_TOPIC: &str = "__transaction_state";
 /// How many partitions one request asks for their producers: each may have thousands.
 const PARTITIONS_ASKED_MAX: usize = 100;
 
@@ -91,12 +96,23 @@ impl AsyncClient {
     /// The transactions of all brokers, by id.
     ///
     /// # Errors
-    /// [`ClientError`] if any broker does not answer, because its transactions would be missing.
+    /// [`ClientError`] if any coordinator is away, because its transactions would be missing.
     /// The code is `INVALID_REQUEST` if the filter names a state that brokers do not know.
     pub async fn list_transactions(
         &mut self,
         filter: &TransactionFilter,
     ) -> Result<Vec<ListedTransaction>, ClientError> {
+        self.gather_transactions(filter).await?.or_cause()
+    }
+
+    /// The transactions of the coordinators that answer within the client's patience, by id.
+    ///
+    /// # Errors
+    /// [`ClientError`] if no broker answers, or one refuses for good.
+    pub async fn gather_transactions(
+        &mut self,
+        filter: &TransactionFilter,
+    ) -> Result<Gathered<Vec<ListedTransaction>>, ClientError> {
         let request = ListTransactionsRequest {
             state_filters: filter
                 .states
@@ -107,30 +123,9 @@ impl AsyncClient {
             duration_filter: filter.longer_than_ms.unwrap_or(-1),
             ..Default::default()
         };
-        let brokers = self.brokers_in_service().await?;
-        let mut transactions = BTreeMap::new();
-        for broker in brokers {
-            patiently!(self, |client| {
-                let reply = client.call(Some(broker), &request).await?;
-                let answer = reply.read()?;
-                ClientError::check("list transactions", answer.error_code, None)?;
-                if let Some(state) = answer.unknown_state_filters.iter().next() {
-                    let code = ErrorCode::InvalidRequest.code();
-                    ClientError::check(format!("state {state}"), code, None)?;
-                }
-                for listed in &answer.transaction_states {
-                    let listed = ListedTransaction {
-                        id: listed.transactional_id.into_owned(),
-                        state: listed.transaction_state.into_owned(),
-                        producer: ProducerId(listed.producer_id),
-                        coordinator: broker,
-                    };
-                    transactions.insert(listed.id.clone(), listed);
-                }
-                Ok(())
-            })?;
-        }
-        Ok(transactions.into_values().collect())
+        Listing::new(STATE_TOPIC, request, read_transactions)
+            .gather(self)
+            .await
     }
 
     /// What the coordinator of a transactional id knows of it.
@@ -268,4 +263,29 @@ impl AsyncClient {
             ClientError::check(what, written.error_code, None)
         })
     }
+}
+
+fn read_transactions(
+    reply: &Reply<ListTransactionsRequest<'_>>,
+    coordinator: BrokerId,
+    transactions: &mut BTreeMap<String, ListedTransaction>,
+) -> Result<(), ClientError> {
+    let answer = reply.read()?;
+    if let Some(state) = answer.unknown_state_filters.iter().next() {
+        ClientError::check(
+            format!("state {state}"),
+            ErrorCode::InvalidRequest.code(),
+            None,
+        )?;
+    }
+    for listed in &answer.transaction_states {
+        let listed = ListedTransaction {
+            id: listed.transactional_id.into_owned(),
+            state: listed.transaction_state.into_owned(),
+            producer: ProducerId(listed.producer_id),
+            coordinator,
+        };
+        transactions.insert(listed.id.clone(), listed);
+    }
+    ClientError::check("list transactions", answer.error_code, None)
 }

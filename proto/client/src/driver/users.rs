@@ -29,7 +29,7 @@ impl AsyncClient {
     /// [`ClientError::Refused`].
     pub async fn describe_users(&mut self) -> Result<Vec<UserDescription>, ClientError> {
         let request = DescribeUserScramCredentialsRequest { users: None };
-        let reply = patiently!(self, |client| client.call(None, &request).await)?;
+        let reply = self.call_repeatable(None, &request).await?;
         let answer = reply.read()?;
         ClientError::check(
             "list users",
