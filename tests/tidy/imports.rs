@@ -39,7 +39,8 @@ const CRATES: &[(&str, &str)] = &[
         "auth cli client proto rules settings telemetry",
     ),
     ("src/telemetry", "proto"),
-    ("src/services/http", "telemetry"),
+    ("src/services/runtime", "telemetry"),
+    ("src/services/http", "runtime telemetry"),
     (
         "ops/api",
         "auth cli client http mirror proto rules schemas security settings streams telemetry",

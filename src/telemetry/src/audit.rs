@@ -8,8 +8,8 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use metrics::Counter;
 use serde_json::{Map, Value};
 
-use crate::families;
 use crate::registry::Registry;
+use crate::{Doorbell, families};
 
 /// Who caused an event.
 #[derive(Debug, Clone, Copy)]
@@ -102,6 +102,7 @@ pub struct AuditQueue {
     bytes_max: usize,
     refuses: bool,
     dropped: Counter,
+    bell: Arc<Doorbell>,
 }
 
 /// The end of the queue that the writer reads.
@@ -110,6 +111,7 @@ pub struct AuditLines {
     lines: Receiver<String>,
     queued: Arc<AtomicUsize>,
     written: Counter,
+    bell: Arc<Doorbell>,
 }
 
 /// A queue for `bytes_max` bytes. If it `refuses`, [`AuditQueue::admits`] protects it instead of
@@ -127,14 +129,16 @@ pub fn audit_queue(
         bytes_max,
         refuses,
         dropped: counter("dropped"),
+        bell: Arc::default(),
     };
-    let written = counter("written");
+    let (written, bell) = (counter("written"), Arc::clone(&queue.bell));
     (
         queue,
         AuditLines {
             lines,
             queued,
             written,
+            bell,
         },
     )
 }
@@ -174,12 +178,19 @@ impl AuditQueue {
         if self.lines.send(line).is_err() {
             self.dropped.increment(1);
         }
+        self.bell.ring();
     }
 }
 
 impl AuditLines {
-    /// Takes waiting lines, up to about `bytes_max`. The writer polls, so that a core never has to
-    /// wake it. The lines fill the queue until [`AuditLines::written`].
+    /// Waits until a line was added since the last wait. The writer pauses between its waits, so
+    /// that a core seldom has to wake it.
+    pub fn added(&self) -> impl Future<Output = ()> {
+        self.bell.rung()
+    }
+
+    /// Takes waiting lines, up to about `bytes_max`. They fill the queue until
+    /// [`AuditLines::written`].
     pub fn take(&self, bytes_max: usize) -> Vec<String> {
         let (mut lines, mut bytes) = (Vec::new(), 0);
         while bytes < bytes_max

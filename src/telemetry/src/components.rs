@@ -33,7 +33,7 @@ impl ComponentStatus {
 /// A part of the node, with the worst of its problems.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Component {
-    /// `storage`, `network`, `cluster` or `replication`.
+    /// `storage`, `network`, `cluster`, `replication` or `services`.
     pub name: &'static str,
     /// How it is.
     pub status: ComponentStatus,
@@ -42,7 +42,7 @@ pub struct Component {
 }
 
 /// Judges the components of a node. Not for cores.
-pub fn components(health: &Health, registry: &Registry) -> [Component; 4] {
+pub fn components(health: &Health, registry: &Registry) -> [Component; 5] {
     let facts = NodeFacts {
         state: health.state(),
         stalled: health.stalled(),
@@ -55,6 +55,7 @@ pub fn components(health: &Health, registry: &Registry) -> [Component; 4] {
         ("network", facts.network()),
         ("cluster", facts.cluster()),
         ("replication", facts.replication()),
+        ("services", services(registry)),
     ];
     judged.map(|(name, problem)| {
         let (status, reason) = problem.unzip();
@@ -76,6 +77,19 @@ fn degraded(reason: impl Into<String>) -> Problem {
 #[expect(clippy::unnecessary_wraps, reason = "it is the result of the callers")]
 fn unhealthy(reason: impl Into<String>) -> Problem {
     Some((ComponentStatus::Unhealthy, reason.into()))
+}
+
+fn services(registry: &Registry) -> Problem {
+    let all = registry.services();
+    let down = all.iter().filter(|(_, service)| service.is_down());
+    let names: Vec<&str> = down.map(|(name, _)| *name).collect();
+    if names.is_empty() {
+        return None;
+    }
+    degraded(format!(
+        "services that wait for their restart: {}; the log says why they failed",
+        names.join(", ")
+    ))
 }
 
 /// What is known of a node at one moment. Each method tries the worst problem first.
@@ -205,7 +219,7 @@ mod tests {
 
     type Gauges<'a> = &'a [(Family, u32)];
 
-    /// The first letters of the four statuses, and all reasons.
+    /// The first letters of the broker's four statuses, and all reasons.
     fn judged(health: &Health, gauges: Gauges<'_>) -> (String, String) {
         let registry = Registry::new();
         for (core, (family, value)) in gauges.iter().enumerate() {
@@ -217,7 +231,10 @@ mod tests {
             let is_healthy = one.status == ComponentStatus::Healthy;
             assert_eq!(one.reason.is_none(), is_healthy, "{one:?}");
         }
-        let letters = all.iter().map(|one| &one.status.as_str()[..1]).collect();
+        let letters = all[..4]
+            .iter()
+            .map(|one| &one.status.as_str()[..1])
+            .collect();
         (
             letters,
             all.into_iter().filter_map(|one| one.reason).collect(),

@@ -266,6 +266,12 @@ families! {
         "CPU time that a core has used for work, without the time that it spun idle.";
     CORE_STALLS = "streambus_core_stalls_total", Kind::Counter,
         "Times a core gave no sign of life for longer than the stall limit.";
+    SERVICE_PANICS = "streambus_service_panics_total", Kind::Counter,
+        "Panics in a service. Each failed a call or restarted a part of the service.";
+    SERVICE_RESTARTS = "streambus_service_restarts_total", Kind::Counter,
+        "Times a part of a service started again after a failure.";
+    SERVICE_PARTS_DOWN = "streambus_service_parts_down", Kind::Gauge,
+        "Parts of a service that have failed and wait for their restart.";
     LOG_LINES_DROPPED = "streambus_log_lines_dropped_total", Kind::Counter,
         "Log lines dropped because standard error was read too slowly.";
     PROCESS_CPU = "process_cpu_seconds_total", Kind::Counter,

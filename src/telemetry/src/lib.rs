@@ -10,6 +10,7 @@ mod cells;
 mod components;
 mod core_metrics;
 pub mod core_stats;
+mod doorbell;
 mod error;
 mod families;
 mod group_metrics;
@@ -24,6 +25,7 @@ mod query_metrics;
 mod registry;
 mod schema_metrics;
 mod security_metrics;
+mod service_metrics;
 mod tenant_metrics;
 mod topic_metrics;
 pub mod traces;
@@ -34,6 +36,7 @@ pub use core_metrics::{
     BreakerMetrics, ClusterMetrics, ConnectionMetrics, CoreMetrics, FetchMetrics, MeshMetrics,
     ProduceMetrics, RefusalReason, StorageMetrics, WalMetrics, WrittenMetrics,
 };
+pub use doorbell::Doorbell;
 pub use error::{LogError, os_reason};
 pub use families::metric_names;
 pub use group_metrics::{CoreGroups, GroupLags};
@@ -46,6 +49,7 @@ pub use query_metrics::QueryMetrics;
 pub use registry::Registry;
 pub use schema_metrics::SchemaMetrics;
 pub use security_metrics::{Outcomes, SecurityMetrics};
+pub use service_metrics::ServiceMetrics;
 pub use tenant_metrics::{CoreTenants, QuotaFigure, TenantFigures};
 pub use topic_metrics::{CoreTopics, TopicMetrics};
 

@@ -137,13 +137,14 @@ fn without_aliases(level: &str) -> String {
 /// The levels of a filter, from the least to the most detailed.
 const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
 /// The parts of the program that log. A filter may name one of them, or a module inside.
-const PARTS: [&str; 15] = [
+const PARTS: [&str; 16] = [
     "streambus",
     "streambus_api",
     "streambus_audit",
     "streambus_debug",
     "streambus_mirror",
     "streambus_registry",
+    "streambus_runtime",
     "streambus_security",
     "streambus_streams",
     "streambus_shards",

@@ -15,6 +15,7 @@ use crate::{
     families::{self, Family, Kind},
     group_metrics::GroupRegistry,
     histogram::Histogram,
+    service_metrics::ServiceMetrics,
     tenant_metrics::TenantRegistry,
     topic_metrics::TopicRegistry,
 };
@@ -38,6 +39,7 @@ struct Shared {
     topics: TopicRegistry,
     groups: GroupRegistry,
     tenants: TenantRegistry,
+    services: Mutex<BTreeMap<&'static str, Arc<ServiceMetrics>>>,
 }
 
 /// A histogram with its formatted labels.
@@ -80,6 +82,7 @@ impl Registry {
                 topics: TopicRegistry::default(),
                 groups: GroupRegistry::default(),
                 tenants: TenantRegistry::default(),
+                services: Mutex::default(),
             }),
         };
         registry
@@ -219,9 +222,8 @@ impl Registry {
         &self.shared.groups
     }
 
-    /// Lets the exporter do its upkeep. The ops thread calls this regularly.
-    pub fn upkeep(&self) {
-        self.shared.handle.run_upkeep();
+    pub(crate) fn services(&self) -> MutexGuard<'_, BTreeMap<&'static str, Arc<ServiceMetrics>>> {
+        locked(&self.shared.services)
     }
 
     /// Sets the gauge that says whether the node is ready.

@@ -8,12 +8,13 @@ mod sampler;
 
 use std::borrow::Cow;
 use std::cell::Cell;
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::sync::{Arc, OnceLock};
 use std::thread::LocalKey;
 use std::time::{Duration, Instant, SystemTime};
 
+use crate::Doorbell;
 pub use context::TraceContext;
 pub use sampler::Sampler;
 
@@ -126,6 +127,7 @@ pub struct Tracer {
     sampled: SyncSender<Span>,
     slow: SyncSender<Span>,
     dropped: AtomicU64,
+    bell: Arc<Doorbell>,
 }
 
 /// The end of the queues that the exporter reads.
@@ -133,6 +135,7 @@ pub struct Tracer {
 pub struct SpanQueue {
     sampled: Receiver<Span>,
     slow: Receiver<Span>,
+    bell: Arc<Doorbell>,
 }
 
 /// Starts the tracer of this process. `None` if it has one already.
@@ -159,15 +162,29 @@ pub fn work(name: &'static str, took: Duration, describe: impl FnOnce(&mut Span)
 
 impl Tracer {
     fn new(config: TracerConfig) -> (Tracer, SpanQueue) {
-        let (sampled, slow) = (sync_channel(SAMPLED_MAX), sync_channel(SLOW_MAX));
+        // A queue touches all its memory when it is made.
+        let sampled_max = if config.sampler == Sampler::Never {
+            1
+        } else {
+            SAMPLED_MAX
+        };
+        let (sampled, slow) = (sync_channel(sampled_max), sync_channel(SLOW_MAX));
         let tracer = Tracer {
             config,
             sampled: sampled.0,
             slow: slow.0,
             dropped: AtomicU64::new(0),
+            bell: Arc::default(),
         };
-        let (sampled, slow) = (sampled.1, slow.1);
-        (tracer, SpanQueue { sampled, slow })
+        let (sampled, slow, bell) = (sampled.1, slow.1, Arc::clone(&tracer.bell));
+        (
+            tracer,
+            SpanQueue {
+                sampled,
+                slow,
+                bell,
+            },
+        )
     }
 
     /// Whether the decision depends on the caller's, so that it must be read first.
@@ -214,6 +231,7 @@ impl Tracer {
         if queue.try_send(span).is_err() {
             self.dropped.fetch_add(1, Relaxed);
         }
+        self.bell.ring();
     }
 
     /// The spans that a limit has dropped.
@@ -223,7 +241,13 @@ impl Tracer {
 }
 
 impl SpanQueue {
-    /// Takes the waiting spans. The exporter polls, so that a core never has to wake it.
+    /// Waits until a span was added since the last wait. The exporter pauses between its waits, so
+    /// that a core seldom has to wake it.
+    pub fn added(&self) -> impl Future<Output = ()> {
+        self.bell.rung()
+    }
+
+    /// Takes the waiting spans.
     pub fn take(&self) -> Vec<Span> {
         let slow = self.slow.try_iter().take(SLOW_MAX);
         let sampled = self.sampled.try_iter().take(SAMPLED_MAX);

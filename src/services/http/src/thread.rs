@@ -24,8 +24,6 @@ use crate::{
 
 /// How often the cores' signs of life are checked.
 const WATCH_EVERY: Duration = Duration::from_millis(500);
-/// Checks between two calls of the exporter's upkeep: five seconds.
-const ROUNDS_AN_UPKEEP: u32 = 10;
 /// How long a stop waits for admin requests in progress.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -180,6 +178,9 @@ fn run(
     router: Router,
     stopped: oneshot::Receiver<()>,
 ) {
+    if let Some(admin) = &admin {
+        streambus_runtime::Service::new("http", &admin.registry).adopt_thread();
+    }
     runtime.block_on(async {
         let watching = admin.map(|admin| tokio::spawn(watch(admin)));
         let (stop_http, http_stopped) = oneshot::channel();
@@ -230,7 +231,6 @@ async fn watch(admin: Arc<Admin>) {
     let mut watch = Watch::new(&admin.health, start.elapsed());
     let cores = 0..admin.health.cores();
     let stalls: Vec<_> = cores.map(|core| admin.registry.core_stalls(core)).collect();
-    let mut round = 0_u32;
     loop {
         tokio::time::sleep(WATCH_EVERY).await;
         for change in watch.look(&admin.health, start.elapsed()) {
@@ -241,10 +241,6 @@ async fn watch(admin: Arc<Admin>) {
                 }
                 Change::Recovered(core) => tracing::warn!(core, "a core responds again"),
             }
-        }
-        round = round.wrapping_add(1);
-        if round.is_multiple_of(ROUNDS_AN_UPKEEP) {
-            admin.registry.upkeep();
         }
     }
 }

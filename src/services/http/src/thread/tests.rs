@@ -72,6 +72,7 @@ fn readiness_follows_the_state() {
             "storage": {"status": "healthy", "reason": null},
             "network": {"status": "unhealthy", "reason": "the node stops, and accepts no connection"},
             "cluster": {"status": "healthy", "reason": null},
+            "services": {"status": "healthy", "reason": null},
             "replication": {"status": "healthy", "reason": null},
         },
     });
@@ -143,6 +144,7 @@ fn every_family_has_a_series_from_the_start() {
     registry.count_reload_failures(0);
     streambus_telemetry::SchemaMetrics::new(&registry);
     streambus_telemetry::MirrorMetrics::new(&registry, "dr");
+    streambus_telemetry::ServiceMetrics::new(&registry, "mirror");
     streambus_telemetry::QueryMetrics::new(&registry);
     registry.set_certificate_expiry("admin.tls_cert_file", 1);
     let config = OpsConfig {

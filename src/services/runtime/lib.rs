@@ -1,0 +1,31 @@
+//! What all services share: their threads, their stop, and what follows a panic.
+//!
+//! A node aborts after a panic, because a core or the control thread must not go on with a broken
+//! invariant. A service holds nothing that the broker relies on. So a panic on a thread of a
+//! [`Service`] only unwinds: it fails one call, or that part of the service starts again.
+//!
+//! | To do this | Use |
+//! |---|---|
+//! | keep a loop running | [`Service::supervise`], or [`Service::keep_running`] for a task |
+//! | run futures | [`Service::executor`] |
+//! | fail only one call | [`catch`], [`catch_async`] |
+//! | end work | [`stop_pair`] |
+//! | share threads or memory between tenants | [`Turns`] |
+#![forbid(unsafe_code)]
+
+mod executor;
+mod panics;
+mod restart;
+mod service;
+mod stop;
+mod turns;
+
+pub use executor::Executor;
+pub use panics::{Panicked, catch, catch_async, lock};
+pub use restart::RestartPause;
+pub use service::{Service, ServiceThread, ThreadRefused};
+pub use stop::{StopSignal, Stopper, stop_pair};
+pub use turns::{Busy, Turn, TurnLimits, Turns};
+
+#[cfg(test)]
+mod tests;
