@@ -20,22 +20,23 @@ use streambus_cli::{
     debug::DebugCommand,
     group::GroupCommand,
     health::HealthCommand,
+    mirror::MirrorCommand,
     node::NodeCommand,
     parse::{EXIT_USAGE, Stop, parse},
     partition::PartitionCommand,
-    profile::{self, ProfileCommand},
+    profile,
+    profiles::ProfileCommand,
     program,
     quota::QuotaCommand,
     schema::SchemaCommand,
+    sql::{QueryCommand, SqlCommand},
     tenant::TenantCommand,
     top::TopCommand,
     topic::TopicCommand,
     transaction::TransactionCommand,
     user::UserCommand,
 };
-use streambus_mirror::MirrorCommand;
 use streambus_runner::PerfCommand;
-use streambus_streams::commands::{QueryCommand, SqlCommand};
 
 use commands::{
     check::{self, Check},

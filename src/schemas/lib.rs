@@ -16,6 +16,7 @@ mod json_schema;
 mod protobuf;
 mod references;
 mod schema;
+pub mod subjects;
 #[cfg(test)]
 mod tests;
 mod validator;

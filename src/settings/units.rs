@@ -170,6 +170,25 @@ fn times(number: &str, factor: u128) -> Option<u128> {
     Some(digits.checked_mul(factor)? / scale)
 }
 
+/// Formats a number of things: "1 record", "2 records".
+pub fn count(number: u64, noun: &str) -> String {
+    let plural = if number == 1 { "" } else { "s" };
+    format!("{number} {noun}{plural}")
+}
+
+/// Formats a number of bytes: "512 B", "1.5 MiB".
+pub fn bytes(number: u64) -> String {
+    const UNITS: [&str; 6] = ["KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
+    if number < 1_024 {
+        return format!("{number} B");
+    }
+    // Covers 2^10 to 2^64. Tenths of a unit computed with 128 bits are exact enough.
+    let place = (number.ilog2() / 10 - 1) as usize;
+    let unit = 1_u128 << (10 * (place + 1));
+    let tenths = u128::from(number) * 10 / unit;
+    format!("{}.{} {}", tenths / 10, tenths % 10, UNITS[place])
+}
+
 #[cfg(test)]
 mod tests {
     use streambus_shards::sim::mutated;

@@ -25,7 +25,7 @@ const CRATES: &[(&str, &str)] = &[
     ("src/sql", "proto schemas"),
     (
         "src/services/streams",
-        "cli client proto schemas settings sql telemetry",
+        "client proto schemas settings sql telemetry",
     ),
     ("src/settings", "proto"),
     ("src/security", "auth settings telemetry"),
@@ -36,7 +36,7 @@ const CRATES: &[(&str, &str)] = &[
     ),
     (
         "src/services/mirror",
-        "auth cli client proto rules settings telemetry",
+        "auth client proto rules settings telemetry",
     ),
     ("src/telemetry", "proto"),
     ("src/services/runtime", "telemetry"),
@@ -46,7 +46,11 @@ const CRATES: &[(&str, &str)] = &[
         "auth cli client http mirror proto rules schemas security settings streams telemetry",
     ),
     ("src/services/audit", "client proto settings telemetry"),
-    ("ops/cli", "auth client proto rules schemas settings"),
+    ("ops/terminal", "auth client proto settings"),
+    (
+        "ops/cli",
+        "auth client mirror proto rules schemas settings sql streams telemetry terminal",
+    ),
     ("ops/backup", "cli client proto settings"),
     ("ops/debug", "auth http profile settings telemetry"),
     ("ops/console", "http"),

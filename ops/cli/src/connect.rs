@@ -12,34 +12,16 @@ use streambus_proto::{
     messages::{MetadataRequest, metadata_request::MetadataRequestTopic},
     tenant::ALL_TENANTS_CLIENT,
 };
+pub use streambus_terminal::bootstrap::local_broker;
+use streambus_terminal::bootstrap::{BOOTSTRAP, BOOTSTRAP_VARIABLE, from_variable};
 
 use crate::{CliError, profile};
 
-/// The default address of a broker.
-pub(crate) const BOOTSTRAP: &str = "127.0.0.1:9092";
-/// The variable that replaces it.
-pub(crate) const BOOTSTRAP_VARIABLE: &str = "STREAMBUS_BOOTSTRAP";
 const CLIENT_ID: &str = "streambus-cli";
 /// How long to wait for a broker. Shorter than a service would wait, because a person is watching.
 const PATIENCE: Duration = Duration::from_secs(10);
 /// How long to ask again if a broker closes the connection instead of describing a topic.
 const METADATA_WITHIN: Duration = Duration::from_secs(3);
-
-/// The default of `--bootstrap`.
-pub fn local_broker() -> String {
-    let mut sources = [from_variable(), profile::current_bootstrap()];
-    if profile::is_flagged() {
-        sources.reverse();
-    }
-    let named = sources.into_iter().flatten().next();
-    named.unwrap_or_else(|| BOOTSTRAP.to_owned())
-}
-
-/// An empty variable counts as unset. One that is not text is refused as an address.
-fn from_variable() -> Option<String> {
-    let value = std::env::var_os(BOOTSTRAP_VARIABLE).filter(|value| !value.is_empty())?;
-    Some(value.to_string_lossy().into_owned())
-}
 
 /// Connects with the security of the current profile.
 ///

@@ -2,11 +2,10 @@
 
 use std::io;
 
-use streambus_client::{
-    blocking::TransportError, consumer::ConsumeError, error::ClientError, member::GroupError,
-    producer::DeliveryError,
-};
-use streambus_proto::error_code::ErrorCode;
+use streambus_client::error::ClientError;
+use streambus_mirror::MirrorError;
+use streambus_streams::QueryError;
+use streambus_terminal::{output::plain, profile::ProfileError, remedy::remedy};
 
 /// Why a command failed.
 #[derive(Debug, thiserror::Error)]
@@ -32,41 +31,23 @@ pub enum CliError {
     Output(io::Error),
 }
 
-fn remedy(error: &ClientError) -> &'static str {
-    match error {
-        ClientError::Transport(TransportError::Connect { .. }) => {
-            "; is the broker running there? `streambus start` starts one, --bootstrap names another"
+impl From<MirrorError> for CliError {
+    fn from(error: MirrorError) -> CliError {
+        match error {
+            MirrorError::Client(error) => error.into(),
+            other => CliError::Refused(other.to_string()),
         }
-        ClientError::Transport(TransportError::Resolve { .. }) => "; see --bootstrap",
-        ClientError::Transport(TransportError::Io(error))
-            if error.kind() == io::ErrorKind::InvalidData =>
-        {
-            "; check ca_file and cert_file in the profile, and that the broker's certificate names this host"
-        }
-        ClientError::Refused { refusal, .. } | ClientError::Group(GroupError::Refused(refusal)) => {
-            let message = refusal.message.as_deref().unwrap_or_default();
-            if message.contains("acl explain") {
-                ""
-            } else {
-                remedy_of(refusal.code)
-            }
-        }
-        ClientError::Consume(ConsumeError::Refused(code))
-        | ClientError::Delivery(DeliveryError::Refused(code)) => remedy_of(*code),
-        _ => "",
     }
 }
 
-fn remedy_of(code: ErrorCode) -> &'static str {
-    match code {
-        ErrorCode::SecurityDisabled => "; ACLs need security.authorize = true on the nodes",
-        ErrorCode::SaslAuthenticationFailed => "; check the profile; the node's log has the reason",
-        ErrorCode::TopicAuthorizationFailed
-        | ErrorCode::GroupAuthorizationFailed
-        | ErrorCode::ClusterAuthorizationFailed
-        | ErrorCode::TransactionalIdAuthorizationFailed => {
-            "; the user lacks a right: the audit log names it, and an admin's `streambus acl explain` shows why"
-        }
-        _ => "",
+impl From<QueryError> for CliError {
+    fn from(error: QueryError) -> CliError {
+        CliError::Refused(plain(&error.message))
+    }
+}
+
+impl From<ProfileError> for CliError {
+    fn from(error: ProfileError) -> CliError {
+        CliError::Refused(error.to_string())
     }
 }

@@ -6,9 +6,9 @@
 //! not.
 #![forbid(unsafe_code)]
 
-// First, so that all modules use its macros.
+// Its `eprintln!` replaces the standard one, which panics if standard error is closed.
 #[macro_use]
-mod stderr;
+extern crate streambus_terminal;
 
 pub mod acl;
 mod arguments;
@@ -18,31 +18,27 @@ pub mod confirm;
 pub mod connect;
 pub mod debug;
 mod error;
-pub mod files;
 pub mod group;
 pub mod health;
 mod http;
 mod input;
-pub mod interrupt;
 mod line;
+pub mod mirror;
 pub mod node;
 mod offsets_file;
 pub mod operations;
-pub mod output;
 pub mod parse;
 pub mod partition;
-mod partitioner;
 mod password;
 mod position;
-pub mod profile;
-mod program;
-pub mod progress;
+pub mod profiles;
 pub mod quota;
 pub mod readiness;
 mod reassign;
 pub mod registry;
 pub mod schema;
 mod shortfall;
+pub mod sql;
 mod survey;
 pub mod tenant;
 mod tenant_stats;
@@ -53,5 +49,6 @@ pub mod transaction;
 pub mod user;
 
 pub use error::CliError;
-pub use output::Format;
-pub use program::{as_called, program};
+pub use streambus_terminal::{
+    Format, as_called, eprint, eprintln, files, interrupt, output, profile, program, progress,
+};

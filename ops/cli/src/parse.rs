@@ -6,13 +6,11 @@
 use std::ffi::OsString;
 
 use argh::{ArgsInfo, EarlyExit, TopLevelCommand};
+use streambus_terminal::bootstrap::BOOTSTRAP_VARIABLE;
+pub use streambus_terminal::usage::{EXIT_USAGE, closest};
 
-use crate::{arguments::CommandLine, connect::BOOTSTRAP_VARIABLE};
+use crate::arguments::CommandLine;
 
-/// The exit code of a wrong command line.
-pub const EXIT_USAGE: u8 = 2;
-/// The lowest similarity (0 to 1) of a suggestion. Less similar words would only confuse.
-const LIKENESS_MIN: f64 = 0.6;
 /// Rust's error for a text that is not a number.
 const NO_NUMBER: &str = "invalid digit found in string";
 /// How argh begins the error for an unknown argument.
@@ -88,21 +86,6 @@ fn stop(name: &str, line: &CommandLine<'_>, exit: &EarlyExit) -> Stop {
         .any(|one| word.contains(one));
     let shown = if is_secret { word } else { wrong };
     Stop::Usage(format!("{command}: unknown {kind} {shown}; {remedy}"))
-}
-
-/// The known word that is most similar to `word`, if any is similar enough.
-pub fn closest(word: &str, known: &[String]) -> Option<String> {
-    known
-        .iter()
-        .map(|candidate| {
-            (
-                strsim::normalized_damerau_levenshtein(word, candidate),
-                candidate,
-            )
-        })
-        .filter(|(likeness, _)| *likeness >= LIKENESS_MIN)
-        .max_by(|left, right| left.0.total_cmp(&right.0))
-        .map(|(_, candidate)| candidate.clone())
 }
 
 #[cfg(test)]

@@ -1,8 +1,7 @@
 //! A client of the schema registry's REST API. It works with other registries too.
 
-use std::fmt::Write as _;
-
 use serde_json::Value;
+use streambus_schemas::subjects::{escaped, references};
 use streambus_schemas::{Format, Reference, Schema, SchemaError, SchemaId, dependencies};
 
 use crate::http::{HttpClient, Url};
@@ -45,51 +44,12 @@ pub struct RegistryClient {
     url: String,
 }
 
-/// A part of a URL, with percent escapes.
-pub fn escaped(text: &str) -> String {
-    let mut escaped = String::new();
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-_.~".contains(&byte) {
-            escaped.push(byte.into());
-        } else {
-            let _ = write!(escaped, "%{byte:02X}");
-        }
-    }
-    escaped
-}
-
 /// The registry on the admin port of the first broker.
 fn beside(bootstrap: &str, has_tls: bool) -> Option<String> {
     let (host, port) = bootstrap.split(',').next()?.trim().rsplit_once(':')?;
     let port = port.parse::<u16>().ok()?.checked_add(ADMIN_DISTANCE)?;
     let scheme = if has_tls { "https" } else { "http" };
     Some(format!("{scheme}://{host}:{port}/registry"))
-}
-
-/// The `:.context:` in front of a subject, or nothing.
-pub fn context_of(subject: &str) -> &str {
-    let end = subject.strip_prefix(":.").and_then(|rest| rest.find(':'));
-    end.map_or("", |end| &subject[..end + 3])
-}
-
-/// The subject that a reference in a schema of `referrer` means.
-pub(crate) fn referenced(referrer: &str, subject: &str) -> String {
-    match context_of(subject) {
-        "" => format!("{}{subject}", context_of(referrer)),
-        ":.:" => subject[3..].to_owned(),
-        _ => subject.to_owned(),
-    }
-}
-
-/// The references in an answer, with their contexts.
-pub fn references(referrer: &str, answer: &Value) -> Vec<Reference> {
-    let all: Vec<Reference> =
-        serde_json::from_value(answer["references"].clone()).unwrap_or_default();
-    let qualified = |one: Reference| Reference {
-        subject: referenced(referrer, &one.subject),
-        ..one
-    };
-    all.into_iter().map(qualified).collect()
 }
 
 impl RegistryClient {
@@ -251,15 +211,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_stay_names_in_a_url() {
-        assert_eq!(escaped("a/b é?%.x"), "a%2Fb%20%C3%A9%3F%25.x");
+    fn the_registry_is_beside_the_first_broker() {
         assert_eq!(
             beside("[::1]:9092,b:1", true).unwrap(),
             "https://[::1]:9644/registry"
         );
         assert_eq!(beside("a:65535", false), None);
-        for (subject, expected) in [("p", ":.x:p"), (":.y:p", ":.y:p"), (":.:p", "p")] {
-            assert_eq!(referenced(":.x:w", subject), expected);
-        }
     }
 }

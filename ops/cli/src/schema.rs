@@ -35,9 +35,10 @@ mod transfer;
 
 use argh::{ArgsInfo, FromArgs};
 use serde_json::Value;
+use streambus_schemas::subjects::escaped;
 
 use crate::output::print;
-use crate::registry::{RegistryClient, escaped};
+use crate::registry::RegistryClient;
 use crate::{CliError, Format};
 
 /// The schemas of the registry.

@@ -16,7 +16,7 @@ mod separator;
 use argh::{ArgsInfo, FromArgs};
 
 use crate::CliError;
-pub use consume::to_json as record_as_json;
+pub(crate) use consume::to_json as record_as_json;
 
 /// Topics and their records.
 #[derive(FromArgs, ArgsInfo, Debug)]

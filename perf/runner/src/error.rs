@@ -4,6 +4,7 @@ use std::fmt::Display;
 
 use serde::{Deserialize, Serialize};
 use streambus_cli::CliError;
+use streambus_cli::profile::ProfileError;
 use streambus_client::error::ClientError;
 
 /// Why there is no result. Agents send it as it is.
@@ -26,6 +27,12 @@ pub(crate) enum PerfError {
 impl From<ClientError> for PerfError {
     fn from(error: ClientError) -> Self {
         CliError::from(error).into()
+    }
+}
+
+impl From<ProfileError> for PerfError {
+    fn from(error: ProfileError) -> Self {
+        PerfError::Failed(error.to_string())
     }
 }
 

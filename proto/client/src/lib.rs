@@ -16,6 +16,7 @@ pub mod inbound;
 pub mod member;
 pub mod mirror;
 pub mod partition;
+pub mod partitioner;
 pub mod produce;
 pub mod producer;
 pub mod reaction;

@@ -4,6 +4,9 @@ use std::collections::BTreeMap;
 
 use streambus_proto::messages::ApiVersionsResponse;
 
+/// The feature that stands for the version of a cluster.
+pub const VERSION_FEATURE: &str = "streambus.version";
+
 /// The broker does not serve a request in any version that we know.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("no common version of API {api_key}: we know {ours:?}, the broker serves {theirs:?}")]

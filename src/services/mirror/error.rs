@@ -1,6 +1,5 @@
 //! Why an operation on a link failed.
 
-use streambus_cli::CliError;
 use streambus_client::error::{ClientError, Refusal};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::wire::DecodeError;
@@ -37,24 +36,6 @@ impl MirrorError {
 impl From<DecodeError> for MirrorError {
     fn from(error: DecodeError) -> MirrorError {
         MirrorError::Client(error.into())
-    }
-}
-
-impl From<CliError> for MirrorError {
-    fn from(error: CliError) -> MirrorError {
-        match error {
-            CliError::Client { error } => MirrorError::Client(error),
-            other => MirrorError::Conflict(other.to_string()),
-        }
-    }
-}
-
-impl From<MirrorError> for CliError {
-    fn from(error: MirrorError) -> CliError {
-        match error {
-            MirrorError::Client(error) => error.into(),
-            other => CliError::Refused(other.to_string()),
-        }
     }
 }
 

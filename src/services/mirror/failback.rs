@@ -3,7 +3,8 @@
 //! A topic becomes read-only, its tail goes into a file, and only then is it cut. A topic that is a
 //! mirror already is left alone, so a second run cuts nothing twice.
 
-pub(crate) mod groups;
+mod groups;
+pub(crate) mod steps;
 
 use std::collections::HashSet;
 use std::fs::{File, OpenOptions};
@@ -14,13 +15,13 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
-use streambus_cli::topic::record_as_json;
 use streambus_client::blocking::Client;
 use streambus_client::error::ClientError;
 use streambus_client::mirror::{Fork, MirrorChange, MirrorSource, MirrorState, MirroredTopic};
 use streambus_client::partition::TopicPartition;
 use streambus_client::router::Topic;
 use streambus_proto::ids::{LeaderEpoch, Offset};
+use streambus_proto::records::Record;
 
 use crate::error::{MirrorError, Result};
 use crate::options::latest;
@@ -29,6 +30,9 @@ use crate::requests::{ENDS, Offsets, STARTS, epoch_ends, offsets, partitions_of}
 use crate::settings::Selection;
 
 const WAIT_PAUSE: Duration = Duration::from_millis(200);
+
+/// Turns a saved record into its line of the file.
+pub(crate) type RecordLine = fn(&TopicPartition, &Record<'_>) -> serde_json::Value;
 
 /// A topic here, and the one that took over from it.
 pub(crate) struct Return {
@@ -41,15 +45,19 @@ pub(crate) struct Return {
 
 /// What a failback removes from one partition.
 #[derive(Debug, Serialize)]
-pub(crate) struct Tail {
-    pub(crate) topic: String,
-    pub(crate) partition: i32,
+pub struct Tail {
+    /// The topic.
+    pub topic: String,
+    /// The partition.
+    pub partition: i32,
     /// The offset at which it is cut.
-    pub(crate) cut: i64,
-    pub(crate) end: i64,
+    pub cut: i64,
+    /// Its end before the cut.
+    pub end: i64,
     /// The committed records in the file. `None` in a dry run.
-    pub(crate) saved: Option<u64>,
-    pub(crate) file: Option<PathBuf>,
+    pub saved: Option<u64>,
+    /// The file, if it has records of this partition.
+    pub file: Option<PathBuf>,
 }
 
 fn fork_sum(topic: &MirroredTopic) -> i128 {
@@ -213,7 +221,13 @@ impl Return {
     }
 
     /// Writes the committed records that the cut loses to a file in `folder`, durably.
-    pub(crate) fn save(&self, local: &mut Client, tails: &mut [Tail], folder: &Path) -> Result<()> {
+    pub(crate) fn save(
+        &self,
+        local: &mut Client,
+        tails: &mut [Tail],
+        folder: &Path,
+        line: RecordLine,
+    ) -> Result<()> {
         let mut hasher = DefaultHasher::new();
         (
             self.own.id,
@@ -258,7 +272,7 @@ impl Return {
                     None => file.insert(create(folder, &partial).map_err(unwritten)?),
                 };
                 saved += 1;
-                writeln!(out, "{}", record_as_json(partition, record)).map_err(unwritten)
+                writeln!(out, "{}", line(partition, record)).map_err(unwritten)
             })?;
             (tail.saved, tail.file) = (Some(saved), (saved > 0).then(|| path.clone()));
         }

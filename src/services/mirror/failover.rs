@@ -98,7 +98,10 @@ fn last_status(client: &mut Client, name: &str) -> LinkStatus {
 }
 
 /// Where the partitions of a link have left their source, or would leave it now.
-pub(crate) fn switches(
+///
+/// # Errors
+/// If there is no such link or topic.
+pub fn switches(
     client: &mut Client,
     name: &str,
     topics: Option<&str>,

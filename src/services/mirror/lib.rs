@@ -16,11 +16,6 @@
 //! | what a command or a route does | `operations`, `report`, `failover`, `failback`, `compare` |
 #![forbid(unsafe_code)]
 
-// Its `eprintln!` replaces the standard one, which panics if standard error is closed.
-#[macro_use]
-extern crate streambus_cli;
-
-mod cli;
 mod compare;
 mod error;
 mod failback;
@@ -40,10 +35,13 @@ mod settings;
 mod source;
 mod status;
 
-pub use cli::MirrorCommand;
 pub use error::MirrorError;
-pub use failover::{AbortedTransaction, PartitionSwitch, failover};
-pub use operations::{JobRequest, LinkSpec, begin, delete, pause, put, resume};
+pub use failback::{Tail, steps::Failback};
+pub use failover::{AbortedTransaction, PartitionSwitch, failover, switches};
+pub use operations::{
+    JobRequest, LinkPreview, LinkSpec, begin, check_new, delete, job_status, pause, preview, put,
+    resume, settings_of, unfreeze,
+};
 pub use options::JobKind;
 pub use report::{LinkReport, LinkState, TopicReport, describe, list};
 pub use secret::SourceSecurity;

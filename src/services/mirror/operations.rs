@@ -8,11 +8,13 @@ use streambus_client::mirror::{MirrorChange, MirrorState, MirroredTopic, Mirrors
 use streambus_proto::error_code::ErrorCode;
 
 use crate::error::{MirrorError, Result};
+use crate::follow::plan;
 use crate::options::{Ending, Job, JobKind, LinkOptions, edit, find, latest, retrying, topics_of};
 use crate::pattern::Pattern;
 use crate::requests::now_ms;
 use crate::secret::{LinkSecret, SourceSecurity};
 use crate::settings::{LinkSettings, check_name};
+use crate::status::{self, JobStatus};
 
 /// The most that the broker stores.
 const SECRET_BYTES_MAX: usize = 64 << 10;
@@ -287,4 +289,102 @@ fn check_promotion(name: &str, options: &LinkOptions, topics: &[&MirroredTopic])
             "topic {topic} has stopped ({reason}); delete it to copy it anew, or keep it as it is with `streambus mirror failover {name} --topics {topic}`"
         ))),
     }
+}
+
+/// The settings of a link.
+///
+/// # Errors
+/// If there is no such link.
+pub fn settings_of(client: &mut Client, name: &str) -> Result<LinkSettings> {
+    Ok(LinkOptions::of(find(&latest(client, false)?, name)?)?.settings)
+}
+
+/// Checks that creating a link replaces no other one.
+///
+/// # Errors
+/// If the link exists, and has ended or has other settings.
+pub fn check_new(client: &mut Client, name: &str, settings: &LinkSettings) -> Result<()> {
+    let mirrors = latest(client, false)?;
+    if let Ok(link) = find(&mirrors, name) {
+        let options = LinkOptions::of(link)?;
+        let remedy = match options.ending {
+            Some(_) => Some("has ended; delete it first, or choose another name"),
+            None => (options.settings != *settings)
+                .then_some("has other settings; `streambus mirror update` changes them"),
+        };
+        if let Some(remedy) = remedy {
+            return Err(MirrorError::Conflict(format!(
+                "link {name} exists and {remedy}"
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// What a new link would copy.
+pub struct LinkPreview {
+    /// The topics that it would create.
+    pub topics: Vec<String>,
+    /// Why it leaves others out.
+    pub notes: Vec<String>,
+}
+
+/// Asks the source what a link would copy.
+///
+/// # Errors
+/// If a cluster does not answer, or refuses.
+pub fn preview(
+    client: &mut Client,
+    name: &str,
+    settings: &LinkSettings,
+    security: &SourceSecurity,
+) -> Result<LinkPreview> {
+    let (selection, mirrors) = (settings.selection()?, latest(client, false)?);
+    let mut source = crate::source::connect(&settings.source, &security.for_client()?)?;
+    let view = source.metadata(None)?;
+    let found = plan((client, &mirrors), (&mut source, &view), (name, &selection))?;
+    Ok(LinkPreview {
+        topics: found.new.iter().map(|it| it.name.to_string()).collect(),
+        notes: found.notes,
+    })
+}
+
+/// The status of a job, whether the link still has the job, and when the cluster last looked.
+///
+/// # Errors
+/// If there is no such link.
+pub fn job_status(
+    client: &mut Client,
+    name: &str,
+    id: i64,
+) -> Result<(Option<JobStatus>, bool, i64)> {
+    let options = LinkOptions::of(find(&latest(client, false)?, name)?)?;
+    let status = status::of_link(client, name, options.created_ms)?.unwrap_or_default();
+    let is_open = options.job.is_some_and(|job| job.id == id);
+    Ok((
+        status.job.filter(|job| job.id == id),
+        is_open,
+        status.checked_ms,
+    ))
+}
+
+/// Makes the matching topics writable that a promotion or a failback has made read-only. Calls
+/// `each` after each one, so that a failure does not hide the earlier ones.
+///
+/// # Errors
+/// If the pattern is wrong, or the cluster refuses.
+pub fn unfreeze(
+    client: &mut Client,
+    topics: &str,
+    dry_run: bool,
+    mut each: impl FnMut(&str),
+) -> Result<()> {
+    let pattern = Pattern::new("topics", topics)?;
+    for topic in latest(client, false)?.topics {
+        if topic.state == MirrorState::ReadOnly && pattern.matches(&topic.name) {
+            client.alter_mirror(&topic.name, &MirrorChange::Unfreeze, dry_run)?;
+            each(&topic.name);
+        }
+    }
+    Ok(())
 }

@@ -61,7 +61,8 @@ pub enum JobKind {
 }
 
 impl JobKind {
-    pub(crate) fn as_str(self) -> &'static str {
+    /// Its name in messages.
+    pub fn as_str(self) -> &'static str {
         match self {
             JobKind::Promote => "promote",
             JobKind::Verify => "verify",

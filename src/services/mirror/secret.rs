@@ -5,7 +5,6 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use streambus_auth::rustls::RootCertStore;
 use streambus_auth::tls::{Ciphers, authorities, certificates, private_key, system_certificates};
-use streambus_cli::profile::ProfileContents;
 use streambus_client::security::{Hash, Login, Mechanism, Security};
 use utoipa::ToSchema;
 
@@ -39,20 +38,6 @@ pub struct SourceSecurity {
 pub(crate) struct LinkSecret {
     pub(crate) source: String,
     pub(crate) security: SourceSecurity,
-}
-
-impl From<ProfileContents> for SourceSecurity {
-    fn from(profile: ProfileContents) -> SourceSecurity {
-        SourceSecurity {
-            tls: profile.tls,
-            ca_pem: profile.ca_pem,
-            certificate_pem: profile.certificate_pem,
-            key_pem: profile.key_pem,
-            mechanism: profile.mechanism.map(|it| it.name().to_owned()),
-            user: profile.user,
-            password: profile.password,
-        }
-    }
 }
 
 impl SourceSecurity {

@@ -48,6 +48,15 @@ impl LinkSettings {
         }
     }
 
+    /// Checks the settings and the name of a link, without a cluster.
+    ///
+    /// # Errors
+    /// What is wrong.
+    pub fn check(&self, name: &str) -> Result<()> {
+        check_name(name)?;
+        self.selection().map(drop)
+    }
+
     /// Checks the settings, and compiles their patterns.
     pub(crate) fn selection(&self) -> Result<Selection> {
         let is_address = |address: &str| {

@@ -2,10 +2,10 @@
 
 use std::ops::RangeInclusive;
 
-use streambus_cli::operations::VERSION_FEATURE;
 use streambus_client::consumer::Isolation;
 use streambus_client::driver::{NewTopic, OffsetSpec};
 use streambus_client::router::Topic;
+use streambus_client::versions::VERSION_FEATURE;
 use streambus_proto::acl::{AclOperation, ResourceType};
 use streambus_sql::{PLAN_VERSION, Plan};
 

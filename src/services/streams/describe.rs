@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use streambus_cli::output::count;
 use streambus_client::consumer::Isolation::{ReadCommitted, ReadUncommitted};
 use streambus_client::driver::AsyncClient;
 use streambus_client::driver::OffsetSpec::{Earliest, Latest};
 use streambus_client::router::Topic;
+use streambus_settings::units::count;
 use streambus_sql::Plan;
 
 use crate::calls::{QueryDescription, QueryState, QuerySummary, TaskDescription};

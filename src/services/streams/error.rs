@@ -3,7 +3,6 @@
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-use streambus_cli::CliError;
 use streambus_client::consumer::ConsumeError;
 use streambus_client::error::{ClientError, Refusal};
 use streambus_client::member::GroupError;
@@ -107,7 +106,12 @@ impl From<ClientError> for QueryError {
             return RefusalKind::Invalid.because(message);
         }
         let kind = code_of(&error).map_or(RefusalKind::Unavailable, RefusalKind::of);
-        kind.because(CliError::from(error).to_string())
+        match kind {
+            RefusalKind::Forbidden => kind.because(format!(
+                "{error}; the user lacks a right: the audit log names it, and an admin's `streambus acl explain` shows why"
+            )),
+            _ => kind.because(error.to_string()),
+        }
     }
 }
 
@@ -126,11 +130,5 @@ impl From<SqlError> for QueryError {
 impl From<SchemaError> for QueryError {
     fn from(error: SchemaError) -> QueryError {
         RefusalKind::Invalid.because(format!("a schema of the registry can't be used: {error}"))
-    }
-}
-
-impl From<QueryError> for CliError {
-    fn from(error: QueryError) -> CliError {
-        CliError::Refused(streambus_cli::output::plain(&error.message))
     }
 }

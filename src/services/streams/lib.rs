@@ -18,23 +18,20 @@
 //! | which tasks run where | `worker.rs`, `runner.rs`, `board.rs` |
 //! | what a task reads, restores and commits | `task.rs`, `changelog.rs`, `outlets.rs` |
 //! | how a `SELECT` runs once | `select.rs` |
-//! | the commands | `commands` |
+//! | a worker outside the nodes | `external.rs` |
 #![forbid(unsafe_code)]
-
-#[macro_use]
-extern crate streambus_cli;
 
 mod board;
 pub mod calls;
 mod catalogue;
 mod changelog;
 mod changes;
-pub mod commands;
 mod connector;
 mod create;
 mod definition;
 mod describe;
 mod error;
+mod external;
 mod orphans;
 mod outlets;
 mod owner;
@@ -49,6 +46,7 @@ mod threads;
 mod worker;
 
 pub use error::{QueryError, RefusalKind};
+pub use external::ExternalWorker;
 pub use schemas::RegistryGet;
 pub use service::Queries;
 pub use threads::query_thread;

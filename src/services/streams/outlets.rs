@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde_json::json;
-use streambus_cli::operations::Partitioner;
 use streambus_client::driver::{AsyncClient, AsyncTransactionalProducer, ConfigResource};
 use streambus_client::member::GroupMetadata;
 use streambus_client::partition::TopicPartition;
+use streambus_client::partitioner::Partitioner;
 use streambus_client::producer::ProducerConfig;
 use streambus_proto::ids::Offset;
 use streambus_proto::records::{Header, NewRecord};

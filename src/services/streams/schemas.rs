@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use streambus_cli::registry::{context_of, escaped, references};
 use streambus_client::driver::ConfigResource;
 use streambus_proto::in_process::Caller;
+use streambus_schemas::subjects::{context_of, escaped, references};
 use streambus_schemas::{
     Dependency, Format, Reference, Schema, SchemaError, SchemaId, dependencies,
 };

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use streambus_cli::output::bytes;
+use streambus_settings::units::bytes;
 use streambus_telemetry::{QueryMetrics, Registry};
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;

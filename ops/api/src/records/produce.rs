@@ -7,10 +7,10 @@ use std::time::SystemTime;
 
 use axum::response::Response;
 use serde::{Deserialize, Serialize};
-use streambus_cli::operations::Partitioner;
 use streambus_client::blocking::{Acks, Client, ConfigResource, ProduceReceipt};
 use streambus_client::error::ClientError;
 use streambus_client::partition::TopicPartition;
+use streambus_client::partitioner::Partitioner;
 use streambus_client::router::Topic;
 use streambus_proto::acl::AclOperation;
 use streambus_proto::error_code::ErrorCode;

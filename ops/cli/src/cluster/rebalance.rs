@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use argh::{ArgsInfo, FromArgs};
 use serde_json::{Value, json};
+use streambus_client::versions::VERSION_FEATURE;
 use streambus_client::{
     blocking::{Client, Election},
     partition::TopicPartition,
@@ -74,7 +75,7 @@ fn may_change_cores(client: &mut Client, survey: &Survey) -> Result<bool, CliErr
     let Some(broker) = brokers.next() else {
         return Ok(false);
     };
-    let version = client.feature(broker.id, super::upgrade::VERSION)?;
+    let version = client.feature(broker.id, VERSION_FEATURE)?;
     Ok(version.is_some_and(|version| version.finalized >= 2))
 }
 

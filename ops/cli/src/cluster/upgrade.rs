@@ -3,6 +3,7 @@
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
 use streambus_client::blocking::{Client, Feature};
+use streambus_client::versions::VERSION_FEATURE;
 
 use crate::{
     CliError, Format,
@@ -10,9 +11,6 @@ use crate::{
     node::Node,
     output::{print, table},
 };
-
-/// The feature that stands for the version of a cluster.
-pub const VERSION: &str = "streambus.version";
 
 /// The version of the cluster, during and after a rolling upgrade.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -63,7 +61,7 @@ impl Upgrade {
 fn versions(client: &mut Client) -> Result<Vec<(i32, Option<Feature>)>, CliError> {
     let nodes = Node::all(client)?.into_iter();
     let versions = nodes.map(|node| match node.brokers.first() {
-        Some(broker) => Ok((node.number, client.feature(broker.id, VERSION)?)),
+        Some(broker) => Ok((node.number, client.feature(broker.id, VERSION_FEATURE)?)),
         None => Ok((node.number, None)),
     });
     versions.collect()
@@ -102,10 +100,10 @@ fn finalize(client: &mut Client) -> Result<(), CliError> {
     let newest = known.map(|one| one.newest).max();
     let newest = newest.ok_or_else(|| {
         CliError::Refused(format!(
-            "no running node has the feature {VERSION}; start the nodes"
+            "no running node has the feature {VERSION_FEATURE}; start the nodes"
         ))
     })?;
-    client.finalize_feature(VERSION, newest)?;
+    client.finalize_feature(VERSION_FEATURE, newest)?;
     eprintln!("the cluster has version {newest}");
     Ok(())
 }

@@ -8,13 +8,13 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
+use streambus_schemas::subjects::escaped;
 use streambus_schemas::{Format as SchemaFormat, Reference};
 
 use super::{name, show, subject_path};
 use crate::CliError;
 use crate::files::{decode, expand_home};
 use crate::output::{count, plain};
-use crate::registry::escaped;
 
 /// More than the registry takes of a schema or a message.
 const ONE_BYTES_MAX: u64 = 3 << 20;

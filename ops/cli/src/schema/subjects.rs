@@ -2,12 +2,13 @@
 
 use serde_json::{Value, json};
 use streambus_schemas::SchemaId;
+use streambus_schemas::subjects::escaped;
 
 use super::{each_version, name, show, subject_path, text_of};
 use crate::CliError;
 use crate::confirm::confirm_deletion;
 use crate::output::{plain, table};
-use crate::registry::{escaped, path_of};
+use crate::registry::path_of;
 
 /// Confluent's codes for a subject and a version that are soft-deleted already.
 const SOFT_DELETED: [i64; 2] = [40404, 40406];

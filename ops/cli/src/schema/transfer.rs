@@ -4,13 +4,14 @@
 //! `mode` with its `subject`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use streambus_schemas::subjects::{context_of, escaped, references};
 
 use serde_json::{Value, json};
 
 use super::files::{MANY_BYTES_MAX, read_text, unreadable};
 use super::{each_version, scope_path, show, subject_path, text_of};
 use crate::output::{count, plain};
-use crate::registry::{RegistryClient, context_of, escaped, references};
+use crate::registry::RegistryClient;
 use crate::{CliError, Format};
 
 verb! {

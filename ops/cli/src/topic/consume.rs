@@ -410,7 +410,7 @@ fn outside(wanted: &Offsets, starts: &Offsets, ends: &Offsets) -> Result<Vec<Str
 }
 
 /// A record with all its fields. Bytes that are not text appear in hexadecimal, in a field `…_hex`.
-pub fn to_json(partition: &TopicPartition, record: &Record<'_>) -> Value {
+pub(crate) fn to_json(partition: &TopicPartition, record: &Record<'_>) -> Value {
     let mut value = json!({
         "topic": &*partition.topic,
         "partition": partition.index,

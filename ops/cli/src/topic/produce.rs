@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgValue, FromArgs};
+use streambus_client::partitioner::Partitioner;
 use streambus_client::{
     blocking::{Acks, Client, ConfigResource},
     error::ClientError,
@@ -18,7 +19,6 @@ use crate::{
     input::{CHUNKS_READ_MAX, Event, Input},
     line::{Lines, TooLong, split_key},
     output::count,
-    partitioner::Partitioner,
     progress::Progress,
     registry::RegistryClient,
     time::seconds,

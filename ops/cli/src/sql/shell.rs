@@ -5,16 +5,16 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use argh::{ArgsInfo, FromArgs};
-use streambus_cli::connect::{connect, local_broker};
-use streambus_cli::interrupt::stop_flag;
-use streambus_cli::output::{self, count, plain};
-use streambus_cli::{CliError, Format};
 use streambus_sql::split_statements;
+use streambus_streams::select::{Extent, Select};
 
 use super::query::is_end;
 use super::rows::RowTable;
 use super::{FILE_BYTES_MAX, planned, print, read_sql, size, with_large_stack};
-use crate::select::{Extent, Select};
+use crate::connect::{connect, local_broker};
+use crate::interrupt::stop_flag;
+use crate::output::{self, count, plain};
+use crate::{CliError, Format};
 
 /// After this time without a row, a person who follows a query learns why.
 const EXPLAIN_AFTER: Duration = Duration::from_secs(5);

@@ -3,20 +3,18 @@
 use std::time::{Duration, Instant};
 
 use argh::{ArgsInfo, FromArgs};
-use streambus_cli::CliError;
-use streambus_cli::connect::{connect, local_broker};
-use streambus_cli::output::{count, plain};
-use streambus_cli::profile::ProfileContents;
 use streambus_client::blocking::Client;
+use streambus_mirror::{
+    LinkSettings, LinkSpec, LinkState, SourceSecurity, check_new, delete, describe, pause, preview,
+    put, resume, settings_of,
+};
 use streambus_settings::units::parse_size;
 
 use super::{done, show};
-use crate::follow::plan;
-use crate::operations::{LinkSpec, delete, pause, put, resume};
-use crate::options::{LinkOptions, find, latest};
-use crate::report::{LinkState, describe};
-use crate::secret::SourceSecurity;
-use crate::settings::{LinkSettings, check_name};
+use crate::CliError;
+use crate::connect::{connect, local_broker};
+use crate::output::{count, plain};
+use crate::profile::ProfileContents;
 
 /// How long `create` waits for the cluster's first look at the source.
 const START_WITHIN: Duration = Duration::from_secs(15);
@@ -161,7 +159,7 @@ pub(super) fn source_of(
         .map(str::to_owned)
         .or(profile.bootstrap.take())
         .ok_or_else(missing)?;
-    Ok((address, profile.into()))
+    Ok((address, security_of(profile)))
 }
 
 impl CreateLink {
@@ -176,32 +174,16 @@ impl CreateLink {
         replace(&mut settings.groups, &self.groups);
         (settings.schemas, settings.acls) = (!self.no_schemas, self.acls);
         settings.bytes_per_second = self.bandwidth.filter(|rate| *rate > 0);
-        check_name(name)?;
-        let selection = settings.selection()?;
+        settings.check(name)?;
         let client = &mut connect(&self.bootstrap)?;
-        let mirrors = latest(client, false)?;
-        if let Ok(link) = find(&mirrors, name) {
-            let options = LinkOptions::of(link)?;
-            let remedy = match options.ending {
-                Some(_) => Some("has ended; delete it first, or choose another name"),
-                None => (options.settings != settings)
-                    .then_some("has other settings; `streambus mirror update` changes them"),
-            };
-            if let Some(remedy) = remedy {
-                return Err(CliError::Refused(format!(
-                    "link {name} exists and {remedy}"
-                )));
-            }
-        }
+        check_new(client, name, &settings)?;
         if !self.no_check {
-            let mut source = crate::source::connect(&settings.source, &security.for_client()?)?;
-            let view = source.metadata(None)?;
-            let found = plan((client, &mirrors), (&mut source, &view), (name, &selection))?;
+            let found = preview(client, name, &settings, &security)?;
             if self.dry_run {
                 found
-                    .new
+                    .topics
                     .iter()
-                    .try_for_each(|topic| show(&format!("{}\n", plain(&topic.name))))?;
+                    .try_for_each(|topic| show(&format!("{}\n", plain(topic))))?;
                 found
                     .notes
                     .iter()
@@ -244,7 +226,7 @@ fn await_start(client: &mut Client, name: &str) -> Result<(), CliError> {
 impl UpdateLink {
     pub(super) fn run(&self) -> Result<(), CliError> {
         let client = &mut connect(&self.bootstrap)?;
-        let mut settings = LinkOptions::of(find(&latest(client, false)?, &self.name)?)?.settings;
+        let mut settings = settings_of(client, &self.name)?;
         let profile = self
             .source_profile
             .as_deref()
@@ -262,7 +244,7 @@ impl UpdateLink {
             .filter(|rate| *rate > 0);
         let spec = LinkSpec {
             settings,
-            security: profile.map(SourceSecurity::from),
+            security: profile.map(security_of),
             is_paused: None,
         };
         put(client, &self.name, &spec, self.dry_run)?;
@@ -317,5 +299,17 @@ impl DeleteLink {
             );
         }
         Ok(())
+    }
+}
+
+fn security_of(profile: ProfileContents) -> SourceSecurity {
+    SourceSecurity {
+        tls: profile.tls,
+        ca_pem: profile.ca_pem,
+        certificate_pem: profile.certificate_pem,
+        key_pem: profile.key_pem,
+        mechanism: profile.mechanism.map(|it| it.name().to_owned()),
+        user: profile.user,
+        password: profile.password,
     }
 }

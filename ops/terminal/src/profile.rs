@@ -3,7 +3,6 @@
 //! `--profile`, or else `STREAMBUS_PROFILE`, names one. Otherwise the one that `profile use` chose
 //! counts.
 
-mod commands;
 mod contents;
 
 use std::ffi::OsString;
@@ -16,15 +15,13 @@ use streambus_auth::files::read_secret;
 use streambus_client::security::{Hash, Login, Mechanism, Security};
 use toml::Table;
 
-use crate::CliError;
 use crate::files::{expand_home, read_text};
-pub use commands::ProfileCommand;
 pub use contents::ProfileContents;
 
 const VARIABLE: &str = "STREAMBUS_PROFILE";
 const FLAG: &str = "--profile";
 /// The file with the name that `profile use` chose.
-const CHOICE: &str = "current-profile";
+pub const CHOICE: &str = "current-profile";
 /// The keys of a profile.
 const KEYS: [&str; 11] = [
     "bootstrap",
@@ -41,6 +38,11 @@ const KEYS: [&str; 11] = [
 ];
 
 static FLAGGED: OnceLock<String> = OnceLock::new();
+
+/// Why a profile can't be used.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct ProfileError(String);
 
 /// Where a cluster is, and how to connect to it.
 #[derive(Debug, Clone, Default)]
@@ -71,7 +73,11 @@ pub fn take_flag(arguments: &mut Vec<OsString>) {
     }
 }
 
-fn folder() -> Result<PathBuf, CliError> {
+/// The folder of the profiles and of [`CHOICE`].
+///
+/// # Errors
+/// If the environment names none.
+pub fn folder() -> Result<PathBuf, ProfileError> {
     let set = |name| {
         std::env::var_os(name)
             .filter(|value| !value.is_empty())
@@ -81,26 +87,28 @@ fn folder() -> Result<PathBuf, CliError> {
     let unknown =
         "profiles have no folder: set HOME or XDG_CONFIG_HOME, or name a profile by its path";
     Ok(base
-        .ok_or_else(|| CliError::Refused(unknown.to_owned()))?
+        .ok_or_else(|| ProfileError(unknown.to_owned()))?
         .join("streambus"))
 }
 
 /// The file of a profile. A name with a `/` or a `.` is a path.
-fn path_of(name: &str) -> Result<PathBuf, CliError> {
+///
+/// # Errors
+/// If the environment names no home.
+pub fn path_of(name: &str) -> Result<PathBuf, ProfileError> {
     if name.contains(['/', '.']) {
-        return expand_home(name)
-            .map(PathBuf::from)
-            .map_err(CliError::Refused);
+        return expand_home(name).map(PathBuf::from).map_err(ProfileError);
     }
     Ok(folder()?.join("profiles").join(format!("{name}.toml")))
 }
 
 /// Whether the command line names the profile. Its address then beats `STREAMBUS_BOOTSTRAP`.
-pub(crate) fn is_flagged() -> bool {
+pub fn is_flagged() -> bool {
     FLAGGED.get().is_some()
 }
 
-fn current_name() -> Option<String> {
+/// The name or path of the current profile.
+pub fn current_name() -> Option<String> {
     let chosen = || {
         Some(
             std::fs::read_to_string(folder().ok()?.join(CHOICE))
@@ -126,21 +134,24 @@ pub(crate) fn current_bootstrap() -> Option<String> {
 ///
 /// # Errors
 /// As for [`load`].
-pub fn current() -> Result<Profile, CliError> {
+pub fn current() -> Result<Profile, ProfileError> {
     current_name().map_or_else(|| Ok(Profile::default()), |name| load(&name))
 }
 
 /// What a profile says about HTTP.
 #[derive(Default)]
-pub(crate) struct HttpProfile {
+pub struct HttpProfile {
     /// The URL of the schema registry.
-    pub(crate) registry: Option<String>,
+    pub registry: Option<String>,
     /// The login, as the value of the header `Authorization`.
-    pub(crate) authorization: Option<String>,
+    pub authorization: Option<String>,
 }
 
 /// That part of the current profile.
-pub(crate) fn current_http() -> Result<HttpProfile, CliError> {
+///
+/// # Errors
+/// As for [`load`].
+pub fn current_http() -> Result<HttpProfile, ProfileError> {
     let Some(name) = current_name() else {
         return Ok(HttpProfile::default());
     };
@@ -151,27 +162,33 @@ pub(crate) fn current_http() -> Result<HttpProfile, CliError> {
             authorization: file.authorization()?,
         })
     });
-    loaded.map_err(|reason| CliError::Refused(format!("profile {}: {reason}", path.display())))
+    loaded.map_err(|reason| ProfileError(format!("profile {}: {reason}", path.display())))
 }
 
 /// Reads a profile by its name or path, with the files that it names.
 ///
 /// # Errors
-/// [`CliError::Refused`] with what is wrong.
-pub fn load(name: &str) -> Result<Profile, CliError> {
+/// [`ProfileError`] with what is wrong.
+pub fn load(name: &str) -> Result<Profile, ProfileError> {
     let path = path_of(name)?;
     let loaded = ProfileFile::read(&path).and_then(|file| file.profile());
-    loaded.map_err(|reason| CliError::Refused(format!("profile {}: {reason}", path.display())))
+    loaded.map_err(|reason| ProfileError(format!("profile {}: {reason}", path.display())))
 }
 
 /// The keys of a profile. Paths in it begin at its folder.
-struct ProfileFile {
-    values: Table,
-    folder: PathBuf,
+pub struct ProfileFile {
+    /// The keys.
+    pub values: Table,
+    /// Where the file is.
+    pub folder: PathBuf,
 }
 
 impl ProfileFile {
-    fn read(path: &Path) -> Result<ProfileFile, String> {
+    /// Reads a profile, but none of the files that it names.
+    ///
+    /// # Errors
+    /// What is wrong with it.
+    pub fn read(path: &Path) -> Result<ProfileFile, String> {
         let text = read_text(&path.to_string_lossy());
         let text =
             text.map_err(|error| format!("{error}; `streambus profile list` shows the profiles"))?;
@@ -204,7 +221,8 @@ impl ProfileFile {
         Ok(ProfileFile { values, folder })
     }
 
-    fn text(&self, key: &str) -> Option<&str> {
+    /// The value of a key.
+    pub fn text(&self, key: &str) -> Option<&str> {
         self.values.get(key)?.as_str()
     }
 
@@ -213,12 +231,17 @@ impl ProfileFile {
         Ok(path.map(|path| self.folder.join(path)))
     }
 
-    fn has_tls(&self) -> bool {
+    /// Whether it uses TLS.
+    pub fn has_tls(&self) -> bool {
         let stated = self.values.get("tls").and_then(toml::Value::as_bool);
         stated.unwrap_or(self.text("ca_file").or(self.text("cert_file")).is_some())
     }
 
-    fn profile(&self) -> Result<Profile, String> {
+    /// Reads the files that it names.
+    ///
+    /// # Errors
+    /// What is wrong or missing.
+    pub fn profile(&self) -> Result<Profile, String> {
         let mut security = Security::default();
         if self.has_tls() {
             let (certificate, key) = (self.path("cert_file")?, self.path("key_file")?);
@@ -236,7 +259,11 @@ impl ProfileFile {
         })
     }
 
-    fn mechanism(&self) -> Result<Option<Mechanism>, String> {
+    /// The mechanism that it names or implies.
+    ///
+    /// # Errors
+    /// If the name is unknown.
+    pub fn mechanism(&self) -> Result<Option<Mechanism>, String> {
         let Some(name) = self.text("mechanism") else {
             let by_token = self.text("token_file").map(|_| Mechanism::OAuthBearer);
             let named = ["user", "password", "password_file"]

@@ -3,8 +3,7 @@
 use streambus_auth::files::{read, read_secret};
 use streambus_client::security::Mechanism;
 
-use super::{ProfileFile, path_of};
-use crate::CliError;
+use super::{ProfileError, ProfileFile, path_of};
 
 /// What a profile and its files say. It has no `Debug`, because it holds secrets.
 #[derive(Default)]
@@ -31,11 +30,11 @@ impl ProfileContents {
     /// Reads a profile by its name or path.
     ///
     /// # Errors
-    /// [`CliError::Refused`] with what is wrong.
-    pub fn load(name: &str) -> Result<ProfileContents, CliError> {
+    /// [`ProfileError`] with what is wrong.
+    pub fn load(name: &str) -> Result<ProfileContents, ProfileError> {
         let path = path_of(name)?;
         let loaded = ProfileFile::read(&path).and_then(|file| ProfileContents::of(&file));
-        loaded.map_err(|reason| CliError::Refused(format!("profile {}: {reason}", path.display())))
+        loaded.map_err(|reason| ProfileError(format!("profile {}: {reason}", path.display())))
     }
 
     fn of(file: &ProfileFile) -> Result<ProfileContents, String> {

@@ -4,12 +4,12 @@ use std::fmt::Write;
 
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
-use streambus_cli::connect::{connect, local_broker};
-use streambus_cli::output::{bytes, plain, table};
-use streambus_cli::{CliError, Format};
+use streambus_mirror::{LinkReport, describe, list};
 
 use super::show;
-use crate::report::{LinkReport, describe, list};
+use crate::connect::{connect, local_broker};
+use crate::output::{bytes, plain, table};
+use crate::{CliError, Format};
 
 /// Show each link with its state and its lag.
 #[derive(FromArgs, ArgsInfo, Debug)]

@@ -5,10 +5,11 @@ use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
+use streambus_terminal::bootstrap::BOOTSTRAP;
+use streambus_terminal::profile::{CHOICE, ProfileFile, current_name, folder, load, path_of};
 use toml::Table;
 
-use super::{CHOICE, ProfileFile, current_name, folder, path_of};
-use crate::connect::{BOOTSTRAP, check_addresses};
+use crate::connect::check_addresses;
 use crate::files::{expand_home, write_private};
 use crate::output::{plain, print, table};
 use crate::{CliError, Format, password};
@@ -123,7 +124,7 @@ fn own_path(name: &str) -> Result<PathBuf, CliError> {
             format!("the name {name:?} is refused: use up to 100 letters, digits, - and _");
         return Err(CliError::Refused(reason));
     }
-    path_of(name)
+    Ok(path_of(name)?)
 }
 
 fn absolute(path: &str) -> Result<String, CliError> {
@@ -234,7 +235,7 @@ fn list(format: Format) -> Result<(), CliError> {
 fn choose(name: Option<&str>) -> Result<(), CliError> {
     let mut chosen = name.unwrap_or_default().to_owned();
     if let Some(name) = name {
-        super::load(name)?;
+        load(name)?;
         if name.contains(['/', '.']) {
             chosen = absolute(name)?;
         }

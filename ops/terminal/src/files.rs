@@ -68,11 +68,15 @@ pub fn write_private(path: &Path, text: &str) -> Result<(), String> {
 }
 
 /// Whether these bytes begin with a byte order mark of UTF-16.
-pub(crate) fn is_utf16(bytes: &[u8]) -> bool {
+pub fn is_utf16(bytes: &[u8]) -> bool {
     matches!(bytes, [0xff, 0xfe, ..] | [0xfe, 0xff, ..])
 }
 
-pub(crate) fn decode(bytes: &[u8]) -> Result<String, String> {
+/// The text of a file, without its byte order mark.
+///
+/// # Errors
+/// Why the bytes are no text.
+pub fn decode(bytes: &[u8]) -> Result<String, String> {
     let text = if is_utf16(bytes) {
         let unit = match bytes[0] {
             0xff => u16::from_le_bytes,

@@ -39,7 +39,7 @@ impl Progress {
     }
 
     /// No bar, for when a person is typing.
-    pub(crate) fn hidden() -> Self {
+    pub fn hidden() -> Self {
         Self {
             bar: None,
             start: Instant::now(),

@@ -8,11 +8,12 @@ mod worker;
 
 use std::io::Read;
 
+use streambus_sql::Plan;
+
+use crate::CliError;
+use crate::output::plain;
 pub use query::QueryCommand;
 pub use shell::SqlCommand;
-use streambus_cli::CliError;
-use streambus_cli::output::plain;
-use streambus_sql::Plan;
 
 /// More than the longest query, with room for several in a file.
 const FILE_BYTES_MAX: u64 = 1 << 20;
@@ -54,7 +55,7 @@ fn planned(text: &str) -> Result<Plan, CliError> {
 /// Runs a command on a thread with room for the parser's recursion.
 fn with_large_stack(run: impl FnOnce() -> Result<(), CliError> + Send) -> Result<(), CliError> {
     std::thread::scope(|scope| {
-        let thread = crate::query_thread("command").spawn_scoped(scope, run);
+        let thread = streambus_streams::query_thread("command").spawn_scoped(scope, run);
         let thread =
             thread.map_err(|error| CliError::Refused(format!("no thread starts: {error}")))?;
         thread
@@ -64,7 +65,7 @@ fn with_large_stack(run: impl FnOnce() -> Result<(), CliError> + Send) -> Result
 }
 
 fn print(text: &str) -> Result<(), CliError> {
-    streambus_cli::output::print(text)
+    crate::output::print(text)
         .map(drop)
         .map_err(CliError::Output)
 }

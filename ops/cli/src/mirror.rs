@@ -5,8 +5,9 @@ mod show;
 mod switches;
 
 use argh::{ArgsInfo, FromArgs};
-use streambus_cli::CliError;
-use streambus_cli::output::print;
+
+use crate::CliError;
+use crate::output::print;
 
 /// Copies of another cluster's topics, at the same offsets.
 #[derive(FromArgs, ArgsInfo, Debug)]

@@ -5,26 +5,22 @@ use std::time::{Duration, Instant};
 
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
-use streambus_cli::connect::{connect, local_broker};
-use streambus_cli::files::expand_home;
-use streambus_cli::output::{count, plain, table};
-use streambus_cli::{CliError, Format};
 use streambus_client::blocking::Client;
-use streambus_client::mirror::{MirrorChange, MirrorState};
+use streambus_mirror::{
+    Failback, JobKind, JobRequest, JobState, JobStatus, LinkSettings, LinkSpec, LinkState,
+    MirrorError, PartitionSwitch, Tail, begin, describe, failover, job_status, settings_of,
+    switches, unfreeze,
+};
 use streambus_settings::units::parse_duration;
 
 use super::links::{replace, source_of};
 use super::show::or_dash;
 use super::{done, show};
-use crate::error::{MirrorError, Result};
-use crate::failback::{Return, Tail, groups, left_out, returns};
-use crate::failover::{PartitionSwitch, failover, switches};
-use crate::operations::{JobRequest, LinkSpec, begin, put};
-use crate::options::{JobKind, LinkOptions, edit, find, latest};
-use crate::pattern::Pattern;
-use crate::report::{LinkState, describe};
-use crate::settings::{LinkSettings, SCHEMAS_TOPIC};
-use crate::status::{self, JobState, JobStatus};
+use crate::connect::{connect, local_broker};
+use crate::files::expand_home;
+use crate::output::{count, plain, table};
+use crate::topic::record_as_json;
+use crate::{CliError, Format};
 
 const POLL_PAUSE: Duration = Duration::from_millis(100);
 /// The shortest time between two lines about what a job waits for.
@@ -154,18 +150,6 @@ fn duration(text: &str) -> Result<Duration, String> {
         .map(Duration::from_secs)
         .or_else(|| parse_duration(text));
     parsed.ok_or_else(|| "expected a time such as 90s or 10m".to_owned())
-}
-
-/// The status of a job, whether the link still has the job, and when the cluster last looked.
-fn job_status(client: &mut Client, name: &str, id: i64) -> Result<(Option<JobStatus>, bool, i64)> {
-    let options = LinkOptions::of(find(&latest(client, false)?, name)?)?;
-    let status = status::of_link(client, name, options.created_ms)?.unwrap_or_default();
-    let is_open = options.job.is_some_and(|job| job.id == id);
-    Ok((
-        status.job.filter(|job| job.id == id),
-        is_open,
-        status.checked_ms,
-    ))
 }
 
 /// Waits for a job to end. The cluster goes on with it if this command is stopped.
@@ -347,122 +331,45 @@ impl FailBack {
             source_of(self.source.as_deref(), self.source_profile.as_deref())?,
         );
         let client = &mut connect(&self.bootstrap)?;
-        let existing = find(&latest(client, false)?, name)
-            .ok()
-            .map(LinkOptions::of)
-            .transpose()?;
-        let mut settings = match existing {
-            Some(options) if options.settings.source == source => options.settings,
-            Some(_) => {
+        let mut settings = match settings_of(client, name) {
+            Ok(settings) if settings.source == source => settings,
+            Ok(_) => {
                 return Err(CliError::Refused(format!(
                     "link {name} exists and has another source; choose another name"
                 )));
             }
-            None => LinkSettings::new(source),
+            Err(MirrorError::NotFound(_)) => LinkSettings::new(source),
+            Err(error) => return Err(error.into()),
         };
         replace(&mut settings.topics, &self.topics);
         replace(&mut settings.exclude, &self.exclude);
-        let selection = settings.selection()?;
-        let mut other = crate::source::connect(&settings.source, &security.for_client()?)?;
-        let topics = returns(client, &mut other, (name, &selection))?;
-        if topics.is_empty() {
-            return Err(CliError::Refused(format!(
-                "{} has taken over no topic from this cluster; run failback on the old source, with the new one as --source",
-                settings.source
-            )));
-        }
-        for topic in left_out(client, &selection, &topics)? {
-            eprintln!(
-                "note: topic {topic} stays as it is, and is no mirror: {} has not taken it over from this cluster",
-                settings.source
-            );
-        }
-        let what = format!(
-            "{} from {} through link {name}",
-            count(topics.len() as u64, "topic"),
-            settings.source
-        );
         let spec = LinkSpec {
             settings,
             security: self.source_profile.is_some().then_some(security),
             is_paused: None,
         };
-        put(client, name, &spec, self.dry_run)?;
-        let mut tails = Vec::new();
-        let outcome = self.turn(client, &topics, &mut tails);
-        // Also after a failure, because some topics may be cut.
-        self.show(&tails)?;
-        outcome?;
-        if tails
-            .iter()
-            .any(|tail| tail.topic == SCHEMAS_TOPIC && tail.cut < tail.end)
-        {
-            eprintln!(
-                "note: {SCHEMAS_TOPIC} loses records; after the failback, restart this cluster's nodes, so that every registry forgets them"
-            );
-        }
-        done(self.dry_run, ("now mirroring", "mirror"), &what);
-        Ok(())
-    }
-
-    fn turn(
-        &self,
-        client: &mut Client,
-        topics: &[Return],
-        all: &mut Vec<Tail>,
-    ) -> Result<(), CliError> {
-        let left = || topics.iter().filter(|topic| !topic.is_cut);
-        let earlier = topics.iter().filter(|topic| topic.is_cut).count();
-        if earlier > 0 {
-            eprintln!(
-                "note: an earlier run has cut {}; what it saved is in the folder of its --save-to, by default {}-tail",
-                count(earlier as u64, "topic"),
-                self.name
-            );
-        }
-        if self.dry_run {
-            left().try_for_each(|topic| topic.tails(client).map(|tails| all.extend(tails)))?;
-            return self.move_groups(client, all);
-        }
         let folder = self
             .save_to
             .clone()
-            .unwrap_or_else(|| format!("{}-tail", self.name));
+            .unwrap_or_else(|| format!("{name}-tail"));
         let folder = PathBuf::from(expand_home(&folder).map_err(CliError::Refused)?);
-        edit(client, &self.name, |options, _| {
-            // A pause from before the switch is over too.
-            options.is_paused &= options.ending.take().is_none();
-            Ok(())
-        })?;
-        left().try_for_each(|topic| topic.freeze(client))?;
-        let mut places = Vec::new();
-        for topic in left() {
-            topic.await_rest(client, self.timeout)?;
-            let mut tails = topic.tails(client)?;
-            topic.save(client, &mut tails, &folder)?;
-            places.push(all.len()..all.len() + tails.len());
-            all.extend(tails);
+        let failback = Failback {
+            name,
+            folder: &folder,
+            line: record_as_json,
+            timeout: self.timeout,
+            dry_run: self.dry_run,
+            note: &|note| eprintln!("note: {note}"),
+        };
+        let mut tails = Vec::new();
+        let outcome = failback.run(client, &spec, &mut tails);
+        // Also after a failure, because some topics may be cut.
+        if outcome.is_ok() || !tails.is_empty() {
+            self.show(&tails)?;
         }
-        // Before the cuts, because a second run no longer knows them.
-        self.move_groups(client, all)?;
-        for (topic, place) in left().zip(places) {
-            topic.cut_at(client, &all[place])?;
-        }
-        Ok(topics
-            .iter()
-            .try_for_each(|topic| client.settle_mirror(&topic.own.name).map(drop))?)
-    }
-
-    fn move_groups(&self, client: &mut Client, tails: &[Tail]) -> Result<(), CliError> {
-        for (group, cuts) in groups::beyond(client, tails)? {
-            eprintln!(
-                "note: group {group:?} has read beyond the cut in {}; it moves back once it has no members here",
-                count(cuts.len() as u64, "partition")
-            );
-            if !self.dry_run {
-                groups::move_back(client, (&group, &cuts), self.timeout)?;
-            }
-        }
+        let topics = count(outcome? as u64, "topic");
+        let what = format!("{topics} from {} through link {name}", spec.settings.source);
+        done(self.dry_run, ("now mirroring", "mirror"), &what);
         Ok(())
     }
 
@@ -491,24 +398,19 @@ impl FailBack {
 
 impl UnfreezeTopics {
     pub(super) fn run(&self) -> Result<(), CliError> {
-        let (pattern, client) = (
-            Pattern::new("topics", &self.topics)?,
-            &mut connect(&self.bootstrap)?,
-        );
-        let mut topics = latest(client, false)?.topics;
-        topics.retain(|topic| topic.state == MirrorState::ReadOnly && pattern.matches(&topic.name));
-        if topics.is_empty() {
-            eprintln!(
-                "no read-only source matches {:?}; a mirror needs promote or failover",
-                self.topics
-            );
-        }
-        for topic in topics {
-            client.alter_mirror(&topic.name, &MirrorChange::Unfreeze, self.dry_run)?;
+        let (client, mut is_any) = (&mut connect(&self.bootstrap)?, false);
+        unfreeze(client, &self.topics, self.dry_run, |topic| {
+            is_any = true;
             done(
                 self.dry_run,
                 ("unfroze", "unfreeze"),
-                &format!("topic {}", topic.name),
+                &format!("topic {topic}"),
+            );
+        })?;
+        if !is_any {
+            eprintln!(
+                "no read-only source matches {:?}; a mirror needs promote or failover",
+                self.topics
             );
         }
         Ok(())

@@ -1,20 +1,18 @@
-//! `streambus query worker`: runs tasks in a process of its own.
+//! A worker in a process of its own, which runs the queries of its login.
 
+use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use argh::{ArgsInfo, FromArgs};
 use serde_json::Value;
-use streambus_cli::connect::{connect, local_broker};
-use streambus_cli::interrupt::stop_flag;
-use streambus_cli::{CliError, profile};
+use streambus_client::blocking::Client;
 use streambus_client::driver::{AsyncClient, Secured, Tcp};
-use streambus_telemetry::{Registry, logs};
+use streambus_client::security::Security;
+use streambus_telemetry::Registry;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-use super::size;
 use crate::calls::{ServiceCall, ask, ask_async};
 use crate::connector::{Connector, random_id};
 use crate::create::within;
@@ -26,72 +24,74 @@ use crate::worker::{LOOK_EVERY, Worker, WorkerConfig};
 /// How long a worker that must stop waits for its last transactions.
 const STOP_WITHIN: Duration = Duration::from_secs(10);
 
-/// Run tasks of the queries that your login has created, until Ctrl-C.
-#[derive(FromArgs, ArgsInfo)]
-#[argh(subcommand, name = "worker")]
-pub(super) struct RunWorker {
-    /// run only this query; may be repeated (default: all of yours)
-    #[argh(option)]
-    query: Vec<String>,
-    /// what `query describe` calls this worker (default: a random name)
-    #[argh(option)]
-    name: Option<String>,
-    /// threads that run tasks (default: one for each CPU)
-    #[argh(option)]
-    threads: Option<usize>,
-    /// the most state of all its tasks together (default: 1GiB)
-    #[argh(option, default = "1 << 30", from_str_fn(size))]
-    state_limit: u64,
-    /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
-    #[argh(option, short = 'b', default = "local_broker()")]
-    bootstrap: String,
+/// What `streambus query worker` runs.
+pub struct ExternalWorker {
+    config: WorkerConfig,
+    /// Empty for all.
+    queries: Vec<String>,
 }
 
-impl RunWorker {
-    pub(super) fn run(&self) -> Result<(), CliError> {
+impl ExternalWorker {
+    /// The defaults are a random name, and a thread for each CPU.
+    ///
+    /// # Errors
+    /// If a value is out of its bounds.
+    pub fn new(
+        name: Option<String>,
+        threads: Option<usize>,
+        state_bytes_max: u64,
+        queries: Vec<String>,
+    ) -> Result<ExternalWorker> {
         let cpus = std::thread::available_parallelism().map_or(1, |cpus| cpus.get().min(256));
         let config = WorkerConfig {
-            name: self
-                .name
-                .clone()
-                .unwrap_or_else(|| format!("worker {}", random_id())),
-            threads: within("--threads", self.threads.unwrap_or(cpus), &(1..=256))?,
-            state_bytes_max: self.state_limit,
+            name: name.unwrap_or_else(|| format!("worker {}", random_id())),
+            threads: within("--threads", threads.unwrap_or(cpus), &(1..=256))?,
+            state_bytes_max,
             limit_name: "--state-limit",
         };
         within("the length of --name", config.name.len(), &(1..=200))?;
-        // A wrong address or login is an error now. Later, the worker waits for the cluster.
-        ask::<Vec<Value>>(&mut connect(&self.bootstrap)?, &ServiceCall::Owned)?;
-        let refused = |error: &dyn std::fmt::Display| CliError::Refused(error.to_string());
-        let stop = stop_flag().map_err(CliError::Signals)?;
-        let _log = logs::start("info", logs::Format::Auto).map_err(|error| refused(&error))?;
+        Ok(ExternalWorker { config, queries })
+    }
+
+    /// Asks once for the login's queries.
+    ///
+    /// # Errors
+    /// If the cluster does not answer, or refuses.
+    pub fn check_login(client: &mut Client) -> Result<()> {
+        ask::<Vec<Value>>(client, &ServiceCall::Owned).map(drop)
+    }
+
+    /// Runs tasks until `stop` is set.
+    ///
+    /// # Errors
+    /// If the system refuses a runtime.
+    pub fn run(self, bootstrap: String, security: Security, stop: &AtomicBool) -> io::Result<()> {
         let connector = Connector {
-            transport: Arc::new(Secured::new(Arc::new(Tcp), profile::current()?.security)),
-            bootstrap: self.bootstrap.clone(),
+            transport: Arc::new(Secured::new(Arc::new(Tcp), security)),
+            bootstrap,
         };
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .thread_stack_size(32 << 20)
-            .build()
-            .map_err(|error| refused(&error))?;
+            .build()?;
         tracing::info!(
-            name = config.name,
-            threads = config.threads,
+            name = self.config.name,
+            threads = self.config.threads,
             "the worker runs"
         );
-        runtime.block_on(self.work(config, connector, &stop));
+        runtime.block_on(self.work(connector, stop));
         runtime.shutdown_background();
         Ok(())
     }
 
-    async fn work(&self, config: WorkerConfig, connector: Connector, stop: &AtomicBool) {
+    async fn work(self, connector: Connector, stop: &AtomicBool) {
         let (sender, owned) = watch::channel(Vec::new());
         tokio::spawn(follow(connector.clone(), sender));
-        let mut worker = Worker::new(config, &Registry::new());
+        let mut worker = Worker::new(self.config, &Registry::new());
         while !stop.load(Ordering::Relaxed) {
             let queries = owned.borrow().clone();
             let is_wanted = |query: &&Arc<Definition>| {
-                self.query.is_empty() || self.query.contains(&query.name)
+                self.queries.is_empty() || self.queries.contains(&query.name)
             };
             worker.follow(queries.iter().filter(is_wanted), |_| connector.clone());
             sleep(LOOK_EVERY).await;

@@ -2,14 +2,14 @@
 
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
-use streambus_cli::confirm::confirm_deletion;
-use streambus_cli::connect::{connect, local_broker};
-use streambus_cli::output::plain;
-use streambus_cli::{CliError, Format};
+use streambus_streams::calls::{self, NewQuery, QueryAction, QueryChange};
 
 use super::worker::RunWorker;
 use super::{planned, print, read_sql, size, text, with_large_stack};
-use crate::calls::{self, NewQuery, QueryAction, QueryChange};
+use crate::confirm::confirm_deletion;
+use crate::connect::{connect, local_broker};
+use crate::output::plain;
+use crate::{CliError, Format};
 
 /// Run SQL queries that keep reading topics and writing rows.
 #[derive(FromArgs, ArgsInfo)]

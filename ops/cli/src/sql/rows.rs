@@ -4,7 +4,8 @@ use std::fmt;
 
 use serde::de::{Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
-use streambus_cli::output::plain;
+
+use crate::output::plain;
 
 /// Prints rows as they come. The heading is repeated when a column appears or must widen.
 #[derive(Default)]
