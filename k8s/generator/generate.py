@@ -111,10 +111,7 @@ def files() -> Iterator[tuple[Path, str]]:
     yield CHART / "values.schema.json", values_schema()
     yield CHART / "README.md", values_table()
     yield K8S / "operator/deploy/definitions.yaml", as_yaml(definitions())
-    if ALERTS.exists():
-        yield CHART / "files/alerts.yml", f"# {NOTICE}\n{ALERTS.read_text()}"
-    else:
-        print(f"SKIP the comparison of the alerts: {ALERTS} is missing")
+    yield CHART / "files/alerts.yml", f"# {NOTICE}\n{ALERTS.read_text()}"
     objects = rendered("monitoring.serviceMonitor=true", "monitoring.alerts=true")
     objects += [one for one in rendered("monitoring.podMonitor=true") if one["kind"] == "PodMonitor"]
     settings = next(one for one in objects if one["kind"] == "ConfigMap")

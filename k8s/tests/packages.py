@@ -104,7 +104,7 @@ if __name__ == "__main__":
         sys.exit(__doc__)
     if subprocess.run(["unshare", "--net", "--mount", "true"]).returncode:
         print("SKIP the package and the image: this user may not make namespaces")
-        sys.exit(0)
+        sys.exit(77)
     isolate()
     BROKER = Path(sys.argv.pop(1)).resolve()
     unittest.main(verbosity=2)

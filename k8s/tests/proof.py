@@ -239,7 +239,7 @@ def by_helm(kubelet, options):
         say("the operator takes the volumes over, and finalizes")
         start_operator(kubelet)
         site.plane.apply(resource("Cluster", site.namespace, "streambus", site.values | {"finalizeUpgrades": False}))
-        assert site.settle()["clusterVersion"] == (1 if options.released else 2)
+        assert site.settle()["clusterVersion"] == (1 if options.released else 3)
         load.start()
         site.change({"finalizeUpgrades": True, "deletionPolicy": "Delete"})
         assert site.settle()["clusterVersion"] == 2

@@ -1,6 +1,6 @@
 // Three real nodes with two cores each, logins, ACLs and an audit log, on free ports.
 import { spawn } from "node:child_process";
-import { randomInt, randomUUID } from "node:crypto";
+import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
@@ -41,20 +41,16 @@ export async function until(what, attempt) {
   }
 }
 
-const taken = new Set();
+/** As in tests/harness/ports.rs: a process claims a block of ports by listening on the first. */
+const BLOCKS = { first: 20_000, end: 32_000, ports: 100 };
 
-/** A free port below those that the kernel gives to outgoing connections. */
-async function freePort() {
-  for (;;) {
-    const port = randomInt(20_000, 30_000);
-    if (taken.has(port)) continue;
-    taken.add(port);
-    const server = createServer().listen(port, "127.0.0.1");
-    if (await once(server, "listening").catch(() => false)) {
-      await once(server.close(), "close");
-      return port;
-    }
+/** The first port of a block that no other test run uses. */
+async function claimPorts() {
+  for (let first = BLOCKS.first; first < BLOCKS.end; first += BLOCKS.ports) {
+    const claim = createServer().listen(first, "127.0.0.1").unref();
+    if (await once(claim, "listening").catch(() => false)) return first + 1;
   }
+  throw new Error("no block of ports is free");
 }
 
 export class Cluster {
@@ -85,7 +81,8 @@ export class Cluster {
   }
 
   async #plan(settings) {
-    const [kafka, admin, peer] = [await freePort(), await freePort(), await freePort()];
+    const first = await claimPorts();
+    const [admin, peer, kafka] = [first, first + 1, first + 2];
     this.nodes.push({ id: this.nodes.length, kafka, peer, admin, url: `http://127.0.0.1:${admin}`, settings });
   }
 
@@ -104,6 +101,7 @@ export class Cluster {
       "node.id": id,
       "data.dir": join(this.folder, `node-${id}`),
       "listeners.main.port": node.kafka,
+      "listeners.main.core_port_first": node.kafka + 1,
       "admin.address": `127.0.0.1:${node.admin}`,
       "cluster.address": `127.0.0.1:${node.peer}`,
       "cluster.seeds": this.seeds,

@@ -2,32 +2,18 @@
 
 import contextlib
 import json
-import os
 import pathlib
-import random
-import socket
 import subprocess
 import tempfile
-import time
 
 from generate import PARTITIONS
-
-SECONDS_MAX = 180
+from launcher import SHARED_CORES, SMALL_FILES, Node
 
 
 class Broker:
-    def __init__(self, binary, folder, port):
-        self.binary, self.folder = binary, folder
-        # No profile of the person who runs the test applies.
-        own = {name: value for name, value in os.environ.items() if not name.startswith("STREAMBUS_")}
-        self.environment = {**own, "STREAMBUS_BOOTSTRAP": f"127.0.0.1:{port}", "XDG_CONFIG_HOME": str(folder)}
-
-    def run(self, *words, text=""):
-        options = {"capture_output": True, "text": True, "env": self.environment, "timeout": SECONDS_MAX}
-        done = subprocess.run([self.binary, *words], input=text, check=False, **options)
-        if done.returncode != 0:
-            raise RuntimeError(f"{' '.join(words)}: {done.stderr}")
-        return done.stdout
+    def __init__(self, node):
+        self.binary, self.folder = node.binary, node.home
+        self.environment, self.run = node.anonymous.environment(), node.anonymous.run
 
     def load(self, topic, records):
         self.run("topic", "create", topic, "-p", str(PARTITIONS))
@@ -55,39 +41,10 @@ class Engine:
         return [json.loads(row) for row in answer["rows"]]
 
 
-def free_ports():
-    """The first of 100 free ports below the range that the kernel hands out."""
-    for first in random.SystemRandom().sample(range(12000, 30000, 100), 50):
-        with contextlib.suppress(OSError), contextlib.ExitStack() as held:
-            for port in range(first, first + 100):
-                held.enter_context(socket.socket()).bind(("127.0.0.1", port))
-            return first
-    raise RuntimeError("no free ports")
-
-
 @contextlib.contextmanager
 def broker(binary):
-    with tempfile.TemporaryDirectory(prefix="streambus-sql-") as name, open(f"{name}/log", "w") as log:
-        folder, port = pathlib.Path(name), free_ports()
-        node = Broker(binary, folder, port)
-        command = [binary, "dev", "-n", "1", "--port", str(port), "--data-dir", folder / "data"]
-        with subprocess.Popen(command, stdout=log, stderr=log, env=node.environment) as process:
-            try:
-                deadline = time.monotonic() + SECONDS_MAX
-                while not is_ready(node):
-                    if process.poll() is not None or time.monotonic() > deadline:
-                        raise RuntimeError(f"the node did not start: {(folder / 'log').read_text()}")
-                    time.sleep(0.2)
-                yield node
-            finally:
-                process.terminate()
-
-
-def is_ready(node):
-    with contextlib.suppress(RuntimeError):
-        node.run("topic", "create", "ready", "--if-not-exists")
-        return True
-    return False
+    with Node(binary, settings={**SHARED_CORES, **SMALL_FILES}) as node:
+        yield Broker(node)
 
 
 @contextlib.contextmanager

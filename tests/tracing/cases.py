@@ -6,8 +6,6 @@ import http.server
 import json
 import os
 import pathlib
-import re
-import socket
 import ssl
 import subprocess
 import sys
@@ -17,6 +15,7 @@ import time
 import urllib.request
 
 import grpc
+from launcher import SMALL_FILES, Node, clean_environment, free_ports
 from opentelemetry.proto.collector.trace.v1 import trace_service_pb2 as messages
 from opentelemetry.proto.collector.trace.v1 import trace_service_pb2_grpc as services
 
@@ -24,10 +23,7 @@ BROKER = sys.argv[2]
 TRACE, CALLER = "0af7651916cd43dd8448eb211c803100", "b7ad6b7169203300"
 STAGES = ["parse", "queue", "sync", "respond"]
 PATIENCE_S = 240
-SETTINGS = ["listeners.main.port=0", "admin.address=127.0.0.1:0", "node.cores=1", "log.level=warn",
-            "storage.min_free_bytes=64MiB", "storage.wal_file_bytes=16MiB", "storage.memtable_bytes=16MiB"]
-ENVIRONMENT = {name: value for name, value in os.environ.items()
-               if not name.startswith("OTEL_") and not name.lower().endswith("_proxy")}
+SETTINGS = {**SMALL_FILES, "node.cores": 1, "log.level": "warn"}
 
 
 def eventually(what, look):
@@ -50,13 +46,9 @@ def running(command, **options):
 @contextlib.contextmanager
 def node(*settings, **variables):
     """Yields the bootstrap and admin addresses of a node with the topic `t`."""
-    command = [BROKER, "start", *(word for one in [*SETTINGS, *settings] for word in ("--set", one))]
-    with running(command, env={**ENVIRONMENT, **variables}, stdout=subprocess.PIPE, text=True) as process:
-        lines = (re.match(r"  (?:kafka|admin) +(?:http://)?([0-9.:]+)", line) for line in process.stdout)
-        addresses = (found[1] for found in lines if found)
-        bootstrap, admin = next(addresses), next(addresses)
-        subprocess.run([BROKER, "topic", "create", "t", "--bootstrap", bootstrap], check=True, capture_output=True)
-        yield bootstrap, admin
+    with Node(BROKER, settings={**SETTINGS, **dict(one.split("=", 1) for one in settings), **variables}) as started:
+        started.anonymous.run("topic", "create", "t")
+        yield started.bootstrap["core"], started.admin
 
 
 def produce(bootstrap, records=b"v\n"):
@@ -74,7 +66,7 @@ def get(url):
 def certificates():
     """Returns the files of an authority, and of its certificate and key for localhost."""
     subprocess.run([BROKER, "security", "init", "--dir", "pki"], check=True, capture_output=True)
-    return "pki/ca.pem", pathlib.Path("pki/node-localhost.pem"), pathlib.Path("pki/node-localhost.key")
+    return [pathlib.Path("pki", name).resolve() for name in ("ca.pem", "node-localhost.pem", "node-localhost.key")]
 
 
 def check_otlp(received, admin):
@@ -113,9 +105,9 @@ def otlp_grpc():
     endpoints = [f"http://127.0.0.1:{server.add_insecure_port('127.0.0.1:0')}",
                  f"https://localhost:{server.add_secure_port('127.0.0.1:0', identity)}"]
     server.start()
-    for number, endpoint in enumerate(endpoints):
+    for endpoint in endpoints:
         received.clear()
-        with node(f"data.dir={number}", OTEL_EXPORTER_OTLP_ENDPOINT=endpoint, OTEL_EXPORTER_OTLP_PROTOCOL="grpc",
+        with node(OTEL_EXPORTER_OTLP_ENDPOINT=endpoint, OTEL_EXPORTER_OTLP_PROTOCOL="grpc",
                   OTEL_EXPORTER_OTLP_CERTIFICATE=authority, OTEL_EXPORTER_OTLP_HEADERS="x-token=hush%20hush",
                   OTEL_SERVICE_NAME="orders-bus", OTEL_RESOURCE_ATTRIBUTES="zone=a%2Cb") as (bootstrap, admin):
             produce(bootstrap)
@@ -141,17 +133,17 @@ def otlp_http():
     tls.load_cert_chain(certificate, key)
     server.socket = tls.wrap_socket(server.socket, server_side=True)
     threading.Thread(target=server.serve_forever, daemon=True).start()
-    pathlib.Path("headers").write_bytes(b"\xef\xbb\xbfX-Token: hush hush\r\n")
+    headers = pathlib.Path("headers").resolve()
+    headers.write_bytes(b"\xef\xbb\xbfX-Token: hush hush\r\n")
     with node("tracing.exporter=otlp-http", f"tracing.endpoint=https://localhost:{server.server_port}",
-              f"tracing.ca_file={authority}", "tracing.headers_file=headers", "tracing.service_name=orders-bus",
+              f"tracing.ca_file={authority}", f"tracing.headers_file={headers}", "tracing.service_name=orders-bus",
               OTEL_RESOURCE_ATTRIBUTES="zone=a%2Cb,service.name=other") as (bootstrap, admin):
         produce(bootstrap)
         check_otlp(received, admin)
 
 
 def zipkin():
-    with socket.create_server(("127.0.0.1", 0)) as probe:
-        port = probe.getsockname()[1]
+    port = free_ports(1)
     listener = [f"--armeria.ports[0].{one}" for one in ("ip=127.0.0.1", f"port={port}", "protocols[0]=http")]
     address = f"http://127.0.0.1:{port}"
     with running(["java", "-XX:TieredStopAtLevel=1", "-jar", sys.argv[3], *listener], stdout=subprocess.DEVNULL):
@@ -168,7 +160,7 @@ def zipkin():
 def pprof():
     def top(url):
         command = ["go", "tool", "pprof", "-top", "-cum", "-nodefraction=0", url]
-        return subprocess.run(command, env={**ENVIRONMENT, "PPROF_TMPDIR": "."}, check=True, text=True,
+        return subprocess.run(command, env={**clean_environment(home), "PPROF_TMPDIR": "."}, check=True, text=True,
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT).stdout
 
     def under_load():
@@ -189,5 +181,5 @@ def pprof():
 if __name__ == "__main__":
     with tempfile.TemporaryDirectory(prefix="streambus-tracing-") as home:
         os.chdir(home)
-        ENVIRONMENT["XDG_CONFIG_HOME"] = os.environ["XDG_CONFIG_HOME"] = home
+        os.environ["XDG_CONFIG_HOME"] = home
         {case.__name__: case for case in (otlp_grpc, otlp_http, zipkin, pprof)}[sys.argv[1]]()

@@ -9,8 +9,8 @@ import tempfile
 import time
 import uuid
 
+from launcher import READY_S, free_ports
 from lib import tools
-from lib.broker import READY_S, free_block
 
 # One idle broker with a handful of topics; Kafka's own default is 1 GiB.
 HEAP = "-Xmx512m"
@@ -59,7 +59,7 @@ class Kafka:
 
     def __init__(self, logs, name="kafka", more=""):
         self._classpath = classpath()
-        first = free_block()
+        first = free_ports(2)
         self.bootstrap = f"127.0.0.1:{first}"
         self._address = ("127.0.0.1", first)
         self._log = pathlib.Path(logs) / f"{name}.log"

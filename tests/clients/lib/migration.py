@@ -5,8 +5,9 @@ import subprocess
 import time
 from collections.abc import Iterator
 
+from launcher import READY_S, Node
+
 from lib import kafka, tools
-from lib.broker import READY_S, Broker
 from lib.outcome import Outcome
 
 NAME = "migration"
@@ -44,7 +45,7 @@ def step(*words: object) -> Outcome:
     return Outcome(NAME, "FAIL", " ".join(done.stderr.split())[-900:])
 
 
-def run(binary: pathlib.Path, broker: Broker, logs: pathlib.Path) -> Iterator[Outcome]:
+def run(binary: pathlib.Path, broker: Node, logs: pathlib.Path) -> Iterator[Outcome]:
     """The whole story."""
     with Source(logs, "kafka-source", SETTINGS) as source:
         outcome = step("create", source.bootstrap)

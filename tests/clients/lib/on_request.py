@@ -4,7 +4,7 @@ One that needs a cluster has NODES."""
 import functools
 
 from lib import group_failures, java_groups, kafka_go, librdkafka_more, librdkafka_nodes, rust_rdkafka, tools
-from lib.broker import Broker
+from launcher import Node
 from lib.cluster import Cluster
 from lib.outcome import Outcome
 
@@ -24,7 +24,7 @@ def run(only, logs, binary=None, bootstrap=None):
             if bootstrap:
                 yield from part.run(bootstrap, place, tests)
                 continue
-            brokers = functools.partial(Cluster, count=part.NODES) if hasattr(part, "NODES") else Broker
+            brokers = functools.partial(Cluster, count=part.NODES) if hasattr(part, "NODES") else Node
             with brokers(binary, logs, name, part.SETTINGS) as broker:
                 port = part.SETTINGS.get("STREAMBUS_LISTENERS__NODE__PORT")
                 yield from part.run(f"localhost:{port}" if port else broker.bootstrap["node"], place, tests)

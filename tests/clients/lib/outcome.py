@@ -10,6 +10,11 @@ class Outcome:
     name: str
     result: str
     why: str = ""
+    is_expected: bool = False
+
+    def is_lacking(self):
+        """Whether it was skipped here, and would run on a better machine."""
+        return self.result == "SKIP" and not self.is_expected
 
     def line(self):
         """The one line that is printed."""

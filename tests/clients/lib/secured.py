@@ -15,16 +15,13 @@ import hashlib
 import json
 import pathlib
 import secrets
-import ssl
-import tempfile
 import time
+
+from launcher import ADMIN, Certificates
 
 from lib import tools, wire
 
 APIS = wire.apis()
-ADMIN = "admin"
-# The file names that `security init` gives the certificate of a node.
-NODE = "node-127.0.0.1"
 ISSUER, AUDIENCE = "https://issuer.example", "clients"
 TOKEN_S = 3_600
 # Each mechanism has at least two clients. kcat's librdkafka is older than 2.6.1, so it repeats its SCRAM nonce.
@@ -54,23 +51,12 @@ def base64url(data):
     return base64.urlsafe_b64encode(data).decode().rstrip("=")
 
 
-class Files:
-    """A private directory with what `streambus security init` writes. Use it in a `with`."""
+class Files(Certificates):
+    """The certificates of a cluster, and the secrets of its clients. Use it in a `with`."""
 
     def __init__(self, binary):
-        self._binary = binary
-        self._directory = tempfile.TemporaryDirectory(prefix="streambus-secured-")
-        self.home = pathlib.Path(self._directory.name)
-        self.ca_file = str(self.home / "ca.pem")
-        self._passwords = {}
-
-    def __enter__(self):
-        tools.run([self._binary, "security", "init", "--dir", self.home, "--hosts", "127.0.0.1"])
-        self._passwords[ADMIN] = (self.home / "admin.password").read_text().strip()
-        return self
-
-    def __exit__(self, *_):
-        self._directory.cleanup()
+        super().__init__(binary)
+        self._passwords = {ADMIN: self.admin_password}
 
     def put(self, name, text):
         """Writes a file and returns its path."""
@@ -80,24 +66,6 @@ class Files:
     def password(self, user):
         """The password of a user, drawn at the first call."""
         return self._passwords.setdefault(user, secrets.token_hex(16))
-
-    def tls(self):
-        """What a connection needs to trust the nodes."""
-        return ssl.create_default_context(cafile=self.ca_file)
-
-    def settings(self):
-        """Of a node that denies by default, with SASL_SSL on both listeners and mutual TLS between nodes."""
-        settings = {"SECURITY__AUTHORIZE": "true", "SECURITY__ADMIN_USER": ADMIN,
-                    "SECURITY__ADMIN_PASSWORD_FILE": self.home / "admin.password",
-                    # A busy machine is slow to schedule.
-                    "SECURITY__LOGIN_TIMEOUT_MS": 60_000, "CLUSTER__TLS_CA_FILE": self.ca_file,
-                    "CLUSTER__TLS_NODE_SUBJECTS": "CN=[^,]*,OU=StreamBus nodes"}
-        for section in ("LISTENERS__CORE", "LISTENERS__NODE", "CLUSTER"):
-            settings[f"{section}__TLS_CERT_FILE"] = self.home / f"{NODE}.pem"
-            settings[f"{section}__TLS_KEY_FILE"] = self.home / f"{NODE}.key"
-        for listener in ("CORE", "NODE"):
-            settings[f"LISTENERS__{listener}__SASL"] = ",".join(["PLAIN", *SCRAM])
-        return {f"STREAMBUS_{key}": str(value) for key, value in settings.items()}
 
     def certificate(self, name):
         """Writes the certificate of the user CN=name. Returns its file and that of its key."""

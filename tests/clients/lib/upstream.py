@@ -27,5 +27,5 @@ def scored(suite, test, result, log):
     """An ignored test runs too. If it fails, it counts as skipped."""
     name = f"{suite} {test}"
     if result == "FAIL" and (why := reason(suite, test)):
-        return Outcome(name, "SKIP", f"ignored: {why}")
-    return Outcome(name, result, {"PASS": "", "SKIP": "it skips itself", "FAIL": f"see {log}"}[result])
+        return Outcome(name, "SKIP", f"ignored: {why}", is_expected=True)
+    return Outcome(name, result, {"PASS": "", "SKIP": "it skips itself", "FAIL": f"see {log}"}[result], is_expected=True)
