@@ -74,3 +74,53 @@ fn a_heap_profile_estimates_what_a_function_holds_until_it_is_freed() {
     drop(blocks);
     assert_eq!(held_mib(), 0);
 }
+
+#[test]
+fn an_inlined_function_gets_the_module_of_its_file() {
+    let own = |file| env!("CARGO_MANIFEST_DIR").replace("shards/profile", file);
+    for (name, file, expected) in [
+        (
+            "{async_fn#0}",
+            &*own("src/broker/kafka/api/fetch.rs"),
+            "broker::kafka::api::fetch::{async_fn#0}",
+        ),
+        (
+            "append",
+            &own("storage/src/lane/mod.rs"),
+            "storage::lane::append",
+        ),
+        (
+            "decode",
+            &own("target/release/build/a-1f/out/messages.rs"),
+            "messages::decode",
+        ),
+        (
+            "push<a::B>",
+            "/rustc/5980/library/alloc/src/vec/mod.rs",
+            "alloc::vec::push",
+        ),
+        (
+            "poll",
+            "/registry/src/all/futures-util-0.3.34/src/lib.rs",
+            "futures_util::poll",
+        ),
+        ("a::whole", "/a/src/b.rs", "a::whole"),
+        (
+            "<a::B as c::D>::whole",
+            "/a/src/b.rs",
+            "<a::B as c::D>::whole",
+        ),
+        ("malloc", "/glibc/src/malloc.c", "malloc"),
+    ] {
+        assert_eq!(names::with_path(name, file), expected);
+    }
+}
+
+#[test]
+fn a_function_with_code_of_its_own_has_its_whole_path() {
+    let frames = frames_at(holds_memory as *const () as u64);
+    assert_eq!(
+        frames.last().unwrap().function,
+        "streambus_profile::tests::holds_memory"
+    );
+}

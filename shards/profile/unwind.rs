@@ -53,6 +53,11 @@ fn libraries() -> Vec<Library> {
     all
 }
 
+/// What the loader has added to the addresses in the program's file. It lists the program first.
+pub(crate) fn program_bias() -> Option<u64> {
+    libraries().first().map(|program| program.bias)
+}
+
 /// The name of the library with this address.
 pub(crate) fn library_at(address: u64) -> String {
     let found = libraries().into_iter().find(|library| {

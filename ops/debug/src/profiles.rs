@@ -65,11 +65,7 @@ pub(crate) fn of_cpu(
 
 /// Whether a function is part of the way from `Vec` or `Box` into the sampling allocator.
 fn is_allocator(frame: &Frame) -> bool {
-    let parts = [
-        "streambus_profile::heap::",
-        "__rust_alloc",
-        "__rust_realloc",
-    ];
+    let parts = ["profile::heap::", "__rust_alloc", "__rust_realloc"];
     parts.iter().any(|part| frame.function.contains(part))
 }
 
