@@ -2,8 +2,10 @@
 
 use std::process::Command;
 
+use streambus_harness::site::{Site, together};
+
 use crate::cli::good;
-use crate::nodes::{consumed, free_ports, listed, operate, start, start_all};
+use crate::nodes::{consumed, free_ports, listed, operate, start, start_all, start_with};
 use crate::outages::is_logged;
 use crate::process::{Broker, eventually, refused};
 use crate::scrub::health;
@@ -12,9 +14,8 @@ use crate::scrub::health;
 fn two_nodes_swap_their_addresses() {
     // Proves that both keep the only replicas of their partitions, and that a copy of a directory
     // does not start beside its original.
-    let home = tempfile::tempdir().unwrap();
-    let (data, ports) = (home.path(), free_ports());
-    let [first, second, third] = start_all(data, ports);
+    let site = Site::without_services();
+    let [first, second, third] = start_all(&site);
     eventually("all run", || listed(&third, 2) == ["running"; 3]);
     operate(&third, "topic create lines -p 3 -r 1");
     for index in ["0", "1", "2"] {
@@ -23,22 +24,23 @@ fn two_nodes_swap_their_addresses() {
     }
     first.stop();
     second.stop();
-    let copy = data.join("copy");
+    let copy = site.path("copy");
     let copied = Command::new("cp")
         .arg("-r")
-        .arg(data.join("0"))
+        .arg(site.data(0))
         .arg(&copy)
         .status();
     assert!(copied.unwrap().success());
-    let swapped = [ports[1], ports[0], ports[2]];
-    let first = start(data, 0, swapped);
-    let second = start(data, 1, swapped);
+    let [first, second] = [0, 1].map(|node| {
+        let port = site.addresses(1 - node).peers.port();
+        start_with(&site, node, &format!("cluster.address=localhost:{port}"))
+    });
     operate(&third, "cluster health --watch --exit-when-healthy");
     assert_eq!(consumed(&third), ["0", "1", "2"].map(str::to_owned).into());
-    is_logged(data, &["a node has a new address", r#""node":1"#]);
+    is_logged(&site, &["a node has a new address", r#""node":1"#]);
     first.stop();
     second.stop();
-    let _back = [0, 1].map(|node| start(data, node, ports));
+    let _back = [0, 1].map(|node| start(&site, node));
     let elsewhere = format!("localhost:{}", free_ports()[0]);
     let (ended, said) = refused(&copy, &[("STREAMBUS_CLUSTER__ADDRESS", &elsewhere)]);
     assert_eq!(ended.status.code(), Some(1));
@@ -48,33 +50,29 @@ fn two_nodes_swap_their_addresses() {
 #[test]
 fn a_second_cluster_with_the_same_id_is_reported() {
     // The first node is the only voter, so only an observer calls it.
-    let home = tempfile::tempdir().unwrap();
-    let addresses = free_ports().map(|port| format!("127.0.0.1:{port}"));
+    let site = Site::without_services();
+    let addresses = [0, 1].map(|node| site.addresses(node).peers.to_string());
     let start = |node: usize, directory: &str| {
-        let settings = [
-            ("STREAMBUS_NODE__CLUSTER_ID", "fixed"),
-            ("STREAMBUS_CLUSTER__ADDRESS", &*addresses[node]),
-            ("STREAMBUS_CLUSTER__SEEDS", &*addresses[0]),
-        ];
-        let log = home.path().join(format!("{directory}.log"));
-        Broker::start_logged(&home.path().join(directory), &settings, &log)
+        let cluster = format!(
+            "cluster.address={} cluster.seeds={}",
+            addresses[node], addresses[0]
+        );
+        site.start(
+            node,
+            &format!("node.cluster_id=fixed data.dir=@{directory} {cluster}"),
+        )
     };
     let (first, observer) = (start(0, "first"), start(1, "observer"));
-    let signal = |name: &str| {
-        let sent = Command::new("kill")
-            .args([name, &observer.id().to_string()])
-            .status();
-        assert!(sent.unwrap().success());
-    };
-    signal("-STOP");
+    let signal = |name| crate::process::signal(observer.id(), name);
+    signal("STOP");
     first.kill();
     let wiped = start(0, "wiped");
     assert_eq!(health(&wiped)["degraded"], false);
-    signal("-CONT");
+    signal("CONT");
     eventually("it is degraded", || health(&wiped)["degraded"] == true);
     assert_eq!(health(&wiped)["other_cluster"]["address"], addresses[1]);
     let remedy = format!("cluster.seeds={}", addresses[1]);
-    is_logged(home.path(), &["ERROR", "another cluster", &remedy]);
+    is_logged(&site, &["ERROR", "another cluster", &remedy]);
 }
 
 #[test]
@@ -95,12 +93,7 @@ fn all_nodes_take_each_others_addresses_after_a_crash() {
         ];
         Broker::start(&home.path().join(node.to_string()), &settings)
     };
-    let start_all = |shift| {
-        std::thread::scope(|scope| {
-            let starts = [0, 1, 2].map(|node| scope.spawn(move || start(node, shift)));
-            starts.map(|started| started.join().unwrap())
-        })
-    };
+    let start_all = |shift| together(|node| start(node, shift));
     let nodes = start_all(0);
     operate(&nodes[0], "topic create lines -p 3 -r 3");
     good(nodes[0].core, &["topic", "produce", "lines"], b"a\nb");

@@ -6,7 +6,6 @@ pub(crate) mod records;
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
@@ -14,25 +13,24 @@ use serde_json::{Value, json};
 use streambus_client::partition::TopicPartition;
 use streambus_client::producer::ProducerConfig;
 pub(crate) use streambus_harness::http::{Http, column};
+use streambus_harness::site::Site;
 
 use crate::cli::{CommandOutput, client};
-use crate::process::{Broker, command_of, eventually};
+use crate::process::{Broker, eventually};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_streambus");
 
-/// Starts the real program: the broker in the tests' binary has no API.
-fn start(home: &Path, node: usize, settings: &[(&str, &str)]) -> (Broker, Http) {
-    let command = command_of(Some(PROGRAM.into()), &home.join(node.to_string()), settings);
-    let mut logs = (0..).map(|life| home.join(format!("{node}-{life}.log")));
-    let broker = Broker::run_logged(command, &logs.find(|log| !log.exists()).unwrap());
+/// A node, and a caller of it.
+fn start(site: &Site, node: usize, settings: &str) -> (Broker, Http) {
+    let broker = site.start(node, settings);
     let http = Http::to("http", &broker);
     (broker, http)
 }
 
 #[test]
 fn topics_are_created_listed_changed_and_deleted() {
-    let home = tempfile::tempdir().unwrap();
-    let (_broker, http) = start(home.path(), 0, &[]);
+    let site = Site::new(PROGRAM);
+    let (_broker, http) = start(&site, 0, "");
     let new = json!({"name": "b", "partitions": 2, "settings": {"retention.ms": 60_000}});
     assert_eq!(
         http.expect(200, "POST /topics?dry_run=true", &new)["replication_factor"],
@@ -139,8 +137,8 @@ fn deletes_and_refuses(http: &Http) {
 
 #[test]
 fn groups_show_their_lag_and_seek() {
-    let home = tempfile::tempdir().unwrap();
-    let (_broker, http) = start(home.path(), 0, &[]);
+    let site = Site::new(PROGRAM);
+    let (_broker, http) = start(&site, 0, "");
     http.expect(201, "POST /topics", &json!({"name": "t", "partitions": 2}));
     let records: Vec<Value> = (0..10)
         .map(|at| json!({"value": "v", "partition": at % 2}))
@@ -190,8 +188,8 @@ fn groups_show_their_lag_and_seek() {
 
 #[test]
 fn an_open_transaction_is_listed_and_does_not_hang() {
-    let home = tempfile::tempdir().unwrap();
-    let (broker, http) = start(home.path(), 0, &[]);
+    let site = Site::new(PROGRAM);
+    let (broker, http) = start(&site, 0, "");
     let mut client = client(broker.core);
     client.create_topic("t", 1, 1).unwrap();
     let (timeout, config) = (Duration::from_mins(10), ProducerConfig::default());
@@ -219,8 +217,8 @@ fn an_open_transaction_is_listed_and_does_not_hang() {
 
 #[test]
 fn settings_change_and_a_log_level_expires() {
-    let home = tempfile::tempdir().unwrap();
-    let (_broker, http) = start(home.path(), 0, &[("STREAMBUS_LOG__LEVEL", "warn")]);
+    let site = Site::new(PROGRAM);
+    let (_broker, http) = start(&site, 0, "log.level=warn");
     for (owner, value, source) in [("cluster", "5000", "cluster"), ("nodes/0", "7000", "node")] {
         let patch = json!({"settings": {"topics.retention_ms": value}});
         http.expect(200, &format!("PATCH /{owner}/settings"), &patch);
@@ -239,7 +237,7 @@ fn settings_change_and_a_log_level_expires() {
     );
 
     // Each change logs a line at the level info, before it takes effect.
-    let log = || std::fs::read_to_string(home.path().join("0-0.log")).unwrap();
+    let log = || site.logs();
     let set = |level: &str, ms: u64| {
         http.expect(
             200,
@@ -265,8 +263,8 @@ fn settings_change_and_a_log_level_expires() {
 
 #[test]
 fn an_open_node_refuses_other_sites_and_what_its_settings_forbid() {
-    let home = tempfile::tempdir().unwrap();
-    let (broker, http) = start(home.path(), 0, &[]);
+    let site = Site::new(PROGRAM);
+    let (broker, http) = start(&site, 0, "");
     let new = json!({"name": "t"});
     for headers in [
         &["Origin: http://other.example"][..],
@@ -284,8 +282,8 @@ fn an_open_node_refuses_other_sites_and_what_its_settings_forbid() {
         .expect(201, "POST /topics", &new);
     broker.stop();
 
-    let public = ("STREAMBUS_ADMIN__ADDRESS", "0.0.0.0:0");
-    let (broker, http) = start(home.path(), 0, &[public]);
+    let public = "admin.address=0.0.0.0:0";
+    let (broker, http) = start(&site, 0, public);
     assert_eq!(http.get("/whoami")["may_change"], false);
     http.get("/topics/t");
     for line in [
@@ -301,19 +299,15 @@ fn an_open_node_refuses_other_sites_and_what_its_settings_forbid() {
     }
     broker.stop();
 
-    let (_broker, http) = start(
-        home.path(),
-        0,
-        &[public, ("STREAMBUS_ADMIN__ANONYMOUS", "change")],
-    );
+    let (_broker, http) = start(&site, 0, &format!("{public} admin.anonymous=change"));
     http.get("/topics/t/records");
     http.bare(200, "DELETE /topics/t");
 }
 
 #[test]
 fn idle_connections_leave_room_for_a_probe() {
-    let home = tempfile::tempdir().unwrap();
-    let (broker, _) = start(home.path(), 0, &[]);
+    let site = Site::new(PROGRAM);
+    let (broker, _) = start(&site, 0, "");
     let probe = |_| {
         let (mut stream, mut head) = (TcpStream::connect(broker.admin).unwrap(), [0; 12]);
         // Less than the minute after which the server closes an idle connection.
@@ -332,8 +326,8 @@ fn idle_connections_leave_room_for_a_probe() {
 
 #[test]
 fn top_shows_cores_topics_and_groups() {
-    let home = tempfile::tempdir().unwrap();
-    let (broker, http) = start(home.path(), 0, &[]);
+    let site = Site::new(PROGRAM);
+    let (broker, http) = start(&site, 0, "");
     http.expect(201, "POST /topics", &json!({"name": "t", "partitions": 1}));
     http.expect(
         200,

@@ -14,45 +14,39 @@ use streambus_client::blocking::{
 use streambus_client::consumer::{ConsumerConfig, Isolation, Start};
 use streambus_client::partition::TopicPartition;
 use streambus_client::producer::ProducerConfig;
+use streambus_harness::site::Site;
 use streambus_proto::ids::Offset;
 use streambus_proto::records::{BatchBuilder, Codec, NewRecord};
-use tempfile::TempDir;
 
 use crate::cli::{CommandOutput, client};
-use crate::process::{Broker, command_of, eventually};
+use crate::process::{Broker, eventually};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_streambus");
 
 /// A node with a client, whose commands run in a directory that it shares with other nodes.
-struct Node {
+struct Node<'a> {
     broker: Broker,
     client: Client,
-    home: PathBuf,
+    site: &'a Site,
 }
 
-impl Node {
-    fn start(home: &TempDir, name: &str) -> Node {
-        Node::start_with(home, name, &[("STREAMBUS_ADMIN__ANONYMOUS", "change")])
+impl<'a> Node<'a> {
+    fn start(site: &'a Site, node: usize) -> Self {
+        Node::start_with(site, node, "admin.anonymous=change")
     }
 
-    fn start_with(home: &TempDir, name: &str, settings: &[(&str, &str)]) -> Node {
-        let home = home.path().to_owned();
-        let mut logs = (0..100).map(|life| home.join(format!("{name}-{life}.log")));
-        let log = logs.find(|log| !log.exists()).unwrap();
-        let command = command_of(Some(PROGRAM.into()), &home.join(name), settings);
-        let broker = Broker::run_logged(command, &log);
+    fn start_with(site: &'a Site, node: usize, settings: &str) -> Self {
+        let broker = site.start(node, settings);
         let client = client(broker.core);
         Node {
             broker,
             client,
-            home,
+            site,
         }
     }
 
     fn command(&self, line: &str) -> Command {
-        let mut command = Command::new(PROGRAM);
-        command.args(line.split(' ')).current_dir(&self.home);
-        command.env("XDG_CONFIG_HOME", &self.home);
+        let mut command = self.site.command(line);
         command.env("STREAMBUS_BOOTSTRAP", self.broker.core.to_string());
         command
     }
@@ -174,8 +168,8 @@ fn first(topic: &str) -> TopicPartition {
 
 #[test]
 fn a_new_cluster_gets_records_offsets_settings_and_schemas() {
-    let home = tempfile::tempdir().unwrap();
-    let mut old = Node::start(&home, "old");
+    let site = Site::new(PROGRAM);
+    let mut old = Node::start(&site, 0);
     old.good("topic create orders -p 3 --set retention.ms=123456789");
     old.good("topic create emptied -p 1");
     old.write("orders", "a b c");
@@ -188,7 +182,7 @@ fn a_new_cluster_gets_records_offsets_settings_and_schemas() {
         .delete_records(&first("emptied"), Offset(2))
         .unwrap();
     old.set_for_cluster("log.retention.ms", "987654321");
-    std::fs::write(home.path().join("s.avsc"), "\"int\"").unwrap();
+    std::fs::write(site.path("s.avsc"), "\"int\"").unwrap();
     old.good(&format!(
         "schema create s s.avsc --registry={}/registry",
         old.broker.admin
@@ -202,7 +196,7 @@ fn a_new_cluster_gets_records_offsets_settings_and_schemas() {
     assert_eq!(added["new_bytes"], size(&added) - size(&full));
     old.broker.kill();
 
-    let mut new = Node::start(&home, "new");
+    let mut new = Node::start(&site, 1);
     assert_eq!(
         new.json("backup list --from b").as_array().unwrap().len(),
         3
@@ -243,8 +237,8 @@ fn a_new_cluster_gets_records_offsets_settings_and_schemas() {
 
 #[test]
 fn transactions_keep_their_outcomes_and_an_open_one_is_aborted() {
-    let home = tempfile::tempdir().unwrap();
-    let mut old = Node::start(&home, "old");
+    let site = Site::new(PROGRAM);
+    let mut old = Node::start(&site, 0);
     old.good("topic create t -p 1");
     let mut clients = [(); 2].map(|()| client(old.broker.core));
     let [one, other] = &mut clients;
@@ -273,7 +267,7 @@ fn transactions_keep_their_outcomes_and_an_open_one_is_aborted() {
     eventually("the marker is written", || old.bounds("t")[1] == 6);
     old.back_up();
 
-    let mut new = Node::start(&home, "new");
+    let mut new = Node::start(&site, 1);
     new.good("backup restore --from b");
     assert_eq!(new.read("t"), "0:a 1:b");
     let id = while_open["id"].as_str().unwrap();
@@ -293,8 +287,8 @@ fn transactions_keep_their_outcomes_and_an_open_one_is_aborted() {
 #[test]
 fn one_topic_is_restored_under_another_name_or_up_to_a_time() {
     const NOON: i64 = 1_700_000_000_000;
-    let home = tempfile::tempdir().unwrap();
-    let mut node = Node::start(&home, "node");
+    let site = Site::new(PROGRAM);
+    let mut node = Node::start(&site, 0);
     node.good("topic create t -p 1 --set retention.ms=-1");
     node.good("topic create other -p 1");
     node.write_at("t", &[(NOON - 2, "a")]);

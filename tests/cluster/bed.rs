@@ -1,5 +1,9 @@
 //! The hard test bed.
 
+mod every_call;
+pub(crate) mod player;
+pub(crate) mod row;
+
 use streambus_harness::bed::Bed;
 
 use crate::PROGRAM;

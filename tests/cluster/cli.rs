@@ -9,6 +9,7 @@ use streambus_client::blocking::{Client, ClientConfig, OffsetSpec};
 use streambus_client::consumer::Isolation;
 use streambus_client::partition::TopicPartition;
 pub(crate) use streambus_harness::command::CommandOutput;
+use streambus_harness::skips::{is_installed, skip};
 
 use crate::process::Broker;
 
@@ -68,9 +69,7 @@ impl RunningCommand {
     }
 
     pub(crate) fn interrupt(&self) {
-        let id = self.process.id().to_string();
-        let sent = Command::new("kill").args(["-INT", &id]).status().unwrap();
-        assert!(sent.success());
+        crate::process::signal(self.process.id(), "INT");
     }
 
     /// Waits for its end, the input still open.
@@ -144,6 +143,9 @@ fn lines_are_written_as_they_come_and_ctrl_c_loses_none() {
 
 #[test]
 fn no_progress_is_drawn_over_what_a_person_types() {
+    if !is_installed("script") {
+        return skip("script, of util-linux, is not installed");
+    }
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(home.path(), &[]);
     let mut client = client(broker.node);

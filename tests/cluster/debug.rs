@@ -2,40 +2,29 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::io::Write;
 use std::net::{SocketAddr, TcpListener};
-use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::sync::mpsc::Receiver;
 
 use serde_json::Value;
+use streambus_harness::http::Http;
+use streambus_harness::site::{Site, together};
 use streambus_harness::topics::fill;
+use streambus_proto::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
 
 use crate::cli::{CommandOutput, client, good};
-use crate::nodes::free_ports;
-use crate::process::{Broker, command_of, eventually};
-use crate::wire::PATIENCE;
+use crate::process::{Broker, eventually};
+use crate::wire::{PATIENCE, Wire};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_streambus");
 const ALL_TO_STDOUT: &str = "tracing.exporter=stdout tracing.sampler=always";
 const TRACE: &str = "4bf92f3577b34da6a3ce929d0e0e4700";
 const CALLER: &str = "00f067aa0ba90200";
 
-fn start(home: &Path, node: usize, settings: &str) -> Broker {
-    let mut command = command_of(Some(PROGRAM.into()), &home.join(node.to_string()), &[]);
-    command.args(settings.split_whitespace().flat_map(|one| ["--set", one]));
-    Broker::run_logged(command, &home.join(format!("{node}.log")))
-}
-
 /// The status and the body of a route.
 fn get(broker: &Broker, path: &str, header: &str) -> (u16, String) {
-    let url = format!("http://{}{path}", broker.admin);
-    let mut curl = Command::new("curl");
-    curl.args(["-q", "-sS", "--noproxy", "*", "-w", "\n%{http_code}"]);
-    let output = curl.args(["-H", header, &url]).output().unwrap().stdout;
-    let output = String::from_utf8_lossy(&output);
-    let (body, status) = output.rsplit_once('\n').unwrap();
-    (status.parse().unwrap(), body.to_owned())
+    let http = Http::to("http", broker).outside_the_api().header(header);
+    http.text(&format!("GET {path}"), &Value::Null)
 }
 
 fn json(broker: &Broker, path: &str) -> Value {
@@ -69,20 +58,27 @@ fn stages(span: &Value) -> String {
 /// Produces one record to partition 0 of `t`, with a `traceparent` that has these flags.
 fn produce_in_trace(bootstrap: SocketAddr, flags: &str) -> String {
     let header = format!("traceparent=00-{TRACE}-{CALLER}-{flags}");
-    let mut kcat = Command::new("kcat");
-    kcat.args(["-P", "-t", "t", "-p", "0", "-H", &header, "-b"]);
-    let kcat = kcat.arg(bootstrap.to_string()).stdin(Stdio::piped());
-    let mut kcat = kcat.spawn().expect("kcat is installed");
-    kcat.stdin.take().unwrap().write_all(b"v\n").unwrap();
-    assert!(kcat.wait().unwrap().success());
+    good(
+        bootstrap,
+        &[
+            "topic",
+            "produce",
+            "t",
+            "-p0",
+            "--no-idempotence",
+            "-H",
+            &header,
+        ],
+        b"v",
+    );
     header
 }
 
 #[test]
 fn a_sampled_produce_shows_its_stages_in_the_trace_of_its_record() {
-    let home = tempfile::tempdir().unwrap();
+    let site = Site::new(PROGRAM);
     let only_parents = "tracing.exporter=stdout tracing.ratio=0 tracing.slow_request_ms=0";
-    let mut broker = start(home.path(), 0, only_parents);
+    let mut broker = site.start(0, only_parents);
     let lines = broker.output_lines();
     good(broker.core, &["topic", "create", "t"], b"");
     let headers = ["00", "01"].map(|flags| produce_in_trace(broker.core, flags));
@@ -97,30 +93,24 @@ fn a_sampled_produce_shows_its_stages_in_the_trace_of_its_record() {
     for span in [&produce, &http] {
         assert!(span["trace_id"] == TRACE && span["parent_span_id"] == CALLER);
     }
-    let mut kcat = Command::new("kcat");
-    kcat.args(["-Ceq", "-t", "t", "-f", "%h\n", "-b"]);
-    let read = CommandOutput::from(kcat.arg(broker.core.to_string()).output().unwrap());
-    assert_eq!(read.out.lines().collect::<Vec<_>>(), headers);
+    let read = Http::to("http", &broker).get("/topics/t/records");
+    let stored = read["items"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .flat_map(|record| record["headers"].as_array().unwrap());
+    let stored =
+        stored.map(|header| format!("{}={}", header["name"], header["value"]).replace('"', ""));
+    assert_eq!(stored.collect::<Vec<_>>(), headers);
 }
 
 #[test]
 fn a_cluster_traces_hops_replication_fetches_storage_and_raft() {
-    let (home, ports) = (tempfile::tempdir().unwrap(), free_ports());
-    let seeds = ports.map(|port| format!("localhost:{port}"));
-    let member = |node: usize| {
-        let (own, seeds) = (&seeds[node], seeds.join(","));
-        let cluster = format!("node.id={node} cluster.address={own} cluster.seeds={seeds}");
+    let site = Site::new(PROGRAM);
+    let nodes = together(|node| {
         let small = "storage.memtable_bytes=1MiB storage.wal_file_bytes=4MiB";
-        let mut broker = start(
-            home.path(),
-            node,
-            &format!("{cluster} {small} {ALL_TO_STDOUT}"),
-        );
+        let mut broker = site.member(node, &format!("{small} {ALL_TO_STDOUT}"));
         (broker.output_lines(), broker)
-    };
-    let nodes = std::thread::scope(|scope| {
-        let starting = [0, 1, 2].map(|node| scope.spawn(move || member(node)));
-        starting.map(|one| one.join().unwrap())
     });
     // A connection to a node as one broker ends on any of its cores.
     let bootstrap = nodes[0].1.node;
@@ -156,12 +146,12 @@ fn a_cluster_traces_hops_replication_fetches_storage_and_raft() {
 
 #[test]
 fn slow_requests_are_kept_though_the_collector_is_dead() {
-    let home = tempfile::tempdir().unwrap();
+    let site = Site::new(PROGRAM);
     // It takes connections and never answers.
     let dead = TcpListener::bind("127.0.0.1:0").unwrap();
     let (address, rest) = (dead.local_addr().unwrap(), "tracing.slow_request_ms=1");
     let tracing = format!("tracing.exporter=otlp-http tracing.endpoint={address} {rest}");
-    let broker = start(home.path(), 0, &format!("{tracing} tracing.sampler=never"));
+    let broker = site.start(0, &format!("{tracing} tracing.sampler=never"));
     let (mut round, mut slow) = (0, None);
     eventually("a produce request takes a millisecond", || {
         round += 1;
@@ -175,7 +165,7 @@ fn slow_requests_are_kept_though_the_collector_is_dead() {
     assert_eq!(stages(&slow), "parse queue sync respond");
     assert!(slow["slow"] == true && slow["duration_ms"].as_f64() >= Some(1.0));
     eventually("a slow request is logged with its ids", || {
-        let log = fs::read_to_string(home.path().join("0.log")).unwrap();
+        let log = site.logs();
         let mut lines = log
             .lines()
             .filter_map(|line| serde_json::from_str(line).ok());
@@ -194,17 +184,28 @@ fn slow_requests_are_kept_though_the_collector_is_dead() {
 
 #[test]
 fn a_fetch_that_waits_for_records_is_not_slow() {
-    let home = tempfile::tempdir().unwrap();
-    let mut broker = start(home.path(), 0, ALL_TO_STDOUT);
+    let site = Site::new(PROGRAM);
+    let mut broker = site.start(0, &format!("node.cores=1 {ALL_TO_STDOUT}"));
     let lines = broker.output_lines();
     good(broker.core, &["topic", "create", "t"], b"");
-    let mut kcat = Command::new("kcat");
-    kcat.args(["-Ceq", "-t", "t", "-X", "fetch.wait.max.ms=600", "-b"]);
-    assert!(
-        kcat.arg(broker.core.to_string())
-            .status()
-            .unwrap()
-            .success()
+    let topic = FetchTopic {
+        topic: "t".into(),
+        partitions: vec![FetchPartition {
+            partition_max_bytes: 1_024,
+            ..Default::default()
+        }]
+        .into(),
+        ..Default::default()
+    };
+    let request = FetchRequest {
+        max_wait_ms: 600,
+        min_bytes: 1,
+        topics: vec![topic].into(),
+        ..Default::default()
+    };
+    assert_eq!(
+        Wire::connect(broker.node).ask(&request, 11, |answer| answer.error_code),
+        0
     );
     let fetch = next_span(&lines, |span| span["name"] == "Fetch");
     let took = |of: &Value| of["duration_ms"].as_f64().unwrap();
@@ -215,8 +216,8 @@ fn a_fetch_that_waits_for_records_is_not_slow() {
 
 #[test]
 fn profiles_name_the_functions_of_the_broker() {
-    let home = tempfile::tempdir().unwrap();
-    let broker = start(home.path(), 0, "profiling.enabled=true");
+    let site = Site::new(PROGRAM);
+    let broker = site.start(0, "profiling.enabled=true");
     let mut round = 0;
     eventually("a core is sampled in a handler", || {
         round += 1;
@@ -244,24 +245,20 @@ fn profiles_name_the_functions_of_the_broker() {
 
 #[test]
 fn a_bundle_has_what_an_admin_may_see_and_no_secret() {
-    let home = tempfile::tempdir().unwrap();
+    let site = Site::new(PROGRAM);
     let file = |name: &str, text: &str| {
-        fs::write(home.path().join(name), text).unwrap();
-        home.path().join(name).display().to_string()
+        fs::write(site.path(name), text).unwrap();
+        site.path(name).display().to_string()
     };
     let password = file("password", "hush-hush");
     file("admin", "user = \"admin\"\npassword_file = \"password\"\n");
     let admin = format!("security.admin_user=admin security.admin_password_file={password}");
     let secured = "listeners.core.sasl=PLAIN listeners.node.sasl=PLAIN security.authorize=true";
-    let broker = start(
-        home.path(),
-        0,
-        &format!("{admin} {secured} profiling.enabled=true"),
-    );
+    let broker = site.start(0, &format!("{admin} {secured} profiling.enabled=true"));
     let run = |program: &str, line: &str| {
         let mut command = Command::new(program);
-        command.args(line.split(' ')).current_dir(home.path());
-        let output = command.env("XDG_CONFIG_HOME", home.path()).output();
+        command.args(line.split(' ')).current_dir(site.path(""));
+        let output = command.env("XDG_CONFIG_HOME", site.path("")).output();
         CommandOutput::from(output.unwrap())
     };
     let line = format!(
@@ -273,7 +270,7 @@ fn a_bundle_has_what_an_admin_may_see_and_no_secret() {
         stranger.code == Some(1) && stranger.errors.contains("--profile"),
         "{stranger:?}"
     );
-    assert!(!home.path().join("b.tar.gz").exists());
+    assert!(!site.path("b.tar.gz").exists());
 
     let line = format!("{line} --profile=./admin");
     assert_eq!(run(PROGRAM, &line).code, Some(0));
@@ -292,7 +289,7 @@ fn a_bundle_has_what_an_admin_may_see_and_no_secret() {
     assert!(!names.contains("missing.txt"), "{names}");
     let all = Command::new("tar")
         .arg("-xzOf")
-        .arg(home.path().join("b.tar.gz"))
+        .arg(site.path("b.tar.gz"))
         .output();
     let all = String::from_utf8_lossy(&all.unwrap().stdout).into_owned();
     assert!(all.contains("security.admin_password_file") && !all.contains("hush-hush"));

@@ -15,10 +15,7 @@ struct Dev(Child);
 
 impl Drop for Dev {
     fn drop(&mut self) {
-        Command::new("kill")
-            .args(["-INT", &self.0.id().to_string()])
-            .status()
-            .unwrap();
+        crate::process::signal(self.0.id(), "INT");
         assert!(self.0.wait().unwrap().success() || std::thread::panicking());
     }
 }

@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use serde_json::Value;
 use streambus_client::producer::ProducerConfig;
+use streambus_harness::site::Site;
 
 use crate::cli::{CommandOutput, client, good};
-use crate::process::{Broker, command_of, eventually};
+use crate::process::{Broker, eventually};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_streambus");
 
@@ -45,13 +46,13 @@ const ARGUMENTS: &[(&str, &str)] = &[
 ];
 
 /// A command without verbs below it.
-struct Leaf {
-    name: String,
+pub(crate) struct Leaf {
+    pub(crate) name: String,
     help: String,
 }
 
 /// All commands below the one with this name.
-fn leaves(name: &str) -> Vec<Leaf> {
+pub(crate) fn leaves(name: &str) -> Vec<Leaf> {
     let mut asked = Command::new(PROGRAM);
     asked.args(name.split_whitespace()).arg("--help");
     let help = CommandOutput::from(asked.output().unwrap()).out;
@@ -68,7 +69,7 @@ fn leaves(name: &str) -> Vec<Leaf> {
 }
 
 impl Leaf {
-    fn has(&self, flag: &str) -> bool {
+    pub(crate) fn has(&self, flag: &str) -> bool {
         self.help.contains(&format!(" {flag} "))
     }
 
@@ -105,18 +106,13 @@ impl Leaf {
 
 /// A broker with a topic, a group, a transactional id and a schema,
 /// and the directory of a stopped one.
-fn prepared(home: &Path) -> Broker {
+fn prepared(site: &Site) -> Broker {
+    let home = site.path("");
     Broker::start(&home.join("stopped"), &[]).stop();
-    let command = command_of(
-        Some(PROGRAM.into()),
-        &home.join("running"),
-        &[
-            ("STREAMBUS_SECURITY__AUTHORIZE", "true"),
-            ("STREAMBUS_SECURITY__SUPER_USERS", "User:ANONYMOUS"),
-            ("STREAMBUS_ADMIN__ANONYMOUS", "change"),
-        ],
+    let broker = site.start(
+        0,
+        "security.authorize=true security.super_users=User:ANONYMOUS admin.anonymous=change",
     );
-    let broker = Broker::run_logged(command, &home.join("log"));
     std::fs::write(home.join("s.avsc"), "\"int\"").unwrap();
     std::fs::write(home.join("message.json"), "1").unwrap();
     let registry = format!("--registry={}/registry", broker.admin);
@@ -155,8 +151,8 @@ fn with_closed_pipes(command: &mut Command) -> &mut Command {
 
 #[test]
 fn every_command_that_reads_prints_json() {
-    let home = tempfile::tempdir().unwrap();
-    let broker = prepared(home.path());
+    let site = Site::new(PROGRAM);
+    let broker = prepared(&site);
     let readers: Vec<Leaf> = leaves("").into_iter().filter(Leaf::only_reads).collect();
     assert!(readers.len() > 20, "{}", readers.len());
     for leaf in readers {
@@ -166,7 +162,7 @@ fn every_command_that_reads_prints_json() {
             "add --format to `{name}`, or add it to CHANGING"
         );
         let output = leaf
-            .command(&broker, home.path())
+            .command(&broker, &site.path(""))
             .arg("--format=json")
             .output();
         let ran = CommandOutput::from(output.unwrap());
@@ -183,15 +179,15 @@ fn every_command_that_reads_prints_json() {
 fn a_closed_pipe_changes_no_exit_code() {
     // Proves it for the help, a usage error and a run of each command. Most commands that change
     // something lack their arguments here, and fail.
-    let home = tempfile::tempdir().unwrap();
-    let broker = prepared(home.path());
+    let site = Site::new(PROGRAM);
+    let broker = prepared(&site);
     for leaf in leaves("") {
         let mut runs = vec![&["--help"][..], &["--no-such-flag"]];
         if !leaf.is_long() {
             runs.push(&[]);
         }
         for more in runs {
-            let command = || leaf.command(&broker, home.path());
+            let command = || leaf.command(&broker, &site.path(""));
             let open = command().args(more).output().unwrap().status;
             let closed = with_closed_pipes(command().args(more)).status().unwrap();
             assert!(matches!(open.code(), Some(0..=2)), "{}: {open}", leaf.name);

@@ -9,15 +9,16 @@
 //!   transaction `open`, and then "plain";
 //! * settings of both topics and of the cluster, and a topic that was deleted.
 
-use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
-use std::thread;
 use std::time::Duration;
 
 use streambus_client::blocking::ConfigResource;
 use streambus_client::consumer::Isolation;
 use streambus_client::producer::ProducerConfig;
+use streambus_harness::ports::take_turn;
+use streambus_harness::site::together;
+use streambus_metadata::Versions;
 use streambus_proto::messages::describe_configs_request::{
     DescribeConfigsRequest, DescribeConfigsResource,
 };
@@ -42,10 +43,7 @@ fn start_all(home: &Path) -> [Broker; 3] {
         ];
         Broker::start(&home.join(node.to_string()), &settings)
     };
-    let nodes = thread::scope(|scope| {
-        let starts = [0, 1, 2].map(|node| scope.spawn(move || start(node)));
-        starts.map(|started| started.join().unwrap())
-    });
+    let nodes = together(start);
     await_health(nodes[0].node);
     nodes
 }
@@ -67,7 +65,7 @@ fn group_setting(broker: &Broker, name: &str) -> Option<String> {
     })
 }
 
-fn check(broker: &Broker, version: &str) {
+fn check(broker: &Broker, version: u8) {
     let mut client = client(broker.core);
     for partition in 0..3 {
         let orders = values(&mut client, ("orders", partition), Isolation::ReadCommitted);
@@ -105,17 +103,21 @@ fn check(broker: &Broker, version: &str) {
             .contains("gone")
     );
     let status = good(broker.core, &["cluster", "upgrade", "status"], b"").out;
-    assert_row(&status, &["0", version, "1", "2"]);
+    assert_row(
+        &status,
+        &[
+            "0",
+            &version.to_string(),
+            "1",
+            &Versions::OWN.newest.to_string(),
+        ],
+    );
 }
 
 #[test]
 fn a_cluster_of_the_first_release_opens_and_is_upgraded() {
     // Proves that everything is there, before the upgrade is finalized and after a crash behind it.
-    let mut turn = None;
-    eventually("no other run has the addresses", || {
-        turn = TcpListener::bind(TURN).ok();
-        turn.is_some()
-    });
+    let _turn = take_turn(TURN);
     let home = tempfile::tempdir().unwrap();
     let packed = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/cluster/kept");
     let mut tar = Command::new("tar");
@@ -128,8 +130,8 @@ fn a_cluster_of_the_first_release_opens_and_is_upgraded() {
     let timeout = Duration::from_mins(1);
     let producer = fencing.transactional_producer("open", timeout, ProducerConfig::default());
     drop(producer.unwrap());
-    check(&nodes[0], "1");
+    check(&nodes[0], 1);
     good(nodes[0].core, &["cluster", "upgrade", "finalize"], b"");
     nodes.into_iter().for_each(Broker::kill);
-    check(&start_all(home.path())[0], "2");
+    check(&start_all(home.path())[0], Versions::OWN.newest);
 }

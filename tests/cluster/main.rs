@@ -25,6 +25,7 @@ mod inside;
 mod io_backends;
 mod kept;
 mod kept_cluster;
+mod kept_services;
 mod listeners;
 mod manual;
 mod members;

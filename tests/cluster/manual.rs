@@ -9,6 +9,8 @@ mod page;
 use std::sync::Mutex;
 use std::thread;
 
+use streambus_harness::skips::{is_installed, skip};
+
 use self::page::Page;
 
 /// Pages whose examples run at the same time. Most of their time is the wait for an election.
@@ -20,6 +22,10 @@ fn the_examples_of_the_manual_work() {
     let mut pages = Page::all();
     pages.retain(|page| !page.script().is_empty());
     assert!(pages.len() >= 10, "the examples are found");
+    if !is_installed("curl") {
+        pages.retain(|page| !page.script().contains("curl "));
+        skip("the pages that show curl, which is not installed");
+    }
     let (waiting, failures) = (Mutex::new(pages.iter()), Mutex::new(Vec::new()));
     let next = || waiting.lock().unwrap().next();
     thread::scope(|scope| {

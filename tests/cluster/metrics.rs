@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use streambus_client::request::encode;
+use streambus_harness::skips::skip;
 use streambus_harness::topics::create;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{ProducerEpoch, ProducerId};
@@ -433,7 +434,7 @@ fn every_figure_is_one_that_something_moves() {
     if streambus_shards::disk::free_bytes(&other).unwrap() < 1 << 40 {
         seen.await_moved(&broker, &[]);
     } else {
-        println!("SKIP streambus_low_space: this disk has more free than any limit");
+        skip("streambus_low_space: this disk has more free than any limit");
         seen.look(&broker);
         assert_eq!(seen.still(), ["streambus_low_space"]);
     }
@@ -498,7 +499,7 @@ fn a_node_that_takes_no_produce_for_want_of_space_says_so() {
     let settings = [("STREAMBUS_STORAGE__MIN_FREE_BYTES", "1099511627776")];
     let broker = Broker::start(home.path(), &settings);
     if streambus_shards::disk::free_bytes(home.path()).unwrap() >= 1 << 40 {
-        println!("SKIP: this disk has more free than any limit");
+        skip("this disk has more free than any limit");
         return;
     }
     let mut wire = Wire::connect(broker.node);

@@ -6,7 +6,7 @@ mod stops;
 mod switches;
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
@@ -15,13 +15,13 @@ use streambus_client::consumer::Isolation;
 use streambus_client::partition::TopicPartition;
 use streambus_client::producer::ProducerConfig;
 use streambus_harness::metrics::scrape;
+use streambus_harness::site::Site;
 use streambus_proto::ids::Offset;
-use tempfile::TempDir;
 
 use crate::api::Http;
 use crate::cli::{CommandOutput, client, good, run};
 use crate::nodes::free_ports;
-use crate::process::{Broker, command_of, eventually};
+use crate::process::{Broker, eventually};
 use crate::registry::exchange;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_streambus");
@@ -29,35 +29,27 @@ const PROGRAM: &str = env!("CARGO_BIN_EXE_streambus");
 /// A cluster of one node. It keeps its address over restarts, so that a link to it never reaches
 /// the broker of another test.
 struct Side {
-    home: TempDir,
-    port: u16,
     node: Option<Broker>,
-}
-
-fn start_node(data: &Path, port: u16, more: &[(&str, &str)]) -> Broker {
-    let mut command = command_of(Some(PROGRAM.into()), data, more);
-    command.env("STREAMBUS_LISTENERS__NODE__PORT", port.to_string());
-    let mut logs = (0..).map(|life| data.with_extension(format!("{life}.log")));
-    Broker::run_logged(command, &logs.find(|log| !log.exists()).unwrap())
+    port: u16,
+    site: Site,
 }
 
 impl Side {
     fn new() -> Side {
-        let mut side = Side {
-            home: tempfile::tempdir().unwrap(),
-            port: free_ports()[0],
-            node: None,
-        };
-        side.start();
-        side
+        let site = Site::new(PROGRAM);
+        Side {
+            node: Some(site.start(0, "")),
+            port: site.addresses(0).node.port(),
+            site,
+        }
     }
 
     fn path(&self, name: &str) -> PathBuf {
-        self.home.path().join(name)
+        self.site.path(name)
     }
 
     fn start(&mut self) {
-        self.node = Some(start_node(&self.path("data"), self.port, &[]));
+        self.node = Some(self.site.start(0, ""));
     }
 
     fn kill(&mut self) {
@@ -407,13 +399,10 @@ fn the_rest_api_runs_a_link_from_creation_to_failover() {
 
 #[test]
 fn a_link_copies_the_tenant_that_it_connects_to_and_names_the_others() {
-    let ([own, shop, _], home, mirror) = (free_ports(), tempfile::tempdir().unwrap(), Side::new());
-    let listener = [
-        ("STREAMBUS_LISTENERS__SHOP__PORT", &*shop.to_string()),
-        ("STREAMBUS_LISTENERS__SHOP__ADVERTISE", "node"),
-        ("STREAMBUS_LISTENERS__SHOP__TENANT", "shop"),
-    ];
-    let source = start_node(&home.path().join("data"), own, &listener);
+    let ([shop, ..], site, mirror) = (free_ports(), Site::new(PROGRAM), Side::new());
+    let listener = "listeners.shop.advertise=node listeners.shop.tenant=shop";
+    let source = site.start(0, &format!("{listener} listeners.shop.port={shop}"));
+    let own = source.node.port();
     good(source.core, &["tenant", "create", "shop"], b"");
     let of_shop = ([127, 0, 0, 1], shop).into();
     good(of_shop, &["topic", "create", "t", "-p", "1"], b"");

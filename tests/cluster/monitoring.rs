@@ -6,10 +6,11 @@ use std::time::{Duration, Instant, SystemTime};
 use streambus_client::partition::TopicPartition;
 use streambus_client::producer::ProducerConfig;
 use streambus_harness::metrics::scrape;
+use streambus_harness::site::Site;
 use streambus_proto::ids::Offset;
 
 use crate::cli::{RunningCommand, client, good};
-use crate::nodes::{free_ports, listed, operate, start, start_all};
+use crate::nodes::{listed, operate, start, start_all};
 use crate::process::{Broker, cpu_time};
 use crate::scrub::health;
 
@@ -58,9 +59,8 @@ fn await_component(node: &Broker, name: &str, status: &str) {
 
 #[test]
 fn an_outage_shows_in_the_metrics_and_the_components() {
-    let home = tempfile::tempdir().unwrap();
-    let (data, ports) = (home.path(), free_ports());
-    let [one, two, dead] = start_all(data, ports);
+    let site = Site::without_services();
+    let [one, two, dead] = start_all(&site);
     eventually("all run", || listed(&one, 2) == ["running"; 3]);
     operate(&one, "topic create solo -p 3 -r 1");
     operate(&one, "topic create safe -p 3 -r 3");
@@ -101,7 +101,7 @@ fn an_outage_shows_in_the_metrics_and_the_components() {
     await_component(&one, "cluster", "degraded");
     await_component(&one, "replication", "unhealthy");
 
-    let back = start(data, 2, ports);
+    let back = start(&site, 2);
     let all = [&one, &two, &back];
     await_sum(&all, "cluster_isr_changes_total", "expand", 3.0..);
     for name in ["nodes_down", "offline_partitions", "replica_lag_records"] {

@@ -5,8 +5,8 @@ use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Stdio;
-use std::thread;
 
+use streambus_harness::site::{Site, together};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::messages::{DescribeLogDirsRequest, FindCoordinatorRequest};
 
@@ -19,35 +19,24 @@ use crate::wire::Wire;
 use streambus_harness::metrics::{counter, scrape};
 pub(crate) use streambus_harness::ports::free_ports;
 
-pub(crate) fn start(home: &Path, node: usize, ports: [u16; 3]) -> Broker {
-    let address = |port: u16| format!("localhost:{port}");
-    let directory = home.join(node.to_string());
-    // Seeds count at the first start only.
-    let seeds = if directory.exists() {
-        "gone.invalid:1".to_owned()
-    } else {
-        ports.map(address).join(",")
-    };
-    let settings = [
-        ("STREAMBUS_NODE__ID", node.to_string()),
-        ("STREAMBUS_NODE__CORES", "1".to_owned()),
-        ("STREAMBUS_CLUSTER__ADDRESS", address(ports[node])),
-        ("STREAMBUS_CLUSTER__SEEDS", seeds),
-        ("STREAMBUS_STORAGE__MEMTABLE_BYTES", "1048576".to_owned()),
-        ("STREAMBUS_STORAGE__WAL_FILE_BYTES", "4194304".to_owned()),
-    ];
-    let settings = settings.each_ref().map(|(name, value)| (*name, &**value));
-    let mut logs = (0..).map(|life| home.join(format!("{node}-{life}.log")));
-    let log = logs.find(|log| !log.exists()).unwrap();
-    Broker::start_logged(&directory, &settings, &log)
+/// Starts a member with small files.
+pub(crate) fn start(site: &Site, node: usize) -> Broker {
+    start_with(site, node, "")
 }
 
-/// Starts all three for the first time.
-pub(crate) fn start_all(data: &Path, ports: [u16; 3]) -> [Broker; 3] {
-    thread::scope(|scope| {
-        let starts = [0, 1, 2].map(|node| scope.spawn(move || start(data, node, ports)));
-        starts.map(|started| started.join().unwrap())
-    })
+pub(crate) fn start_with(site: &Site, node: usize, settings: &str) -> Broker {
+    let small = "node.cores=1 storage.memtable_bytes=1048576 storage.wal_file_bytes=4194304";
+    // Seeds count at the first start only.
+    let seeds = if site.data(node).exists() {
+        "cluster.seeds=gone.invalid:1"
+    } else {
+        ""
+    };
+    site.member(node, &format!("{small} {seeds} {settings}"))
+}
+
+pub(crate) fn start_all(site: &Site) -> [Broker; 3] {
+    together(|node| start(site, node))
 }
 
 /// The lines that a consumer reads from the beginning.
@@ -60,9 +49,8 @@ pub(crate) fn consumed(broker: &Broker) -> BTreeSet<String> {
 pub(crate) fn a_cluster_survives_each_of_its_nodes() {
     // Proves that three processes make one cluster by their host names, that records are written
     // and read while any one of them is dead, and that the broker's own topics have replicas too.
-    let home = tempfile::tempdir().unwrap();
-    let (data, ports) = (home.path(), free_ports());
-    let mut nodes = start_all(data, ports).map(Some);
+    let site = Site::without_services();
+    let mut nodes = start_all(&site).map(Some);
     let create = ["topic", "create", "lines", "-p", "6", "-r", "3"];
     good(nodes[0].as_ref().unwrap().core, &create, b"");
     let mut written = BTreeSet::new();
@@ -77,7 +65,7 @@ pub(crate) fn a_cluster_survives_each_of_its_nodes() {
         );
         written.extend(lines);
         assert_eq!(consumed(nodes[(dead + 2) % 3].as_ref().unwrap()), written);
-        nodes[dead] = Some(start(data, dead, ports));
+        nodes[dead] = Some(start(&site, dead));
     }
     let one = nodes[0].as_ref().unwrap();
     let in_a_group = ["topic", "consume", "lines", "--group", "readers"];
@@ -162,14 +150,13 @@ fn a_cluster_grows_and_shrinks() {
 fn a_replica_returns_while_another_node_is_dead() {
     // Proves that a restarted node gets into the ISRs again though nothing new is written,
     // and though another node had everything when it died.
-    let home = tempfile::tempdir().unwrap();
-    let (data, ports) = (home.path(), free_ports());
-    let [one, two, dead] = start_all(data, ports);
+    let site = Site::without_services();
+    let [one, two, dead] = start_all(&site);
     good(one.core, &["topic", "create", "lines", "-r", "3"], b"");
     good(one.core, &["topic", "produce", "lines"], b"a\nb\nc");
     dead.kill();
     two.kill();
-    let _two = start(data, 1, ports);
+    let _two = start(&site, 1);
     eventually("two replicas are in sync", || {
         let places = good(one.core, &["partition", "list", "lines"], b"").out;
         let in_sync = places.lines().nth(1).unwrap().split_whitespace().nth(4);
@@ -191,8 +178,8 @@ fn an_operator_takes_work_from_nodes() {
     // Proves maintenance and its end, that a node which is dead for good can be removed, and what
     // `node list` and the metrics show meanwhile.
     let (role, state, leader_count) = (1, 2, 5);
-    let home = tempfile::tempdir().unwrap();
-    let [one, two, dead] = start_all(home.path(), free_ports());
+    let site = Site::without_services();
+    let [one, two, dead] = start_all(&site);
     let run = |line: &str| good(one.core, &line.split(' ').collect::<Vec<_>>(), b"").out;
     let shows = |name: &str| {
         let name = format!("streambus_cluster_{name}");
@@ -235,19 +222,18 @@ fn an_operator_takes_work_from_nodes() {
 #[test]
 fn a_lane_of_another_node_is_refused() {
     // Proves that a disk which is mounted at the wrong node does not count as that node's replicas.
-    let home = tempfile::tempdir().unwrap();
-    let (data, ports) = (home.path(), free_ports());
-    for node in start_all(data, ports) {
+    let site = Site::without_services();
+    for node in start_all(&site) {
         node.kill();
     }
-    std::fs::remove_dir_all(data.join("0/lane-0")).unwrap();
-    std::fs::rename(data.join("1/lane-0"), data.join("0/lane-0")).unwrap();
-    let own = format!("localhost:{}", ports[0]);
+    std::fs::remove_dir_all(site.data(0).join("lane-0")).unwrap();
+    std::fs::rename(site.data(1).join("lane-0"), site.data(0).join("lane-0")).unwrap();
+    let own = format!("localhost:{}", site.addresses(0).peers.port());
     let settings = [
         ("STREAMBUS_CLUSTER__ADDRESS", &*own),
         ("STREAMBUS_CLUSTER__SEEDS", &*own),
     ];
-    let (ended, said) = refused(&data.join("0"), &settings);
+    let (ended, said) = refused(&site.data(0), &settings);
     assert_eq!(ended.status.code(), Some(1));
     assert!(said.contains("mount the right disk"), "{said}");
 }
@@ -256,26 +242,25 @@ fn a_lane_of_another_node_is_refused() {
 fn a_node_that_was_replaced_ends() {
     // Proves that the old directory of a node does not wait for a cluster that has a new one in its
     // place.
-    let home = tempfile::tempdir().unwrap();
-    let (data, ports) = (home.path(), free_ports());
-    let [_one, _two, old] = start_all(data, ports);
+    let site = Site::without_services();
+    let [_one, _two, old] = start_all(&site);
     old.kill();
     let address = |port: u16| format!("localhost:{port}");
     let [new, ..] = free_ports();
-    let (own, seed) = (address(new), address(ports[0]));
+    let (own, seed) = (address(new), address(site.addresses(0).peers.port()));
     let settings = [
         ("STREAMBUS_NODE__ID", "2"),
         ("STREAMBUS_CLUSTER__ADDRESS", &*own),
         ("STREAMBUS_CLUSTER__SEEDS", &*seed),
     ];
-    let _new = Broker::start(&data.join("new"), &settings);
-    let own = address(ports[2]);
+    let _new = Broker::start(&site.path("new"), &settings);
+    let own = address(site.addresses(2).peers.port());
     let settings = [
         ("STREAMBUS_NODE__ID", "2"),
         ("STREAMBUS_CLUSTER__ADDRESS", &*own),
         ("STREAMBUS_CLUSTER__SEEDS", &*seed),
     ];
-    let (ended, said) = refused(&data.join("2"), &settings);
+    let (ended, said) = refused(&site.data(2), &settings);
     assert_eq!(ended.status.code(), Some(1));
     assert!(said.contains("choose an empty directory"), "{said}");
 }
@@ -284,8 +269,8 @@ fn a_node_that_was_replaced_ends() {
 fn an_operator_chooses_the_voters() {
     // Proves both commands with their refusals, and that no command leaves the voters without a
     // majority. Also the commands of an upgrade.
-    let home = tempfile::tempdir().unwrap();
-    let [one, _two, dead] = start_all(home.path(), free_ports());
+    let site = Site::without_services();
+    let [one, _two, dead] = start_all(&site);
     let run = |line: &str| crate::cli::run(one.core, &line.split(' ').collect::<Vec<_>>(), b"");
     let says = |line: &str, part: &str| eventually(line, || run(line).errors.contains(part));
     says("cluster upgrade finalize", "the cluster has version 3");
@@ -316,8 +301,8 @@ fn an_operator_chooses_the_voters() {
 
 #[test]
 fn the_lag_of_a_group_includes_partitions_on_other_nodes() {
-    let home = tempfile::tempdir().unwrap();
-    let nodes = start_all(home.path(), free_ports());
+    let site = Site::without_services();
+    let nodes = start_all(&site);
     let run = |line: &str, input| good(nodes[0].core, &line.split(' ').collect::<Vec<_>>(), input);
     eventually("all run", || listed(&nodes[0], 2) == ["running"; 3]);
     run("topic create lines -p 3 -r 1", b"" as &[u8]);
@@ -361,10 +346,9 @@ fn log_bytes(broker: &Broker) -> i64 {
 #[test]
 fn a_node_gets_damaged_and_lost_records_from_the_others() {
     // Proves that damage is healed on a real disk, and the same after `storage repair`.
-    let home = tempfile::tempdir().unwrap();
-    let (data, ports) = (home.path(), free_ports());
-    let [mut own, other, _third] = start_all(data, ports);
-    let directory = data.join("0");
+    let site = Site::without_services();
+    let [mut own, other, _third] = start_all(&site);
+    let directory = site.data(0);
     let lines: Vec<String> = (0..6_000).map(|line| format!("{line:01000}")).collect();
     operate(&other, "topic create lines -p 1 -r 3");
     good(
@@ -391,7 +375,7 @@ fn a_node_gets_damaged_and_lost_records_from_the_others() {
                 .arg(&directory);
             assert!(repair.output().unwrap().status.success());
         }
-        own = start(data, 0, ports);
+        own = start(&site, 0);
         if how == "restore" {
             eventually(how, || {
                 counter(&scrape(own.admin), "streambus_damage_restored_total") > 0
@@ -409,9 +393,8 @@ fn a_node_gets_damaged_and_lost_records_from_the_others() {
 fn nothing_is_committed_while_too_few_replicas_are_in_sync() {
     // Proves that too small an ISR commits nothing, and that a new leader names no end of the log
     // before it is sure (KIP-207).
-    let home = tempfile::tempdir().unwrap();
-    let (data, ports) = (home.path(), free_ports());
-    let [last, dead, other] = start_all(data, ports);
+    let site = Site::without_services();
+    let [last, dead, other] = start_all(&site);
     operate(
         &other,
         "topic create lines -p 1 -r 2 --config min.insync.replicas=2",
@@ -440,7 +423,7 @@ fn nothing_is_committed_while_too_few_replicas_are_in_sync() {
     let unsure = (ErrorCode::OffsetNotAvailable.into(), -1);
     assert!([(0, 1), unsure].contains(&latest), "{latest:?}");
     last.kill();
-    let last = start(data, 0, ports);
+    let last = start(&site, 0);
     let mut wire = Wire::connect(last.node);
     eventually("it has waited for the other replica, and leads", || {
         list_offset(&mut wire, "lines", -1, 5).0 != i16::from(ErrorCode::NotLeaderOrFollower)
@@ -454,7 +437,7 @@ fn nothing_is_committed_while_too_few_replicas_are_in_sync() {
             i16::from(code)
         );
     }
-    let _back = start(data, 1, ports);
+    let _back = start(&site, 1);
     eventually("it is committed", || {
         list_offset(&mut wire, "lines", -1, 5).1 >= 2
     });
@@ -479,9 +462,8 @@ fn files(directory: &Path) -> Vec<String> {
 
 #[test]
 fn an_unclean_election_is_logged_as_an_error() {
-    let home = tempfile::tempdir().unwrap();
-    let (data, ports) = (home.path(), free_ports());
-    let [leader, behind, other] = start_all(data, ports);
+    let site = Site::without_services();
+    let [leader, behind, other] = start_all(&site);
     operate(
         &other,
         "topic create lines -p 1 -r 2 --config unclean.leader.election.enable=true",
@@ -491,18 +473,8 @@ fn an_unclean_election_is_logged_as_an_error() {
     behind.stop();
     good(other.core, &["topic", "produce", "lines"], b"a");
     leader.kill();
-    let _behind = start(data, 1, ports);
-    let is_logged = |name: &String| {
-        let text = std::fs::read_to_string(data.join(name)).unwrap();
-        let mut lines = text.lines();
-        lines.any(|line| line.contains("ERROR") && line.contains("unclean election: the new"))
-    };
-    eventually("the controller says what may be lost", || {
-        let logs = std::fs::read_dir(data).unwrap().map(Result::unwrap);
-        let logs = logs.filter(|entry| entry.path().is_file());
-        let mut names = logs.map(|entry| entry.file_name().into_string().unwrap());
-        names.any(|name| is_logged(&name))
-    });
+    let _behind = start(&site, 1);
+    crate::outages::is_logged(&site, &["ERROR", "unclean election: the new"]);
 }
 
 #[test]
@@ -558,25 +530,24 @@ fn a_seed_that_is_not_there_ends_the_start() {
 
 #[test]
 fn the_directory_of_another_cluster_ends_the_start() {
-    let home = tempfile::tempdir().unwrap();
-    let (data, ports) = (home.path(), free_ports());
-    for node in start_all(data, ports) {
+    let site = Site::without_services();
+    for node in start_all(&site) {
         node.kill();
     }
     let seed = format!("127.0.0.1:{}", free_ports()[0]);
     let _other = Broker::start(
-        &data.join("other"),
+        &site.path("other"),
         &[("STREAMBUS_CLUSTER__ADDRESS", &seed)],
     );
     let settings = [
         (
             "STREAMBUS_CLUSTER__ADDRESS",
-            &*format!("localhost:{}", ports[0]),
+            &*format!("localhost:{}", site.addresses(0).peers.port()),
         ),
         ("STREAMBUS_CLUSTER__SEEDS", &seed),
         ("STREAMBUS_CLUSTER__COMMAND_TIMEOUT_MS", "1000"),
     ];
-    let (ended, said) = refused(&data.join("0"), &settings);
+    let (ended, said) = refused(&site.data(0), &settings);
     assert_eq!(ended.status.code(), Some(1), "{said}");
     assert!(said.contains(&format!("seed {seed} to cluster")), "{said}");
 }

@@ -1,5 +1,6 @@
 //! Committed offsets: many of them, large ones, and those of a node whose disk is almost full.
 
+use streambus_harness::skips::skip;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
@@ -151,7 +152,7 @@ fn groups_go_on_while_space_is_too_low_for_producers() {
         let free = streambus_shards::disk::free_bytes(home.path()).unwrap();
         let least = free / 100 * percent_of_free;
         if least > 1 << 40 {
-            return println!("SKIP: more is free here than storage.min_free_bytes can ask for");
+            return skip("more is free here than storage.min_free_bytes can ask for");
         }
         let least = least.to_string();
         let broker = Broker::start(

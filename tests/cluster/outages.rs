@@ -3,38 +3,34 @@
 use std::path::Path;
 use std::process::Command;
 
+use streambus_harness::site::Site;
+
 use crate::cli::{CommandOutput, good, run};
-use crate::nodes::{consumed, free_ports, listed, operate, start, start_all};
+use crate::nodes::{consumed, listed, operate, start, start_all};
 use crate::process::eventually;
 
-/// Waits until a log file in the directory has a line with all these parts.
-pub(crate) fn is_logged(home: &Path, parts: &[&str]) {
+/// Waits until a node has logged a line with all these parts.
+pub(crate) fn is_logged(site: &Site, parts: &[&str]) {
     eventually(&format!("a log has {parts:?}"), || {
-        let files = std::fs::read_dir(home)
-            .unwrap()
-            .map(|entry| entry.unwrap().path());
-        files.filter(|path| path.is_file()).any(|log| {
-            let text = std::fs::read_to_string(log).unwrap();
-            text.lines()
-                .any(|line| parts.iter().all(|part| line.contains(part)))
-        })
+        site.logs()
+            .lines()
+            .any(|line| parts.iter().all(|part| line.contains(part)))
     });
 }
 
 #[test]
 fn an_outage_is_logged_and_named() {
-    let home = tempfile::tempdir().unwrap();
-    let (data, ports) = (home.path(), free_ports());
-    let [one, _two, dead] = start_all(data, ports);
+    let site = Site::without_services();
+    let [one, _two, dead] = start_all(&site);
     eventually("all run", || listed(&one, 2) == ["running"; 3]);
     operate(&one, "topic create solo -p 3 -r 1");
     operate(&one, "topic create safe -p 3 -r 3");
     operate(&one, "cluster health --watch --exit-when-healthy");
     dead.kill();
-    is_logged(data, &["WARN", "out of service", r#""node":2"#]);
-    is_logged(data, &["ERROR", "partitions are offline", "solo (1)"]);
-    is_logged(data, &["new leaders", "safe (1)"]);
-    is_logged(data, &["WARN", "left the ISR", "safe (3)"]);
+    is_logged(&site, &["WARN", "out of service", r#""node":2"#]);
+    is_logged(&site, &["ERROR", "partitions are offline", "solo (1)"]);
+    is_logged(&site, &["new leaders", "safe (1)"]);
+    is_logged(&site, &["WARN", "left the ISR", "safe (3)"]);
     eventually("the health names what is wrong", || {
         let health = run(one.core, &["cluster", "health"], b"").out;
         let names = [
@@ -52,26 +48,23 @@ fn an_outage_is_logged_and_named() {
         (1, ""),
         "{described:?}"
     );
-    let _back = start(data, 2, ports);
-    is_logged(data, &["no partition is offline any more", "solo"]);
-    is_logged(data, &["joined the ISR", "safe"]);
+    let _back = start(&site, 2);
+    is_logged(&site, &["no partition is offline any more", "solo"]);
+    is_logged(&site, &["joined the ISR", "safe"]);
     operate(&one, "topic delete solo");
     operate(&one, "cluster maintenance 1");
-    is_logged(data, &["is in maintenance", r#""node":1"#]);
+    is_logged(&site, &["is in maintenance", r#""node":1"#]);
 }
 
 #[test]
 fn the_removal_of_a_node_is_logged() {
-    let home = tempfile::tempdir().unwrap();
-    let [one, _two, leaving] = start_all(home.path(), free_ports());
+    let site = Site::without_services();
+    let [one, _two, leaving] = start_all(&site);
     leaving.stop();
     eventually("it is removed", || {
         run(one.core, &["cluster", "remove", "2"], b"").code == Some(0)
     });
-    is_logged(
-        home.path(),
-        &["was removed from the cluster", r#""node":2"#],
-    );
+    is_logged(&site, &["was removed from the cluster", r#""node":2"#]);
 }
 
 fn recover_quorum(directory: &Path, flags: &[&str]) -> CommandOutput {
@@ -83,15 +76,14 @@ fn recover_quorum(directory: &Path, flags: &[&str]) -> CommandOutput {
 #[test]
 fn a_cluster_goes_on_after_most_voters_are_lost() {
     // Proves the steps of the manual, and that the command refuses while they are not needed.
-    let home = tempfile::tempdir().unwrap();
-    let (data, ports) = (home.path(), free_ports());
-    let [survivor, second, third] = start_all(data, ports);
+    let site = Site::without_services();
+    let [survivor, second, third] = start_all(&site);
     eventually("all run", || listed(&survivor, 2) == ["running"; 3]);
     operate(&survivor, "topic create lines -p 3 -r 3");
     operate(&survivor, "topic create solo -p 3 -r 1");
     good(survivor.core, &["topic", "produce", "lines"], b"a\nb");
     let refuses = |flags: &[&str], part: &str| {
-        let said = recover_quorum(&data.join("0"), flags);
+        let said = recover_quorum(&site.data(0), flags);
         assert!(said.code != Some(0), "{said:?}");
         assert!(
             said.errors.contains(part) || said.out.contains(part),
@@ -101,23 +93,23 @@ fn a_cluster_goes_on_after_most_voters_are_lost() {
     refuses(&["--yes"], "stop it first");
     survivor.kill();
     refuses(&["--yes"], "3 of the 3 voters are there");
-    let survivor = start(data, 0, ports);
+    let survivor = start(&site, 0);
     operate(&survivor, "cluster health --watch --exit-when-healthy");
     drop((second, third));
     survivor.stop();
     refuses(&[], "nothing was changed");
     refuses(&[], "do not answer: solo-");
-    let done = recover_quorum(&data.join("0"), &["--yes"]);
+    let done = recover_quorum(&site.data(0), &["--yes"]);
     assert_eq!(done.code, Some(0), "{done:?}");
     refuses(&["--yes"], "start this node");
-    let survivor = start(data, 0, ports);
+    let survivor = start(&site, 0);
     eventually("the others are down", || {
         listed(&survivor, 2) == ["running", "down", "down"]
     });
     operate(&survivor, "topic delete solo");
     let [second, _third] = [1, 2].map(|node| {
-        std::fs::remove_dir_all(data.join(node.to_string())).unwrap();
-        start(data, node, ports)
+        std::fs::remove_dir_all(site.data(node)).unwrap();
+        start(&site, node)
     });
     operate(&survivor, "cluster health --watch --exit-when-healthy");
     eventually("all vote", || {

@@ -4,9 +4,10 @@ use std::path::Path;
 use std::process::Command;
 
 use serde_json::Value;
+use streambus_harness::site::Site;
 
 use crate::cli::CommandOutput;
-use crate::nodes::{free_ports, listed, operate, start_all};
+use crate::nodes::{listed, operate, start_all};
 use crate::process::eventually;
 
 /// Runs a command in a directory.
@@ -73,8 +74,8 @@ fn the_defaults_fail_and_a_secured_cluster_passes() {
 
 #[test]
 fn the_topics_of_a_running_cluster_are_checked() {
-    let home = tempfile::tempdir().unwrap();
-    let [one, _two, three] = start_all(home.path(), free_ports());
+    let site = Site::without_services();
+    let [one, _two, three] = start_all(&site);
     eventually("all run", || listed(&one, 2) == ["running"; 3]);
     operate(&one, "topic create safe -r 3");
     operate(&one, "topic create solo -r 1");
@@ -84,7 +85,7 @@ fn the_topics_of_a_running_cluster_are_checked() {
         "topic create lossy -r 3 --config unclean.leader.election.enable=true",
     );
     let of_cluster = |flags: &str, verdict| {
-        let mut lines = check(home.path(), &format!("-b {} {flags}", one.core), verdict).1;
+        let mut lines = check(&site.path(""), &format!("-b {} {flags}", one.core), verdict).1;
         lines.retain(|line| line.starts_with("topics:") || line.starts_with("nodes:"));
         lines
     };
@@ -103,7 +104,7 @@ fn the_topics_of_a_running_cluster_are_checked() {
         let lines = of_cluster("--production", "fail");
         lines.iter().any(|line| line.ends_with("2 (down)"))
     });
-    let (code, failures) = check(home.path(), &format!("-b {}", gone.ip()), "fail");
+    let (code, failures) = check(&site.path(""), &format!("-b {}", gone.ip()), "fail");
     assert!(
         code == Some(1) && failures[0].contains("HOST:PORT"),
         "{failures:?}"

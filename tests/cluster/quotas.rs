@@ -5,19 +5,18 @@ use std::net::SocketAddr;
 use serde_json::{Value, json};
 use streambus_client::blocking::{Client, ClientConfig};
 use streambus_client::security::{Hash, Login, Security};
+use streambus_harness::site::Site;
 use streambus_proto::messages::MetadataRequest;
 
+use crate::PROGRAM;
 use crate::api::Http;
 use crate::cli::{good, run};
-use crate::process::{Broker, command_of, eventually};
+use crate::process::{Broker, eventually};
 use crate::wire::Wire;
 
 /// A broker whose listener of cores belongs to the tenant `a`, which has these quotas.
-fn with_tenant(home: &std::path::Path, quotas: &Value) -> (Broker, Http) {
-    let program = Some(env!("CARGO_BIN_EXE_streambus").into());
-    let bound = [("STREAMBUS_LISTENERS__CORE__TENANT", "a")];
-    let command = command_of(program, &home.join("data"), &bound);
-    let broker = Broker::run_logged(command, &home.join("log"));
+fn with_tenant(site: &Site, quotas: &Value) -> (Broker, Http) {
+    let broker = site.start(0, "listeners.core.tenant=a");
     let http = Http::to("http", &broker);
     let tenant = json!({"id": "a", "name": "A", "quotas": quotas});
     http.expect(201, "POST /tenants", &tenant);
@@ -36,9 +35,9 @@ fn assert_refused(broker: SocketAddr, line: &str, input: &[u8], words: &str) {
 
 #[test]
 fn topics_partitions_and_retention_are_refused_at_their_limits() {
-    let home = tempfile::tempdir().unwrap();
+    let site = Site::new(PROGRAM);
     let quotas = json!({"topics": 2, "partitions": 5, "retention_ms": 60_000});
-    let (broker, http) = with_tenant(home.path(), &quotas);
+    let (broker, http) = with_tenant(&site, &quotas);
     let refused = |line, words| assert_refused(broker.core, line, b"", words);
     done(broker.core, "topic create one -p 3");
     let partitions = "quota partitions of tenant a has a limit of 5, and 3 are in use";
@@ -67,8 +66,8 @@ fn topics_partitions_and_retention_are_refused_at_their_limits() {
 
 #[test]
 fn a_tenant_has_stats_and_metrics() {
-    let home = tempfile::tempdir().unwrap();
-    let (broker, http) = with_tenant(home.path(), &json!({"topics": 4, "stored_bytes": 1_000}));
+    let site = Site::new(PROGRAM);
+    let (broker, http) = with_tenant(&site, &json!({"topics": 4, "stored_bytes": 1_000}));
     done(broker.core, "topic create t -p 1");
     good(broker.core, &["topic", "produce", "t"], &[b'x'; 2_000]);
     let stored = || http.get("/tenants/a/stats")["quotas"]["stored_bytes"].clone();
@@ -97,8 +96,8 @@ fn a_tenant_has_stats_and_metrics() {
 
 #[test]
 fn a_new_tenant_does_not_inherit_the_counters_of_its_id() {
-    let home = tempfile::tempdir().unwrap();
-    let (broker, http) = with_tenant(home.path(), &json!({"connections": 1}));
+    let site = Site::new(PROGRAM);
+    let (broker, http) = with_tenant(&site, &json!({"connections": 1}));
     let served = || {
         let mut wire = Wire::connect(broker.core);
         wire.ask(&MetadataRequest::default(), 12, |_| ());
@@ -117,8 +116,8 @@ fn a_new_tenant_does_not_inherit_the_counters_of_its_id() {
 
 #[test]
 fn an_admin_is_named_as_within_its_tenant() {
-    let home = tempfile::tempdir().unwrap();
-    let (broker, _) = with_tenant(home.path(), &json!({}));
+    let site = Site::new(PROGRAM);
+    let (broker, _) = with_tenant(&site, &json!({}));
     for line in [
         "tenant update a --admin=a/boss",
         "tenant update a --admin=User:boss",

@@ -5,35 +5,22 @@ mod nodes;
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
 use serde_json::{Value, json};
 use streambus_client::partition::TopicPartition;
 use streambus_client::producer::ProducerConfig;
 use streambus_harness::metrics::{counter, scrape};
+use streambus_harness::site::Site;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::messages::{AppendAtRequest, AuthorizeSubjectsRequest};
 use streambus_proto::records::{BatchBuilder, Codec, NewRecord};
 
 use crate::cli::{client, good};
 use crate::nodes::free_ports;
-use crate::process::{Broker, command_of, eventually, reported};
+use crate::process::{Broker, eventually, reported};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_streambus");
-
-/// The broker of the harness has no services, so these tests run the binary.
-fn command(data: &Path, settings: &[(&str, &str)]) -> Command {
-    command_of(Some(PROGRAM.into()), data, settings)
-}
-
-/// Starts a node whose data is in `home/name`.
-fn start(home: &Path, name: &str, settings: &[(&str, &str)]) -> Broker {
-    let mut logs = (0..).map(|life| home.join(format!("{name}-{life}.log")));
-    let log = logs.find(|log| !log.exists()).unwrap();
-    Broker::run_logged(command(&home.join(name), settings), &log)
-}
 
 /// Sends `METHOD PATH`. Returns the status and the body, or `None` if the node does not answer.
 pub(crate) fn exchange(
@@ -106,8 +93,8 @@ fn records(broker: &Broker) -> Vec<Value> {
 
 #[test]
 fn only_the_first_change_creates_the_topic() {
-    let home = tempfile::tempdir().unwrap();
-    let broker = start(home.path(), "a", &[]);
+    let site = Site::new(PROGRAM);
+    let broker = site.start(0, "");
     let admin = broker.admin;
     // A service that had connected would have asked for the versions of the APIs.
     assert_eq!(counter(&scrape(admin), "streambus_requests_total"), 0);
@@ -149,9 +136,9 @@ fn only_the_first_change_creates_the_topic() {
 
 #[test]
 fn no_id_is_given_again_after_compaction_and_a_crash() {
-    let home = tempfile::tempdir().unwrap();
-    let settings = [("STREAMBUS_TOPICS__RETENTION_CHECK_INTERVAL_MS", "100")];
-    let broker = start(home.path(), "a", &settings);
+    let site = Site::new(PROGRAM);
+    let settings = "topics.retention_check_interval_ms=100";
+    let broker = site.start(0, settings);
     assert_eq!(
         [
             register(broker.admin, "kept", "x"),
@@ -176,7 +163,7 @@ fn no_id_is_given_again_after_compaction_and_a_crash() {
         records(&broker).iter().filter(is_version).count() == 1
     });
     broker.kill();
-    let broker = start(home.path(), "a", &settings);
+    let broker = site.start(0, settings);
     assert_eq!(get(broker.admin, "/subjects?deleted=true"), json!(["kept"]));
     assert_eq!(register(broker.admin, "new", "z"), 3);
 }
@@ -185,8 +172,8 @@ fn no_id_is_given_again_after_compaction_and_a_crash() {
 fn a_copy_of_the_topic_is_a_copy_of_the_registry() {
     // Proves it for a node whose registry has served another topic before, and for a copy that was
     // made without compaction, in a transaction, after one that was aborted.
-    let home = tempfile::tempdir().unwrap();
-    let [source, target] = ["source", "target"].map(|name| start(home.path(), name, &[]));
+    let site = Site::new(PROGRAM);
+    let [source, target] = [0, 1].map(|node| site.start(node, ""));
     for name in ["x", "y"] {
         register(source.admin, "a", name);
     }
@@ -239,20 +226,20 @@ fn a_copy_of_the_topic_is_a_copy_of_the_registry() {
 
 #[test]
 fn the_registry_gets_a_port_of_its_own() {
-    let (home, [port, ..]) = (tempfile::tempdir().unwrap(), free_ports());
+    let (site, [port, ..]) = (Site::new(PROGRAM), free_ports());
     let own = SocketAddr::from(([127, 0, 0, 1], port));
     let address = own.to_string();
-    let settings = [("STREAMBUS_REGISTRY__ADDRESS", &*address)];
+    let settings = &*format!("registry.address={address}");
     let other_program = TcpListener::bind(own).unwrap();
-    for settings in [settings, [("STREAMBUS_REGISTRY__ADDRESS", "8081")]] {
-        let (_, errors) = reported(&mut command(&home.path().join("a"), &settings));
+    for settings in [settings, "registry.address=8081"] {
+        let (_, errors) = reported(&mut site.node_command(None, 0, settings));
         assert!(
             errors.contains("registry.address") && !errors.contains("admin"),
             "{errors}"
         );
     }
     drop(other_program);
-    let broker = start(home.path(), "a", &settings);
+    let broker = site.start(0, settings);
     assert_eq!(register(broker.admin, "a", "x"), 1);
     // More connections than the admin port takes.
     let _idle: Vec<_> = (0..100).map(|_| TcpStream::connect(own).unwrap()).collect();

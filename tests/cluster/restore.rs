@@ -5,25 +5,31 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use streambus_harness::site::Site;
+
 use crate::cli::good;
-use crate::nodes::{consumed, free_ports, start_all};
-use crate::process::Broker;
+use crate::nodes::{consumed, start_all};
+use crate::process::{Broker, signal};
 
 /// Copies the directory of a running node at one moment, as the snapshot of a disk does.
 fn snapshot(node: &Broker, from: &Path, to: &Path) {
-    let run = |command: &mut Command| assert!(command.status().unwrap().success());
-    let id = node.id().to_string();
-    run(Command::new("sh").args(["-c", "kill -STOP $0", &id]));
-    run(Command::new("cp").arg("-a").args([from, to]));
-    run(Command::new("sh").args(["-c", "kill -CONT $0", &id]));
+    signal(node.id(), "STOP");
+    assert!(
+        Command::new("cp")
+            .arg("-a")
+            .args([from, to])
+            .status()
+            .unwrap()
+            .success()
+    );
+    signal(node.id(), "CONT");
 }
 
 #[test]
 fn a_restored_node_costs_no_acknowledged_record() {
     // First all nodes are killed. Then they stop one by one, and the last one is restored.
-    let home = tempfile::tempdir().unwrap();
-    let (data, ports) = (home.path(), free_ports());
-    let mut nodes = start_all(data, ports);
+    let site = Site::without_services();
+    let mut nodes = start_all(&site);
     let create = "topic create lines -p 6 -r 3 --config min.insync.replicas=2";
     good(nodes[0].core, &create.split(' ').collect::<Vec<_>>(), b"");
     let mut written = BTreeSet::new();
@@ -39,14 +45,14 @@ fn a_restored_node_costs_no_acknowledged_record() {
             let wait = ["cluster", "health", "--watch", "--exit-when-healthy"];
             good(nodes[1].core, &wait, b"");
         };
-        let (directory, copy) = (data.join(restored.to_string()), data.join("copy"));
+        let (directory, copy) = (site.data(restored), site.path("copy"));
         write();
         snapshot(&nodes[restored], &directory, &copy);
         write();
         nodes.into_iter().for_each(end);
         fs::remove_dir_all(&directory).unwrap();
         fs::rename(&copy, &directory).unwrap();
-        nodes = start_all(data, ports);
+        nodes = start_all(&site);
         let lost = written.difference(&consumed(&nodes[restored])).count();
         assert_eq!(
             lost,

@@ -26,7 +26,6 @@ use streambus_client::producer::ProducerConfig;
 use streambus_client::security::{Hash, Login, Security};
 use streambus_harness::site::{NODE_TLS, PASSWORD, SECURED, Site, scram};
 use streambus_proto::acl::{Acl, AclOperation, PatternType, Permission, ResourceType};
-use streambus_proto::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
 
 use crate::PROGRAM;
 use crate::cli::CommandOutput;
@@ -37,22 +36,9 @@ fn connect(address: SocketAddr, security: Security) -> Result<Client, ClientErro
     Client::connect_securely(&address.to_string(), ClientConfig::default(), security)
 }
 
-/// Logs in with PLAIN. Returns the error code and the lifetime of the session.
-fn plain(wire: &mut Wire, user: &str, password: &str) -> (i16, i64) {
-    let mechanism = "PLAIN".into();
-    assert_eq!(
-        wire.ask(&SaslHandshakeRequest { mechanism }, 1, |it| it.error_code),
-        0
-    );
-    let auth_bytes = format!("\0{user}\0{password}").into_bytes().into();
-    wire.ask(&SaslAuthenticateRequest { auth_bytes }, 2, |it| {
-        (it.error_code, it.session_lifetime_ms)
-    })
-}
-
 fn wire_of(broker: &Broker, user: &str) -> Wire {
     let mut wire = Wire::connect(broker.node);
-    assert_eq!(plain(&mut wire, user, PASSWORD).0, 0, "{user}");
+    assert_eq!(wire.log_in(user, PASSWORD).0, 0, "{user}");
     wire
 }
 

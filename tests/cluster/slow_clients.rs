@@ -1,7 +1,7 @@
 //! Clients that are slow, or wait: deadlines are on progress, and a stop reaches those that wait.
 
 use std::path::Path;
-use std::process::{Command, ExitStatus, Stdio};
+use std::process::{ExitStatus, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
@@ -251,9 +251,7 @@ fn a_fetch_that_waits_for_many_bytes_reads_when_they_are_there() {
 }
 
 pub(crate) fn terminate(broker: &Broker) {
-    let id = broker.id().to_string();
-    let sent = Command::new("kill").args(["-TERM", &id]).status().unwrap();
-    assert!(sent.success());
+    crate::process::signal(broker.id(), "TERM");
 }
 
 #[test]
@@ -337,9 +335,7 @@ fn a_stop_while_the_node_starts_ends_it() {
         let home = tempfile::tempdir().unwrap();
         let mut command = command(home.path(), &[("STREAMBUS_NODE__CORES", cores)]);
         let mut process = spawn_stoppable(command.stdout(Stdio::null()));
-        let id = process.id().to_string();
-        let sent = Command::new("kill").args(["-TERM", &id]).status().unwrap();
-        assert!(sent.success());
+        crate::process::signal(process.id(), "TERM");
         let deadline = Instant::now() + PATIENCE;
         let status = loop {
             if let Some(status) = process.try_wait().unwrap() {

@@ -99,7 +99,11 @@ fn slow_disk_delays_its_producers_and_nobody_else() {
     let before = produce(&bootstrap);
     let throttle = match Throttle::on(broker.id(), volume.device_numbers()) {
         Ok(throttle) => throttle,
-        Err(reason) => return println!("SKIP {name}: no blkio control group here: {reason}"),
+        Err(reason) => {
+            return streambus_harness::skips::skip(&format!(
+                "{name}: no blkio control group here: {reason}"
+            ));
+        }
     };
     let producer = {
         let bootstrap = bootstrap.clone();

@@ -4,6 +4,8 @@ use std::fs;
 use std::net::TcpListener;
 use std::time::{Duration, Instant};
 
+use streambus_harness::skips::skip;
+
 use crate::process::{Broker, refused, refused_under};
 
 fn line_of(errors: &str) -> &str {
@@ -137,7 +139,7 @@ fn locked_memory_that_does_not_suffice_is_named_with_the_remedy_and_nothing_is_w
     // Not every kernel counts rings as locked memory. Then only glommio's own minimum applies.
     let home = tempfile::tempdir().unwrap();
     if Broker::start_under(&memlock(512), home.path()).is_some() {
-        println!("SKIP refusals from 512 KiB on: two cores need no more on this kernel");
+        skip("refusals from 512 KiB on: two cores need no more on this kernel");
         refusals.truncate(1);
     }
     for (kib, beside_another) in refusals {

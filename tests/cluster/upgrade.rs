@@ -1,7 +1,9 @@
-//! A rolling upgrade from the released binary, which [`RELEASED`] names, to this build.
+//! Rolling upgrades from released binaries, which `.ci/released` builds, to this build.
+
+mod first_release;
+mod last_release;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::OsString;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Command;
@@ -9,20 +11,23 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 use std::thread;
 use std::time::Duration;
 
-use streambus_client::blocking::{Client, ClientConfig};
+use streambus_client::blocking::Client;
 use streambus_client::consumer::{ConsumerConfig, Isolation, Start};
 use streambus_client::partition::TopicPartition;
 use streambus_client::producer::ProducerConfig;
+use streambus_harness::skips::skip;
+use streambus_metadata::Versions;
 use streambus_proto::ids::Offset;
 
-use crate::cli::{good, run};
-use crate::nodes::free_ports;
-use crate::process::{Broker, command_of, eventually, other_binary, reported};
+use self::first_release::OpenCluster;
+use self::last_release::BedWithServices;
+use crate::PROGRAM;
+use crate::cli::{CommandOutput, run};
+use crate::process::{eventually, reported};
 
-const RELEASED: &str = "STREAMBUS_RELEASED_BINARY";
 const PARTITIONS: i32 = 3;
 /// Longer than the test takes on a busy machine.
-const LONG: Duration = Duration::from_mins(10);
+const LONG: Duration = Duration::from_mins(15);
 
 /// The values of a partition, without the blanks that fill them up.
 pub(crate) fn values(
@@ -56,49 +61,14 @@ pub(crate) fn await_health(broker: SocketAddr) {
     });
 }
 
-/// Three nodes whose addresses for clients stay the same.
-struct Nodes<'a> {
-    home: &'a Path,
-    released: OsString,
-    cluster_ports: [u16; 3],
-    client_ports: [u16; 3],
-}
-
-impl Nodes<'_> {
-    fn command(&self, node: usize, is_released: bool) -> Command {
-        let addresses = self.cluster_ports.map(|port| format!("127.0.0.1:{port}"));
-        let (id, port) = (node.to_string(), self.client_ports[node].to_string());
-        let settings = [
-            ("STREAMBUS_NODE__ID", &*id),
-            ("STREAMBUS_LISTENERS__NODE__PORT", &port),
-            ("STREAMBUS_CLUSTER__ADDRESS", &addresses[node]),
-            ("STREAMBUS_CLUSTER__SEEDS", &addresses.join(",")),
-            ("STREAMBUS_STORAGE__WAL_FILE_BYTES", "4194304"),
-            ("STREAMBUS_GROUPS__OFFSETS_TOPIC_NUM_PARTITIONS", "3"),
-            ("STREAMBUS_TRANSACTIONS__STATE_LOG_NUM_PARTITIONS", "3"),
-        ];
-        let binary = is_released.then(|| self.released.clone());
-        command_of(
-            binary.or_else(other_binary),
-            &self.home.join(&id),
-            &settings,
-        )
-    }
-
-    fn start(&self, node: usize, is_released: bool) -> Broker {
-        let mut logs = (0..).map(|life| self.home.join(format!("{node}-{life}.log")));
-        let log = logs.find(|log| !log.exists()).unwrap();
-        Broker::run_logged(self.command(node, is_released), &log)
-    }
-
-    fn address(&self, node: usize) -> SocketAddr {
-        ([127, 0, 0, 1], self.client_ports[node]).into()
-    }
-
-    fn client(&self) -> Client {
-        let bootstrap = [0, 1, 2].map(|node| self.address(node).to_string());
-        Client::connect(&bootstrap.join(","), ClientConfig::default()).unwrap()
-    }
+/// Three nodes that a release has founded.
+trait Upgraded {
+    fn node_command(&self, node: usize, program: &Path) -> Command;
+    /// Returns once the cluster is healthy, and all its services work.
+    fn start(&mut self, node: usize, program: &Path);
+    fn stop(&mut self, node: usize);
+    fn client(&self) -> Client;
+    fn run(&self, line: &str) -> CommandOutput;
 }
 
 /// A producer, and a member of a group that reads its records. Each record is its own offset.
@@ -170,18 +140,18 @@ fn sum(offsets: &BTreeMap<TopicPartition, Offset>) -> usize {
 }
 
 /// Upgrades, goes back, upgrades again and finalizes, while a transaction is open.
-fn upgrade(nodes: &Nodes<'_>, running: &mut [Option<Broker>; 3], load: &Load) {
-    let mut restart = |node: usize, is_released: bool| {
-        running[node].take().unwrap().stop();
-        running[node] = Some(nodes.start(node, is_released));
-        await_health(nodes.address(node));
+fn upgrade<U: Upgraded>(nodes: &mut U, released: &Path, load: &Load) {
+    let own = Path::new(PROGRAM);
+    let restart = |nodes: &mut U, node: usize, program: &Path| {
+        nodes.stop(node);
+        nodes.start(node, program);
         load.await_progress();
     };
     let (mut client, payments) = (nodes.client(), TopicPartition::new("payments", 0));
     let producer = client.transactional_producer("payer", LONG, ProducerConfig::default());
     let mut producer = producer.unwrap();
     producer.begin().unwrap();
-    let read = |isolation| values(&mut nodes.client(), ("payments", 0), isolation);
+    let read = |nodes: &U, isolation| values(&mut nodes.client(), ("payments", 0), isolation);
     let mut paid = Vec::new();
     // The producer sends a record when it gets a later one.
     eventually("the transaction has a stored record", || {
@@ -189,63 +159,63 @@ fn upgrade(nodes: &Nodes<'_>, running: &mut [Option<Broker>; 3], load: &Load) {
         producer
             .send(&payments, None, paid[paid.len() - 1].as_bytes())
             .unwrap();
-        !read(Isolation::ReadUncommitted).is_empty()
+        !read(nodes, Isolation::ReadUncommitted).is_empty()
     });
     load.await_progress();
-    let finalize = || run(nodes.address(0), &["cluster", "upgrade", "finalize"], b"");
-    restart(0, false);
-    restart(1, false);
-    let early = finalize();
-    assert!(
-        early.errors.contains("node 2 knows only version 1"),
-        "{early:?}"
-    );
-    restart(2, false);
-    for is_released in [true, false] {
-        (0..3).for_each(|node| restart(node, is_released));
+    let finalize = |nodes: &U| nodes.run("cluster upgrade finalize").errors;
+    restart(nodes, 0, own);
+    restart(nodes, 1, own);
+    let early = finalize(nodes);
+    assert!(early.contains("node 2 knows only version"), "{early}");
+    restart(nodes, 2, own);
+    for program in [released, own] {
+        (0..3).for_each(|node| restart(nodes, node, program));
     }
-    let done = finalize();
+    let (done, newest) = (finalize(nodes), Versions::OWN.newest);
     assert!(
-        done.errors.contains("the cluster has version 2"),
-        "{done:?}"
+        done.contains(&format!("the cluster has version {newest}")),
+        "{done}"
     );
-    // Its connections now use the one port.
-    restart(1, false);
-    assert!(read(Isolation::ReadCommitted).is_empty());
+    // It now reads and speaks the newest formats.
+    restart(nodes, 1, own);
+    assert!(read(nodes, Isolation::ReadCommitted).is_empty());
     paid.push("last".to_owned());
     producer.send(&payments, None, b"last").unwrap();
     producer.commit().unwrap();
-    eventually("it is committed", || read(Isolation::ReadCommitted) == paid);
+    eventually("it is committed", || {
+        read(nodes, Isolation::ReadCommitted) == paid
+    });
 }
 
 #[test]
-fn the_released_binary_is_upgraded_under_load_and_refuses_afterwards() {
-    let Some(released) = std::env::var_os(RELEASED) else {
-        println!("SKIP: {RELEASED} does not name the binary of the last release");
-        return;
+fn the_last_release_is_upgraded_under_load_with_its_services_and_refuses_afterwards() {
+    prove("STREAMBUS_RELEASED_BINARY", BedWithServices::found);
+}
+
+#[test]
+fn the_first_release_is_upgraded_under_load_and_refuses_afterwards() {
+    prove("STREAMBUS_FIRST_RELEASED_BINARY", OpenCluster::found);
+}
+
+/// Upgrades the cluster that `found` makes with the binary that a variable names.
+fn prove<U: Upgraded>(variable: &str, found: fn(&Path) -> U) {
+    let Some(released) = std::env::var_os(variable) else {
+        return skip(&format!("{variable} does not name the release's binary"));
     };
-    let home = tempfile::tempdir().unwrap();
-    let nodes = &Nodes {
-        home: home.path(),
-        released,
-        cluster_ports: free_ports(),
-        client_ports: free_ports(),
-    };
-    let mut running = thread::scope(|scope| {
-        let starts = [0, 1, 2].map(|node| scope.spawn(move || nodes.start(node, true)));
-        starts.map(|started| Some(started.join().unwrap()))
-    });
-    await_health(nodes.address(0));
+    let released = &std::fs::canonicalize(released).expect(variable);
+    let nodes = &mut found(released);
     for topic in ["load", "payments"] {
         let line = format!("topic create {topic} -p 3 -r 3 --config min.insync.replicas=2");
-        good(nodes.address(0), &line.split(' ').collect::<Vec<_>>(), b"");
+        let created = nodes.run(&line);
+        assert_eq!(created.code, Some(0), "{created:?}");
     }
     let load = &Load::default();
     let (written, all) = thread::scope(|scope| {
         let guard = LoadGuard(load);
-        let writer = scope.spawn(|| load.write(nodes.client()));
-        let reader = scope.spawn(|| load.read(nodes.client()));
-        upgrade(nodes, &mut running, load);
+        let (writing, reading) = (nodes.client(), nodes.client());
+        let writer = scope.spawn(|| load.write(writing));
+        let reader = scope.spawn(|| load.read(reading));
+        upgrade(nodes, released, load);
         load.stops_writing.store(true, SeqCst);
         writer.join().unwrap();
         let written = load.written.load(SeqCst);
@@ -263,11 +233,10 @@ fn the_released_binary_is_upgraded_under_load_and_refuses_afterwards() {
         assert_eq!(stored, expected, "partition {index}");
     }
 
-    running[2].take().unwrap().stop();
-    let (ended, said) = reported(&mut nodes.command(2, true));
+    nodes.stop(2);
+    let (ended, said) = reported(&mut nodes.node_command(2, released));
     assert_eq!(ended.status.code(), Some(1), "{said}");
     let remedies = ["start a later release", "start the version that wrote it"];
     assert!(remedies.iter().any(|one| said.contains(one)), "{said}");
-    let _again = nodes.start(2, false);
-    await_health(nodes.address(2));
+    nodes.start(2, Path::new(PROGRAM));
 }

@@ -3,12 +3,14 @@
 use std::net::SocketAddr;
 
 use serde_json::{Value, json};
+use streambus_harness::site::Site;
 use streambus_harness::topics::create;
 use streambus_proto::ids::{ProducerEpoch, ProducerId};
 use streambus_proto::records::{BatchBuilder, Codec, NewRecord};
 
+use crate::PROGRAM;
 use crate::cli::{good, run};
-use crate::process::{Broker, command_of, eventually};
+use crate::process::{Broker, eventually};
 use crate::records::{PRODUCE, ProduceAnswer, offset_of, send};
 use crate::registry::exchange;
 use crate::wire::Wire;
@@ -17,13 +19,6 @@ const NOT_LEADER_OR_FOLLOWER: i16 = 6;
 const NOT_ENOUGH_REPLICAS: i16 = 19;
 const INVALID_RECORD: i16 = 87;
 const ORDER: &str = r#"{"type":"record","name":"shop.Order","fields":[{"name":"n","type":"int"}]}"#;
-
-/// The broker of the harness has no registry, so these tests run the binary.
-fn start(home: &tempfile::TempDir) -> Broker {
-    let program = env!("CARGO_BIN_EXE_streambus");
-    let command = command_of(Some(program.into()), &home.path().join("data"), &[]);
-    Broker::run_logged(command, &home.path().join("log"))
-}
 
 fn change(admin: SocketAddr, line: &str, body: &Value) -> Value {
     let mut answer = Value::Null;
@@ -75,8 +70,8 @@ fn produced(wire: &mut Wire, topic: &str, codec: Codec, values: &[Option<&[u8]>]
 #[expect(clippy::too_many_lines, reason = "one table")]
 #[test]
 fn a_bad_record_is_refused_with_its_index_and_the_reason() {
-    let home = tempfile::tempdir().unwrap();
-    let broker = start(&home);
+    let site = Site::new(PROGRAM);
+    let broker = site.start(0, "");
     let wire = &mut Wire::connect(broker.core);
     create(
         wire,
@@ -159,8 +154,8 @@ fn a_bad_record_is_refused_with_its_index_and_the_reason() {
 
 #[test]
 fn validation_follows_contexts_strategies_and_deletes() {
-    let home = tempfile::tempdir().unwrap();
-    let broker = start(&home);
+    let site = Site::new(PROGRAM);
+    let broker = site.start(0, "");
     let wire = &mut Wire::connect(broker.core);
     let settings = [
         ("value.schema.validation", "payload"),
@@ -223,8 +218,8 @@ fn without_a_registry_a_producer_retries_and_keeps_its_order() {
 #[expect(clippy::too_many_lines, reason = "one table")]
 #[test]
 fn produce_encodes_json_and_consume_decodes_it() {
-    let home = tempfile::tempdir().unwrap();
-    let broker = start(&home);
+    let site = Site::new(PROGRAM);
+    let broker = site.start(0, "");
     let wire = &mut Wire::connect(broker.core);
     let registry = format!("--registry=http://{}/registry", broker.admin);
     let proto = "syntax = \"proto3\"; message Other {} message Order { int32 n = 1; }";
@@ -306,8 +301,8 @@ fn produce_encodes_json_and_consume_decodes_it() {
 
 #[test]
 fn produce_and_consume_use_the_context_of_the_topic() {
-    let home = tempfile::tempdir().unwrap();
-    let broker = start(&home);
+    let site = Site::new(PROGRAM);
+    let broker = site.start(0, "");
     let registry = format!("--registry=http://{}/registry", broker.admin);
     let record = |field: &str| {
         format!(r#"{{"type":"record","name":"R","fields":[{{"name":"{field}","type":"long"}}]}}"#)

@@ -113,7 +113,9 @@ impl Drop for Ballast {
 /// The volume, or a line that says why the test is skipped: mounting needs root.
 pub(crate) fn or_skip(test: &str, volume: Result<Volume, String>) -> Option<Volume> {
     volume
-        .inspect_err(|reason| println!("SKIP {test}: no small file system here: {reason}"))
+        .inspect_err(|reason| {
+            streambus_harness::skips::skip(&format!("{test}: no small file system here: {reason}"))
+        })
         .ok()
 }
 

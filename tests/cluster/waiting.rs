@@ -4,6 +4,7 @@ use std::io::Read;
 use std::path::Path;
 use std::process::{Child, Stdio};
 
+use streambus_harness::site::Site;
 use streambus_shards::ask_to_stop;
 
 use crate::nodes::{free_ports, start_all};
@@ -53,10 +54,9 @@ fn a_node_that_waits_for_its_seeds_can_be_stopped() {
 
 #[test]
 fn a_node_that_waits_for_a_controller_says_so_and_can_be_stopped() {
-    let home = tempfile::tempdir().unwrap();
-    let ports = free_ports();
-    drop(start_all(home.path(), ports));
-    let own = format!("localhost:{}", ports[0]);
+    let site = Site::without_services();
+    drop(start_all(&site));
+    let own = format!("localhost:{}", site.addresses(0).peers.port());
     let report = "joining: waiting for a controller";
-    stops_while(report, &home.path().join("0"), &own, &own);
+    stops_while(report, &site.data(0), &own, &own);
 }

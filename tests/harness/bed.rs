@@ -29,6 +29,7 @@ use crate::command::CommandOutput;
 use crate::http::{Http, escaped};
 use crate::process::{Broker, eventually, within};
 use crate::site::{NODE_TLS, PASSWORD, SECURED, Site, together};
+use crate::wire::{TlsWire, Wire};
 
 /// The id of the bed's tenant.
 pub const TENANT: &str = "shop";
@@ -252,6 +253,15 @@ impl User<'_> {
     /// A Kafka client.
     pub fn client(&self) -> Client {
         self.bed.site.log_in(&self.bootstrap(), &self.login)
+    }
+
+    /// A connection to the user's node as one broker, for what no client library sends.
+    pub fn wire(&self) -> TlsWire {
+        let site = &self.bed.site;
+        let mut wire =
+            Wire::connect(site.addresses(self.node()).node).secured(&site.path("ca.pem"));
+        assert_eq!(wire.log_in(&self.login, PASSWORD).0, 0, "{}", self.login);
+        wire
     }
 
     /// A caller of the REST API.

@@ -14,6 +14,7 @@ pub mod ports;
 pub mod process;
 pub mod service;
 pub mod site;
+pub mod skips;
 pub mod topics;
 pub mod wire;
 

@@ -7,6 +7,7 @@
 use std::net::TcpListener;
 use std::ops::Range;
 use std::sync::Mutex;
+use std::time::Duration;
 
 const ALL: Range<u16> = 20_000..32_000;
 const BLOCK_PORTS: u16 = 100;
@@ -41,4 +42,11 @@ pub fn free_range(count: u16) -> u16 {
 /// Three free ports.
 pub fn free_ports() -> [u16; 3] {
     [(); 3].map(|()| free_range(1))
+}
+
+/// For a test whose data names fixed addresses: waits until no other run listens at `address`.
+pub fn take_turn(address: &str) -> TcpListener {
+    crate::process::within(Duration::from_mins(10), || {
+        TcpListener::bind(address).map_err(|error| format!("{address}: {error}"))
+    })
 }

@@ -190,6 +190,19 @@ pub fn spawn_stoppable(command: &mut Command) -> Child {
     })
 }
 
+/// Sends a signal such as `INT`. The shell does it, because a small system has no program `kill`.
+pub fn signal(process: u32, name: &str) {
+    let line = format!("kill -{name} {process}");
+    assert!(
+        Command::new("sh")
+            .args(["-c", &line])
+            .status()
+            .unwrap()
+            .success(),
+        "{line}"
+    );
+}
+
 /// Waits until `holds`, or fails.
 pub fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
     let deadline = Instant::now() + PATIENCE;

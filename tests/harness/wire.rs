@@ -2,19 +2,25 @@
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
+use streambus_auth::rustls::{ClientConnection, StreamOwned};
+use streambus_auth::tls;
 use streambus_client::request::{Request, encode};
-use streambus_proto::messages::Message;
+use streambus_proto::messages::{Message, SaslAuthenticateRequest, SaslHandshakeRequest};
 use streambus_proto::wire::Reader;
 
 /// More than enough for an answer on a busy machine; a broker that hangs fails the test.
 pub const PATIENCE: Duration = Duration::from_secs(20);
 
 /// A connection.
-pub struct Wire {
-    stream: TcpStream,
+pub struct Wire<S = TcpStream> {
+    stream: S,
 }
+
+/// A connection with TLS.
+pub type TlsWire = Wire<StreamOwned<ClientConnection, TcpStream>>;
 
 impl Wire {
     /// Connects, with [`PATIENCE`] for each read and write.
@@ -23,6 +29,35 @@ impl Wire {
         stream.set_read_timeout(Some(PATIENCE)).unwrap();
         stream.set_write_timeout(Some(PATIENCE)).unwrap();
         Wire { stream }
+    }
+
+    /// This end's address.
+    pub fn local_address(&self) -> SocketAddr {
+        self.stream.local_addr().unwrap()
+    }
+
+    /// Goes on with TLS, trusting the authority in this file.
+    pub fn secured(self, ca_file: &Path) -> TlsWire {
+        let config = tls::client_from_files(Some(ca_file), None).unwrap();
+        let connection = tls::connection_to(config, "localhost").unwrap();
+        Wire {
+            stream: StreamOwned::new(connection, self.stream),
+        }
+    }
+}
+
+impl<S: Read + Write> Wire<S> {
+    /// Logs in with PLAIN. Returns the error code and the lifetime of the session.
+    pub fn log_in(&mut self, user: &str, password: &str) -> (i16, i64) {
+        let mechanism = "PLAIN".into();
+        assert_eq!(
+            self.ask(&SaslHandshakeRequest { mechanism }, 1, |it| it.error_code),
+            0
+        );
+        let auth_bytes = format!("\0{user}\0{password}").into_bytes().into();
+        self.ask(&SaslAuthenticateRequest { auth_bytes }, 2, |it| {
+            (it.error_code, it.session_lifetime_ms)
+        })
     }
 
     /// Sends bytes as they are.
@@ -61,11 +96,6 @@ impl Wire {
             std::thread::sleep(due.saturating_sub(began.elapsed()));
         }
         Some(frame)
-    }
-
-    /// This end's address.
-    pub fn local_address(&self) -> SocketAddr {
-        self.stream.local_addr().unwrap()
     }
 
     /// Sends a request and hands its answer to `look`.

@@ -1,26 +1,18 @@
 //! The API on three nodes.
 
-use super::*;
-use crate::nodes::free_ports;
+use streambus_harness::site::together;
 
-fn member(home: &Path, node: usize, ports: [u16; 3]) -> (Broker, Http) {
-    let seeds = ports.map(|port| format!("localhost:{port}"));
-    let settings = [
-        ("STREAMBUS_NODE__ID", &*node.to_string()),
-        ("STREAMBUS_NODE__CORES", "1"),
-        ("STREAMBUS_CLUSTER__ADDRESS", &seeds[node]),
-        ("STREAMBUS_CLUSTER__SEEDS", &seeds.join(",")),
-        // A busy machine must not look like a failed node.
-        ("STREAMBUS_CLUSTER__SESSION_TIMEOUT_MS", "10000"),
-    ];
-    start(home, node, &settings)
+use super::*;
+
+fn member(site: &Site, node: usize) -> (Broker, Http) {
+    // A busy machine must not look like a failed node.
+    let broker = site.member(node, "node.cores=1 cluster.session_timeout_ms=10000");
+    let http = Http::to("http", &broker);
+    (broker, http)
 }
 
-pub(super) fn three(home: &Path, ports: [u16; 3]) -> Vec<(Broker, Http)> {
-    let nodes = std::thread::scope(|scope| {
-        let starts = [0, 1, 2].map(|node| scope.spawn(move || member(home, node, ports)));
-        starts.map(|started| started.join().unwrap())
-    });
+pub(super) fn three(site: &Site) -> Vec<(Broker, Http)> {
+    let nodes = together(|node| member(site, node));
     for (_, http) in &nodes {
         eventually("all nodes run", || {
             let (status, nodes) = http.call("GET /nodes", &Value::Null);
@@ -41,8 +33,8 @@ fn until_status(http: &Http, status: u16, line: &str, body: &Value) {
 
 #[test]
 fn a_restart_is_safe_only_while_the_other_nodes_are_in_sync() {
-    let (home, ports) = (tempfile::tempdir().unwrap(), free_ports());
-    let mut nodes = three(home.path(), ports);
+    let site = Site::new(PROGRAM);
+    let mut nodes = three(&site);
     let http = nodes[0].1.clone();
     let new = json!({"name": "t", "partitions": 3, "replication_factor": 3, "settings": {"cleanup.policy": "compact"}});
     http.expect(201, "POST /topics", &new);
@@ -87,7 +79,7 @@ fn a_restart_is_safe_only_while_the_other_nodes_are_in_sync() {
     assert_eq!(http.get("/groups")["total"], 0);
     assert_eq!(http.get("/transactions")["total"], 0);
 
-    nodes.push(member(home.path(), 2, ports));
+    nodes.push(member(&site, 2));
     http.until("/nodes/2/restart-safety", "/caught_up", &json!(true));
     http.until("/nodes/2", "/state", &json!("maintenance"));
     until_status(&http, 200, "DELETE /nodes/2/maintenance", &Value::Null);
@@ -107,8 +99,8 @@ fn a_restart_is_safe_only_while_the_other_nodes_are_in_sync() {
 
 #[test]
 fn a_cluster_is_rebalanced_and_loses_a_node() {
-    let (home, ports) = (tempfile::tempdir().unwrap(), free_ports());
-    let mut nodes = three(home.path(), ports);
+    let site = Site::new(PROGRAM);
+    let mut nodes = three(&site);
     let http = nodes[0].1.clone();
     http.expect(
         201,

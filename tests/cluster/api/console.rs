@@ -2,18 +2,17 @@
 
 use super::cluster::three;
 use super::*;
-use crate::nodes::free_ports;
 
 #[test]
 fn the_console_is_served_unless_it_is_off_and_can_be_read_only() {
-    let home = tempfile::tempdir().unwrap();
+    let site = Site::new(PROGRAM);
     let new = json!({"name": "t"});
     for (node, mode, page, change) in [
         (0, "on", 200, 201),
         (1, "read_only", 200, 403),
         (2, "off", 404, 201),
     ] {
-        let (_broker, http) = start(home.path(), node, &[("STREAMBUS_ADMIN__CONSOLE", mode)]);
+        let (_broker, http) = start(&site, node, &format!("admin.console={mode}"));
         let root = http.outside_the_api();
         for path in ["/", "/ui/topics/a%2Fb", "/console/main.js"] {
             let answer = root.send(&format!("GET {path}"), &Value::Null).unwrap();
@@ -36,8 +35,8 @@ fn the_console_is_served_unless_it_is_off_and_can_be_read_only() {
 
 #[test]
 fn one_node_shows_the_load_of_all_and_names_those_that_are_silent() {
-    let home = tempfile::tempdir().unwrap();
-    let mut nodes = three(home.path(), free_ports());
+    let site = Site::new(PROGRAM);
+    let mut nodes = three(&site);
     let http = nodes[0].1.clone();
     for name in ["busy", "quiet"] {
         let new = json!({"name": name, "partitions": 3, "replication_factor": 3});
@@ -89,8 +88,8 @@ fn one_node_shows_the_load_of_all_and_names_those_that_are_silent() {
 
 #[test]
 fn records_are_encoded_decoded_searched_and_cut() {
-    let home = tempfile::tempdir().unwrap();
-    let (_broker, http) = start(home.path(), 0, &[]);
+    let site = Site::new(PROGRAM);
+    let (_broker, http) = start(&site, 0, "");
     let new = json!({"name": "t", "partitions": 1, "settings": {"retention.ms": 60_000}});
     http.expect(201, "POST /topics", &new);
     let schema = json!({"type": "record", "name": "R", "fields": [{"name": "n", "type": "long"}]});

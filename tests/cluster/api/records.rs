@@ -28,8 +28,8 @@ fn numbers(records: &[Value]) -> Vec<u64> {
 
 #[test]
 fn pages_have_each_matching_record_once() {
-    let home = tempfile::tempdir().unwrap();
-    let (_broker, http) = start(home.path(), 0, &[]);
+    let site = Site::new(PROGRAM);
+    let (_broker, http) = start(&site, 0, "");
     http.expect(
         201,
         "POST /topics",
@@ -99,8 +99,8 @@ fn pages_have_each_matching_record_once() {
 
 #[test]
 fn a_key_has_its_latest_committed_value() {
-    let home = tempfile::tempdir().unwrap();
-    let (broker, http) = start(home.path(), 0, &[]);
+    let site = Site::new(PROGRAM);
+    let (broker, http) = start(&site, 0, "");
     let new = json!({"name": "t", "partitions": 4, "settings": {"cleanup.policy": "compact"}});
     http.expect(201, "POST /topics", &new);
     let binary = json!({
@@ -160,7 +160,7 @@ fn a_key_has_its_latest_committed_value() {
     );
     broker.stop();
 
-    let (_broker, http) = start(home.path(), 0, &[]);
+    let (_broker, http) = start(&site, 0, "");
     check(&http);
     http.expect(201, "POST /topics", &json!({"name": "plain"}));
     assert!(
@@ -214,8 +214,8 @@ impl Events {
 
 #[test]
 fn a_tail_resumes_after_a_restart_without_a_gap() {
-    let home = tempfile::tempdir().unwrap();
-    let (broker, http) = start(home.path(), 0, &[]);
+    let site = Site::new(PROGRAM);
+    let (broker, http) = start(&site, 0, "");
     http.expect(201, "POST /topics", &json!({"name": "t", "partitions": 3}));
     let produce = |http: &Http, keys: &str| {
         let records: Value = keys
@@ -235,7 +235,7 @@ fn a_tail_resumes_after_a_restart_without_a_gap() {
     assert_eq!(seen, [1, 2]);
     broker.stop();
 
-    let (_broker, http) = start(home.path(), 0, &[]);
+    let (_broker, http) = start(&site, 0, "");
     produce(&http, "k3 k4");
     let mut events = Events::open(&http.header(&format!("Last-Event-ID: {cursor}")));
     assert_eq!(events.take(2).0, [3, 4]);

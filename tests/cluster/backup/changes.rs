@@ -4,8 +4,8 @@ use super::*;
 
 #[test]
 fn a_recreated_topic_starts_anew_and_lost_offsets_are_named() {
-    let home = tempfile::tempdir().unwrap();
-    let mut old = Node::start(&home, "old");
+    let site = Site::new(PROGRAM);
+    let mut old = Node::start(&site, 0);
     for topic in ["again", "overtaken"] {
         old.good(&format!("topic create {topic} -p 1"));
         old.write(topic, "a b");
@@ -25,7 +25,7 @@ fn a_recreated_topic_starts_anew_and_lost_offsets_are_named() {
         "{warnings}"
     );
 
-    let mut new = Node::start(&home, "new");
+    let mut new = Node::start(&site, 1);
     let (restored, id) = (
         new.good("backup restore --from b"),
         before["id"].as_str().unwrap(),
@@ -49,24 +49,24 @@ fn a_recreated_topic_starts_anew_and_lost_offsets_are_named() {
 #[test]
 fn a_log_that_went_back_is_copied_again() {
     // The node returns to an older copy of its disk, and then gets other records.
-    let home = tempfile::tempdir().unwrap();
-    let mut node = Node::start(&home, "node");
+    let site = Site::new(PROGRAM);
+    let mut node = Node::start(&site, 0);
     node.good("topic create t -p 1");
     node.write("t", "a");
     node.broker.stop();
     let mut copy = Command::new("cp");
     assert!(
-        copy.args(["-a", "node", "older"])
-            .current_dir(home.path())
+        copy.args(["-a", "data-0", "data-1"])
+            .current_dir(site.path(""))
             .status()
             .unwrap()
             .success()
     );
-    let mut node = Node::start(&home, "node");
+    let mut node = Node::start(&site, 0);
     node.write("t", "lost");
     node.back_up();
     node.broker.kill();
-    let mut node = Node::start(&home, "older");
+    let mut node = Node::start(&site, 1);
     node.write("t", "b");
     node.write("t", "c");
     let warnings = node.back_up()["warnings"].to_string();
@@ -77,9 +77,9 @@ fn a_log_that_went_back_is_copied_again() {
 
 #[test]
 fn a_compacted_topic_keeps_its_gaps_and_a_deleted_key_stays_deleted() {
-    let home = tempfile::tempdir().unwrap();
-    let often = [("STREAMBUS_TOPICS__RETENTION_CHECK_INTERVAL_MS", "100")];
-    let mut node = Node::start_with(&home, "node", &often);
+    let site = Site::new(PROGRAM);
+    let often = "topics.retention_check_interval_ms=100";
+    let mut node = Node::start_with(&site, 0, often);
     node.good("topic create t -p 1 --set cleanup.policy=compact --set delete.retention.ms=1 --set max.compaction.lag.ms=1 --set segment.ms=1 --set min.cleanable.dirty.ratio=0");
     node.write("t", "deleted");
     node.write("t", "kept");

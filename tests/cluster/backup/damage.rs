@@ -24,12 +24,9 @@ fn files(folder: &Path) -> Vec<PathBuf> {
 }
 
 /// The chunk that has this value.
-fn chunk_with(home: &TempDir, value: &str) -> PathBuf {
+fn chunk_with(site: &Site, value: &str) -> PathBuf {
     let has = |path: &PathBuf| String::from_utf8_lossy(&fs::read(path).unwrap()).contains(value);
-    files(&home.path().join("b/chunks"))
-        .into_iter()
-        .find(has)
-        .unwrap()
+    files(&site.path("b/chunks")).into_iter().find(has).unwrap()
 }
 
 fn flip_first_byte(path: &Path) {
@@ -40,8 +37,8 @@ fn flip_first_byte(path: &Path) {
 
 #[test]
 fn a_restore_stops_at_a_damaged_file_and_continues_once_it_is_mended() {
-    let home = tempfile::tempdir().unwrap();
-    let mut old = Node::start(&home, "old");
+    let site = Site::new(PROGRAM);
+    let mut old = Node::start(&site, 0);
     for (topic, value) in [("t", "first"), ("sound", "whole")] {
         old.good(&format!("topic create {topic} -p 1"));
         old.write(topic, value);
@@ -51,7 +48,7 @@ fn a_restore_stops_at_a_damaged_file_and_continues_once_it_is_mended() {
     old.commit("g", "t", 2);
     let id = old.back_up()["id"].as_str().unwrap().to_owned();
     // No batch's own checksum covers its offset.
-    let chunk = chunk_with(&home, "second");
+    let chunk = chunk_with(&site, "second");
     flip_first_byte(&chunk);
     let verified = old.run("backup verify --from b");
     assert_eq!(verified.code, Some(1));
@@ -61,7 +58,7 @@ fn a_restore_stops_at_a_damaged_file_and_continues_once_it_is_mended() {
         earlier["id"].as_str().unwrap()
     ));
 
-    let mut new = Node::start(&home, "new");
+    let mut new = Node::start(&site, 1);
     let errors = new.refused("backup restore --from b");
     assert!(errors.contains("topic t is incomplete"), "{errors}");
     new.write("sound", "more");
@@ -74,7 +71,7 @@ fn a_restore_stops_at_a_damaged_file_and_continues_once_it_is_mended() {
     assert!(errors.contains(&format!("--id {id}")), "{errors}");
     new.broker.kill();
 
-    let mut new = Node::start(&home, "new");
+    let mut new = Node::start(&site, 1);
     flip_first_byte(&chunk);
     new.good("backup restore --from b");
     new.write("t", "third");
@@ -85,8 +82,8 @@ fn a_restore_stops_at_a_damaged_file_and_continues_once_it_is_mended() {
 
 #[test]
 fn no_backup_builds_on_a_missing_file_or_a_damaged_manifest() {
-    let home = tempfile::tempdir().unwrap();
-    let mut node = Node::start(&home, "node");
+    let site = Site::new(PROGRAM);
+    let mut node = Node::start(&site, 0);
     node.good("topic create t -p 1");
     node.write("t", "first");
     assert!(
@@ -98,14 +95,14 @@ fn no_backup_builds_on_a_missing_file_or_a_damaged_manifest() {
             .contains("no topic")
     );
     node.back_up();
-    fs::remove_file(chunk_with(&home, "first")).unwrap();
+    fs::remove_file(chunk_with(&site, "first")).unwrap();
     let errors = node.refused("backup restore --from b --topic t --as copy");
     assert!(errors.contains("nothing was restored"), "{errors}");
     let again = node.back_up();
     assert_eq!(again["new_bytes"], again["bytes"]);
     node.good("backup verify --from b");
     let id = again["id"].as_str().unwrap();
-    flip_first_byte(&home.path().join(format!("b/backups/{id}.manifest")));
+    flip_first_byte(&site.path(&format!("b/backups/{id}.manifest")));
     for line in [
         "backup list --from b",
         "backup restore --from b --topic t --as copy",
@@ -120,8 +117,8 @@ fn no_backup_builds_on_a_missing_file_or_a_damaged_manifest() {
 #[test]
 fn killed_and_simultaneous_commands_harm_nothing() {
     // Each kill comes once the command has begun its work. Any point after that must be safe.
-    let home = tempfile::tempdir().unwrap();
-    let mut old = Node::start(&home, "old");
+    let site = Site::new(PROGRAM);
+    let mut old = Node::start(&site, 0);
     old.good("topic create t -p 1");
     old.write("t", "a");
     old.back_up();
@@ -135,7 +132,7 @@ fn killed_and_simultaneous_commands_harm_nothing() {
     };
     let mut killed = spawn(old.command("backup create --to b --parallel 1"));
     eventually("a chunk is written", || {
-        files(&home.path().join("b/chunks")).len() > 1
+        files(&site.path("b/chunks")).len() > 1
     });
     killed.kill().unwrap();
     killed.wait().unwrap();
@@ -145,7 +142,7 @@ fn killed_and_simultaneous_commands_harm_nothing() {
     }
     old.good("backup verify --from b");
 
-    let mut new = Node::start(&home, "new");
+    let mut new = Node::start(&site, 1);
     let mut killed = spawn(new.command("backup restore --from b --parallel 1"));
     eventually("records arrive", || {
         let topics = new.client.list_topics().unwrap();
@@ -157,7 +154,7 @@ fn killed_and_simultaneous_commands_harm_nothing() {
     // Chunks are named by their bytes, so equal names prove equal batches.
     let chunks = |node: &Node, place: &str| {
         node.good(&format!("backup create --to {place}"));
-        let all = files(&home.path().join(place).join("chunks")).into_iter();
+        let all = files(&site.path(place).join("chunks")).into_iter();
         all.map(|path| path.file_name().unwrap().to_owned())
             .collect::<std::collections::BTreeSet<_>>()
     };

@@ -116,11 +116,7 @@ fn a_failback_moves_groups_back_to_the_cut_and_names_topics_that_it_leaves() {
 
     let refused = old.run(&format!("{back} --timeout 0"), "");
     // After an interrupt the member leaves its group at once.
-    let pid = member.id().to_string();
-    std::process::Command::new("kill")
-        .args(["-INT", &pid])
-        .status()
-        .unwrap();
+    crate::process::signal(member.id(), "INT");
     member.wait_with_output().unwrap();
     assert!(
         refused.code == Some(1) && refused.errors.contains("it has members here"),

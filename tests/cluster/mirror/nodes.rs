@@ -1,30 +1,13 @@
 //! A mirror of three nodes.
 
-use super::*;
+use streambus_harness::site::together;
 
-fn member(home: &Path, node: usize, (ports, listeners): ([u16; 3], [u16; 3])) -> Broker {
-    let seeds = ports.map(|port| format!("127.0.0.1:{port}"));
-    let settings = [
-        ("STREAMBUS_NODE__ID", &*node.to_string()),
-        ("STREAMBUS_NODE__CORES", "1"),
-        ("STREAMBUS_CLUSTER__ADDRESS", &*seeds[node]),
-        ("STREAMBUS_CLUSTER__SEEDS", &*seeds.join(",")),
-    ];
-    start_node(&home.join(node.to_string()), listeners[node], &settings)
-}
+use super::*;
 
 #[test]
 fn the_other_nodes_take_over_the_partitions_and_the_status_of_a_dead_one() {
-    let (source, home, ports) = (
-        Side::new(),
-        tempfile::tempdir().unwrap(),
-        (free_ports(), free_ports()),
-    );
-    let home = home.path();
-    let mut nodes = std::thread::scope(|scope| {
-        let starting = [0, 1, 2].map(|node| scope.spawn(move || member(home, node, ports)));
-        starting.map(|one| one.join().ok())
-    });
+    let (source, site) = (Side::new(), Site::new(PROGRAM));
+    let mut nodes = together(|node| Some(site.member(node, "node.cores=1")));
     source.good("topic create t -p 6");
     let write = |word: &str| (0..6).for_each(|index| source.write(&format!("t -p {index}"), word));
     write("a");

@@ -67,7 +67,7 @@ fn a_source_that_goes_back_to_an_older_disk_stops_the_mirror() {
         source.write(topic, "a b");
     }
     source.node.take().unwrap().stop();
-    let (data, older) = (source.path("data"), source.path("older"));
+    let (data, older) = (source.site.data(0), source.path("older"));
     assert!(
         Command::new("cp")
             .arg("-a")

@@ -21,9 +21,9 @@ const WHOLE: &str = "syntax = \"proto3\"; import \"part.proto\"; message Whole {
 #[test]
 #[allow(clippy::too_many_lines, reason = "it is a table")]
 fn a_person_manages_schemas() {
-    let home = tempfile::tempdir().unwrap();
-    let broker = start(home.path(), "a", &[]);
-    let file = home.path().join("part.proto");
+    let site = Site::new(PROGRAM);
+    let broker = site.start(0, "");
+    let file = site.path("part.proto");
     std::fs::write(&file, PART).unwrap();
     let changed = PART.replace("int32", "string");
     for (line, input, code, said) in [
@@ -107,8 +107,8 @@ fn a_person_manages_schemas() {
 
 #[test]
 fn an_export_is_imported_with_its_ids() {
-    let home = tempfile::tempdir().unwrap();
-    let [source, target] = ["source", "target"].map(|name| start(home.path(), name, &[]));
+    let site = Site::new(PROGRAM);
+    let [source, target] = [0, 1].map(|node| site.start(node, ""));
     for (line, input) in [
         ("create gone", "\"int\""),
         ("delete gone --permanent", ""),

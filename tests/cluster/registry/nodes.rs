@@ -6,23 +6,9 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 use std::time::Instant;
 
-use super::*;
+use streambus_harness::site::together;
 
-fn member(home: &Path, node: usize, ports: [u16; 3]) -> Broker {
-    let seeds = ports.map(|port| format!("127.0.0.1:{port}"));
-    let settings = [
-        ("STREAMBUS_NODE__ID", &*node.to_string()),
-        ("STREAMBUS_NODE__CORES", "1"),
-        ("STREAMBUS_CLUSTER__ADDRESS", &*seeds[node]),
-        ("STREAMBUS_CLUSTER__SEEDS", &*seeds.join(",")),
-        // Another test's node could get a port that the system has chosen for a killed one.
-        (
-            "STREAMBUS_ADMIN__ADDRESS",
-            &*format!("127.0.0.1:{}", free_ports()[0]),
-        ),
-    ];
-    start(home, &node.to_string(), &settings)
-}
+use super::*;
 
 /// What the writers share.
 struct Workload {
@@ -96,12 +82,9 @@ impl Workload {
 
 #[test]
 fn writers_on_three_nodes_that_are_killed_in_turn_lose_nothing_and_share_no_id() {
-    let (home, ports) = (tempfile::tempdir().unwrap(), free_ports());
-    let home = home.path();
-    let mut nodes = thread::scope(|scope| {
-        let starts = [0, 1, 2].map(|node| scope.spawn(move || member(home, node, ports)));
-        starts.map(|started| Some(started.join().unwrap()))
-    });
+    let site = Site::new(PROGRAM);
+    let member = |node| site.member(node, "node.cores=1");
+    let mut nodes = together(member).map(Some);
     let admins = nodes.each_ref().map(|node| node.as_ref().unwrap().admin);
     let workload = &Workload {
         admins: Mutex::new(admins),
@@ -125,7 +108,7 @@ fn writers_on_three_nodes_that_are_killed_in_turn_lose_nothing_and_share_no_id()
             );
             place.take().unwrap().kill();
             workload.await_progress((0..3).filter(|node| *node != dead));
-            let again = member(home, dead, ports);
+            let again = member(dead);
             workload.admins.lock().unwrap()[dead] = again.admin;
             *place = Some(again);
         }

@@ -51,10 +51,7 @@ fn the_audit_log_has_logins_denials_and_changes() {
             produce(&mut alice, "t", b"1").unwrap();
         }
         assert!(alice.create_topic("u\n", 1, 1).is_err());
-        assert_eq!(
-            plain(&mut Wire::connect(broker.node), "eve\"\n", PASSWORD).0,
-            58
-        );
+        assert_eq!(Wire::connect(broker.node).log_in("eve\"\n", PASSWORD).0, 58);
         admin
             .alter_configs(
                 &ConfigResource::Topic("t".to_owned()),

@@ -7,6 +7,7 @@ use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use serde_json::json;
 use streambus_harness::metrics::scrape;
 use streambus_proto::messages::{ApiVersionsRequest, MetadataRequest};
+use streambus_proto::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
 
 use super::*;
 
@@ -155,7 +156,7 @@ fn unknown_users_and_wrong_passwords_look_alike() {
         );
     }
     let mut wire = Wire::connect(broker.node);
-    assert_eq!(plain(&mut wire, "alice", "wrong").0, 58);
+    assert_eq!(wire.log_in("alice", "wrong").0, 58);
     assert_eq!(wire.receive(), None);
 }
 
@@ -217,12 +218,12 @@ fn a_session_ends_unless_it_is_renewed() {
     let broker = site.start(0, &format!("{SECURED} security.reauthenticate_ms=2000"));
     let mut admin = site.admin(&broker, &["alice"]);
     let [mut renewed, mut expired, mut swapped] = [(); 3].map(|()| wire_of(&broker, "alice"));
-    assert_eq!(plain(&mut swapped, "admin", PASSWORD).0, 58);
+    assert_eq!(swapped.log_in("admin", PASSWORD).0, 58);
     assert_eq!(swapped.receive(), None);
     std::thread::sleep(Duration::from_millis(2_100));
     expired.send(&MetadataRequest::default(), 9).unwrap();
     assert_eq!(expired.receive(), None);
-    assert_eq!(plain(&mut renewed, "alice", PASSWORD), (0, 2_000));
+    assert_eq!(renewed.log_in("alice", PASSWORD), (0, 2_000));
     assert_eq!(
         renewed.ask(&MetadataRequest::default(), 9, |it| it.brokers.len()),
         1

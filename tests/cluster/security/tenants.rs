@@ -210,13 +210,13 @@ fn a_bound_listener_takes_only_the_logins_of_its_tenant() {
     let broker = site.start(0, &format!("{SECURED} listeners.node.tenant=a"));
     let [mut a, _] = ["a", "b"].map(|id| tenant(&site, &broker, id));
     site.admin(&broker, &["alice"]);
-    let enters = |user| plain(&mut Wire::connect(broker.node), user, PASSWORD).0 == 0;
+    let enters = |user| Wire::connect(broker.node).log_in(user, PASSWORD).0 == 0;
     let users = ["boss", "a/boss", "b/boss", "alice", "admin"];
     assert_eq!(users.map(enters), [true, true, false, false, false]);
     // A later login of a connection cannot choose another tenant.
     let mut wire = wire_of(&broker, "boss");
-    assert_eq!(plain(&mut wire, "a/boss", PASSWORD).0, 0);
-    assert_ne!(plain(&mut wire, "b/boss", PASSWORD).0, 0);
+    assert_eq!(wire.log_in("a/boss", PASSWORD).0, 0);
+    assert_ne!(wire.log_in("b/boss", PASSWORD).0, 0);
     let mut wire = wire_of(&broker, "boss");
     a.delete_credentials("boss", &Hash::ALL).ok();
     assert_eq!(wire.receive(), None, "its user is gone");

@@ -1,0 +1,113 @@
+//! The hard test bed on the last release, with a link, schemas, and queries of two tenants.
+//!
+//! The commands are those of that release too, as an operator's scripts would be.
+
+use serde_json::{Value, json};
+use streambus_harness::bed::{Bed, RECOVERY_TIME_MAX, TENANT, User};
+use streambus_harness::process::within;
+use streambus_harness::site::Site;
+
+use super::*;
+use crate::process::Broker;
+
+/// A lost state starts its sum anew, and a record that is read twice adds too much.
+const SUM: &str = "INSERT INTO sums SELECT k, sum(v) AS total FROM steps GROUP BY k";
+
+pub(super) struct BedWithServices {
+    bed: Bed,
+    /// The link copies the default tenant's `steps` from here.
+    source: (Broker, Site),
+    steps: u32,
+}
+
+impl BedWithServices {
+    pub(super) fn found(released: &Path) -> BedWithServices {
+        let (bed, far) = (Bed::start(released, ""), Site::new(released));
+        let source = far.start(0, "node.cores=1");
+        let (admin, tenant) = (bed.admin(), bed.tenant());
+        // Release 0.2.0 stores no GROUP BY for a tenant whose retention is limited.
+        admin.good(&format!("tenant update {TENANT} --retention-ms=-1"));
+        tenant.good("topic create steps");
+        far.good(&format!("topic create steps -b {}", source.node));
+        admin.good(&format!(
+            "mirror create dr --source {} --topics steps --no-schemas",
+            source.node
+        ));
+        admin
+            .http()
+            .until("/topics/steps", "/name", &json!("steps"));
+        for user in [admin, tenant] {
+            user.good(&format!("query create sum --sql `{SUM}`"));
+        }
+        let mut cluster = BedWithServices {
+            bed,
+            source: (source, far),
+            steps: 0,
+        };
+        cluster.step(0);
+        cluster
+    }
+
+    /// Gives each service one more piece of work, and waits for its result at this node.
+    fn step(&mut self, node: usize) {
+        self.steps += 1;
+        let record = json!({"k": "all", "v": self.steps}).to_string();
+        crate::cli::good(
+            self.source.0.node,
+            &["topic", "produce", "steps"],
+            record.as_bytes(),
+        );
+        self.bed.tenant().feed("topic produce steps", &record);
+        let schema = json!({"type": "fixed", "name": "Step", "size": self.steps});
+        let register = format!("POST /registry/subjects/step-{}/versions", self.steps);
+        let sums: Vec<Value> = (1..=self.steps)
+            .map(|last| json!(last * (last + 1) / 2))
+            .collect();
+        for user in [self.bed.admin().on(node), self.bed.tenant().on(node)] {
+            let registry = user.http().outside_the_api();
+            within(RECOVERY_TIME_MAX, || {
+                let (_, registered) =
+                    registry.call(&register, &json!({"schema": schema.to_string()}));
+                let found = totals(&user);
+                if registered["id"] == self.steps && found == sums {
+                    return Ok(());
+                }
+                let (query, link) = (user.run("query describe sum"), user.run("mirror list"));
+                Err(format!(
+                    "step {}: {registered} {found:?} {query:?} {link:?}",
+                    self.steps
+                ))
+            });
+        }
+    }
+}
+
+fn totals(user: &User<'_>) -> Vec<Value> {
+    let rows = values(&mut user.client(), ("sums", 0), Isolation::ReadCommitted).into_iter();
+    rows.map(|row| row.parse::<Value>().unwrap()["total"].take())
+        .collect()
+}
+
+impl Upgraded for BedWithServices {
+    fn node_command(&self, node: usize, program: &Path) -> Command {
+        self.bed.node_command(Some(program), node, "")
+    }
+
+    fn start(&mut self, node: usize, program: &Path) {
+        self.bed.launch(node, self.node_command(node, program));
+        self.bed.await_health();
+        self.step(node);
+    }
+
+    fn stop(&mut self, node: usize) {
+        self.bed.stop(node);
+    }
+
+    fn client(&self) -> Client {
+        self.bed.admin().client()
+    }
+
+    fn run(&self, line: &str) -> CommandOutput {
+        self.bed.admin().run(line)
+    }
+}
