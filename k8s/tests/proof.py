@@ -242,7 +242,7 @@ def by_helm(kubelet, options):
         assert site.settle()["clusterVersion"] == (1 if options.released else 3)
         load.start()
         site.change({"finalizeUpgrades": True, "deletionPolicy": "Delete"})
-        assert site.settle()["clusterVersion"] == 2
+        assert site.settle()["clusterVersion"] == 3
         load.stop()
         say(load.verify())
         say("deletionPolicy: Delete takes the volumes along")

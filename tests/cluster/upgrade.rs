@@ -63,6 +63,9 @@ pub(crate) fn await_health(broker: SocketAddr) {
 
 /// Three nodes that a release has founded.
 trait Upgraded {
+    /// The cluster versions that the release knows, as a refusal names them.
+    const KNOWN: &str;
+
     fn node_command(&self, node: usize, program: &Path) -> Command;
     /// Returns once the cluster is healthy, and all its services work.
     fn start(&mut self, node: usize, program: &Path);
@@ -166,7 +169,10 @@ fn upgrade<U: Upgraded>(nodes: &mut U, released: &Path, load: &Load) {
     restart(nodes, 0, own);
     restart(nodes, 1, own);
     let early = finalize(nodes);
-    assert!(early.contains("node 2 knows only version"), "{early}");
+    assert!(
+        early.contains(&format!("node 2 knows {}", U::KNOWN)),
+        "{early}"
+    );
     restart(nodes, 2, own);
     for program in [released, own] {
         (0..3).for_each(|node| restart(nodes, node, program));

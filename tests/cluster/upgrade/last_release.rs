@@ -89,6 +89,8 @@ fn totals(user: &User<'_>) -> Vec<Value> {
 }
 
 impl Upgraded for BedWithServices {
+    const KNOWN: &str = "versions 1 to 2";
+
     fn node_command(&self, node: usize, program: &Path) -> Command {
         self.bed.node_command(Some(program), node, "")
     }
