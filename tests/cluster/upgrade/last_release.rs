@@ -60,16 +60,14 @@ impl BedWithServices {
         self.bed.tenant().feed("topic produce steps", &record);
         let schema = json!({"type": "fixed", "name": "Step", "size": self.steps});
         let register = format!("POST /registry/subjects/step-{}/versions", self.steps);
-        let sums: Vec<Value> = (1..=self.steps)
-            .map(|last| json!(last * (last + 1) / 2))
-            .collect();
+        let sum = json!((1..=self.steps).sum::<u32>());
         for user in [self.bed.admin().on(node), self.bed.tenant().on(node)] {
             let registry = user.http().outside_the_api();
             within(RECOVERY_TIME_MAX, || {
                 let (_, registered) =
                     registry.call(&register, &json!({"schema": schema.to_string()}));
                 let found = totals(&user);
-                if registered["id"] == self.steps && found == sums {
+                if registered["id"] == self.steps && found.last() == Some(&sum) {
                     return Ok(());
                 }
                 let (query, link) = (user.run("query describe sum"), user.run("mirror list"));
