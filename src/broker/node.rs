@@ -21,7 +21,7 @@ use streambus_shards::{
     run_node, watch_stop,
 };
 use streambus_telemetry::audit::{AuditLines, audit_queue};
-use streambus_telemetry::{Health, Registry};
+use streambus_telemetry::{Doorbell, Health, Registry};
 
 mod control_link;
 mod control_thread;
@@ -132,6 +132,8 @@ pub struct NodeHandles {
     /// How a service sends Kafka requests to this node: through the client's in-process transport.
     /// It refuses connections until the node serves.
     pub in_process: Arc<dyn Entry>,
+    /// Rings when [`Entry::has_mirror_links`] changes.
+    pub mirror_links_changed: Arc<Doorbell>,
     /// The TLS of the admin HTTP server, if it has any.
     pub admin_tls: Option<Arc<ServerTls>>,
     /// The lines of the audit log, if it is on. A service must write them.
@@ -181,11 +183,13 @@ pub fn run(
     let registry = metrics::registry(&config);
     let (guard, audit) = secure(&config, &registry)?;
     let mut listeners = take_listeners(&config, cores)?;
+    let in_process = listeners.open_in_process(&config, cores);
     let services = start_services(NodeHandles {
         admin_address: admin_address(&config)?,
         registry: registry.clone(),
         health: Arc::clone(&health),
-        in_process: listeners.open_in_process(&config, cores),
+        mirror_links_changed: Arc::clone(&in_process.mirror_links_changed),
+        in_process,
         admin_tls: guard.security.http.clone(),
         audit,
     });

@@ -9,8 +9,8 @@ use streambus_registry::{ADMIN_PREFIX, Registry};
 use streambus_settings::Config;
 use streambus_telemetry::os_reason;
 
-/// Each producer and consumer may keep one open.
-const CONNECTIONS_MAX: usize = 1_024;
+/// Each producer and consumer may keep one open. One tenant may have calls on half of them.
+const CONNECTIONS_MAX: usize = 2_048;
 
 const POLICY: Policy = Policy {
     error: streambus_registry::error_response,
@@ -38,7 +38,14 @@ pub(super) fn listen(
     let router = streambus_debug::traced(Gate::open_to_tenants(guarded));
     let tls = node.admin_tls.clone();
     let tls = tls.map(|tls| Box::new(move || tls.config()) as CurrentTls);
-    match serve_apart("registry-http", address, router, tls, CONNECTIONS_MAX) {
+    match serve_apart(
+        &node.registry,
+        "registry-http",
+        address,
+        router,
+        tls,
+        CONNECTIONS_MAX,
+    ) {
         Ok(server) => {
             let address = server.admin_address().unwrap_or(address);
             tracing::info!(%address, "the schema registry listens");

@@ -109,14 +109,14 @@ impl StartCommand {
     }
 }
 
-/// Starts the admin HTTP server and the writer of the audit log.
+/// Starts the services. They stop in the order of `running`.
 fn start_services(
     loaded: &LoadedConfig,
     node: NodeHandles,
     log_lines_dropped: logs::DropCount,
 ) -> Result<Services, String> {
     let settings = &loaded.config;
-    let debug = DebugService::start(settings, super::config::as_json(loaded))?;
+    let debug = DebugService::start(settings, super::config::as_json(loaded), &node.registry)?;
     let config = OpsConfig {
         admin_address: node.admin_address,
     };
@@ -143,10 +143,14 @@ fn start_services(
         audit_file: (settings.audit.output == AuditOutput::File)
             .then(|| streambus_audit::file_path(settings)),
     })?;
-    let mirror = MirrorService::start(node.in_process.clone(), node.registry.clone())?;
+    let mirror = MirrorService::start(
+        node.in_process.clone(),
+        node.mirror_links_changed.clone(),
+        node.registry.clone(),
+    )?;
     let queries = super::queries::start(settings, &node, &schemas)?;
     let handles = Handles {
-        registry: node.registry,
+        registry: node.registry.clone(),
         health: node.health,
         log_lines_dropped: Some(log_lines_dropped),
         routes: traced(api.merge(gate.guard_for_admins(debug.routes()))),
@@ -157,7 +161,7 @@ fn start_services(
     let ops = streambus_http::start(&config, handles).map_err(|error| error.to_string())?;
     let audit = node
         .audit
-        .map(|lines| streambus_audit::start(settings, lines, node.in_process));
+        .map(|lines| streambus_audit::start(settings, lines, node.in_process, &node.registry));
     Ok(Services {
         admin_address: ops.admin_address(),
         validators: Some(streambus_schemas::validators(schemas.catalog())),

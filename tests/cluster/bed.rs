@@ -1,5 +1,6 @@
 //! The hard test bed.
 
+mod callers;
 mod every_call;
 pub(crate) mod player;
 pub(crate) mod row;

@@ -6,34 +6,40 @@ mod login;
 mod rules;
 pub(crate) mod tenants;
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use axum::Router;
+use axum::body::{Body, HttpBody};
 use axum::extract::{ConnectInfo, Request, State};
 use axum::http::header::{CACHE_CONTROL, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::Response;
-use streambus_http::Peer;
+use futures_util::StreamExt;
+use streambus_client::driver::RightQuery;
+use streambus_http::{Peer, holding};
+use streambus_proto::acl::{AclOperation, CLUSTER_NAME, ResourceType};
 use streambus_proto::in_process::{Caller, Entry};
 use streambus_proto::principal::Principal;
+use streambus_runtime::{Turn, Turns, WorkLost, catch_async};
 use streambus_settings::Config;
 use streambus_settings::node::AnonymousAccess;
 
 use crate::ApiError;
-use crate::backend::Backend;
-use crate::rights::{Right, unless_forbidden};
+use crate::clients::AsyncClients;
+use crate::rights::unless_forbidden;
+use crate::shares::{self, SMALL_BODY_BYTES_MAX, busy, owner_of, wait_for};
 use cookies::Cookies;
 pub(crate) use login::Login;
 use login::{Logins, Proof};
 use rules::{Rules, Visit};
 
-/// The threads that check logins. They are apart from those of calls, because a wrong password
-/// holds its thread for `security.failed_login_delay_ms`.
-const LOGIN_THREADS_MAX: usize = 8;
+/// How long the body of a call without a turn is read and dropped. A client that still sends would
+/// otherwise see a broken connection, and not the answer.
+const DISCARD_FOR: Duration = Duration::from_secs(1);
 
 /// What differs between the routers behind a gate.
 #[derive(Clone, Copy)]
@@ -62,7 +68,8 @@ pub struct Gate {
     rules: Arc<Rules>,
     logins: Arc<Logins>,
     cookies: Arc<Cookies>,
-    backend: Arc<Backend>,
+    clients: Arc<AsyncClients>,
+    large_bodies: Turns,
 }
 
 impl Gate {
@@ -70,9 +77,10 @@ impl Gate {
     pub fn new(settings: &Config, entry: Arc<dyn Entry>) -> Gate {
         Gate {
             rules: Arc::new(Rules::of(settings)),
-            logins: Arc::new(Logins::new()),
+            logins: Arc::new(Logins::new(Arc::clone(&entry))),
             cookies: Arc::new(Cookies::new()),
-            backend: Backend::new(entry, LOGIN_THREADS_MAX),
+            clients: Arc::new(AsyncClients::new(entry)),
+            large_bodies: Turns::new(shares::LARGE_BODIES),
         }
     }
 
@@ -108,10 +116,21 @@ impl Gate {
         if !self.rules.has_acls {
             return Ok(true);
         }
-        let checked = self
-            .backend
-            .run(caller.clone(), |client| Right::ADMIN.require(client));
-        Ok(unless_forbidden(checked.await)?.is_some())
+        let query = RightQuery {
+            operation: AclOperation::Alter,
+            resource_type: ResourceType::Cluster,
+            name: CLUSTER_NAME,
+            is_quiet: false,
+            change: None,
+        };
+        let mut client = self.clients.take(caller).await?;
+        let checked = unless_forbidden(Box::pin(client.check_right(query)).await);
+        Ok(self.clients.give_back(caller, client, checked)?.is_some())
+    }
+
+    /// Whether the token of a login is still valid, or its user still has that password.
+    pub(crate) async fn holds(&self, login: &Login, address: IpAddr) -> Result<bool, ApiError> {
+        self.logins.holds(login, address).await
     }
 
     /// Whether the settings let the caller change things. ACLs may still refuse.
@@ -165,7 +184,7 @@ impl Gate {
             address: address.unwrap_or(Ipv4Addr::LOCALHOST.into()),
         };
         if let Some(proof) = proof? {
-            let login = self.logins.check(&self.backend, &caller, proof).await;
+            let login = self.logins.check(caller.address, proof).await;
             // Otherwise its browser could not even act without a login.
             let login = login.inspect_err(|error| {
                 if error.status == StatusCode::UNAUTHORIZED {
@@ -178,6 +197,47 @@ impl Gate {
         Ok(caller)
     }
 
+    /// Counts the call towards its owner's share of the server. A large body also waits for a turn,
+    /// before any of it is in memory.
+    async fn take_turns(
+        &self,
+        caller: &Caller,
+        request: &Parts,
+        body_bytes: Option<u64>,
+    ) -> Result<[Option<Turn>; 2], ApiError> {
+        let owner = owner_of(&caller.principal);
+        let peer = request.extensions.get::<ConnectInfo<Peer>>();
+        let call = peer.map(|peer| peer.count_call(&owner)).transpose();
+        let call = call.map_err(|_| {
+            busy(format!("{owner} has its share of this port's calls, so this one did nothing; try again with fewer at a time"))
+        })?;
+        if body_bytes.is_some_and(|bytes| bytes <= SMALL_BODY_BYTES_MAX) {
+            return Ok([call, None]);
+        }
+        let what = "slow or throttled calls with a large body";
+        let body = wait_for(&self.large_bodies, &owner, what).await?;
+        Ok([call, Some(body)])
+    }
+
+    async fn serve(
+        &self,
+        caller: Caller,
+        (mut parts, body): (Parts, Body),
+        next: Next,
+    ) -> Result<Response, ApiError> {
+        let body_bytes = body.size_hint().upper();
+        let turns = match self.take_turns(&caller, &parts, body_bytes).await {
+            Ok(turns) => turns,
+            Err(refusal) => {
+                discard(body);
+                return Err(refusal);
+            }
+        };
+        parts.extensions.insert(caller);
+        let response = catch_async(next.run(Request::from_parts(parts, body))).await;
+        Ok(holding(response.map_err(WorkLost::from)?, turns))
+    }
+
     async fn admit_admin(&self, caller: Caller) -> Result<Caller, ApiError> {
         if self.is_admin(&caller).await? {
             return Ok(caller);
@@ -187,6 +247,12 @@ impl Gate {
             caller.principal
         )))
     }
+}
+
+fn discard(body: Body) {
+    let mut chunks = body.into_data_stream();
+    let reading = async move { while let Some(Ok(_)) = chunks.next().await {} };
+    tokio::spawn(tokio::time::timeout(DISCARD_FOR, reading));
 }
 
 async fn pass(
@@ -206,13 +272,12 @@ async fn pass(
     } else {
         "Basic realm=\"streambus\", charset=\"UTF-8\""
     };
-    let mut response = match admitted {
-        Ok(caller) => {
-            parts.extensions.insert(caller);
-            next.run(Request::from_parts(parts, body)).await
-        }
-        Err(error) => (policy.error)(error.status, error.code, &error.message),
+    let served = match admitted {
+        Ok(caller) => gate.serve(caller, (parts, body), next).await,
+        Err(refusal) => Err(refusal),
     };
+    let mut response =
+        served.unwrap_or_else(|error| (policy.error)(error.status, error.code, &error.message));
     let is_unauthenticated = response.status() == StatusCode::UNAUTHORIZED;
     let headers = response.headers_mut();
     if is_unauthenticated {

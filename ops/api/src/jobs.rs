@@ -6,17 +6,15 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use axum::http::StatusCode;
 use streambus_cli::CliError;
 use streambus_cli::operations::Watcher;
 use streambus_client::blocking::Client;
+use streambus_runtime::{Service, Turns, catch, lock};
 
 use crate::ApiError;
-use crate::backend::lock;
 use crate::session::Session;
+use crate::shares::{JOBS, busy};
 
-/// The most jobs at a time. Each has a thread, and surveys the cluster twice a second.
-const RUNNING_MAX: usize = 8;
 /// The most jobs whose errors are remembered.
 const REMEMBERED_MAX: usize = 64;
 
@@ -37,17 +35,28 @@ pub(crate) struct JobState {
     is_cancelled: bool,
 }
 
-#[derive(Default)]
-pub(crate) struct Jobs(Mutex<BTreeMap<JobName, JobState>>);
+pub(crate) struct Jobs {
+    states: Mutex<BTreeMap<JobName, JobState>>,
+    turns: Turns,
+}
+
+impl Default for Jobs {
+    fn default() -> Jobs {
+        Jobs {
+            states: Mutex::default(),
+            turns: Turns::new(JOBS),
+        }
+    }
+}
 
 impl Jobs {
     pub(crate) fn state(&self, name: &JobName) -> JobState {
-        lock(&self.0).get(name).cloned().unwrap_or_default()
+        lock(&self.states).get(name).cloned().unwrap_or_default()
     }
 
     /// Lets a job begin no further reassignment.
     pub(crate) fn cancel(&self, name: &JobName) {
-        if let Some(state) = lock(&self.0).get_mut(name) {
+        if let Some(state) = lock(&self.states).get_mut(name) {
             (state.is_cancelled, state.error) = (true, None);
         }
     }
@@ -60,7 +69,7 @@ impl Jobs {
         work: impl FnOnce(&mut Client, &mut Watcher<'_>) -> Result<(), CliError> + Send + 'static,
     ) -> Result<(), ApiError> {
         let mut client = session.backend.connect(session.caller.clone())?;
-        let mut all = lock(&self.0);
+        let mut all = lock(&self.states);
         match all.get(&name).filter(|state| state.running) {
             Some(state) if state.is_cancelled => {
                 return Err(ApiError::conflict(
@@ -70,23 +79,27 @@ impl Jobs {
             Some(_) => return Ok(()),
             None => {}
         }
-        if all.values().filter(|state| state.running).count() >= RUNNING_MAX {
-            return Err(ApiError {
-                status: StatusCode::TOO_MANY_REQUESTS,
-                code: "busy",
-                message: format!("{RUNNING_MAX} jobs run on this node; wait until one has ended"),
-            });
-        }
+        let turn = self.turns.try_take(&session.owner()).map_err(|_| {
+            busy(format!(
+                "{} jobs run on this node; wait until one has ended",
+                JOBS.shared
+            ))
+        })?;
         if all.len() >= REMEMBERED_MAX {
             all.retain(|_, state| state.running);
         }
         let (jobs, own) = (Arc::clone(self), name.clone());
-        let thread = std::thread::Builder::new().name("ops-job".to_owned());
-        let started = thread.spawn(move || {
-            let ended = work(&mut client, &mut |_| !jobs.state(&own).is_cancelled);
-            jobs.end(own, ended);
+        let service = Service::current().expect("calls run on the threads of a service");
+        let started = service.spawn("ops-job", move || {
+            let ended = catch(|| work(&mut client, &mut |_| !jobs.state(&own).is_cancelled));
+            let error = match ended {
+                Ok(ended) => ended.err().map(|error| error.to_string()),
+                Err(bug) => Some(bug.to_string()),
+            };
+            drop(turn);
+            jobs.end(own, error);
         });
-        started.map_err(|error| ApiError::unavailable(format!("no thread can start: {error}")))?;
+        started.map_err(|error| ApiError::unavailable(error.to_string()))?;
         // The job waits for this lock before it looks at its state.
         let state = JobState {
             running: true,
@@ -96,13 +109,13 @@ impl Jobs {
         Ok(())
     }
 
-    fn end(&self, name: JobName, ended: Result<(), CliError>) {
-        let mut all = lock(&self.0);
+    fn end(&self, name: JobName, error: Option<String>) {
+        let mut all = lock(&self.states);
         all.remove(&name);
-        if let Err(error) = ended {
+        if let Some(error) = error {
             tracing::warn!(job = ?name, %error, "a job of the REST API failed; repeat its call");
             let state = JobState {
-                error: Some(error.to_string()),
+                error: Some(error),
                 ..JobState::default()
             };
             all.insert(name, state);

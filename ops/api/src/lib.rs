@@ -8,6 +8,7 @@
 //! | who gets through | `gate` |
 //! | parameters, bodies, pages, errors | `session`, `page`, `error`, `openapi` |
 //! | on which thread a call runs | `backend`, and `jobs` for work that outlasts a call |
+//! | how much one tenant or user gets | `shares` |
 //! | what a node knows of its own load | `reports` |
 //! | a route | `routes`, and `records` for those that carry records |
 //!
@@ -15,6 +16,7 @@
 #![forbid(unsafe_code)]
 
 mod backend;
+mod clients;
 mod error;
 mod gate;
 mod int64;
@@ -26,6 +28,7 @@ mod reports;
 mod rights;
 mod routes;
 mod session;
+mod shares;
 
 use std::sync::Arc;
 
@@ -34,11 +37,11 @@ use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
 use axum::routing::get;
 use streambus_proto::in_process::Entry;
+use streambus_runtime::{Turns, Workers};
 use streambus_schemas::Catalog;
 use streambus_settings::Config;
 use streambus_settings::security::AuditConfig;
 use streambus_telemetry::Health;
-use tokio::sync::Semaphore;
 use utoipa_axum::router::OpenApiRouter;
 
 use backend::Backend;
@@ -48,8 +51,6 @@ pub use reports::{ReportSources, start_reporter};
 
 /// What all paths begin with.
 const PREFIX: &str = "/api/v1";
-/// The most calls that work at a time. Others wait.
-const THREADS_MAX: usize = 16;
 
 /// What the handlers share.
 struct Api {
@@ -63,8 +64,10 @@ struct Api {
     document: openapi::Document,
     jobs: Arc<jobs::Jobs>,
     log: routes::log_level::LevelState,
-    /// One permit for each live tail.
-    tails: Arc<Semaphore>,
+    workers: Workers,
+    writes: records::Transfers,
+    reads: records::Transfers,
+    streams: Turns,
 }
 
 type Routes = OpenApiRouter<Arc<Api>>;
@@ -82,7 +85,10 @@ pub fn router(
     let open = Routes::new().nest(PREFIX, routes::login::open_routes());
     let (open, also_described) = open.split_for_parts();
     described.merge(also_described);
-    let backend = Backend::new(entry, THREADS_MAX);
+    let workers = Workers::new(shares::THREADS);
+    let [writes, reads] =
+        [shares::WRITES, shares::READS].map(|limits| records::Transfers::new(&entry, limits));
+    let backend = Backend::new(entry, workers.clone());
     let api = Arc::new(Api {
         gate: gate.clone(),
         all_tenants: backend.for_all_tenants(),
@@ -93,7 +99,10 @@ pub fn router(
         document: openapi::Document::new(described),
         jobs: Arc::default(),
         log: routes::log_level::LevelState::new(&settings.log.level),
-        tails: Arc::new(Semaphore::new(records::TAILS_MAX)),
+        workers,
+        writes,
+        reads,
+        streams: Turns::new(shares::STREAMS),
     });
     let document = async |State(api): State<Arc<Api>>| {
         ([(CONTENT_TYPE, "application/json")], api.document.text())

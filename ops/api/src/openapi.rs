@@ -19,7 +19,10 @@ const ERRORS: [(u16, &str); 9] = [
     (409, "The state of the cluster forbids it."),
     (413, "The request is too large."),
     (415, "The body is not `application/json`."),
-    (429, "Too many tails or jobs run on this node."),
+    (
+        429,
+        "The caller has its share of calls, tails or jobs. Try again.",
+    ),
     (503, "The node or a leader does not serve. Try again."),
 ];
 

@@ -7,6 +7,7 @@ mod read;
 mod scan;
 mod sql;
 mod tail;
+mod transfer;
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
@@ -18,7 +19,7 @@ use utoipa::ToSchema;
 use crate::int64::Int64;
 use crate::{ApiError, Routes};
 use codec::DecodedPart;
-pub(crate) use tail::TAILS_MAX;
+pub(crate) use transfer::Transfers;
 
 /// The most headers that are shown of a record.
 const HEADERS_MAX: usize = 1_000;
@@ -164,14 +165,6 @@ impl RecordView {
             text.truncate(end);
         }
     }
-}
-
-/// A leader that does not know a topic which this node knows is behind, and will learn of it.
-fn unless_new(error: ApiError) -> ApiError {
-    if error.code == "not_found" {
-        return ApiError::unavailable(format!("{}; try again", error.message));
-    }
-    error
 }
 
 /// A position as the command line writes it. A file of the node is none.

@@ -18,6 +18,7 @@ use serde_json::{Value, json};
 use streambus_cli::operations::Node;
 use streambus_proto::in_process::{Answering, Reporter};
 use streambus_proto::messages::AskServiceRequest;
+use streambus_runtime::{Service, ServiceThread};
 use streambus_telemetry::Registry;
 use tokio::sync::oneshot;
 
@@ -67,14 +68,17 @@ pub struct ReportSources {
 
 type Asked = (Question, oneshot::Sender<Vec<u8>>);
 
-struct Desk(SyncSender<Asked>);
+struct Desk {
+    questions: SyncSender<Asked>,
+    _thread: ServiceThread,
+}
 
 impl Reporter for Desk {
     fn answer(&self, question: &[u8]) -> Answering {
         let (reply, answer) = oneshot::channel();
         if let Ok(question) = serde_json::from_slice(question) {
             // A full queue drops the sender, which is the answer "none".
-            let _ = self.0.try_send((question, reply));
+            let _ = self.questions.try_send((question, reply));
         }
         Box::pin(async move { answer.await.ok() })
     }
@@ -85,12 +89,15 @@ impl Reporter for Desk {
 /// # Errors
 /// If the system refuses the thread.
 pub fn start_reporter(sources: ReportSources) -> Result<Arc<dyn Reporter>, String> {
-    let (desk, asked) = sync_channel(WAITING_MAX);
-    let thread = std::thread::Builder::new().name("reports".to_owned());
-    thread
-        .spawn(move || keep_answering(&sources, &asked))
-        .map_err(|error| format!("the thread for reports can't start: {error}"))?;
-    Ok(Arc::new(Desk(desk)))
+    let (questions, asked) = sync_channel(WAITING_MAX);
+    let thread = Service::new("reports", &sources.metrics).supervise("reports", move |_| {
+        keep_answering(&sources, &asked);
+        Ok(())
+    });
+    Ok(Arc::new(Desk {
+        questions,
+        _thread: thread.map_err(|error| error.to_string())?,
+    }))
 }
 
 fn keep_answering(sources: &ReportSources, asked: &Receiver<Asked>) {
@@ -147,7 +154,9 @@ pub(crate) fn ask_all<T: DeserializeOwned + Send>(
         Some(_) => Vec::new(),
     };
     let question = json!(question).to_string();
+    let service = Service::current().expect("calls run on the threads of a service");
     let ask = |node: &Node| -> Option<T> {
+        service.adopt_thread();
         let broker = node.brokers.first()?.id;
         let backend = &session.api.backend;
         let mut client = backend

@@ -13,12 +13,14 @@ use serde::{Deserialize, Serialize};
 use streambus_client::blocking::Client;
 use streambus_proto::in_process::Caller;
 use streambus_proto::principal::Principal;
+use streambus_runtime::Turn;
 use streambus_telemetry::State;
 
 use crate::backend::Backend;
 use crate::gate::Login;
 use crate::gate::tenants::covers_all_tenants;
 use crate::int64::to_json;
+use crate::shares::{self, busy, owner_of};
 use crate::{Api, ApiError};
 
 /// The longest path. The broker closes a connection that sends names far longer than valid ones.
@@ -27,6 +29,7 @@ const PATH_BYTES_MAX: usize = 16 << 10;
 const PARSED_HERE_BYTES_MAX: usize = 16 << 10;
 
 /// One call: its caller, and the parameters that all routes share.
+#[derive(Clone)]
 pub(crate) struct Session {
     pub(crate) api: Arc<Api>,
     /// Where its clients come from.
@@ -114,20 +117,57 @@ impl Session {
 
     /// Not generic, so that it is compiled once.
     async fn respond(self, work: Work) -> Response {
-        let (backend, caller) = (Arc::clone(&self.backend), self.caller.clone());
-        let health = Arc::clone(&self.api.health);
-        match backend.run(caller, move |client| work(client, &self)).await {
+        match self.work(work).await {
             Ok((status, body)) => {
                 (status, [(CONTENT_TYPE, "application/json")], body).into_response()
             }
-            Err(mut error) => {
-                if error.status == StatusCode::SERVICE_UNAVAILABLE
-                    && health.state() == State::CutOff
-                {
-                    error.message = format!("this node has no controller: {}", error.message);
-                }
-                error.into_response()
-            }
+            Err(error) => error.into_response(),
+        }
+    }
+
+    /// As [`Session::run`], for one step of a call.
+    pub(crate) async fn work<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&mut Client, &Session) -> Result<T, ApiError> + Send + 'static,
+    ) -> Result<T, ApiError> {
+        let (caller, session) = (self.caller.clone(), self.clone());
+        let working = self
+            .backend
+            .run(caller, move |client| work(client, &session));
+        working.await.map_err(|error| self.explained(error))
+    }
+
+    /// Adds the state of the node to an error that it may have caused.
+    pub(crate) fn explained(&self, mut error: ApiError) -> ApiError {
+        let is_cut_off = self.api.health.state() == State::CutOff;
+        if error.status == StatusCode::SERVICE_UNAVAILABLE && is_cut_off {
+            error.message = format!("this node has no controller: {}", error.message);
+        }
+        error
+    }
+
+    /// Whose share of the node the call uses.
+    pub(crate) fn owner(&self) -> String {
+        owner_of(&self.caller.principal)
+    }
+
+    /// A place among the live tails.
+    pub(crate) fn stream_turn(&self) -> Result<Turn, ApiError> {
+        let (owner, most) = (self.owner(), shares::STREAMS.held_max);
+        self.api.streams.try_take(&owner).map_err(|_| {
+            busy(format!(
+                "{owner} has its share of this node's tails and SELECTs, which is {most} at most; close one, or ask another node"
+            ))
+        })
+    }
+
+    /// Fails if the login has ended since the call began. A fetch does not notice that.
+    pub(crate) async fn check_login(&self) -> Result<(), ApiError> {
+        match &self.login {
+            Some(login) if !self.api.gate.holds(login, self.caller.address).await? => Err(
+                ApiError::unauthenticated("the login has ended; log in again"),
+            ),
+            _ => Ok(()),
         }
     }
 
@@ -205,12 +245,14 @@ impl<T: DeserializeOwned + Send, S: Send + Sync> FromRequestParts<S> for Names<T
 /// A JSON body of at most `KIB` KiB.
 pub(crate) struct Body<T, const KIB: usize = 512>(pub(crate) T);
 
-impl<T: DeserializeOwned + Send + 'static, S: Sync, const KIB: usize> FromRequest<S>
+impl<T: DeserializeOwned + Send + 'static, const KIB: usize> FromRequest<Arc<Api>>
     for Body<T, KIB>
 {
     type Rejection = ApiError;
 
-    async fn from_request(request: Request, _: &S) -> Result<Self, ApiError> {
+    async fn from_request(request: Request, api: &Arc<Api>) -> Result<Self, ApiError> {
+        let caller = request.extensions().get::<Caller>();
+        let owner = caller.map(|it| owner_of(&it.principal)).unwrap_or_default();
         let kind = request
             .headers()
             .get(CONTENT_TYPE)
@@ -247,9 +289,6 @@ impl<T: DeserializeOwned + Send + 'static, S: Sync, const KIB: usize> FromReques
         if is_small {
             return parse();
         }
-        let stops = |_| Err(ApiError::unavailable("the node stops; ask another"));
-        tokio::task::spawn_blocking(parse)
-            .await
-            .unwrap_or_else(stops)
+        api.workers.run(&owner, parse).await?
     }
 }

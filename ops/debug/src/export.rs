@@ -11,10 +11,10 @@ mod zipkin;
 use std::io::Write;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, SyncSender, channel, sync_channel};
-use std::thread;
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::time::Duration;
 
+use streambus_runtime::{Service, ServiceThread, ThreadRefused};
 use streambus_settings::Config;
 use streambus_settings::tracing::SpanExporter;
 use streambus_telemetry::traces::{AttributeValue, Span, SpanQueue};
@@ -24,7 +24,7 @@ use crate::span_json::{began, span_json};
 use collector::{Collector, HttpSender, Variables, pairs};
 use grpc::GrpcSender;
 
-/// How often the queue is emptied.
+/// How often the queue is emptied while spans arrive.
 const TAKE_EVERY: Duration = Duration::from_millis(200);
 /// The most spans in a request. With their stages they stay below gRPC's limit of 4 MiB.
 const BATCH_SPANS_MAX: usize = 512;
@@ -153,7 +153,7 @@ impl Exporter {
         }
     }
 
-    fn keep_sending(mut self, batches: &Receiver<Vec<Span>>, counts: &ExportCounts) {
+    fn keep_sending(&mut self, batches: &Receiver<Vec<Span>>, counts: &ExportCounts) {
         let mut has_failed = false;
         for batch in batches {
             let sent = self.send(&batch);
@@ -200,44 +200,40 @@ fn resource(settings: &Config, variables: Variables<'_>) -> Resource {
 
 /// The running threads. Dropping this lets them send what is left.
 pub(crate) struct SpanThreads {
-    stop: Option<Sender<()>>,
-    /// Closed when both threads have ended.
-    ended: Receiver<()>,
-}
-
-fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<(), String> {
-    let started = thread::Builder::new().name(name.to_owned()).spawn(work);
-    let failed = |error| format!("the thread for spans can't start: {error}");
-    started.map(drop).map_err(failed)
+    /// First, because its end lets the other one end.
+    _taking: ServiceThread,
+    _sending: Option<ServiceThread>,
 }
 
 impl SpanThreads {
     pub(crate) fn start(
+        service: &Service,
         queue: SpanQueue,
         exporter: Option<Exporter>,
         state: Arc<Debugged>,
-    ) -> Result<SpanThreads, String> {
-        let ((stop, stopped), (runs, ended)) = (channel(), channel::<()>());
-        let mut to_send = None;
-        if let Some(exporter) = exporter {
-            let (sender, batches) = sync_channel(BATCHES_MAX);
-            let (state, runs) = (Arc::clone(&state), runs.clone());
-            to_send = Some(sender);
-            spawn("span-export", move || {
+    ) -> Result<SpanThreads, ThreadRefused> {
+        let (mut to_send, mut sending) = (None, None);
+        if let Some(mut exporter) = exporter {
+            let ((sender, batches), state) = (sync_channel(BATCHES_MAX), Arc::clone(&state));
+            let thread = service.supervise("span-export", move |_| {
                 exporter.keep_sending(&batches, &state.exports);
-                drop(runs);
+                Ok(())
             })?;
+            // After the timeout the collector is dead, and the spans are lost.
+            (to_send, sending) = (Some(sender), Some(thread.awaited_for(STOP_TIMEOUT)));
         }
-        spawn("spans", move || {
+        let taking = service.supervise("spans", move |stop| {
             let mut goes_on = true;
             while goes_on {
-                goes_on = stopped.recv_timeout(TAKE_EVERY) == Err(RecvTimeoutError::Timeout);
+                goes_on = stop.sleep(TAKE_EVERY) && stop.block_on(queue.added()).is_some();
                 pass_on(queue.take(), to_send.as_ref(), &state);
             }
-            drop(runs);
+            Ok(())
         })?;
-        let stop = Some(stop);
-        Ok(SpanThreads { stop, ended })
+        Ok(SpanThreads {
+            _taking: taking,
+            _sending: sending,
+        })
     }
 }
 
@@ -250,14 +246,6 @@ fn pass_on(mut spans: Vec<Span>, to_send: Option<&SyncSender<Vec<Span>>>, state:
         if to_send.try_send(spans.drain(..count).collect()).is_err() {
             state.exports.dropped.fetch_add(count as u64, Relaxed);
         }
-    }
-}
-
-impl Drop for SpanThreads {
-    fn drop(&mut self) {
-        drop(self.stop.take());
-        // After the timeout the collector is dead, and the spans are lost.
-        let _ = self.ended.recv_timeout(STOP_TIMEOUT);
     }
 }
 

@@ -23,10 +23,11 @@ use std::time::Duration;
 
 use axum::Router;
 use serde_json::Value;
+use streambus_runtime::Service;
 use streambus_settings::Config;
 use streambus_settings::tracing::{SpanExporter, SpanSampler, TracingConfig};
-use streambus_telemetry::core_stats;
 use streambus_telemetry::traces::{self, Sampler, TracerConfig};
+use streambus_telemetry::{Registry, core_stats};
 
 use export::{Exporter, SpanThreads};
 pub use http_spans::traced;
@@ -46,7 +47,11 @@ impl DebugService {
     ///
     /// # Errors
     /// A line that says which setting is wrong, or that a thread can't start.
-    pub fn start(settings: &Config, shown: Value) -> Result<DebugService, String> {
+    pub fn start(
+        settings: &Config,
+        shown: Value,
+        metrics: &Registry,
+    ) -> Result<DebugService, String> {
         let variables = |name: &str| std::env::var(name).ok();
         let exporter = Exporter::new(settings, &variables)?;
         core_stats::enable();
@@ -55,10 +60,12 @@ impl DebugService {
         }
         let state = Arc::new(Debugged::new(settings, shown));
         let queue = tracer_config(&settings.tracing).and_then(traces::start);
-        let threads = queue.map(|queue| SpanThreads::start(queue, exporter, Arc::clone(&state)));
+        let service = Service::new("tracing", metrics);
+        let threads =
+            queue.map(|queue| SpanThreads::start(&service, queue, exporter, Arc::clone(&state)));
         Ok(DebugService {
             state,
-            _threads: threads.transpose()?,
+            _threads: threads.transpose().map_err(|error| error.to_string())?,
         })
     }
 

@@ -14,6 +14,7 @@ use axum::{Json, Router};
 use serde_json::{Value, json};
 use streambus_http::error_response;
 use streambus_profile::ProfileError;
+use streambus_runtime::Service;
 use streambus_settings::Config;
 use streambus_telemetry::traces::{Tracer, tracer};
 use tokio::sync::{Semaphore, oneshot};
@@ -203,9 +204,9 @@ async fn profile(
         // Nobody waits if the caller has disconnected.
         let _ = done.send(written);
     };
-    let thread = std::thread::Builder::new().name("profile".to_owned());
-    let started = thread.spawn(work);
-    started.map_err(|error| unavailable(format!("the thread can't start: {error}")))?;
+    let service = Service::current().expect("routes run on the thread of a service");
+    let started = service.spawn("profile", work);
+    started.map_err(|error| unavailable(error.to_string()))?;
     let body = taken.await;
     let body = body.map_err(|_| unavailable("the profile failed; see the log".to_owned()))?;
     let content_type = if as_flame_graph {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::thread::Thread;
 use std::time::{Duration, Instant};
 
@@ -13,6 +13,8 @@ use streambus_client::security::Security;
 use streambus_proto::ids::TopicId;
 use streambus_proto::in_process::{Caller, Entry};
 use streambus_proto::principal::Principal;
+use streambus_runtime::Service;
+pub(crate) use streambus_runtime::lock;
 use streambus_telemetry::MirrorMetrics;
 
 use crate::error::{MirrorError, Result};
@@ -28,19 +30,13 @@ const TROUBLE_AFTER: Duration = Duration::from_secs(3);
 /// A failure that does not repeat within this time is over.
 const TROUBLE_GAP: Duration = Duration::from_secs(8);
 
-/// Locks a mutex whose content is sound after any panic.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// Starts a thread that nobody waits for. It may be stuck in a request to a silent source.
+/// Starts a thread that nobody waits for. It may be stuck in a request to a silent source. After a
+/// panic on it, all links of this node start again.
 pub(crate) fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<Thread> {
-    let started = std::thread::Builder::new()
-        .name(name.to_owned())
-        .spawn(work);
-    let refused =
-        |error| MirrorError::Conflict(format!("a thread of the mirror can't start: {error}"));
-    Ok(started.map_err(refused)?.thread().clone())
+    let service = Service::current().expect("only the service's threads start others");
+    let started = service.spawn(name, work);
+    let started = started.map_err(|refused| MirrorError::Conflict(refused.to_string()))?;
+    Ok(started.thread().clone())
 }
 
 /// A client of this node, with the rights of a service. It connects when it is needed.

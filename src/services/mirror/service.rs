@@ -3,20 +3,18 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::Duration;
 
 use streambus_client::mirror::{MirrorChange, MirrorLink, MirrorQuery, MirroredTopic, Mirrors};
 use streambus_proto::in_process::Entry;
-use streambus_telemetry::{MirrorMetrics, Registry};
+use streambus_runtime::{Service, ServiceThread, StopSignal};
+use streambus_telemetry::{Doorbell, MirrorMetrics, Registry};
 
 use crate::error::Result;
 use crate::link::{ActiveLink, Local, spawn};
 use crate::options::{LinkOptions, latest, topics_of};
 use crate::{follow, pull};
 
-/// How often a node without links looks whether it has one. That takes no request.
-const IDLE_PAUSE: Duration = Duration::from_millis(500);
 /// How often a node with links asks for changes.
 const PAUSE: Duration = Duration::from_millis(100);
 /// The command that began a switch completes it. The service steps in after this time.
@@ -24,7 +22,7 @@ const SETTLE_AFTER: Duration = Duration::from_secs(2);
 
 /// The mirror service of one node. Without links it has one sleeping thread. Dropping it ends all.
 pub struct MirrorService {
-    _stop: Sender<()>,
+    _thread: ServiceThread,
 }
 
 impl MirrorService {
@@ -32,18 +30,31 @@ impl MirrorService {
     ///
     /// # Errors
     /// Why the system refuses the thread.
-    pub fn start(entry: Arc<dyn Entry>, metrics: Registry) -> Result<MirrorService, String> {
-        let (stop, stopped) = channel();
-        let supervisor = Supervisor {
-            local: Local::new(&entry),
-            entry,
-            metrics,
-            mirrors: None,
-            links: BTreeMap::new(),
-            is_settling: Arc::default(),
-        };
-        spawn("mirror", move || supervisor.run(&stopped)).map_err(|error| error.to_string())?;
-        Ok(MirrorService { _stop: stop })
+    pub fn start(
+        entry: Arc<dyn Entry>,
+        links_changed: Arc<Doorbell>,
+        metrics: Registry,
+    ) -> Result<MirrorService, String> {
+        let service = Service::new("mirror", &metrics);
+        let thread = service.clone().supervise("mirror", move |stop| {
+            loop {
+                let supervisor = Supervisor {
+                    local: Local::new(&entry),
+                    entry: Arc::clone(&entry),
+                    metrics: metrics.clone(),
+                    mirrors: None,
+                    links: BTreeMap::new(),
+                    is_settling: Arc::default(),
+                };
+                supervisor.run(&service, stop)?;
+                if stop.block_on(links_changed.rung()).is_none() {
+                    return Ok(());
+                }
+            }
+        });
+        Ok(MirrorService {
+            _thread: thread.map_err(|error| error.to_string())?,
+        })
     }
 }
 
@@ -56,28 +67,26 @@ struct Supervisor {
     is_settling: Arc<AtomicBool>,
 }
 
+impl Drop for Supervisor {
+    fn drop(&mut self) {
+        self.links.values().for_each(|link| link.end());
+    }
+}
+
 impl Supervisor {
-    fn run(mut self, stopped: &Receiver<()>) {
-        let mut pause = PAUSE;
-        while stopped.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
-            if self.entry.has_mirror_links() {
-                if let Err(error) = self.look() {
-                    tracing::debug!(%error, "the mirror service cannot read the links");
-                }
-                pause = PAUSE;
-            } else {
-                self.end_all();
-                pause = IDLE_PAUSE;
+    /// Runs while the cluster has links. They keep their positions in their topics, so a new start
+    /// loses nothing.
+    fn run(mut self, service: &Service, stop: &StopSignal) -> Result<(), String> {
+        let panics = service.panics();
+        while self.entry.has_mirror_links() && stop.sleep(PAUSE) {
+            if service.panics() > panics {
+                return Err("a panic on a thread of a link".to_owned());
+            }
+            if let Err(error) = self.look() {
+                tracing::debug!(%error, "the mirror service cannot read the links");
             }
         }
-        self.end_all();
-    }
-
-    fn end_all(&mut self) {
-        for link in std::mem::take(&mut self.links).values() {
-            link.end();
-        }
-        (self.mirrors, self.local) = (None, Local::new(&self.entry));
+        Ok(())
     }
 
     fn look(&mut self) -> Result<()> {
@@ -89,14 +98,15 @@ impl Supervisor {
         };
         let mirrors = self.local.client()?.describe_mirrors(&query)?;
         if Some(mirrors.index) != query.known_index {
-            let mut before = std::mem::take(&mut self.links);
+            let is_gone =
+                |name: &String, _: &mut _| mirrors.links.iter().all(|it| it.name != *name);
+            for (_, link) in self.links.extract_if(.., is_gone) {
+                link.end();
+            }
             for link in &mirrors.links {
-                if let Err(error) = self.keep(link, &mirrors, before.remove(&link.name)) {
+                if let Err(error) = self.keep(link, &mirrors) {
                     tracing::error!(link = link.name, %error, "a link cannot start");
                 }
-            }
-            for link in before.values() {
-                link.end();
             }
             self.mirrors = Some(mirrors);
         }
@@ -119,16 +129,13 @@ impl Supervisor {
     }
 
     /// Keeps a link running, or starts it with its new settings.
-    fn keep(
-        &mut self,
-        link: &MirrorLink,
-        mirrors: &Mirrors,
-        mut running: Option<Arc<ActiveLink>>,
-    ) -> Result<()> {
+    fn keep(&mut self, link: &MirrorLink, mirrors: &Mirrors) -> Result<()> {
         let options = LinkOptions::of(link);
+        let mut running = self.links.get(&link.name).cloned();
         let is_current = |old: &ActiveLink| options.as_ref().is_ok_and(|it| old.is(link, it));
         if let Some(old) = running.take_if(|old| !is_current(old)) {
             old.end();
+            self.links.remove(&link.name);
         }
         let options = options?;
         if options.ending.is_some() {
@@ -187,4 +194,48 @@ fn settle(local: &mut Local) -> Result<()> {
         outcome = outcome.and(step);
     }
     Ok(outcome?)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io;
+    use std::sync::atomic::AtomicU32;
+    use std::sync::mpsc::{Sender, channel};
+
+    use streambus_proto::in_process::{Caller, Channel};
+
+    use super::*;
+
+    /// Its first connection panics on the caller's thread, and its second on a further thread.
+    #[derive(Debug)]
+    struct FaultyNode(AtomicU32, Sender<()>);
+
+    impl Entry for FaultyNode {
+        fn open(&self, _: &Caller, _: &str, _: u16) -> Option<io::Result<Box<dyn Channel>>> {
+            match self.0.fetch_add(1, Ordering::Relaxed) {
+                0 => panic!("planned"),
+                1 => drop(spawn("test", || panic!("planned"))),
+                _ => drop(self.1.send(())),
+            }
+            Some(Err(io::ErrorKind::ConnectionRefused.into()))
+        }
+
+        fn has_mirror_links(&self) -> bool {
+            true
+        }
+    }
+
+    #[test]
+    fn a_panic_on_any_of_its_threads_restarts_the_service() {
+        let (metrics, (opens, opened)) = (Registry::new(), channel());
+        let node = Arc::new(FaultyNode(AtomicU32::new(0), opens));
+        let _service = MirrorService::start(node, Arc::default(), metrics.clone()).unwrap();
+        let restarted = "restarts_total{service=\"mirror\"} 2";
+        assert!(
+            opened
+                .iter()
+                .take(300)
+                .any(|()| metrics.render().contains(restarted))
+        );
+    }
 }

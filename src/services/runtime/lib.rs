@@ -10,7 +10,7 @@
 //! | run futures | [`Service::executor`] |
 //! | fail only one call | [`catch`], [`catch_async`] |
 //! | end work | [`stop_pair`] |
-//! | share threads or memory between tenants | [`Turns`] |
+//! | share threads or memory between tenants | [`Workers`], [`Turns`] |
 #![forbid(unsafe_code)]
 
 mod executor;
@@ -19,6 +19,7 @@ mod restart;
 mod service;
 mod stop;
 mod turns;
+mod workers;
 
 pub use executor::Executor;
 pub use panics::{Panicked, catch, catch_async, lock};
@@ -26,6 +27,7 @@ pub use restart::RestartPause;
 pub use service::{Service, ServiceThread, ThreadRefused};
 pub use stop::{StopSignal, Stopper, stop_pair};
 pub use turns::{Busy, Turn, TurnLimits, Turns};
+pub use workers::{WorkLost, Workers};
 
 #[cfg(test)]
 mod tests;

@@ -65,7 +65,10 @@ impl Wake for Unpark {
 }
 
 /// Parks this thread until the future is ready, for `time` at most.
-fn park_on<T>(mut event: Pin<&mut impl Future<Output = T>>, time: Duration) -> Option<T> {
+pub(crate) fn park_on<T>(
+    mut event: Pin<&mut impl Future<Output = T>>,
+    time: Duration,
+) -> Option<T> {
     let waker = Waker::from(Arc::new(Unpark(thread::current())));
     let began = Instant::now();
     loop {

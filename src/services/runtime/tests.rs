@@ -58,6 +58,38 @@ fn a_task_starts_again_after_a_panic() {
 }
 
 #[test]
+fn neither_a_future_that_waits_nor_a_panic_takes_the_only_worker() {
+    let executor = Service::new("test", &Registry::new())
+        .executor("test", 1)
+        .unwrap();
+    let workers = Workers::new(TurnLimits {
+        shared: 1,
+        reserved: 0,
+        held_max: 1,
+        waiting_max: usize::MAX,
+    });
+    let (workers, tasks) = (workers.of(executor.handle().clone()), executor.handle());
+    let ((stopper, stop), (waits, waiting)) = (stop_pair(), channel());
+    let start = |number| {
+        let (stop, waits) = (stop.clone(), waits.clone());
+        tasks.spawn(workers.drive("a", async move {
+            waits.send(()).unwrap();
+            stop.wait().await;
+            assert_ne!(number, 0, "planned");
+            number
+        }))
+    };
+    let driven = [0, 1, 2].map(start);
+    for _ in &driven {
+        waiting.recv_timeout(PATIENCE).unwrap();
+    }
+    assert_eq!(tasks.block_on(workers.run("a", || 7)), Ok(7));
+    drop(stopper);
+    let ended = driven.map(|task| tasks.block_on(task).unwrap());
+    assert_eq!(ended, [Err(Panicked.into()), Ok(1), Ok(2)]);
+}
+
+#[test]
 fn health_names_a_service_while_it_waits_for_its_restart() {
     let (metrics, health) = (Registry::new(), Health::new(1));
     let reason = || components(&health, &metrics)[4].reason.clone();

@@ -9,9 +9,9 @@ use axum::http::header::{COOKIE, HOST};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use streambus_auth::scram::Hash;
+use streambus_runtime::lock;
 
 use super::Login;
-use crate::backend::lock;
 
 /// The longest life of a session.
 pub(crate) const SESSION_LIFE: Duration = Duration::from_hours(12);

@@ -2,6 +2,7 @@
 //! remembered for a short time, so that not every call costs a hash and a line of the audit log.
 
 use std::collections::HashMap;
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -10,17 +11,19 @@ use axum::http::header::AUTHORIZATION;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use streambus_auth::scram::Hash;
-use streambus_client::blocking::Client;
+use streambus_client::driver::AsyncClient;
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::in_process::{Caller, ProofType};
+use streambus_proto::in_process::{Caller, Entry, ProofType};
 use streambus_proto::messages::CheckLoginRequest;
 use streambus_proto::principal::Principal;
 use streambus_proto::tenant::split;
+use streambus_runtime::{Turns, WorkLost, lock};
 use streambus_settings::security::USER_BYTES_MAX;
 
 use crate::ApiError;
-use crate::backend::{Backend, ask, lock};
+use crate::clients::AsyncClients;
 use crate::error::check_code;
+use crate::shares::{self, owner_of, wait_for};
 
 /// The longest time that a login is remembered.
 const REMEMBERED_FOR: Duration = Duration::from_mins(1);
@@ -88,13 +91,14 @@ impl Proof {
     }
 
     /// Asks the broker. `None` if the proof is wrong.
-    fn check(&self, client: &mut Client) -> Result<Option<Login>, ApiError> {
+    async fn check(&self, client: &mut AsyncClient) -> Result<Option<Login>, ApiError> {
         let request = CheckLoginRequest {
             proof_type: self.kind as i8,
             user: self.user.as_str().into(),
             proof: self.bytes.as_slice().into(),
         };
-        let (began, reply) = (Instant::now(), ask(client, &request)?);
+        let began = Instant::now();
+        let reply = Box::pin(client.call_repeatable(None, &request)).await?;
         let answer = reply.read()?;
         if answer.error_code == ErrorCode::SaslAuthenticationFailed.code() {
             return Ok(None);
@@ -150,15 +154,6 @@ impl Login {
         let named = split(&self.user).filter(|_| self.tenant.is_some());
         Principal::user(named.map_or(&self.user, |(_, own)| own)).within(self.tenant.as_deref())
     }
-
-    /// Whether its token is still valid, or its user still has that password.
-    pub(crate) fn holds(&self, client: &mut Client) -> Result<bool, ApiError> {
-        if self.salt.is_empty() {
-            return Ok(self.expires.is_none_or(|end| Instant::now() < end));
-        }
-        let again = Proof::new(ProofType::Salt, &self.user, &self.salt);
-        Ok(again.check(client)?.is_some())
-    }
 }
 
 /// Recent logins.
@@ -166,52 +161,97 @@ pub(super) struct Logins {
     /// Proofs are remembered only as their signatures with this key.
     key: [u8; 32],
     known: Mutex<HashMap<Vec<u8>, Login>>,
+    clients: AsyncClients,
+    claims: Turns,
+    checks: Turns,
+    rechecks: Turns,
 }
 
 impl Logins {
-    pub(super) fn new() -> Logins {
+    pub(super) fn new(entry: Arc<dyn Entry>) -> Logins {
         Logins {
             key: streambus_auth::random_bytes(),
             known: Mutex::default(),
+            clients: AsyncClients::new(entry),
+            claims: Turns::new(shares::CLAIMS),
+            checks: Turns::new(shares::LOGINS),
+            rechecks: Turns::new(shares::RECHECKS),
         }
     }
 
-    /// The user that a stranger proves to be.
+    /// The user that a stranger at this address proves to be.
     pub(super) async fn check(
-        &self,
-        backend: &Arc<Backend>,
-        stranger: &Caller,
+        self: &Arc<Self>,
+        address: IpAddr,
         proof: Proof,
     ) -> Result<Login, ApiError> {
         if let Some(login) = proof.earlier {
-            let again = move |client: &mut Client| Ok(login.holds(client)?.then_some(login));
             let ended = || ApiError::unauthenticated("the session has ended; log in again");
-            return backend
-                .run(stranger.clone(), again)
-                .await?
-                .ok_or_else(ended);
+            let holds = self.holds(&login, address).await?;
+            return holds.then_some(login).ok_or_else(ended);
         }
-        let who = format!("{} {} {}\0", stranger.address, proof.kind as i8, proof.user);
+        let who = format!("{address} {} {}\0", proof.kind as i8, proof.user);
         let signature = Hash::Sha256.sign(&self.key, &[who.as_bytes(), &proof.bytes].concat());
-        let known = lock(&self.known).get(&signature).cloned();
-        let known = known.filter(|known| Instant::now() < known.until);
-        if let Some(known) = known.as_ref().filter(|known| known.salt.is_empty()) {
-            return Ok(known.clone());
+        if let Some(login) = self.remembered(&signature, address).await? {
+            return Ok(login);
         }
-        let checked = backend.run(stranger.clone(), move |client| match known {
-            Some(known) if known.holds(client)? => Ok(Some(known)),
-            _ => proof.check(client),
+        let claimed = match split(&proof.user) {
+            _ if proof.kind != ProofType::Password => &STANDARD.encode(&signature),
+            Some((tenant, _)) => tenant,
+            None => &proof.user,
+        };
+        let claim = wait_for(&self.claims, &format!("{address} {claimed}"), "logins").await?;
+        // A call that was ahead may have had the same proof.
+        if let Some(login) = self.remembered(&signature, address).await? {
+            return Ok(login);
+        }
+        let check = wait_for(&self.checks, &address.to_string(), "logins").await?;
+        let logins = Arc::clone(self);
+        // A task of its own, so that a caller who leaves does not skip the delay after a failure.
+        let checking = tokio::spawn(async move {
+            let _turns = (claim, check);
+            let message = "the login failed; check the user and password or the token; the node's log has the reason";
+            let login = logins.ask(&proof, address).await?;
+            let login = login.ok_or_else(|| ApiError::unauthenticated(message))?;
+            let mut known = lock(&logins.known);
+            if known.len() >= REMEMBERED_MAX {
+                known.clear();
+            }
+            known.insert(signature, login.clone());
+            Ok(login)
         });
-        let message = "the login failed; check the user and password or the token; the node's log has the reason";
-        let login = checked
-            .await?
-            .ok_or_else(|| ApiError::unauthenticated(message))?;
-        let mut known = lock(&self.known);
-        if known.len() >= REMEMBERED_MAX {
-            known.clear();
+        checking.await.map_err(WorkLost::from)?
+    }
+
+    async fn remembered(
+        &self,
+        signature: &[u8],
+        address: IpAddr,
+    ) -> Result<Option<Login>, ApiError> {
+        let known = lock(&self.known).get(signature).cloned();
+        match known.filter(|known| Instant::now() < known.until) {
+            Some(login) if self.holds(&login, address).await? => Ok(Some(login)),
+            _ => Ok(None),
         }
-        known.insert(signature, login.clone());
-        Ok(login)
+    }
+
+    /// Whether the token of a login is still valid, or its user still has that password.
+    pub(super) async fn holds(&self, login: &Login, address: IpAddr) -> Result<bool, ApiError> {
+        if login.salt.is_empty() {
+            return Ok(login.expires.is_none_or(|end| Instant::now() < end));
+        }
+        let _turn = wait_for(&self.rechecks, &owner_of(&login.principal()), "logins").await?;
+        let again = Proof::new(ProofType::Salt, &login.user, &login.salt);
+        Ok(self.ask(&again, address).await?.is_some())
+    }
+
+    /// Asks as a stranger: a tenant's connection may not check logins, and its quotas would apply.
+    async fn ask(&self, proof: &Proof, address: IpAddr) -> Result<Option<Login>, ApiError> {
+        let principal = Principal::anonymous();
+        let stranger = Caller { principal, address };
+        let mut client = self.clients.take(&stranger).await?;
+        let checked = proof.check(&mut client).await;
+        self.clients.give_back(&stranger, client, checked)
     }
 }
 

@@ -8,9 +8,12 @@ use std::time::SystemTime;
 use axum::response::Response;
 use serde::{Deserialize, Serialize};
 use streambus_client::blocking::{Acks, Client, ConfigResource, ProduceReceipt};
+use streambus_client::category::Category;
+use streambus_client::driver::AsyncClient;
 use streambus_client::error::ClientError;
 use streambus_client::partition::TopicPartition;
 use streambus_client::partitioner::Partitioner;
+use streambus_client::retry::Retry;
 use streambus_client::router::Topic;
 use streambus_proto::acl::AclOperation;
 use streambus_proto::error_code::ErrorCode;
@@ -20,8 +23,8 @@ use utoipa::ToSchema;
 use utoipa_axum::routes;
 
 use super::codec::SchemaCodec;
-use super::key::patiently;
-use super::{Encoding, HeaderView, unless_new};
+use super::{Encoding, HeaderView, transfer};
+use crate::clients::PATIENCE;
 use crate::int64::Int64;
 use crate::rights::Right;
 use crate::routes::facts;
@@ -91,6 +94,8 @@ struct Batch {
     builder: BatchBuilder,
     places: Vec<usize>,
 }
+
+type Batches = BTreeMap<TopicPartition, Vec<Batch>>;
 
 /// What a topic asks of records. One that a leader refused would leave the others written.
 struct Demands {
@@ -177,7 +182,7 @@ fn batches(
     demands: &Demands,
     records: &[RecordInput],
     mut codec: Option<SchemaCodec>,
-) -> Result<BTreeMap<TopicPartition, Vec<Batch>>, ApiError> {
+) -> Result<Batches, ApiError> {
     let (now, bytes_max) = (now_ms(), BATCH_BYTES_MAX.min(demands.batch_bytes_max));
     let (count, mut all) = (topic.partitions.len(), BTreeMap::<_, Vec<Batch>>::new());
     let without_key = TURN.fetch_add(1, Ordering::Relaxed) % count;
@@ -238,38 +243,77 @@ fn batches(
     Ok(all)
 }
 
-/// Sends a batch once. It is sent again only after an answer that says that nothing was written.
-fn send(
+/// Checks the records and the caller's right, and builds the batches.
+fn prepare(
     client: &mut Client,
+    session: &Session,
+    name: &str,
+    records: &[RecordInput],
+) -> Result<Batches, ApiError> {
+    if !(1..=RECORDS_MAX).contains(&records.len()) {
+        return Err(ApiError::bad_request(format!(
+            "send 1 to {RECORDS_MAX} records"
+        )));
+    }
+    let topic = facts::topic(client, name)?;
+    Right::on_topic(AclOperation::Write, name).require(client)?;
+    // The leader checks a single record in time.
+    let demands = if records.len() == 1 && !session.dry_run {
+        Demands::NONE
+    } else {
+        Demands::of(session, name)?
+    };
+    let has_schema = |one: &RecordInput| one.key_schema_id.or(one.value_schema_id).is_some();
+    let codec = (records.iter().any(has_schema)).then(|| SchemaCodec::new(session, name));
+    batches(&topic, &demands, records, codec.transpose()?)
+}
+
+/// A kept connection may be closed. Finding that out with a batch would leave a doubt.
+async fn reach_leader(
+    client: &mut AsyncClient,
+    partition: &TopicPartition,
+) -> Result<(), ApiError> {
+    transfer::topic(client, &partition.topic).await?;
+    let offline = || ApiError::unavailable(format!("{partition} has no leader; try again"));
+    let leader = client.router().leader(partition).ok_or_else(offline)?;
+    let probe = ApiVersionsRequest {
+        client_software_name: "streambus-api".into(),
+        client_software_version: env!("CARGO_PKG_VERSION").into(),
+    };
+    client.call(Some(leader), &probe).await?;
+    Ok(())
+}
+
+/// Whether nothing was written, and that may change. A leader that does not know a topic which this
+/// node knows is behind, and will learn of it.
+fn came_too_early(error: &ClientError) -> bool {
+    use ErrorCode::{NotEnoughReplicas, UnknownTopicId, UnknownTopicOrPartition};
+    matches!(
+        error.code(),
+        Some(UnknownTopicOrPartition | UnknownTopicId | NotEnoughReplicas)
+    )
+}
+
+/// Sends a batch once. It is sent again only after an answer that says that nothing was written.
+async fn send(
+    client: &mut AsyncClient,
     partition: &TopicPartition,
     batch: &[u8],
 ) -> Result<ProduceReceipt, ApiError> {
-    let sent = patiently(|| {
-        facts::topic(client, &partition.topic)?;
-        let leader = client.router().leader(partition);
-        let leader = leader.ok_or_else(|| {
-            ApiError::unavailable(format!("{partition} has no leader; try again"))
-        })?;
-        // A kept connection may be closed. Finding that out with the batch would leave a doubt.
-        let probe = ApiVersionsRequest {
-            client_software_name: "streambus-api".into(),
-            client_software_version: env!("CARGO_PKG_VERSION").into(),
+    let retry = Retry::within(PATIENCE);
+    let sent = loop {
+        let unwritten = match reach_leader(client, partition).await {
+            Err(error) if error.code == "unavailable" => error,
+            Err(error) => return Err(error),
+            Ok(()) => match client.produce_batch(partition, batch, Acks::All).await {
+                Err(error) if came_too_early(&error) => {
+                    ApiError::unavailable(format!("{error}; try again"))
+                }
+                sent => break sent,
+            },
         };
-        client.call(Some(leader), &probe)?;
-        match client.produce_batch(partition, batch, Acks::All) {
-            Err(ClientError::Refused { what, refusal })
-                if matches!(
-                    refusal.code,
-                    ErrorCode::UnknownTopicOrPartition
-                        | ErrorCode::UnknownTopicId
-                        | ErrorCode::NotEnoughReplicas
-                ) =>
-            {
-                Err(unless_new(ClientError::Refused { what, refusal }.into()))
-            }
-            sent => Ok(sent),
-        }
-    })?;
+        tokio::time::sleep(retry.pause_for(Category::Retriable).ok_or(unwritten)?).await;
+    };
     let receipt = sent.map_err(|error| match ApiError::from(error) {
         error if error.code == "unavailable" => ApiError::unavailable(format!(
             "{}; the records for {partition} may have been written",
@@ -280,6 +324,42 @@ fn send(
     receipt.ok_or_else(|| ApiError::internal("acks=all has a receipt"))
 }
 
+async fn send_all(
+    client: &mut AsyncClient,
+    batches: Batches,
+    dry_run: bool,
+) -> Result<Produced, ApiError> {
+    let mut done = BTreeMap::new();
+    for (partition, batches) in batches {
+        for mut batch in batches {
+            let sent = if dry_run {
+                Ok(None)
+            } else {
+                send(client, &partition, &batch.builder.build())
+                    .await
+                    .map(Some)
+            };
+            let receipt = sent.map_err(|mut error| {
+                if !done.is_empty() {
+                    let written: Vec<&usize> = done.keys().collect();
+                    error.message = format!(
+                        "{}; the records with these indexes were written: {written:?}",
+                        error.message
+                    );
+                }
+                error
+            })?;
+            for (delta, place) in (0..).zip(batch.places) {
+                let offset = receipt.map(|it| Int64(it.base_offset.0 + delta));
+                let partition = partition.index;
+                done.insert(place, RecordPlace { partition, offset });
+            }
+        }
+    }
+    let records = done.into_values().collect();
+    Ok(Produced { dry_run, records })
+}
+
 /// Write records, and wait until all replicas in sync have them.
 ///
 /// This is no transaction. If a partition fails, the message says which records were written.
@@ -288,58 +368,16 @@ async fn produce(
     session: Session,
     Names(name): Names<String>,
     Body(new): Body<NewRecords, BODY_KIB_MAX>,
-) -> Response {
-    let work = move |client: &mut Client, session: &Session| {
-        if !(1..=RECORDS_MAX).contains(&new.records.len()) {
-            return Err(ApiError::bad_request(format!(
-                "send 1 to {RECORDS_MAX} records"
-            )));
-        }
-        let topic = facts::topic(client, &name)?;
-        Right::on_topic(AclOperation::Write, &name).require(client)?;
-        // The leader checks a single record in time.
-        let is_single = new.records.len() == 1 && !session.dry_run;
-        let demands = if is_single {
-            Demands::NONE
-        } else {
-            Demands::of(session, &name)?
-        };
-        let has_schema = |one: &RecordInput| one.key_schema_id.or(one.value_schema_id).is_some();
-        let codec = (new.records.iter().any(has_schema)).then(|| SchemaCodec::new(session, &name));
-        let mut done = BTreeMap::new();
-        for (partition, batches) in batches(&topic, &demands, &new.records, codec.transpose()?)? {
-            for Batch {
-                mut builder,
-                places,
-            } in batches
-            {
-                let sent = (!session.dry_run).then(|| send(client, &partition, &builder.build()));
-                let receipt = sent.transpose().map_err(|mut error| {
-                    if !done.is_empty() {
-                        let written: Vec<&usize> = done.keys().collect();
-                        error.message = format!(
-                            "{}; the records with these indexes were written: {written:?}",
-                            error.message
-                        );
-                    }
-                    error
-                })?;
-                for (delta, place) in (0..).zip(places) {
-                    let offset = receipt.map(|it| Int64(it.base_offset.0 + delta));
-                    done.insert(
-                        place,
-                        RecordPlace {
-                            partition: partition.index,
-                            offset,
-                        },
-                    );
-                }
-            }
-        }
-        Ok(Produced {
-            dry_run: session.dry_run,
-            records: done.into_values().collect(),
-        })
-    };
-    session.run(work).await
+) -> Result<Response, ApiError> {
+    let turn = session.api.writes.turn(&session).await?;
+    let preparing =
+        session.work(move |client, session| prepare(client, session, &name, &new.records));
+    let (batches, own) = (preparing.await?, session.clone());
+    let sending = Box::pin(async move {
+        let clients = &own.api.writes.clients;
+        let mut client = clients.take(&own.caller).await?;
+        let sent = send_all(&mut client, batches, own.dry_run).await;
+        clients.give_back(&own.caller, client, sent)
+    });
+    transfer::respond(&session, turn, sending).await
 }

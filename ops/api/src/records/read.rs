@@ -5,12 +5,12 @@ use std::time::{Duration, Instant};
 use axum::response::Response;
 use serde::{Deserialize, Serialize};
 use streambus_cli::operations::Position;
-use streambus_client::blocking::Client;
+use streambus_client::driver::AsyncClient;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
-use super::RecordView;
 use super::scan::{HELD_BYTES_MAX, Scan, ScanQuery};
+use super::{RecordView, transfer};
 use crate::int64::Int64;
 use crate::page::Paging;
 use crate::session::{Names, Params, Session};
@@ -48,6 +48,26 @@ struct RecordPage {
     offsets_left: Option<Int64>,
 }
 
+/// The records of a page, and whether the fetches knew of no further ones.
+async fn fill_page(
+    client: &mut AsyncClient,
+    scan: &mut Scan,
+    (limit, scan_bytes): (usize, usize),
+) -> Result<(Vec<RecordView>, bool), ApiError> {
+    let (mut consumer, began) = (scan.consumer(client, 0).await?, Instant::now());
+    let (mut items, mut bytes) = (Vec::new(), 0);
+    loop {
+        let round = scan.round(&mut consumer, limit - items.len()).await?;
+        items.extend(round.records);
+        bytes += round.bytes;
+        let is_at_end = !round.is_full && consumer.at_end();
+        let is_full = round.is_full || items.len() == limit || bytes >= HELD_BYTES_MAX;
+        if is_at_end || is_full || scan.scanned_bytes >= scan_bytes || began.elapsed() >= SCAN_FOR {
+            return Ok((items, is_at_end));
+        }
+    }
+}
+
 /// Read records that match all given filters, by default from the start.
 #[utoipa::path(get, path = "/topics/{topic}/records", tag = "records", params(Paging, ScanQuery, ScanBound), responses((status = 200, body = RecordPage)))]
 async fn read_records(
@@ -56,53 +76,38 @@ async fn read_records(
     Params(paging): Params<Paging>,
     Params(query): Params<ScanQuery>,
     Params(bound): Params<ScanBound>,
-) -> Response {
-    let work = move |client: &mut Client, session: &Session| {
-        session.api.gate.check_records(&session.caller)?;
-        let (limit, scan_bytes) = (
-            paging.limit()?,
-            bound.scan_bytes.unwrap_or(SCAN_BYTES_DEFAULT),
-        );
-        if !(1..=SCAN_BYTES_MAX).contains(&scan_bytes) {
-            return Err(ApiError::bad_request(format!(
-                "scan_bytes={scan_bytes} is refused: use 1 to {SCAN_BYTES_MAX}"
-            )));
-        }
-        let mut scan = Scan::new(
-            client,
-            session,
-            &name,
-            &query,
-            paging.cursor.as_deref(),
-            Position::Earliest,
-        )?;
-        let (mut consumer, began) = (scan.consumer(client, 0), Instant::now());
-        let (mut items, mut bytes) = (Vec::new(), 0);
-        let is_at_end = loop {
-            let round = scan.round(&mut consumer, limit - items.len())?;
-            items.extend(round.records);
-            bytes += round.bytes;
-            let is_at_end = !round.is_full && consumer.at_end();
-            let is_full = round.is_full || items.len() == limit || bytes >= HELD_BYTES_MAX;
-            if is_at_end
-                || is_full
-                || scan.scanned_bytes >= scan_bytes
-                || began.elapsed() >= SCAN_FOR
-            {
-                break is_at_end;
-            }
-        };
-        drop(consumer);
-        let cursor = scan.cursor.text();
-        let left = (bound.progress == Some(true)).then(|| scan.offsets_left(client));
+) -> Result<Response, ApiError> {
+    session.api.gate.check_records(&session.caller)?;
+    let limit = paging.limit()?;
+    let scan_bytes = bound.scan_bytes.unwrap_or(SCAN_BYTES_DEFAULT);
+    if !(1..=SCAN_BYTES_MAX).contains(&scan_bytes) {
+        return Err(ApiError::bad_request(format!(
+            "scan_bytes={scan_bytes} is refused: use 1 to {SCAN_BYTES_MAX}"
+        )));
+    }
+    let turn = session.api.reads.turn(&session).await?;
+    let beginning = session.work(move |client, session| {
+        let cursor = paging.cursor.as_deref();
+        let scan = Scan::new(client, session, &name, &query, cursor, Position::Earliest)?;
+        Ok((scan.ends(client), scan))
+    });
+    let ((ends, mut scan), own) = (beginning.await?, session.clone());
+    let reading = Box::pin(async move {
+        let clients = &own.api.reads.clients;
+        let mut client = clients.take(&own.caller).await?;
+        let filled = fill_page(&mut client, &mut scan, (limit, scan_bytes)).await;
+        let (items, seems_at_end) = clients.give_back(&own.caller, client, filled)?;
+        // The fetch of a new leader may end before records that were acknowledged.
+        let left = ends.map(|ends| scan.offsets_before(&ends));
+        let (cursor, is_at_end) = (scan.cursor.text(), seems_at_end && left == Some(0));
         Ok(RecordPage {
             items,
             next_cursor: (!is_at_end).then(|| cursor.clone()),
             cursor,
             scanned_records: scan.scanned_records,
             scanned_bytes: scan.scanned_bytes,
-            offsets_left: left.flatten().map(Int64),
+            offsets_left: left.filter(|_| bound.progress == Some(true)).map(Int64),
         })
-    };
-    session.run(work).await
+    });
+    transfer::respond(&session, turn, reading).await
 }

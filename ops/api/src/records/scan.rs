@@ -9,17 +9,18 @@ use std::sync::Arc;
 
 use serde::Deserialize;
 use streambus_cli::operations::{Offsets, Position, offsets_at};
-use streambus_client::blocking::{BlockingConsumer, Client, FetchBounds, OffsetSpec};
+use streambus_client::blocking::{Client, FetchBounds, OffsetSpec};
 use streambus_client::consumer::{ConsumerConfig, Isolation, Start};
+use streambus_client::driver::{AsyncClient, AsyncConsumer};
 use streambus_client::partition::TopicPartition;
 use streambus_client::router::Topic;
 use streambus_proto::acl::AclOperation;
 use streambus_proto::ids::Offset;
-use streambus_proto::records::Record;
+use streambus_proto::records::{BatchView, Record};
 use utoipa::IntoParams;
 
 use super::codec::{DecodedPart, SchemaCodec};
-use super::{Encoding, RecordView, position};
+use super::{Encoding, RecordView, position, transfer};
 use crate::ApiError;
 use crate::page::wrong_cursor;
 use crate::rights::Right;
@@ -281,15 +282,20 @@ impl Scan {
         })
     }
 
-    /// The offsets between the cursor and the ends. `None` if a leader does not answer.
-    pub(super) fn offsets_left(&self, client: &mut Client) -> Option<i64> {
-        let offsets = self.cursor.offsets.iter();
-        let next: BTreeMap<_, _> = offsets
-            .map(|(at, next)| (self.partition(*at), next))
+    /// Where its partitions end now. `None` if a leader does not answer.
+    pub(super) fn ends(&self, client: &mut Client) -> Option<Offsets> {
+        let partitions: Vec<_> = (self.cursor.offsets.keys())
+            .map(|at| self.partition(*at))
             .collect();
-        let ends = facts::offsets(client, next.keys(), OffsetSpec::Latest);
-        next.iter()
-            .map(|(one, next)| Some((ends.get(one)?.0 - **next).max(0)))
+        let ends = client.impatiently(|client| client.end_offsets(&partitions, self.isolation));
+        ends.whole().ok()
+    }
+
+    /// The offsets between the cursor and these ends.
+    pub(super) fn offsets_before(&self, ends: &Offsets) -> i64 {
+        let next = |index| self.cursor.offsets.get(&index).copied().unwrap_or(0);
+        ends.iter()
+            .map(|(one, end)| (end.0 - next(one.index)).max(0))
             .sum()
     }
 
@@ -306,11 +312,13 @@ impl Scan {
     }
 
     /// A consumer at the cursor, whose fetches wait this long for records.
-    pub(super) fn consumer<'c>(
+    pub(super) async fn consumer<'c>(
         &self,
-        client: &'c mut Client,
+        client: &'c mut AsyncClient,
         wait_ms_max: i32,
-    ) -> BlockingConsumer<'c> {
+    ) -> Result<AsyncConsumer<'c>, ApiError> {
+        self.cursor
+            .check(&transfer::topic(client, &self.topic).await?)?;
         let config = ConsumerConfig {
             isolation: self.isolation,
             ..ConsumerConfig::default()
@@ -329,7 +337,7 @@ impl Scan {
         for (index, offset) in &self.cursor.offsets {
             consumer.assign(self.partition(*index), Start::Offset(Offset(*offset)));
         }
-        consumer
+        Ok(consumer)
     }
 
     fn partition(&self, index: i32) -> TopicPartition {
@@ -337,15 +345,15 @@ impl Scan {
     }
 
     /// Fetches once, and returns up to `limit` matching records.
-    pub(super) fn round(
+    pub(super) async fn round(
         &mut self,
-        consumer: &mut BlockingConsumer<'_>,
+        consumer: &mut AsyncConsumer<'_>,
         limit: usize,
     ) -> Result<Round, ApiError> {
         // By partition: the matches, and the offset of the first one that found no room.
         let mut held: BTreeMap<i32, VecDeque<RecordView>> = BTreeMap::new();
         let (mut cuts, mut bytes) = (BTreeMap::new(), 0);
-        consumer.poll(&mut |partition, _, record| {
+        let mut collect = |partition: &TopicPartition, _: &BatchView<'_>, record: &Record<'_>| {
             let (index, size) = (partition.index, size(record));
             if cuts.contains_key(&index) {
                 return;
@@ -374,7 +382,8 @@ impl Scan {
                 view.cut_to(bytes_max);
             }
             own.push_back(view);
-        })?;
+        };
+        consumer.poll(&mut collect).await?;
         let records = oldest_first(&mut held, limit);
         cuts.extend(
             held.iter()

@@ -1,11 +1,9 @@
 //! Runs a `SELECT` once, and answers with its rows or sends them as server-sent events.
 
 use std::convert::Infallible;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use axum::body::Body;
-use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use futures_util::stream::poll_fn;
 use serde::{Deserialize, Serialize};
@@ -18,7 +16,6 @@ use tokio::sync::{mpsc, oneshot};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
-use super::TAILS_MAX;
 use crate::session::{Params, Session};
 use crate::{ApiError, Routes};
 
@@ -135,14 +132,7 @@ impl Selection {
         work: impl FnOnce(Selection) + Send + 'static,
     ) -> Result<(), ApiError> {
         session.api.gate.check_records(&session.caller)?;
-        let permit = Arc::clone(&session.api.tails).try_acquire_owned();
-        let permit = permit.map_err(|_| ApiError {
-            status: StatusCode::TOO_MANY_REQUESTS,
-            code: "busy",
-            message: format!(
-                "this node serves {TAILS_MAX} tails and SELECTs; close one, or ask another node"
-            ),
-        })?;
+        let (turn, executor) = (session.stream_turn()?, tokio::runtime::Handle::current());
         let (started, has_started) = oneshot::channel();
         let open = move || {
             let connect = || session.api.backend.connect(session.caller.clone());
@@ -156,7 +146,7 @@ impl Selection {
             })
         };
         let run = move || {
-            let _permit = permit;
+            let _held = (turn, executor.enter());
             // The caller may have gone.
             match open() {
                 Ok(selection) => drop(started.send(Ok(())).map(|()| work(selection))),
@@ -197,14 +187,7 @@ impl Selection {
     /// Waits while the caller is behind.
     fn stream(mut self, events: &mpsc::Sender<String>, duration: Duration) -> Result<(), ApiError> {
         let session = &self.session;
-        let mut client = session.api.backend.connect(session.caller.clone())?;
-        // A fetch does not notice that a password was changed.
-        let mut check_login = || match &session.login {
-            Some(login) if !login.holds(&mut client)? => Err(ApiError::unauthenticated(
-                "the login has ended; log in again",
-            )),
-            _ => Ok(()),
-        };
+        let check_login = || tokio::runtime::Handle::current().block_on(session.check_login());
         let (began, mut sent_at, mut checked) = (Instant::now(), None::<Instant>, Ok(()));
         let mut take = |select: &Select, rows: Vec<String>| {
             if !rows.is_empty() || sent_at.is_none_or(|at| at.elapsed() >= SIGN_EVERY) {

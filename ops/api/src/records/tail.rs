@@ -4,31 +4,28 @@
 //! last id when it connects again, so it gets each record once.
 
 use std::convert::Infallible;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use axum::body::Body;
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::HeaderMap;
 use axum::response::{IntoResponse, Response};
 use futures_util::stream::poll_fn;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use streambus_cli::operations::Position;
-use streambus_client::blocking::Client;
+use streambus_client::driver::AsyncClient;
 use streambus_client::router::Topic;
 use tokio::sync::mpsc::{Sender, channel};
 use utoipa::IntoParams;
 use utoipa_axum::routes;
 
-use super::RecordView;
 use super::scan::{Scan, ScanQuery};
+use super::{RecordView, transfer};
 use crate::int64::to_json;
 use crate::routes::facts;
 use crate::session::{Names, Params, Session};
 use crate::{ApiError, Routes};
 
-/// The most tails of a node. Each has a thread, and one of the server's 64 connections.
-pub(crate) const TAILS_MAX: usize = 16;
 /// A tail ends before the server closes its connection. Then its caller logs in again.
 const DURATION_MS_MAX: u64 = 300_000;
 /// How long a fetch waits. A round waits for all leaders, so this is the delay of a record.
@@ -68,49 +65,47 @@ struct Tail {
 
 impl Tail {
     /// Waits while the caller is behind. Returns whether the caller still listens.
-    fn send(&self, items: &[RecordView]) -> bool {
+    async fn send(&self, items: &[RecordView]) -> bool {
         let cursor = &self.scan.cursor.text();
         let data = to_json(&TailEvent { items, cursor }, self.session.int64_as_string);
-        self.events
-            .blocking_send(format!("id: {cursor}\ndata: {data}\n\n"))
-            .is_ok()
+        let event = format!("id: {cursor}\ndata: {data}\n\n");
+        self.events.send(event).await.is_ok()
     }
 
     /// The topic, if it is still the same and the login still holds. A fetch notices neither.
-    fn check(&self, client: &mut Client) -> Result<Topic, ApiError> {
-        if let Some(login) = &self.session.login
-            && !login.holds(client)?
-        {
-            return Err(ApiError::unauthenticated(
-                "the login has ended; log in again",
-            ));
-        }
-        let topic = facts::topic(client, &self.name)?;
+    async fn check(&self, client: &mut AsyncClient) -> Result<Topic, ApiError> {
+        self.session.check_login().await?;
+        let topic = match transfer::topic(client, &self.name).await {
+            Ok(topic) if !topic.partitions.is_empty() => topic,
+            // This tells a deleted topic from a revoked right and from a lost controller.
+            _ => {
+                let name = self.name.clone();
+                self.session
+                    .work(move |client, _| facts::topic(client, &name))
+                    .await?
+            }
+        };
         self.scan.cursor.check(&topic).map(|()| topic)
     }
 
-    fn follow(&mut self) -> Result<(), ApiError> {
-        let connect = || {
-            self.session
-                .api
-                .backend
-                .connect(self.session.caller.clone())
-        };
-        let (mut reader, mut checker, began) = (connect()?, connect()?, Instant::now());
+    async fn follow(mut self) -> Result<(), ApiError> {
+        let connect = || self.session.api.reads.clients.connect(&self.session.caller);
+        let (mut reader, mut checker) = (connect().await?, connect().await?);
+        let began = Instant::now();
         loop {
-            let topic = self.check(&mut checker)?;
+            let topic = self.check(&mut checker).await?;
             self.scan.widen(&topic);
             // The first of these gives a caller who connects again an id.
-            if !self.send(&[]) || began.elapsed() >= self.duration {
+            if !self.send(&[]).await || began.elapsed() >= self.duration {
                 return Ok(());
             }
-            facts::topic(&mut reader, &self.name)?;
-            let (mut consumer, looked) = (self.scan.consumer(&mut reader, WAIT_MS), Instant::now());
+            let mut consumer = self.scan.consumer(&mut reader, WAIT_MS).await?;
+            let looked = Instant::now();
             while looked.elapsed() < SIGN_EVERY && began.elapsed() < self.duration {
-                let records = self.scan.round(&mut consumer, RECORDS_MAX)?.records;
+                let records = self.scan.round(&mut consumer, RECORDS_MAX).await?.records;
                 if !records.is_empty() {
-                    self.check(&mut checker)?;
-                    self.send(&records);
+                    self.check(&mut checker).await?;
+                    self.send(&records).await;
                 }
                 if self.events.is_closed() || !self.session.api.health.is_ready() {
                     return Ok(());
@@ -141,40 +136,32 @@ async fn tail_records(
             "duration_ms may be {DURATION_MS_MAX} at most; continue with the cursor"
         )));
     }
-    let permit = Arc::clone(&session.api.tails)
-        .try_acquire_owned()
-        .map_err(|_| ApiError {
-            status: StatusCode::TOO_MANY_REQUESTS,
-            code: "busy",
-            message: format!("this node serves {TAILS_MAX} tails; close one, or ask another node"),
-        })?;
+    let turn = session.stream_turn()?;
     let last_id = headers.get("last-event-id").and_then(|id| id.to_str().ok());
     let (cursor, topic) = (last_id.map(str::to_owned).or(own.cursor), name.clone());
-    let (backend, caller) = (Arc::clone(&session.api.backend), session.caller.clone());
-    let begin = move |client: &mut Client| {
+    let beginning = session.work(move |client, session| {
         let cursor = cursor.as_deref();
-        let scan = Scan::new(client, &session, &topic, &query, cursor, Position::Latest)?;
-        Ok((session, scan))
-    };
-    let (session, scan) = backend.run(caller, begin).await?;
+        Scan::new(client, session, &topic, &query, cursor, Position::Latest)
+    });
     let (events, mut received) = channel(1);
-    let duration = Duration::from_millis(duration_ms);
-    let mut tail = Tail {
-        session,
+    let tail = Tail {
+        scan: beginning.await?,
+        session: session.clone(),
         name,
-        scan,
-        events,
-        duration,
+        events: events.clone(),
+        duration: Duration::from_millis(duration_ms),
     };
-    tokio::task::spawn_blocking(move || {
-        if let Err(ApiError { code, message, .. }) = tail.follow() {
+    let following = session.api.workers.drive(&session.owner(), tail.follow());
+    tokio::spawn(async move {
+        let ended = following.await.unwrap_or_else(|lost| Err(lost.into()));
+        if let Err(ApiError { code, message, .. }) = ended {
             let data = json!({ "error": { "code": code, "message": message } });
             // The caller may have gone.
-            let _ = tail
-                .events
-                .blocking_send(format!("event: failure\ndata: {data}\n\n"));
+            let _ = events
+                .send(format!("event: failure\ndata: {data}\n\n"))
+                .await;
         }
-        drop(permit);
+        drop(turn);
     });
     let stream = poll_fn(move |cx| {
         received

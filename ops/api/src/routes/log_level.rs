@@ -7,12 +7,12 @@ use axum::response::Response;
 use serde::{Deserialize, Serialize};
 use streambus_client::blocking::Client;
 use streambus_proto::acl::AclOperation;
+use streambus_runtime::lock;
 use streambus_telemetry::logs::{check_level, set_level};
 use tokio::task::JoinHandle;
 use utoipa::ToSchema;
 use utoipa_axum::routes;
 
-use crate::backend::lock;
 use crate::rights::Right;
 use crate::session::{Body, Session};
 use crate::{Api, ApiError, Routes};

@@ -18,6 +18,7 @@ use streambus_metadata::tables::MirrorLink;
 use streambus_proto::in_process::{Caller, Channel, Entry, THIS_NODE};
 use streambus_proto::principal::Principal;
 use streambus_shards::{spawn, yield_if_needed};
+use streambus_telemetry::Doorbell;
 
 use super::accept::admit;
 use super::pipe::{PipeEnd, pipe};
@@ -41,6 +42,8 @@ pub struct InProcessEntry {
     has_tunnels: bool,
     /// Core 0 keeps it up to date.
     has_mirror_links: AtomicBool,
+    /// Rings when that changes.
+    pub(crate) mirror_links_changed: Arc<Doorbell>,
 }
 
 /// A connection that waits for its core.
@@ -68,6 +71,7 @@ impl InProcessEntry {
             opened: AtomicU16::new(0),
             has_tunnels,
             has_mirror_links: AtomicBool::new(false),
+            mirror_links_changed: Arc::default(),
         })
     }
 
@@ -121,7 +125,9 @@ impl InProcessEntry {
     async fn watch_links(self: Arc<Self>, broker: Rc<Broker>) {
         let look = || {
             let has_none = { &broker.shard }.image(|image| image.table::<MirrorLink>().is_empty());
-            self.has_mirror_links.store(!has_none, Ordering::Relaxed);
+            if self.has_mirror_links.swap(!has_none, Ordering::Relaxed) == has_none {
+                self.mirror_links_changed.ring();
+            }
             None::<()>
         };
         broker.shard.lifecycle().watch_cluster(look).await;

@@ -11,19 +11,19 @@ mod topic;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
-use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use streambus_proto::in_process::Entry;
+use streambus_runtime::{Service, ServiceThread, StopSignal};
 use streambus_settings::Config;
-use streambus_settings::security::AuditOutput;
+use streambus_settings::security::{AuditConfig, AuditOutput};
+use streambus_telemetry::Registry;
 use streambus_telemetry::audit::AuditLines;
 
 use file::RotatedFile;
 use topic::AuditTopic;
 
-/// How often the queue is looked at. A crash loses the events of about this time.
+/// The pause once the queue is empty. A crash loses the events of about this time.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// The most bytes that are written at once.
@@ -48,8 +48,7 @@ impl Output for StandardError {
 
 /// The running thread. Dropping it writes the last lines.
 pub struct AuditWriter {
-    stop: Option<Sender<()>>,
-    thread: Option<JoinHandle<()>>,
+    _thread: ServiceThread,
 }
 
 /// The file that the settings name for the events.
@@ -70,86 +69,137 @@ pub fn start(
     config: &Config,
     lines: AuditLines,
     node: Arc<dyn Entry>,
+    metrics: &Registry,
 ) -> Result<AuditWriter, String> {
-    let (path, audit) = (file_path(config), config.audit.clone());
-    let output: Box<dyn Output> = match audit.output {
-        AuditOutput::File => Box::new(RotatedFile::open(&path, &audit)?),
-        AuditOutput::Topic => Box::new(AuditTopic::new(node, &audit)?),
-        AuditOutput::Stderr | AuditOutput::Off => Box::new(StandardError),
+    let mut backlog = Backlog {
+        lines,
+        batch: Vec::new(),
+        path: file_path(config),
+        audit: config.audit.clone(),
     };
-    let (stop, stopped) = channel();
-    let run = move || {
-        let left = keep_writing(output, &lines, &stopped);
-        if left.is_empty() {
-            return;
-        }
-        // The cores have stopped, so the topic takes nothing more.
-        let saved = RotatedFile::open(&path, &audit).and_then(|mut file| file.write(&left));
-        let (events, path) = (left.len(), path.display());
-        match saved {
-            Ok(()) => tracing::warn!(events, %path, "the last audit events are in a file"),
-            Err(error) => tracing::error!(events, error, "the last audit events are lost"),
-        }
-    };
-    let thread = thread::Builder::new().name("audit".to_owned()).spawn(run);
+    let mut first = Some(backlog.open(&node)?);
+    let thread = Service::new("audit", metrics).supervise("audit", move |stop| {
+        let output = first.take().map_or_else(|| backlog.open(&node), Ok)?;
+        backlog.keep_writing(output, stop);
+        Ok(())
+    });
+    let thread = thread.map_err(|error| error.to_string())?;
     Ok(AuditWriter {
-        stop: Some(stop),
-        thread: Some(thread.map_err(|error| format!("the audit thread can't start: {error}"))?),
+        _thread: thread.awaited_for(Duration::MAX),
     })
 }
 
-/// Writes until it is stopped. Returns the lines that could not be written by then.
-fn keep_writing(
-    mut output: Box<dyn Output>,
-    lines: &AuditLines,
-    stopped: &Receiver<()>,
-) -> Vec<String> {
-    let (mut batch, mut has_failed, mut is_stopping) = (Vec::new(), false, false);
-    loop {
-        if batch.is_empty() {
-            batch = lines.take(BATCH_BYTES_MAX);
-        }
-        let is_idle = batch.is_empty();
-        let pause = match if is_idle {
-            Ok(())
-        } else {
-            output.write(&batch)
-        } {
-            Ok(()) if is_idle => LOOK_EVERY,
-            Ok(()) => {
-                if std::mem::take(&mut has_failed) {
-                    tracing::info!("the audit log is written again");
-                }
-                lines.written(&std::mem::take(&mut batch));
-                continue;
+/// The lines that are not written yet. It outlasts a restart of the writer.
+struct Backlog {
+    lines: AuditLines,
+    /// Taken from the queue.
+    batch: Vec<String>,
+    path: PathBuf,
+    audit: AuditConfig,
+}
+
+impl Backlog {
+    fn open(&self, node: &Arc<dyn Entry>) -> Result<Box<dyn Output>, String> {
+        Ok(match self.audit.output {
+            AuditOutput::File => Box::new(RotatedFile::open(&self.path, &self.audit)?),
+            AuditOutput::Topic => Box::new(AuditTopic::new(Arc::clone(node), &self.audit)?),
+            AuditOutput::Stderr | AuditOutput::Off => Box::new(StandardError),
+        })
+    }
+
+    /// Writes until it is stopped, and then for as long as that succeeds.
+    fn keep_writing(&mut self, mut output: Box<dyn Output>, stop: &StopSignal) {
+        let mut has_failed = false;
+        loop {
+            let is_stopping = stop.is_set();
+            if self.batch.is_empty() {
+                self.batch = self.lines.take(BATCH_BYTES_MAX);
             }
-            Err(error) => {
-                if !std::mem::replace(&mut has_failed, true) && !is_stopping {
-                    tracing::error!(
-                        error,
-                        "the audit log can't be written; events wait in memory"
-                    );
+            match (!self.batch.is_empty()).then(|| output.write(&self.batch)) {
+                Some(Ok(())) => {
+                    if std::mem::take(&mut has_failed) {
+                        tracing::info!("the audit log is written again");
+                    }
+                    self.lines.written(&std::mem::take(&mut self.batch));
                 }
-                RETRY_AFTER
+                _ if is_stopping => return,
+                Some(Err(error)) => {
+                    if !std::mem::replace(&mut has_failed, true) {
+                        tracing::error!(
+                            error,
+                            "the audit log can't be written; events wait in memory"
+                        );
+                    }
+                    stop.sleep(RETRY_AFTER);
+                }
+                None => {
+                    stop.sleep(LOOK_EVERY);
+                    stop.block_on(self.lines.added());
+                }
             }
-        };
-        if is_stopping {
-            batch.extend(lines.take(usize::MAX));
-            return batch;
         }
-        is_stopping = stopped.recv_timeout(pause) != Err(RecvTimeoutError::Timeout);
     }
 }
 
-impl Drop for AuditWriter {
+impl Drop for Backlog {
     fn drop(&mut self) {
-        drop(self.stop.take());
-        if self
-            .thread
-            .take()
-            .is_some_and(|thread| thread.join().is_err())
-        {
-            tracing::error!("the audit thread had panicked");
+        self.batch.extend(self.lines.take(usize::MAX));
+        if self.batch.is_empty() {
+            return;
         }
+        // The cores have stopped, so the topic takes nothing more.
+        let file = RotatedFile::open(&self.path, &self.audit);
+        let (events, path) = (self.batch.len(), self.path.display());
+        match file.and_then(|mut file| file.write(&self.batch)) {
+            Ok(()) => tracing::warn!(events, %path, "the last audit events are in a file"),
+            Err(error) => tracing::error!(events, error, "the last audit events are lost"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc::{Sender, channel};
+
+    use streambus_proto::in_process::{Caller, Channel};
+    use streambus_telemetry::audit::{Actor, AuditEvent, audit_queue};
+
+    use super::*;
+
+    #[derive(Debug)]
+    struct FaultyNode(Sender<()>);
+
+    impl Entry for FaultyNode {
+        fn open(&self, _: &Caller, _: &str, _: u16) -> Option<std::io::Result<Box<dyn Channel>>> {
+            self.0.send(()).unwrap();
+            panic!("planned")
+        }
+    }
+
+    #[test]
+    fn an_event_outlasts_the_panics_of_its_writer() {
+        let (home, mut config) = (tempfile::tempdir().unwrap(), Config::default());
+        config.data.dir = home.path().display().to_string();
+        config.audit.output = AuditOutput::Topic;
+        let (metrics, (attempts, attempted)) = (Registry::new(), channel());
+        let (queue, lines) = audit_queue(&metrics, 1_000, false);
+        let writer = start(&config, lines, Arc::new(FaultyNode(attempts)), &metrics).unwrap();
+        let actor = Actor {
+            node: 0,
+            user: Some("alice"),
+            address: ([127, 0, 0, 1], 1).into(),
+            listener: "main",
+            client_id: "",
+        };
+        queue.record(AuditEvent {
+            time_ms: 0,
+            kind: "login",
+            actor,
+            fields: ().into(),
+        });
+        assert_eq!(attempted.iter().take(2).count(), 2);
+        drop(writer);
+        let saved = std::fs::read_to_string(file_path(&config)).unwrap();
+        assert_eq!(saved.matches("User:alice").count(), 1);
     }
 }

@@ -1,162 +1,149 @@
-//! Limits the connections of the admin port: their number, and how long they may last. Adds TLS.
+//! Which connections and calls a server takes.
+//!
+//! A probe of the node's health needs only a connection. So calls may not use all connections, and
+//! a full server closes the one that has been idle for longest. A connection is idle while it has
+//! no call: also during its handshake, and while the head of a request arrives.
 
-use std::{
-    io,
-    pin::Pin,
-    sync::Arc,
-    task::{Context, Poll, ready},
-    time::Duration,
-};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
-use axum::serve::Listener;
-use tokio::{
-    io::{AsyncRead, AsyncWrite, ReadBuf},
-    net::TcpListener,
-    sync::{OwnedSemaphorePermit, Semaphore},
-    time::{Instant, Sleep, sleep},
-};
+use rustix::process::{Resource, getrlimit};
+use streambus_runtime::{StopSignal, Stopper, TurnLimits, Turns, lock, stop_pair};
+use tokio::time::{Instant, sleep};
 
-use tokio_rustls::{TlsAcceptor, rustls::ServerConfig};
+/// A server takes at most this part of the process's open files. The broker leaves a quarter.
+const OPEN_FILES_PER_CONNECTION: u64 = 16;
+/// It takes this many connections also if that part is smaller.
+const CONNECTIONS_MIN: usize = 64;
+/// A new connection has this long for its handshake and its request, however many others come.
+const GRACE: Duration = Duration::from_millis(250);
+/// How often a server whose connections are all that new looks again.
+const FULL_PAUSE: Duration = Duration::from_millis(10);
 
-use crate::Peer;
-use crate::https::{Bytes, Https};
-
-/// Returns the settings of TLS for the next connection. They change when a certificate does.
-pub type CurrentTls = Box<dyn Fn() -> Arc<ServerConfig> + Send>;
-
-/// The most connections at a time. More than monitoring and people need; further ones wait.
-pub(crate) const CONNECTIONS_MAX: usize = 64;
-/// The last places are only for one request each.
-const UNKEPT_PLACES: usize = 16;
-/// A connection is closed after this time without a byte in either direction.
-const SILENCE_MAX: Duration = Duration::from_mins(1);
-/// A connection is closed after this time in any case, so that a slow client cannot keep it
-/// forever.
-const LIFE_MAX: Duration = Duration::from_mins(10);
-/// The pause after an accept failed because file descriptors or memory ran out.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-
-/// A listener that accepts a limited number of connections.
+/// The connections of one server.
 pub(crate) struct Admission {
-    listener: TcpListener,
-    tls: Option<CurrentTls>,
-    places: Arc<Semaphore>,
+    connections_max: usize,
+    pub(crate) calls_max: usize,
+    /// The calls again, by their owners. A route learns the owner only after the login.
+    pub(crate) shares: Turns,
+    table: Mutex<ConnectionTable>,
+}
+
+#[derive(Default)]
+struct ConnectionTable {
+    open: BTreeMap<u64, OpenConnection>,
+    accepted: u64,
+    calls: usize,
+}
+
+struct OpenConnection {
+    /// When it was accepted, or last had a request or sent a part of an answer.
+    used: Instant,
+    calls: usize,
+    _closer: Stopper,
+}
+
+/// The connections that the limit on open files allows, up to `wanted`.
+pub(crate) fn within_open_files(wanted: usize) -> usize {
+    let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    let allowed = usize::try_from(files / OPEN_FILES_PER_CONNECTION).unwrap_or(usize::MAX);
+    wanted.min(allowed.max(CONNECTIONS_MIN))
 }
 
 impl Admission {
-    pub(crate) fn new(
-        listener: TcpListener,
-        tls: Option<CurrentTls>,
-        connections_max: usize,
-    ) -> Self {
-        Self {
-            tls,
-            listener,
-            places: Arc::new(Semaphore::new(connections_max)),
+    pub(crate) fn new(connections_max: usize) -> Arc<Admission> {
+        let eighth = connections_max / 8;
+        Arc::new(Admission {
+            connections_max,
+            calls_max: 7 * eighth,
+            // One eighth is left for calls that have not logged in yet.
+            shares: Turns::new(TurnLimits {
+                shared: 5 * eighth,
+                reserved: eighth,
+                held_max: 4 * eighth,
+                waiting_max: 0,
+            }),
+            table: Mutex::default(),
+        })
+    }
+
+    /// Makes room for a connection. It must close at the signal.
+    pub(crate) async fn admit(self: &Arc<Self>) -> (Arc<Place>, StopSignal) {
+        while !self.make_room(Instant::now()) {
+            sleep(FULL_PAUSE).await;
         }
+        let (mut table, (closer, evicted)) = (lock(&self.table), stop_pair());
+        table.accepted += 1;
+        let (admission, number) = (Arc::clone(self), table.accepted);
+        let connection = OpenConnection {
+            used: Instant::now(),
+            calls: 0,
+            _closer: closer,
+        };
+        table.open.insert(number, connection);
+        (Arc::new(Place { admission, number }), evicted)
     }
-}
 
-impl Listener for Admission {
-    type Io = AdmittedStream;
-    type Addr = Peer;
-
-    async fn accept(&mut self) -> (AdmittedStream, Peer) {
-        loop {
-            // The semaphore is never closed, so this always succeeds.
-            let Ok(place) = self.places.clone().acquire_owned().await else {
-                continue;
-            };
-            match self.listener.accept().await {
-                Ok((stream, address)) => {
-                    // Otherwise a body that follows its headers waits for an acknowledgement.
-                    let _ = stream.set_nodelay(true);
-                    let mut peer = Peer::new(address, self.tls.is_some());
-                    peer.is_crowded = self.places.available_permits() < UNKEPT_PLACES;
-                    let stream: Box<dyn Bytes> = match &self.tls {
-                        Some(tls) => {
-                            let accept = TlsAcceptor::from(tls()).accept(stream);
-                            Box::new(Https::Shaking(accept, Arc::clone(&peer.certificate)))
-                        }
-                        None => Box::new(stream),
-                    };
-                    return (AdmittedStream::new(stream, place), peer);
-                }
-                Err(error) => {
-                    tracing::warn!(%error, "admin connection not accepted");
-                    sleep(ACCEPT_PAUSE).await;
-                }
-            }
+    fn make_room(&self, now: Instant) -> bool {
+        let open = &mut lock(&self.table).open;
+        if open.len() < self.connections_max {
+            return true;
         }
+        let idle = open.iter().filter(|(_, one)| one.calls == 0);
+        let oldest = idle.map(|(number, one)| (one.used, *number)).min();
+        let oldest = oldest.filter(|(used, _)| now >= *used + GRACE);
+        oldest.is_some_and(|(_, number)| open.remove(&number).is_some())
     }
 
-    fn local_addr(&self) -> io::Result<Peer> {
-        Ok(Peer::new(self.listener.local_addr()?, self.tls.is_some()))
+    /// Whether a connection should close after its answer. Clients that ask without a pause are
+    /// never idle for long enough to be closed otherwise.
+    pub(crate) fn is_crowded(&self) -> bool {
+        lock(&self.table).open.len() > self.calls_max
     }
 }
 
-/// A connection that counts towards the limit and is closed after its time.
-pub(crate) struct AdmittedStream {
-    stream: Box<dyn Bytes>,
-    deadline: Pin<Box<Sleep>>,
-    born: Instant,
-    _place: OwnedSemaphorePermit,
+/// The place of one connection.
+pub(crate) struct Place {
+    admission: Arc<Admission>,
+    number: u64,
 }
 
-impl AdmittedStream {
-    fn new(stream: Box<dyn Bytes>, place: OwnedSemaphorePermit) -> Self {
-        let born = Instant::now();
-        Self {
-            stream,
-            deadline: Box::pin(sleep(SILENCE_MAX)),
-            born,
-            _place: place,
+impl Place {
+    /// Records that the connection is of use to its client.
+    pub(crate) fn touch(&self) {
+        if let Some(own) = lock(&self.admission.table).open.get_mut(&self.number) {
+            own.used = Instant::now();
         }
     }
 
-    fn check_deadline(&mut self, context: &mut Context<'_>) -> io::Result<()> {
-        match self.deadline.as_mut().poll(context) {
-            Poll::Ready(()) => Err(io::ErrorKind::TimedOut.into()),
-            Poll::Pending => Ok(()),
+    /// Keeps the connection open until the result is dropped. `None` if too many calls run.
+    pub(crate) fn begin_call(self: &Arc<Self>) -> Option<RunningCall> {
+        let mut table = lock(&self.admission.table);
+        if table.calls >= self.admission.calls_max {
+            return None;
         }
-    }
-
-    fn moved(&mut self) {
-        let until = (Instant::now() + SILENCE_MAX).min(self.born + LIFE_MAX);
-        self.deadline.as_mut().reset(until);
+        table.open.get_mut(&self.number)?.calls += 1;
+        table.calls += 1;
+        Some(RunningCall(Arc::clone(self)))
     }
 }
 
-impl AsyncRead for AdmittedStream {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        self.check_deadline(context)?;
-        let outcome = ready!(Pin::new(&mut self.stream).poll_read(context, buffer));
-        self.moved();
-        Poll::Ready(outcome)
+impl Drop for Place {
+    fn drop(&mut self) {
+        lock(&self.admission.table).open.remove(&self.number);
     }
 }
 
-impl AsyncWrite for AdmittedStream {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        bytes: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        self.check_deadline(context)?;
-        let outcome = ready!(Pin::new(&mut self.stream).poll_write(context, bytes));
-        self.moved();
-        Poll::Ready(outcome)
-    }
+/// A request to a mounted route, until the end of its answer.
+pub(crate) struct RunningCall(Arc<Place>);
 
-    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(context)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(context)
+impl Drop for RunningCall {
+    fn drop(&mut self) {
+        let mut table = lock(&self.0.admission.table);
+        table.calls -= 1;
+        if let Some(own) = table.open.get_mut(&self.0.number) {
+            (own.calls, own.used) = (own.calls - 1, Instant::now());
+        }
     }
 }

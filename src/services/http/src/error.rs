@@ -2,6 +2,7 @@
 
 use std::{io, net::SocketAddr};
 
+use streambus_runtime::ThreadRefused;
 use streambus_telemetry::os_reason;
 
 /// Why the admin server could not start. Each text is one line with its remedy.
@@ -20,16 +21,8 @@ pub enum OpsError {
         source: io::Error,
     },
     /// The system refuses a thread or its event queue.
-    #[error(
-        "cannot start the {name} thread: {}; raise the limits on processes and open files",
-        os_reason(source)
-    )]
-    Thread {
-        /// The thread.
-        name: &'static str,
-        /// The system's error.
-        source: io::Error,
-    },
+    #[error(transparent)]
+    Thread(#[from] ThreadRefused),
 }
 
 fn bind_remedy(error: &io::Error) -> &'static str {

@@ -1,16 +1,19 @@
 //! The admin HTTP server. All responses except `/metrics` are JSON, including errors.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, Weak};
 
 use axum::{
     Json, Router,
+    body::Bytes,
     extract::State as Shared,
     http::{Method, StatusCode, Uri, header},
     response::{IntoResponse, Response},
     routing::get,
 };
 use serde_json::{Value, json};
+use streambus_runtime::{WorkLost, lock};
 use streambus_telemetry::{Health, Registry, logs::DropCount};
+use tokio::sync::OnceCell;
 
 use crate::health_report::report;
 
@@ -22,6 +25,29 @@ pub(crate) struct Admin {
     pub(crate) registry: Registry,
     pub(crate) health: Arc<Health>,
     pub(crate) log_lines_dropped: Option<DropCount>,
+    pub(crate) scrapes: Scrapes,
+}
+
+/// The metrics of many partitions take long to render. So a worker renders them, once for all
+/// scrapes that arrived before it began.
+#[derive(Default)]
+pub(crate) struct Scrapes {
+    next: Mutex<Weak<OnceCell<Bytes>>>,
+    rendering: Arc<tokio::sync::Mutex<()>>,
+}
+
+impl Scrapes {
+    fn join_next(&self) -> Arc<OnceCell<Bytes>> {
+        let mut next = lock(&self.next);
+        let shared = next.upgrade().unwrap_or_default();
+        *next = Arc::downgrade(&shared);
+        shared
+    }
+}
+
+/// Whether this path is answered however many calls run.
+pub(crate) fn is_probe(path: &str) -> bool {
+    ["/metrics", "/health", "/health/live", "/health/ready"].contains(&path)
 }
 
 /// The server's own routes, and those that other crates have `mounted`.
@@ -38,16 +64,33 @@ pub(crate) fn router(admin: Arc<Admin>, mounted: Router) -> Router {
 }
 
 async fn metrics(Shared(admin): Shared<Arc<Admin>>) -> Response {
+    let shared = admin.scrapes.join_next();
+    let rendering = shared.get_or_try_init(|| async move {
+        let turn = Arc::clone(&admin.scrapes.rendering).lock_owned().await;
+        *lock(&admin.scrapes.next) = Weak::new();
+        let work = move || {
+            let _turn = turn;
+            render(&admin)
+        };
+        tokio::task::spawn_blocking(work).await
+    });
+    match rendering.await.map_err(WorkLost::from) {
+        Ok(text) => ([(header::CONTENT_TYPE, METRICS_TYPE)], text.clone()).into_response(),
+        Err(lost) => error(
+            StatusCode::INTERNAL_SERVER_ERROR,
+            "internal",
+            &lost.to_string(),
+        ),
+    }
+}
+
+fn render(admin: &Admin) -> Bytes {
     admin.registry.set_ready(admin.health.is_ready());
     admin.registry.observe_process();
     if let Some(dropped) = &admin.log_lines_dropped {
         admin.registry.set_log_lines_dropped(dropped.get());
     }
-    (
-        [(header::CONTENT_TYPE, METRICS_TYPE)],
-        admin.registry.render(),
-    )
-        .into_response()
+    admin.registry.render().into()
 }
 
 /// The health report. The status is 200 in every state.

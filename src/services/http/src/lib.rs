@@ -5,14 +5,15 @@ mod admission;
 mod error;
 mod health_report;
 mod http;
-mod https;
 mod peer;
+mod server;
+mod stream;
 mod thread;
 
-pub use admission::CurrentTls;
 /// Crates that mount routes build them with this version of axum.
 pub use axum;
 pub use error::OpsError;
 pub use http::error as error_response;
 pub use peer::Peer;
+pub use server::{CurrentTls, holding};
 pub use thread::{Handles, OpsConfig, OpsThread, serve_apart, start};

@@ -1,29 +1,36 @@
-//! The `ops` thread: serves the admin HTTP, watches the cores, and maintains the exporter.
+//! The threads that serve HTTP, and the one that watches the cores.
 
 use std::{
     io,
-    net::{SocketAddr, TcpListener},
+    net::SocketAddr,
     sync::Arc,
-    thread::{self, JoinHandle},
     time::{Duration, Instant},
 };
 
 use axum::Router;
+use streambus_runtime::{Executor, Service, ServiceThread, StopSignal, Stopper, stop_pair};
 use streambus_telemetry::{
     Health, Registry,
     health::{Change, Watch},
     logs::DropCount,
 };
-use tokio::{runtime::Runtime, sync::oneshot};
+use tokio::net::{TcpListener, TcpSocket};
 
 use crate::{
-    OpsError, Peer,
-    admission::{Admission, CONNECTIONS_MAX, CurrentTls},
-    http::{self, Admin},
+    OpsError,
+    admission::{Admission, within_open_files},
+    http::{self, Admin, Scrapes},
+    server::{CurrentTls, Server},
 };
 
+/// The most connections of the admin port.
+const CONNECTIONS_MAX: usize = 512;
+/// The connections that the kernel holds until they are accepted.
+const BACKLOG: u32 = 1_024;
+/// The mounted routes keep their work far below this, so a scrape always finds a thread.
+const WORKERS_MAX: usize = 512;
 /// How often the cores' signs of life are checked.
-const WATCH_EVERY: Duration = Duration::from_millis(500);
+const WATCH_EVERY: Duration = Duration::from_secs(1);
 /// How long a stop waits for admin requests in progress.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -52,8 +59,11 @@ pub struct Handles {
 /// The running thread.
 pub struct OpsThread {
     admin_address: Option<SocketAddr>,
-    stop: Option<oneshot::Sender<()>>,
-    thread: Option<JoinHandle<()>>,
+    stopper: Option<Stopper>,
+    /// Set once the port and all its connections are closed.
+    closed: StopSignal,
+    _executor: Executor,
+    watching: Option<ServiceThread>,
 }
 
 impl OpsThread {
@@ -63,23 +73,17 @@ impl OpsThread {
     }
 
     /// Stops the thread. Requests in progress get two seconds.
-    pub fn stop(mut self) {
-        self.stop_and_join();
-    }
-
-    fn stop_and_join(&mut self) {
-        drop(self.stop.take());
-        if let Some(thread) = self.thread.take()
-            && thread.join().is_err()
-        {
-            tracing::error!("the ops thread had panicked");
-        }
+    pub fn stop(self) {
+        drop(self);
     }
 }
 
 impl Drop for OpsThread {
     fn drop(&mut self) {
-        self.stop_and_join();
+        drop(self.stopper.take());
+        if self.closed.sleep(STOP_TIMEOUT) {
+            tracing::warn!("admin requests in progress were cut off");
+        }
     }
 }
 
@@ -96,12 +100,19 @@ pub fn start(config: &OpsConfig, handles: Handles) -> Result<OpsThread, OpsError
         registry: handles.registry,
         health: handles.health,
         log_lines_dropped: handles.log_lines_dropped,
+        scrapes: Scrapes::default(),
     });
     let router = http::router(Arc::clone(&admin), handles.routes);
     let port = config
         .admin_address
         .map(|address| (address, CONNECTIONS_MAX));
-    spawn("ops", port, router, handles.tls, Some(admin))
+    let service = Service::new("http", &admin.registry);
+    let mut ops = spawn(&service, "ops", port, router, handles.tls)?;
+    ops.watching = Some(service.supervise("watch", move |stop| {
+        watch(&admin, stop);
+        Ok(())
+    })?);
+    Ok(ops)
 }
 
 /// Serves a router on a port and a thread of its own, with the timeouts of the admin port.
@@ -109,130 +120,74 @@ pub fn start(config: &OpsConfig, handles: Handles) -> Result<OpsThread, OpsError
 /// # Errors
 /// As for [`start`].
 pub fn serve_apart(
+    metrics: &Registry,
     name: &'static str,
     address: SocketAddr,
     router: Router,
     tls: Option<CurrentTls>,
     connections_max: usize,
 ) -> Result<OpsThread, OpsError> {
-    spawn(name, Some((address, connections_max)), router, tls, None)
+    let port = Some((address, connections_max));
+    spawn(&Service::new("http", metrics), name, port, router, tls)
 }
 
-/// `port` is the address, and the most connections. With `admin`, it also watches the cores.
+/// `port` is the address, and the most connections.
 fn spawn(
+    service: &Service,
     name: &'static str,
     port: Option<(SocketAddr, usize)>,
     router: Router,
     tls: Option<CurrentTls>,
-    admin: Option<Arc<Admin>>,
 ) -> Result<OpsThread, OpsError> {
-    let (address, connections_max) = port.unzip();
-    let listener = address.map(bind).transpose()?;
-    let admin_address = listener.as_ref().map(|(_, address)| *address);
-    let thread_error = |source| OpsError::Thread { name, source };
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .thread_name(format!("{name}-work"))
-        .enable_io()
-        .enable_time()
-        .build()
-        .map_err(thread_error)?;
-    let (stop, stopped) = oneshot::channel();
-    let thread = thread::Builder::new()
-        .name(name.to_owned())
-        .spawn(move || {
-            run(
-                &runtime,
-                listener
-                    .zip(connections_max)
-                    .map(|((listener, _), max)| (listener, tls, max)),
-                admin,
-                router,
-                stopped,
-            );
-            // Blocking work may wait for a core that has ended.
-            runtime.shutdown_background();
-        })
-        .map_err(thread_error)?;
+    let executor = service
+        .executor(name, WORKERS_MAX)?
+        .awaited_for(STOP_TIMEOUT);
+    let ((stopper, stop), (serving, closed)) = (stop_pair(), stop_pair());
+    let mut admin_address = None;
+    if let Some((address, connections_max)) = port {
+        let _entered = executor.handle().enter();
+        let (bound, listener) =
+            bind(address).map_err(|source| OpsError::Bind { address, source })?;
+        admin_address = Some(bound);
+        let server = Arc::new(Server {
+            router: router.with_state(()),
+            tls,
+            admission: Admission::new(within_open_files(connections_max)),
+            stop,
+            _serving: serving,
+        });
+        let service = service.clone();
+        tokio::spawn(async move {
+            let accepting = service.keep_running(|| server.accept(&listener));
+            server.stop.unless_set(accepting).await;
+        });
+    }
     Ok(OpsThread {
         admin_address,
-        stop: Some(stop),
-        thread: Some(thread),
+        stopper: Some(stopper),
+        closed,
+        _executor: executor,
+        watching: None,
     })
 }
 
-/// Binds before the thread starts, so that the caller gets the error.
-fn bind(address: SocketAddr) -> Result<(TcpListener, SocketAddr), OpsError> {
-    let bound = || -> io::Result<_> {
-        let listener = TcpListener::bind(address)?;
-        listener.set_nonblocking(true)?;
-        let local = listener.local_addr()?;
-        Ok((listener, local))
+fn bind(address: SocketAddr) -> io::Result<(SocketAddr, TcpListener)> {
+    let socket = match address {
+        SocketAddr::V4(_) => TcpSocket::new_v4()?,
+        SocketAddr::V6(_) => TcpSocket::new_v6()?,
     };
-    bound().map_err(|source| OpsError::Bind { address, source })
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    Ok((socket.local_addr()?, socket.listen(BACKLOG)?))
 }
 
-fn run(
-    runtime: &Runtime,
-    listener: Option<(TcpListener, Option<CurrentTls>, usize)>,
-    admin: Option<Arc<Admin>>,
-    router: Router,
-    stopped: oneshot::Receiver<()>,
-) {
-    if let Some(admin) = &admin {
-        streambus_runtime::Service::new("http", &admin.registry).adopt_thread();
-    }
-    runtime.block_on(async {
-        let watching = admin.map(|admin| tokio::spawn(watch(admin)));
-        let (stop_http, http_stopped) = oneshot::channel();
-        let serving = tokio::spawn(serve(listener, router, http_stopped));
-        // An error means that the sender was dropped, which also means stop.
-        let _ = stopped.await;
-        if let Some(watching) = watching {
-            watching.abort();
-        }
-        let _ = stop_http.send(());
-        if tokio::time::timeout(STOP_TIMEOUT, serving).await.is_err() {
-            tracing::warn!("admin requests in progress were cut off");
-        }
-    });
-}
-
-async fn serve(
-    listener: Option<(TcpListener, Option<CurrentTls>, usize)>,
-    router: Router,
-    stopped: oneshot::Receiver<()>,
-) {
-    let Some((listener, tls, connections_max)) = listener else {
-        return;
-    };
-    let listener = match tokio::net::TcpListener::from_std(listener) {
-        Ok(listener) => Admission::new(listener, tls, connections_max),
-        Err(error) => {
-            tracing::error!(%error, "admin HTTP does not listen");
-            return;
-        }
-    };
-    let stopped = async {
-        let _ = stopped.await;
-    };
-    let router = router.layer(axum::middleware::map_response(crate::peer::make_room));
-    let service = router.into_make_service_with_connect_info::<Peer>();
-    let served = axum::serve(listener, service)
-        .with_graceful_shutdown(stopped)
-        .await;
-    if let Err(error) = served {
-        tracing::error!(%error, "admin HTTP ended");
-    }
-}
-
-/// Watches the cores forever.
-async fn watch(admin: Arc<Admin>) {
+/// Watches the cores. On a thread of its own, this takes half the wake-ups of tokio's timer.
+fn watch(admin: &Admin, stop: &StopSignal) {
     let start = Instant::now();
     let mut watch = Watch::new(&admin.health, start.elapsed());
     let cores = 0..admin.health.cores();
     let stalls: Vec<_> = cores.map(|core| admin.registry.core_stalls(core)).collect();
-    loop {
-        tokio::time::sleep(WATCH_EVERY).await;
+    while stop.sleep(WATCH_EVERY) {
         for change in watch.look(&admin.health, start.elapsed()) {
             match change {
                 Change::Stalled(core) => {

@@ -278,3 +278,52 @@ fn mounted_routes_are_served_with_the_errors_of_the_server() {
         assert!(found == status && message.contains(words), "{found} {body}");
     }
 }
+
+#[test]
+fn a_panic_fails_one_call_and_its_text_stays_in_the_log() {
+    let (metrics, address) = (Registry::new(), ([127, 0, 0, 1], 0).into());
+    let check = async |uri: axum::http::Uri| assert_eq!(uri.query(), None, "secret");
+    let routes = Router::new().route("/", axum::routing::get(check));
+    let ops = serve_apart(&metrics, "test", address, routes, None, 8).unwrap();
+    // More often than there are places for calls.
+    for _ in 0..10 {
+        let (status, body) = ask(&ops, "GET", "/?fail");
+        assert!(status == 500 && body.contains("a bug") && !body.contains("secret"));
+    }
+    assert_eq!(ask(&ops, "GET", "/").0, 200);
+    assert!(
+        metrics
+            .render()
+            .contains("panics_total{service=\"http\"} 10")
+    );
+}
+
+#[test]
+fn a_probe_gets_through_a_port_that_is_full_of_calls_and_of_silent_clients() {
+    let ((stopper, stop), (begins, begun)) = (stop_pair(), std::sync::mpsc::channel());
+    let slow = async move || {
+        begins.send(()).unwrap();
+        stop.wait().await;
+    };
+    let routes = Router::new()
+        .route("/slow", axum::routing::get(slow))
+        .route("/health/live", axum::routing::get(async || ()));
+    let address = ([127, 0, 0, 1], 0).into();
+    let ops = serve_apart(&Registry::new(), "test", address, routes, None, 32).unwrap();
+    let send = |text: &str| {
+        let mut stream = TcpStream::connect(ops.admin_address().unwrap()).unwrap();
+        stream.write_all(text.as_bytes()).unwrap();
+        stream
+    };
+    let calls = ["GET /slow HTTP/1.1\r\nHost: x\r\n\r\n"; 28].map(send);
+    assert_eq!(begun.iter().take(28).count(), 28);
+    let _silent = ([""; 6].map(send), ["GET /slow HT"; 6].map(send));
+    assert_eq!(ask(&ops, "GET", "/health/live").0, 200);
+    assert_eq!(ask(&ops, "GET", "/slow").0, 429);
+    drop(stopper);
+    for mut call in calls {
+        let mut status = [0; 12];
+        call.read_exact(&mut status).unwrap();
+        assert_eq!(&status, b"HTTP/1.1 200", "no call is closed to make room");
+    }
+}
