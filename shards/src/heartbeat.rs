@@ -13,7 +13,7 @@
 //! from a running thread. [`EXCUSED_MAX`] limits the sleep after that.
 //!
 //! So an executor sleeps over ready tasks for at most [`PERIOD`] on a busy node, [`PERIOD_MAX`] on
-//! a quiet one, and [`EXCUSED_MAX`] after a pause by the hypervisor.
+//! a quiet one, and [`EXCUSED_MAX`] after a pause by the hypervisor or during a [`rest`].
 //!
 //! An executor on epoll has no such bug. It joins for the other result, [`shares_cpu`].
 
@@ -31,8 +31,12 @@ use crate::task::{Queue, spawn_in};
 use crate::time::{Instant, now};
 
 mod first_poll;
+mod rest;
 
 pub(crate) use first_poll::FirstPoll;
+pub(crate) use rest::end_rest;
+pub use rest::upkeep_pause;
+use rest::{BEATS, REST};
 
 /// The time between two checks of the cores while any of them is busy.
 const PERIOD: Duration = Duration::from_millis(5);
@@ -187,9 +191,14 @@ pub(crate) fn start() {
 }
 
 fn beat() {
-    let mut period = PERIOD;
+    let (mut period, mut stepped) = (PERIOD, now());
     loop {
-        thread::sleep(period);
+        let rests = REST.has_begun();
+        if rests {
+            thread::park_timeout(EXCUSED_MAX);
+        } else {
+            thread::sleep(period);
+        }
         first_poll::interrupt(now());
         let mut works = false;
         let mut cores = CORES.lock().unwrap_or_else(PoisonError::into_inner);
@@ -197,7 +206,12 @@ fn beat() {
             works |= watched.look(now());
         }
         drop(cores);
-        period = next_period(period, works);
+        // In a whole second, timers alone may run a core often enough to look busy.
+        period = next_period(period, works && !rests);
+        if period == PERIOD_MAX && stepped.elapsed() >= rest::STEP_EVERY {
+            stepped = now();
+            REST.step();
+        }
     }
 }
 
@@ -236,6 +250,7 @@ pub(crate) async fn join() {
             if let Some(counts) = core.counts() {
                 core.served.store(counts.runs, Ordering::Relaxed);
             }
+            BEATS.with(|beats| beats.notify_all());
             Poll::<()>::Pending
         })
         .await;

@@ -80,6 +80,7 @@ pub use buffer::{
 };
 pub use dir_lock::{DirLock, LockError};
 pub use disk::{DiskError, File, OpenOptions};
+pub use heartbeat::upkeep_pause;
 pub use mesh::{CoreId, CoreStopped, Mesh, MeshSeed, Reply, Traffic, mesh_seeds};
 pub use net::{BoundAddress, DetachedStream, Listener, Stream, WriteCursor, check_free};
 pub use node::{

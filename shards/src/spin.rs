@@ -161,6 +161,7 @@ fn reap_files() -> bool {
 
 /// Records that work has come from outside of this core.
 pub(crate) fn work_came() {
+    heartbeat::end_rest();
     SPIN.with_borrow(|spin| {
         if let Some(spin) = spin {
             spin.work_came();

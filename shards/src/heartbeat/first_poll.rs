@@ -38,6 +38,7 @@ impl FirstPoll {
                 since: now(),
             });
         });
+        super::end_rest();
         FirstPoll { thread }
     }
 }

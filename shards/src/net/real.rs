@@ -10,6 +10,7 @@ use std::time::Duration;
 use socket2::{Domain, Protocol, SockAddr, Socket, Type};
 
 use crate::buffer::{Buf, BufMut};
+use crate::heartbeat;
 use crate::sockets::WatchedSocket;
 use crate::spin;
 use crate::time::now;
@@ -114,6 +115,7 @@ impl RealStream {
             match self.socket.recv(room) {
                 Ok(count) => {
                     usage::received(count);
+                    heartbeat::end_rest();
                     buf.advance(count);
                     return (Ok(count), buf);
                 }

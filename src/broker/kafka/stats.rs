@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use streambus_shards::{longest_stalls, sleep, task_count};
+use streambus_shards::{longest_stalls, task_count, upkeep_pause};
 use streambus_storage::LaneStats;
 use streambus_telemetry::core_stats::{self, CoreStats, StallStats};
 
@@ -16,7 +16,7 @@ impl Broker {
     pub(crate) async fn keep_publishing_stats(self: Rc<Self>) {
         loop {
             core_stats::publish(self.shard.core().0, self.stats());
-            sleep(PUBLISH_EVERY).await;
+            upkeep_pause(PUBLISH_EVERY).await;
         }
     }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use streambus_proto::queries::CATALOGUE_TOPIC;
 use streambus_shards::sync::either;
 use streambus_shards::{
-    CoreContext, Queue, disk, halt, now, sleep, spawn, spawn_in, stop_requested, timeout,
+    CoreContext, Queue, disk, halt, now, spawn, spawn_in, stop_requested, timeout, upkeep_pause,
 };
 use streambus_storage::offline::{self, Depth};
 use streambus_storage::{Lane, RecoveredPartition, Recovery, StorageError};
@@ -291,7 +291,7 @@ async fn report(shard: Rc<Shard>, start: Arc<Start>) {
         shard.report();
         shard.image(|image| (start.around.metadata)(image));
         health.set_troubles(core, shard.troubles());
-        sleep(REPORT_EVERY).await;
+        upkeep_pause(REPORT_EVERY).await;
     }
 }
 
