@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::Range;
 
-use streambus_client::blocking::Client;
+use streambus_client::blocking::{Client, ConfigOwner};
+use streambus_client::consumer::Isolation;
 use streambus_client::mirror::{MirrorState, MirroredTopic};
 use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::Offset;
@@ -16,7 +17,7 @@ use streambus_rules::mirror_pull::PullStop;
 
 use crate::error::{MirrorError, Result};
 use crate::read::{BatchReader, committed_records};
-use crate::requests::{ENDS, STABLE_ENDS, STARTS, configs, offsets, partitions_of, tombstone_ms};
+use crate::requests::partitions_of;
 use crate::status::TopicVerdict;
 
 /// The most keys of a partition in memory, at about 50 bytes each. More take several passes.
@@ -67,12 +68,10 @@ pub(crate) fn compare(
         return Err(MirrorError::Conflict(PullStop::Recreated.to_string()));
     }
     local.metadata(Some(&[name]))?;
-    let is_compacted = configs(local, &[name])?
-        .remove(name)
-        .transpose()?
-        .as_ref()
-        .and_then(tombstone_ms)
-        .is_some();
+    let configs = local
+        .gather_configs(ConfigOwner::Topic, &[name], None)?
+        .whole()?;
+    let is_compacted = configs[name].delete_retention_ms().is_some();
     let mut comparison = Comparison {
         source,
         local,
@@ -105,12 +104,12 @@ fn bounds(
     partition: &TopicPartition,
     is_stable: bool,
 ) -> Result<Range<Offset>> {
-    let mut find =
-        |question| offsets(client, std::slice::from_ref(partition), question).remove(partition);
-    let found = find(STARTS).zip(find(if is_stable { STABLE_ENDS } else { ENDS }));
-    let (start, end) =
-        found.ok_or_else(|| MirrorError::Conflict(format!("{partition} has no leader")))?;
-    Ok(start..end)
+    let isolation = if is_stable {
+        Isolation::ReadCommitted
+    } else {
+        Isolation::ReadUncommitted
+    };
+    Ok(client.log_range(partition, isolation)?)
 }
 
 impl Comparison<'_> {

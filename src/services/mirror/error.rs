@@ -1,6 +1,6 @@
 //! Why an operation on a link failed.
 
-use streambus_client::error::{ClientError, Refusal};
+use streambus_client::error::ClientError;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::wire::DecodeError;
 
@@ -27,7 +27,7 @@ impl MirrorError {
     /// The broker's code, if a broker refused.
     pub(crate) fn code(&self) -> Option<ErrorCode> {
         match self {
-            MirrorError::Client(ClientError::Refused { refusal, .. }) => Some(refusal.code),
+            MirrorError::Client(error) => error.code(),
             _ => None,
         }
     }
@@ -36,19 +36,5 @@ impl MirrorError {
 impl From<DecodeError> for MirrorError {
     fn from(error: DecodeError) -> MirrorError {
         MirrorError::Client(error.into())
-    }
-}
-
-/// Turns an error code in an answer into an error.
-pub(crate) fn check(what: &str, code: i16, message: Option<&str>) -> Result<()> {
-    match ErrorCode::from_i16(code) {
-        ErrorCode::None => Ok(()),
-        code => Err(MirrorError::Client(ClientError::Refused {
-            what: what.to_owned(),
-            refusal: Refusal {
-                code,
-                message: message.map(str::to_owned),
-            },
-        })),
     }
 }

@@ -15,7 +15,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
-use streambus_client::blocking::Client;
+use streambus_client::blocking::{Client, EpochQuery};
+use streambus_client::consumer::Isolation;
 use streambus_client::error::ClientError;
 use streambus_client::mirror::{Fork, MirrorChange, MirrorSource, MirrorState, MirroredTopic};
 use streambus_client::partition::TopicPartition;
@@ -26,7 +27,7 @@ use streambus_proto::records::Record;
 use crate::error::{MirrorError, Result};
 use crate::options::latest;
 use crate::read::committed_records;
-use crate::requests::{ENDS, Offsets, STARTS, epoch_ends, offsets, partitions_of};
+use crate::requests::partitions_of;
 use crate::settings::Selection;
 
 const WAIT_PAUSE: Duration = Duration::from_millis(200);
@@ -168,21 +169,28 @@ impl Return {
             return Ok(fork.offset);
         };
         let leader = local.router().leader(partition);
-        let question = [(partition.clone(), LeaderEpoch(-1), last)];
-        let answer = epoch_ends(local, leader, &question)?
-            .remove(partition)
-            .transpose()?;
-        let common = answer.filter(|(epoch, _)| *epoch == last);
-        Ok(common.map_or(Offset(0), |(_, end)| end.min(fork.offset)))
+        let query = EpochQuery {
+            partition: partition.clone(),
+            current: LeaderEpoch(-1),
+            wanted: last,
+        };
+        let (epoch, end) = local.epoch_ends_at(leader, &[query])?.whole()?[partition];
+        Ok(if epoch == last {
+            end.min(fork.offset)
+        } else {
+            Offset(0)
+        })
     }
 
     /// The tails as they are now.
     pub(crate) fn tails(&self, local: &mut Client) -> Result<Vec<Tail>> {
         local.metadata(Some(&[&self.own.name]))?;
         let partitions: Vec<TopicPartition> = partitions_of(&self.own).collect();
-        let ends = offsets(local, &partitions, ENDS);
+        let ends = local
+            .end_offsets(&partitions, Isolation::ReadUncommitted)
+            .whole()?;
         let tail = |partition: &TopicPartition| {
-            let end = known(&ends, partition)?;
+            let end = ends[partition];
             Ok(Tail {
                 topic: partition.topic.to_string(),
                 partition: partition.index,
@@ -248,7 +256,7 @@ impl Return {
         };
         let mut file = None;
         let partitions: Vec<TopicPartition> = partitions_of(&self.own).collect();
-        let starts = offsets(local, &partitions, STARTS);
+        let starts = local.start_offsets(&partitions).whole()?;
         for (partition, tail) in partitions.iter().zip(&mut *tails) {
             // The other cluster has aborted these, though they may have been committed here.
             let aborted = self
@@ -258,7 +266,7 @@ impl Return {
                 .iter()
                 .map(|(_, first)| *first)
                 .fold(Offset(tail.cut), Offset::min);
-            let range = first.max(known(&starts, partition)?)..Offset(tail.end);
+            let range = first.max(starts[partition])..Offset(tail.end);
             let mut saved = 0;
             committed_records(local, (partition, range), |batch, record| {
                 let is_own = |(producer, first): &(_, Offset)| {
@@ -287,15 +295,6 @@ impl Return {
         };
         Ok(local.alter_mirror(&self.own.name, &change, false)?)
     }
-}
-
-fn known(offsets: &Offsets, partition: &TopicPartition) -> Result<Offset> {
-    let leaderless = || {
-        MirrorError::Conflict(format!(
-            "{partition} has no leader; see `streambus cluster health`"
-        ))
-    };
-    offsets.get(partition).copied().ok_or_else(leaderless)
 }
 
 fn create(folder: &Path, path: &Path) -> std::io::Result<BufWriter<File>> {

@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use streambus_client::blocking::Offsets;
 use streambus_client::mirror::{MirrorState, MirroredTopic, Mirrors};
 use streambus_client::partition::TopicPartition;
 use streambus_client::router::{ClusterView, Topic};
@@ -22,7 +23,7 @@ use streambus_proto::ids::Offset;
 use crate::error::{MirrorError, Result};
 use crate::link::{ActiveLink, Local};
 use crate::options::{Ending, Job, JobKind, LinkOptions, edit, find, latest, topics_of};
-use crate::requests::{ENDS, Offsets, now_ms, offsets, partitions_of};
+use crate::requests::{ends_now, now_ms, partitions_of};
 use crate::source::Source;
 use crate::status::{self, JobState, JobStatus, LinkStatus};
 pub(crate) use topics::plan;
@@ -226,9 +227,10 @@ impl Follower {
     /// Reads the ends of both sides, the source first, and works out the lag.
     fn measure(&mut self, survey: &mut Survey) -> Result<()> {
         let (partitions, now_ms) = (survey.partitions(&survey.topics), now_ms());
-        survey.source_ends = self
+        let (source_ends, source_gaps) = self
             .source
-            .ask(|client| Ok(offsets(client, &partitions, ENDS)))?;
+            .ask(|client| Ok(ends_now(client, &partitions)))?
+            .partial();
         let local = self.local.client()?;
         let names: Vec<&str> = survey
             .topics
@@ -236,7 +238,15 @@ impl Follower {
             .map(|topic| topic.name.as_str())
             .collect();
         local.metadata(Some(&names))?;
-        survey.local_ends = offsets(local, &partitions, ENDS);
+        let (local_ends, local_gaps) = ends_now(local, &partitions).partial();
+        (survey.source_ends, survey.local_ends) = (source_ends, local_ends);
+        let there = source_gaps
+            .iter()
+            .map(|gap| format!("the lag leaves out, at the source, {gap}"));
+        let here = local_gaps
+            .iter()
+            .map(|gap| format!("the lag leaves out {gap}"));
+        self.note("lag", there.chain(here).collect());
         let mut targets = std::mem::take(&mut self.targets);
         for topic in &survey.topics {
             let Some(source) = survey.source_of(topic) else {

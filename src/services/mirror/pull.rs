@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use streambus_client::blocking::ConfigOwner;
 use streambus_client::mirror::{MirrorChange, MirrorPosition, MirrorState, MirroredTopic};
 use streambus_client::partition::TopicPartition;
 use streambus_client::router::ClusterView;
@@ -24,7 +25,7 @@ use streambus_proto::records::BatchHeader;
 use crate::error::{MirrorError, Result};
 use crate::link::{ActiveLink, Local, lock};
 use crate::read::BatchReader;
-use crate::requests::{configs, now_ms, tombstone_ms};
+use crate::requests::now_ms;
 use crate::source::Source;
 use fetcher::{Bandwidth, Fetcher};
 pub(crate) use slot::Slot;
@@ -239,10 +240,16 @@ impl Dispatcher {
         {
             return Ok(());
         }
-        let found = configs(self.local.client()?, names)?;
+        let found = self
+            .local
+            .client()?
+            .gather_configs(ConfigOwner::Topic, names, None)?;
+        let found = found.excusing(ErrorCode::UnknownTopicOrPartition).whole()?;
         for slot in slots {
-            if let Some(Ok(configs)) = found.get(&*slot.partition.topic) {
-                slot.state().pull.keep_tombstones(tombstone_ms(configs));
+            if let Some(configs) = found.get(&*slot.partition.topic) {
+                slot.state()
+                    .pull
+                    .keep_tombstones(configs.delete_retention_ms());
             }
         }
         self.configs_read = Some(Instant::now());

@@ -1,28 +1,24 @@
 //! Reads a range of one partition, as batches or as committed records.
 
 use std::ops::Range;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use streambus_client::blocking::Client;
-use streambus_client::consumer::{ConsumerConfig, Isolation, Start};
+use streambus_client::blocking::{Client, FetchedBatches, RangeCursor};
+use streambus_client::consumer::Isolation;
 use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::Offset;
-use streambus_proto::messages::FetchRequest;
-use streambus_proto::messages::fetch_request::{FetchPartition, FetchTopic};
 use streambus_proto::records::{BatchHeader, BatchView, Batches, Record};
 
-use crate::error::{MirrorError, Result, check};
+use crate::error::Result;
 
-const FETCH_BYTES: i32 = 4 << 20;
 /// A read fails after this time without progress.
 const STALL: Duration = Duration::from_secs(30);
-const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// The raw batches of a partition, one by one.
 pub(crate) struct BatchReader<'c> {
     client: &'c mut Client,
-    partition: &'c TopicPartition,
-    range: Range<Offset>,
+    cursor: RangeCursor,
+    /// Whole batches of the range.
     fetched: Vec<u8>,
     /// Where the next batch begins in `fetched`.
     position: usize,
@@ -31,13 +27,12 @@ pub(crate) struct BatchReader<'c> {
 impl<'c> BatchReader<'c> {
     pub(crate) fn new(
         client: &'c mut Client,
-        partition: &'c TopicPartition,
+        partition: &TopicPartition,
         range: Range<Offset>,
     ) -> Self {
         BatchReader {
             client,
-            partition,
-            range,
+            cursor: RangeCursor::new(partition.clone(), range, Isolation::ReadUncommitted),
             fetched: Vec::new(),
             position: 0,
         }
@@ -45,79 +40,32 @@ impl<'c> BatchReader<'c> {
 
     /// The next batch that has an offset in the range.
     pub(crate) fn next_batch(&mut self) -> Result<Option<BatchView<'_>>> {
-        let began = Instant::now();
-        while !self.range.is_empty() {
-            if let Some(Ok(batch)) = Batches::new(&self.fetched[self.position..]).next() {
-                let (base, next, at) = (batch.base_offset(), batch.next_offset(), self.position);
-                self.position += batch.as_bytes().len();
-                if next <= self.range.start {
-                    continue;
-                }
-                self.range.start = next;
-                let batch = Batches::new(&self.fetched[at..])
-                    .next()
-                    .and_then(Result::ok);
-                return Ok(batch.filter(|_| base < self.range.end));
-            }
-            match self.fetch() {
-                Ok(()) if began.elapsed() < STALL => {}
-                Ok(()) => return Err(stalled(self.partition, self.range.start)),
-                Err(error) if began.elapsed() > STALL / 4 => return Err(error),
-                Err(_) => {
-                    std::thread::sleep(RETRY_PAUSE);
-                    self.client.metadata(Some(&[&self.partition.topic]))?;
-                }
-            }
+        while self.position == self.fetched.len() {
+            let Some(fetched) = read_next(self.client, &mut self.cursor, STALL)? else {
+                return Ok(None);
+            };
+            let batches: Vec<_> = fetched.batches().map(|batch| batch.as_bytes()).collect();
+            (self.fetched, self.position) = (batches.concat(), 0);
         }
-        Ok(None)
+        let batch = Batches::new(&self.fetched[self.position..])
+            .flatten()
+            .next();
+        Ok(batch.inspect(|batch| self.position += batch.as_bytes().len()))
     }
 
     /// The header of the first batch, if one fetch brings it.
     pub(crate) fn first_header(mut self) -> Option<BatchHeader> {
-        self.fetch().ok()?;
-        BatchHeader::read(&self.fetched)
-    }
-
-    fn fetch(&mut self) -> Result<()> {
-        let (name, router) = (self.partition, self.client.router());
-        let leader = router
-            .leader(name)
-            .ok_or_else(|| stalled(name, self.range.start))?;
-        let partition = FetchPartition {
-            partition: name.index,
-            fetch_offset: self.range.start.0,
-            partition_max_bytes: FETCH_BYTES,
-            ..Default::default()
-        };
-        let topic = FetchTopic {
-            topic: (*name.topic).into(),
-            topic_id: router
-                .topic(&name.topic)
-                .map(|topic| topic.id)
-                .unwrap_or_default(),
-            partitions: vec![partition].into(),
-        };
-        let request = FetchRequest {
-            max_wait_ms: 500,
-            min_bytes: 1,
-            max_bytes: FETCH_BYTES,
-            topics: vec![topic].into(),
-            ..Default::default()
-        };
-        let reply = self.client.call(Some(leader), &request)?;
-        (self.fetched, self.position) = (Vec::new(), 0);
-        for topic in &reply.read()?.responses {
-            for data in &topic.partitions {
-                check(&name.to_string(), data.error_code, None)?;
-                self.fetched = data.records.bytes().unwrap_or_default().to_vec();
-            }
-        }
-        Ok(())
+        let fetched = read_next(self.client, &mut self.cursor, Duration::ZERO).ok()??;
+        BatchHeader::read(fetched.as_bytes())
     }
 }
 
-fn stalled(partition: &TopicPartition, at: Offset) -> MirrorError {
-    MirrorError::Conflict(format!("{partition} cannot be read beyond offset {at}"))
+fn read_next(
+    client: &mut Client,
+    cursor: &mut RangeCursor,
+    patience: Duration,
+) -> Result<Option<FetchedBatches>> {
+    Ok(client.with_patience(patience, |client| client.read_next(cursor))?)
 }
 
 /// Hands on the committed records in a range, which must end at or before the last stable offset.
@@ -126,26 +74,15 @@ pub(crate) fn committed_records(
     (partition, range): (&TopicPartition, Range<Offset>),
     mut hand_on: impl FnMut(&BatchView<'_>, &Record<'_>) -> Result<()>,
 ) -> Result<()> {
-    let mut consumer = client.consumer(ConsumerConfig {
-        isolation: Isolation::ReadCommitted,
-        ..ConsumerConfig::default()
-    });
-    consumer.assign(partition.clone(), Start::Offset(range.start));
-    let (mut position, mut moved, mut outcome) = (range.start, Instant::now(), Ok(()));
-    while position < range.end && outcome.is_ok() {
-        consumer.poll(&mut |_, batch, record| {
-            if outcome.is_ok() && record.offset < range.end {
+    let mut cursor = RangeCursor::new(partition.clone(), range, Isolation::ReadCommitted);
+    while let Some(fetched) = read_next(client, &mut cursor, STALL)? {
+        let mut outcome = Ok(());
+        fetched.records(|batch, record| {
+            if outcome.is_ok() {
                 outcome = hand_on(batch, record);
             }
         })?;
-        match consumer
-            .position(partition)
-            .filter(|after| *after > position)
-        {
-            Some(after) => (position, moved) = (after, Instant::now()),
-            None if moved.elapsed() > STALL => return Err(stalled(partition, position)),
-            None => {}
-        }
+        outcome?;
     }
-    outcome
+    Ok(())
 }

@@ -6,15 +6,14 @@ use std::collections::BTreeMap;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use streambus_client::blocking::{Acks, Client, NewTopic};
+use streambus_client::consumer::Isolation;
 use streambus_client::partition::TopicPartition;
-use streambus_proto::error_code::ErrorCode;
-use streambus_proto::messages::LookupKeyRequest;
 use streambus_proto::records::{BatchBuilder, Codec, NewRecord};
 use utoipa::ToSchema;
 
-use crate::error::{MirrorError, Result, check};
+use crate::error::Result;
 use crate::options::{Job, JobKind};
-use crate::requests::{ENDS, now_ms, offsets_at};
+use crate::requests::now_ms;
 
 pub(crate) const STATUS_TOPIC: &str = "_mirrors";
 
@@ -130,16 +129,10 @@ pub(crate) fn is_led_here(client: &mut Client) -> Result<bool> {
                 .into(),
             ..NewTopic::default()
         };
-        for (name, outcome) in client.create_topics(&[topic], false)? {
-            if let Some(refusal) = outcome
-                .err()
-                .filter(|it| it.code != ErrorCode::TopicAlreadyExists)
-            {
-                check(&name, refusal.code.code(), refusal.message.as_deref())?;
-            }
-        }
+        client.ensure_topic(&topic)?;
     }
-    Ok(!offsets_at(client, None, &[partition()], ENDS)?.is_empty())
+    let range = client.log_ranges_at(None, &[partition()], Isolation::ReadUncommitted)?;
+    Ok(range.whole().is_ok())
 }
 
 /// The newest value of a key.
@@ -147,23 +140,10 @@ pub(crate) fn read<T: DeserializeOwned>(client: &mut Client, key: &str) -> Resul
     if client.metadata(Some(&[STATUS_TOPIC]))?.topics.is_empty() {
         return Ok(None);
     }
-    let leader = client.router().leader(&partition());
-    let leaderless = || MirrorError::Conflict(format!("{STATUS_TOPIC} has no leader"));
-    let request = LookupKeyRequest {
-        topic: STATUS_TOPIC.into(),
-        key: key.as_bytes().into(),
-        partitions: vec![0].into(),
-    };
-    let reply = client.call(Some(leader.ok_or_else(leaderless)?), &request)?;
-    let answer = reply.read()?;
-    check(
-        STATUS_TOPIC,
-        answer.error_code,
-        answer.error_message.as_deref(),
-    )?;
-    Ok(answer
-        .value
-        .and_then(|value| serde_json::from_slice(&value).ok()))
+    // A failover reads this too, and must not wait long for it.
+    let found =
+        client.impatiently(|client| client.lookup_key(STATUS_TOPIC, &[0], key.as_bytes()))?;
+    Ok(found.and_then(|record| serde_json::from_slice(&record.value?).ok()))
 }
 
 /// The status of the link that was created at this time.

@@ -8,7 +8,6 @@ use streambus_client::driver::{AsyncClient, ClientConfig, InProcess, NewTopic};
 use streambus_client::error::ClientError;
 use streambus_client::partition::TopicPartition;
 use streambus_client::producer::ProducerConfig;
-use streambus_proto::error_code::ErrorCode;
 use streambus_proto::in_process::{Caller, Entry};
 use streambus_proto::principal::Principal;
 use streambus_settings::security::AuditConfig;
@@ -60,17 +59,7 @@ impl AuditTopic {
             ..ClientConfig::default()
         };
         let mut client = AsyncClient::in_process(self.transport.clone(), config).await?;
-        for (what, outcome) in client
-            .create_topics(std::slice::from_ref(&self.topic), false)
-            .await?
-        {
-            if let Some(refusal) = outcome
-                .err()
-                .filter(|it| it.code != ErrorCode::TopicAlreadyExists)
-            {
-                return Err(ClientError::Refused { what, refusal });
-            }
-        }
+        client.ensure_topic(&self.topic).await?;
         client.wait_for_topic(&self.topic.name).await?;
         Ok(client)
     }

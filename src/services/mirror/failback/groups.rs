@@ -2,14 +2,13 @@
 
 use std::time::{Duration, Instant};
 
-use streambus_client::blocking::Client;
+use streambus_client::blocking::{Client, Offsets};
 use streambus_client::partition::TopicPartition;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
 
 use super::{Tail, WAIT_PAUSE};
 use crate::error::{MirrorError, Result};
-use crate::requests::Offsets;
 
 /// The groups that have committed an offset beyond a cut, each with the cuts of these partitions.
 pub(crate) fn beyond(local: &mut Client, tails: &[Tail]) -> Result<Vec<(String, Offsets)>> {
@@ -21,7 +20,7 @@ pub(crate) fn beyond(local: &mut Client, tails: &[Tail]) -> Result<Vec<(String, 
     if cuts.is_empty() {
         return Ok(found);
     }
-    let mut groups = local.list_groups()?;
+    let mut groups = local.gather_groups()?.whole()?;
     groups.retain(|group| group.kind != "share");
     for group in groups {
         let committed = local.committed_offsets(&group.id)?.into_iter();

@@ -2,13 +2,13 @@
 
 use std::time::{Duration, Instant};
 
-use streambus_client::blocking::ListedGroup;
+use streambus_client::blocking::{Client, ListedGroup, Offsets};
+use streambus_client::gathered::Gathered;
 use streambus_client::mirror::MirrorState;
 use streambus_proto::error_code::ErrorCode;
 
 use super::{Follower, Survey};
 use crate::error::{MirrorError, Result};
-use crate::requests::Offsets;
 
 /// The time for groups in one round. The next round goes on with the next group.
 const ROUND_TIME: Duration = Duration::from_secs(1);
@@ -25,24 +25,24 @@ pub(super) enum GroupCopy {
 
 impl Follower {
     /// The groups at the source that the link selects.
-    pub(super) fn source_groups(&mut self) -> Result<Vec<ListedGroup>> {
+    pub(super) fn source_groups(&mut self) -> Result<Gathered<Vec<ListedGroup>>> {
         if self.link.settings.groups.trim().is_empty() {
-            return Ok(Vec::new());
+            return Ok(Gathered::new(Vec::new(), Vec::new()));
         }
-        let mut groups = self.source.client()?.list_groups()?;
-        groups
-            .retain(|group| self.link.selection.groups.matches(&group.id) && group.kind != "share");
-        Ok(groups)
+        let groups = self.source.client()?.impatiently(Client::gather_groups)?;
+        let is_selected = |group: &ListedGroup| {
+            self.link.selection.groups.matches(&group.id) && group.kind != "share"
+        };
+        Ok(groups.map(|all| all.into_iter().filter(is_selected).collect()))
     }
 
     /// Returns notes.
     pub(super) fn follow_groups(&mut self, survey: &Survey) -> Result<Vec<String>> {
         if self.groups.is_empty() {
-            self.groups = self
-                .source_groups()?
-                .into_iter()
-                .map(|group| group.id)
-                .collect();
+            let (groups, gaps) = self.source_groups()?.partial();
+            self.groups = groups.into_iter().map(|group| group.id).collect();
+            let unlisted = |gap| format!("the source does not list the groups of {gap}");
+            self.note("coordinators", gaps.iter().map(unlisted).collect());
         }
         let (began, mut notes) = (Instant::now(), Vec::new());
         while began.elapsed() < ROUND_TIME

@@ -4,10 +4,11 @@
 
 use std::time::{Duration, Instant};
 
+use streambus_client::blocking::Offsets;
+use streambus_client::consumer::Isolation;
 use streambus_client::error::ClientError;
 use streambus_client::mirror::{MirrorChange, MirrorQuery, MirrorState, MirroredTopic};
 use streambus_client::partition::TopicPartition;
-use streambus_client::reaction::{Reaction, reaction};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::LeaderEpoch;
 
@@ -16,7 +17,7 @@ use super::{Follower, NOTES_MAX, Survey};
 use crate::error::{MirrorError, Result};
 use crate::options::{Job, latest, topics_of};
 use crate::pattern::Pattern;
-use crate::requests::{ENDS, Offsets, STABLE_ENDS, offsets};
+use crate::requests::ends_now;
 use crate::status::{JobState, JobStatus};
 
 /// For this long a source that cannot be made read-only must take no record.
@@ -169,7 +170,7 @@ impl Follower {
             self.follow_rules(survey);
             status.notes = self.copy_all_groups(survey, &partitions)?;
             // The offsets of many groups take their time.
-            let ends = offsets(self.source.client()?, &partitions, ENDS);
+            let ends = ends_now(self.source.client()?, &partitions).whole()?;
             if let Some(moved) = first_unequal(&partitions, &ends, &survey.local_ends) {
                 return wait(format!(
                     "the source still takes records in {moved}; stop its producers"
@@ -193,7 +194,13 @@ impl Follower {
             status.notes.push(
                 "the source still accepts records, and they are not copied any more".to_owned(),
             );
-            let ends = offsets(self.source.client()?, &partitions, ENDS);
+            let (ends, gaps) = self
+                .source
+                .client()?
+                .end_offsets(&partitions, Isolation::ReadUncommitted)
+                .partial();
+            let unknown = |gap| format!("the source may have taken more records in {gap}");
+            status.notes.extend(gaps.iter().map(unknown));
             if let Some((late, _)) = ends
                 .iter()
                 .find(|(it, end)| survey.local_ends.get(it) < Some(end))
@@ -231,9 +238,10 @@ impl Follower {
         }
         promotion.is_frozen = self.freeze(topics)?;
         let source = self.source.client()?;
-        if let Some(open) =
-            first_unequal(partitions, &offsets(source, partitions, STABLE_ENDS), &ends)
-        {
+        let stable = source
+            .end_offsets(partitions, Isolation::ReadCommitted)
+            .whole()?;
+        if let Some(open) = first_unequal(partitions, &stable, &ends) {
             return wait(format!(
                 "the source has an open transaction or new records in {open}; stop its producers"
             ));
@@ -280,9 +288,7 @@ impl Follower {
                 {
                     is_frozen = false;
                 }
-                Err(ClientError::Refused { refusal, .. })
-                    if reaction(refusal.code) == Reaction::GiveUp =>
-                {
+                Err(error @ ClientError::Refused { .. }) if !error.may_pass() => {
                     return Ok(false);
                 }
                 Err(ClientError::Unsupported(_)) => return Ok(false),
@@ -300,7 +306,7 @@ impl Follower {
     ) -> Result<Vec<String>> {
         let known = |it: &TopicPartition| Some((it.clone(), *survey.local_ends.get(it)?));
         let (ends, mut notes) = (partitions.iter().filter_map(known).collect(), Vec::new());
-        for group in self.source_groups()? {
+        for group in self.source_groups()?.whole()? {
             match self.copy_group(&group.id, &ends)? {
                 GroupCopy::InUse => notes.push(in_use(&group.id)),
                 GroupCopy::Equal if !matches!(group.state.as_str(), "" | "Empty" | "Dead") => notes.push(format!(

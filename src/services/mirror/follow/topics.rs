@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use streambus_client::blocking::{Client, ConfigChange, ConfigOperation, ConfigResource};
+use streambus_client::blocking::{
+    Client, ConfigChange, ConfigEntry, ConfigOperation, ConfigOwner, ConfigResource, ConfigSet,
+};
 use streambus_client::error::ClientError;
 use streambus_client::mirror::{
     MirrorChange, MirrorQuery, MirrorSource, MirrorState, MirroredTopic, Mirrors,
@@ -15,7 +17,7 @@ use streambus_rules::mirror_pull::PullStop;
 use super::{Follower, Survey};
 use crate::error::{MirrorError, Result};
 use crate::options::topics_of;
-use crate::requests::{ENDS, TopicConfigs, configs, offsets, partitions_of};
+use crate::requests::{ends_now, partitions_of};
 use crate::settings::{SCHEMAS_TOPIC, Selection};
 
 /// A broker that has just started may not list a topic yet.
@@ -102,8 +104,8 @@ pub(crate) fn plan<'v>(
 
 fn is_unused(local: &mut Client, topic: &Topic) -> bool {
     let partitions: Vec<_> = partitions_of(topic).collect();
-    let ends = offsets(local, &partitions, ENDS);
-    ends.len() == partitions.len() && ends.values().all(|end| end.0 == 0)
+    let ends = ends_now(local, &partitions).whole();
+    ends.is_ok_and(|ends| ends.values().all(|end| end.0 == 0))
 }
 
 /// The topics that a source mirrors from this cluster. Copying them back would be a loop.
@@ -125,22 +127,24 @@ fn mirrors_of(source: &mut Client, cluster: Option<&str>) -> Result<BTreeSet<Str
 }
 
 /// The changes that make the settings of a mirror those of its source.
-fn changes(source: &TopicConfigs, mirror: &TopicConfigs) -> Vec<ConfigChange> {
-    let change = |(name, (value, origin)): (&String, &(String, i8))| {
-        let (wanted, source_origin) = source.get(name).filter(|_| !is_placement(name))?;
-        let follows = *source_origin == OWN || KEEPING.contains(&name.as_str());
-        let operation = if follows && (wanted != value || (*source_origin == OWN && *origin != OWN))
-        {
-            ConfigOperation::Set(wanted.clone())
-        } else if !follows && *origin == OWN {
-            ConfigOperation::Delete
-        } else {
-            return None;
-        };
+fn changes(source: &ConfigSet, mirror: &ConfigSet) -> Vec<ConfigChange> {
+    let change = |own: &ConfigEntry| {
+        let (name, value) = (&own.name, own.value.as_ref()?);
+        let theirs = source.entries().iter().find(|one| one.name == *name)?;
+        let wanted = theirs.value.as_ref().filter(|_| !is_placement(name))?;
+        let follows = theirs.source == OWN || KEEPING.contains(&name.as_str());
+        let operation =
+            if follows && (wanted != value || (theirs.source == OWN && own.source != OWN)) {
+                ConfigOperation::Set(wanted.clone())
+            } else if !follows && own.source == OWN {
+                ConfigOperation::Delete
+            } else {
+                return None;
+            };
         let name = name.clone();
         Some(ConfigChange { name, operation })
     };
-    mirror.iter().filter_map(change).collect()
+    mirror.entries().iter().filter_map(change).collect()
 }
 
 impl Follower {
@@ -156,17 +160,24 @@ impl Follower {
         self.has_new_topics = !new.is_empty();
         new.truncate(CREATED_AT_ONCE);
         let names: Vec<&str> = new.iter().map(|topic| &*topic.name).collect();
-        let (mut found, mut has_changed) = (configs(source, &names)?, false);
+        let (found, gaps) = source
+            .gather_configs(ConfigOwner::Topic, &names, None)?
+            .partial();
+        notes.extend(
+            gaps.iter()
+                .map(|gap| format!("{} cannot be created: {}", gap.parts[0], gap.cause)),
+        );
+        let mut has_changed = false;
         for topic in new {
             let source = MirrorSource {
                 link: link.name.clone(),
                 cluster: view.cluster_id.clone().unwrap_or_default(),
                 topic_id: topic.id,
             };
-            let configs = found
-                .remove(&*topic.name)
-                .unwrap_or_else(|| Ok(TopicConfigs::new()));
-            match configs.and_then(|configs| create(local, topic, source, &configs)) {
+            let Some(configs) = found.get(&*topic.name) else {
+                continue;
+            };
+            match create(local, topic, source, configs) {
                 Ok(()) => has_changed = true,
                 Err(error) => {
                     notes.push(format!("topic {} cannot be created: {error}", topic.name));
@@ -229,19 +240,25 @@ impl Follower {
             .filter(is_followed)
             .map(|topic| topic.name.as_str());
         let names: Vec<&str> = names.collect();
-        let sources = configs(self.source.client()?, &names)?;
-        let (local, mut notes) = (self.local.client()?, Vec::new());
-        for (name, own) in configs(local, &names)? {
-            let (Ok(own), Some(source)) = (own, sources.get(&name)) else {
+        let (source, local) = (self.source.client()?, self.local.client()?);
+        let (sources, there) = source
+            .gather_configs(ConfigOwner::Topic, &names, None)?
+            .partial();
+        let (mirrors, here) = local
+            .gather_configs(ConfigOwner::Topic, &names, None)?
+            .partial();
+        let there = there
+            .iter()
+            .map(|gap| format!("the source does not show {gap}"));
+        let here = here
+            .iter()
+            .map(|gap| format!("settings do not follow in {gap}"));
+        let mut notes: Vec<_> = there.chain(here).collect();
+        for (name, own) in mirrors {
+            let Some(source) = sources.get(&name) else {
                 continue;
             };
-            let wanted = match source {
-                Ok(source) => changes(source, &own),
-                Err(error) => {
-                    notes.push(format!("the source does not show topic {name}: {error}"));
-                    continue;
-                }
-            };
+            let wanted = changes(source, &own);
             let topic = ConfigResource::Topic(name.clone());
             if wanted.is_empty() || local.alter_configs(&topic, &wanted, false).is_ok() {
                 continue;
@@ -267,7 +284,7 @@ fn create(
     local: &mut Client,
     topic: &Topic,
     source: MirrorSource,
-    configs: &TopicConfigs,
+    configs: &ConfigSet,
 ) -> Result<()> {
     let existing = local.metadata(Some(&[&topic.name]))?.topics.pop();
     let change = match existing {
@@ -276,16 +293,15 @@ fn create(
             offsets: vec![Offset(0); own.partitions.len()],
         },
         _ => {
-            let is_needed = |(name, (_, origin)): &(&String, &(String, i8))| {
-                KEEPING.contains(&name.as_str()) && *origin != DEFAULT
-            };
-            let needed = configs.iter().filter(is_needed);
+            let is_needed =
+                |one: &&ConfigEntry| KEEPING.contains(&one.name.as_str()) && one.source != DEFAULT;
+            let needed = configs.entries().iter().filter(is_needed);
             MirrorChange::Create {
                 source,
                 partitions: count(topic),
                 replication_factor: None,
                 configs: needed
-                    .map(|(name, (value, _))| (name.clone(), value.clone()))
+                    .filter_map(|one| Some((one.name.clone(), one.value.clone()?)))
                     .collect(),
             }
         }
@@ -318,7 +334,15 @@ mod tests {
             ("min.insync.replicas", ("1", DEFAULT), ("2", OWN), None),
         ] {
             let configs = |(value, origin): (&str, i8)| {
-                [(name.to_owned(), (value.to_owned(), origin))].into()
+                let entry = ConfigEntry {
+                    name: name.to_owned(),
+                    value: Some(value.to_owned()),
+                    source: origin,
+                    read_only: false,
+                    is_sensitive: false,
+                    documentation: None,
+                };
+                ConfigSet::new(ConfigOwner::Topic, vec![entry])
             };
             let found = changes(&configs(source), &configs(mirror)).pop();
             assert_eq!(

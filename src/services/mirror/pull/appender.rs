@@ -4,25 +4,20 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;
 
-use streambus_client::request::Reply;
+use streambus_client::blocking::FetchedBatches;
+use streambus_client::error::ClientError;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
+use streambus_proto::messages::MirrorAppendRequest;
 use streambus_proto::messages::mirror_append_request::MirrorAppendPartition;
-use streambus_proto::messages::{FetchRequest, MirrorAppendRequest};
 use streambus_proto::wire::Records;
 
 use super::slot::Slot;
-use crate::error::{MirrorError, Result, check};
+use crate::error::{MirrorError, Result};
 use crate::link::{ActiveLink, Local};
 
 /// How long an append waits for the replicas, if it waits at all.
 const COMMIT_TIMEOUT_MS: i32 = 5_000;
-
-/// The answer to a fetch, and what to append of it.
-pub(super) struct Delivery {
-    pub(super) reply: Reply<FetchRequest<'static>>,
-    pub(super) pieces: Vec<Piece>,
-}
 
 /// The batches for one partition.
 pub(super) struct Piece {
@@ -33,8 +28,8 @@ pub(super) struct Piece {
     pub(super) log_start: Option<Offset>,
     /// Whether the first batch has records from before that.
     pub(super) begins_early: bool,
-    /// The partition's place in the reply, and the batches' place in its records.
-    pub(super) place: usize,
+    pub(super) fetched: FetchedBatches,
+    /// What the mirror lacks of those.
     pub(super) bytes: Range<usize>,
 }
 
@@ -66,44 +61,28 @@ impl Piece {
 }
 
 /// The appender's thread. It ends with its fetcher.
-pub(super) fn run(link: &ActiveLink, arrivals: &Receiver<Delivery>) {
+pub(super) fn run(link: &ActiveLink, arrivals: &Receiver<Vec<Piece>>) {
     let mut local = Local::new(&link.entry);
-    for mut delivery in arrivals {
-        delivery
-            .pieces
-            .retain(|piece| piece.is_current() && !link.is_over());
-        if delivery.pieces.is_empty() {
+    for mut pieces in arrivals {
+        pieces.retain(|piece| piece.is_current() && !link.is_over());
+        if pieces.is_empty() {
             continue;
         }
-        if let Err(error) = append(link, &mut local, &delivery) {
-            delivery
-                .pieces
-                .iter()
-                .for_each(|piece| piece.failed(link, &error));
+        if let Err(error) = append(link, &mut local, &pieces) {
+            for piece in &pieces {
+                piece.failed(link, &error);
+            }
         }
     }
 }
 
-fn append(
-    link: &ActiveLink,
-    local: &mut Local,
-    Delivery { reply, pieces }: &Delivery,
-) -> Result<()> {
-    let mut records = Vec::new();
-    for topic in &reply.read()?.responses {
-        records.extend(
-            topic
-                .partitions
-                .iter()
-                .map(|data| data.records.bytes().unwrap_or_default()),
-        );
-    }
+fn append(link: &ActiveLink, local: &mut Local, pieces: &[Piece]) -> Result<()> {
     let partitions = pieces.iter().map(|piece| MirrorAppendPartition {
         topic_id: piece.slot.local_id,
         partition: piece.slot.partition.index,
         expected_end: piece.expected_end.0,
         log_start: piece.log_start.map_or(-1, |offset| offset.0),
-        records: Records::Bytes(&records[piece.place][piece.bytes.clone()]),
+        records: Records::Bytes(&piece.fetched.as_bytes()[piece.bytes.clone()]),
     });
     // A leader that dies with uncommitted batches loses nothing: the next one fetches them again.
     // But only committed records can be deleted.
@@ -117,13 +96,9 @@ fn append(
     let answer = appended.read()?;
     for (piece, result) in pieces.iter().zip(&answer.partitions) {
         let partition = &piece.slot.partition;
-        if result.error_code != 0 {
-            let checked = check(
-                &partition.to_string(),
-                result.error_code,
-                result.error_message.as_deref(),
-            );
-            checked.unwrap_or_else(|error| piece.failed(link, &error));
+        let message = result.error_message.as_deref();
+        if let Err(error) = ClientError::check(partition.to_string(), result.error_code, message) {
+            piece.failed(link, &error.into());
             continue;
         }
         link.metrics.bytes.increment(piece.bytes.len() as u64);

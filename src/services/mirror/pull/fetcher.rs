@@ -1,26 +1,28 @@
 //! Asks one broker of the source for the partitions that it leads.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
 
+use streambus_client::blocking::{
+    EpochQuery, FetchBounds, FetchPosition, FetchedBatches, LogRanges,
+};
+use streambus_client::consumer::Isolation;
+use streambus_client::error::Refusal;
+use streambus_client::gathered::{Gap, Gathered};
 use streambus_client::partition::TopicPartition;
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::ids::{Offset, TopicId};
-use streambus_proto::messages::FetchRequest;
-use streambus_proto::messages::fetch_request::{FetchPartition, FetchTopic};
-use streambus_proto::messages::fetch_response::PartitionData;
+use streambus_proto::ids::Offset;
 use streambus_proto::records::BatchHeader;
 use streambus_rules::mirror_pull::PullStep;
 use streambus_rules::throttle::{Rates, Throttle};
 
-use super::appender::{self, Delivery, Piece};
+use super::appender::{self, Piece};
 use super::slot::{Slot, Ticket};
-use crate::error::{MirrorError, Result, check};
+use crate::error::{MirrorError, Result};
 use crate::link::{ActiveLink, lock, spawn};
-use crate::requests::{ENDS, STARTS, epoch_ends, now_ms, offsets_at};
+use crate::requests::now_ms;
 use crate::source::Source;
 
 /// How long the source waits for records. A partition that is new to a fetcher waits as long.
@@ -135,7 +137,7 @@ struct FetchLoop {
     source: Source,
     slots: Weak<Assignment>,
     bandwidth: Arc<Bandwidth>,
-    deliveries: SyncSender<Delivery>,
+    deliveries: SyncSender<Vec<Piece>>,
     /// The partition that comes first in the next fetch: the one after the last that got bytes. So
     /// one with a backlog starves no other.
     first: usize,
@@ -180,136 +182,158 @@ impl FetchLoop {
         }
         self.first %= wanted.len();
         wanted.rotate_left(self.first);
+        self.learn_ends(&wanted)?;
         self.fetch(&wanted)
     }
 
-    /// The source has refused one partition.
-    fn refused(&self, slot: &Slot, error: &MirrorError) {
-        slot.state().pull.doubt();
+    /// The source has refused a partition.
+    fn refused(&self, error: &MirrorError) {
         self.link.metrics.failures.increment(1);
         self.link.failed(error);
         self.link.wake();
     }
 
+    fn report(&self, gaps: &[Gap]) {
+        for gap in gaps {
+            self.refused(&MirrorError::Conflict(format!(
+                "the source does not answer for {gap}"
+            )));
+        }
+    }
+
     fn compare(&mut self, wanted: &Tickets) -> Result<()> {
         let question = |(slot, ticket): &(Arc<Slot>, Ticket)| match ticket.step {
-            PullStep::Compare { current, last } => Some((slot.partition.clone(), current, last)),
+            PullStep::Compare { current, last } => Some(EpochQuery {
+                partition: slot.partition.clone(),
+                current,
+                wanted: last,
+            }),
             _ => None,
         };
         let questions: Vec<_> = wanted.iter().filter_map(question).collect();
         if questions.is_empty() {
             return Ok(());
         }
-        let mut ends = self
+        let ends = self
             .source
-            .ask(|client| epoch_ends(client, None, &questions))?;
+            .ask(|client| Ok(client.epoch_ends_at(None, &questions)?))?;
+        let (ends, gaps) = ends.partial();
         for (slot, ticket) in wanted {
-            match ends
-                .remove(&slot.partition)
-                .unwrap_or_else(|| Err(unanswered(slot)))
-            {
-                Ok((epoch, end)) => {
+            // The leader may be another one.
+            slot.state().known_end = None;
+            match ends.get(&slot.partition) {
+                Some(&(epoch, end)) => {
                     slot.answer(*ticket, |it| it.pull.compared(epoch, end));
                 }
-                Err(error) => self.refused(slot, &error),
+                None => slot.state().pull.doubt(),
             }
         }
+        self.report(&gaps);
         Ok(())
     }
 
     fn bound(&mut self, wanted: &Tickets) -> Result<()> {
+        let (ranges, gaps) = self.ranges(wanted)?.partial();
+        for (slot, ticket) in wanted {
+            let range = ranges.get(&slot.partition);
+            slot.state().known_end = range.map(|range| range.end);
+            match range {
+                Some(range) => {
+                    slot.answer(*ticket, |it| it.pull.bounded(range.start, range.end));
+                }
+                None => slot.state().pull.doubt(),
+            }
+        }
+        self.report(&gaps);
+        Ok(())
+    }
+
+    /// Asks a new leader where its logs end. One that does not know yet is fetched from anyway, and
+    /// asked again in the next round.
+    fn learn_ends(&mut self, wanted: &Tickets) -> Result<()> {
+        let unsure = wanted
+            .iter()
+            .filter(|(slot, _)| slot.state().known_end.is_none());
+        let unsure: Tickets = unsure.cloned().collect();
+        let (ranges, _) = self.ranges(&unsure)?.partial();
+        for (slot, _) in unsure {
+            slot.state().known_end = ranges.get(&slot.partition).map(|range| range.end);
+        }
+        Ok(())
+    }
+
+    fn ranges(&mut self, wanted: &Tickets) -> Result<Gathered<LogRanges>> {
+        if wanted.is_empty() {
+            return Ok(Gathered::new(LogRanges::new(), Vec::new()));
+        }
         let partitions: Vec<TopicPartition> = wanted
             .iter()
             .map(|(slot, _)| slot.partition.clone())
             .collect();
-        if partitions.is_empty() {
-            return Ok(());
-        }
-        let (starts, ends) = self.source.ask(|client| {
-            let starts = offsets_at(client, None, &partitions, STARTS)?;
-            Ok((starts, offsets_at(client, None, &partitions, ENDS)?))
-        })?;
-        for (slot, ticket) in wanted {
-            match starts.get(&slot.partition).zip(ends.get(&slot.partition)) {
-                Some((start, end)) => {
-                    slot.answer(*ticket, |it| it.pull.bounded(*start, *end));
-                }
-                None => self.refused(slot, &unanswered(slot)),
-            }
-        }
-        Ok(())
+        self.source.ask(|client| {
+            Ok(client.log_ranges_at(None, &partitions, Isolation::ReadUncommitted)?)
+        })
     }
 
     fn fetch(&mut self, wanted: &Tickets) -> Result<()> {
-        let request = request(wanted, self.bandwidth.fetch_bytes());
-        let reply = self.source.ask(|client| Ok(client.call(None, &request)?))?;
-        let answer = reply.read()?;
-        check("the source", answer.error_code, None)?;
-        // From version 13 on, an answer names topics by their ids.
-        let is_by_id = reply.version() >= 13;
-        let places = wanted.iter().map(|one| {
-            let Slot {
-                partition,
-                source_id,
-                ..
-            } = &*one.0;
-            let key = if is_by_id {
-                (*source_id, "")
-            } else {
-                (TopicId::ZERO, &*partition.topic)
-            };
-            ((key, partition.index), one)
-        });
-        let places: BTreeMap<_, _> = places.collect();
-        let (mut pieces, mut place) = (Vec::new(), 0);
-        for topic in &answer.responses {
-            for data in &topic.partitions {
-                let key = ((topic.topic_id, &*topic.topic), data.partition_index);
-                if let Some((slot, ticket)) = places.get(&key).copied() {
-                    pieces.extend(self.take(slot, *ticket, &data, place));
-                }
-                place += 1;
+        let positions: Vec<_> = wanted.iter().filter_map(position).collect();
+        assert_eq!(positions.len(), wanted.len(), "each ticket is for a fetch");
+        let bytes_max = self.bandwidth.fetch_bytes();
+        let bounds = FetchBounds {
+            wait_ms_max: WAIT_MS,
+            bytes_min: 1,
+            bytes_max,
+            partition_bytes_max: bytes_max,
+        };
+        let outcomes = self.source.ask(|client| {
+            Ok(client.fetch_from(None, &positions, Isolation::ReadUncommitted, bounds)?)
+        })?;
+        let (mut pieces, mut served) = (Vec::new(), 0);
+        for (place, ((slot, ticket), outcome)) in wanted.iter().zip(outcomes).enumerate() {
+            if let Some(piece) = outcome.and_then(|outcome| self.take(slot, *ticket, outcome)) {
+                pieces.push(piece);
+                served = place + 1;
             }
         }
-        drop(answer);
-        if let Some(last) = pieces.last() {
-            let served = wanted
-                .iter()
-                .position(|(slot, _)| Arc::ptr_eq(slot, &last.slot));
-            self.first += served.unwrap_or(0) + 1;
+        if !pieces.is_empty() {
+            self.first += served;
             let bytes = pieces.iter().map(|piece| piece.bytes.len()).sum();
             self.bandwidth.pay(bytes, &self.link);
             // The appender ends only after this thread.
-            let _ = self.deliveries.send(Delivery { reply, pieces });
+            let _ = self.deliveries.send(pieces);
         }
         Ok(())
     }
 
-    /// What is to be appended of one partition's answer, the one at this place in the reply.
+    /// What is to be appended of one partition's answer.
     fn take(
         &self,
         slot: &Arc<Slot>,
         ticket: Ticket,
-        data: &PartitionData<'_>,
-        place: usize,
+        outcome: Result<FetchedBatches, Refusal>,
     ) -> Option<Piece> {
-        if ErrorCode::from_i16(data.error_code) == ErrorCode::OffsetOutOfRange {
-            slot.answer(ticket, |state| {
-                state.pull.out_of_range();
-                Ok(())
-            });
-            return None;
-        }
-        if data.error_code != 0 {
-            let what = format!("{} at the source", slot.partition);
-            self.refused(slot, &check(&what, data.error_code, None).err()?);
-            return None;
-        }
-        let (records, high_watermark) = (
-            data.records.bytes().unwrap_or_default(),
-            Offset(data.high_watermark),
-        );
+        let fetched = match outcome {
+            Ok(fetched) => fetched,
+            Err(refusal) if refusal.code == ErrorCode::OffsetOutOfRange => {
+                slot.answer(ticket, |state| {
+                    state.pull.out_of_range();
+                    Ok(())
+                });
+                return None;
+            }
+            Err(refusal) => {
+                slot.state().pull.doubt();
+                self.refused(
+                    &refusal
+                        .of(format!("{} at the source", slot.partition))
+                        .into(),
+                );
+                return None;
+            }
+        };
+        let records = fetched.as_bytes();
         slot.answer(ticket, |state| {
+            let high_watermark = source_end(fetched.end_at_least(), state.known_end);
             let before = state.pull.position();
             let bytes = state.pull.fetched(records, high_watermark, now_ms())?;
             let end = state.pull.position().end;
@@ -325,40 +349,41 @@ impl FetchLoop {
                 expected_end: std::mem::replace(&mut state.queued_end, end),
                 log_start,
                 begins_early: first.is_some_and(|first| Some(first.base_offset) < log_start),
-                place,
+                fetched: fetched.clone(),
                 bytes,
             }))
         })?
     }
 }
 
-fn unanswered(slot: &Slot) -> MirrorError {
-    MirrorError::Conflict(format!("the source does not answer for {}", slot.partition))
+/// The offset at which a mirror has caught up, and stops watching for lost tombstones. A new leader
+/// may name an old high watermark in a fetch. So until it knows its end, there is one more record.
+fn source_end(of_fetch: Offset, known: Option<Offset>) -> Offset {
+    known.map_or(Offset(of_fetch.0.saturating_add(1)), |known| {
+        known.max(of_fetch)
+    })
 }
 
-/// A fetch in the order of the tickets.
-fn request(wanted: &Tickets, bytes_max: i32) -> FetchRequest<'static> {
-    let partition = |(slot, ticket): &(Arc<Slot>, Ticket)| match ticket.step {
-        PullStep::Fetch { current, offset } => Some(FetchPartition {
-            partition: slot.partition.index,
-            current_leader_epoch: current.0,
-            fetch_offset: offset.0,
-            partition_max_bytes: bytes_max,
-            ..Default::default()
-        }),
-        _ => None,
+fn position((slot, ticket): &(Arc<Slot>, Ticket)) -> Option<FetchPosition> {
+    let PullStep::Fetch { current, offset } = ticket.step else {
+        return None;
     };
-    let runs = wanted.chunk_by(|(one, _), (next, _)| one.local_id == next.local_id);
-    let topics = runs.map(|run| FetchTopic {
-        topic: run[0].0.partition.topic.to_string().into(),
-        topic_id: run[0].0.source_id,
-        partitions: run.iter().filter_map(partition).collect(),
-    });
-    FetchRequest {
-        max_wait_ms: WAIT_MS,
-        min_bytes: 1,
-        max_bytes: bytes_max,
-        topics: topics.collect(),
-        ..Default::default()
+    Some(FetchPosition {
+        partition: slot.partition.clone(),
+        topic_id: slot.source_id,
+        leader_epoch: Some(current),
+        offset,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_fetch_alone_never_says_that_a_mirror_has_caught_up() {
+        for (known, expected) in [(None, 602), (Some(1_000), 1_000), (Some(500), 601)] {
+            assert_eq!(source_end(Offset(601), known.map(Offset)), Offset(expected));
+        }
     }
 }

@@ -27,6 +27,8 @@ pub(crate) struct SlotState {
     pub(super) queued_end: Offset,
     /// Where it ended after the last append.
     pub(super) appended_end: Offset,
+    /// An end that the source's present leader has vouched for.
+    pub(super) known_end: Option<Offset>,
     /// Set after a failed append, until the dispatcher has asked where the log ends.
     pub(super) needs_position: bool,
     /// Why the topic must stop.
@@ -65,6 +67,7 @@ impl Slot {
                 generation: 0,
                 queued_end: position.log_end,
                 appended_end: position.log_end,
+                known_end: None,
                 needs_position: false,
                 stop: None,
             }),
