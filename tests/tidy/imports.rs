@@ -20,12 +20,12 @@ const CRATES: &[(&str, &str)] = &[
     ("src/schemas", "proto"),
     (
         "src/services/registry",
-        "client http proto schemas settings telemetry",
+        "client http proto runtime schemas settings telemetry",
     ),
     ("src/sql", "proto schemas"),
     (
         "src/services/streams",
-        "client proto schemas settings sql telemetry",
+        "client proto runtime schemas settings sql telemetry",
     ),
     ("src/settings", "proto"),
     ("src/security", "auth settings telemetry"),
@@ -39,7 +39,7 @@ const CRATES: &[(&str, &str)] = &[
         "auth client proto rules runtime settings telemetry",
     ),
     ("src/telemetry", "proto"),
-    ("src/services/runtime", "telemetry"),
+    ("src/services/runtime", "client proto telemetry"),
     ("src/services/http", "runtime telemetry"),
     (
         "ops/api",

@@ -37,7 +37,7 @@ impl Catalog for Registry {
                 None => (service, context),
             };
             let is_known = {
-                let snapshot = service.replica.snapshot.read().await;
+                let snapshot = service.replica.store.read().await;
                 snapshot.is_loaded
                     && !rules::locate(&snapshot.state, id, &qualified(&context, "")).is_empty()
             };
@@ -46,7 +46,7 @@ impl Catalog for Registry {
             }
             let find = move |replica: &Replica| {
                 Ok(registered(
-                    &replica.snapshot.blocking_read().state,
+                    &replica.store.blocking_read().state,
                     &context,
                     id,
                 ))

@@ -14,7 +14,7 @@
 //! | which paths and parameters exist | `route.rs`, `request.rs` |
 //! | what a request answers or writes | `rules` |
 //! | what the records look like, and what they mean | `record.rs`, `state.rs` |
-//! | how a node reads and writes the topic | `replica.rs`, `writer.rs`, `topic.rs` |
+//! | how a node reads and writes the topic | `replica.rs`, `writer.rs` |
 //! | who may do what | `rights.rs` |
 //! | which thread does what | `service.rs` |
 //! | how tenants are kept apart | `tenants.rs` |
@@ -33,7 +33,6 @@ mod service;
 mod state;
 mod subject;
 mod tenants;
-mod topic;
 mod writer;
 
 pub use http::{ADMIN_PREFIX, error_response, is_change};

@@ -8,18 +8,12 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+pub(crate) use streambus_runtime::store::StoredRecord;
 use streambus_schemas::{Format, Guid, Reference};
 
 /// Other registries skip a record of the type `NOOP`. Theirs have another order of members, so
 /// they never replace this one.
 const HIGHEST_IDS_KEY: &str = r#"{"magic":0,"keytype":"NOOP"}"#;
-
-/// A record as the topic has it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct StoredRecord {
-    pub(crate) key: Vec<u8>,
-    pub(crate) value: Option<Vec<u8>>,
-}
 
 /// What a record is about.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]

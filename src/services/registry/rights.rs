@@ -13,11 +13,11 @@ use streambus_proto::messages::{AuthorizeSubjectsRequest, LogSubjectChangeReques
 use tokio::sync::Semaphore;
 
 use crate::error::{Code, RegistryError, Result, short};
+use crate::replica::connect;
 use crate::request::{Action, Change, Draft, IdQuestion, Listing, Request, SubjectQuestion};
 use crate::rules::{Visible, locate};
 use crate::state::State;
 use crate::subject::{context_of, qualified};
-use crate::topic::{check, connect};
 
 /// The most connections to the broker. Further requests wait.
 const CLIENTS_MAX: usize = 4;
@@ -175,7 +175,7 @@ impl Rights {
             };
             let reply = self.call(&request).await?;
             let answer = reply.read()?;
-            check("the authorizer", answer.error_code, None)?;
+            ClientError::check("the authorizer", answer.error_code, None)?;
             for place in &answer.allowed {
                 allowed.extend(
                     usize::try_from(place)
@@ -247,7 +247,8 @@ impl Rights {
             details: details.to_string().into(),
         };
         let reply = self.call(&event).await;
-        if let Err(error) = reply.and_then(|reply| check("the log", reply.read()?.error_code, None))
+        if let Err(error) =
+            reply.and_then(|reply| ClientError::check("the log", reply.read()?.error_code, None))
         {
             tracing::warn!(%error, action, "a change of the schema registry is not in the audit log");
         }

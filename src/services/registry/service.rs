@@ -25,12 +25,11 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
 
 use crate::error::{Code, Result};
-use crate::replica::{LEASE, Replica, late};
+use crate::replica::{LEASE, Replica, connect, late};
 use crate::request::{Action, IdQuestion, Request};
 use crate::rights::{Needs, Rights};
 use crate::rules::{self, Visible};
 use crate::tenants::TenantServices;
-use crate::topic::{TopicClient, connect};
 use crate::writer::{self, Writer, stopping};
 use crate::{http, route, subject};
 
@@ -79,17 +78,17 @@ impl Workshop {
         let transport = InProcess::new(Arc::clone(&self.node), caller);
         let metrics = (Arc::clone(&self.metrics), tenant.is_none());
         let replica = Replica::new(transport.clone(), metrics, Arc::clone(&self.deletions));
-        let (replica, follower) = (Arc::new(replica), TopicClient::new(transport.clone()));
+        let replica = Arc::new(replica);
         let service = Arc::new(Service {
             replica: Arc::clone(&replica),
-            writer: Mutex::new(Writer::new(Arc::clone(&replica), transport.clone())),
+            writer: Mutex::new(Writer::new(Arc::clone(&replica))),
             rights: self.is_watched.then(|| Rights::new(transport.clone())),
             transport,
             runtime: self.runtime.clone(),
             waiting: Arc::new(Semaphore::new(WAITING_MAX)),
             changes: Semaphore::new(CHANGES_MAX),
         });
-        (service, async move { replica.follow(follower).await })
+        (service, async move { replica.follow().await })
     }
 }
 
@@ -243,7 +242,7 @@ impl Service {
         }
         let deadline = Instant::now() + PATIENCE;
         let is_settled = {
-            let snapshot = self.replica.snapshot.read().await;
+            let snapshot = self.replica.store.read().await;
             snapshot.is_loaded && rules::is_settled(&snapshot.state, &request)
         };
         match request.action {
@@ -282,7 +281,7 @@ impl Service {
 
     /// Follows an alias, and checks the rights on the subject that it leads to.
     async fn admit(&self, caller: &Caller, request: &mut Request) -> Result<Visible> {
-        let snapshot = self.replica.snapshot.read().await;
+        let snapshot = self.replica.store.read().await;
         rules::follow_alias(&snapshot.state, request);
         let Some(rights) = &self.rights else {
             return Ok(Visible(None));
@@ -299,14 +298,10 @@ impl Service {
             Action::ById(_, IdQuestion::Schema | IdQuestion::Text)
         );
         if is_short && !request.options.serialized {
-            return rules::answer(
-                &self.replica.snapshot.read().await.state,
-                &request,
-                &visible,
-            );
+            return rules::answer(&self.replica.store.read().await.state, &request, &visible);
         }
         let answer = move |replica: &Replica| {
-            rules::answer(&replica.snapshot.blocking_read().state, &request, &visible)
+            rules::answer(&replica.store.blocking_read().state, &request, &visible)
         };
         self.work(answer).await
     }

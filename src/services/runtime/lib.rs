@@ -11,6 +11,7 @@
 //! | fail only one call | [`catch`], [`catch_async`] |
 //! | end work | [`stop_pair`] |
 //! | share threads or memory between tenants | [`Workers`], [`Turns`] |
+//! | keep state in a topic | [`store::Store`] |
 #![forbid(unsafe_code)]
 
 mod executor;
@@ -18,6 +19,7 @@ mod panics;
 mod restart;
 mod service;
 mod stop;
+pub mod store;
 mod turns;
 mod workers;
 
