@@ -191,25 +191,36 @@ impl Follower {
             "the mirror has every record of the source".to_owned(),
         );
         if !promotion.is_frozen && !topics.is_empty() {
-            status.notes.push(
-                "the source still accepts records, and they are not copied any more".to_owned(),
+            self.look_for_late_records(survey, &partitions, status)?;
+        }
+        Ok(())
+    }
+
+    /// After the switch from a source that could not be made read-only.
+    fn look_for_late_records(
+        &mut self,
+        survey: &Survey,
+        partitions: &[TopicPartition],
+        status: &mut JobStatus,
+    ) -> Result<()> {
+        status
+            .notes
+            .push("the source still accepts records, and they are not copied any more".to_owned());
+        let (ends, gaps) = self
+            .source
+            .client()?
+            .end_offsets(partitions, Isolation::ReadUncommitted)
+            .partial();
+        let unknown = |gap| format!("the source may have taken more records in {gap}");
+        status.notes.extend(gaps.iter().map(unknown));
+        if let Some((late, _)) = ends
+            .iter()
+            .find(|(it, end)| survey.local_ends.get(it) < Some(end))
+        {
+            status.state = JobState::Failed;
+            status.message = format!(
+                "the topics have switched, but the source took more records in {late} meanwhile"
             );
-            let (ends, gaps) = self
-                .source
-                .client()?
-                .end_offsets(&partitions, Isolation::ReadUncommitted)
-                .partial();
-            let unknown = |gap| format!("the source may have taken more records in {gap}");
-            status.notes.extend(gaps.iter().map(unknown));
-            if let Some((late, _)) = ends
-                .iter()
-                .find(|(it, end)| survey.local_ends.get(it) < Some(end))
-            {
-                status.state = JobState::Failed;
-                status.message = format!(
-                    "the topics have switched, but the source took more records in {late} meanwhile"
-                );
-            }
         }
         Ok(())
     }

@@ -159,31 +159,7 @@ impl Follower {
         )?;
         self.has_new_topics = !new.is_empty();
         new.truncate(CREATED_AT_ONCE);
-        let names: Vec<&str> = new.iter().map(|topic| &*topic.name).collect();
-        let (found, gaps) = source
-            .gather_configs(ConfigOwner::Topic, &names, None)?
-            .partial();
-        notes.extend(
-            gaps.iter()
-                .map(|gap| format!("{} cannot be created: {}", gap.parts[0], gap.cause)),
-        );
-        let mut has_changed = false;
-        for topic in new {
-            let source = MirrorSource {
-                link: link.name.clone(),
-                cluster: view.cluster_id.clone().unwrap_or_default(),
-                topic_id: topic.id,
-            };
-            let Some(configs) = found.get(&*topic.name) else {
-                continue;
-            };
-            match create(local, topic, source, configs) {
-                Ok(()) => has_changed = true,
-                Err(error) => {
-                    notes.push(format!("topic {} cannot be created: {error}", topic.name));
-                }
-            }
-        }
+        let mut has_changed = create_all(local, (source, view), &link.name, &new, &mut notes)?;
         let mut missing = std::mem::take(&mut self.missing);
         let sources: BTreeMap<&str, &Topic> =
             view.topics.iter().map(|it| (&*it.name, it)).collect();
@@ -277,6 +253,42 @@ impl Follower {
 
 fn count(topic: &Topic) -> i32 {
     i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX)
+}
+
+/// Returns whether it created any mirror. Each of the others gets a note.
+fn create_all(
+    local: &mut Client,
+    (source, view): (&mut Client, &ClusterView),
+    link: &str,
+    new: &[&Topic],
+    notes: &mut Vec<String>,
+) -> Result<bool> {
+    let names: Vec<&str> = new.iter().map(|topic| &*topic.name).collect();
+    let (found, gaps) = source
+        .gather_configs(ConfigOwner::Topic, &names, None)?
+        .partial();
+    notes.extend(
+        gaps.iter()
+            .map(|gap| format!("{} cannot be created: {}", gap.parts[0], gap.cause)),
+    );
+    let mut has_changed = false;
+    for topic in new {
+        let source = MirrorSource {
+            link: link.to_owned(),
+            cluster: view.cluster_id.clone().unwrap_or_default(),
+            topic_id: topic.id,
+        };
+        let Some(configs) = found.get(&*topic.name) else {
+            continue;
+        };
+        match create(local, topic, source, configs) {
+            Ok(()) => has_changed = true,
+            Err(error) => {
+                notes.push(format!("topic {} cannot be created: {error}", topic.name));
+            }
+        }
+    }
+    Ok(has_changed)
 }
 
 /// Creates a mirror with the settings that it needs before its first record. The others follow.

@@ -35,6 +35,25 @@ fn framed<'a>(header: &RequestHeader<'_>, message: &impl Message<'a>) -> Vec<u8>
     frame::finish(writer).unwrap().0
 }
 
+fn metadata(header: &RequestHeader<'_>, topic_id: TopicId) -> Vec<u8> {
+    let partitions = vec![MetadataResponsePartition::default()].into();
+    let topic = MetadataResponseTopic {
+        name: Some(Keys::TOPIC.into()),
+        topic_id,
+        partitions,
+        ..Default::default()
+    };
+    let brokers = vec![MetadataResponseBroker::default()].into();
+    framed(
+        header,
+        &MetadataResponse {
+            brokers,
+            topics: vec![topic].into(),
+            ..Default::default()
+        },
+    )
+}
+
 impl FakeLog {
     fn answer(&mut self, request: &[u8]) -> Vec<u8> {
         let mut reader = Reader::new(&request[4..]);
@@ -58,24 +77,7 @@ impl FakeLog {
                     },
                 )
             }
-            ApiKey::Metadata => {
-                let partitions = vec![MetadataResponsePartition::default()].into();
-                let topic = MetadataResponseTopic {
-                    name: Some(Keys::TOPIC.into()),
-                    topic_id,
-                    partitions,
-                    ..Default::default()
-                };
-                let brokers = vec![MetadataResponseBroker::default()].into();
-                framed(
-                    header,
-                    &MetadataResponse {
-                        brokers,
-                        topics: vec![topic].into(),
-                        ..Default::default()
-                    },
-                )
-            }
+            ApiKey::Metadata => metadata(header, topic_id),
             ApiKey::ListOffsets => {
                 let partition = ListOffsetsPartitionResponse {
                     offset: end,

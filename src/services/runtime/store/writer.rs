@@ -129,7 +129,7 @@ impl<R: StateRules> StoreWriter<R> {
                 }
                 // Even after an error that lasts, the log shows what became of the batch.
                 Err(error) => {
-                    sleep(retry.pause_after(doubt.insert(error)).unwrap_or(PAUSE_MIN)).await
+                    sleep(retry.pause_after(doubt.insert(error)).unwrap_or(PAUSE_MIN)).await;
                 }
             }
             if let Err(error) = self.store.catch_up(deadline).await {
