@@ -63,6 +63,7 @@ mod upgrade;
 mod validation;
 mod volume;
 mod waiting;
+mod wholeness;
 
 use streambus_harness::{process, wire};
 

@@ -126,14 +126,19 @@ impl<R: Request, T> Listing<R, T> {
         Ok(())
     }
 
-    /// For a user who does not see the state topic. Each broker is asked twice, because a partition
-    /// may move to a broker that has answered from one that has not.
+    /// For a user who does not see the state topic. StreamBus adds an error to its list while a
+    /// partition has no leader; Kafka does not. Each broker is asked twice, because a partition may
+    /// move to a broker that has answered from one that has not.
     async fn ask_all(&mut self, client: &mut AsyncClient) -> Result<Vec<Gap>, ClientError> {
         let mut gaps = Vec::new();
         for _ in 0..2 {
             let brokers = client.brokers_in_service().await?;
             for &broker in &brokers {
                 match self.ask(client, broker).await {
+                    Err(error) if error.code() == Some(ErrorCode::CoordinatorNotAvailable) => {
+                        gaps.retain(|gap: &Gap| gap.cause.code() != error.code());
+                        gaps.push(Gap::of(Part::Topic(self.state_topic.to_owned()), error));
+                    }
                     Err(error) if error.may_pass() => {
                         gaps.push(Gap::of(Part::Broker(broker), error));
                     }

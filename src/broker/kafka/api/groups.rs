@@ -23,6 +23,7 @@ use super::together::{describe_each, together, without_repeats};
 use crate::coordinators::requests::GroupRequest;
 use crate::kafka::access::ResourceName;
 use crate::kafka::call::Call;
+use crate::kafka::call::coordinators::GROUP;
 use crate::kafka::close_reason::CloseReason;
 use crate::kafka::request_memory::Steps;
 
@@ -155,6 +156,7 @@ pub(crate) async fn list_groups(
                     .sum(),
             )?;
             ListGroupsResponse {
+                error_code: call.listing_code(GROUP).into(),
                 groups: Steps::default().array(encoding, groups).await?,
                 ..ListGroupsResponse::default()
             }

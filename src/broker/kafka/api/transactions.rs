@@ -49,7 +49,7 @@ use crate::coordinators::requests::GroupRequest;
 use crate::coordinators::topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use crate::kafka::access::{Needs, Operation, ResourceName};
 use crate::kafka::call::Call;
-use crate::kafka::call::coordinators::GROUP;
+use crate::kafka::call::coordinators::{GROUP, TRANSACTION};
 use crate::kafka::call::topics::partition;
 use crate::kafka::close_reason::CloseReason;
 use crate::kafka::request_memory::Steps;
@@ -590,6 +590,7 @@ pub(crate) async fn list_transactions(
         })?;
     }
     Ok(ListTransactionsResponse {
+        error_code: call.listing_code(TRANSACTION).into(),
         unknown_state_filters: unknown,
         transaction_states: states.finish(),
         ..ListTransactionsResponse::default()

@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use streambus_metadata::{Command, Layout, PartitionPlace, Refusal, Topic};
 use streambus_proto::error_code::ErrorCode;
+use streambus_proto::in_process::OWN_SOFTWARE;
 
 use super::Call;
 use crate::coordinators::topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, partition_of};
@@ -12,7 +13,7 @@ use crate::kafka::host::{Host, draw_topic_id};
 
 /// What a key stands for, by Kafka's numbers.
 pub(crate) const GROUP: i8 = 0;
-const TRANSACTION: i8 = 1;
+pub(crate) const TRANSACTION: i8 = 1;
 
 /// The partitions that keep the state of groups, or of transactional ids.
 pub(crate) struct StatePartitions<'a, H> {
@@ -22,6 +23,32 @@ pub(crate) struct StatePartitions<'a, H> {
 }
 
 impl<H: Host> Call<H> {
+    /// The code that goes with a list of groups or transactions. Our own client must learn that
+    /// some have no coordinator, also if its user does not see their topic. Other clients would
+    /// drop the list for an error, so they get none, as from Kafka.
+    pub(crate) fn listing_code(&self, key_type: i8) -> ErrorCode {
+        let name = if key_type == GROUP {
+            OFFSETS_TOPIC
+        } else {
+            TRANSACTIONS_TOPIC
+        };
+        let topic = self.broker.image(|image| image.topic(name).cloned());
+        let is_hidden =
+            |topic: &Rc<Topic>| !self.reaches(topic) || !self.may_see(ResourceName::Topic(name));
+        let lacks_leader = |topic: Rc<Topic>| {
+            let mut places = (0..).map_while(|index| topic.partition(index));
+            self.is_cut_off()
+                || self
+                    .broker
+                    .image(|image| places.any(|place| !image.is_led(place)))
+        };
+        let is_own = *self.conn.software() == *OWN_SOFTWARE;
+        if is_own && topic.filter(is_hidden).is_some_and(lacks_leader) {
+            return ErrorCode::CoordinatorNotAvailable;
+        }
+        ErrorCode::None
+    }
+
     /// The partitions for keys of this type.
     ///
     /// # Errors
