@@ -10,7 +10,7 @@ mod commands;
 use std::process::ExitCode;
 
 use argh::{ArgsInfo, FromArgs};
-use streambus_backup::BackupCommand;
+use streambus_cli::backup::BackupCommand;
 use streambus_cli::{
     Format,
     acl::AclCommand,

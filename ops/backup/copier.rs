@@ -125,13 +125,18 @@ impl Copier {
         self.saved.log_end
     }
 
+    /// The log has once reached this offset.
+    pub(crate) fn goal(&self) -> i64 {
+        self.saved.log_end.max(self.goal)
+    }
+
     /// Takes the response to a fetch at [`Copier::position`].
     ///
     /// # Errors
     /// Why the partition cannot be copied.
     pub(crate) fn take(&mut self, fetched: &Fetched) -> Result<(), String> {
         let bounds = fetched.bounds;
-        if bounds.high_watermark < self.saved.log_end.max(self.goal) {
+        if bounds.high_watermark < self.goal() {
             return self.restart(Incident::Truncated, bounds);
         }
         if self

@@ -1,73 +1,73 @@
-//! `streambus backup create`.
+//! Backs up a running cluster.
 
 mod survey;
 
 use std::collections::BTreeMap;
 
-use argh::{ArgsInfo, FromArgs};
 use regex::Regex;
-use streambus_cli::connect::local_broker;
-use streambus_cli::output::{bytes, count};
-use streambus_cli::{CliError, Format};
 use streambus_client::blocking::Client;
 use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::TopicId;
 
-use crate::clock::{datetime, now_ms};
-use crate::cluster::{connect, logs};
+use crate::clock::{id_prefix, now_ms};
+use crate::cluster::{connect, logs::LogReader};
 use crate::copier::{Bounds, CHUNK_BYTES, Copier, CopyRules, Incident};
 use crate::digest::random_hex;
 use crate::manifest::{Contents, Manifest, SavedPartition, SavedTenant, SavedTopic, Summary};
-use crate::meter::Meter;
+use crate::notes::{Notes, Omission, Warning, summarized};
 use crate::repository::Repository;
-use crate::warnings::Warnings;
 use crate::workers::{self, Stop};
+use crate::{Advance, BackupError, Connector, Observer, Parallelism, Stage};
 use survey::Survey;
 
 /// How many of the newest backups are searched for one to continue.
 const CANDIDATES_MAX: usize = 100;
 
-/// Back up a running cluster. Only what the last backup in the same place lacks is copied. The
-/// files hold records and password hashes, and are not encrypted.
-#[derive(FromArgs, ArgsInfo, Debug)]
-#[argh(subcommand, name = "create")]
-pub(crate) struct CreateBackup {
-    /// a folder, or `s3://BUCKET/PREFIX` with credentials in the usual AWS variables
-    #[argh(option)]
-    to: String,
-    /// only the topics whose whole name matches this regular expression, with their group offsets
-    #[argh(option, from_str_fn(pattern))]
-    topics: Option<Pattern>,
-    /// copy everything again
-    #[argh(switch)]
-    full: bool,
-    /// how many partitions are copied at once (default: 4)
-    #[argh(option, default = "workers::THREADS", from_str_fn(workers::threads))]
-    parallel: usize,
-    /// for S3 without keys, ask the metadata service of this instance or container
-    #[argh(switch)]
-    instance_credentials: bool,
-    /// text or json
-    #[argh(option, default = "Format::Text")]
-    format: Format,
-    /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
-    #[argh(option, short = 'b', default = "local_broker()")]
-    bootstrap: String,
+/// What to back up. The default is the whole cluster.
+#[derive(Debug, Clone, Default)]
+pub struct CreateRequest {
+    /// Only these topics, with their group offsets.
+    pub topics: Option<TopicPattern>,
+    /// Whether to copy again what an earlier backup has.
+    pub full: bool,
+    /// How many partitions are copied at once.
+    pub parallel: Parallelism,
 }
 
-/// The value of `--topics`.
-#[derive(Debug)]
-struct Pattern {
+/// A regular expression for the whole names of topics.
+#[derive(Debug, Clone)]
+pub struct TopicPattern {
     text: String,
     whole: Regex,
 }
 
-fn pattern(text: &str) -> Result<Pattern, String> {
-    // Alone first, or `a)|(b` would pass.
-    let whole = Regex::new(text).and_then(|_| Regex::new(&format!("^(?:{text})$")));
-    let whole = whole.map_err(|_| "expected a regular expression, such as 'orders|logs-.*'")?;
-    let text = text.to_owned();
-    Ok(Pattern { text, whole })
+impl TopicPattern {
+    /// `None` if the text is no regular expression.
+    pub fn new(text: &str) -> Option<TopicPattern> {
+        // Alone first, or `a)|(b` would pass.
+        let whole = Regex::new(text).and_then(|_| Regex::new(&format!("^(?:{text})$")));
+        Some(TopicPattern {
+            text: text.to_owned(),
+            whole: whole.ok()?,
+        })
+    }
+}
+
+/// A finished backup. Its counts include those of tenants.
+#[derive(Debug)]
+pub struct CreatedBackup {
+    /// What a list shows of it.
+    pub summary: Summary,
+    /// The groups with offsets or settings.
+    pub groups: u64,
+    /// The users.
+    pub users: u64,
+    /// The ACLs.
+    pub acls: u64,
+    /// All that the cluster had and the backup lacks.
+    pub omissions: Vec<Omission>,
+    /// What else has happened.
+    pub warnings: Vec<Warning>,
 }
 
 /// One partition to copy.
@@ -86,48 +86,63 @@ struct Copied {
     new_bytes: u64,
 }
 
-impl CreateBackup {
-    pub(crate) fn run(&self) -> Result<(), CliError> {
-        let repository = Repository::open(&self.to, self.instance_credentials)?;
-        let ids = repository.ids()?;
-        let mut client = connect(&self.bootstrap)?;
-        let (mut warnings, mut omissions) = (Warnings::default(), Warnings::default());
-        let started_ms = now_ms();
-        let survey = Survey::take(
-            &mut client,
-            &self.bootstrap,
-            self.topics.as_ref(),
-            &mut omissions,
-        )?;
-        drop(client);
-        let id = new_id(started_ms)?;
-        if let Some(later) = ids.last().filter(|last| **last > id) {
-            warnings.add(&format!(
-                "backup {later} is from a later time than now, and stays the newest; check the clocks"
-            ));
-        }
-        let previous = self.previous(&repository, &ids, &survey.cluster_id, &mut warnings)?;
-        let jobs = jobs(&survey, previous.as_ref(), started_ms);
-        let copied = self.copy_all(&repository, &jobs)?;
-        let new_bytes = copied.iter().flatten().map(|one| one.new_bytes).sum();
-        let contents = assemble(survey.contents, copied, &mut warnings, &mut omissions);
-        let chunks = || contents.topics.iter().flat_map(SavedTopic::chunks);
-        let summary = Summary {
-            id,
-            cluster_id: survey.cluster_id,
-            started_ms,
-            pattern: self.topics.as_ref().map(|pattern| pattern.text.clone()),
-            topics: contents.topics.len() as u64,
-            records: chunks().map(|chunk| chunk.records).sum(),
-            bytes: chunks().map(|chunk| chunk.bytes).sum(),
-            new_bytes,
-            omissions: omissions.finish(),
-        };
-        let manifest = Manifest { summary, contents };
-        repository.put_manifest(&manifest)?;
-        self.report(&manifest, &warnings.finish())
+/// Backs up a cluster. Only what the last backup in the repository lacks is copied.
+///
+/// # Errors
+/// [`BackupError`]. The repository then has no new backup, and the earlier ones stay whole.
+pub fn create(
+    repository: &Repository,
+    connector: &dyn Connector,
+    request: &CreateRequest,
+    observer: &dyn Observer,
+) -> Result<CreatedBackup, BackupError> {
+    let ids = repository.ids()?;
+    let mut client = connect(connector)?;
+    let (mut notes, started_ms) = (Notes::new(observer), now_ms());
+    let survey = Survey::take(&mut client, connector, request.topics.as_ref(), &mut notes)?;
+    drop(client);
+    let id = new_id(started_ms).map_err(|cause| BackupError::Store {
+        verb: "write",
+        path: repository.place().to_owned(),
+        cause,
+    })?;
+    if let Some(later) = ids.last().filter(|last| **last > id) {
+        notes.warn(Warning::LaterBackup(later.clone()));
     }
+    let previous = request.previous(repository, &ids, &survey.cluster_id, &mut notes)?;
+    let jobs = jobs(&survey, previous.as_ref(), started_ms);
+    let copied = request.copy_all(repository, connector, &jobs, observer)?;
+    let new_bytes = copied.iter().flatten().map(|one| one.new_bytes).sum();
+    let contents = assemble(survey.contents, copied, &mut notes);
+    let chunks = || contents.topics.iter().flat_map(SavedTopic::chunks);
+    let summary = Summary {
+        id,
+        cluster_id: survey.cluster_id,
+        started_ms,
+        pattern: request.topics.as_ref().map(|pattern| pattern.text.clone()),
+        topics: contents.topics.len() as u64,
+        records: chunks().map(|chunk| chunk.records).sum(),
+        bytes: chunks().map(|chunk| chunk.bytes).sum(),
+        new_bytes,
+        omissions: summarized(&notes.omissions),
+    };
+    let manifest = Manifest { summary, contents };
+    repository.put_manifest(&manifest)?;
+    let Manifest { summary, contents } = manifest;
+    let with_tenants = |own: usize, of: fn(&SavedTenant) -> usize| {
+        (own + contents.tenants.iter().map(of).sum::<usize>()) as u64
+    };
+    Ok(CreatedBackup {
+        summary,
+        groups: with_tenants(contents.groups.len(), |one| one.groups.len()),
+        users: contents.users.len() as u64,
+        acls: with_tenants(contents.acls.len(), |one| one.acls.len()),
+        omissions: notes.omissions,
+        warnings: notes.warnings,
+    })
+}
 
+impl CreateRequest {
     /// The backup to continue: the newest of this cluster, and if possible of the same topics.
     /// Partitions whose chunks are missing are emptied, so that they are copied again.
     fn previous(
@@ -135,15 +150,15 @@ impl CreateBackup {
         repository: &Repository,
         ids: &[String],
         cluster_id: &str,
-        warnings: &mut Warnings,
-    ) -> Result<Option<Manifest>, CliError> {
+        notes: &mut Notes<'_>,
+    ) -> Result<Option<Manifest>, BackupError> {
         if self.full {
             return Ok(None);
         }
         let (mut chosen, mut other_cluster) = (None, None);
         for id in ids.iter().rev().take(CANDIDATES_MAX) {
             match repository.summary(id) {
-                Err(error) => warnings.add(&error.to_string()),
+                Err(error) => notes.warn(Warning::UnreadableBackup(error)),
                 Ok(summary) if summary.cluster_id != cluster_id => {
                     other_cluster = Some(summary.cluster_id);
                 }
@@ -157,15 +172,15 @@ impl CreateBackup {
             }
         }
         if let (None, Some(other)) = (chosen, other_cluster) {
-            warnings.add(&format!(
-                "the earlier backups in {} are of another cluster, {other}; to restore one of them from now on, name it with --id",
-                repository.place()
-            ));
+            notes.warn(Warning::OtherCluster {
+                place: repository.place().to_owned(),
+                cluster_id: other,
+            });
         }
         let read = chosen.map(|id| {
             repository
                 .manifest(id)
-                .map_err(|error| warnings.add(&error.to_string()))
+                .map_err(|error| notes.warn(Warning::UnreadableBackup(error)))
         });
         let Some(Ok(mut previous)) = read else {
             return Ok(None);
@@ -173,8 +188,10 @@ impl CreateBackup {
         let inventory = repository.inventory()?;
         for topic in &mut previous.contents.topics {
             if !topic.chunks().all(|chunk| inventory.has(chunk)) {
-                let (id, name) = (&previous.summary.id, &topic.name);
-                warnings.add(&format!("files of topic {name} in backup {id} are missing or damaged; the topic is copied again"));
+                notes.warn(Warning::FilesMissing {
+                    topic: topic.name.clone(),
+                    id: previous.summary.id.clone(),
+                });
                 topic.partitions.clear();
             }
         }
@@ -185,56 +202,25 @@ impl CreateBackup {
     fn copy_all(
         &self,
         repository: &Repository,
+        connector: &dyn Connector,
         jobs: &[CopyJob<'_>],
-    ) -> Result<Vec<Option<Copied>>, CliError> {
+        observer: &dyn Observer,
+    ) -> Result<Vec<Option<Copied>>, BackupError> {
         let lacking = |job: &CopyJob<'_>| {
             let from = Copier::new(job.previous, job.bounds, job.rules).log_end();
             job.bounds.high_watermark.abs_diff(from)
         };
-        let meter = Meter::records("backing up", jobs.iter().map(lacking).sum());
+        let advance = observer.stage(Stage::BackingUp, jobs.iter().map(lacking).sum());
         let work = |client: &mut Client, job: &CopyJob<'_>, stop: &Stop| {
-            copy(client, repository, job, &meter, stop)
+            copy(client, repository, job, &advance, stop)
         };
-        workers::run(jobs, self.parallel, || connect(&self.bootstrap), work)
-    }
-
-    fn report(&self, manifest: &Manifest, warnings: &[String]) -> Result<(), CliError> {
-        let Manifest { summary, contents } = manifest;
-        if self.format == Format::Json {
-            let mut object = crate::list::json(summary);
-            object["warnings"] = warnings.into();
-            return crate::print(&format!("{object}\n"));
-        }
-        let with_tenants = |own: usize, of: fn(&SavedTenant) -> usize| {
-            (own + contents.tenants.iter().map(of).sum::<usize>()) as u64
-        };
-        crate::print(&format!(
-            "created backup {}: {}, {}, {}, {}, {}; {}, of which {} are new\n",
-            summary.id,
-            count(summary.topics, "topic"),
-            count(summary.records, "record"),
-            count(
-                with_tenants(contents.groups.len(), |one| one.groups.len()),
-                "group"
-            ),
-            count(contents.users.len() as u64, "user"),
-            count(
-                with_tenants(contents.acls.len(), |one| one.acls.len()),
-                "ACL"
-            ),
-            bytes(summary.bytes),
-            bytes(summary.new_bytes),
-        ))
+        workers::run(jobs, self.parallel, || connect(connector), work)
     }
 }
 
 /// An id that sorts by time. The random part keeps two backups of one millisecond apart.
-fn new_id(started_ms: i64) -> Result<String, CliError> {
-    let random = random_hex::<4>().map_err(|error| CliError::Refused(error.to_string()))?;
-    Ok(format!(
-        "{}-{random}",
-        datetime(started_ms).replace(['-', ':', '.'], "")
-    ))
+fn new_id(started_ms: i64) -> std::io::Result<String> {
+    Ok(format!("{}-{}", id_prefix(started_ms), random_hex::<4>()?))
 }
 
 /// A job for each partition, in the order of the survey's topics.
@@ -280,10 +266,11 @@ fn copy(
     client: &mut Client,
     repository: &Repository,
     job: &CopyJob<'_>,
-    meter: &Meter,
+    advance: &Advance,
     stop: &Stop,
-) -> Result<Option<Copied>, CliError> {
+) -> Result<Option<Copied>, BackupError> {
     let mut copier = Copier::new(job.previous, job.bounds, job.rules);
+    let mut reader = LogReader::new(job.partition.clone(), job.topic_id);
     let mut new_bytes = 0;
     let mut write = |copier: &mut Copier| {
         copier
@@ -296,18 +283,17 @@ fn copy(
     };
     while let Some(offset) = copier.position() {
         stop.check()?;
-        let Some(fetched) = logs::fetch(client, &job.partition, job.topic_id, offset)? else {
+        let Some(fetched) = reader.fetch(client, offset, copier.goal())? else {
             return Ok(None);
         };
         let before = copier.log_end();
         let taken = copier.take(&fetched);
-        taken.map_err(|reason| {
-            CliError::Refused(format!(
-                "cannot back up {} at offset {offset}: {reason}",
-                job.partition
-            ))
+        taken.map_err(|reason| BackupError::Copy {
+            partition: job.partition.clone(),
+            offset,
+            reason,
         })?;
-        meter.advance(u64::try_from(copier.log_end() - before).unwrap_or(0));
+        advance(u64::try_from(copier.log_end() - before).unwrap_or(0));
         write(&mut copier)?;
     }
     let (saved, incidents) = copier.finish();
@@ -323,41 +309,33 @@ fn copy(
 fn assemble(
     mut contents: Contents,
     copied: Vec<Option<Copied>>,
-    warnings: &mut Warnings,
-    omissions: &mut Warnings,
+    notes: &mut Notes<'_>,
 ) -> Contents {
     let mut copied = copied.into_iter();
     contents.topics.retain_mut(|topic| {
         let own: Vec<_> = copied.by_ref().take(topic.partitions.len()).collect();
         let Some(own) = own.into_iter().collect::<Option<Vec<Copied>>>() else {
-            omissions.add(&format!(
-                "topic {} was deleted during the backup, and is not in it",
-                topic.name
-            ));
+            notes.omit(Omission::DeletedTopic(topic.name.clone()));
             return false;
         };
-        for (index, one) in own.into_iter().enumerate() {
+        for ((index, one), saved) in (0..).zip(own).zip(&mut topic.partitions) {
             for incident in one.incidents {
-                warnings.add(&described(&format!("{}-{index}", topic.name), incident));
+                notes.warn(warning(TopicPartition::new(&*topic.name, index), incident));
             }
-            topic.partitions[index] = one.saved;
+            *saved = one.saved;
         }
         true
     });
     contents
 }
 
-fn described(partition: &str, incident: Incident) -> String {
+fn warning(partition: TopicPartition, incident: Incident) -> Warning {
     match incident {
-        Incident::Overtaken { from, until } => format!(
-            "offsets {from} to {} of {partition} were removed before a backup had them; back up more often than retention removes records",
-            until - 1
-        ),
-        Incident::Truncated => format!(
-            "{partition} has lost records that were backed up, and was copied again; only earlier backups have them"
-        ),
-        Incident::Compacted => format!(
-            "{partition} was copied again, because compaction may have removed tombstones since the last backup"
-        ),
+        Incident::Overtaken { from, until } => Warning::Overtaken {
+            partition,
+            offsets: from..until,
+        },
+        Incident::Truncated => Warning::Truncated(partition),
+        Incident::Compacted => Warning::Compacted(partition),
     }
 }

@@ -1,18 +1,15 @@
-//! `streambus backup`: writes a cluster to a folder or to S3, and restores it. It is a Kafka client
-//! of the cluster, and runs anywhere.
+//! Writes a cluster to a folder or to S3, and restores it. It is a Kafka client of the cluster,
+//! and runs anywhere. It prints nothing: `ops/cli/src/backup` has the flags and the output.
 //!
 //! | To see | Open |
 //! |---|---|
-//! | a verb | `create`, `list`, `verify`, `restore` |
+//! | a request and its result | `create`, `list`, `verify`, `restore` |
+//! | what a result says besides | `notes`, `error` |
 //! | the format | `manifest`, and `repository` for the names of files |
 //! | what an incremental backup keeps | `copier` |
 //! | the requests to the cluster | `cluster` |
 //! | the folder and the bucket | `store` |
 #![forbid(unsafe_code)]
-
-// Its `eprintln!` replaces the standard one, which panics if standard error is closed.
-#[macro_use]
-extern crate streambus_cli;
 
 mod clock;
 mod cluster;
@@ -21,53 +18,25 @@ mod create;
 #[cfg(test)]
 mod dice;
 mod digest;
+mod error;
 mod list;
 mod manifest;
-mod meter;
+mod notes;
+mod observer;
 mod repository;
 mod restore;
 mod store;
 mod verify;
-mod warnings;
 mod workers;
 
-use argh::{ArgsInfo, FromArgs};
-use streambus_cli::CliError;
-
-/// Backups in a folder or in S3.
-#[derive(FromArgs, ArgsInfo, Debug)]
-#[argh(subcommand, name = "backup")]
-pub struct BackupCommand {
-    #[argh(subcommand)]
-    verb: BackupVerb,
-}
-
-#[derive(FromArgs, ArgsInfo, Debug)]
-#[argh(subcommand)]
-enum BackupVerb {
-    Create(create::CreateBackup),
-    List(list::ListBackups),
-    Verify(verify::VerifyBackups),
-    Restore(restore::RestoreBackup),
-}
-
-impl BackupCommand {
-    /// Runs the command.
-    ///
-    /// # Errors
-    /// [`CliError`], ready to be printed. A damaged backup and an incomplete restore are errors.
-    pub fn run(&self) -> Result<(), CliError> {
-        match &self.verb {
-            BackupVerb::Create(create) => create.run(),
-            BackupVerb::List(list) => list.run(),
-            BackupVerb::Verify(verify) => verify.run(),
-            BackupVerb::Restore(restore) => restore.run(),
-        }
-    }
-}
-
-fn print(text: &str) -> Result<(), CliError> {
-    streambus_cli::output::print(text)
-        .map(drop)
-        .map_err(CliError::Output)
-}
+pub use cluster::Connector;
+pub use create::{CreateRequest, CreatedBackup, TopicPattern, create};
+pub use error::BackupError;
+pub use list::{BackupList, TopicSummary, list, list_topics};
+pub use manifest::Summary;
+pub use notes::{Omission, RestoreFailure, Warning};
+pub use observer::{Advance, Observer, Stage};
+pub use repository::Repository;
+pub use restore::{Part, RestoreReport, RestoreRequest, RestoredTopic, TopicState, restore};
+pub use verify::{Damage, Verdict, VerifyRequest, verify};
+pub use workers::Parallelism;

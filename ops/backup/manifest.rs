@@ -30,24 +30,28 @@ pub(crate) struct Manifest {
     pub(crate) contents: Contents,
 }
 
-/// What `backup list` shows.
+/// A backup in a list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Summary {
-    pub(crate) id: String,
-    pub(crate) cluster_id: String,
+pub struct Summary {
+    /// It begins with the time.
+    pub id: String,
+    /// The cluster that it is of.
+    pub cluster_id: String,
     /// The backup has every record that was committed before this time.
-    pub(crate) started_ms: i64,
-    /// `--topics`, if the backup is not of the whole cluster.
-    pub(crate) pattern: Option<String>,
-    pub(crate) topics: u64,
+    pub started_ms: i64,
+    /// What chose its topics, if the backup is not of the whole cluster.
+    pub pattern: Option<String>,
+    /// The number of its topics.
+    pub topics: u64,
     /// With the markers of transactions.
-    pub(crate) records: u64,
-    pub(crate) bytes: u64,
+    pub records: u64,
+    /// The size of its batches.
+    pub bytes: u64,
     /// The bytes that no earlier backup has supplied.
-    pub(crate) new_bytes: u64,
+    pub new_bytes: u64,
     /// What the cluster had and the backup lacks, in sentences.
-    pub(crate) omissions: Vec<String>,
+    pub omissions: Vec<String>,
 }
 
 /// What a restore needs.

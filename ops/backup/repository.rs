@@ -6,9 +6,7 @@
 use std::collections::BTreeMap;
 use std::io;
 
-use streambus_cli::CliError;
-use streambus_cli::output::plain;
-
+use crate::BackupError;
 use crate::digest::sha256;
 use crate::manifest::{Chunk, HEAD_BYTES_MAX, MANIFEST_BYTES_MAX, Manifest, Summary};
 use crate::store::{self, Store};
@@ -17,7 +15,8 @@ const MANIFESTS: &str = "backups";
 const CHUNKS: &str = "chunks";
 const SUFFIX: &str = ".manifest";
 
-pub(crate) struct Repository {
+/// The backups in one folder, or below one prefix of a bucket.
+pub struct Repository {
     store: Box<dyn Store>,
     /// As the user wrote it.
     place: String,
@@ -33,11 +32,15 @@ impl Inventory {
 }
 
 impl Repository {
-    /// See [`store::open`].
-    pub(crate) fn open(place: &str, may_ask_instance: bool) -> Result<Self, CliError> {
+    /// Opens a folder or `s3://BUCKET/PREFIX`. Nothing is read or written yet. `may_ask_instance`
+    /// allows credentials from the metadata service of an instance or a container.
+    ///
+    /// # Errors
+    /// [`BackupError::Invalid`] or [`BackupError::NoCredentials`].
+    pub fn open(place: &str, may_ask_instance: bool) -> Result<Self, BackupError> {
         Ok(Repository {
             store: store::open(place, may_ask_instance)?,
-            place: plain(place.trim_end_matches('/')),
+            place: place.trim_end_matches('/').to_owned(),
         })
     }
 
@@ -46,11 +49,11 @@ impl Repository {
     }
 
     /// The ids of all finished backups, the oldest first.
-    pub(crate) fn ids(&self) -> Result<Vec<String>, CliError> {
+    pub(crate) fn ids(&self) -> Result<Vec<String>, BackupError> {
         let files = self
             .store
             .list(MANIFESTS)
-            .map_err(|error| self.failed("list", MANIFESTS, &error))?;
+            .map_err(|error| self.failed("list", MANIFESTS, error))?;
         let ids = files
             .keys()
             .filter_map(|name| name.get(MANIFESTS.len() + 1..)?.strip_suffix(SUFFIX));
@@ -61,68 +64,67 @@ impl Repository {
             .collect())
     }
 
-    /// The backup that `--id` names, or else all. There is at least one.
-    pub(crate) fn select(&self, id: Option<&str>) -> Result<Vec<String>, CliError> {
+    /// The backup with this id, or else all. There is at least one.
+    pub(crate) fn select(&self, id: Option<&str>) -> Result<Vec<String>, BackupError> {
         let (mut ids, place) = (self.ids()?, &self.place);
         if ids.is_empty() {
-            return Err(CliError::Refused(format!(
-                "{place} has no finished backup; name the place that `streambus backup create --to` had"
-            )));
+            return Err(BackupError::NoBackups(place.clone()));
         }
         if let Some(id) = id {
             ids.retain(|one| one == id);
             if ids.is_empty() {
-                return Err(CliError::Refused(format!(
-                    "{place} has no backup {id:?}; `streambus backup list` shows those that it has"
-                )));
+                return Err(BackupError::UnknownBackup {
+                    place: place.clone(),
+                    id: id.to_owned(),
+                });
             }
         }
         Ok(ids)
     }
 
-    pub(crate) fn summary(&self, id: &str) -> Result<Summary, CliError> {
+    pub(crate) fn summary(&self, id: &str) -> Result<Summary, BackupError> {
         self.read(&manifest_name(id), HEAD_BYTES_MAX, Summary::decode)
     }
 
-    pub(crate) fn manifest(&self, id: &str) -> Result<Manifest, CliError> {
+    pub(crate) fn manifest(&self, id: &str) -> Result<Manifest, BackupError> {
         self.read(&manifest_name(id), MANIFEST_BYTES_MAX, Manifest::decode)
     }
 
     /// Finishes a backup. All its chunks must have been written.
-    pub(crate) fn put_manifest(&self, manifest: &Manifest) -> Result<(), CliError> {
+    pub(crate) fn put_manifest(&self, manifest: &Manifest) -> Result<(), BackupError> {
         let name = manifest_name(&manifest.summary.id);
         let written = manifest
             .encode()
             .map_err(io::Error::other)
             .and_then(|bytes| self.store.put(&name, bytes));
-        written.map_err(|error| self.failed("write", &name, &error))
+        written.map_err(|error| self.failed("write", &name, error))
     }
 
-    pub(crate) fn inventory(&self) -> Result<Inventory, CliError> {
+    pub(crate) fn inventory(&self) -> Result<Inventory, BackupError> {
         let files = self.store.list(CHUNKS).map(Inventory);
-        files.map_err(|error| self.failed("list", CHUNKS, &error))
+        files.map_err(|error| self.failed("list", CHUNKS, error))
     }
 
     /// The bytes of a chunk, if they have its checksum.
-    pub(crate) fn chunk(&self, chunk: &Chunk) -> Result<Vec<u8>, CliError> {
+    pub(crate) fn chunk(&self, chunk: &Chunk) -> Result<Vec<u8>, BackupError> {
         let name = chunk_name(&chunk.sha256);
         // One more byte, to notice a file that has grown.
         let bytes = self
             .store
             .get(&name, chunk.bytes + 1)
-            .map_err(|error| self.failed("read", &name, &error))?;
+            .map_err(|error| self.failed("read", &name, error))?;
         if sha256(&bytes) != chunk.sha256 {
-            return Err(self.failed("use", &name, &"it is damaged: its checksum is wrong"));
+            return Err(self.damaged(&name, "it is damaged: its checksum is wrong".to_owned()));
         }
         Ok(bytes)
     }
 
     /// Writes a chunk even if it exists, which replaces a damaged one.
-    pub(crate) fn put_chunk(&self, sha256: &str, bytes: Vec<u8>) -> Result<(), CliError> {
+    pub(crate) fn put_chunk(&self, sha256: &str, bytes: Vec<u8>) -> Result<(), BackupError> {
         let name = chunk_name(sha256);
         self.store
             .put(&name, bytes)
-            .map_err(|error| self.failed("write", &name, &error))
+            .map_err(|error| self.failed("write", &name, error))
     }
 
     fn read<T>(
@@ -130,16 +132,22 @@ impl Repository {
         name: &str,
         bytes_max: u64,
         decode: fn(&[u8]) -> Result<T, String>,
-    ) -> Result<T, CliError> {
+    ) -> Result<T, BackupError> {
         let bytes = self
             .store
             .get(name, bytes_max)
-            .map_err(|error| self.failed("read", name, &error))?;
-        decode(&bytes).map_err(|reason| self.failed("use", name, &reason))
+            .map_err(|error| self.failed("read", name, error))?;
+        decode(&bytes).map_err(|reason| self.damaged(name, reason))
     }
 
-    fn failed(&self, verb: &str, name: &str, reason: &dyn std::fmt::Display) -> CliError {
-        CliError::Refused(format!("cannot {verb} {}/{name}: {reason}", self.place))
+    fn failed(&self, verb: &'static str, name: &str, cause: io::Error) -> BackupError {
+        let path = format!("{}/{name}", self.place);
+        BackupError::Store { verb, path, cause }
+    }
+
+    fn damaged(&self, name: &str, reason: String) -> BackupError {
+        let path = format!("{}/{name}", self.place);
+        BackupError::Damaged { path, reason }
     }
 }
 

@@ -6,7 +6,7 @@ mod folder;
 use std::collections::BTreeMap;
 use std::io;
 
-use streambus_cli::CliError;
+use crate::BackupError;
 
 /// Files by name. A name is a relative path with `/` between its parts.
 pub(crate) trait Store: Sync {
@@ -20,14 +20,11 @@ pub(crate) trait Store: Sync {
     fn list(&self, folder: &str) -> io::Result<BTreeMap<String, u64>>;
 }
 
-/// Opens what `--to` or `--from` names. Nothing is read or written yet. `may_ask_instance`
-/// allows credentials from the metadata service of an instance or a container.
-pub(crate) fn open(place: &str, may_ask_instance: bool) -> Result<Box<dyn Store>, CliError> {
-    let refused = CliError::Refused;
+/// See [`Repository::open`](crate::Repository::open).
+pub(crate) fn open(place: &str, may_ask_instance: bool) -> Result<Box<dyn Store>, BackupError> {
+    let refused = BackupError::Invalid;
     match place.split_once("://") {
-        Some(("s3", rest)) => Ok(Box::new(
-            bucket::Bucket::open(rest, may_ask_instance).map_err(refused)?,
-        )),
+        Some(("s3", rest)) => Ok(Box::new(bucket::Bucket::open(rest, may_ask_instance)?)),
         // The rest is not shown, because a URL may hold a password.
         Some((scheme, _)) => Err(refused(format!(
             "{scheme}:// is not supported: name a folder, or s3://BUCKET/PREFIX"
@@ -35,10 +32,7 @@ pub(crate) fn open(place: &str, may_ask_instance: bool) -> Result<Box<dyn Store>
         None if place.is_empty() => Err(refused(
             "the place of the backups is empty: name a folder, or s3://BUCKET/PREFIX".to_owned(),
         )),
-        None => {
-            let path = streambus_cli::files::expand_home(place).map_err(refused)?;
-            Ok(Box::new(folder::Folder::new(path.into())))
-        }
+        None => Ok(Box::new(folder::Folder::new(place.into()))),
     }
 }
 

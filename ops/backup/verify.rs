@@ -1,106 +1,107 @@
-//! `streambus backup verify`.
+//! Reads every file of backups, and checks it.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
-use argh::{ArgsInfo, FromArgs};
-use serde_json::{Value, json};
-use streambus_cli::output::{bytes, count, plain};
-use streambus_cli::{CliError, Format};
+use streambus_client::partition::TopicPartition;
 use streambus_proto::records::Batches;
 
 use crate::manifest::{Chunk, Manifest, SavedTopic};
-use crate::meter::Meter;
 use crate::repository::Repository;
 use crate::workers;
+use crate::{BackupError, Observer, Parallelism, Stage, Summary};
 
-/// The most problems that are shown for one backup.
-const PROBLEMS_MAX: usize = 20;
+/// What to verify. The default is all backups.
+#[derive(Debug, Clone, Default)]
+pub struct VerifyRequest {
+    /// Only this backup.
+    pub id: Option<String>,
+    /// How many files are read at once.
+    pub parallel: Parallelism,
+}
 
-/// Read every file of the backups in a place, and check its checksums. This needs no cluster. The
-/// exit code is 1 if a backup is damaged.
-#[derive(FromArgs, ArgsInfo, Debug)]
-#[argh(subcommand, name = "verify")]
-pub(crate) struct VerifyBackups {
-    /// a folder, or `s3://BUCKET/PREFIX`
-    #[argh(option)]
-    from: String,
-    /// only this backup (default: all)
-    #[argh(option)]
-    id: Option<String>,
-    /// how many files are read at once (default: 4)
-    #[argh(option, default = "workers::THREADS", from_str_fn(workers::threads))]
-    parallel: usize,
-    /// for S3 without keys, ask the metadata service of this instance or container
-    #[argh(switch)]
-    instance_credentials: bool,
-    /// text or json
-    #[argh(option, default = "Format::Text")]
-    format: Format,
+/// The state of one backup.
+#[derive(Debug)]
+pub struct Verdict {
+    /// The backup.
+    pub id: String,
+    /// `None` if its manifest cannot be read.
+    pub summary: Option<Summary>,
+    /// Empty if the backup is sound.
+    pub damage: Vec<Damage>,
+}
+
+/// A part of a backup that cannot be restored.
+#[derive(Debug, thiserror::Error)]
+pub enum Damage {
+    /// All of it.
+    #[error(transparent)]
+    Manifest(BackupError),
+    /// The records of one file.
+    #[error("{partition}, offsets {} to {}: {reason}", .offsets.start, .offsets.end - 1)]
+    Records {
+        /// Their partition.
+        partition: TopicPartition,
+        /// Their offsets.
+        offsets: Range<i64>,
+        /// What is wrong with the file.
+        reason: String,
+    },
 }
 
 /// What is wrong with each chunk that has been read, by its checksum. Backups share chunks.
 type Findings = BTreeMap<String, Option<String>>;
 
-impl VerifyBackups {
-    pub(crate) fn run(&self) -> Result<(), CliError> {
-        let repository = Repository::open(&self.from, self.instance_credentials)?;
-        let (mut findings, mut objects, mut damaged) = (Findings::new(), Vec::new(), 0);
-        for id in repository.select(self.id.as_deref())? {
-            let (problems, omissions, size) = match repository.manifest(&id) {
-                Err(error) => (vec![error.to_string()], Vec::new(), 0),
-                Ok(manifest) => {
-                    let problems = self.problems(&repository, &manifest, &mut findings)?;
-                    (problems, manifest.summary.omissions, manifest.summary.bytes)
-                }
-            };
-            damaged += u64::from(!problems.is_empty());
-            if self.format == Format::Json {
-                objects.push(json!({"id": id, "sound": problems.is_empty(), "problems": problems, "omissions": omissions}));
-                continue;
-            }
-            let state = if problems.is_empty() {
-                format!("sound, {}", bytes(size))
-            } else {
-                "DAMAGED".to_owned()
-            };
-            let details: Vec<_> = problems
-                .iter()
-                .chain(&omissions)
-                .map(|line| format!("  {}\n", plain(line)))
-                .collect();
-            crate::print(&format!("{id}: {state}\n{}", details.concat()))?;
-        }
-        if self.format == Format::Json {
-            crate::print(&format!("{}\n", Value::from(objects)))?;
-        }
-        if damaged > 0 {
-            return Err(CliError::Refused(format!(
-                "found damage in {}; `streambus backup create --full` makes one that needs no earlier file",
-                count(damaged, "backup")
-            )));
-        }
-        Ok(())
-    }
+/// Verifies backups one by one as the iterator advances, the oldest first. It needs no cluster.
+///
+/// # Errors
+/// If there is no such backup. Damage is no error.
+pub fn verify(
+    repository: &Repository,
+    request: &VerifyRequest,
+    observer: &dyn Observer,
+) -> Result<impl Iterator<Item = Result<Verdict, BackupError>>, BackupError> {
+    let (ids, mut findings) = (repository.select(request.id.as_deref())?, Findings::new());
+    Ok(ids.into_iter().map(move |id| {
+        let (damage, summary) = match repository.manifest(&id) {
+            Err(error) => (vec![Damage::Manifest(error)], None),
+            Ok(manifest) => (
+                request.damage(repository, &manifest, &mut findings, observer)?,
+                Some(manifest.summary),
+            ),
+        };
+        Ok(Verdict {
+            id,
+            summary,
+            damage,
+        })
+    }))
+}
 
-    fn problems(
+impl VerifyRequest {
+    fn damage(
         &self,
         repository: &Repository,
         manifest: &Manifest,
         findings: &mut Findings,
-    ) -> Result<Vec<String>, CliError> {
+        observer: &dyn Observer,
+    ) -> Result<Vec<Damage>, BackupError> {
         let topics = &manifest.contents.topics;
         let chunks = topics.iter().flat_map(SavedTopic::chunks);
         let unread: Vec<&Chunk> = chunks
             .filter(|chunk| !findings.contains_key(&chunk.sha256))
             .collect();
-        let meter = Meter::bytes("verifying", unread.iter().map(|chunk| chunk.bytes).sum());
+        let advance = observer.stage(
+            Stage::Verifying,
+            unread.iter().map(|chunk| chunk.bytes).sum(),
+        );
         let found = workers::run(
             &unread,
             self.parallel,
             || Ok(()),
             |(), chunk, _| {
                 let read = repository.chunk(chunk).map_err(|error| error.to_string());
-                meter.advance(chunk.bytes);
+                advance(chunk.bytes);
                 Ok((
                     chunk.sha256.clone(),
                     read.and_then(|bytes| check_batches(chunk, &bytes)).err(),
@@ -108,24 +109,19 @@ impl VerifyBackups {
             },
         )?;
         findings.extend(found);
-        let mut problems = Vec::new();
+        let mut damage = Vec::new();
         for topic in topics {
-            for (index, partition) in topic.partitions.iter().enumerate() {
-                problems.extend(partition.chunks.iter().filter_map(|chunk| {
-                    let problem = findings.get(&chunk.sha256)?.as_ref()?;
-                    let (first, last) = (chunk.base_offset, chunk.next_offset - 1);
-                    Some(format!(
-                        "{}-{index}, offsets {first} to {last}: {problem}",
-                        topic.name
-                    ))
+            for (index, partition) in (0..).zip(&topic.partitions) {
+                damage.extend(partition.chunks.iter().filter_map(|chunk| {
+                    Some(Damage::Records {
+                        reason: findings.get(&chunk.sha256)?.clone()?,
+                        partition: TopicPartition::new(&*topic.name, index),
+                        offsets: chunk.base_offset..chunk.next_offset,
+                    })
                 }));
             }
         }
-        if problems.len() > PROBLEMS_MAX {
-            let more = problems.drain(PROBLEMS_MAX..).count();
-            problems.push(format!("and {more} more"));
-        }
-        Ok(problems)
+        Ok(damage)
     }
 }
 

@@ -3,19 +3,28 @@
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use streambus_cli::CliError;
+use crate::BackupError;
 
-/// The default of `--parallel`.
-pub(crate) const THREADS: usize = 4;
-const THREADS_MAX: usize = 64;
+/// How many partitions or files are worked on at once.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Parallelism(usize);
 
-/// Reads `--parallel`.
-pub(crate) fn threads(text: &str) -> Result<usize, String> {
-    let count = text
-        .parse()
-        .ok()
-        .filter(|count| (1..=THREADS_MAX).contains(count));
-    count.ok_or_else(|| format!("expected 1 to {THREADS_MAX}"))
+impl Parallelism {
+    /// The most.
+    pub const MAX: usize = 64;
+
+    /// `None` unless the count is from 1 to [`Parallelism::MAX`].
+    pub fn new(count: usize) -> Option<Parallelism> {
+        (1..=Self::MAX)
+            .contains(&count)
+            .then_some(Parallelism(count))
+    }
+}
+
+impl Default for Parallelism {
+    fn default() -> Parallelism {
+        Parallelism(4)
+    }
 }
 
 /// Tells a long job that another one has failed.
@@ -25,9 +34,9 @@ pub(crate) struct Stop(AtomicBool);
 impl Stop {
     /// # Errors
     /// If the job should end. Nobody sees this error, because the first one is reported.
-    pub(crate) fn check(&self) -> Result<(), CliError> {
+    pub(crate) fn check(&self) -> Result<(), BackupError> {
         if self.0.load(Ordering::Acquire) {
-            return Err(CliError::Refused("stopped".to_owned()));
+            return Err(BackupError::Stopped);
         }
         Ok(())
     }
@@ -37,10 +46,10 @@ impl Stop {
 /// one thread.
 pub(crate) fn run<Job: Sync, State, Done: Send>(
     jobs: &[Job],
-    threads: usize,
-    prepare: impl Fn() -> Result<State, CliError> + Sync,
-    work: impl Fn(&mut State, &Job, &Stop) -> Result<Done, CliError> + Sync,
-) -> Result<Vec<Done>, CliError> {
+    Parallelism(threads): Parallelism,
+    prepare: impl Fn() -> Result<State, BackupError> + Sync,
+    work: impl Fn(&mut State, &Job, &Stop) -> Result<Done, BackupError> + Sync,
+) -> Result<Vec<Done>, BackupError> {
     let (next, stop, failure) = (AtomicUsize::new(0), Stop::default(), OnceLock::new());
     let take_jobs = || {
         let (mut state, mut done) = (prepare()?, Vec::new());
@@ -54,7 +63,7 @@ pub(crate) fn run<Job: Sync, State, Done: Send>(
         }
     };
     let worker = || {
-        take_jobs().unwrap_or_else(|error: CliError| {
+        take_jobs().unwrap_or_else(|error: BackupError| {
             let _ = failure.set(error);
             stop.0.store(true, Ordering::Release);
             Vec::new()
@@ -83,15 +92,15 @@ mod tests {
     #[test]
     fn results_keep_their_order_and_a_failure_stops_the_others() {
         let jobs: Vec<u32> = (0..100).collect();
-        let doubled = run(&jobs, 3, || Ok(()), |(), job, _| Ok(job * 2)).unwrap();
+        let doubled = run(&jobs, Parallelism(3), || Ok(()), |(), job, _| Ok(job * 2)).unwrap();
         assert_eq!(doubled, (0..200).step_by(2).collect::<Vec<_>>());
         let failed = run(
             &jobs,
-            3,
+            Parallelism(3),
             || Ok(()),
             |(), job, stop| -> Result<(), _> {
                 if *job == 2 {
-                    return Err(CliError::Refused("the cause".to_owned()));
+                    return Err(BackupError::Invalid("the cause".to_owned()));
                 }
                 loop {
                     stop.check()?;

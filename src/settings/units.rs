@@ -3,9 +3,12 @@
 //! The name of a setting says its unit. A value with a unit becomes a plain number where it is
 //! read, so the metadata, other nodes and Kafka's tools see only plain numbers.
 
+mod datetime;
+
 use std::time::Duration;
 
 use crate::value::Kind;
+pub use datetime::parse_datetime;
 
 const MILLISECOND_US: u128 = 1_000;
 const SECOND_US: u128 = 1_000 * MILLISECOND_US;

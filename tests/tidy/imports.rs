@@ -52,16 +52,16 @@ const CRATES: &[(&str, &str)] = &[
     ("ops/terminal", "auth client proto settings"),
     (
         "ops/cli",
-        "auth client mirror proto rules schemas settings sql streams telemetry terminal",
+        "auth backup client mirror proto rules schemas settings sql streams telemetry terminal",
     ),
-    ("ops/backup", "cli client proto settings"),
     ("ops/debug", "auth http profile runtime settings telemetry"),
+    ("ops/backup", "client proto settings telemetry"),
     ("ops/console", "http"),
     ("perf", "proto shards storage"),
-    ("perf/runner", "cli client mapped proto settings"),
+    ("perf/runner", "cli client mapped proto settings terminal"),
     (
         ".",
-        "api audit auth backup broker cli console debug features http metadata mirror profile proto registry runner schemas security settings shards storage streams telemetry",
+        "api audit auth broker cli console debug features http metadata mirror profile proto registry runner schemas security settings shards storage streams telemetry",
     ),
     (
         "tests",

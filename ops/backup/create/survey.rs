@@ -2,23 +2,22 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use streambus_cli::CliError;
-use streambus_client::blocking::Client;
+use streambus_client::blocking::{Client, ConfigOwner};
 use streambus_client::error::ClientError;
 use streambus_client::partition::TopicPartition;
 use streambus_client::router::Topic;
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::messages::CatchUpRequest;
 use streambus_proto::queries::{CATALOGUE_TOPIC, is_reserved_topic};
 use streambus_proto::tenant::split;
 
-use super::Pattern;
+use super::TopicPattern;
 use crate::cluster::groups::{self, TopicNames};
-use crate::cluster::settings::{self, Owner};
-use crate::cluster::{check, code_of, holds_schemas, logs, patiently, rights, tenant_of, tenants};
+use crate::cluster::settings;
+use crate::cluster::{connect_as, holds_schemas, logs, rights, tenant_of, tenants};
 use crate::copier::Bounds;
 use crate::manifest::{Contents, SavedGroup, SavedPartition, SavedTopic};
-use crate::warnings::Warnings;
+use crate::notes::{Notes, Omission};
+use crate::{BackupError, Connector};
 
 /// How often the topics are listed, if one is deleted meanwhile.
 const TRIES_MAX: u32 = 3;
@@ -34,10 +33,10 @@ pub(super) struct Survey {
 impl Survey {
     pub(super) fn take(
         client: &mut Client,
-        bootstrap: &str,
-        pattern: Option<&Pattern>,
-        omissions: &mut Warnings,
-    ) -> Result<Survey, CliError> {
+        connector: &dyn Connector,
+        pattern: Option<&TopicPattern>,
+        notes: &mut Notes<'_>,
+    ) -> Result<Survey, BackupError> {
         catch_up(client)?;
         let mut survey = Survey {
             cluster_id: client.describe_cluster()?.id,
@@ -45,12 +44,12 @@ impl Survey {
             bounds: BTreeMap::new(),
         };
         if pattern.is_none() {
-            survey.read_cluster(client, omissions)?;
+            survey.read_cluster(client, notes)?;
         }
         for tries in 1.. {
-            match survey.read_topics(client, bootstrap, pattern) {
-                Err(CliError::Client { error })
-                    if code_of(&error) == Some(ErrorCode::UnknownTopicOrPartition)
+            match survey.read_topics(client, connector, pattern) {
+                Err(BackupError::Client(error))
+                    if error.code() == Some(ErrorCode::UnknownTopicOrPartition)
                         && tries < TRIES_MAX => {}
                 read => {
                     read?;
@@ -58,12 +57,11 @@ impl Survey {
                 }
             }
         }
-        survey.drop_users_of_deleted_tenants(bootstrap)?;
+        survey.drop_users_of_deleted_tenants(connector)?;
         match pattern {
-            Some(pattern) if survey.contents.topics.is_empty() => Err(CliError::Refused(format!(
-                "--topics {:?} matches the whole name of no topic that this user may see; `streambus topic list` shows them, and 'a|b' names several",
-                pattern.text
-            ))),
+            Some(pattern) if survey.contents.topics.is_empty() => {
+                Err(BackupError::NoMatch(pattern.text.clone()))
+            }
             _ => Ok(survey),
         }
     }
@@ -72,40 +70,30 @@ impl Survey {
     fn read_cluster(
         &mut self,
         client: &mut Client,
-        omissions: &mut Warnings,
-    ) -> Result<(), CliError> {
+        notes: &mut Notes<'_>,
+    ) -> Result<(), BackupError> {
         match rights::users(client) {
             Ok(users) => self.contents.users = users,
-            Err(ClientError::Unsupported(_)) => omissions.add(
-                "the users are not in the backup, because this broker does not hand out their credentials",
-            ),
-            // Listings leave out what a user may not see, so the backup could lack anything.
-            Err(error) if code_of(&error) == Some(ErrorCode::ClusterAuthorizationFailed) => {
-                return Err(CliError::Refused(
-                    "a backup of the whole cluster needs a super user: give the --profile of one, or choose topics with --topics".to_owned(),
-                ));
+            Err(ClientError::Unsupported(_)) => notes.omit(Omission::Users),
+            Err(error) if error.code() == Some(ErrorCode::ClusterAuthorizationFailed) => {
+                return Err(BackupError::NoSuperUser);
             }
             Err(error) => return Err(error.into()),
         }
-        let topics = patiently(client, Client::list_topics)?;
+        let topics = client.retrying(Client::list_topics)?;
         if topics
             .iter()
             .any(|topic| own_name(&topic.name) == CATALOGUE_TOPIC)
         {
-            omissions
-                .add("stored queries are not in the backup; create them again after a restore");
+            notes.omit(Omission::Queries);
         }
         self.contents.acls = rights::acls(client)?;
         self.contents.quotas = rights::quotas(client)?;
-        let described = settings::describe(client, Owner::Cluster, &[""])?
-            .remove("")
-            .unwrap_or_default();
-        for name in &described.hidden {
-            omissions.add(&format!(
-                "the setting {name} is not in the backup, because it is a secret"
-            ));
+        let described = settings::describe(client, ConfigOwner::Cluster, &[""])?;
+        for hidden in described[""].own().filter(|one| one.value.is_none()) {
+            notes.omit(Omission::Secret(hidden.name.clone()));
         }
-        self.contents.settings = described.own;
+        self.contents.settings = settings::own(&described[""]);
         Ok(())
     }
 
@@ -114,10 +102,10 @@ impl Survey {
     fn read_topics(
         &mut self,
         client: &mut Client,
-        bootstrap: &str,
-        pattern: Option<&Pattern>,
-    ) -> Result<(), CliError> {
-        let mut topics = patiently(client, Client::list_topics)?;
+        connector: &dyn Connector,
+        pattern: Option<&TopicPattern>,
+    ) -> Result<(), BackupError> {
+        let mut topics = client.retrying(Client::list_topics)?;
         topics.retain(|topic| !topic.is_internal && is_chosen(&topic.name, pattern));
         for topic in topics
             .iter_mut()
@@ -125,7 +113,7 @@ impl Survey {
         {
             *topic = client.wait_for_topic(&topic.name)?;
         }
-        self.read_tenants(client, bootstrap, &mut topics, pattern.is_none())?;
+        self.read_tenants(client, connector, &mut topics, pattern.is_none())?;
         self.contents.topics = saved_topics(client, &topics)?;
         self.contents.groups = saved_groups(client, &topics, pattern.is_none())?;
         self.bounds.clear();
@@ -148,10 +136,10 @@ impl Survey {
     fn read_tenants(
         &mut self,
         client: &mut Client,
-        bootstrap: &str,
+        connector: &dyn Connector,
         topics: &mut Vec<Topic>,
         is_whole: bool,
-    ) -> Result<(), CliError> {
+    ) -> Result<(), BackupError> {
         let mut own: BTreeMap<String, Vec<Topic>> = BTreeMap::new();
         for topic in topics.iter() {
             if let Some(id) = tenant_of(&topic.name) {
@@ -167,7 +155,7 @@ impl Survey {
             tenant_of(&topic.name).is_none_or(|id| tenants::find(&all, id).is_some())
         });
         for tenant in &mut all {
-            let mut within = tenants::connect_within(bootstrap, &tenant.id)?;
+            let mut within = tenants::connect_within(connector, &tenant.id)?;
             let topics = own.remove(&tenant.id).unwrap_or_default();
             tenant.groups = saved_groups(&mut within, &topics, is_whole)?;
             if is_whole {
@@ -179,7 +167,10 @@ impl Survey {
     }
 
     /// Without its tenant, a restored `ID/NAME` would be a user of the default tenant.
-    fn drop_users_of_deleted_tenants(&mut self, bootstrap: &str) -> Result<(), CliError> {
+    fn drop_users_of_deleted_tenants(
+        &mut self,
+        connector: &dyn Connector,
+    ) -> Result<(), BackupError> {
         let Contents {
             users,
             tenants: saved,
@@ -189,7 +180,7 @@ impl Survey {
             |name: &str| tenant_of(name).is_some_and(|id| tenants::find(saved, id).is_none());
         if users.iter().any(|user| lacks_tenant(&user.name)) {
             // An ordinary client sees only the users of the default tenant.
-            let shown = streambus_cli::connect::connect(bootstrap)?.describe_users()?;
+            let shown = connect_as(connector, "streambus-backup")?.describe_users()?;
             let shown: BTreeSet<String> = shown.into_iter().map(|user| user.name).collect();
             users.retain(|user| !lacks_tenant(&user.name) || shown.contains(&user.name));
         }
@@ -203,7 +194,7 @@ fn own_name(topic: &str) -> &str {
 
 /// Whether a topic belongs in the backup. The positions of stored queries are bound to the ids of
 /// topics, so their state is of no use after a restore. The records that they rejected are.
-fn is_chosen(topic: &str, pattern: Option<&Pattern>) -> bool {
+fn is_chosen(topic: &str, pattern: Option<&TopicPattern>) -> bool {
     let own = own_name(topic);
     let is_query_state = own.starts_with("_query.") && own.rsplit('.').next() != Some("rejected");
     !is_reserved_topic(own) && pattern.map_or(!is_query_state, |one| one.whole.is_match(topic))
@@ -211,26 +202,19 @@ fn is_chosen(topic: &str, pattern: Option<&Pattern>) -> bool {
 
 /// Waits until the node knows every topic and user that exists now.
 fn catch_up(client: &mut Client) -> Result<(), ClientError> {
-    let caught_up = patiently(client, |client| {
-        let code = client
-            .call(None, &CatchUpRequest::default())?
-            .read()?
-            .error_code;
-        check("the cluster's controller", code, None)
-    });
-    match caught_up {
+    match client.catch_up() {
         Err(ClientError::Unsupported(_)) => Ok(()),
-        Err(error) if code_of(&error) == Some(ErrorCode::ClusterAuthorizationFailed) => Ok(()),
+        Err(error) if error.code() == Some(ErrorCode::ClusterAuthorizationFailed) => Ok(()),
         caught_up => caught_up,
     }
 }
 
 fn saved_topics(client: &mut Client, topics: &[Topic]) -> Result<Vec<SavedTopic>, ClientError> {
     let names: Vec<&str> = topics.iter().map(|topic| &*topic.name).collect();
-    let mut described = settings::describe(client, Owner::Topic, &names)?;
+    let described = settings::describe(client, ConfigOwner::Topic, &names)?;
     let wanted = client.wanted_replicas(&names)?;
     let saved = topics.iter().map(|topic| {
-        let described = described.remove(&*topic.name).unwrap_or_default();
+        let described = &described[&*topic.name];
         // The least, because a reassignment adds replicas for a while.
         let present = topic
             .partitions
@@ -242,8 +226,8 @@ fn saved_topics(client: &mut Client, topics: &[Topic]) -> Result<Vec<SavedTopic>
             name: topic.name.to_string(),
             id: topic.id.to_string(),
             replication_factor: i16::try_from(factor.max(1)).unwrap_or(i16::MAX),
-            settings: described.own,
-            delete_retention_ms: described.delete_retention_ms,
+            settings: settings::own(described),
+            delete_retention_ms: described.delete_retention_ms(),
             partitions: vec![SavedPartition::default(); topic.partitions.len()],
         }
     });
@@ -255,26 +239,23 @@ fn saved_groups(
     topics: &[Topic],
     with_settings: bool,
 ) -> Result<Vec<SavedGroup>, ClientError> {
-    let names: TopicNames = topics
-        .iter()
-        .map(|topic| (topic.id, topic.name.to_string()))
-        .collect();
-    let listed = patiently(client, Client::list_groups)?;
+    let names: TopicNames = topics.iter().map(|topic| topic.name.to_string()).collect();
+    let listed = client.gather_groups()?.whole()?;
     let mut ids: BTreeSet<String> = listed.into_iter().map(|group| group.id).collect();
     let mut described = BTreeMap::new();
     if with_settings {
         let configured = settings::configured_groups(client)?;
         let configured: Vec<&str> = configured.iter().map(String::as_str).collect();
-        described = settings::describe(client, Owner::Group, &configured)?;
+        described = settings::describe(client, ConfigOwner::Group, &configured)?;
         ids.extend(described.keys().cloned());
     }
     let mut saved = Vec::new();
     for id in ids {
         let offsets = match groups::offsets(client, &id, &names) {
-            Err(error) if code_of(&error) == Some(ErrorCode::GroupIdNotFound) => Vec::new(),
+            Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => Vec::new(),
             offsets => offsets?,
         };
-        let settings = described.remove(&id).unwrap_or_default().own;
+        let settings = described.get(&id).map(settings::own).unwrap_or_default();
         if !offsets.is_empty() || !settings.is_empty() {
             saved.push(SavedGroup {
                 id,
@@ -292,7 +273,7 @@ mod tests {
 
     #[test]
     fn the_state_of_queries_is_left_out() {
-        let all = crate::create::pattern(".*").unwrap();
+        let all = TopicPattern::new(".*").unwrap();
         for (topic, by_default, on_request) in [
             ("orders", true, true),
             ("_query.q.rejected", true, true),

@@ -2,8 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use streambus_cli::CliError;
-use streambus_cli::output::plain;
 use streambus_client::blocking::Client;
 use streambus_client::error::ClientError;
 use streambus_client::mirror::{
@@ -13,14 +11,15 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
 use streambus_settings::cluster::{FOLLOWER_REPLICAS, LEADER_REPLICAS};
 
-use super::RestoreBackup;
-use crate::clock::datetime;
-use crate::cluster::{code_of, holds_schemas, tenant_of};
+use super::Restore;
+use crate::BackupError;
+use crate::clock::id_prefix;
+use crate::cluster::{holds_schemas, tenant_of};
 use crate::manifest::{Manifest, SavedTopic};
+use crate::notes::{Notes, Warning};
 use crate::repository::Repository;
-use crate::warnings::{Warnings, some_of};
 
-/// Begins the label of a restored topic. The backup's id follows, and then `--until`.
+/// Begins the label of a restored topic. The backup's id follows, and then `until_ms`.
 const LABEL: &str = "restore:";
 /// The topics of the audit log and of mirror links. A new cluster may have made its own.
 const OWN_TOPICS: [&str; 2] = ["_audit", "_mirrors"];
@@ -30,8 +29,6 @@ pub(super) struct Target<'a> {
     pub(super) saved: &'a SavedTopic,
     /// Its name in the cluster.
     pub(super) name: String,
-    /// Its id in the cluster, once it exists.
-    pub(super) id: TopicId,
     /// `None` if an earlier run has created it.
     pub(super) creation: Option<MirrorChange>,
     /// Whether an earlier run has given it all batches.
@@ -51,19 +48,17 @@ impl Target<'_> {
     }
 }
 
-impl RestoreBackup {
+impl Restore<'_> {
     pub(super) fn choose_backup(
         &self,
         repository: &Repository,
-        warnings: &mut Warnings,
-    ) -> Result<Manifest, CliError> {
-        let ids = repository.select(self.id.as_deref())?;
+        notes: &mut Notes<'_>,
+    ) -> Result<Manifest, BackupError> {
+        let ids = repository.select(self.request.id.as_deref())?;
         for (place, id) in ids.iter().enumerate().rev() {
-            let manifest = repository.manifest(id).map_err(|error| {
-                CliError::Refused(format!(
-                    "{error}; `streambus backup list` shows other backups for --id"
-                ))
-            })?;
+            let manifest = repository
+                .manifest(id)
+                .map_err(|error| BackupError::UnusableBackup(Box::new(error)))?;
             let has = |name: &String| {
                 manifest
                     .contents
@@ -71,59 +66,55 @@ impl RestoreBackup {
                     .iter()
                     .any(|topic| topic.name == *name)
             };
-            if !self.topic.iter().all(has) {
+            if !self.request.topics.iter().all(has) {
                 continue;
             }
-            if self.id.is_none() {
-                self.compare_with_earlier(repository, &manifest, &ids[..place], warnings);
+            if self.request.id.is_none() {
+                self.compare_with_earlier(repository, &manifest, &ids[..place], notes);
             }
-            self.tell_limits(&manifest, warnings);
+            self.tell_limits(&manifest, notes);
             return Ok(manifest);
         }
-        let names: Vec<&str> = self.topic.iter().map(String::as_str).collect();
-        Err(CliError::Refused(format!(
-            "no {}backup in {} has {}; `streambus backup list --id` shows the topics of one",
-            if self.id.is_some() { "such " } else { "" },
-            repository.place(),
-            some_of(&names)
-        )))
+        Err(BackupError::UnknownTopics {
+            place: repository.place().to_owned(),
+            topics: self.request.topics.clone(),
+            is_by_id: self.request.id.is_some(),
+        })
     }
 
-    fn tell_limits(&self, manifest: &Manifest, warnings: &mut Warnings) {
+    fn tell_limits(&self, manifest: &Manifest, notes: &mut Notes<'_>) {
         let summary = &manifest.summary;
-        if self.topic.is_empty() {
+        if self.request.topics.is_empty() {
             for omission in &summary.omissions {
-                warnings.add(omission);
+                notes.warn(Warning::Omitted(omission.clone()));
             }
             if let Some(pattern) = &summary.pattern {
-                warnings.add(&format!(
-                    "backup {} has only the topics {pattern}, and no users or ACLs",
-                    summary.id
-                ));
+                notes.warn(Warning::OnlyTopics {
+                    id: summary.id.clone(),
+                    pattern: pattern.clone(),
+                });
             }
         }
-        if self.until.is_some_and(|until| until > summary.started_ms) {
-            warnings.add(&format!(
-                "the backup ends at {}, before --until",
-                datetime(summary.started_ms)
-            ));
+        if self
+            .request
+            .until_ms
+            .is_some_and(|until| until > summary.started_ms)
+        {
+            notes.warn(Warning::EndsEarly(summary.started_ms));
         }
     }
 
     /// The newest backup may already contain the mistake that the user wants to undo. So it is
-    /// compared with the one before it, or with the last one before `--until`.
+    /// compared with the one before it, or with the last one before `until_ms`.
     fn compare_with_earlier(
         &self,
         repository: &Repository,
         chosen: &Manifest,
         ids: &[String],
-        warnings: &mut Warnings,
+        notes: &mut Notes<'_>,
     ) {
         // An id begins with its time.
-        let is_before = |id: &&String| {
-            self.until
-                .is_none_or(|ms| **id < datetime(ms).replace(['-', ':', '.'], ""))
-        };
+        let is_before = |id: &&String| self.request.until_ms.is_none_or(|ms| **id < id_prefix(ms));
         let Some(Ok(earlier)) = ids
             .iter()
             .rfind(is_before)
@@ -140,10 +131,10 @@ impl RestoreBackup {
         let is_reduced = |then: &&SavedTopic| {
             now.get(&*then.id).is_none_or(|topic| {
                 let mut pairs = topic.partitions.iter().zip(&then.partitions);
-                // Without --until, a later start is only retention at work.
+                // Without `until_ms`, a later start is only retention at work.
                 pairs.any(|(now, then)| {
                     now.log_end < then.log_end
-                        || (self.until.is_some() && now.log_start > then.log_start)
+                        || (self.request.until_ms.is_some() && now.log_start > then.log_start)
                 })
             })
         };
@@ -152,21 +143,20 @@ impl RestoreBackup {
             .topics
             .iter()
             .filter(|topic| self.selects(topic));
-        let names: Vec<&str> = topics
+        let names: Vec<String> = topics
             .filter(is_reduced)
-            .map(|topic| &*topic.name)
+            .map(|topic| topic.name.clone())
             .collect();
         if !names.is_empty() {
-            warnings.add(&format!(
-                "the earlier backup {} has records of {} that this one lacks; --id chooses it",
-                earlier.summary.id,
-                some_of(&names)
-            ));
+            notes.warn(Warning::EarlierHasMore {
+                id: earlier.summary.id,
+                topics: names,
+            });
         }
     }
 
     fn selects(&self, topic: &SavedTopic) -> bool {
-        self.topic.is_empty() || self.topic.contains(&topic.name)
+        self.request.topics.is_empty() || self.request.topics.contains(&topic.name)
     }
 
     /// The topics to restore, sorted by their names in the backup.
@@ -175,8 +165,8 @@ impl RestoreBackup {
         client: &mut Client,
         repository: &Repository,
         manifest: &'a Manifest,
-        warnings: &mut Warnings,
-    ) -> Result<Vec<Target<'a>>, CliError> {
+        notes: &mut Notes<'_>,
+    ) -> Result<Vec<Target<'a>>, BackupError> {
         let mirrors = mirrors(client)?;
         let present: BTreeSet<_> = client
             .list_topics()?
@@ -190,18 +180,21 @@ impl RestoreBackup {
             .iter()
             .filter(|topic| self.selects(topic))
         {
-            let name = self.new_name.as_ref().unwrap_or(&saved.name);
+            let name = self.request.new_name.as_ref().unwrap_or(&saved.name);
             // A record may use a schema that is younger than the record's timestamp.
             let until_ms = self
-                .until
-                .filter(|_| !holds_schemas(&saved.name) || !self.topic.is_empty());
+                .request
+                .until_ms
+                .filter(|_| !holds_schemas(&saved.name) || !self.request.topics.is_empty());
             let source = source(manifest, saved, until_ms);
             let earlier = mirrors.get(name).filter(|mirror| mirror.source == source);
             if earlier.is_none() && present.contains(&**name) {
-                if self.skip_existing || (OWN_TOPICS.contains(&&**name) && self.topic.is_empty()) {
-                    warnings.add(&format!("topic {name} exists and is left as it is; --topic and --as restore it under another name"));
+                if self.request.skip_existing
+                    || (OWN_TOPICS.contains(&&**name) && self.request.topics.is_empty())
+                {
+                    notes.warn(Warning::TopicKept(name.clone()));
                 } else {
-                    taken.push(&**name);
+                    taken.push(name.clone());
                 }
                 continue;
             }
@@ -210,7 +203,6 @@ impl RestoreBackup {
             targets.push(Target {
                 saved,
                 name: name.clone(),
-                id: TopicId::ZERO,
                 creation: earlier.is_none().then(|| self.creation(saved, source)),
                 was_filled: was_complete || state.is_some_and(MirrorState::is_unsettled),
                 was_complete,
@@ -224,7 +216,7 @@ impl RestoreBackup {
         check_files(repository, &targets)?;
         for target in &mut targets {
             if !self.waits_for_tenant(target) {
-                self.validate(client, target, warnings)?;
+                self.validate(client, target, notes)?;
             }
         }
         Ok(targets)
@@ -232,20 +224,23 @@ impl RestoreBackup {
 
     /// Whether the topic can only be validated once the restore has created the tenants.
     pub(super) fn waits_for_tenant(&self, target: &Target<'_>) -> bool {
-        self.topic.is_empty() && tenant_of(&target.name).is_some()
+        self.request.topics.is_empty() && tenant_of(&target.name).is_some()
     }
 
     fn creation(&self, saved: &SavedTopic, source: MirrorSource) -> MirrorChange {
         let mut settings = saved.settings.clone();
         // They name brokers of the other cluster.
         settings.retain(|name, _| ![LEADER_REPLICAS, FOLLOWER_REPLICAS].contains(&&**name));
-        if !holds_schemas(&saved.name) || !self.topic.is_empty() {
-            settings.extend(self.set.iter().cloned());
+        if !holds_schemas(&saved.name) || !self.request.topics.is_empty() {
+            settings.extend(self.request.settings.iter().cloned());
         }
         MirrorChange::Create {
             source,
             partitions: i32::try_from(saved.partitions.len()).unwrap_or(i32::MAX),
-            replication_factor: self.replication_factor.or(Some(saved.replication_factor)),
+            replication_factor: self
+                .request
+                .replication_factor
+                .or(Some(saved.replication_factor)),
             configs: settings.into_iter().collect(),
         }
     }
@@ -255,8 +250,8 @@ impl RestoreBackup {
         &self,
         client: &mut Client,
         target: &mut Target<'_>,
-        warnings: &mut Warnings,
-    ) -> Result<(), CliError> {
+        notes: &mut Notes<'_>,
+    ) -> Result<(), BackupError> {
         let Some(creation) = &mut target.creation else {
             return Ok(());
         };
@@ -264,18 +259,18 @@ impl RestoreBackup {
             Ok(()) => return Ok(()),
             Err(error) => error,
         };
-        let may_shrink = self.replication_factor.is_none()
-            && code_of(&refused) == Some(ErrorCode::InvalidReplicationFactor);
+        let may_shrink = self.request.replication_factor.is_none()
+            && refused.code() == Some(ErrorCode::InvalidReplicationFactor);
         match creation {
             MirrorChange::Create {
                 replication_factor, ..
             } if may_shrink => *replication_factor = None,
             _ => return Err(refused.into()),
         }
-        warnings.add(&format!(
-            "topic {} had {} replicas, and gets this cluster's default, because it has too few nodes",
-            target.name, target.saved.replication_factor
-        ));
+        notes.warn(Warning::FewerReplicas {
+            topic: target.name.clone(),
+            had: target.saved.replication_factor,
+        });
         Ok(client.alter_mirror(&target.name, creation, true)?)
     }
 }
@@ -290,55 +285,56 @@ fn source(manifest: &Manifest, saved: &SavedTopic, until_ms: Option<i64>) -> Mir
 }
 
 /// The topics that are or were mirrors, by name.
-fn mirrors(client: &mut Client) -> Result<BTreeMap<String, MirroredTopic>, CliError> {
+fn mirrors(client: &mut Client) -> Result<BTreeMap<String, MirroredTopic>, BackupError> {
     let query = MirrorQuery {
         catches_up: true,
         ..MirrorQuery::default()
     };
     match client.describe_mirrors(&query) {
-        Err(ClientError::Unsupported(_)) => Err(CliError::Refused(
-            "this broker cannot take records at their old offsets; restore into a cluster of this release".to_owned(),
-        )),
-        mirrors => Ok(mirrors?.topics.into_iter().map(|topic| (topic.name.clone(), topic)).collect()),
+        Err(ClientError::Unsupported(_)) => Err(BackupError::UnfitCluster),
+        mirrors => Ok(mirrors?
+            .topics
+            .into_iter()
+            .map(|topic| (topic.name.clone(), topic))
+            .collect()),
     }
 }
 
-fn refuse_taken(taken: &[&str], mirrors: &BTreeMap<String, MirroredTopic>) -> Result<(), CliError> {
+fn refuse_taken(
+    taken: &[String],
+    mirrors: &BTreeMap<String, MirroredTopic>,
+) -> Result<(), BackupError> {
     if taken.is_empty() {
         return Ok(());
     }
     let unfinished = taken.iter().find_map(|name| {
         let mirror = mirrors
-            .get(*name)
+            .get(name)
             .filter(|mirror| mirror.state.is_mirror())?;
         Some((name, mirror.source.link.strip_prefix(LABEL)?))
     });
-    Err(CliError::Refused(match unfinished {
-        Some((name, label)) => format!(
-            "topic {name} is left from another restore; continue that one with --id {}, or delete the topic",
-            plain(&label.replace(':', " --until "))
-        ),
-        None => format!(
-            "the cluster already has {}, and nothing was restored; delete such a topic first, restore it with --topic and --as under another name, or give --skip-existing",
-            some_of(taken)
-        ),
-    }))
+    let Some((topic, label)) = unfinished else {
+        return Err(BackupError::TopicsExist(taken.to_vec()));
+    };
+    let (id, until) = label.split_once(':').unwrap_or((label, ""));
+    Err(BackupError::OtherRestore {
+        topic: topic.clone(),
+        id: id.to_owned(),
+        until_ms: until.parse().ok(),
+    })
 }
 
-fn check_files(repository: &Repository, targets: &[Target<'_>]) -> Result<(), CliError> {
+fn check_files(repository: &Repository, targets: &[Target<'_>]) -> Result<(), BackupError> {
     let inventory = repository.inventory()?;
     let lacks_files =
         |target: &&Target<'_>| !target.saved.chunks().all(|chunk| inventory.has(chunk));
-    let broken: Vec<&str> = targets
+    let broken: Vec<String> = targets
         .iter()
         .filter(lacks_files)
-        .map(|target| &*target.saved.name)
+        .map(|target| target.saved.name.clone())
         .collect();
     if broken.is_empty() {
         return Ok(());
     }
-    Err(CliError::Refused(format!(
-        "files of {} are missing or damaged, and nothing was restored; `streambus backup verify` lists them; choose another backup with --id, or other topics with --topic",
-        some_of(&broken)
-    )))
+    Err(BackupError::FilesMissing(broken))
 }

@@ -2,24 +2,22 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use streambus_cli::CliError;
-use streambus_cli::output::count;
-use streambus_client::blocking::Client;
+use streambus_client::blocking::{Client, ConfigOwner};
 use streambus_client::mirror::MirrorChange;
 use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::records::{Batches, RecordsError};
 
 use super::plan::Target;
-use super::{Report, RestoreBackup, cut};
+use super::{Restore, Tally, cut};
 use crate::clock::now_ms;
-use crate::cluster::settings::{self, Owner};
-use crate::cluster::{connect, patiently};
+use crate::cluster::connect;
+use crate::cluster::settings;
 use crate::manifest::SavedPartition;
-use crate::meter::Meter;
+use crate::notes::{Notes, RestoreFailure, Warning};
 use crate::repository::Repository;
-use crate::warnings::{Warnings, some_of};
 use crate::workers::{self, Stop};
+use crate::{Advance, BackupError, Stage};
 
 /// The most bytes in one request, unless one batch has more.
 const APPEND_BYTES: usize = 2 << 20;
@@ -37,45 +35,41 @@ struct FillJob<'a> {
 /// Why a partition lacks batches.
 enum FillError {
     /// A file is bad. Other topics can go on.
-    File(String),
+    File(BackupError),
     /// The restore ends.
-    Fatal(CliError),
+    Fatal(BackupError),
 }
 
 impl From<RecordsError> for FillError {
     fn from(error: RecordsError) -> Self {
-        FillError::File(format!("a batch cannot be read: {error}"))
+        FillError::File(error.into())
     }
 }
 
-fn bad_file(error: &CliError) -> FillError {
-    FillError::File(error.to_string())
-}
-
-fn fatal(error: impl Into<CliError>) -> FillError {
+fn fatal(error: impl Into<BackupError>) -> FillError {
     FillError::Fatal(error.into())
 }
 
-/// Creates the topics as read-only, and learns their ids.
+/// Creates the topics as read-only, and waits for their leaders.
 pub(super) fn create(
     client: &mut Client,
-    targets: &mut [Target<'_>],
-    warnings: &mut Warnings,
-) -> Result<(), CliError> {
-    for target in targets.iter() {
+    targets: &[Target<'_>],
+    notes: &mut Notes<'_>,
+) -> Result<(), BackupError> {
+    for target in targets {
         if let Some(creation) = &target.creation {
             client.alter_mirror(&target.name, creation, false)?;
         }
     }
-    for target in targets.iter_mut() {
-        target.id = patiently(client, |client| client.wait_for_topic(&target.name))?.id;
+    for target in targets {
+        client.wait_for_topic(&target.name)?;
     }
     let unfinished = || targets.iter().filter(|target| !target.was_complete);
     let names: Vec<&str> = unfinished().map(|target| &*target.name).collect();
-    let described = settings::describe(client, Owner::Topic, &names)?;
+    let described = settings::describe(client, ConfigOwner::Topic, &names)?;
     let has_expired = |target: &&Target<'_>| {
         let oldest_ms = described[&target.name]
-            .retention_ms
+            .retention_ms()
             .map(|ms| now_ms().saturating_sub(ms));
         oldest_ms.is_some_and(|oldest| {
             target
@@ -84,27 +78,24 @@ pub(super) fn create(
                 .any(|chunk| (0..oldest).contains(&chunk.max_timestamp))
         })
     };
-    let expired: Vec<&str> = unfinished()
+    let expired: Vec<_> = unfinished()
         .filter(has_expired)
-        .map(|target| &*target.name)
+        .map(|target| target.name.clone())
         .collect();
     if !expired.is_empty() {
-        warnings.add(&format!(
-            "records of {} are older than retention.ms, so the cluster will soon remove them; to keep them, delete the topic and restore it with --set retention.ms=-1",
-            some_of(&expired)
-        ));
+        notes.warn(Warning::Expired(expired));
     }
     Ok(())
 }
 
-impl RestoreBackup {
+impl Restore<'_> {
     /// Appends what the topics lack. A topic with a bad file stays read-only, and gets no ends.
     pub(super) fn fill(
         &self,
         repository: &Repository,
         targets: &mut [Target<'_>],
-        report: &mut Report,
-    ) -> Result<(), CliError> {
+        tally: &mut Tally<'_>,
+    ) -> Result<(), BackupError> {
         let mut jobs = Vec::new();
         for target in targets.iter() {
             jobs.extend(
@@ -119,31 +110,37 @@ impl RestoreBackup {
             );
         }
         let lacking = jobs.iter().filter(|job| !job.was_filled);
-        let meter = Meter::bytes("restoring", lacking.map(|job| job.saved.bytes()).sum());
+        let advance = self
+            .observer
+            .stage(Stage::Restoring, lacking.map(|job| job.saved.bytes()).sum());
         let bad = AtomicUsize::new(0);
         let work = |client: &mut Client, job: &FillJob<'_>, stop: &Stop| match job
-            .run(client, repository, &meter, stop)
+            .run(client, repository, &advance, stop)
         {
             Ok(end) => Ok(Ok(end)),
-            Err(FillError::Fatal(error)) => Err(error),
             Err(FillError::File(reason))
                 if bad.fetch_add(1, Ordering::Relaxed) < BAD_PARTITIONS_MAX =>
             {
                 Ok(Err(reason))
             }
-            Err(FillError::File(reason)) => Err(CliError::Refused(reason)),
+            Err(FillError::File(error) | FillError::Fatal(error)) => Err(error),
         };
-        let mut ends =
-            workers::run(&jobs, self.parallel, || connect(&self.bootstrap), work)?.into_iter();
-        drop(meter);
+        let mut ends = workers::run(
+            &jobs,
+            self.request.parallel,
+            || connect(self.connector),
+            work,
+        )?
+        .into_iter();
+        drop(advance);
         for target in targets {
             let own: Vec<_> = ends.by_ref().take(target.saved.partitions.len()).collect();
             match own.into_iter().collect() {
                 Ok(own) => target.ends = own,
-                Err(reason) => report.failures.add(&format!(
-                    "topic {} is incomplete and read-only: {reason}; mend the file, or delete the topic and choose another backup with --id",
-                    target.name
-                )),
+                Err(cause) => tally.notes.fail(RestoreFailure::Topic {
+                    topic: target.name.clone(),
+                    cause,
+                }),
             }
         }
         Ok(())
@@ -153,8 +150,8 @@ impl RestoreBackup {
     pub(super) fn switch(
         &self,
         targets: &mut [Target<'_>],
-        warnings: &mut Warnings,
-    ) -> Result<(), CliError> {
+        notes: &mut Notes<'_>,
+    ) -> Result<(), BackupError> {
         let work = |client: &mut Client, target: &Target<'_>, _: &Stop| {
             if !target.is_filled() || target.was_complete {
                 return Ok(0);
@@ -167,22 +164,26 @@ impl RestoreBackup {
                 .filter_map(|one| one.last_batch);
             let source_epoch = last_batches.map(|one| LeaderEpoch(one.leader_epoch)).max();
             client.alter_mirror(&target.name, &MirrorChange::Switch { source_epoch }, false)?;
-            let settled = patiently(client, |client| client.settle_mirror(&target.name))?;
+            let settled = client.settle_mirror(&target.name)?;
             Ok(settled
                 .forks
                 .iter()
                 .map(|fork| i64::from(fork.aborted_count))
                 .sum())
         };
-        let aborted = workers::run(targets, self.parallel, || connect(&self.bootstrap), work)?;
+        let aborted = workers::run(
+            targets,
+            self.request.parallel,
+            || connect(self.connector),
+            work,
+        )?;
         for (target, aborted) in targets.iter_mut().zip(aborted) {
             target.aborted = aborted;
             if aborted > 0 {
-                warnings.add(&format!(
-                    "aborted {} at the ends of the partitions of {}; other partitions may have them as committed",
-                    count(aborted.unsigned_abs(), "open transaction"),
-                    target.name
-                ));
+                notes.warn(Warning::Aborted {
+                    topic: target.name.clone(),
+                    transactions: aborted.unsigned_abs(),
+                });
             }
         }
         Ok(())
@@ -195,26 +196,26 @@ impl FillJob<'_> {
         &self,
         client: &mut Client,
         repository: &Repository,
-        meter: &Meter,
+        advance: &Advance,
         stop: &Stop,
     ) -> Result<i64, FillError> {
         let (end, log_start) = (self.end(repository)?, self.saved.log_start);
         if self.was_filled {
             return Ok(end);
         }
-        let position = patiently(client, |client| client.mirror_position(&self.partition));
+        let position = client.mirror_position(&self.partition);
         let mut log_end = position.map_err(fatal)?.log_end.0;
         for chunk in &self.saved.chunks {
             stop.check().map_err(fatal)?;
             if end > log_start && chunk.base_offset < end && chunk.next_offset.min(end) > log_end {
-                let bytes = repository.chunk(chunk).map_err(|error| bad_file(&error))?;
+                let bytes = repository.chunk(chunk).map_err(FillError::File)?;
                 let batches = cut::between(&bytes, log_end.max(log_start), end)?;
                 drop(bytes);
                 for request in requests(&batches) {
                     log_end = self.append(client, log_end, request)?;
                 }
             }
-            meter.advance(chunk.bytes);
+            advance(chunk.bytes);
         }
         if log_end < log_start {
             log_end = self.append(client, log_end, &[])?;
@@ -222,11 +223,11 @@ impl FillJob<'_> {
         self.move_log_start(client)?;
         // Only a cut can fall into a gap, which the end of a log cannot have.
         if log_end > end || (log_end < end && end == self.saved.log_end) {
-            let reason = format!(
-                "{} ends at offset {log_end} instead of {end}; delete the topic",
-                self.partition
-            );
-            return Err(FillError::Fatal(CliError::Refused(reason)));
+            return Err(fatal(BackupError::WrongEnd {
+                partition: self.partition.clone(),
+                found: log_end,
+                expected: end,
+            }));
         }
         Ok(log_end)
     }
@@ -242,7 +243,7 @@ impl FillJob<'_> {
             .iter()
             .filter(|chunk| chunk.max_timestamp > until_ms)
         {
-            let bytes = repository.chunk(chunk).map_err(|error| bad_file(&error))?;
+            let bytes = repository.chunk(chunk).map_err(FillError::File)?;
             if let Some(end) = cut::end_at(&bytes, self.saved.log_start, until_ms)? {
                 return Ok(end);
             }

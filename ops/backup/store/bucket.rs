@@ -10,6 +10,8 @@ use object_store::{GetOptions, ObjectStore, ObjectStoreExt, RetryConfig};
 use tokio::runtime::Runtime;
 
 use super::Store;
+use crate::BackupError;
+use crate::BackupError::Invalid;
 
 /// The variables that name another server than Amazon's.
 const ENDPOINTS: [&str; 3] = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"];
@@ -33,14 +35,14 @@ pub(super) struct Bucket {
 
 impl Bucket {
     /// Opens `BUCKET/PREFIX` with the credentials in the environment.
-    pub(super) fn open(place: &str, may_ask_instance: bool) -> Result<Self, String> {
+    pub(super) fn open(place: &str, may_ask_instance: bool) -> Result<Self, BackupError> {
         let (bucket, prefix) = place.split_once('/').unwrap_or((place, ""));
         let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || ".-_".contains(letter);
         if bucket.is_empty() || !bucket.chars().all(is_allowed) {
-            return Err("the bucket's name is missing or wrong: write s3://BUCKET/PREFIX, and put credentials into AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY".to_owned());
+            return Err(Invalid("the bucket's name is missing or wrong: write s3://BUCKET/PREFIX, and put credentials into AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY".to_owned()));
         }
-        let prefix =
-            Path::parse(prefix).map_err(|error| format!("the prefix is wrong: {error}"))?;
+        let prefix = Path::parse(prefix)
+            .map_err(|error| Invalid(format!("the prefix is wrong: {error}")))?;
         let variable = |name: &str| std::env::var(name).ok();
         check_credentials(&variable, may_ask_instance)?;
         let retry = RetryConfig {
@@ -50,7 +52,7 @@ impl Bucket {
         let mut builder = AmazonS3Builder::from_env()
             .with_bucket_name(bucket)
             .with_retry(retry);
-        if is_plain_http(&variable)? {
+        if is_plain_http(&variable).map_err(Invalid)? {
             builder = builder.with_allow_http(true);
         }
         let runtime = tokio::runtime::Builder::new_current_thread()
@@ -59,13 +61,13 @@ impl Bucket {
         Ok(Bucket {
             client: builder
                 .build()
-                .map_err(|error| format!("cannot use S3: {error}"))?,
+                .map_err(|error| Invalid(format!("cannot use S3: {error}")))?,
             prefix: if prefix.as_ref().is_empty() {
                 String::new()
             } else {
                 format!("{prefix}/")
             },
-            runtime: runtime.map_err(|error| format!("cannot use S3: {error}"))?,
+            runtime: runtime.map_err(|error| Invalid(format!("cannot use S3: {error}")))?,
         })
     }
 
@@ -82,7 +84,7 @@ impl Bucket {
             // A server's answer has several lines of XML.
             let text = error.to_string();
             let words: Vec<&str> = text.split_whitespace().collect();
-            io::Error::new(kind, streambus_cli::output::plain(&words.join(" ")))
+            io::Error::new(kind, words.join(" "))
         })
     }
 }
@@ -123,15 +125,15 @@ impl Store for Bucket {
 fn check_credentials(
     variable: &dyn Fn(&str) -> Option<String>,
     may_ask_instance: bool,
-) -> Result<(), String> {
+) -> Result<(), BackupError> {
     let is_printable = |value: String| value.bytes().all(|byte| byte.is_ascii_graphic());
     if let Some(name) = IN_HEADERS
         .iter()
         .find(|name| !variable(name).is_none_or(is_printable))
     {
-        return Err(format!(
+        return Err(Invalid(format!(
             "{name} has a space, a line break or a letter that is not ASCII"
-        ));
+        )));
     }
     let has = |name: &str| variable(name).is_some_and(|value| !value.is_empty());
     let has_keys = has("AWS_ACCESS_KEY_ID") && has("AWS_SECRET_ACCESS_KEY");
@@ -139,7 +141,7 @@ fn check_credentials(
     if has_keys || has_token || may_ask_instance {
         return Ok(());
     }
-    Err("S3 needs credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or give --instance-credentials to use the role of this instance or container".to_owned())
+    Err(BackupError::NoCredentials)
 }
 
 /// Whether the user has named a server without TLS.
@@ -192,7 +194,7 @@ mod tests {
             let checked = check_credentials(&environment(pairs), false);
             assert_eq!(checked.is_ok(), is_accepted, "{pairs}");
         }
-        assert_eq!(check_credentials(&environment(""), true), Ok(()));
+        assert!(check_credentials(&environment(""), true).is_ok());
     }
 
     #[test]

@@ -9,11 +9,11 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use argh::{ArgsInfo, FromArgs};
 use serde_json::Value;
+use streambus_terminal::http::{HttpClient, Url};
 
 use crate::CliError;
 use crate::files::expand_home;
 use crate::health::ADMIN;
-use crate::http::{HttpClient, Url};
 use crate::output::{count, print};
 use crate::profile;
 

@@ -1,15 +1,10 @@
 //! `streambus health`: asks a running node for its health report.
 
-use std::{
-    fmt::Write as _,
-    io::{Read, Write},
-    net::{SocketAddr, TcpStream, ToSocketAddrs},
-    time::Duration,
-};
+use std::{fmt::Write as _, time::Duration};
 
 use argh::{ArgsInfo, FromArgs};
 use serde_json::Value;
-use streambus_auth::{rustls::StreamOwned, tls};
+use streambus_terminal::http::HttpClient;
 
 use crate::{
     CliError, Format, as_called,
@@ -65,49 +60,9 @@ fn ask(admin: &str) -> Result<Value, String> {
 
 /// The body of a route of the admin server that needs no login.
 pub(crate) fn get(admin: &str, path: &str, bytes_max: u64) -> Result<String, String> {
-    let words = |error: std::io::Error| error.to_string();
-    let secured = admin.strip_prefix("https://");
-    let admin = secured
-        .or(admin.strip_prefix("http://"))
-        .unwrap_or(admin)
-        .trim_end_matches('/');
-    let addresses: Vec<SocketAddr> = admin.to_socket_addrs().map_err(words)?.collect();
-    let address = addresses.first().ok_or("the name has no address")?;
-    let stream = TcpStream::connect_timeout(address, PATIENCE).map_err(words)?;
-    stream.set_read_timeout(Some(PATIENCE)).map_err(words)?;
-    stream.set_write_timeout(Some(PATIENCE)).map_err(words)?;
-    let request = format!("GET {path} HTTP/1.1\r\nHost: {admin}\r\nConnection: close\r\n\r\n");
-    let answer = if secured.is_some() {
-        let own = crate::profile::current()
-            .map_err(|error| error.to_string())?
-            .security
-            .tls;
-        let config = own.map_or_else(|| tls::client_from_files(None, None), Ok)?;
-        let host = admin.rsplit_once(':').map_or(admin, |(host, _)| host);
-        let connection = tls::connection_to(config, host).map_err(words)?;
-        exchange(StreamOwned::new(connection, stream), &request, bytes_max)
-    } else {
-        exchange(stream, &request, bytes_max)
-    };
-    let answer = answer.map_err(words)?;
-    let (head, body) = answer
-        .split_once("\r\n\r\n")
-        .ok_or("no HTTP answers; with TLS, put https:// in front")?;
-    if head.split(' ').nth(1) != Some("200") {
-        return Err(format!("it answers {}", head.lines().next().unwrap_or("")));
-    }
-    Ok(body.to_owned())
-}
-
-fn exchange(
-    mut stream: impl Read + Write,
-    request: &str,
-    bytes_max: u64,
-) -> std::io::Result<String> {
-    stream.write_all(request.as_bytes())?;
-    let mut answer = Vec::new();
-    stream.take(bytes_max).read_to_end(&mut answer)?;
-    Ok(String::from_utf8_lossy(&answer).into_owned())
+    HttpClient::of_admin(admin)
+        .and_then(|http| http.with_limits(PATIENCE, bytes_max).page(path))
+        .map_err(|error| error.to_string())
 }
 
 fn is_good(report: &Value) -> bool {

@@ -12,6 +12,7 @@ extern crate streambus_terminal;
 
 pub mod acl;
 mod arguments;
+pub mod backup;
 pub mod cluster;
 pub mod completion;
 pub mod confirm;
@@ -20,7 +21,6 @@ pub mod debug;
 mod error;
 pub mod group;
 pub mod health;
-mod http;
 mod input;
 mod line;
 pub mod mirror;

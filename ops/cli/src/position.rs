@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use argh::FromArgValue;
 use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::Offset;
+use streambus_settings::units::parse_datetime;
 
-use crate::time::{parse_datetime, parse_duration};
+use crate::time::parse_duration;
 
 /// Offsets by partition.
 pub type Offsets = BTreeMap<TopicPartition, Offset>;

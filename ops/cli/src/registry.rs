@@ -3,8 +3,8 @@
 use serde_json::Value;
 use streambus_schemas::subjects::{escaped, references};
 use streambus_schemas::{Format, Reference, Schema, SchemaError, SchemaId, dependencies};
+use streambus_terminal::http::{HttpClient, Url};
 
-use crate::http::{HttpClient, Url};
 use crate::output::plain;
 use crate::{CliError, profile};
 

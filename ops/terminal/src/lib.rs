@@ -9,6 +9,7 @@ mod stderr;
 
 pub mod bootstrap;
 pub mod files;
+pub mod http;
 pub mod interrupt;
 pub mod output;
 pub mod profile;

@@ -1,11 +1,10 @@
 //! Where requests spend their time inside StreamBus, from its metrics.
 
 use std::collections::BTreeMap;
-use std::io::{Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
 use serde::Serialize;
+use streambus_terminal::http::HttpClient;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 const METRICS_BYTES_MAX: u64 = 64 << 20;
@@ -41,17 +40,9 @@ pub(crate) fn scrape(admins: &[String]) -> StageSums {
 
 /// The page of metrics at an admin address.
 pub(crate) fn metrics(admin: &str) -> std::io::Result<String> {
-    let address = admin.to_socket_addrs()?.next();
-    let address = address.ok_or(std::io::ErrorKind::AddrNotAvailable)?;
-    let mut stream = TcpStream::connect_timeout(&address, TIMEOUT)?;
-    stream.set_read_timeout(Some(TIMEOUT))?;
-    stream.write_all(format!("GET /metrics HTTP/1.0\r\nHost: {admin}\r\n\r\n").as_bytes())?;
-    let mut page = String::new();
-    stream.take(METRICS_BYTES_MAX).read_to_string(&mut page)?;
-    if page.split(' ').nth(1) != Some("200") {
-        return Err(std::io::Error::other("the answer is not a page of metrics"));
-    }
-    Ok(page)
+    HttpClient::of_admin(admin)?
+        .with_limits(TIMEOUT, METRICS_BYTES_MAX)
+        .page("/metrics")
 }
 
 impl StageSums {

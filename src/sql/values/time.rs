@@ -2,10 +2,14 @@
 
 use std::ops::Range;
 
+use jiff::SignedDuration;
+use jiff::civil::Date;
+
 pub(crate) const SECOND: i64 = 1_000_000;
 pub(crate) const MINUTE: i64 = 60 * SECOND;
 pub(crate) const HOUR: i64 = 60 * MINUTE;
 pub(crate) const DAY: i64 = 24 * HOUR;
+const EPOCH: Date = Date::constant(1970, 1, 1);
 /// The years 1 to 9999. Sums of a few such times cannot overflow.
 pub(crate) const RANGE: Range<i64> = -719_162 * DAY..2_932_897 * DAY;
 /// The longest window, bound or timeout: about 100 years.
@@ -26,31 +30,20 @@ pub(crate) fn floor(micros: i64, step: i64) -> i64 {
     micros - micros.rem_euclid(step)
 }
 
-/// The year, month and day. The years of this calculation begin in March.
+/// The year, month and day.
 pub(crate) fn civil(micros: i64) -> (i64, i64, i64) {
-    let days = micros.div_euclid(DAY) + 719_468;
-    let (era, day) = (days.div_euclid(146_097), days.rem_euclid(146_097));
-    let year = (day - day / 1460 + day / 36_524 - day / 146_096) / 365;
-    let day = day - (365 * year + year / 4 - year / 100);
-    let month = (5 * day + 2) / 153;
-    let day = day - (153 * month + 2) / 5 + 1;
-    (
-        era * 400 + year + i64::from(month >= 10),
-        (month + 2) % 12 + 1,
-        day,
-    )
+    // A window may end after the library's last year, 9999. Dates repeat every 400 years.
+    const CYCLE: i64 = 146_097 * DAY;
+    let date = EPOCH + SignedDuration::from_micros(micros.rem_euclid(CYCLE));
+    let year = i64::from(date.year()) + 400 * micros.div_euclid(CYCLE);
+    (year, date.month().into(), date.day().into())
 }
 
 /// The start of a day. `None` if there is no such day.
 pub(crate) fn midnight(year: i64, month: i64, day: i64) -> Option<i64> {
-    if !((1..=9999).contains(&year) && (1..=12).contains(&month) && (1..=31).contains(&day)) {
-        return None;
-    }
-    let years = year - i64::from(month <= 2);
-    let leaps = years / 4 - years / 100 + years / 400;
-    let days = years * 365 + leaps + (153 * ((month + 9) % 12) + 2) / 5 + day - 1;
-    let micros = (days - 719_468) * DAY;
-    (day <= 28 || civil(micros).2 == day).then_some(micros)
+    let year = i16::try_from(year).ok().filter(|year| *year >= 1)?;
+    let date = Date::new(year, month.try_into().ok()?, day.try_into().ok()?).ok()?;
+    Some(date.duration_since(EPOCH).as_secs() * SECOND)
 }
 
 /// The hour, minute, second and microsecond.

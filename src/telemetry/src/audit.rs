@@ -68,29 +68,11 @@ impl AuditEvent<'_> {
     }
 }
 
-/// A time in UTC, such as `2031-02-03T04:05:06.007Z`.
+/// A time in UTC, such as `2031-02-03T04:05:06.007Z`. The calendar ends with the year 9999.
 pub fn rfc_3339(time_ms: i64) -> String {
-    const DAY_MS: i64 = 86_400_000;
-    /// The days of 400 years.
-    const ERA_DAYS: i64 = 146_097;
-    let (mut days, ms) = (time_ms.div_euclid(DAY_MS), time_ms.rem_euclid(DAY_MS));
-    let mut year = 1970 + 400 * days.div_euclid(ERA_DAYS);
-    days = days.rem_euclid(ERA_DAYS);
-    let leap = |year: i64| i64::from(year % 4 == 0 && (year % 100 != 0 || year % 400 == 0));
-    while days >= 365 + leap(year) {
-        days -= 365 + leap(year);
-        year += 1;
-    }
-    let mut month = 1;
-    for length in [31, 28 + leap(year), 31, 30, 31, 30, 31, 31, 30, 31, 30] {
-        if days < length {
-            break;
-        }
-        (days, month) = (days - length, month + 1);
-    }
-    let (day, hour, minute, second) = (days + 1, ms / 3_600_000, ms / 60_000 % 60, ms / 1_000 % 60);
-    let ms = ms % 1_000;
-    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{ms:03}Z")
+    let epoch = jiff::civil::datetime(1970, 1, 1, 0, 0, 0, 0);
+    let time = epoch.saturating_add(jiff::SignedDuration::from_millis(time_ms));
+    format!("{time:.3}Z")
 }
 
 /// The end of the queue that cores write to. It never waits.
@@ -240,6 +222,8 @@ mod tests {
         assert_eq!(read["principal"], "User:a\"}\n{");
         assert_eq!(read["address"], "10.0.0.1");
         assert!(!line.contains('\n'));
+        assert_eq!(rfc_3339(-1_000), "1969-12-31T23:59:59.000Z");
+        assert_eq!(rfc_3339(i64::MAX), "9999-12-31T23:59:59.999Z");
         assert_eq!(rfc_3339(4_133_980_799_999), "2100-12-31T23:59:59.999Z");
     }
 

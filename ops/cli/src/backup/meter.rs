@@ -4,12 +4,12 @@ use std::io::{IsTerminal, stderr};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-use streambus_cli::progress::Progress;
+use streambus_terminal::progress::Progress;
 
 /// The time between two lines in a log.
 const LINE_SECONDS: u64 = 10;
 
-pub(crate) struct Meter {
+pub(super) struct Meter {
     bar: Progress,
     what: &'static str,
     total: u64,
@@ -19,11 +19,11 @@ pub(crate) struct Meter {
 }
 
 impl Meter {
-    pub(crate) fn records(what: &'static str, total: u64) -> Self {
+    pub(super) fn records(what: &'static str, total: u64) -> Self {
         Self::new(Progress::start(what.to_owned(), Some(total)), what, total)
     }
 
-    pub(crate) fn bytes(what: &'static str, total: u64) -> Self {
+    pub(super) fn bytes(what: &'static str, total: u64) -> Self {
         Self::new(Progress::bytes(what.to_owned(), total), what, total)
     }
 
@@ -38,7 +38,7 @@ impl Meter {
         }
     }
 
-    pub(crate) fn advance(&self, count: u64) {
+    pub(super) fn advance(&self, count: u64) {
         self.bar.advance(count);
         let done = self.done.fetch_add(count, Ordering::Relaxed) + count;
         let due = self.began.elapsed().as_secs() / LINE_SECONDS;

@@ -1,0 +1,123 @@
+//! Why a backup or a restore failed.
+
+use std::io;
+
+use streambus_client::error::ClientError;
+use streambus_client::partition::TopicPartition;
+
+use crate::notes::some_of;
+
+/// A failure, by what the caller can do about it. Its text may have control characters of names.
+#[derive(Debug, thiserror::Error)]
+pub enum BackupError {
+    /// The place, its credentials or the request cannot be used as given.
+    #[error("{0}")]
+    Invalid(String),
+    /// The environment has no credentials for S3.
+    #[error("S3 needs credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")]
+    NoCredentials,
+    /// The [`Connector`](crate::Connector) has failed.
+    #[error("{0}")]
+    Connect(Box<dyn std::error::Error + Send + Sync>),
+    /// The cluster does not answer, or refuses.
+    #[error(transparent)]
+    Client(#[from] ClientError),
+    /// The folder or the bucket has failed.
+    #[error("cannot {verb} {path}: {cause}")]
+    Store {
+        /// `list`, `read` or `write`.
+        verb: &'static str,
+        /// The file or folder, with the place in front.
+        path: String,
+        /// The store's error.
+        cause: io::Error,
+    },
+    /// A file is damaged, or is of a later release.
+    #[error("cannot use {path}: {reason}")]
+    Damaged {
+        /// The file, with the place in front.
+        path: String,
+        /// What is wrong with it.
+        reason: String,
+    },
+    /// A file has its checksum, but no sound batches.
+    #[error("a batch cannot be read: {0}")]
+    Batch(#[from] streambus_proto::records::RecordsError),
+    /// This place has no backup at all.
+    #[error("{0} has no finished backup")]
+    NoBackups(String),
+    /// The place has no backup with this id.
+    #[error("{place} has no backup {id:?}")]
+    UnknownBackup {
+        /// The place.
+        place: String,
+        /// The id.
+        id: String,
+    },
+    /// No backup has all of the chosen topics.
+    #[error("no {}backup in {place} has {}", if *.is_by_id { "such " } else { "" }, some_of(.topics))]
+    UnknownTopics {
+        /// The place.
+        place: String,
+        /// The topics.
+        topics: Vec<String>,
+        /// Whether only one backup was searched.
+        is_by_id: bool,
+    },
+    /// The manifest of the backup to restore cannot be read. Another backup may do.
+    #[error(transparent)]
+    UnusableBackup(Box<BackupError>),
+    /// This pattern chooses nothing.
+    #[error("{0:?} matches the whole name of no topic that this user may see")]
+    NoMatch(String),
+    /// Listings leave out what a user may not see, so the backup could lack anything.
+    #[error("a backup of the whole cluster needs a super user")]
+    NoSuperUser,
+    /// A partition cannot be copied.
+    #[error("cannot back up {partition} at offset {offset}: {reason}")]
+    Copy {
+        /// The partition.
+        partition: TopicPartition,
+        /// Where the copy has stopped.
+        offset: i64,
+        /// Why.
+        reason: String,
+    },
+    /// The cluster is Kafka, or of an earlier release.
+    #[error(
+        "this broker cannot take records at their old offsets; restore into a cluster of this release"
+    )]
+    UnfitCluster,
+    /// The cluster has topics with these names.
+    #[error("the cluster already has {}, and nothing was restored", some_of(.0))]
+    TopicsExist(Vec<String>),
+    /// Another restore has created a topic, and has not finished it.
+    #[error("topic {topic} is left from another restore")]
+    OtherRestore {
+        /// The topic.
+        topic: String,
+        /// The backup of that restore.
+        id: String,
+        /// Its point in time.
+        until_ms: Option<i64>,
+    },
+    /// These topics lack files.
+    #[error("files of {} are missing or damaged, and nothing was restored", some_of(.0))]
+    FilesMissing(Vec<String>),
+    /// A restored partition does not end where its backup does.
+    #[error("{partition} ends at offset {found} instead of {expected}; delete the topic")]
+    WrongEnd {
+        /// The partition.
+        partition: TopicPartition,
+        /// Its end.
+        found: i64,
+        /// The backup's end.
+        expected: i64,
+    },
+    /// A restore has begun to change the cluster. The same request continues it.
+    #[error("{0}; the restore is not complete")]
+    Interrupted(Box<BackupError>),
+    /// A job has ended because another one failed. The caller gets that other error.
+    #[error("stopped")]
+    Stopped,
+}

@@ -1,0 +1,107 @@
+//! What a restore is asked for, and what it has done.
+
+use std::collections::BTreeMap;
+
+use crate::{Parallelism, RestoreFailure, Warning};
+
+/// What to restore. The default is all of the newest backup.
+#[derive(Debug, Clone, Default)]
+pub struct RestoreRequest {
+    /// The backup. `None` is the newest one that has the topics.
+    pub id: Option<String>,
+    /// If there are any: only these topics, with their group offsets.
+    pub topics: Vec<String>,
+    /// Another name for the one topic. Groups get no offsets for it.
+    pub new_name: Option<String>,
+    /// Ends each partition before its first record after this time.
+    pub until_ms: Option<i64>,
+    /// Settings for the restored topics.
+    pub settings: Vec<(String, String)>,
+    /// `None` is as in the backup, if the cluster has the nodes.
+    pub replication_factor: Option<i16>,
+    /// What to leave out.
+    pub skip: Vec<Part>,
+    /// Whether to leave out the topics that the cluster has. Otherwise they are an error.
+    pub skip_existing: bool,
+    /// Whether to check only.
+    pub dry_run: bool,
+    /// How many partitions are restored at once.
+    pub parallel: Parallelism,
+}
+
+/// What a backup has besides topics and tenants.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Part {
+    /// The offsets and settings of groups.
+    Groups,
+    /// The settings of the cluster.
+    Settings,
+    /// Users with their credentials.
+    Users,
+    /// ACLs, also those of tenants.
+    Acls,
+    /// The quotas of clients and of tenants.
+    Quotas,
+}
+
+impl Part {
+    /// All parts.
+    pub const ALL: [Part; 5] = [
+        Part::Groups,
+        Part::Settings,
+        Part::Users,
+        Part::Acls,
+        Part::Quotas,
+    ];
+
+    /// Its name in flags and in JSON.
+    pub fn name(self) -> &'static str {
+        ["groups", "settings", "users", "acls", "quotas"][self as usize]
+    }
+}
+
+/// What a restore has brought, and what not.
+#[derive(Debug)]
+#[must_use = "the restore is complete only without failures"]
+pub struct RestoreReport {
+    /// The backup.
+    pub id: String,
+    /// By their names in the backup.
+    pub topics: Vec<RestoredTopic>,
+    /// How many of each part were added. It has every part.
+    pub added: BTreeMap<Part, usize>,
+    /// How many tenants were created.
+    pub tenants: usize,
+    /// What the user should know.
+    pub warnings: Vec<Warning>,
+    /// What is not restored. The same request tries that again.
+    pub failures: Vec<RestoreFailure>,
+}
+
+/// A topic of a restore.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RestoredTopic {
+    /// Its name in the cluster.
+    pub name: String,
+    /// The number of its partitions.
+    pub partitions: usize,
+    /// How far it has come.
+    pub state: TopicState,
+    /// Where the restored records of each partition end. Empty until the topic has them all.
+    pub log_ends: Vec<i64>,
+    /// The transactions that were open at those ends.
+    pub aborted_transactions: i64,
+}
+
+/// How far the restore of a topic has come.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TopicState {
+    /// An earlier run has completed it.
+    RestoredEarlier,
+    /// A dry run has found nothing against it.
+    Planned,
+    /// It is complete and writable.
+    Restored,
+    /// It lacks records, and is read-only.
+    Incomplete,
+}

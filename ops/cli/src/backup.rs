@@ -1,0 +1,76 @@
+//! `streambus backup`: the flags and the output of `streambus_backup`.
+
+mod advice;
+mod create;
+mod list;
+mod meter;
+mod printer;
+mod restore;
+mod verify;
+
+use argh::{ArgsInfo, FromArgs};
+use streambus_backup::{BackupError, Connector, Parallelism, Repository};
+use streambus_client::blocking::Client;
+use streambus_terminal::files::expand_home;
+
+use crate::CliError;
+use crate::connect::connect_as;
+
+/// Backups in a folder or in S3.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "backup")]
+pub struct BackupCommand {
+    #[argh(subcommand)]
+    verb: BackupVerb,
+}
+
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand)]
+enum BackupVerb {
+    Create(create::CreateBackup),
+    List(list::ListBackups),
+    Verify(verify::VerifyBackups),
+    Restore(restore::RestoreBackup),
+}
+
+impl BackupCommand {
+    /// Runs the command.
+    ///
+    /// # Errors
+    /// [`CliError`], ready to be printed. A damaged backup and an incomplete restore are errors.
+    pub fn run(&self) -> Result<(), CliError> {
+        match &self.verb {
+            BackupVerb::Create(create) => create.run(),
+            BackupVerb::List(list) => list.run(),
+            BackupVerb::Verify(verify) => verify.run(),
+            BackupVerb::Restore(restore) => restore.run(),
+        }
+    }
+}
+
+fn print(text: &str) -> Result<(), CliError> {
+    streambus_terminal::output::print(text)
+        .map(drop)
+        .map_err(CliError::Output)
+}
+
+/// Connects to `--bootstrap` with the current profile.
+struct ProfileConnector<'a>(&'a str);
+
+impl Connector for ProfileConnector<'_> {
+    fn connect(&self, client_id: &str) -> Result<Client, BackupError> {
+        connect_as(self.0, client_id).map_err(|error| BackupError::Connect(Box::new(error)))
+    }
+}
+
+/// Opens what `--to` or `--from` names.
+fn open(place: &str, may_ask_instance: bool) -> Result<Repository, CliError> {
+    let place = expand_home(place).map_err(CliError::Refused)?;
+    Ok(Repository::open(&place, may_ask_instance)?)
+}
+
+/// Reads `--parallel`.
+fn parallelism(text: &str) -> Result<Parallelism, String> {
+    let count = text.parse().ok().and_then(Parallelism::new);
+    count.ok_or_else(|| format!("expected 1 to {}", Parallelism::MAX))
+}

@@ -1,0 +1,85 @@
+//! Adds the flag or the command that helps to what the library says.
+
+use streambus_backup::{BackupError, RestoreFailure, Warning};
+use streambus_proto::error_code::ErrorCode;
+use streambus_terminal::output::plain;
+use streambus_terminal::remedy::remedy;
+
+use crate::CliError;
+
+impl From<BackupError> for CliError {
+    fn from(error: BackupError) -> CliError {
+        CliError::Refused(plain(&for_error(&error)))
+    }
+}
+
+fn for_error(error: &BackupError) -> String {
+    let advice = match error {
+        BackupError::Client(cause) => remedy(cause),
+        BackupError::NoCredentials => {
+            ", or give --instance-credentials to use the role of this instance or container"
+        }
+        BackupError::NoBackups(_) => "; name the place that `streambus backup create --to` had",
+        BackupError::UnknownBackup { .. } => "; `streambus backup list` shows those that it has",
+        BackupError::UnknownTopics { .. } => {
+            "; `streambus backup list --id` shows the topics of one"
+        }
+        BackupError::UnusableBackup(_) => "; `streambus backup list` shows other backups for --id",
+        BackupError::NoSuperUser => ": give the --profile of one, or choose topics with --topics",
+        BackupError::TopicsExist(_) => {
+            "; delete such a topic first, restore it with --topic and --as under another name, or give --skip-existing"
+        }
+        BackupError::FilesMissing(_) => {
+            "; `streambus backup verify` lists them; choose another backup with --id, or other topics with --topic"
+        }
+        BackupError::OtherRestore { id, until_ms, .. } => {
+            let until = until_ms.map_or_else(String::new, |ms| format!(" --until {ms}"));
+            &format!("; continue that one with --id {id}{until}, or delete the topic")
+        }
+        BackupError::NoMatch(_) => {
+            return format!(
+                "--topics {error}; `streambus topic list` shows them, and 'a|b' names several"
+            );
+        }
+        BackupError::Interrupted(cause) => {
+            return format!(
+                "{}; the restore is not complete, and the same command continues it",
+                for_error(cause)
+            );
+        }
+        _ => "",
+    };
+    format!("{error}{advice}")
+}
+
+pub(super) fn for_warning(warning: &Warning) -> String {
+    let advice = match warning {
+        Warning::OtherCluster { .. } => "; to restore one of them from now on, name it with --id",
+        Warning::EndsEarly(_) => ", before --until",
+        Warning::EarlierHasMore { .. } => "; --id chooses it",
+        Warning::TopicKept(_) => "; --topic and --as restore it under another name",
+        Warning::Expired(_) => {
+            "; to keep them, delete the topic and restore it with --set retention.ms=-1"
+        }
+        _ => "",
+    };
+    format!("{warning}{advice}")
+}
+
+pub(super) fn for_failure(failure: &RestoreFailure) -> String {
+    match failure {
+        RestoreFailure::Refused { part, cause } => {
+            let advice = match cause.code() {
+                Some(ErrorCode::UnknownMemberId) => "; stop the group's consumers",
+                _ => remedy(cause),
+            };
+            format!(
+                "{failure}{advice}; --skip {} leaves such things out",
+                part.name()
+            )
+        }
+        RestoreFailure::Topic { .. } => format!(
+            "{failure}; mend the file, or delete the topic and choose another backup with --id"
+        ),
+    }
+}

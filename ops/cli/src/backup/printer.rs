@@ -1,0 +1,88 @@
+//! Shows on standard error what happens during a backup or a restore.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Mutex, PoisonError};
+
+use streambus_backup::{Advance, Observer, Omission, RestoreFailure, Stage, Summary, Warning};
+use streambus_telemetry::audit::rfc_3339;
+use streambus_terminal::as_called;
+use streambus_terminal::output::plain;
+
+use super::advice;
+use super::meter::Meter;
+
+/// The most warnings of one kind that are printed and kept.
+const WARNINGS_MAX: usize = 50;
+
+#[derive(Default)]
+pub(super) struct Printer {
+    pub(super) warnings: WarningLines,
+    pub(super) omissions: WarningLines,
+    pub(super) failures: WarningLines,
+}
+
+impl Observer for Printer {
+    fn stage(&self, stage: Stage, total: u64) -> Advance {
+        let meter = match stage {
+            Stage::BackingUp => Meter::records("backing up", total),
+            Stage::Verifying => Meter::bytes("verifying", total),
+            Stage::Restoring => Meter::bytes("restoring", total),
+        };
+        Box::new(move |count| meter.advance(count))
+    }
+
+    fn restoring(&self, backup: &Summary) {
+        eprintln!(
+            "restoring backup {} of {}",
+            plain(&backup.id),
+            rfc_3339(backup.started_ms)
+        );
+    }
+
+    fn warning(&self, warning: &Warning) {
+        self.warnings.add(&advice::for_warning(warning));
+    }
+
+    fn omission(&self, omission: &Omission) {
+        self.omissions.add(&omission.to_string());
+    }
+
+    fn failure(&self, failure: &RestoreFailure) {
+        self.failures.add(&advice::for_failure(failure));
+    }
+}
+
+/// Sentences that go to standard error at once, and later into the command's JSON.
+#[derive(Default)]
+pub(super) struct WarningLines {
+    kept: Mutex<Vec<String>>,
+    count: AtomicUsize,
+}
+
+impl WarningLines {
+    pub(super) fn add(&self, text: &str) {
+        if self.count.fetch_add(1, Ordering::Relaxed) < WARNINGS_MAX {
+            let text = plain(text);
+            eprintln!("warning: {}", as_called(&text));
+            self.kept
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .push(text);
+        }
+    }
+
+    /// Says how many were not printed, and returns the others with that sentence.
+    pub(super) fn finish(self) -> Vec<String> {
+        let mut kept = self
+            .kept
+            .into_inner()
+            .unwrap_or_else(PoisonError::into_inner);
+        let more = self.count.into_inner() - kept.len();
+        if more > 0 {
+            let text = format!("{more} more warnings are not shown");
+            eprintln!("warning: {text}");
+            kept.push(text);
+        }
+        kept
+    }
+}

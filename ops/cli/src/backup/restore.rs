@@ -1,0 +1,196 @@
+//! `streambus backup restore`.
+
+use argh::{ArgsInfo, FromArgs};
+use serde_json::{Value, json};
+use streambus_backup::{Parallelism, Part, RestoreReport, RestoreRequest, TopicState, restore};
+use streambus_settings::units::parse_datetime;
+use streambus_terminal::Format;
+use streambus_terminal::bootstrap::local_broker;
+use streambus_terminal::output::{count, plain, table};
+
+use super::printer::Printer;
+use super::{ProfileConnector, open, print};
+use crate::CliError;
+
+/// Restore a backup into a running cluster, at the same offsets. Nothing that the cluster has is
+/// replaced. If it is interrupted, run it again.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "restore")]
+pub(super) struct RestoreBackup {
+    /// a folder, or `s3://BUCKET/PREFIX` with credentials in the usual AWS variables
+    #[argh(option)]
+    from: String,
+    /// the backup (default: the newest; with --topic, the newest that has the topic)
+    #[argh(option)]
+    id: Option<String>,
+    /// only this topic, with its group offsets; may be repeated
+    #[argh(option)]
+    topic: Vec<String>,
+    /// another name for the one --topic; groups get no offsets for it
+    #[argh(option, long = "as")]
+    new_name: Option<String>,
+    /// end each partition before its first record after this time, such as 2026-12-18T10:30:00Z,
+    /// or milliseconds since 1970
+    #[argh(option, from_str_fn(time))]
+    until: Option<i64>,
+    /// a setting for the restored topics as NAME=VALUE, such as retention.ms=-1; may be repeated
+    #[argh(option, from_str_fn(setting))]
+    set: Vec<(String, String)>,
+    /// the replicas of each partition (default: as in the backup, if the cluster has the nodes)
+    #[argh(option)]
+    replication_factor: Option<i16>,
+    /// leave out groups, settings, users, acls or quotas; may be repeated
+    #[argh(option, from_str_fn(part))]
+    skip: Vec<Part>,
+    /// leave out the topics that the cluster has already
+    #[argh(switch)]
+    skip_existing: bool,
+    /// only check, and show which topics would be restored
+    #[argh(switch)]
+    dry_run: bool,
+    /// how many partitions are restored at once (default: 4)
+    #[argh(
+        option,
+        default = "Parallelism::default()",
+        from_str_fn(super::parallelism)
+    )]
+    parallel: Parallelism,
+    /// for S3 without keys, ask the metadata service of this instance or container
+    #[argh(switch)]
+    instance_credentials: bool,
+    /// text or json
+    #[argh(option, default = "Format::Text")]
+    format: Format,
+    /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
+    #[argh(option, short = 'b', default = "local_broker()")]
+    bootstrap: String,
+}
+
+fn part(text: &str) -> Result<Part, String> {
+    let found = Part::ALL.into_iter().find(|part| part.name() == text);
+    found.ok_or_else(|| "expected groups, settings, users, acls or quotas".to_owned())
+}
+
+fn time(text: &str) -> Result<i64, String> {
+    // A smaller number is a year, a date or seconds, and would restore nothing.
+    const MS_MIN: i64 = 100_000_000_000;
+    let ms = text.parse().ok().filter(|ms| *ms >= MS_MIN);
+    let ms = ms.or_else(|| parse_datetime(text));
+    ms.ok_or_else(|| {
+        "expected a time such as 2026-12-18T10:30:00Z, or milliseconds since 1970".to_owned()
+    })
+}
+
+fn setting(text: &str) -> Result<(String, String), String> {
+    match text.split_once('=') {
+        Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
+        _ => Err("expected NAME=VALUE".to_owned()),
+    }
+}
+
+impl RestoreBackup {
+    pub(super) fn run(&self) -> Result<(), CliError> {
+        if self.new_name.is_some() && self.topic.len() != 1 {
+            return Err(CliError::Refused(
+                "--as needs exactly one --topic".to_owned(),
+            ));
+        }
+        let (repository, printer) = (
+            open(&self.from, self.instance_credentials)?,
+            Printer::default(),
+        );
+        let request = RestoreRequest {
+            id: self.id.clone(),
+            topics: self.topic.clone(),
+            new_name: self.new_name.clone(),
+            until_ms: self.until,
+            settings: self.set.clone(),
+            replication_factor: self.replication_factor,
+            skip: self.skip.clone(),
+            skip_existing: self.skip_existing,
+            dry_run: self.dry_run,
+            parallel: self.parallel,
+        };
+        let report = restore(
+            &repository,
+            &ProfileConnector(&self.bootstrap),
+            &request,
+            &printer,
+        )?;
+        let (warnings, failures) = (printer.warnings.finish(), printer.failures.finish());
+        print(&match self.format {
+            Format::Json => format!("{}\n", to_json(&report, &warnings, &failures)),
+            Format::Text => to_text(&report),
+        })?;
+        if report.failures.is_empty() {
+            return Ok(());
+        }
+        Err(CliError::Refused(format!(
+            "the restore is not complete: see the {} above; the same command continues it",
+            count(report.failures.len() as u64, "failure")
+        )))
+    }
+}
+
+fn words(state: TopicState) -> &'static str {
+    match state {
+        TopicState::RestoredEarlier => "restored earlier",
+        TopicState::Planned => "would be restored",
+        TopicState::Restored => "restored",
+        TopicState::Incomplete => "incomplete",
+    }
+}
+
+fn to_json(report: &RestoreReport, warnings: &[String], failures: &[String]) -> Value {
+    let topics = report.topics.iter().map(|one| {
+        json!({
+            "name": one.name,
+            "state": words(one.state),
+            "log_ends": one.log_ends,
+            "aborted_transactions": one.aborted_transactions,
+        })
+    });
+    let mut object = json!({
+        "id": report.id,
+        "topics": topics.collect::<Value>(),
+        "tenants": report.tenants,
+        "warnings": warnings,
+        "failures": failures,
+    });
+    for (part, added) in &report.added {
+        object[part.name()] = (*added).into();
+    }
+    object
+}
+
+fn to_text(report: &RestoreReport) -> String {
+    let rows = report.topics.iter().map(|one| {
+        vec![
+            plain(&one.name),
+            one.partitions.to_string(),
+            words(one.state).to_owned(),
+        ]
+    });
+    let topics = table(&["TOPIC", "PARTITIONS", "STATE"], &rows.collect::<Vec<_>>());
+    let noun = |part| match part {
+        Part::Groups => "group",
+        Part::Settings => "setting",
+        Part::Users => "user",
+        Part::Acls => "ACL",
+        Part::Quotas => "quota",
+    };
+    let parts = report
+        .added
+        .iter()
+        .map(|(part, added)| (*added, noun(*part)));
+    let added = parts
+        .chain([(report.tenants, "tenant")])
+        .filter(|(added, _)| *added > 0);
+    let added: Vec<_> = added
+        .map(|(added, noun)| count(added as u64, noun))
+        .collect();
+    if added.is_empty() {
+        return topics;
+    }
+    format!("{topics}also restored: {}\n", added.join(", "))
+}

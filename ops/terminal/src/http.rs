@@ -1,0 +1,278 @@
+//! HTTP for the registry and the admin port, over the TLS of a profile.
+
+mod tls;
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use streambus_auth::rustls::ClientConfig;
+use ureq::Agent;
+use ureq::http::{Request, StatusCode, header};
+use ureq::unversioned::resolver::DefaultResolver;
+
+use tls::ProfileTls;
+
+const CONNECT_PATIENCE: Duration = Duration::from_secs(10);
+/// Longer than the registry waits for an election.
+const PATIENCE: Duration = Duration::from_secs(30);
+/// An idle connection is replaced after this time, before a server closes it under a request.
+const REUSED_WITHIN: Duration = Duration::from_secs(4);
+const BODY_BYTES_MAX: u64 = 256 << 20;
+const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
+
+/// Where a server is.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Url {
+    has_tls: bool,
+    host: String,
+    port: u16,
+    /// Empty, or with a slash in front.
+    base: String,
+}
+
+impl Url {
+    /// Reads a URL, or `HOST:PORT`.
+    ///
+    /// # Errors
+    /// What is wrong. It does not repeat the text, which may hold a password.
+    pub fn parse(text: &str) -> Result<Url, &'static str> {
+        let (has_tls, rest) = match text.split_once("://").unwrap_or(("http", text)) {
+            ("http", rest) => (false, rest),
+            ("https", rest) => (true, rest),
+            _ => return Err("it must begin with http:// or https://"),
+        };
+        if rest.contains('@') {
+            return Err("a login belongs in the profile");
+        }
+        if !rest
+            .bytes()
+            .all(|byte| byte.is_ascii_graphic() && !b"?#,".contains(&byte))
+        {
+            return Err("it must be one URL, without spaces or a query");
+        }
+        let (authority, base) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+        let (host, port) = match authority
+            .rsplit_once(':')
+            .filter(|_| !authority.ends_with(']'))
+        {
+            Some((host, port)) => (host, port.parse().map_err(|_| "its port is no number")?),
+            None => (authority, if has_tls { 443 } else { 80 }),
+        };
+        if host.is_empty() {
+            return Err("it has no host");
+        }
+        Ok(Url {
+            has_tls,
+            host: host.to_owned(),
+            port,
+            base: base.trim_end_matches('/').to_owned(),
+        })
+    }
+}
+
+/// A client of one server. It uses no proxy and follows no redirect, so a login goes nowhere else.
+pub struct HttpClient {
+    agent: Agent,
+    url: Url,
+    authorization: Option<String>,
+    patience: Duration,
+    body_bytes_max: u64,
+}
+
+impl HttpClient {
+    /// Without `tls`, it trusts the system's authorities. `is_guessed` says that nobody has named
+    /// the URL. Then a port of this machine may lack TLS.
+    pub fn new(
+        url: Url,
+        tls: Option<Arc<ClientConfig>>,
+        authorization: Option<String>,
+        is_guessed: bool,
+    ) -> HttpClient {
+        let config = Agent::config_builder()
+            .http_status_as_error(false)
+            .proxy(None)
+            .max_redirects(0)
+            .max_idle_age(REUSED_WITHIN)
+            .build();
+        let agent = if url.has_tls {
+            Agent::with_parts(
+                config,
+                ProfileTls { tls, is_guessed },
+                DefaultResolver::default(),
+            )
+        } else {
+            config.into()
+        };
+        HttpClient {
+            agent,
+            url,
+            authorization,
+            patience: PATIENCE,
+            body_bytes_max: BODY_BYTES_MAX,
+        }
+    }
+
+    /// For the routes of an admin address that need no login. `https://` takes the profile's TLS.
+    ///
+    /// # Errors
+    /// If the address or the profile is wrong.
+    pub fn of_admin(address: &str) -> io::Result<HttpClient> {
+        let url = Url::parse(address).map_err(io::Error::other)?;
+        let profile = url
+            .has_tls
+            .then(crate::profile::current)
+            .transpose()
+            .map_err(io::Error::other)?;
+        Ok(HttpClient::new(
+            url,
+            profile.and_then(|own| own.security.tls),
+            None,
+            false,
+        ))
+    }
+
+    /// Sets how long the server may be silent, and the longest body of an answer.
+    #[must_use]
+    pub fn with_limits(self, patience: Duration, body_bytes_max: u64) -> HttpClient {
+        HttpClient {
+            patience,
+            body_bytes_max,
+            ..self
+        }
+    }
+
+    /// The text of a page.
+    ///
+    /// # Errors
+    /// As [`HttpClient::exchange`], or the status is not 200.
+    pub fn page(&self, path: &str) -> io::Result<String> {
+        match self.send("GET", path, "").map_err(explained)? {
+            (StatusCode::OK, body) => Ok(String::from_utf8_lossy(&body).into_owned()),
+            (status, _) => Err(io::Error::other(format!("it answers {status}"))),
+        }
+    }
+
+    /// Sends a request once. Returns the status and the body of the answer.
+    ///
+    /// # Errors
+    /// If no whole answer comes within the limits.
+    pub fn exchange(&self, method: &str, path: &str, body: &str) -> io::Result<(u16, Vec<u8>)> {
+        let (status, answer) = self.send(method, path, body).map_err(explained)?;
+        Ok((status.as_u16(), answer))
+    }
+
+    fn send(
+        &self,
+        method: &str,
+        path: &str,
+        body: &str,
+    ) -> Result<(StatusCode, Vec<u8>), ureq::Error> {
+        let Url {
+            host, port, base, ..
+        } = &self.url;
+        // The agent's connector adds TLS, whatever the scheme is.
+        let mut request = Request::builder()
+            .method(method)
+            .uri(format!("http://{host}:{port}{base}{path}"))
+            .header(header::ACCEPT, format!("{MEDIA_TYPE}, */*;q=0.1"))
+            .header(header::CONTENT_TYPE, MEDIA_TYPE);
+        if let Some(login) = &self.authorization {
+            request = request.header(header::AUTHORIZATION, login);
+        }
+        let request = self
+            .agent
+            .configure_request(request.body(body)?)
+            .timeout_connect(Some(self.patience.min(CONNECT_PATIENCE)))
+            .timeout_per_read(Some(self.patience))
+            .timeout_per_write(Some(self.patience))
+            .build();
+        let mut answer = self.agent.run(request)?;
+        let body = answer
+            .body_mut()
+            .with_config()
+            .limit(self.body_bytes_max)
+            .read_to_vec()?;
+        Ok((answer.status(), body))
+    }
+}
+
+fn explained(error: ureq::Error) -> io::Error {
+    match error {
+        ureq::Error::Io(error) if error.kind() != io::ErrorKind::UnexpectedEof => error,
+        ureq::Error::Io(_) | ureq::Error::Protocol(_) => io::Error::other(
+            "the answer is not HTTP, or is cut off; with TLS, put https:// in front",
+        ),
+        ureq::Error::Timeout(_) => io::Error::new(io::ErrorKind::TimedOut, "no answer in time"),
+        ureq::Error::BodyExceedsLimit(limit) => io::Error::other(format!(
+            "the answer has more than {}",
+            crate::output::bytes(limit)
+        )),
+        other => io::Error::other(other),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{Read, Write};
+    use std::net::{Shutdown, TcpListener};
+
+    use super::*;
+
+    /// Asks a server without TLS that gives this answer to anything.
+    fn page(scheme: &str, is_guessed: bool, answer: &'static str) -> Result<String, String> {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = Url::parse(&format!("{scheme}://{}", listener.local_addr().unwrap())).unwrap();
+        std::thread::spawn(move || {
+            for mut stream in listener.incoming().flatten() {
+                let _ = stream.read_exact(&mut [0]);
+                let _ = write!(stream, "HTTP/1.1 {answer}");
+                let _ = stream.shutdown(Shutdown::Write);
+                let _ = stream.read_to_end(&mut Vec::new());
+            }
+        });
+        let client = HttpClient::new(url, None, None, is_guessed).with_limits(PATIENCE, 8);
+        client.page("/").map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn a_page_is_whole_or_an_error() {
+        let chunked = "200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\n[\r\n2\r\n1]\r\n0\r\n\r\n";
+        assert_eq!(page("http", false, chunked).unwrap(), "[1]");
+        for (answer, words) in [
+            ("200 OK\r\nContent-Length: 3\r\n\r\n[1", "cut off"),
+            ("200 OK\r\n\r\n0123456789", "more than 8 B"),
+            ("302 Found\r\nLocation: /other\r\n\r\n", "it answers 302"),
+            ("\0\r\n\r\n", "not HTTP"),
+        ] {
+            let error = page("http", false, answer).unwrap_err();
+            assert!(error.contains(words), "{error}");
+        }
+    }
+
+    #[test]
+    fn only_a_guessed_url_may_lack_tls() {
+        let answer = "200 OK\r\nContent-Length: 1\r\n\r\na";
+        assert_eq!(page("https", true, answer).unwrap(), "a");
+        assert!(page("https", false, answer).is_err());
+    }
+
+    #[test]
+    fn a_url_is_read_or_refused() {
+        let read = |text| {
+            Url::parse(text).map(|it| format!("{} {} {} {}", it.has_tls, it.host, it.port, it.base))
+        };
+        assert_eq!(read("https://[::1]/a/").unwrap(), "true [::1] 443 /a");
+        assert_eq!(read("a:8081").unwrap(), "false a 8081 ");
+        for wrong in [
+            "",
+            "ftp://a",
+            "http://u:p@a",
+            "http://a:x",
+            "a:1,b:2",
+            "http://a/\r\nX: y",
+        ] {
+            assert!(read(wrong).is_err(), "{wrong}");
+        }
+    }
+}
