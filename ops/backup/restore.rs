@@ -175,15 +175,15 @@ impl Restore<'_> {
     ) -> Result<(), BackupError> {
         let filled = targets.iter().filter(|target| target.is_filled());
         let names: TopicNames = filled.map(|target| target.name.clone()).collect();
-        let mut restore = |client: &mut Client, groups: &[SavedGroup]| {
+        let mut restore = |client: &mut Client, tenant: Option<&str>, groups: &[SavedGroup]| {
             groups.iter().try_for_each(|group| {
                 tally.count(
                     Part::Groups,
-                    self.restore_group(client, group, targets, &names),
+                    self.restore_group(client, tenant, group, targets, &names),
                 )
             })
         };
-        restore(client, &contents.groups)?;
+        restore(client, None, &contents.groups)?;
         for tenant in contents.tenants.iter().filter(|one| !one.groups.is_empty()) {
             let mut chosen = self.request.topics.iter();
             if self.request.topics.is_empty()
@@ -191,6 +191,7 @@ impl Restore<'_> {
             {
                 restore(
                     &mut tenants::connect_within(self.connector, &tenant.id)?,
+                    Some(&tenant.id),
                     &tenant.groups,
                 )?;
             }
@@ -202,6 +203,7 @@ impl Restore<'_> {
     fn restore_group(
         &self,
         client: &mut Client,
+        tenant: Option<&str>,
         group: &SavedGroup,
         targets: &[Target<'_>],
         names: &TopicNames,
@@ -217,7 +219,7 @@ impl Restore<'_> {
         if !group.offsets.iter().any(|one| target_of(one).is_some()) {
             return Ok(added.min(1));
         }
-        let present = groups::offsets(client, &group.id, names)?;
+        let present = groups::offsets(client, tenant, &group.id, names)?;
         let present: BTreeSet<_> = present
             .iter()
             .map(|one| (&one.topic, one.partition))
@@ -237,7 +239,7 @@ impl Restore<'_> {
                 })
             });
             let clamped: Vec<_> = clamped.collect();
-            groups::commit(client, &group.id, &clamped)?;
+            groups::commit(client, tenant, &group.id, &clamped)?;
             added += clamped.len();
         }
         Ok(added.min(1))

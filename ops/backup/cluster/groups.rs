@@ -1,4 +1,5 @@
-//! The committed offsets of groups.
+//! The committed offsets of groups. A backup names a tenant's topic `ID/NAME`, and a client within
+//! that tenant only `NAME`.
 
 use std::collections::BTreeSet;
 
@@ -6,6 +7,7 @@ use streambus_client::blocking::{Client, CommittedOffset};
 use streambus_client::error::ClientError;
 use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::Offset;
+use streambus_proto::tenant::{joined, split};
 
 use crate::manifest::SavedOffset;
 
@@ -15,27 +17,29 @@ pub(crate) type TopicNames = BTreeSet<String>;
 /// The offsets that a group has committed for these topics, by topic and partition.
 pub(crate) fn offsets(
     client: &mut Client,
+    tenant: Option<&str>,
     group: &str,
     topics: &TopicNames,
 ) -> Result<Vec<SavedOffset>, ClientError> {
     let commits = client
         .group_commits(group, false)
         .map_err(|error| of_group(group, error))?;
-    let chosen = commits
-        .into_iter()
-        .filter(|(partition, _)| topics.contains(&*partition.topic));
-    let saved = chosen.map(|(partition, one)| SavedOffset {
-        topic: partition.topic.to_string(),
+    let saved = commits.into_iter().map(|(partition, one)| SavedOffset {
+        topic: tenant.map_or_else(
+            || partition.topic.to_string(),
+            |id| joined(id, &partition.topic),
+        ),
         partition: partition.index,
         offset: one.offset.0,
         metadata: one.metadata,
     });
-    Ok(saved.collect())
+    Ok(saved.filter(|one| topics.contains(&one.topic)).collect())
 }
 
 /// Commits offsets for a group without members.
 pub(crate) fn commit(
     client: &mut Client,
+    tenant: Option<&str>,
     group: &str,
     offsets: &[SavedOffset],
 ) -> Result<(), ClientError> {
@@ -44,7 +48,10 @@ pub(crate) fn commit(
             offset: Offset(one.offset),
             metadata: one.metadata.clone(),
         };
-        (TopicPartition::new(&*one.topic, one.partition), committed)
+        let topic = tenant
+            .and(split(&one.topic))
+            .map_or(&*one.topic, |(_, own)| own);
+        (TopicPartition::new(topic, one.partition), committed)
     });
     client
         .set_group_commits(group, &commits.collect::<Vec<_>>())

@@ -74,7 +74,7 @@ pub(crate) fn add_quotas(client: &mut Client, saved: &[SavedTenant]) -> Result<u
     {
         let mut change = TenantChange::default();
         for (name, value) in &tenant.quotas {
-            let Some(quota) = Quota::ALL.into_iter().find(|quota| quota.name() == name) else {
+            let Some(quota) = Quota::named(name) else {
                 let why = format!("this release has no quota {name:?}");
                 return Err(ClientError::refused(
                     format!("tenant {}", tenant.id),

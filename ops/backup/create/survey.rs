@@ -115,7 +115,7 @@ impl Survey {
         }
         self.read_tenants(client, connector, &mut topics, pattern.is_none())?;
         self.contents.topics = saved_topics(client, &topics)?;
-        self.contents.groups = saved_groups(client, &topics, pattern.is_none())?;
+        self.contents.groups = saved_groups(client, None, &topics, pattern.is_none())?;
         self.bounds.clear();
         for is_last in [false, true] {
             let some = topics
@@ -157,7 +157,7 @@ impl Survey {
         for tenant in &mut all {
             let mut within = tenants::connect_within(connector, &tenant.id)?;
             let topics = own.remove(&tenant.id).unwrap_or_default();
-            tenant.groups = saved_groups(&mut within, &topics, is_whole)?;
+            tenant.groups = saved_groups(&mut within, Some(&tenant.id), &topics, is_whole)?;
             if is_whole {
                 tenant.acls = rights::acls(&mut within)?;
             }
@@ -236,6 +236,7 @@ fn saved_topics(client: &mut Client, topics: &[Topic]) -> Result<Vec<SavedTopic>
 
 fn saved_groups(
     client: &mut Client,
+    tenant: Option<&str>,
     topics: &[Topic],
     with_settings: bool,
 ) -> Result<Vec<SavedGroup>, ClientError> {
@@ -251,7 +252,7 @@ fn saved_groups(
     }
     let mut saved = Vec::new();
     for id in ids {
-        let offsets = match groups::offsets(client, &id, &names) {
+        let offsets = match groups::offsets(client, tenant, &id, &names) {
             Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => Vec::new(),
             offsets => offsets?,
         };

@@ -179,6 +179,7 @@ impl Broker {
             has_acls: false,
         }));
         visitor.set_client_id(Some(&conn.client_id()));
+        visitor.set_software(&conn.software(), "");
         Ok(Rc::new(visitor))
     }
 

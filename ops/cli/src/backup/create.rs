@@ -6,7 +6,7 @@ use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{bytes, count};
 
-use super::printer::Printer;
+use super::printer::NotePrinter;
 use super::{ProfileConnector, list, open, print};
 use crate::CliError;
 
@@ -51,7 +51,7 @@ impl CreateBackup {
     pub(super) fn run(&self) -> Result<(), CliError> {
         let (repository, printer) = (
             open(&self.to, self.instance_credentials)?,
-            Printer::default(),
+            NotePrinter::default(),
         );
         let request = CreateRequest {
             topics: self.topics.clone(),

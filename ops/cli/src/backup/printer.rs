@@ -15,13 +15,13 @@ use super::meter::Meter;
 const WARNINGS_MAX: usize = 50;
 
 #[derive(Default)]
-pub(super) struct Printer {
+pub(super) struct NotePrinter {
     pub(super) warnings: WarningLines,
     pub(super) omissions: WarningLines,
     pub(super) failures: WarningLines,
 }
 
-impl Observer for Printer {
+impl Observer for NotePrinter {
     fn stage(&self, stage: Stage, total: u64) -> Advance {
         let meter = match stage {
             Stage::BackingUp => Meter::records("backing up", total),

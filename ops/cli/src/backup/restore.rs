@@ -8,7 +8,7 @@ use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{count, plain, table};
 
-use super::printer::Printer;
+use super::printer::NotePrinter;
 use super::{ProfileConnector, open, print};
 use crate::CliError;
 
@@ -97,7 +97,7 @@ impl RestoreBackup {
         }
         let (repository, printer) = (
             open(&self.from, self.instance_credentials)?,
-            Printer::default(),
+            NotePrinter::default(),
         );
         let request = RestoreRequest {
             id: self.id.clone(),

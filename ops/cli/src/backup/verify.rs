@@ -6,7 +6,7 @@ use streambus_backup::{Parallelism, Verdict, VerifyRequest, verify};
 use streambus_terminal::Format;
 use streambus_terminal::output::{bytes, count, plain};
 
-use super::printer::Printer;
+use super::printer::NotePrinter;
 use super::{open, print};
 use crate::CliError;
 
@@ -46,7 +46,7 @@ impl VerifyBackups {
             id: self.id.clone(),
             parallel: self.parallel,
         };
-        let (printer, mut objects, mut damaged) = (Printer::default(), Vec::new(), 0);
+        let (printer, mut objects, mut damaged) = (NotePrinter::default(), Vec::new(), 0);
         for verdict in verify(&repository, &request, &printer)? {
             let Verdict {
                 id,
