@@ -192,8 +192,8 @@ fn a_new_cluster_gets_records_offsets_settings_and_schemas() {
     old.write("orders", "d");
     old.commit("billing", "orders", 2);
     let added = old.back_up();
-    let size = |backup: &Value| backup["bytes"].as_u64().unwrap();
-    assert_eq!(added["new_bytes"], size(&added) - size(&full));
+    let bytes = |backup: &Value| backup["bytes"].as_u64().unwrap();
+    assert_eq!(added["new_bytes"], bytes(&added) - bytes(&full));
     old.broker.kill();
 
     let mut new = Node::start(&site, 1);

@@ -1,7 +1,6 @@
 //! SQL queries against nodes: the commands, the routes, restarts and workers.
 
 use std::io::{BufRead, BufReader};
-use std::path::Path;
 use std::process::{Child, Stdio};
 
 use serde_json::{Value, json};
@@ -9,25 +8,20 @@ use streambus_client::blocking::Client;
 use streambus_client::consumer::{ConsumerConfig, Isolation, Start};
 use streambus_client::partition::TopicPartition;
 use streambus_harness::metrics::{counter, scrape};
+use streambus_harness::site::Site;
 
 use crate::api::{Http, column};
 use crate::cli::{RunningCommand, client, command, good, run};
-use crate::process::{Broker, command_of, eventually};
+use crate::process::{Broker, eventually};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_streambus");
 const DOUBLED: &str = "INSERT INTO out SELECT k, v * 2 AS d FROM t WHERE v > 1";
 const COUNTED: &str = "INSERT INTO out SELECT k, count(*) AS n \
     FROM TUMBLE(t, ts, INTERVAL '10 seconds') GROUP BY k, window_start WITH (lateness = '0 seconds')";
 
-fn node(home: &Path, settings: &[(&str, &str)]) -> Broker {
-    let command = command_of(Some(PROGRAM.into()), &home.join("data"), settings);
-    let mut logs = (0..).map(|life| home.join(format!("{life}.log")));
-    Broker::run_logged(command, &logs.find(|log| !log.exists()).unwrap())
-}
-
 /// A node with the topic `t` of one partition.
-fn prepared(home: &Path, settings: &[(&str, &str)]) -> Broker {
-    let broker = node(home, settings);
+fn prepared(site: &Site, settings: &str) -> Broker {
+    let broker = site.start(0, settings);
     words(&broker, "topic create t --partitions=1");
     broker
 }
@@ -119,8 +113,8 @@ fn topics(broker: &Broker) -> Vec<String> {
 
 #[test]
 fn sql_reads_a_topic_to_its_end_and_stores_nothing() {
-    let home = tempfile::tempdir().unwrap();
-    let broker = prepared(home.path(), &[]);
+    let site = Site::new(PROGRAM);
+    let broker = prepared(&site, "");
     let input = b"{\"k\":\"a\",\"v\":1}\nno json\n{\"k\":\"b\",\"v\":2}\n";
     good(broker.core, &["topic", "produce", "t"], input);
     let select = "SELECT k, v * 2 AS d FROM t WHERE v > 1";
@@ -146,8 +140,8 @@ fn sql_reads_a_topic_to_its_end_and_stores_nothing() {
 
 #[test]
 fn sql_follows_the_tail_up_to_its_limit() {
-    let home = tempfile::tempdir().unwrap();
-    let broker = prepared(home.path(), &[]);
+    let site = Site::new(PROGRAM);
+    let broker = prepared(&site, "");
     produce(&broker, [json!({"v": 1})]);
     let mut tail = command(
         broker.core,
@@ -185,8 +179,8 @@ fn sql_follows_the_tail_up_to_its_limit() {
 
 #[test]
 fn a_query_is_created_paused_resumed_and_deleted() {
-    let home = tempfile::tempdir().unwrap();
-    let broker = prepared(home.path(), &[]);
+    let site = Site::new(PROGRAM);
+    let broker = prepared(&site, "");
     for (name, sql, why) in [
         ("q", "SELECT k FROM t", "INSERT INTO"),
         ("q", "INSERT INTO t SELECT k FROM t", "its own output"),
@@ -264,8 +258,8 @@ fn event(key: &str, second: i64) -> Value {
 
 #[test]
 fn open_windows_survive_a_crash_of_the_node() {
-    let home = tempfile::tempdir().unwrap();
-    let broker = prepared(home.path(), &[]);
+    let site = Site::new(PROGRAM);
+    let broker = prepared(&site, "");
     create(&broker, COUNTED, &["--partitions=2"]);
     produce(&broker, [event("a", 1), event("a", 11), event("b", 12)]);
     await_rows(&broker, "out", &json!([{"k": "a", "n": 1}]));
@@ -274,7 +268,7 @@ fn open_windows_survive_a_crash_of_the_node() {
         query["state_bytes"].as_u64() > Some(0) && query["why"].to_string().contains("window")
     });
     broker.kill();
-    let broker = node(home.path(), &[]);
+    let broker = site.start(0, "");
     produce(&broker, [event("late", 2), event("a", 13), event("c", 21)]);
     let rows = json!([{"k": "a", "n": 1}, {"k": "a", "n": 2}, {"k": "b", "n": 1}]);
     await_rows(&broker, "out", &rows);
@@ -284,11 +278,8 @@ fn open_windows_survive_a_crash_of_the_node() {
 
 #[test]
 fn a_query_pauses_at_its_limit_of_state_and_says_so() {
-    let home = tempfile::tempdir().unwrap();
-    let broker = prepared(
-        home.path(),
-        &[("STREAMBUS_QUERIES__STATE_BYTES_MAX", "8KiB")],
-    );
+    let site = Site::new(PROGRAM);
+    let broker = prepared(&site, "queries.state_bytes_max=8KiB");
     create(&broker, COUNTED, &["--state-limit=2KiB"]);
     let keys = || (0..500).map(|key| format!("{key:03}"));
     produce(&broker, keys().map(|key| event(&key, 1)));
@@ -297,7 +288,7 @@ fn a_query_pauses_at_its_limit_of_state_and_says_so() {
     words(&broker, "query resume q --state-limit=1MiB");
     await_why(&broker, "queries.state_bytes_max");
     broker.stop();
-    let broker = node(home.path(), &[]);
+    let broker = site.start(0, "");
     assert_eq!(described(&broker)["state"], "paused");
     words(&broker, "query resume q");
     produce(&broker, [event("next", 11)]);
@@ -319,8 +310,8 @@ impl Drop for WorkerProcess {
 
 #[test]
 fn a_worker_of_its_own_takes_over_when_another_is_killed() {
-    let home = tempfile::tempdir().unwrap();
-    let broker = prepared(home.path(), &[("STREAMBUS_QUERIES__THREADS", "0")]);
+    let site = Site::new(PROGRAM);
+    let broker = prepared(&site, "queries.threads=0");
     let worker = |name| {
         let mut worker = command(
             broker.core,
@@ -357,8 +348,8 @@ fn a_worker_of_its_own_takes_over_when_another_is_killed() {
 
 #[test]
 fn a_query_reads_and_writes_with_schemas_of_the_registry() {
-    let home = tempfile::tempdir().unwrap();
-    let broker = prepared(home.path(), &[]);
+    let site = Site::new(PROGRAM);
+    let broker = prepared(&site, "");
     let registry = format!("--registry={}/registry", broker.admin);
     let avro = r#"{"type":"record","name":"R","fields":[{"name":"k","type":["null","string"]},{"name":"d","type":"int"}]}"#;
     let protobuf = "syntax = \"proto3\"; message M { string k = 1; int64 v = 2; }";
@@ -391,8 +382,8 @@ fn a_query_reads_and_writes_with_schemas_of_the_registry() {
 
 #[test]
 fn a_query_says_what_became_of_its_source() {
-    let home = tempfile::tempdir().unwrap();
-    let broker = prepared(home.path(), &[]);
+    let site = Site::new(PROGRAM);
+    let broker = prepared(&site, "");
     let row = |v| json!({"k": "a", "v": v});
     create(&broker, DOUBLED, &[]);
     produce(&broker, [row(2)]);
@@ -425,8 +416,8 @@ fn a_query_says_what_became_of_its_source() {
 
 #[test]
 fn a_topic_of_the_cluster_is_no_sink() {
-    let home = tempfile::tempdir().unwrap();
-    let broker = prepared(home.path(), &[]);
+    let site = Site::new(PROGRAM);
+    let broker = prepared(&site, "");
     for sink in ["__consumer_offsets", "__streambus_queries"] {
         let sql = format!("INSERT INTO {sink} SELECT k FROM t");
         let errors = refused(&broker, &["query", "create", "q", "--sql", &sql]);
@@ -436,8 +427,8 @@ fn a_topic_of_the_cluster_is_no_sink() {
 
 #[test]
 fn routes_manage_queries_and_send_rows() {
-    let home = tempfile::tempdir().unwrap();
-    let broker = prepared(home.path(), &[]);
+    let site = Site::new(PROGRAM);
+    let broker = prepared(&site, "");
     let http = Http::to("http", &broker);
     produce(&broker, (1..4).map(|v| json!({"k": "a", "v": v})));
     let new = json!({"name": "q", "sql": DOUBLED});

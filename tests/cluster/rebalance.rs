@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value;
+use streambus_harness::site::Site;
 
 use crate::cli::{good, run};
-use crate::nodes::free_ports;
 use crate::process::{Broker, eventually};
 
 fn words(line: &str) -> Vec<&str> {
@@ -22,26 +22,21 @@ fn replicas(broker: &Broker, topic: &str) -> Vec<Vec<u32>> {
     nodes.collect()
 }
 
-fn start_node(home: &std::path::Path, ports: &[u16], node: usize) -> Broker {
-    let [own, seed] = [node, 0].map(|node| format!("127.0.0.1:{}", ports[node]));
-    let settings = [
-        // The third core of node 2 has no lane, so it must get no replicas.
-        ("STREAMBUS_NODE__CORES", if node == 2 { "3" } else { "2" }),
-        ("STREAMBUS_DATA__LANES", "2"),
-        ("STREAMBUS_CLUSTER__ADDRESS", &*own),
-        ("STREAMBUS_CLUSTER__SEEDS", &*seed),
-        ("STREAMBUS_CLUSTER__AUTO_REBALANCE", "false"),
-    ];
-    Broker::start(&home.join(node.to_string()), &settings)
+fn start_node(site: &Site, node: usize) -> Broker {
+    let [own, seed] = [node, 0].map(|node| site.addresses(node).peers);
+    let cluster =
+        format!("cluster.address={own} cluster.seeds={seed} cluster.auto_rebalance=false");
+    // The third core of node 2 has no lane, so it must get no replicas.
+    let cores = if node == 2 { 3 } else { 2 };
+    site.start(node, &format!("{cluster} node.cores={cores} data.lanes=2"))
 }
 
 #[test]
 fn an_operator_spreads_the_load_and_empties_a_node() {
     // Proves `cluster rebalance`, `topic alter --replication-factor`, verbs with node numbers, and
     // that a dead node blocks no decommissioning.
-    let home = tempfile::tempdir().unwrap();
-    let ports = [free_ports(), free_ports()].concat();
-    let start = |node: usize| start_node(home.path(), &ports, node);
+    let site = Site::without_services();
+    let start = |node: usize| start_node(&site, node);
     let first = start(0);
     let say = |line: &str| good(first.core, &words(line), b"");
     let refuses = |line: &str, part: &str| {

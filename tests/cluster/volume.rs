@@ -114,7 +114,7 @@ impl Drop for Ballast {
 pub(crate) fn or_skip(test: &str, volume: Result<Volume, String>) -> Option<Volume> {
     volume
         .inspect_err(|reason| {
-            streambus_harness::skips::skip(&format!("{test}: no small file system here: {reason}"))
+            streambus_harness::skips::skip(&format!("{test}: no small file system here: {reason}"));
         })
         .ok()
 }

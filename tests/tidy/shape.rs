@@ -66,12 +66,12 @@ fn only_what_belongs_is_tracked() {
     let listed = Command::new("git")
         .args(["ls-files", "-z"])
         .current_dir(root())
-        .output()
-        .expect("git is there, for the source came by it");
-    if !listed.status.success() {
-        println!("skipped: {} is no git checkout", root().display());
-        return;
-    }
+        .output();
+    let Some(listed) = listed.ok().filter(|listed| listed.status.success()) else {
+        // The test runner would hide what `eprintln!` prints.
+        let line = b"SKIP only_what_belongs_is_tracked: git is missing, or this is no checkout\n";
+        return std::io::Write::write_all(&mut std::io::stderr(), line).expect("it is open");
+    };
     let names = String::from_utf8(listed.stdout).expect("names are UTF-8");
     let paths: Vec<&str> = names.split_terminator('\0').collect();
     assert!(paths.contains(&"Cargo.toml"), "the listing has the root");
