@@ -5,6 +5,8 @@ use std::time::{Duration, Instant};
 
 use streambus_client::blocking::{Client, ClientConfig};
 
+use streambus_harness::site::Site;
+
 use crate::process::{Broker, cpu_time, resident_data};
 use crate::wire::PATIENCE;
 
@@ -13,6 +15,8 @@ const CORES: f64 = 2.0;
 const WINDOW: Duration = Duration::from_secs(5);
 /// Of all threads, a second and core.
 const WAKE_UPS_MAX: f64 = 20.0;
+/// The same once the node rests: each core, the heartbeat and the watch wake once a second.
+const RESTING_WAKE_UPS_MAX: f64 = 3.0;
 /// Of one core.
 const CPU_PERCENT_MAX: f64 = 1.0;
 const CONNECTIONS: usize = 500;
@@ -66,13 +70,13 @@ impl ProcessUsage {
 
 /// Waits until the broker stays within the bounds for one window. Until then it may still be
 /// finishing earlier requests.
-fn settles(process: u32) {
+fn settles(process: u32, wake_ups_max: f64) {
     let began = Instant::now();
     loop {
         let before = ProcessUsage::of(process);
         std::thread::sleep(WINDOW);
         let (wake_ups, cpu_percent) = before.rates(process);
-        if wake_ups < WAKE_UPS_MAX && cpu_percent < CPU_PERCENT_MAX {
+        if wake_ups < wake_ups_max && cpu_percent < CPU_PERCENT_MAX {
             return;
         }
         assert!(
@@ -92,12 +96,19 @@ fn an_idle_broker_hardly_wakes() {
     let mut client = Client::connect(&address, ClientConfig::default()).unwrap();
     client.create_topic("quiet", 100, 1).unwrap();
     drop(client);
-    settles(broker.id());
+    settles(broker.id(), WAKE_UPS_MAX);
     let bytes = resident_data(broker.id()) + PROGRAM_BYTES;
     assert!(bytes <= RESIDENT_BYTES_MAX, "{bytes} bytes resident");
     let connections: Vec<TcpStream> = (0..CONNECTIONS)
         .map(|_| TcpStream::connect(broker.core).unwrap())
         .collect();
-    settles(broker.id());
+    settles(broker.id(), WAKE_UPS_MAX);
     drop(connections);
+}
+
+#[test]
+fn no_service_of_an_idle_node_polls() {
+    let site = Site::new(crate::PROGRAM);
+    let broker = site.start(0, "node.cores=2 audit.output=file");
+    settles(broker.id(), RESTING_WAKE_UPS_MAX);
 }

@@ -59,4 +59,9 @@ fn a_service_reaches_partitions_and_coordinators_of_other_nodes() {
             (200, expected)
         );
     }
+    // The route panics when it needs a socket that it may not open. Its node goes on.
+    let (status, body) = echo(nodes[0].admin, "node", "echo", 1);
+    assert!(status == 500 && body.contains("a bug"), "{status} {body}");
+    client(&nodes[0]).create_topic("after", 1, 1).unwrap();
+    assert_eq!(echo(nodes[0].admin, "cluster", "after", 1).0, 200);
 }
