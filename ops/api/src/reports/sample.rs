@@ -42,37 +42,20 @@ impl Sample {
         sample
     }
 
+    /// Looks at the name first: most lines are of no use, and their labels take long to read.
     fn add(&mut self, name: &str, rest: &str) -> Option<()> {
-        if name.ends_with("_bucket") && !rest.starts_with("api=\"Produce\"") {
-            return None;
-        }
-        let (mut labels, value) = series(rest)?;
-        if let Some(core) = labels.get("core") {
-            let core = self.cores.entry(core.parse().ok()?);
-            let field: fn(&mut CoreFigures) -> &mut f64 = match name {
-                "core_busy_seconds_total" => |core| &mut core.busy,
-                "produce_bytes_total" => |core| &mut core.bytes_in,
-                "fetch_bytes_total" => |core| &mut core.bytes_out,
-                "produce_records_total" => |core| &mut core.records_in,
-                "requests_total" => |core| &mut core.requests,
-                "connections_open" => |core| &mut core.connections,
-                "leaders" => |core| &mut core.leaders,
-                "replicas" => |core| &mut core.replicas,
-                "disk_bytes" => |core| &mut core.disk_bytes,
-                _ => return None,
-            };
-            *field(core.or_default()) += value;
-        } else if let Some(topic) = labels.remove("topic") {
-            let field: fn(&mut TopicFigures) -> &mut f64 = match name {
-                "topic_bytes_in_total" => |topic| &mut topic.bytes_in,
-                "topic_bytes_out_total" => |topic| &mut topic.bytes_out,
-                "topic_records_in_total" => |topic| &mut topic.records_in,
-                _ => return None,
-            };
-            *field(self.topics.entry(topic).or_default()) += value;
+        if let Some(field) = core_field(name) {
+            let (labels, value) = series(rest)?;
+            let core = labels.get("core")?.parse().ok()?;
+            *field(self.cores.entry(core).or_default()) += value;
+        } else if let Some(field) = topic_field(name) {
+            let (mut labels, value) = series(rest)?;
+            *field(self.topics.entry(labels.remove("topic")?).or_default()) += value;
         } else if name == "group_lag_sum" {
+            let (mut labels, value) = series(rest)?;
             self.group_lags.insert(labels.remove("group")?, value);
-        } else if name == "request_duration_seconds_bucket" {
+        } else if name == "request_duration_seconds_bucket" && rest.starts_with("api=\"Produce\"") {
+            let (labels, value) = series(rest)?;
             let seconds: f64 = labels.get("le")?.parse().ok()?;
             // JSON has no infinity. Each bucket is twice as wide as the one before it.
             let beyond = || self.produce_times.last().map(|(ms, _)| ms * 2.0);
@@ -81,6 +64,30 @@ impl Sample {
         }
         Some(())
     }
+}
+
+fn core_field(name: &str) -> Option<fn(&mut CoreFigures) -> &mut f64> {
+    Some(match name {
+        "core_busy_seconds_total" => |core| &mut core.busy,
+        "produce_bytes_total" => |core| &mut core.bytes_in,
+        "fetch_bytes_total" => |core| &mut core.bytes_out,
+        "produce_records_total" => |core| &mut core.records_in,
+        "requests_total" => |core| &mut core.requests,
+        "connections_open" => |core| &mut core.connections,
+        "leaders" => |core| &mut core.leaders,
+        "replicas" => |core| &mut core.replicas,
+        "disk_bytes" => |core| &mut core.disk_bytes,
+        _ => return None,
+    })
+}
+
+fn topic_field(name: &str) -> Option<fn(&mut TopicFigures) -> &mut f64> {
+    Some(match name {
+        "topic_bytes_in_total" => |topic| &mut topic.bytes_in,
+        "topic_bytes_out_total" => |topic| &mut topic.bytes_out,
+        "topic_records_in_total" => |topic| &mut topic.records_in,
+        _ => return None,
+    })
 }
 
 /// The labels and the value of a line, from what follows its opening brace.
