@@ -6,12 +6,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use streambus_runtime::WorkLost;
 use streambus_schemas::{Catalog, Registered, SchemaError, SchemaId};
 use tokio::time::Instant;
 
+use crate::error::Result;
 use crate::replica::Replica;
 use crate::rules;
-use crate::service::Registry;
+use crate::service::{Registry, Service, busy};
 use crate::state::State;
 use crate::subject::{qualified, split};
 
@@ -20,7 +22,7 @@ const PATIENCE: Duration = Duration::from_secs(5);
 
 impl Catalog for Registry {
     fn deletions(&self) -> u64 {
-        self.service.replica.deletions.load(Ordering::Acquire)
+        self.workshop.deletions.load(Ordering::Acquire)
     }
 
     fn find(
@@ -29,32 +31,42 @@ impl Catalog for Registry {
         id: SchemaId,
         fresh: bool,
     ) -> Pin<Box<dyn Future<Output = Result<Option<Registered>, String>> + Send>> {
-        let (service, context) = (Arc::clone(&self.service), context.to_owned());
-        let tenants = Arc::clone(&self.tenants);
-        let finding = self.service.detach(Box::pin(async move {
-            let (service, context) = match streambus_proto::tenant::split(&context) {
-                Some((tenant, own)) => (tenants.of(tenant), own.to_owned()),
-                None => (service, context),
-            };
-            let is_known = {
-                let snapshot = service.replica.store.read().await;
-                snapshot.is_loaded
-                    && !rules::locate(&snapshot.state, id, &qualified(&context, "")).is_empty()
-            };
-            if fresh || !is_known {
-                service.replica.catch_up(Instant::now() + PATIENCE).await?;
-            }
-            let find = move |replica: &Replica| {
-                Ok(registered(
-                    &replica.store.blocking_read().state,
-                    &context,
-                    id,
-                ))
-            };
-            service.work(find).await
-        }));
+        let (registry, context) = (self.clone(), context.to_owned());
+        let place = Arc::clone(&self.workshop.arriving).try_acquire_owned();
+        let task = place.map(|place| {
+            self.workshop.runtime.spawn(async move {
+                let (tenant, own) = streambus_proto::tenant::split(&context).unzip();
+                let (service, own) = (registry.of_tenant(tenant), own.unwrap_or(&context));
+                // From here on it waits among the requests of its tenant.
+                drop(place);
+                let finding = find(Arc::clone(&service), own.to_owned(), id, fresh);
+                service.detach(Box::pin(finding)).await
+            })
+        });
+        let finding = async move { task.map_err(busy)?.await.map_err(WorkLost::from)? };
         Box::pin(async move { finding.await.map_err(|error| error.message) })
     }
+}
+
+async fn find(
+    service: Arc<Service>,
+    context: String,
+    id: SchemaId,
+    fresh: bool,
+) -> Result<Option<Registered>> {
+    let is_known = {
+        let snapshot = service.replica.store.read().await;
+        snapshot.is_loaded
+            && !rules::locate(&snapshot.state, id, &qualified(&context, "")).is_empty()
+    };
+    if fresh || !is_known {
+        service.replica.catch_up(Instant::now() + PATIENCE).await?;
+    }
+    let look = move |replica: &Replica| {
+        let snapshot = replica.store.blocking_read();
+        Ok(registered(&snapshot.state, &context, id))
+    };
+    service.work(look).await
 }
 
 pub(crate) fn registered(state: &State, context: &str, id: SchemaId) -> Option<Registered> {

@@ -64,7 +64,7 @@ pub(crate) fn router(registry: Registry, prefix: &'static str) -> Router {
                     refusal(status, error.code.number(), &error.message)
                 }
             };
-            let metrics = &registry.service.replica.metrics;
+            let metrics = &registry.workshop.metrics;
             metrics.count_request(response.status().as_u16());
             response
         },

@@ -17,6 +17,7 @@
 //! | how a node reads and writes the topic | `replica.rs`, `writer.rs` |
 //! | who may do what | `rights.rs` |
 //! | which thread does what | `service.rs` |
+//! | what follows a panic | `restart.rs` |
 //! | how tenants are kept apart | `tenants.rs` |
 #![forbid(unsafe_code)]
 
@@ -26,6 +27,7 @@ mod http;
 mod record;
 mod replica;
 mod request;
+mod restart;
 mod rights;
 mod route;
 mod rules;

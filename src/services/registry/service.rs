@@ -15,31 +15,39 @@ use serde_json::json;
 use streambus_client::driver::InProcess;
 use streambus_proto::in_process::{Caller, Entry};
 use streambus_proto::principal::Principal;
+use streambus_runtime::{Executor, TurnLimits, WorkLost, Workers};
 use streambus_schemas::Catalog;
 use streambus_settings::Config;
 use streambus_settings::security::AuditOutput;
 use streambus_telemetry::SchemaMetrics;
 use tokio::runtime::Handle;
-use tokio::sync::{Mutex, Semaphore, oneshot};
-use tokio::task::JoinHandle;
+use tokio::sync::{Mutex, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
 use crate::error::{Code, Result};
 use crate::replica::{LEASE, Replica, connect, late};
 use crate::request::{Action, IdQuestion, Request};
+use crate::restart::{Fuse, ServiceSlot};
 use crate::rights::{Needs, Rights};
 use crate::rules::{self, Visible};
 use crate::tenants::TenantServices;
-use crate::writer::{self, Writer, stopping};
+use crate::writer::{self, Writer};
 use crate::{http, route, subject};
 
 /// How long a request waits for the topic. An election takes a few seconds.
 const PATIENCE: Duration = Duration::from_secs(15);
 /// How long a look-up of a known id waits for the leader. Then the node's own copy answers.
 const KNOWN_PATIENCE: Duration = Duration::from_secs(1);
-/// The threads that parse. They end when they are idle.
-const WORKERS_MAX: usize = 4;
-/// The most requests that wait for the topic. They go on after their client has left.
+/// The threads that parse. Tenants take turns on them.
+const WORKERS: TurnLimits = TurnLimits {
+    shared: 4,
+    reserved: 12,
+    held_max: 4,
+    waiting_max: usize::MAX,
+};
+/// Parsers recurse, and need more stack when they are not optimized.
+const STACK_BYTES: usize = 8 << 20;
+/// The most requests of a tenant that wait. They go on after their client has left.
 const WAITING_MAX: usize = 2_048;
 /// The most changes that wait. Each may hold a few megabytes.
 const CHANGES_MAX: usize = 256;
@@ -49,28 +57,29 @@ const CHANGES_MAX: usize = 256;
 #[derive(Clone)]
 pub struct Registry {
     /// That of the default tenant.
-    pub(crate) service: Arc<Service>,
-    pub(crate) tenants: Arc<TenantServices>,
-    _stop: Arc<oneshot::Sender<()>>,
+    of_default: ServiceSlot,
+    pub(crate) workshop: Arc<Workshop>,
+    tenants: Arc<TenantServices>,
+    _executor: Arc<Executor>,
 }
 
 /// What the registries of all tenants on a node share.
 pub(crate) struct Workshop {
     node: Arc<dyn Entry>,
-    metrics: Arc<SchemaMetrics>,
-    deletions: Arc<AtomicU64>,
+    pub(crate) metrics: Arc<SchemaMetrics>,
+    pub(crate) deletions: Arc<AtomicU64>,
     /// Whether there are ACLs or an audit log.
     is_watched: bool,
     pub(crate) runtime: Handle,
+    pub(crate) threads: streambus_runtime::Service,
+    workers: Workers,
+    /// For the look-ups of the cores, until the registry's thread has found their tenant.
+    pub(crate) arriving: Arc<Semaphore>,
 }
 
 impl Workshop {
-    /// The registry of a tenant, and the work that keeps it close to its topic. The broker shows
-    /// its connections only what belongs to that tenant.
-    pub(crate) fn service(
-        &self,
-        tenant: Option<&str>,
-    ) -> (Arc<Service>, impl Future<Output = ()> + Send + use<>) {
+    /// A new registry. The broker shows its connections only what belongs to its tenant.
+    pub(crate) fn service(&self, tenant: Option<&str>) -> Arc<Service> {
         let caller = Caller {
             principal: Principal::service("registry").within(tenant),
             address: Ipv4Addr::LOCALHOST.into(),
@@ -79,7 +88,10 @@ impl Workshop {
         let metrics = (Arc::clone(&self.metrics), tenant.is_none());
         let replica = Replica::new(transport.clone(), metrics, Arc::clone(&self.deletions));
         let replica = Arc::new(replica);
-        let service = Arc::new(Service {
+        Arc::new(Service {
+            fuse: Fuse::new(),
+            tenant: tenant.unwrap_or_default().to_owned(),
+            workers: self.workers.clone(),
             replica: Arc::clone(&replica),
             writer: Mutex::new(Writer::new(Arc::clone(&replica))),
             rights: self.is_watched.then(|| Rights::new(transport.clone())),
@@ -87,13 +99,16 @@ impl Workshop {
             runtime: self.runtime.clone(),
             waiting: Arc::new(Semaphore::new(WAITING_MAX)),
             changes: Semaphore::new(CHANGES_MAX),
-        });
-        (service, async move { replica.follow().await })
+        })
     }
 }
 
 pub(crate) struct Service {
     pub(crate) replica: Arc<Replica>,
+    pub(crate) fuse: Fuse,
+    /// Empty for the default tenant.
+    tenant: String,
+    workers: Workers,
     writer: Mutex<Writer>,
     /// `None` without ACLs and without an audit log.
     rights: Option<Rights>,
@@ -113,39 +128,26 @@ impl Registry {
         node: Arc<dyn Entry>,
         metrics: &streambus_telemetry::Registry,
     ) -> Result<Registry, String> {
-        let refused = |error| format!("the thread of the schema registry can't start: {error}");
-        let mut builder = tokio::runtime::Builder::new_current_thread();
-        builder
-            .enable_all()
-            .thread_name("registry-work")
-            .max_blocking_threads(WORKERS_MAX);
-        // Parsers recurse, and need more stack when they are not optimized.
-        let runtime = builder
-            .thread_stack_size(8 << 20)
-            .build()
-            .map_err(refused)?;
-        let workshop = Workshop {
+        let threads = streambus_runtime::Service::new("registry", metrics).with_stack(STACK_BYTES);
+        let executor = threads.executor("registry", WORKERS.shared + WORKERS.reserved);
+        let executor = executor.map_err(|error| error.to_string())?;
+        let workshop = Arc::new(Workshop {
             node,
             metrics: Arc::new(SchemaMetrics::new(metrics)),
             deletions: Arc::default(),
             is_watched: settings.security.authorize || settings.audit.output != AuditOutput::Off,
-            runtime: runtime.handle().clone(),
-        };
-        let (service, follow) = workshop.service(None);
-        let (stop, stopped) = oneshot::channel();
-        let run = move || {
-            runtime.spawn(follow);
-            let _ = runtime.block_on(stopped);
-            runtime.shutdown_background();
-        };
-        std::thread::Builder::new()
-            .name("registry".to_owned())
-            .spawn(run)
-            .map_err(refused)?;
+            runtime: executor.handle().clone(),
+            threads,
+            workers: Workers::new(WORKERS).of(executor.handle().clone()),
+            arriving: Arc::new(Semaphore::new(WAITING_MAX)),
+        });
+        let (of_default, running) = ServiceSlot::new(&workshop, None);
+        executor.handle().spawn(running);
         Ok(Registry {
-            service,
-            tenants: TenantServices::new(workshop),
-            _stop: Arc::new(stop),
+            of_default,
+            tenants: TenantServices::new(Arc::clone(&workshop)),
+            workshop,
+            _executor: Arc::new(executor),
         })
     }
 
@@ -162,7 +164,7 @@ impl Registry {
 
     /// The registry of a tenant, or that of the default one.
     pub(crate) fn of_tenant(&self, tenant: Option<&str>) -> Arc<Service> {
-        tenant.map_or_else(|| Arc::clone(&self.service), |id| self.tenants.of(id))
+        tenant.map_or_else(|| self.of_default.get(), |id| self.tenants.of(id))
     }
 
     /// Answers a GET of this path with the caller's rights. `None` if what it names is missing.
@@ -181,28 +183,25 @@ impl Registry {
     }
 }
 
-async fn joined<T>(task: JoinHandle<Result<T>>) -> Result<T> {
-    task.await.map_err(|_| stopping())?
-}
-
-fn busy<E>(_: E) -> crate::error::RegistryError {
+pub(crate) fn busy<E>(_: E) -> crate::error::RegistryError {
     Code::Store.because("Too many requests wait for the schema registry; try again")
 }
 
 impl Service {
     /// Runs work on the registry's thread. It goes on if the returned future is dropped.
     pub(crate) fn detach<T: Send + 'static, W: Future<Output = Result<T>> + Send + 'static>(
-        &self,
+        self: &Arc<Self>,
         work: W,
     ) -> impl Future<Output = Result<T>> + use<T, W> {
         let place = Arc::clone(&self.waiting).try_acquire_owned();
         let task = place.map(|place| {
+            let service = Arc::clone(self);
             self.runtime.spawn(async move {
                 let _place = place;
-                work.await
+                service.fuse.guard(work).await?
             })
         });
-        async move { joined(task.map_err(busy)?).await }
+        async move { task.map_err(busy)?.await.map_err(WorkLost::from)? }
     }
 
     /// Runs work that may take long on a worker.
@@ -211,7 +210,9 @@ impl Service {
         work: impl FnOnce(&Replica) -> Result<T> + Send + 'static,
     ) -> Result<T> {
         let replica = Arc::clone(&self.replica);
-        joined(self.runtime.spawn_blocking(move || work(&replica))).await
+        self.workers
+            .run(&self.tenant, move || work(&replica))
+            .await?
     }
 
     /// Answers an HTTP request, whose path has `prefix` in front.
@@ -221,6 +222,7 @@ impl Service {
         (method, uri, prefix): (Method, Uri, &'static str),
         body: Bytes,
     ) -> Result<String> {
+        self.fuse.check()?;
         let has_body = !body.is_empty();
         let read = move |_: &Replica| {
             let path = uri.path().strip_prefix(prefix).unwrap_or(uri.path());
@@ -314,13 +316,15 @@ impl Service {
     ) -> Result<String> {
         self.admit(caller, &mut request).await?;
         let request = Arc::new(request);
-        let outcome = match writer::decide(&self.replica, &request).await {
+        let outcome = match writer::decide(self, &request).await {
             // Producers register a known schema at each start. They wait for no other change.
             Ok((plan, _)) if plan.records.is_empty() => return Ok(plan.answer),
             Ok(decided) => {
                 let _place = self.changes.try_acquire().map_err(busy)?;
                 match timeout_at(deadline, self.writer.lock()).await {
-                    Ok(mut writer) => Box::pin(writer.write(&request, decided, deadline)).await,
+                    Ok(mut writer) => {
+                        Box::pin(writer.write(self, &request, decided, deadline)).await
+                    }
                     Err(_) => Err(late(None, ", and nothing was changed")),
                 }
             }
@@ -335,3 +339,6 @@ impl Service {
         outcome
     }
 }
+
+#[cfg(test)]
+mod tests;

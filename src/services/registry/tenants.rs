@@ -3,12 +3,14 @@
 
 use std::collections::HashMap;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use streambus_runtime::lock;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
+use crate::restart::ServiceSlot;
 use crate::service::{Service, Workshop};
 
 /// The most tenants whose registries a node keeps. Each has a few connections to the broker.
@@ -17,7 +19,7 @@ const KEPT_MAX: usize = 256;
 const KEPT_FOR: Duration = Duration::from_mins(5);
 
 struct KeptService {
-    service: Arc<Service>,
+    service: ServiceSlot,
     following: JoinHandle<()>,
     used: Instant,
 }
@@ -26,25 +28,25 @@ impl Drop for KeptService {
     fn drop(&mut self) {
         self.following.abort();
         // The cores would not hear of later deletions, so they drop what they have cached.
-        let deletions = &self.service.replica.deletions;
+        let deletions = &self.service.get().replica.deletions;
         deletions.fetch_add(1, Ordering::Release);
     }
 }
 
 /// The registries of the tenants on one node.
 pub(crate) struct TenantServices {
-    workshop: Workshop,
+    workshop: Arc<Workshop>,
     kept: Mutex<HashMap<String, KeptService>>,
 }
 
 impl TenantServices {
-    pub(crate) fn new(workshop: Workshop) -> Arc<TenantServices> {
+    pub(crate) fn new(workshop: Arc<Workshop>) -> Arc<TenantServices> {
         let kept = Mutex::default();
         Arc::new(TenantServices { workshop, kept })
     }
 
     fn kept(&self) -> MutexGuard<'_, HashMap<String, KeptService>> {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.kept)
     }
 
     /// The registry of a tenant. It takes a lock, so a data core must not call it.
@@ -52,14 +54,14 @@ impl TenantServices {
         let (mut kept, used) = (self.kept(), Instant::now());
         if let Some(known) = kept.get_mut(tenant) {
             known.used = used;
-            return Arc::clone(&known.service);
+            return known.service.get();
         }
         if kept.len() >= KEPT_MAX {
             let oldest = kept.iter().min_by_key(|(_, one)| one.used);
             let oldest = oldest.map(|(id, _)| id.clone()).unwrap_or_default();
             kept.remove(&oldest);
         }
-        let (service, follow) = self.workshop.service(Some(tenant));
+        let (service, follow) = ServiceSlot::new(&self.workshop, Some(tenant));
         let (all, id) = (Arc::clone(self), tenant.to_owned());
         let following = self.workshop.runtime.spawn(async move {
             let mut follow = std::pin::pin!(follow);
@@ -73,11 +75,11 @@ impl TenantServices {
             }
         });
         let new = KeptService {
-            service: Arc::clone(&service),
+            service: service.clone(),
             following,
             used,
         };
         kept.insert(tenant.to_owned(), new);
-        service
+        service.get()
     }
 }

@@ -4,21 +4,18 @@ use std::sync::Arc;
 
 use streambus_proto::ids::TopicId;
 use streambus_runtime::store::{AppendOutcome, Position, StoreError, StoreWriter, TopicShape};
-use tokio::task::spawn_blocking;
 use tokio::time::Instant;
 
-use crate::error::{Code, RegistryError, Result};
+use crate::error::{Code, Result};
 use crate::replica::{Replica, SchemaLog, TOPIC};
 use crate::request::{Action, Request};
 use crate::rules::{self, Plan};
+use crate::service::Service;
 
 /// Decides a change on the node's state. Returns the plan and the position that it holds for.
-pub(crate) async fn decide(
-    replica: &Arc<Replica>,
-    request: &Arc<Request>,
-) -> Result<(Plan, Position)> {
-    let (replica, request) = (Arc::clone(replica), Arc::clone(request));
-    let deciding = spawn_blocking(move || {
+pub(crate) async fn decide(service: &Service, request: &Arc<Request>) -> Result<(Plan, Position)> {
+    let request = Arc::clone(request);
+    let deciding = service.work(move |replica| {
         let Action::Change(change) = &request.action else {
             unreachable!("only changes are decided");
         };
@@ -26,11 +23,7 @@ pub(crate) async fn decide(
         let plan = rules::decide(&snapshot.state, change, &request.subject, &request.options)?;
         Ok((plan, snapshot.position))
     });
-    deciding.await.map_err(|_| stopping())?
-}
-
-pub(crate) fn stopping() -> RegistryError {
-    Code::Timeout.because("The node stops; ask another one")
+    deciding.await
 }
 
 /// The changes of one node.
@@ -54,13 +47,14 @@ impl Writer {
     /// date.
     pub(crate) async fn write(
         &mut self,
+        service: &Service,
         request: &Arc<Request>,
         mut decided: (Plan, Position),
         deadline: Instant,
     ) -> Result<String> {
         while Instant::now() < deadline {
             if decided.1 != self.replica.store.position().await {
-                decided = decide(&self.replica, request).await?;
+                decided = decide(service, request).await?;
             }
             let (plan, end) = &decided;
             if plan.records.is_empty() {

@@ -10,7 +10,7 @@ use tokio::runtime::Handle;
 use tokio::task::JoinError;
 
 use crate::stop::park_on;
-use crate::{Panicked, Turn, TurnLimits, Turns};
+use crate::{Panicked, TurnLimits, Turns};
 
 /// A future keeps its thread during a wait of this length. Most answers of the broker come sooner,
 /// and a new turn costs two switches between threads.
@@ -66,12 +66,6 @@ impl Workers {
         Workers { executor, ..self }
     }
 
-    /// Waits for a turn, for a caller who starts the thread.
-    pub async fn turn(&self, owner: &str) -> Turn {
-        let turn = self.turns.take(owner).await;
-        turn.expect("any number may wait")
-    }
-
     /// Runs `work` in the owner's turn. Once begun, it runs to its end even if this is dropped.
     ///
     /// # Errors
@@ -81,7 +75,8 @@ impl Workers {
         owner: &str,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, WorkLost> {
-        let (turn, span) = (self.turn(owner).await, tracing::Span::current());
+        let turn = self.turns.take(owner).await.expect("any number may wait");
+        let span = tracing::Span::current();
         let executor = self.executor.clone().unwrap_or_else(Handle::current);
         let done = executor.spawn_blocking(move || {
             let _held = (turn, span.enter());
