@@ -151,7 +151,12 @@ fn upgrade<U: Upgraded>(nodes: &mut U, released: &Path, load: &Load) {
         load.await_progress();
     };
     let (mut client, payments) = (nodes.client(), TopicPartition::new("payments", 0));
-    let producer = client.transactional_producer("payer", LONG, ProducerConfig::default());
+    // Its last record waits in the producer until the commit.
+    let config = ProducerConfig {
+        delivery_timeout_ms: LONG.as_secs() * 1_000,
+        ..ProducerConfig::default()
+    };
+    let producer = client.transactional_producer("payer", LONG, config);
     let mut producer = producer.unwrap();
     producer.begin().unwrap();
     let read = |nodes: &U, isolation| values(&mut nodes.client(), ("payments", 0), isolation);
