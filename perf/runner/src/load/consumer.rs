@@ -2,13 +2,17 @@
 //!
 //! It sends the next fetch before it verifies an answer, so the broker does not wait for it.
 
+use std::sync::Arc;
 use std::sync::atomic::AtomicI64;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::time::{Duration, Instant};
 
+use streambus_client::consumer::Isolation;
+use streambus_client::driver::{FetchBounds, FetchPosition, fetch_request};
 use streambus_client::error::ClientError;
+use streambus_client::partition::TopicPartition;
+use streambus_proto::ids::Offset;
 use streambus_proto::messages::FetchRequest;
-use streambus_proto::messages::fetch_request::{FetchPartition, FetchTopic};
 use streambus_proto::records::{Batches, DecompressLimits, RecordsError};
 
 use super::reading::Reading;
@@ -123,26 +127,24 @@ pub(super) fn request(
     offsets: impl Iterator<Item = (u32, i64)>,
     wait: Duration,
 ) -> FetchRequest<'_> {
-    let partitions = offsets.map(|(partition, fetch_offset)| FetchPartition {
-        partition: partition.cast_signed(),
-        fetch_offset,
-        partition_max_bytes: PARTITION_BYTES_MAX,
-        ..FetchPartition::default()
-    });
-    let topic = FetchTopic {
-        topic: shared.job.topic.as_str().into(),
+    let topic: Arc<str> = shared.job.topic.as_str().into();
+    let positions = offsets.map(|(index, offset)| FetchPosition {
+        partition: TopicPartition::new(Arc::clone(&topic), index.cast_signed()),
         topic_id: shared.routes.topic_id,
-        partitions: partitions.collect(),
+        leader_epoch: None,
+        offset: Offset(offset),
+    });
+    let isolation = match shared.job.workload.produce.transaction_records {
+        Some(_) => Isolation::ReadCommitted,
+        None => Isolation::ReadUncommitted,
     };
-    let reads_committed = shared.job.workload.produce.transaction_records.is_some();
-    FetchRequest {
-        max_wait_ms: wait.as_millis() as i32,
-        min_bytes: 1,
-        max_bytes: FETCH_BYTES_MAX,
-        isolation_level: reads_committed.into(),
-        topics: vec![topic].into(),
-        ..FetchRequest::default()
-    }
+    let bounds = FetchBounds {
+        wait_ms_max: wait.as_millis() as i32,
+        bytes_min: 1,
+        bytes_max: FETCH_BYTES_MAX,
+        partition_bytes_max: PARTITION_BYTES_MAX,
+    };
+    fetch_request(&positions.collect::<Vec<_>>(), isolation, bounds)
 }
 
 impl Subscription {
