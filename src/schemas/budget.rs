@@ -7,6 +7,11 @@ use crate::DataError;
 
 /// The largest message that is validated, decoded or encoded.
 pub const PAYLOAD_BYTES_MAX: usize = 8 << 20;
+/// The most JSON of a decoded message. It repeats the field names in each record, so it can be far
+/// larger than the message.
+pub(crate) const JSON_BYTES_MAX: usize = 4 * PAYLOAD_BYTES_MAX;
+/// The most memory for the values of a message that is decoded.
+const TREE_BYTES_MAX: usize = 128 << 20;
 /// The deepest nesting of a message. Protobuf's libraries have the same limit.
 pub(crate) const DATA_DEPTH_MAX: usize = 100;
 
@@ -24,6 +29,8 @@ pub(crate) struct Budget {
     is_spent: bool,
     /// Whether the work runs on a data core, where nothing may be compiled.
     is_brief: bool,
+    /// What the values that were visited would take in memory.
+    tree_bytes: usize,
 }
 
 impl Budget {
@@ -42,6 +49,7 @@ impl Budget {
             units,
             is_spent: false,
             is_brief: false,
+            tree_bytes: 0,
         }
     }
 
@@ -75,6 +83,22 @@ impl Budget {
             }
             None => Err(self.give_up("checking the message takes too much work for its size")),
         }
+    }
+
+    /// Counts memory that decoding would take.
+    #[inline]
+    pub(crate) fn foresee(&mut self, tree_bytes: usize) {
+        self.tree_bytes += tree_bytes;
+    }
+
+    /// Call it before the values are built.
+    pub(crate) fn check_tree(&self) -> Result<(), DataError> {
+        if self.tree_bytes > TREE_BYTES_MAX {
+            return Err(DataError::new(format!(
+                "its values would take more than {TREE_BYTES_MAX} bytes of memory"
+            )));
+        }
+        Ok(())
     }
 
     /// Pays for one value at this depth.

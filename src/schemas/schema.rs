@@ -245,7 +245,11 @@ impl Schema {
         let budget = &mut Budget::of_message(body.len())?;
         match &self.0.model {
             Model::Avro(schema) => schema.decode(body, budget),
-            Model::Json(schema) => schema.read(body, budget).map(|value| value.to_string()),
+            Model::Json(schema) => {
+                budget.foresee(crate::json::tree_bytes(body));
+                budget.check_tree()?;
+                schema.read(body, budget).map(|value| value.to_string())
+            }
             Model::Protobuf(schema) => schema.decode(message, body, true, budget),
         }
     }

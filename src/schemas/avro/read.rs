@@ -4,12 +4,9 @@
 //! around it, and a decimal is a number.
 
 use super::{AvroSchema, AvroType, Shape, TypeIndex};
-use crate::budget::{Budget, PAYLOAD_BYTES_MAX};
+use crate::budget::{Budget, JSON_BYTES_MAX};
 use crate::json::{print_name, print_string, separate};
 use crate::{DataError, varint};
-
-/// JSON repeats the field names in each record, so it can be far larger than its message.
-const JSON_BYTES_MAX: usize = 16 * PAYLOAD_BYTES_MAX;
 
 impl AvroSchema {
     pub(crate) fn validate(&self, body: &[u8], budget: &mut Budget) -> Result<(), DataError> {

@@ -42,6 +42,22 @@ pub(crate) enum Dialect {
     JsonSchema,
 }
 
+/// About the memory that parsing a text takes. A list begins with room for four, and doubles.
+pub(crate) fn tree_bytes(text: &[u8]) -> usize {
+    let (mut is_quoted, mut is_escaped, mut values) = (false, false, 0);
+    for byte in text {
+        is_quoted ^= *byte == b'"' && !is_escaped;
+        is_escaped = *byte == b'\\' && !is_escaped;
+        values += match byte {
+            b',' if !is_quoted => 2,
+            b'[' if !is_quoted => 4,
+            b'{' if !is_quoted => 7,
+            _ => 0,
+        };
+    }
+    values * size_of::<Json<'_>>()
+}
+
 impl<'a> Json<'a> {
     /// Parses a message.
     pub(crate) fn of_data(text: &'a str) -> Result<Json<'a>, DataError> {

@@ -17,7 +17,7 @@ use prost::Message;
 use prost_reflect::prost_types::{DescriptorProto, FileDescriptorProto};
 use prost_reflect::{DynamicMessage, FileDescriptor, SerializeOptions};
 
-use crate::budget::{Budget, DATA_DEPTH_MAX};
+use crate::budget::{Budget, DATA_DEPTH_MAX, JSON_BYTES_MAX};
 use crate::error::{brief, sentence};
 use crate::{DataError, Dependency};
 use imports::Imports;
@@ -143,17 +143,18 @@ impl ProtobufSchema {
         budget: &mut Budget,
     ) -> Result<String, DataError> {
         self.validate(indexes, body, budget)?;
+        budget.check_tree()?;
         let kind = self.tables.descriptor(self.selected(indexes)?.table);
         let message = DynamicMessage::decode(kind, body).map_err(data_error)?;
         let options = SerializeOptions::new()
             .use_proto_field_name(true)
             .stringify_64_bit_integers(quotes_longs)
             .skip_default_fields(false);
-        let mut json = serde_json::Serializer::with_formatter(Vec::new(), Shallow(0));
+        let mut json = serde_json::Serializer::with_formatter(BoundedJson(Vec::new()), Shallow(0));
         message
             .serialize_with_options(&mut json, &options)
             .map_err(data_error)?;
-        String::from_utf8(json.into_inner()).map_err(data_error)
+        String::from_utf8(json.into_inner().0).map_err(data_error)
     }
 
     pub(crate) fn encode(&self, indexes: &[i32], json: &str) -> Result<Vec<u8>, DataError> {
@@ -165,6 +166,24 @@ impl ProtobufSchema {
         // The library does not look for required fields.
         self.validate(indexes, &body, &mut Budget::of_message(body.len())?)?;
         Ok(body)
+    }
+}
+
+/// An empty message takes two bytes, and its JSON has every field.
+struct BoundedJson(Vec<u8>);
+
+impl io::Write for BoundedJson {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if self.0.len() + bytes.len() > JSON_BYTES_MAX {
+            return Err(io::Error::other(format!(
+                "its JSON exceeds {JSON_BYTES_MAX} bytes"
+            )));
+        }
+        self.0.write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
 }
 

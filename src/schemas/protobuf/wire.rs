@@ -17,6 +17,10 @@ const GROUP_START: u8 = 3;
 const GROUP_END: u8 = 4;
 const FIXED_32: u8 = 5;
 
+/// What the library takes for a decoded value, and for a message with fields: a node of a B-tree.
+const VALUE_BYTES: usize = size_of::<prost_reflect::Value>();
+const MESSAGE_BYTES: usize = 12 * VALUE_BYTES;
+
 /// The fields of all messages of a pool. The pool's own look-ups count references atomically, which
 /// the cores would fight over.
 pub(super) struct WireTables {
@@ -95,8 +99,10 @@ impl WireTables {
     ) -> Result<(), DataError> {
         let message = table.map(|table| &self.messages[table]);
         let mut present = Vec::new();
+        budget.foresee(usize::from(!bytes.is_empty()) * MESSAGE_BYTES);
         while !bytes.is_empty() || group.is_some() {
             budget.enter(depth)?;
+            budget.foresee(VALUE_BYTES);
             let tag = varint::take(bytes)?;
             let (number, wire_type) = (u32::try_from(tag).unwrap_or(0) >> 3, (tag & 7) as u8);
             if number == 0 {
@@ -145,6 +151,7 @@ impl WireTables {
             budget.spend(packed.len() / 4)?;
             while !packed.is_empty() {
                 take(&mut packed, field.wire_type)?;
+                budget.foresee(VALUE_BYTES);
             }
             return Ok(());
         }

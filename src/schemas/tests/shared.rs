@@ -234,3 +234,39 @@ fn numbers_are_exact() {
         );
     }
 }
+
+#[test]
+fn a_small_message_is_not_decoded_into_a_huge_one() {
+    let name = "n".repeat(250);
+    let avro = format!(
+        r#"{{"type":"array","items":{{"type":"record","name":"R","fields":[{{"name":"{}","type":"null"}}]}}}}"#,
+        name.repeat(80)
+    );
+    let wide = format!("syntax = \"proto3\"; message M {{ repeated M m = 1; bool {name} = 2; }}");
+    let narrow = wide.replace(&name, "b");
+    let lists = format!("[{}0]", "[[[0]]],".repeat(400_000));
+    for (format, text, body, words) in [
+        // 2,048 items.
+        (Format::Avro, &*avro, vec![0x80, 32, 0], "JSON exceeds"),
+        (
+            Format::Protobuf,
+            &wide,
+            [10, 0].repeat(140_000),
+            "JSON exceeds",
+        ),
+        (
+            Format::Protobuf,
+            &narrow,
+            [10, 2, 16, 1].repeat(250_000),
+            "of memory",
+        ),
+        (Format::Json, "{}", lists.into_bytes(), "of memory"),
+    ] {
+        let decoded = super::parsed(format, text).decode(&[0], &body);
+        let error = decoded.map(|json| json.len()).unwrap_err().to_string();
+        assert!(error.contains(words), "{format}: {error}");
+    }
+    let quoted = format!("\"\\\"{}\"", "{".repeat(1 << 20));
+    let decoded = super::parsed(Format::Json, "{}").decode(&[], quoted.as_bytes());
+    assert!(decoded.unwrap() == quoted);
+}
