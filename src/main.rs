@@ -112,6 +112,11 @@ struct Version {
 
 fn main() -> ExitCode {
     let mut arguments: Vec<_> = std::env::args_os().skip(1).collect();
+    if let [first, second] = arguments.as_slice()
+        && first == streambus_streams::SQL_PROCESS_ARGUMENT
+    {
+        return outcome(commands::queries::be_sql_process(&second.to_string_lossy()));
+    }
     if let [only] = arguments.as_mut_slice()
         && (only == "--version" || only == "-V")
     {

@@ -7,7 +7,7 @@ use streambus_cli::{as_called, output::print};
 pub(crate) mod check;
 pub(crate) mod config;
 pub(crate) mod dev;
-mod queries;
+pub(crate) mod queries;
 mod registry;
 pub(crate) mod security;
 mod settings;

@@ -124,12 +124,14 @@ fn start_services(
     let schemas =
         streambus_registry::Registry::start(settings, node.in_process.clone(), &node.registry)?;
     let schemas_port = super::registry::listen(settings, &node, &schemas, &gate)?;
+    let queries = super::queries::start(settings, &node, &schemas)?;
     let api = streambus_api::router(
         settings,
         &gate,
         node.in_process.clone(),
         node.health.clone(),
         schemas.catalog(),
+        queries.sql(),
     );
     let mut api = api.merge(super::registry::routes(&schemas, &gate));
     let has_console = settings.admin.enabled && settings.admin.console != ConsoleMode::Off;
@@ -148,7 +150,6 @@ fn start_services(
         node.mirror_links_changed.clone(),
         node.registry.clone(),
     )?;
-    let queries = super::queries::start(settings, &node, &schemas)?;
     let handles = Handles {
         registry: node.registry.clone(),
         health: node.health,

@@ -41,6 +41,9 @@ impl SqlError {
 /// Why a task did not take a record.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Halt {
+    /// The step is over, and the work is not. Take the output if it is large, and repeat the call.
+    #[error("the task has more work to do")]
+    Busy,
     /// Look the schema up, add it, and process the record again.
     #[error("the record needs schema {0}")]
     NeedsSchema(SchemaId),

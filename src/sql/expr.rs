@@ -8,6 +8,7 @@ use crate::functions::pattern::Pattern;
 use crate::values::arithmetic::Arithmetic;
 use crate::values::cast::Type;
 use crate::values::{Failure, Value, json};
+use crate::work::{self, COUNTED_FROM_BYTES};
 
 /// The longest text that an expression may build.
 pub(crate) const VALUE_BYTES_MAX: usize = 8 << 20;
@@ -99,10 +100,18 @@ impl Expr {
         }
     }
 
-    /// The number of nodes, and the depth.
+    /// The number of nodes, and the depth. A long text counts as several nodes.
     pub(crate) fn measure(&self) -> (usize, usize) {
         let children = self.children().iter().map(Expr::measure);
-        children.fold((1, 1), |all, one| (all.0 + one.0, all.1.max(one.1 + 1)))
+        let bytes = match self {
+            Expr::Const(value) => value.text_bytes(),
+            Expr::Leaf(Leaf::Field(name)) => name.len(),
+            Expr::Node(Op::Pattern(pattern), _) => pattern.replacement_bytes(),
+            _ => 0,
+        };
+        children.fold((1 + bytes / COUNTED_FROM_BYTES, 1), |all, one| {
+            (all.0 + one.0, all.1.max(one.1 + 1))
+        })
     }
 
     /// Whether a leaf of this stage passes `test`.
@@ -130,12 +139,21 @@ impl Expr {
 
     #[inline]
     pub(crate) fn eval<'a>(&'a self, row: &'a [Value<'a>]) -> Result<Value<'a>, Failure> {
-        match self {
-            Expr::Const(value) => Ok(value.view()),
-            Expr::Slot(index) => Ok(row[*index].view()),
-            Expr::Node(op, args) => op.eval(args, row),
-            Expr::Leaf(_) => Err("it must be a constant".to_owned()),
+        let value = match self {
+            Expr::Const(value) => value.view(),
+            Expr::Slot(index) => row[*index].view(),
+            Expr::Node(op, args) => op.eval(args, row)?,
+            Expr::Leaf(_) => return Err("it must be a constant".to_owned()),
+        };
+        if let Value::Text(text) | Value::Json(text) = &value
+            && text.len() >= COUNTED_FROM_BYTES
+        {
+            match text {
+                Cow::Owned(_) => work::build(text.len())?,
+                Cow::Borrowed(_) => work::read(text.len())?,
+            }
         }
+        Ok(value)
     }
 }
 
@@ -180,7 +198,7 @@ impl Op {
             }
             Op::In => truth(is_among(&arg(0)?, &args[1..], row)?),
             Op::Cast(target) => arg(0)?.cast(*target)?,
-            Op::Try => arg(0).unwrap_or(Value::Null),
+            Op::Try => arg(0).or_else(|_| work::check().map(|()| Value::Null))?,
             Op::Get => match arg(0)? {
                 Value::Json(Cow::Borrowed(text)) => get(text, &arg(1)?),
                 Value::Json(Cow::Owned(text)) => get(&text, &arg(1)?).into_owned(),
@@ -230,15 +248,15 @@ fn get<'a>(text: &'a str, key: &Value<'_>) -> Value<'a> {
     match key {
         Value::Text(name) => json::member(text, name),
         Value::Int(place) => {
-            let items = json::items(text).unwrap_or_default();
             let steps = usize::try_from(place.unsigned_abs()).unwrap_or(usize::MAX);
             let index = if *place < 0 {
-                items.len().checked_sub(steps)
+                json::items(text, |_, _| ()).and_then(|count| count.checked_sub(steps))
             } else {
                 steps.checked_sub(1)
             };
-            let item = index.and_then(|index| items.get(index));
-            item.map_or(Value::Null, |item| json::parse(item))
+            index
+                .and_then(|index| json::item(text, index))
+                .unwrap_or_default()
         }
         _ => Value::Null,
     }

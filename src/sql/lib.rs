@@ -3,6 +3,9 @@
 //! [`compile`] turns a text into a [`Plan`] of stages. A [`Task`] runs one partition of one stage:
 //! records and the time go in, and an [`Output`] fills with records to write. [`Local`] runs all
 //! stages of a one-off `SELECT` in one process. `ops/manual/sql.md` describes the language.
+//!
+//! Each call does a bounded step of work, so that its caller can write the output and let other
+//! queries run. `work.rs` has the bounds.
 
 mod describe;
 mod error;
@@ -15,9 +18,11 @@ mod task;
 #[cfg(test)]
 mod tests;
 mod values;
+mod work;
 
 pub use error::{Halt, SqlError};
 pub use local::Local;
 pub use plan::{PLAN_VERSION, Plan, Stage};
-pub use planner::{TEXT_BYTES_MAX, compile, compile_stored, split_statements};
+pub use planner::{STACK_BYTES, TEXT_BYTES_MAX, compile, compile_here, split_statements};
 pub use task::{Destination, Emitted, Output, Record, Task, TaskConfig, TaskStatus};
+pub use work::ROW_BYTES_MAX;

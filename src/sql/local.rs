@@ -8,14 +8,18 @@ use crate::plan::{Direction, Plan};
 use crate::task::Mode;
 use crate::values::Value;
 use crate::values::codec::Reader;
+use crate::work::{self, Step};
 use crate::{Destination, Halt, Output, Record, SqlError, Task, TaskConfig, TaskStatus};
 
 /// Bounded input sends its watermarks after this many records, so that windows leave the memory.
 const RECORDS_A_FLUSH: u64 = 4096;
-/// What a sorted row takes beside its bytes.
-const ROW_BYTES: usize = 128;
+/// What a sorted row takes beside its bytes and values.
+const ROW_BYTES: usize = 80;
 
 /// A one-off query. Its output has only [`Destination::Sink`] and [`Destination::Side`].
+///
+/// Each call does one step. While it [is busy](Local::is_busy), take the output and call only
+/// [`Local::resume`].
 pub struct Local {
     plan: Plan,
     is_bounded: bool,
@@ -27,6 +31,29 @@ pub struct Local {
     /// The next offset in the shuffles.
     offset: i64,
     page: Page,
+    /// The next one is last. A stage's output is delivered before that stage goes on, so the
+    /// buffers stay small.
+    chores: Vec<Chore>,
+}
+
+/// Work that a call has left. A task is a stage and a partition.
+#[derive(Clone, Copy)]
+enum Chore {
+    /// Hands on a stage's buffer, from this record on.
+    Deliver {
+        stage: usize,
+        next: usize,
+    },
+    Flush {
+        task: (usize, usize),
+        now_ms: i64,
+        is_at_end: bool,
+    },
+    Finish {
+        task: (usize, usize),
+    },
+    Sort,
+    PassSorted,
 }
 
 /// Applies `ORDER BY`, `OFFSET` and `LIMIT`.
@@ -34,10 +61,13 @@ pub struct Local {
 struct Page {
     /// The rows that have been skipped or returned.
     passed: usize,
-    unsorted: Vec<(Vec<Value<'static>>, Vec<u8>)>,
+    rows: Vec<SortedRow>,
     bytes: usize,
     bytes_max: usize,
 }
+
+/// The values that a row is sorted by, and the row.
+type SortedRow = (Vec<Value<'static>>, Vec<u8>);
 
 impl Local {
     /// `partitions` has the count for each of [`Plan::topics`]. Unless `is_bounded`, the input is a
@@ -85,6 +115,7 @@ impl Local {
             buffers: plan.stages().iter().map(|_| Output::default()).collect(),
             records: 0,
             offset: 0,
+            chores: Vec::new(),
             page: Page {
                 bytes_max: state_bytes_max,
                 ..Page::default()
@@ -115,6 +146,7 @@ impl Local {
         now_ms: i64,
         out: &mut Output,
     ) -> Result<(), Halt> {
+        assert!(!self.is_busy(), "earlier work comes first");
         let partition = partition as usize;
         let reads = |local: &Local, stage: usize| {
             local.plan.stages()[stage].topic() == Some(topic)
@@ -124,17 +156,17 @@ impl Local {
         for stage in (0..self.tasks.len()).filter(|stage| reads(self, *stage)) {
             self.tasks[stage][partition].check_schemas(record)?;
         }
-        for stage in 0..self.tasks.len() {
-            if reads(self, stage) {
-                self.tasks[stage][partition].process(record, now_ms, &mut self.buffers[stage])?;
-                self.deliver(stage, out)?;
-            }
-        }
         self.records += 1;
         if self.is_bounded && self.records.is_multiple_of(RECORDS_A_FLUSH) {
-            self.flush(now_ms, &|_, _| false, out)?;
+            self.plan_flush(now_ms, &|_, _| false);
         }
-        Ok(())
+        for stage in (0..self.tasks.len()).rev() {
+            if reads(self, stage) {
+                self.tasks[stage][partition].process(record, now_ms, &mut self.buffers[stage])?;
+                self.plan_delivery(stage);
+            }
+        }
+        self.resume(out)
     }
 
     /// Moves time on. Call it regularly for a live tail. `is_at_end` takes a topic and a partition.
@@ -147,17 +179,24 @@ impl Local {
         is_at_end: &dyn Fn(&str, u32) -> bool,
         out: &mut Output,
     ) -> Result<(), Halt> {
-        for stage in 0..self.tasks.len() {
-            let topic = self.plan.stages()[stage]
+        assert!(!self.is_busy(), "earlier work comes first");
+        self.plan_flush(now_ms, is_at_end);
+        self.resume(out)
+    }
+
+    fn plan_flush(&mut self, now_ms: i64, is_at_end: &dyn Fn(&str, u32) -> bool) {
+        for task in tasks_backwards(&self.tasks) {
+            let topic = self.plan.stages()[task.0]
                 .topic()
                 .filter(|_| !self.is_bounded);
-            for (partition, task) in (0..).zip(&mut self.tasks[stage]) {
-                let is_at_end = topic.is_some_and(|topic| is_at_end(topic, partition));
-                task.flush(now_ms, is_at_end, &mut self.buffers[stage]);
-            }
-            self.deliver(stage, out)?;
+            let partition = u32::try_from(task.1).unwrap_or(u32::MAX);
+            let is_at_end = topic.is_some_and(|topic| is_at_end(topic, partition));
+            self.chores.push(Chore::Flush {
+                task,
+                now_ms,
+                is_at_end,
+            });
         }
-        Ok(())
     }
 
     /// Closes all windows and sorts the result, after the last record.
@@ -165,15 +204,45 @@ impl Local {
     /// # Errors
     /// If the state is full.
     pub fn finish(&mut self, out: &mut Output) -> Result<(), Halt> {
-        for stage in 0..self.tasks.len() {
-            for task in &mut self.tasks[stage] {
-                task.finish(&mut self.buffers[stage])?;
-            }
-            self.deliver(stage, out)?;
+        assert!(!self.is_busy(), "earlier work comes first");
+        self.chores.push(Chore::Sort);
+        let tasks = tasks_backwards(&self.tasks);
+        self.chores.extend(tasks.map(|task| Chore::Finish { task }));
+        self.resume(out)
+    }
+
+    /// Whether the last call has left work.
+    pub fn is_busy(&self) -> bool {
+        !self.chores.is_empty()
+    }
+
+    /// Does another step of that work.
+    ///
+    /// # Errors
+    /// If the state is full.
+    pub fn resume(&mut self, out: &mut Output) -> Result<(), Halt> {
+        let step = Step::begin();
+        while !step.is_over()
+            && let Some(chore) = self.chores.pop()
+        {
+            self.carry_out(chore, out)?;
         }
-        self.page.sort(&self.plan);
-        for (_, row) in std::mem::take(&mut self.page.unsorted) {
-            self.page.pass(&self.plan, None, Some(&row), out);
+        let keyed = self.tasks.iter().filter_map(|tasks| tasks.first());
+        let bytes = self.page.bytes + keyed.map(Task::state_bytes).sum::<usize>();
+        let bytes_max = self.page.bytes_max;
+        if bytes > bytes_max {
+            return Err(Halt::StateFull { bytes, bytes_max });
+        }
+        Ok(())
+    }
+
+    /// Does all of that work, for a caller whose output may have any size.
+    ///
+    /// # Errors
+    /// If the state is full.
+    pub fn settle(&mut self, out: &mut Output) -> Result<(), Halt> {
+        while self.is_busy() {
+            self.resume(out)?;
         }
         Ok(())
     }
@@ -188,32 +257,94 @@ impl Local {
         self.tasks.iter().flatten().map(Task::status).collect()
     }
 
-    /// Hands on what a stage has emitted, and then what that makes the next stage emit.
-    fn deliver(&mut self, from: usize, out: &mut Output) -> Result<(), Halt> {
-        if self.buffers[from].is_empty() {
-            return Ok(());
-        }
-        let mut buffer = std::mem::take(&mut self.buffers[from]);
-        for emitted in buffer.iter() {
-            match emitted.to {
-                Destination::Shuffle { stage, .. } => {
-                    self.offset += 1;
-                    let record = Record {
-                        offset: self.offset,
-                        value: emitted.value,
-                        ..Record::default()
-                    };
-                    self.tasks[stage][0].process(&record, 0, &mut self.buffers[stage])?;
-                    self.deliver(stage, out)?;
+    fn carry_out(&mut self, chore: Chore, out: &mut Output) -> Result<(), Halt> {
+        match chore {
+            Chore::Deliver { stage, next } => self.deliver(stage, next, out)?,
+            Chore::Flush {
+                task: (stage, partition),
+                now_ms,
+                is_at_end,
+            } => {
+                let (task, buffer) = (&mut self.tasks[stage][partition], &mut self.buffers[stage]);
+                let done = task
+                    .release(buffer)
+                    .and_then(|()| task.flush(now_ms, is_at_end, buffer));
+                self.chores.extend(has_more(done)?.then_some(chore));
+                self.plan_delivery(stage);
+            }
+            Chore::Finish {
+                task: (stage, partition),
+            } => {
+                let done = self.tasks[stage][partition].finish(&mut self.buffers[stage]);
+                self.chores.extend(has_more(done)?.then_some(chore));
+                self.plan_delivery(stage);
+            }
+            Chore::Sort => {
+                self.page.sort(&self.plan);
+                self.page.rows.reverse();
+                self.chores.push(Chore::PassSorted);
+            }
+            Chore::PassSorted => {
+                if let Some((_, row)) = self.page.rows.pop() {
+                    work::begin_row(row.len());
+                    self.page.pass(&self.plan, None, Some(&row), out);
+                    self.chores.push(chore);
                 }
-                Destination::Sink => self.page.add(&self.plan, emitted.key, emitted.value, out)?,
-                Destination::Side => out.push(Destination::Side, None, emitted.value),
-                Destination::Changelog => {}
             }
         }
-        buffer.clear();
-        self.buffers[from] = buffer;
         Ok(())
+    }
+
+    fn plan_delivery(&mut self, stage: usize) {
+        if !self.buffers[stage].is_empty() {
+            self.chores.push(Chore::Deliver { stage, next: 0 });
+        }
+    }
+
+    /// Hands on one record that a stage has emitted.
+    fn deliver(&mut self, from: usize, index: usize, out: &mut Output) -> Result<(), Halt> {
+        let (earlier, later) = self.buffers.split_at_mut(from + 1);
+        let Some(emitted) = earlier[from].get(index) else {
+            earlier[from].clear();
+            return Ok(());
+        };
+        let (mut is_taken, mut target) = (true, None);
+        match emitted.to {
+            Destination::Shuffle { stage, .. } => {
+                let record = Record {
+                    offset: self.offset,
+                    value: emitted.value,
+                    ..Record::default()
+                };
+                let done = self.tasks[stage][0].process(&record, 0, &mut later[stage - from - 1]);
+                (is_taken, target) = (!has_more(done)?, Some(stage));
+                self.offset += 1;
+            }
+            Destination::Sink => self.page.add(&self.plan, emitted.key, emitted.value, out),
+            Destination::Side => out.push(Destination::Side, None, emitted.value),
+            Destination::Changelog => {}
+        }
+        let next = index + usize::from(is_taken);
+        self.chores.push(Chore::Deliver { stage: from, next });
+        if let Some(stage) = target {
+            self.plan_delivery(stage);
+        }
+        Ok(())
+    }
+}
+
+/// Each stage and partition, the last first.
+fn tasks_backwards(tasks: &[Vec<Task>]) -> impl Iterator<Item = (usize, usize)> {
+    let stages = tasks.iter().enumerate();
+    stages
+        .flat_map(|(stage, tasks)| (0..tasks.len()).map(move |index| (stage, index)))
+        .rev()
+}
+
+fn has_more(done: Result<(), Halt>) -> Result<bool, Halt> {
+    match done {
+        Err(Halt::Busy) => Ok(true),
+        done => done.map(|()| false),
     }
 }
 
@@ -224,37 +355,27 @@ fn page_end(plan: &Plan) -> usize {
         .map_or(usize::MAX, |limit| limit.saturating_add(paging.offset))
 }
 
+fn sorted_bytes((values, row): &SortedRow) -> usize {
+    let values = values.iter().map(|it| size_of_val(it) + it.text_bytes());
+    ROW_BYTES + row.len() + values.sum::<usize>()
+}
+
 impl Page {
-    fn add(
-        &mut self,
-        plan: &Plan,
-        key: Option<&[u8]>,
-        value: Option<&[u8]>,
-        out: &mut Output,
-    ) -> Result<(), Halt> {
+    fn add(&mut self, plan: &Plan, key: Option<&[u8]>, value: Option<&[u8]>, out: &mut Output) {
         if plan.0.paging.order.is_empty() {
-            self.pass(plan, key, value, out);
-            return Ok(());
+            return self.pass(plan, key, value, out);
         }
         let (key, value) = (key.unwrap_or_default(), value.unwrap_or_default());
         let values = Reader(key).values().unwrap_or_default();
-        self.bytes += key.len() + value.len() + ROW_BYTES;
-        self.unsorted.push((
+        let row = (
             values.into_iter().map(Value::into_owned).collect(),
             value.to_vec(),
-        ));
-        if self.unsorted.len() / 2 > page_end(plan) {
-            let before = self.unsorted.len();
+        );
+        self.bytes += sorted_bytes(&row);
+        self.rows.push(row);
+        if self.rows.len() / 2 > page_end(plan) {
             self.sort(plan);
-            self.bytes = self.bytes / before * self.unsorted.len();
-        }
-        let Page {
-            bytes, bytes_max, ..
-        } = *self;
-        if bytes > bytes_max {
-            Err(Halt::StateFull { bytes, bytes_max })
-        } else {
-            Ok(())
+            self.bytes = self.rows.iter().map(sorted_bytes).sum();
         }
     }
 
@@ -280,10 +401,10 @@ impl Page {
                 one.order(two)
             }
         };
-        self.unsorted.sort_by(|(one, _), (two, _)| {
+        self.rows.sort_by(|(one, _), (two, _)| {
             let orders = one.iter().zip(two).zip(&plan.0.paging.order).map(by);
             orders.fold(Ordering::Equal, Ordering::then)
         });
-        self.unsorted.truncate(page_end(plan));
+        self.rows.truncate(page_end(plan));
     }
 }

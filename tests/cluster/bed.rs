@@ -3,6 +3,7 @@
 mod callers;
 mod every_call;
 pub(crate) mod player;
+mod queries;
 pub(crate) mod row;
 
 use streambus_harness::bed::Bed;

@@ -52,6 +52,7 @@ mod services;
 mod settings;
 mod slow_clients;
 mod slow_disk;
+mod sql_process;
 mod startup;
 mod storage_command;
 mod storm;

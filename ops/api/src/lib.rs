@@ -41,6 +41,7 @@ use streambus_runtime::{Turns, Workers};
 use streambus_schemas::Catalog;
 use streambus_settings::Config;
 use streambus_settings::security::AuditConfig;
+use streambus_streams::SqlProcess;
 use streambus_telemetry::Health;
 use utoipa_axum::router::OpenApiRouter;
 
@@ -54,6 +55,7 @@ const PREFIX: &str = "/api/v1";
 
 /// What the handlers share.
 struct Api {
+    sql: SqlProcess,
     gate: Gate,
     backend: Arc<Backend>,
     /// For the routes that are about the whole cluster.
@@ -79,6 +81,7 @@ pub fn router(
     entry: Arc<dyn Entry>,
     health: Arc<Health>,
     schemas: Arc<dyn Catalog>,
+    sql: SqlProcess,
 ) -> Router {
     let all = Routes::new().nest(PREFIX, routes::all().merge(records::routes()));
     let (guarded, mut described) = all.split_for_parts();
@@ -90,6 +93,7 @@ pub fn router(
         [shares::WRITES, shares::READS].map(|limits| records::Transfers::new(&entry, limits));
     let backend = Backend::new(entry, workers.clone());
     let api = Arc::new(Api {
+        sql,
         gate: gate.clone(),
         all_tenants: backend.for_all_tenants(),
         backend,

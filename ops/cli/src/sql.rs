@@ -55,7 +55,9 @@ fn planned(text: &str) -> Result<Plan, CliError> {
 /// Runs a command on a thread with room for the parser's recursion.
 fn with_large_stack(run: impl FnOnce() -> Result<(), CliError> + Send) -> Result<(), CliError> {
     std::thread::scope(|scope| {
-        let thread = streambus_streams::query_thread("command").spawn_scoped(scope, run);
+        let thread = std::thread::Builder::new()
+            .stack_size(streambus_sql::STACK_BYTES)
+            .spawn_scoped(scope, run);
         let thread =
             thread.map_err(|error| CliError::Refused(format!("no thread starts: {error}")))?;
         thread

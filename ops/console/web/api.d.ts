@@ -192,7 +192,7 @@ export interface Routes {
   "PATCH /nodes/{node}/settings": { params: { node: number; dry_run?: boolean }; body: SettingsPatch; answer: AlteredSettings };
   "DELETE /nodes/{node}/voter": { params: { node: number; dry_run?: boolean }; body: undefined; answer: Vote };
   "PUT /nodes/{node}/voter": { params: { node: number; dry_run?: boolean }; body: undefined; answer: Vote };
-  "GET /queries": { params: { limit?: number; cursor?: string }; body: undefined; answer: Page_QuerySummary };
+  "GET /queries": { params: { limit?: number; cursor?: string; all_tenants?: boolean }; body: undefined; answer: Page_QuerySummary };
   "POST /queries": { params: { dry_run?: boolean }; body: NewQuery; answer: QueryChange };
   "DELETE /queries/{query}": { params: { query: string; dry_run?: boolean }; body: undefined; answer: QueryChange };
   "GET /queries/{query}": { params: { query: string }; body: undefined; answer: QueryDescription };

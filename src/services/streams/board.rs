@@ -1,7 +1,7 @@
 //! What the tasks of one query on one worker share.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 use crate::reports::{TaskPhase, TaskReport};
 
@@ -25,7 +25,7 @@ pub(crate) struct Postings {
 
 impl Board {
     pub(crate) fn lock(&self) -> MutexGuard<'_, Postings> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        streambus_runtime::lock(&self.0)
     }
 
     /// Returns the number of the new task.

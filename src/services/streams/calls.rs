@@ -10,7 +10,7 @@ use streambus_proto::messages::{CallQueriesRequest, CallQueriesResponse};
 use streambus_proto::queries::BODY_BYTES_MAX;
 use utoipa::ToSchema;
 
-use crate::error::{QueryError, RefusalKind, Result, check};
+use crate::error::{QueryError, RefusalKind, Result};
 use crate::reports::WorkerReport;
 
 /// A query to be stored.
@@ -52,14 +52,14 @@ pub enum QueryState {
     Running,
     /// A task has an error, and tries again.
     Failing,
-    /// No task runs until somebody resumes the query.
+    /// No task runs until somebody resumes the query, or activates its tenant.
     Paused,
 }
 
 /// A query in a list.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 pub struct QuerySummary {
-    /// Its name.
+    /// Its name. An operator sees a tenant's as `TENANT/NAME`.
     pub name: String,
     /// What it does now.
     pub state: QueryState,
@@ -175,6 +175,7 @@ pub(crate) enum ServiceCall {
         dry_run: bool,
     },
     List,
+    ListOfAllTenants,
     Describe {
         name: String,
     },
@@ -221,12 +222,20 @@ pub fn change(
     ask(client, &call)
 }
 
-/// The caller's queries by name. An admin gets those of all users.
+/// The caller's queries by name. An admin gets those of all users, and an operator may ask for
+/// those of all tenants.
 ///
 /// # Errors
 /// If the node or the catalogue does not serve.
-pub fn list(client: &mut Client) -> Result<Vec<QuerySummary>> {
-    ask(client, &ServiceCall::List)
+pub fn list(client: &mut Client, all_tenants: bool) -> Result<Vec<QuerySummary>> {
+    ask(
+        client,
+        &if all_tenants {
+            ServiceCall::ListOfAllTenants
+        } else {
+            ServiceCall::List
+        },
+    )
 }
 
 /// Describes a query.
@@ -247,12 +256,8 @@ pub(crate) async fn ask_async<T: DeserializeOwned>(
     client: &mut AsyncClient,
     call: &ServiceCall,
 ) -> Result<T> {
-    let request = request(call)?;
-    let reply = match client.call(None, &request).await {
-        // Each call of a worker may be repeated.
-        Err(ClientError::Transport(_)) => client.call(None, &request).await?,
-        reply => reply?,
-    };
+    // Each call of a worker may be repeated.
+    let reply = client.call_repeatable(None, &request(call)?).await?;
     answer(&reply.read()?)
 }
 
@@ -265,7 +270,7 @@ fn request(call: &ServiceCall) -> Result<CallQueriesRequest<'static>> {
 }
 
 fn answer<T: DeserializeOwned>(response: &CallQueriesResponse<'_>) -> Result<T> {
-    check("the service of queries", response.error_code, None)?;
+    ClientError::check("the service of queries", response.error_code, None)?;
     let read: Result<Result<T, QueryError>, _> = serde_json::from_slice(&response.body);
     read.map_err(|error| {
         RefusalKind::Unavailable.because(format!(

@@ -7,13 +7,11 @@
 //! a week without members, and an operator may move them. Either would count records twice.
 
 use serde::{Deserialize, Serialize};
-use streambus_client::driver::{AsyncClient, OffsetSpec};
+use streambus_client::consumer::Isolation;
+use streambus_client::driver::{AsyncClient, RangeCursor};
 use streambus_client::partition::TopicPartition;
-use streambus_proto::records::Record;
 use streambus_sql::{Halt, Task};
 
-use crate::catalogue::read_range;
-use crate::connector::offset_of;
 use crate::error::{QueryError, RefusalKind, Result};
 use crate::reports::Totals;
 
@@ -55,28 +53,33 @@ pub(crate) fn halted(halt: &Halt) -> QueryError {
 
 /// Gives the engine the committed state of a task. Call it only after the task's transactional id
 /// is initialized: that ends the last transaction of the task's predecessor, and fences it.
+/// `check_size` gets the bytes of the state after each fetch.
 pub(crate) async fn restore(
     client: &mut AsyncClient,
     changelog: &TopicPartition,
     partition: i32,
     engine: &mut Task,
+    check_size: impl Fn(usize) -> Result<()>,
 ) -> Result<Option<Checkpoint>> {
-    let start = offset_of(client, changelog, OffsetSpec::Earliest).await?;
-    let end = offset_of(client, changelog, OffsetSpec::Latest).await?;
+    let range = Box::pin(client.log_range(changelog, Isolation::ReadUncommitted)).await?;
+    let mut cursor = RangeCursor::new(changelog.clone(), range, Isolation::ReadCommitted);
     let (mut checkpoint, mut failure) = (None, None);
-    let take = |record: &Record<'_>| {
-        let key = record.key.unwrap_or_default();
-        if key == checkpoint_key(partition) {
-            checkpoint = Some(serde_json::from_slice(record.value.unwrap_or_default()));
-        } else if let Some(key) = key.strip_prefix(&key_prefix(partition, STATE))
-            && failure.is_none()
-        {
-            failure = engine.restore(key, record.value).err();
+    while let Some(fetched) = Box::pin(client.read_next(&mut cursor)).await? {
+        fetched.records(|_, record| {
+            let key = record.key.unwrap_or_default();
+            if key == checkpoint_key(partition) {
+                checkpoint = Some(serde_json::from_slice(record.value.unwrap_or_default()));
+            } else if let Some(key) = key.strip_prefix(&key_prefix(partition, STATE))
+                && failure.is_none()
+            {
+                failure = engine.restore(key, record.value).err();
+            }
+        })?;
+        if let Some(halt) = &failure {
+            return Err(halted(halt));
         }
-    };
-    read_range(client, changelog, start..end, take).await?;
-    if let Some(halt) = failure {
-        return Err(halted(&halt));
+        check_size(engine.state_bytes())?;
+        tokio::task::yield_now().await;
     }
     checkpoint.transpose().map_err(|error| {
         RefusalKind::Conflict.because(format!(

@@ -11,11 +11,10 @@ use crate::calls::{QueryAction, QueryChange};
 use crate::catalogue::{Decision, Stored};
 use crate::create::{STATE_BYTES, within};
 use crate::definition::{Definition, key};
-use crate::error::{Result, code_of};
+use crate::error::{RefusalKind, Result};
 use crate::owner::Owner;
 use crate::rights::{Visitor, no_query};
 use crate::service::Service;
-use crate::threads::apart;
 
 /// How long a delete waits for the workers to leave. A dead one is removed after 3 s.
 const LEAVE_WITHIN: Duration = Duration::from_secs(6);
@@ -32,6 +31,7 @@ pub(crate) async fn change(
     let query = visitor
         .find(&*service.catalogue.current().await?, &name)
         .await?;
+    let is_of_other_tenant = query.owner.tenant != visitor.who.tenant;
     let verb = match action {
         QueryAction::Pause => "pause",
         QueryAction::Resume { state_bytes_max } => {
@@ -39,12 +39,23 @@ pub(crate) async fn change(
             state_bytes_max.map(checked).transpose()?;
             "resume"
         }
+        QueryAction::Delete if is_of_other_tenant => {
+            return Err(RefusalKind::Forbidden.because(format!(
+                "only its tenant deletes query {name}; `streambus query pause {name}` stops it"
+            )));
+        }
         QueryAction::Delete => "delete",
     };
     let mut notes = Vec::new();
     if !dry_run {
         visitor.log(verb, &query).await?;
-        let (key, user) = (key(&query.owner, &name), &visitor.who.user);
+        let key = key(&query.owner, &query.name);
+        // A tenant may have a user of the operator's name.
+        let user = if is_of_other_tenant {
+            "an operator of the cluster"
+        } else {
+            &format!("User:{}", visitor.who.user)
+        };
         // The rights were checked for this query, and not for a later one of its name.
         let decide = |stored: &Stored| match stored.get(&key) {
             Some(Some(now)) if now.id == query.id => Ok(decided(now, &action, user)),
@@ -69,7 +80,7 @@ fn decided(query: &Definition, action: &QueryAction, user: &str) -> Decision {
         QueryAction::Pause => {
             changed
                 .paused
-                .get_or_insert_with(|| format!("User:{user} paused it"));
+                .get_or_insert_with(|| format!("{user} paused it"));
         }
         QueryAction::Resume { state_bytes_max } => {
             changed.paused = None;
@@ -106,12 +117,11 @@ pub(crate) async fn halt(
 
 /// Removes the groups and topics of a deleted query. Returns what is left, in words.
 async fn clean_up(service: &Service, visitor: &mut Visitor, query: Arc<Definition>) -> Vec<String> {
-    let planned = Arc::clone(&query);
-    let plan = match apart(move || planned.plan()).await {
+    let plan = match service.sql.outline(&query).await {
         Ok(plan) => plan,
         Err(error) => return vec![format!("its topics and groups stay: {error}")],
     };
-    let mut groups: Vec<_> = (0..plan.stages().len()).map(|at| query.group(at)).collect();
+    let mut groups: Vec<_> = (0..plan.stages.len()).map(|at| query.group(at)).collect();
     let mut topics = query.own_topics(&plan);
     topics.push(query.side_topic());
     // The creator made them. An admin may have the rights that the creator has lost.
@@ -136,7 +146,7 @@ async fn remove(client: &mut AsyncClient, groups: &mut Vec<String>, topics: &mut
     for group in std::mem::take(groups) {
         loop {
             let deleted = Box::pin(client.delete_group(&group)).await;
-            match deleted.map_err(|error| code_of(&error)) {
+            match deleted.map_err(|error| error.code()) {
                 Ok(()) | Err(Some(ErrorCode::GroupIdNotFound)) => break,
                 Err(Some(ErrorCode::NonEmptyGroup)) if Instant::now() < deadline => {
                     sleep(Duration::from_millis(100)).await;
@@ -167,18 +177,18 @@ mod tests {
         let resume = |state_bytes_max| QueryAction::Resume { state_bytes_max };
         let paused = sample();
         assert!(matches!(
-            decided(&paused, &QueryAction::Pause, "bob"),
+            decided(&paused, &QueryAction::Pause, "User:bob"),
             Decision::Keep
         ));
-        let Decision::Put(running) = decided(&paused, &resume(Some(4_096)), "bob") else {
+        let Decision::Put(running) = decided(&paused, &resume(Some(4_096)), "User:bob") else {
             panic!("no change");
         };
         assert_eq!((running.revision, running.state_bytes_max), (3, 4_096));
         assert!(matches!(
-            decided(&running, &resume(None), "bob"),
+            decided(&running, &resume(None), "User:bob"),
             Decision::Keep
         ));
-        let Decision::Put(again) = decided(&running, &QueryAction::Pause, "bob") else {
+        let Decision::Put(again) = decided(&running, &QueryAction::Pause, "User:bob") else {
             panic!("no change");
         };
         assert_eq!(again.paused.as_deref(), Some("User:bob paused it"));

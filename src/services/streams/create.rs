@@ -7,7 +7,7 @@ use streambus_client::driver::{NewTopic, OffsetSpec};
 use streambus_client::router::Topic;
 use streambus_client::versions::VERSION_FEATURE;
 use streambus_proto::acl::{AclOperation, ResourceType};
-use streambus_sql::{PLAN_VERSION, Plan};
+use streambus_sql::PLAN_VERSION;
 
 use crate::calls::{NewQuery, QueryChange};
 use crate::catalogue::{Decision, Stored, create_topic, new_topic};
@@ -17,13 +17,14 @@ use crate::connector::{
 use crate::definition::{Definition, FORMAT, Source, check_name, key};
 use crate::error::{RefusalKind, Result};
 use crate::outlets::OWN_RECORD_BYTES_MAX;
+use crate::outline::Outline;
 use crate::rights::Visitor;
 use crate::schemas::TopicSchemas;
 use crate::service::Service;
-use crate::threads::apart;
+use crate::tenants::retention_ms_max;
 
 /// Each node keeps all queries in memory.
-const QUERIES_MAX: usize = 4_096;
+pub(crate) const QUERIES_MAX: usize = 4_096;
 const QUERIES_OF_TENANT_MAX: usize = 256;
 /// Each task has a few connections and a transactional id.
 const TASKS_MAX: u32 = 512;
@@ -49,23 +50,28 @@ pub(crate) async fn create(
     dry_run: bool,
 ) -> Result<QueryChange> {
     check_name(&new.name)?;
-    let text = new.sql.clone();
-    let plan = apart(move || Ok(streambus_sql::compile(&text)?)).await?;
+    let plan = service.sql.outline_of_text(&visitor.who, &new.sql).await?;
     let sink = sink_of(&plan)?;
     visitor.require_name(&new.name).await?;
     check_version(visitor).await?;
     let mut sources = Vec::new();
-    for name in plan.topics() {
+    for name in plan.sources.iter().map(String::as_str) {
         let right = (AclOperation::Read, ResourceType::Topic, name);
         visitor.require(&new.name, right).await?;
         sources.push(existing_topic(&mut visitor.client, name).await?);
     }
     let mut query = define(visitor, &new, &sources).await?;
-    let topics = own_topics(&query, &plan)?;
+    let retention_ms = retention_ms_max(service, &query.owner).await?;
+    let topics = own_topics(&query, &plan, retention_ms)?;
     check_rights(visitor, &query, &plan, sink).await?;
     let key = key(&query.owner, &query.name);
     check_room(&*service.catalogue.current().await?, &key, &query)?;
     let mut notes = Vec::new();
+    if let Some(ms) = retention_ms.filter(|_| plan.stages.len() > 1) {
+        notes.push(format!(
+            "rows between its stages stay for {ms} ms, the tenant's quota retention_ms; after a longer pause, the query may have to be created again"
+));
+    }
     if !new.plain {
         query.sink_schema = sink_schema(service, visitor, sink, &mut notes).await?;
     }
@@ -76,9 +82,9 @@ pub(crate) async fn create(
     )];
     if find_topic(&mut visitor.client, sink).await?.is_none() {
         let policy = [("cleanup.policy", "compact")];
-        let configs = if plan.is_updating() { &policy[..] } else { &[] };
+        let configs = if plan.is_updating { &policy[..] } else { &[] };
         wanted.push(new_topic(sink, query.partitions, configs));
-        let kind = if plan.is_updating() {
+        let kind = if plan.is_updating {
             " and compacted"
         } else {
             ""
@@ -102,10 +108,10 @@ pub(crate) async fn create(
     })
 }
 
-fn sink_of(plan: &Plan) -> Result<&str> {
-    let why = match plan.sink() {
+fn sink_of(plan: &Outline) -> Result<&str> {
+    let why = match plan.sink.as_deref() {
         None => "a stored query needs a topic for its rows: begin it with INSERT INTO topic, or run it once with `streambus sql`".to_owned(),
-        Some(_) if plan.topics().is_empty() => "a stored query needs a topic to read: add FROM topic".to_owned(),
+        Some(_) if plan.sources.is_empty() => "a stored query needs a topic to read: add FROM topic".to_owned(),
         Some(sink) => return Ok(sink),
     };
     Err(RefusalKind::Invalid.because(why))
@@ -176,17 +182,23 @@ async fn define(visitor: &mut Visitor, new: &NewQuery, topics: &[Topic]) -> Resu
 const LARGE: (&str, &str) = ("max.message.bytes", "16777216");
 const _: () = assert!(OWN_RECORD_BYTES_MAX < 16_777_216);
 
-/// The shuffle and changelog topics. Their records must stay until a task removes them.
-fn own_topics(query: &Definition, plan: &Plan) -> Result<Vec<NewTopic>> {
+/// The shuffle and changelog topics. Their records must stay until a task removes them, or as long
+/// as a tenant's quota allows. A task notices records that have expired unread.
+fn own_topics(
+    query: &Definition,
+    plan: &Outline,
+    retention_ms: Option<u64>,
+) -> Result<Vec<NewTopic>> {
     let safe = ("unclean.leader.election.enable", "false");
     let changelog = [("cleanup.policy", "compact"), safe, LARGE];
-    let kept = [("retention.ms", "-1"), ("retention.bytes", "-1")];
+    let retention_ms = retention_ms.map_or_else(|| "-1".to_owned(), |ms| ms.to_string());
+    let kept = [("retention.ms", &*retention_ms), ("retention.bytes", "-1")];
     let shuffle = [("cleanup.policy", "delete"), kept[0], kept[1], safe, LARGE];
     let (mut topics, mut tasks) = (Vec::new(), 0);
-    for (index, stage) in plan.stages().iter().enumerate() {
+    for (index, stage) in plan.stages.iter().enumerate() {
         let count = query.changelog_partitions(plan, index);
         topics.push(new_topic(&query.changelog_topic(index), count, &changelog));
-        if stage.topic().is_none() {
+        if stage.is_none() {
             topics.push(new_topic(&query.shuffle_topic(index), count, &shuffle));
         }
         tasks += count;
@@ -203,7 +215,7 @@ fn own_topics(query: &Definition, plan: &Plan) -> Result<Vec<NewTopic>> {
 async fn check_rights(
     visitor: &mut Visitor,
     query: &Definition,
-    plan: &Plan,
+    plan: &Outline,
     sink: &str,
 ) -> Result<()> {
     use AclOperation::{Create, Delete, Read, Write};
@@ -227,7 +239,7 @@ async fn check_rights(
                 .await?;
         }
     }
-    for stage in 0..plan.stages().len() {
+    for stage in 0..plan.stages.len() {
         let (group, id) = (query.group(stage), query.transactional_id(stage, 0));
         visitor
             .require(name, (Read, ResourceType::Group, &group))
@@ -285,7 +297,7 @@ async fn store(
     service: &Service,
     visitor: &mut Visitor,
     query: &Definition,
-    plan: &Plan,
+    plan: &Outline,
     topics: &[NewTopic],
 ) -> Result<()> {
     let mut is_sent = false;

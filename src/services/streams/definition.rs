@@ -8,9 +8,13 @@ use streambus_proto::queries::GROUP_SUFFIX;
 use streambus_sql::Plan;
 
 use crate::error::{RefusalKind, Result};
+use crate::outline::Outline;
 use crate::owner::Owner;
 
 pub(crate) const FORMAT: u32 = 1;
+/// Ends the reason of a pause for good. The record has no field for that, so these words are part
+/// of its format, and never change.
+pub(crate) const BEGIN_AGAIN: &str = "; delete the query and create it again";
 /// With it, the longest internal name stays far below the 249 bytes of a topic's.
 const NAME_BYTES_MAX: usize = 64;
 
@@ -81,8 +85,16 @@ impl Definition {
         (read.format == FORMAT).then_some(read)
     }
 
+    /// Whether resuming would not help.
+    pub(crate) fn is_paused_for_good(&self) -> bool {
+        self.paused
+            .as_ref()
+            .is_some_and(|reason| reason.ends_with(BEGIN_AGAIN))
+    }
+
+    /// Only for a worker. A node asks its SQL process for the [`Outline`].
     pub(crate) fn plan(&self) -> Result<Plan> {
-        Ok(streambus_sql::compile_stored(&self.sql, self.plan_version)?)
+        Ok(streambus_sql::compile_here(&self.sql, self.plan_version)?)
     }
 
     pub(crate) fn source(&self, topic: &str) -> Option<&Source> {
@@ -121,23 +133,23 @@ impl Definition {
     }
 
     /// The topic that a stage reads.
-    pub(crate) fn input_topic(&self, plan: &Plan, stage: usize) -> String {
-        let source = plan.stages()[stage].topic();
+    pub(crate) fn input_topic(&self, plan: &Outline, stage: usize) -> String {
+        let source = plan.stages[stage].as_deref();
         source.map_or_else(|| self.shuffle_topic(stage), str::to_owned)
     }
 
     /// The partitions that the changelog of a stage was created with.
-    pub(crate) fn changelog_partitions(&self, plan: &Plan, stage: usize) -> u32 {
-        let source = plan.stages()[stage].topic().and_then(|it| self.source(it));
+    pub(crate) fn changelog_partitions(&self, plan: &Outline, stage: usize) -> u32 {
+        let source = plan.stages[stage].as_deref().and_then(|it| self.source(it));
         source.map_or(self.partitions, |source| source.partitions)
     }
 
     /// The shuffle and changelog topics.
-    pub(crate) fn own_topics(&self, plan: &Plan) -> Vec<String> {
+    pub(crate) fn own_topics(&self, plan: &Outline) -> Vec<String> {
         let mut topics = Vec::new();
-        for (index, stage) in plan.stages().iter().enumerate() {
+        for (index, stage) in plan.stages.iter().enumerate() {
             topics.push(self.changelog_topic(index));
-            topics.extend(stage.topic().is_none().then(|| self.shuffle_topic(index)));
+            topics.extend(stage.is_none().then(|| self.shuffle_topic(index)));
         }
         topics
     }
@@ -184,6 +196,12 @@ pub(crate) mod tests {
             "_query.q.rejected",
         ];
         assert_eq!(names, expected);
+        let last = GOLDEN.replace("why", "why; delete the query and create it again");
+        assert!(
+            Definition::read(last.as_bytes())
+                .unwrap()
+                .is_paused_for_good()
+        );
     }
 
     #[test]

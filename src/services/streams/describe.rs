@@ -7,54 +7,68 @@ use streambus_client::consumer::Isolation::{ReadCommitted, ReadUncommitted};
 use streambus_client::driver::AsyncClient;
 use streambus_client::driver::OffsetSpec::{Earliest, Latest};
 use streambus_client::router::Topic;
+use streambus_proto::tenant::{ALL_TENANTS_CLIENT, joined};
 use streambus_settings::units::count;
-use streambus_sql::Plan;
 
 use crate::calls::{QueryDescription, QueryState, QuerySummary, TaskDescription};
 use crate::connector::{existing_topic, find_topic, offsets_of, partitions_of};
 use crate::definition::Definition;
 use crate::error::Result;
+use crate::outline::{Explanation, Outline};
 use crate::reports::{RecentReports, ReportedTasks, TaskPhase, TaskReport};
 use crate::rights::Visitor;
 use crate::service::Service;
-use crate::task::BEGIN_AGAIN;
-use crate::threads::apart;
 
 /// A description without lags is better than none.
 const PATIENCE: Duration = Duration::from_secs(3);
 /// The most reasons of one kind.
 const ERRORS_SHOWN_MAX: usize = 3;
 
-pub(crate) async fn list(service: &Service, visitor: &mut Visitor) -> Result<Vec<QuerySummary>> {
+pub(crate) async fn list(
+    service: &Service,
+    visitor: &mut Visitor,
+    of_all_tenants: bool,
+) -> Result<Vec<QuerySummary>> {
+    if of_all_tenants {
+        visitor.require_operator().await?;
+    }
     let (stored, is_admin) = (
         service.catalogue.current().await?,
         visitor.is_admin().await?,
     );
     let who = &visitor.who;
     let queries: Vec<Arc<Definition>> = { stored.values().flatten() }
-        .filter(|one| one.owner.is(who) || (is_admin && one.owner.tenant == who.tenant))
+        .filter(|one| {
+            of_all_tenants || one.owner.is(who) || (is_admin && one.owner.tenant == who.tenant)
+        })
         .cloned()
         .collect();
     if queries.is_empty() {
         return Ok(Vec::new());
     }
     let reports = recent_reports(service).await?;
+    let mut client = service
+        .itself
+        .connect_as(ALL_TENANTS_CLIENT, PATIENCE)
+        .await?;
     let mut summaries = Vec::new();
     for query in queries {
-        let planned = Arc::clone(&query);
-        let plan = apart(move || planned.plan()).await.ok();
+        // One query that can't be planned must not hide the others. Its description says why.
+        let plan = service.sql.outline(&query).await.unwrap_or_default();
         let mut tasks = 0;
-        for stage in plan.iter().flat_map(Plan::stages) {
-            tasks += match stage.topic() {
+        for source in &plan.stages {
+            tasks += match source {
                 Some(name) => {
-                    let topic = find_topic(&mut visitor.client, name).await?;
+                    let in_tenant = query.owner.tenant.as_ref().map(|id| joined(id, name));
+                    let topic = find_topic(&mut client, in_tenant.as_ref().unwrap_or(name)).await?;
                     topic.map_or(1, |topic| topic.partitions.len())
                 }
                 None => query.partitions as usize,
             };
         }
-        summaries.push(summary(&query, plan.as_ref(), &reports, tasks));
+        summaries.push(summary((service, visitor), &query, &plan, &reports, tasks));
     }
+    summaries.sort_by(|one, two| one.name.cmp(&two.name));
     Ok(summaries)
 }
 
@@ -69,8 +83,9 @@ fn sum(tasks: &ReportedTasks<'_>, of: impl Fn(&TaskReport) -> u64) -> u64 {
 }
 
 fn summary(
+    (service, visitor): (&Service, &Visitor),
     query: &Definition,
-    plan: Option<&Plan>,
+    plan: &Outline,
     reports: &RecentReports,
     task_count: usize,
 ) -> QuerySummary {
@@ -81,7 +96,7 @@ fn summary(
             .filter(|(_, task)| task.phase == phase)
             .count()
     };
-    let state = if query.paused.is_some() {
+    let state = if query.paused.is_some() || service.is_suspended(query) {
         QueryState::Paused
     } else if in_phase(TaskPhase::Failing) > 0 || reports.of(query).any(|one| one.error.is_some()) {
         QueryState::Failing
@@ -91,12 +106,12 @@ fn summary(
         QueryState::Running
     };
     QuerySummary {
-        name: query.name.clone(),
+        name: visitor.name_of(query),
         state,
         owner: format!("User:{}", query.owner.user),
         sql: query.sql.clone(),
         sources: query.sources.iter().map(|one| one.topic.clone()).collect(),
-        sink: plan.and_then(Plan::sink).unwrap_or_default().to_owned(),
+        sink: plan.sink.clone().unwrap_or_default(),
         read_per_second: sum(&tasks, |task| task.read_per_second),
         written_per_second: sum(&tasks, |task| task.written_per_second),
         state_bytes: sum(&tasks, |task| task.status.state_bytes),
@@ -111,50 +126,52 @@ pub(crate) async fn describe(
     let query = visitor
         .find(&*service.catalogue.current().await?, name)
         .await?;
-    let planned = Arc::clone(&query);
-    let plan = apart(move || planned.plan()).await?;
     let mut notes = Vec::new();
+    // The reason of a pause matters most when the SQL process is down.
+    let plan = service.sql.outline(&query).await;
     let reports = recent_reports(service).await.unwrap_or_else(|error| {
         notes.push(format!("the reports of the workers can't be read: {error}"));
         RecentReports::default()
     });
     let reported = reports.tasks_of(&query);
-    let mut client = service
-        .connector(&query.owner)
-        .connect_within(PATIENCE)
-        .await?;
-    let (mut tasks, mut is_whole) = (Vec::new(), true);
-    for stage in 0..plan.stages().len() {
-        let topic = match existing_topic(&mut client, &query.input_topic(&plan, stage)).await {
-            Ok(topic) => topic,
-            Err(error) => {
-                notes.push(error.message);
-                is_whole = false;
-                continue;
-            }
-        };
-        let lags = Box::pin(lags(&mut client, &query, stage, &topic, &mut notes)).await;
-        let lags = lags.unwrap_or_else(|error| {
-            notes.push(format!("the lag in {} is not known: {error}", topic.name));
-            Vec::new()
-        });
-        for (place, partition) in topic.partitions.keys().enumerate() {
-            let (at, lag) = ((stage, *partition), lags.get(place).copied());
-            tasks.push(task_of(at, &topic.name, lag, reported.get(&at).copied()));
+    let is_suspended = service.is_suspended(&query);
+    let (tasks, lag) = match &plan {
+        Ok(plan) if !is_suspended => {
+            Box::pin(tasks(service, &query, plan, &reported, &mut notes)).await?
         }
-    }
-    if let Some(sink) = plan.sink()
-        && matches!(find_topic(&mut client, sink).await, Ok(None))
-    {
-        notes.push(format!(
-            "the sink {sink} does not exist, or the creator may not see it; the query goes on after `streambus topic create {sink}`"
+        _ => (Vec::new(), None),
+    };
+    let statuses = reported.values().map(|(_, task)| task.status.clone());
+    let statuses = (reported.len() >= tasks.len()).then(|| statuses.collect());
+    let explained = match &plan {
+        Ok(_) => service.sql.explain(&query, statuses).await,
+        Err(error) => Err(error.clone()),
+    };
+    let explained = explained.unwrap_or_else(|error| {
+        notes.push(format!("its plan is not known: {error}"));
+        Explanation::default()
+    });
+    let mut reasons = Vec::from_iter(paused(name, &query));
+    if let Some(tenant) = query.owner.tenant.as_ref().filter(|_| is_suspended) {
+        reasons.push(format!(
+            "its tenant is suspended; `streambus tenant activate {tenant}` lets it go on"
         ));
     }
-    let lag = tasks.iter().map(|task| task.lag).sum::<Option<u64>>();
+    reasons.extend(if reasons.is_empty() {
+        why(&query, explained.why, &reports, &tasks, notes)
+    } else {
+        notes
+    });
     Ok(QueryDescription {
-        summary: summary(&query, Some(&plan), &reports, tasks.len()),
-        why: why(&query, &plan, &reports, &tasks, notes),
-        plan: plan.describe(),
+        summary: summary(
+            (service, visitor),
+            &query,
+            &plan.unwrap_or_default(),
+            &reports,
+            tasks.len(),
+        ),
+        why: reasons,
+        plan: explained.plan,
         created_ms: query.created_ms,
         side_topic: query.side_topic(),
         sink_schema: query.sink_schema,
@@ -164,9 +181,52 @@ pub(crate) async fn describe(
         read: sum(&reported, |task| task.totals.read),
         written: sum(&reported, |task| task.totals.written),
         rejected: sum(&reported, |task| task.totals.rejected),
-        lag: lag.filter(|_| is_whole),
+        lag,
         tasks,
     })
+}
+
+/// The tasks, and the lag of all if that is known.
+async fn tasks(
+    service: &Service,
+    query: &Definition,
+    plan: &Outline,
+    reported: &ReportedTasks<'_>,
+    notes: &mut Vec<String>,
+) -> Result<(Vec<TaskDescription>, Option<u64>)> {
+    let mut client = service
+        .connector(&query.owner)
+        .connect_within(PATIENCE)
+        .await?;
+    let (mut tasks, mut is_whole) = (Vec::new(), true);
+    for stage in 0..plan.stages.len() {
+        let topic = match existing_topic(&mut client, &query.input_topic(plan, stage)).await {
+            Ok(topic) => topic,
+            Err(error) => {
+                notes.push(error.message);
+                is_whole = false;
+                continue;
+            }
+        };
+        let lags = Box::pin(lags(&mut client, query, stage, &topic, notes)).await;
+        let lags = lags.unwrap_or_else(|error| {
+            notes.push(format!("the lag in {} is not known: {error}", topic.name));
+            Vec::new()
+        });
+        for (place, partition) in topic.partitions.keys().enumerate() {
+            let (at, lag) = ((stage, *partition), lags.get(place).copied());
+            tasks.push(task_of(at, &topic.name, lag, reported.get(&at).copied()));
+        }
+    }
+    if let Some(sink) = &plan.sink
+        && matches!(find_topic(&mut client, sink).await, Ok(None))
+    {
+        notes.push(format!(
+            "the sink {sink} does not exist, or the creator may not see it; the query goes on after `streambus topic create {sink}`"
+        ));
+    }
+    let lag = tasks.iter().map(|task| task.lag).sum::<Option<u64>>();
+    Ok((tasks, lag.filter(|_| is_whole)))
 }
 
 fn task_of(
@@ -233,25 +293,23 @@ async fn lags(
     Ok(lags)
 }
 
-fn paused(name: &str, reason: &str) -> String {
-    if reason.ends_with(BEGIN_AGAIN) {
-        return format!("it is paused: {reason}");
-    }
-    format!("it is paused: {reason}; `streambus query resume {name}` lets it go on")
+fn paused(name: &str, query: &Definition) -> Option<String> {
+    let reason = query.paused.as_ref()?;
+    Some(if query.is_paused_for_good() {
+        format!("it is paused: {reason}")
+    } else {
+        format!("it is paused: {reason}; `streambus query resume {name}` lets it go on")
+    })
 }
 
 /// The reasons for missing rows, the most pressing first.
 fn why(
     query: &Definition,
-    plan: &Plan,
+    of_plan: Vec<String>,
     reports: &RecentReports,
     tasks: &[TaskDescription],
     notes: Vec<String>,
 ) -> Vec<String> {
-    let name = &query.name;
-    if let Some(reason) = &query.paused {
-        return std::iter::once(paused(name, reason)).chain(notes).collect();
-    }
     let of_workers = reports.of(query).filter_map(|report| {
         let error = report.error.as_ref()?;
         Some(format!("{} can't take part: {error}", report.worker))
@@ -299,13 +357,7 @@ fn why(
             count(lag, "offset")
         ));
     }
-    if reported.len() >= tasks.len() {
-        let statuses: Vec<_> = reported
-            .values()
-            .map(|(_, task)| task.status.clone())
-            .collect();
-        why.extend(plan.explain(&statuses));
-    }
+    why.extend(of_plan);
     if let rejected @ 1.. = sum(&reported, |task| task.totals.rejected) {
         why.push(format!(
             "it has rejected {}; `streambus topic consume {}` shows the reasons",

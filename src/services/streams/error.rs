@@ -10,6 +10,7 @@ use streambus_client::reaction::{Reaction, reaction};
 use streambus_client::transactional::TransactionError;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::wire::DecodeError;
+use streambus_runtime::Panicked;
 use streambus_schemas::SchemaError;
 use streambus_sql::SqlError;
 
@@ -130,5 +131,13 @@ impl From<SqlError> for QueryError {
 impl From<SchemaError> for QueryError {
     fn from(error: SchemaError) -> QueryError {
         RefusalKind::Invalid.because(format!("a schema of the registry can't be used: {error}"))
+    }
+}
+
+pub(crate) const MET_A_BUG: &str = "the query met a bug; the worker's log has the place";
+
+impl From<Panicked> for QueryError {
+    fn from(_: Panicked) -> QueryError {
+        RefusalKind::Invalid.because(MET_A_BUG)
     }
 }

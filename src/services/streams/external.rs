@@ -9,7 +9,6 @@ use serde_json::Value;
 use streambus_client::blocking::Client;
 use streambus_client::driver::{AsyncClient, Secured, Tcp};
 use streambus_client::security::Security;
-use streambus_telemetry::Registry;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
@@ -17,8 +16,8 @@ use crate::calls::{ServiceCall, ask, ask_async};
 use crate::connector::{Connector, random_id};
 use crate::create::within;
 use crate::definition::Definition;
+use crate::duties::FOLLOW_EVERY;
 use crate::error::Result;
-use crate::service::FOLLOW_EVERY;
 use crate::worker::{LOOK_EVERY, Worker, WorkerConfig};
 
 /// How long a worker that must stop waits for its last transactions.
@@ -48,6 +47,7 @@ impl ExternalWorker {
             threads: within("--threads", threads.unwrap_or(cpus), &(1..=256))?,
             state_bytes_max,
             limit_name: "--state-limit",
+            buffer_bytes: usize::MAX,
         };
         within("the length of --name", config.name.len(), &(1..=200))?;
         Ok(ExternalWorker { config, queries })
@@ -72,7 +72,6 @@ impl ExternalWorker {
         };
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
-            .thread_stack_size(32 << 20)
             .build()?;
         tracing::info!(
             name = self.config.name,
@@ -87,7 +86,7 @@ impl ExternalWorker {
     async fn work(self, connector: Connector, stop: &AtomicBool) {
         let (sender, owned) = watch::channel(Vec::new());
         tokio::spawn(follow(connector.clone(), sender));
-        let mut worker = Worker::new(self.config, &Registry::new());
+        let mut worker = Worker::new(self.config, None);
         while !stop.load(Ordering::Relaxed) {
             let queries = owned.borrow().clone();
             let is_wanted = |query: &&Arc<Definition>| {

@@ -5,9 +5,9 @@
 //! assigned. A task is an ordinary Kafka client. One transaction holds its output, its changed
 //! state and its position, so a task that moves goes on exactly where the last commit ended.
 //!
-//! A task has the rights of the query's creator and no others. A node's worker connects in process
-//! as that user, whom the catalogue names; the broker lets no ACL reach the catalogue. A worker
-//! elsewhere connects with its own login, and gets only the queries that this login created.
+//! A task has the rights of the query's creator and no others. A node's worker is a child process,
+//! which connects through the node as that user. The catalogue names the user, and the broker lets
+//! no ACL reach it. A worker elsewhere has its own login, and gets only that login's queries.
 //!
 //! | To find out | Look in |
 //! |---|---|
@@ -15,7 +15,9 @@
 //! | what is stored, and the names of a query's topics and groups | `definition.rs`, `catalogue.rs` |
 //! | whom a query acts as, and who may change it | `owner.rs`, `rights.rs`, `orphans.rs` |
 //! | how a query is created, paused, deleted and described | `create.rs`, `changes.rs`, `describe.rs` |
-//! | which tasks run where | `worker.rs`, `runner.rs`, `board.rs` |
+//! | how SQL is kept out of the node's process | `child.rs`, `outline.rs` |
+//! | how tenants take turns, and when theirs stop | `slices.rs`, `tenants.rs` |
+//! | which tasks run where | `duties.rs`, `worker.rs`, `runner.rs`, `board.rs` |
 //! | what a task reads, restores and commits | `task.rs`, `changelog.rs`, `outlets.rs` |
 //! | how a `SELECT` runs once | `select.rs` |
 //! | a worker outside the nodes | `external.rs` |
@@ -26,14 +28,18 @@ pub mod calls;
 mod catalogue;
 mod changelog;
 mod changes;
+mod child;
 mod connector;
 mod create;
 mod definition;
 mod describe;
+mod duties;
 mod error;
 mod external;
+mod inbox;
 mod orphans;
 mod outlets;
+mod outline;
 mod owner;
 mod reports;
 mod rights;
@@ -41,12 +47,15 @@ mod runner;
 mod schemas;
 pub mod select;
 mod service;
+mod slices;
 mod task;
-mod threads;
+mod tenants;
 mod worker;
 
+pub use child::{
+    Delivery, PartHead, RowStream, SQL_PROCESS_ARGUMENT, SelectedRows, SqlProcess, run_sql_process,
+};
 pub use error::{QueryError, RefusalKind};
 pub use external::ExternalWorker;
 pub use schemas::RegistryGet;
 pub use service::Queries;
-pub use threads::query_thread;

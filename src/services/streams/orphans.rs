@@ -8,14 +8,12 @@ use std::time::Duration;
 
 use streambus_client::driver::AsyncClient;
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::messages::metadata_request::MetadataRequestTopic;
-use streambus_proto::messages::{CatchUpRequest, MetadataRequest};
 use streambus_proto::tenant::{ALL_TENANTS_CLIENT, joined};
 
 use crate::catalogue::{Decision, Stored};
 use crate::connector::PATIENCE;
 use crate::definition::{Definition, key};
-use crate::error::{Result, check};
+use crate::error::Result;
 use crate::service::Service;
 
 /// How often a node looks at the queries of all tenants.
@@ -40,8 +38,7 @@ pub(crate) async fn sweep(service: &Service, only: Option<&str>) -> Result<()> {
         return Ok(());
     }
     // The topics of a query are older than its record, but this node may not know them yet.
-    let reply = client.call(None, &CatchUpRequest::default()).await?;
-    check("the controller", reply.read()?.error_code, None)?;
+    Box::pin(client.catch_up()).await?;
     keep_missing(&mut client, &mut suspects).await?;
     for (_, query) in suspects {
         let key = key(&query.owner, &query.name);
@@ -63,28 +60,13 @@ async fn keep_missing(
     client: &mut AsyncClient,
     suspects: &mut Vec<(String, Arc<Definition>)>,
 ) -> Result<()> {
-    let mut topics = Vec::new();
-    for (name, _) in &*suspects {
-        topics.push(MetadataRequestTopic {
-            name: Some(name.clone().into()),
-            ..MetadataRequestTopic::default()
-        });
-    }
-    let request = MetadataRequest {
-        topics: Some(topics.into()),
-        allow_auto_topic_creation: false,
-        ..MetadataRequest::default()
-    };
-    let reply = client.call(None, &request).await?;
-    let mut missing = Vec::new();
-    for topic in &reply.read()?.topics {
-        // No client could create a name with a slash, so the broker calls a missing one invalid.
-        if let ErrorCode::UnknownTopicOrPartition | ErrorCode::InvalidTopicException =
-            ErrorCode::from_i16(topic.error_code)
-        {
-            missing.extend(topic.name.as_deref().map(str::to_owned));
-        }
-    }
-    suspects.retain(|(name, _)| missing.contains(name));
+    let names: Vec<&str> = suspects.iter().map(|(name, _)| &**name).collect();
+    let found = Box::pin(client.describe_topics(&names)).await?;
+    // No client could create a name with a slash, so the broker calls a missing one invalid.
+    let missing = [
+        ErrorCode::UnknownTopicOrPartition,
+        ErrorCode::InvalidTopicException,
+    ];
+    suspects.retain(|(name, _)| matches!(found.get(name), Some(Err(refusal)) if missing.contains(&refusal.code)));
     Ok(())
 }

@@ -17,10 +17,14 @@ use streambus_sql::{Destination, Emitted, Output};
 use crate::changelog::{Checkpoint, checkpoint_key, write_state_key};
 use crate::connector::{existing_topic, now_ms};
 use crate::error::{QueryError, RefusalKind, Result};
+use crate::outline::Outline;
+use crate::reports::Totals;
+use crate::slices::Slice;
 use crate::task::{TaskSpec, fetch_schema};
 
 /// The largest record of a shuffle, changelog or side topic.
 pub(crate) const OWN_RECORD_BYTES_MAX: usize = 15 << 20;
+const _: () = assert!(streambus_sql::ROW_BYTES_MAX + FRAMING_BYTES < OWN_RECORD_BYTES_MAX);
 /// More than the header of a batch and the framing of a record with a few headers.
 const FRAMING_BYTES: usize = 256;
 /// The most of a refused row that the side topic gets.
@@ -46,6 +50,8 @@ pub(crate) struct Outlets {
     sink: Option<SinkOutlet>,
     /// Side records of the task itself, for the next transaction.
     pub(crate) notices: Vec<String>,
+    /// The output in the open transaction, if one is open.
+    pub(crate) written_bytes: Option<usize>,
 }
 
 impl SinkOutlet {
@@ -118,7 +124,7 @@ impl Outlets {
         let changelog = existing_topic(client, &query.changelog_topic(spec.stage)).await?;
         // The count at the query's creation. More partitions, added by hand, must not move a task.
         let count = query
-            .changelog_partitions(&spec.plan, spec.stage)
+            .changelog_partitions(&Outline::of(&spec.plan), spec.stage)
             .cast_signed();
         let mut sink = None;
         if let Some(name) = spec.plan.sink().filter(|_| spec.stage + 1 == stages.len()) {
@@ -134,6 +140,7 @@ impl Outlets {
                 .collect(),
             sink,
             notices: Vec::new(),
+            written_bytes: None,
         })
     }
 
@@ -153,17 +160,20 @@ impl Outlets {
         }
     }
 
-    /// Writes the output, the state and the position in one transaction. Returns the checkpoint
-    /// with its new totals. After an error, the task must be restored.
-    pub(crate) async fn commit(
+    /// Adds output to the transaction, and counts it. After an error, the task must be restored.
+    pub(crate) async fn write(
         &mut self,
         producer: &mut AsyncTransactionalProducer<'_>,
         output: &Output,
-        mut checkpoint: Checkpoint,
-    ) -> Result<Checkpoint> {
-        producer.begin().await?;
-        let (now, mut state_key) = (now_ms(), Vec::new());
+        totals: &mut Totals,
+    ) -> Result<()> {
+        if self.written_bytes.is_none() {
+            producer.begin().await?;
+        }
+        *self.written_bytes.get_or_insert(0) += output.bytes();
+        let (now, mut state_key, mut slice) = (now_ms(), Vec::new(), Slice::begin());
         for emitted in output.iter() {
+            slice.yield_if_over().await;
             let encoded;
             let headers = headers_of(&emitted);
             let mut record = NewRecord {
@@ -184,7 +194,7 @@ impl Outlets {
                     };
                     record.value = encoded.as_deref().or(emitted.value);
                     record.timestamp = emitted.timestamp_ms.filter(|it| *it >= 0).unwrap_or(now);
-                    checkpoint.totals.written += 1;
+                    totals.written += 1;
                     sink.partition(emitted.key, self.input.index)
                 }
                 (Destination::Shuffle { stage, partition }, _) => {
@@ -200,16 +210,25 @@ impl Outlets {
                     self.changelog.clone()
                 }
                 (Destination::Side, _) => {
-                    checkpoint.totals.rejected += 1;
+                    totals.rejected += 1;
                     self.side.clone()
                 }
             };
             producer.append(&partition, &record).await?;
         }
         for notice in std::mem::take(&mut self.notices) {
-            checkpoint.totals.rejected += 1;
+            totals.rejected += 1;
             producer.send(&self.side, None, notice.as_bytes()).await?;
         }
+        Ok(())
+    }
+
+    /// Ends the transaction that [`Outlets::write`] has begun, with the task's position.
+    pub(crate) async fn commit(
+        &mut self,
+        producer: &mut AsyncTransactionalProducer<'_>,
+        checkpoint: Checkpoint,
+    ) -> Result<()> {
         let value = serde_json::to_vec(&checkpoint).expect("all keys are text");
         let key = checkpoint_key(self.input.index);
         producer.send(&self.changelog, Some(&key), &value).await?;
@@ -218,7 +237,8 @@ impl Outlets {
         let group = GroupMetadata::without_member(self.group.clone());
         producer.send_offsets(group, offsets).await?;
         producer.commit().await?;
-        Ok(checkpoint)
+        self.written_bytes = None;
+        Ok(())
     }
 }
 

@@ -2,19 +2,20 @@
 
 use std::sync::Arc;
 
-use streambus_client::driver::AsyncClient;
+use streambus_client::driver::{AsyncClient, RightQuery};
 use streambus_proto::acl::{AclOperation, CLUSTER_NAME, ResourceType};
-use streambus_proto::messages::CheckRightsRequest;
+use streambus_proto::tenant::split;
 
 use crate::catalogue::Stored;
 use crate::definition::{Definition, check_name, key, prefix};
-use crate::error::{RefusalKind, Result, check};
+use crate::error::{RefusalKind, Result};
 use crate::owner::Owner;
 
 /// An operation on a resource.
 pub(crate) type Permission<'a> = (AclOperation, ResourceType, &'a str);
 
-const ADMIN: Permission<'static> = (AclOperation::Alter, ResourceType::Cluster, CLUSTER_NAME);
+pub(crate) const ADMIN: Permission<'static> =
+    (AclOperation::Alter, ResourceType::Cluster, CLUSTER_NAME);
 
 /// One call: its caller, and a client that acts as the caller.
 pub(crate) struct Visitor {
@@ -25,27 +26,38 @@ pub(crate) struct Visitor {
 impl Visitor {
     async fn decide(
         &mut self,
-        (operation, kind, name): Permission<'_>,
+        right: Permission<'_>,
         is_quiet: bool,
         change: Option<&str>,
     ) -> Result<bool> {
-        let request = CheckRightsRequest {
-            resource_type: kind.code(),
-            resource_name: name.into(),
-            operation: operation.code(),
-            is_quiet,
-            change: change.map(Into::into),
-        };
-        let reply = self.client.call(None, &request).await?;
-        let answer = reply.read()?;
-        match check(name, answer.error_code, None).map_err(crate::QueryError::from) {
+        let decided = Box::pin(self.client.check_right(question(right, is_quiet, change))).await;
+        match decided.map_err(crate::QueryError::from) {
             Err(error) if error.kind == RefusalKind::Forbidden => Ok(false),
-            checked => checked.map(|()| answer.is_allowed),
+            checked => checked.map(|decision| decision.is_allowed),
         }
     }
 
     pub(crate) async fn is_admin(&mut self) -> Result<bool> {
         self.decide(ADMIN, true, None).await
+    }
+
+    /// Fails unless the caller is an admin of the default tenant.
+    pub(crate) async fn require_operator(&mut self) -> Result<()> {
+        if self.who.tenant.is_none() && self.decide(ADMIN, false, None).await? {
+            return Ok(());
+        }
+        Err(RefusalKind::Forbidden.because(
+            "only an operator of the cluster reaches the queries of all tenants; name your own without a tenant",
+        ))
+    }
+
+    /// The name by which the caller knows a query.
+    pub(crate) fn name_of(&self, query: &Definition) -> String {
+        if query.owner.tenant == self.who.tenant {
+            query.name.clone()
+        } else {
+            key(&query.owner, &query.name)
+        }
     }
 
     /// Fails if the caller lacks a right that the query with this name needs.
@@ -77,10 +89,16 @@ impl Visitor {
         self.require(name, right).await
     }
 
-    /// The query with this name, for its creator or an admin.
+    /// The query with this name, for its creator or an admin. An operator may name `TENANT/NAME`.
     pub(crate) async fn find(&mut self, stored: &Stored, name: &str) -> Result<Arc<Definition>> {
-        check_name(name)?;
-        let found = stored.get(&key(&self.who, name));
+        let found = if let Some((_, own)) = split(name) {
+            check_name(own)?;
+            self.require_operator().await?;
+            stored.get(name)
+        } else {
+            check_name(name)?;
+            stored.get(&key(&self.who, name))
+        };
         if let Some(Some(query)) = found
             && query.owner.is(&self.who)
         {
@@ -105,7 +123,10 @@ impl Visitor {
     /// Has the broker log a change that is about to be made. A creator who has lost the rights of
     /// a query may still stop it; the audit log then has the denial.
     pub(crate) async fn log(&mut self, verb: &str, query: &Definition) -> Result<()> {
-        let (own, change) = (prefix(&query.name), format!("{verb} query {}", query.name));
+        let (own, change) = (
+            prefix(&query.name),
+            format!("{verb} query {}", self.name_of(query)),
+        );
         let right = if query.owner.is(&self.who) {
             (AclOperation::Write, ResourceType::TransactionalId, &*own)
         } else {
@@ -119,4 +140,18 @@ pub(crate) fn no_query(name: &str) -> crate::QueryError {
     RefusalKind::NotFound.because(format!(
         "query {name} does not exist; `streambus query list` shows those that do"
     ))
+}
+
+pub(crate) fn question<'a>(
+    (operation, resource_type, name): Permission<'a>,
+    is_quiet: bool,
+    change: Option<&'a str>,
+) -> RightQuery<'a> {
+    RightQuery {
+        operation,
+        resource_type,
+        name,
+        is_quiet,
+        change,
+    }
 }

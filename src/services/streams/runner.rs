@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use streambus_client::consumer::{ConsumerConfig, Start};
@@ -9,18 +10,21 @@ use streambus_client::driver::AsyncClient;
 use streambus_client::member::{MemberConfig, Subscription};
 use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::Offset;
+use streambus_runtime::{Panicked, StopSignal, Stopper, stop_pair};
 use streambus_sql::Plan;
+use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::board::Board;
 use crate::calls::{ServiceCall, ask_async};
+use crate::child::Suspect;
 use crate::connector::{Connector, find_topic};
 use crate::definition::Definition;
-use crate::error::Result;
+use crate::error::{MET_A_BUG, Result};
+use crate::outline::Outline;
 use crate::reports::{REPORT_EVERY, TaskPhase, TaskReport, Totals, WorkerReport};
 use crate::task::{self, TaskSpec, check_source};
-use crate::threads::{MET_A_BUG, StopSignal, Stopper, apart, stop_pair};
 use crate::worker::Workshop;
 
 /// How often a member looks whether a heartbeat is due. The group asks for one every 500 ms.
@@ -40,13 +44,26 @@ pub(crate) struct QueryRun {
     pub(crate) connector: Connector,
     pub(crate) workshop: Arc<Workshop>,
     pub(crate) board: Arc<Board>,
+    pub(crate) restoring: Semaphore,
+}
+
+impl QueryRun {
+    /// Begins work that runs the query's SQL, in its tenant's turns.
+    fn in_turns<F: Future<Output: Send> + Send + 'static>(
+        &self,
+        work: F,
+    ) -> impl Future<Output = Result<F::Output, Panicked>> + use<F> {
+        let (owner, suspect) = (&self.query.owner, Suspect::tasks_of(&self.query));
+        self.workshop.thread().run(owner, suspect, work)
+    }
 }
 
 /// Takes part in a query until the signal.
-pub(crate) async fn run(run: QueryRun, mut stop: StopSignal) {
+pub(crate) async fn run(run: QueryRun, stop: StopSignal) {
     let (run, mut members) = (Arc::new(run), JoinSet::new());
     let query = Arc::clone(&run.query);
-    match apart(move || query.plan()).await {
+    let planned = run.in_turns(async move { query.plan() }).await;
+    match planned.unwrap_or_else(|panicked| Err(panicked.into())) {
         Ok(plan) => {
             for stage in 0..plan.stages().len() {
                 members.spawn(take_part(
@@ -76,8 +93,8 @@ pub(crate) async fn run(run: QueryRun, mut stop: StopSignal) {
 }
 
 /// Is a member of a stage's group until the signal, and joins again after an error.
-async fn take_part(run: Arc<QueryRun>, plan: Plan, stage: usize, mut stop: StopSignal) {
-    while let Err(error) = Box::pin(be_member(&run, &plan, stage, &mut stop)).await {
+async fn take_part(run: Arc<QueryRun>, plan: Plan, stage: usize, stop: StopSignal) {
+    while let Err(error) = Box::pin(be_member(&run, &plan, stage, &stop)).await {
         let before = run.board.lock().errors.insert(stage, error.message.clone());
         if before.is_none() {
             tracing::warn!(query = run.query.name, stage, %error, "a worker is not in its group");
@@ -92,10 +109,10 @@ async fn be_member(
     run: &Arc<QueryRun>,
     plan: &Plan,
     stage: usize,
-    stop: &mut StopSignal,
+    stop: &StopSignal,
 ) -> Result<()> {
     let mut client = run.connector.connect_within(SESSION).await?;
-    let topics = Subscription::Topics(vec![run.query.input_topic(plan, stage)]);
+    let topics = Subscription::Topics(vec![run.query.input_topic(&Outline::of(plan), stage)]);
     let config = MemberConfig {
         // A member gives partitions up at once. It also bounds the wait for a heartbeat's answer.
         rebalance_timeout_ms: 10_000,
@@ -145,19 +162,20 @@ fn start(
         input: input.clone(),
         number,
     };
-    let running = run.workshop.thread().spawn(task::run(spec, stop));
-    let board = Arc::clone(&run.board);
+    run.workshop.tasks.fetch_add(1, Ordering::Relaxed);
+    let (running, run) = (run.in_turns(task::run(spec, stop)), Arc::clone(run));
     tasks.spawn(async move {
-        if running.await.is_err_and(|error| error.is_panic()) {
-            board.halt(MET_A_BUG.to_owned());
+        if running.await.is_err() {
+            run.board.halt(MET_A_BUG.to_owned());
         }
-        board.lock().tasks.remove(&number);
+        run.board.lock().tasks.remove(&number);
+        run.workshop.tasks.fetch_sub(1, Ordering::Relaxed);
     });
     stopper
 }
 
 /// Deletes what the tasks have read of shuffle topics, and notices a source that was replaced.
-async fn keep_tidy(run: Arc<QueryRun>, plan: Plan, mut stop: StopSignal) {
+async fn keep_tidy(run: Arc<QueryRun>, plan: Plan, stop: StopSignal) {
     let (mut client, mut deleted) = (None, BTreeMap::new());
     let tidying = async {
         loop {
@@ -233,7 +251,7 @@ impl Reporter {
                 };
                 self.send(run, &call).await?;
                 tracing::warn!(query = run.query.name, reason, "a query is paused");
-                run.workshop.metrics.pauses.increment(1);
+                run.workshop.counts().pauses += 1;
                 self.has_halted = true;
             }
             return Ok(());

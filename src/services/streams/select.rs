@@ -1,26 +1,26 @@
-//! A `SELECT` that runs once, in the process of whoever asks: to the end of its topics, or on
-//! their live tail. It stores nothing and joins no group.
+//! A `SELECT` that runs once, in a command or in a node's SQL process: to the end of its topics, or
+//! on their live tail. It stores nothing and joins no group.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::{Duration, Instant};
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use streambus_client::blocking::{BlockingConsumer, Client};
+use streambus_client::blocking::{Client, finish};
 use streambus_client::consumer::{ConsumerConfig, Isolation, Start};
-use streambus_client::driver::{FetchBounds, OffsetSpec};
+use streambus_client::driver::{AsyncClient, AsyncConsumer, FetchBounds, OffsetSpec};
+use streambus_client::error::ClientError;
 use streambus_client::partition::TopicPartition;
 use streambus_proto::acl::{AclOperation, ResourceType};
 use streambus_proto::ids::Offset;
-use streambus_proto::messages::CheckRightsRequest;
 use streambus_sql::{Destination, Halt, Local, Output, Plan};
 use utoipa::ToSchema;
 
-use crate::calls::ask;
-use crate::connector::{no_topic, now_ms, partition_count, partitions_of};
-use crate::error::{RefusalKind, Result, check};
-use crate::schemas::{parsed, schema_call};
-use crate::task::with_engine_record;
+use crate::connector::{existing_topic, now_ms, offsets_of, partition_count, partitions_of};
+use crate::error::{RefusalKind, Result};
+use crate::inbox::Inbox;
+use crate::rights::question;
+use crate::task::fetch_schema;
 
 /// A round waits for all leaders, so this is the most that a quiet one delays the others' records.
 const TAIL_WAIT_MS: i32 = 50;
@@ -28,9 +28,13 @@ const TAIL_WAIT_MS: i32 = 50;
 const STUCK_AFTER: Duration = Duration::from_secs(30);
 /// With this much output, a round ends.
 const OUTPUT_BYTES_MAX: usize = 1 << 20;
+const FETCH_BYTES_MAX: i32 = 8 << 20;
+const INBOX_BYTES_MAX: usize = 16 << 20;
+/// How soon a command notices Ctrl-C.
+const COMMAND_SLICE: Duration = Duration::from_millis(200);
 
 /// Which records a `SELECT` reads.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Extent {
     /// Those that its topics have now.
     Stored,
@@ -61,10 +65,23 @@ pub struct Select {
     output: Output,
     rejections: Vec<Rejection>,
     read: u64,
+    inbox: Inbox,
+    next: NextMove,
+    /// Since when fetches have brought nothing.
+    stuck_since: Option<Instant>,
+}
+
+/// What follows when the engine has taken the inbox.
+enum NextMove {
+    Fetch,
+    /// With the partitions for which the last fetch had nothing.
+    Flush(BTreeSet<TopicPartition>),
+    End,
 }
 
 impl Select {
-    /// Plans the text, checks the client's rights, and finds the offsets.
+    /// Plans the text, checks the client's rights, and finds the offsets. The thread needs a stack
+    /// of [`streambus_sql::STACK_BYTES`].
     ///
     /// # Errors
     /// What is wrong with the text, with its position, or why a topic can't be read.
@@ -74,7 +91,21 @@ impl Select {
         extent: Extent,
         state_bytes_max: usize,
     ) -> Result<Select> {
-        let plan = streambus_sql::compile(text)?;
+        finish(Box::pin(Select::open(
+            client.as_async(),
+            text,
+            extent,
+            state_bytes_max,
+        )))
+    }
+
+    pub(crate) async fn open(
+        client: &mut AsyncClient,
+        text: &str,
+        extent: Extent,
+        state_bytes_max: usize,
+    ) -> Result<Select> {
+        let plan = streambus_sql::compile_here(text, streambus_sql::PLAN_VERSION)?;
         if plan.sink().is_some() {
             return Err(RefusalKind::Invalid.because(
                 "INSERT INTO keeps running, so it needs a name: use `streambus query create NAME --sql TEXT`",
@@ -82,19 +113,16 @@ impl Select {
         }
         let (mut counts, mut open) = (Vec::new(), BTreeMap::new());
         for name in plan.topics() {
-            check_read(client, name)?;
-            let found = client.metadata(Some(&[name]))?.topics.into_iter().next();
-            let topic = found.ok_or_else(|| no_topic(name))?;
+            check_read(client, name).await?;
+            let topic = existing_topic(client, name).await?;
             counts.push((name, partition_count(&topic)));
-            let mut offsets = |spec| {
-                let wanted: Vec<_> = partitions_of(&topic).map(|one| (one, spec)).collect();
-                client.list_offsets(&wanted, Isolation::ReadCommitted)
-            };
-            let (firsts, ends) = (offsets(OffsetSpec::Earliest)?, offsets(OffsetSpec::Latest)?);
-            for (partition, end) in ends {
-                let first = firsts.get(&partition).and_then(|first| first.offset);
-                let (first, end) = (first.unwrap_or_default(), end.offset.unwrap_or_default());
+            let committed = Isolation::ReadCommitted;
+            let firsts = offsets_of(client, &topic, OffsetSpec::Earliest, committed).await?;
+            let ends = offsets_of(client, &topic, OffsetSpec::Latest, committed).await?;
+            for (place, partition) in partitions_of(&topic).enumerate() {
+                let (first, end) = (Offset(firsts[place]), Offset(ends[place]));
                 let range = match extent {
+                    Extent::Stored if first >= end => continue,
                     Extent::Stored => (first, Some(end)),
                     Extent::Tail => (end, None),
                     Extent::StoredAndTail => (first, None),
@@ -110,6 +138,9 @@ impl Select {
             output: Output::default(),
             rejections: Vec::new(),
             read: 0,
+            inbox: Inbox::default(),
+            next: NextMove::Fetch,
+            stuck_since: None,
         })
     }
 
@@ -150,80 +181,113 @@ impl Select {
         asker: &mut Client,
         take: &mut dyn FnMut(&Select, Vec<String>) -> bool,
     ) -> Result<bool> {
+        let mut consumer = self.consumer(reader.as_async());
+        loop {
+            let rows = finish(Box::pin(self.advance(
+                &mut consumer,
+                asker.as_async(),
+                COMMAND_SLICE,
+            )))?;
+            if !take(self, rows) || self.has_ended() {
+                return Ok(self.has_ended());
+            }
+        }
+    }
+
+    pub(crate) fn consumer<'c>(&self, reader: &'c mut AsyncClient) -> AsyncConsumer<'c> {
         let mut consumer = reader.consumer(ConsumerConfig {
             isolation: Isolation::ReadCommitted,
             ..ConsumerConfig::default()
         });
-        self.open
-            .retain(|_, (next, end)| end.is_none_or(|end| *next < end));
         for (partition, (next, _)) in &self.open {
             consumer.assign(partition.clone(), Start::Offset(*next));
         }
-        let (mut moved, mut is_busy) = (Instant::now(), true);
-        while !self.open.is_empty() && !self.engine.is_done() {
-            consumer = consumer.with_bounds(FetchBounds {
-                wait_ms_max: if is_busy { 0 } else { TAIL_WAIT_MS },
-                bytes_max: 8 << 20,
-                ..FetchBounds::default()
-            });
-            let before = self.open.clone();
-            let has_schema = self.round(&mut consumer, asker)?;
-            is_busy = has_schema || self.open != before;
-            if self.extent != Extent::Stored {
-                let is_at_end = |topic: &str, index: u32| {
-                    let partition = TopicPartition::new(topic, index.cast_signed());
-                    !has_schema && self.open.get(&partition) == before.get(&partition)
-                };
-                let flushed = self.engine.flush(now_ms(), &is_at_end, &mut self.output);
-                flushed.map_err(|halt| stopped(&halt))?;
-            } else if is_busy {
-                moved = Instant::now();
-            } else if let Some(partition) = self
-                .open
-                .keys()
-                .next()
-                .filter(|_| moved.elapsed() > STUCK_AFTER)
-            {
-                return Err(RefusalKind::Unavailable.because(format!(
-                    "{partition} can't be read to its end; see `streambus cluster health`"
-                )));
-            }
-            let rows = self.take_rows();
-            if !take(self, rows) {
-                return Ok(self.engine.is_done());
-            }
-        }
-        if !self.engine.is_done() {
-            self.engine
-                .finish(&mut self.output)
-                .map_err(|halt| stopped(&halt))?;
-        }
-        let rows = self.take_rows();
-        take(self, rows);
-        Ok(true)
+        consumer
     }
 
-    /// Fetches once from each leader. Returns whether the engine needed a schema.
-    fn round(&mut self, consumer: &mut BlockingConsumer<'_>, asker: &mut Client) -> Result<bool> {
-        let (mut now, mut halt, mut again) = (None, None, HashMap::new());
-        consumer.poll(&mut |partition, _, record| {
+    /// Whether it has returned its last row.
+    pub(crate) fn has_ended(&self) -> bool {
+        self.engine.is_done() || matches!(self.next, NextMove::End) && !self.engine.is_busy()
+    }
+
+    /// One round: fetches if it must, and works for `slice` at most. Returns the new rows.
+    pub(crate) async fn advance(
+        &mut self,
+        consumer: &mut AsyncConsumer<'_>,
+        asker: &mut AsyncClient,
+        slice: Duration,
+    ) -> Result<Vec<String>> {
+        if self.needs_input() {
+            self.fetch(consumer).await?;
+        }
+        let (began, now) = (Instant::now(), now_ms());
+        while !self.has_ended() && !self.needs_input() && self.output.bytes() < OUTPUT_BYTES_MAX {
+            match (self.step(now), self.inbox.first()) {
+                (Ok(()), _) if began.elapsed() >= slice => break,
+                (Ok(()), _) => {}
+                (Err(Halt::NeedsSchema(id)), Some((partition, _))) => {
+                    let schema = fetch_schema(asker, &partition.topic, id).await?;
+                    self.engine.add_schema(id, schema);
+                }
+                (Err(halt), _) => return Err(RefusalKind::Conflict.because(halt.to_string())),
+            }
+        }
+        Ok(self.take_rows())
+    }
+
+    fn needs_input(&self) -> bool {
+        let has_work = self.engine.is_busy() || !self.inbox.is_empty();
+        !has_work && !self.open.is_empty() && matches!(self.next, NextMove::Fetch)
+    }
+
+    fn step(&mut self, now: i64) -> Result<(), Halt> {
+        let (engine, output) = (&mut self.engine, &mut self.output);
+        if engine.is_busy() {
+            return engine.resume(output);
+        }
+        let taken = self.inbox.offer(|from, record| {
+            engine.process(&from.topic, from.index.unsigned_abs(), record, now, output)
+        });
+        if let Some(taken) = taken {
+            self.read += u64::from(taken.is_ok());
+            return taken;
+        }
+        let NextMove::Flush(quiet) = std::mem::replace(&mut self.next, NextMove::Fetch) else {
+            self.next = NextMove::End;
+            return engine.finish(output);
+        };
+        let is_at_end = |topic: &str, index: u32| {
+            quiet.contains(&TopicPartition::new(topic, index.cast_signed()))
+        };
+        engine.flush(now, &is_at_end, output)
+    }
+
+    /// Fetches once from each leader.
+    async fn fetch(&mut self, consumer: &mut AsyncConsumer<'_>) -> Result<()> {
+        consumer.set_bounds(FetchBounds {
+            wait_ms_max: self.stuck_since.map_or(0, |_| TAIL_WAIT_MS),
+            bytes_max: FETCH_BYTES_MAX,
+            ..FetchBounds::default()
+        });
+        let mut again = HashMap::new();
+        Box::pin(consumer.poll(&mut |partition, _, record| {
             let end = self.open.get(partition).and_then(|(_, end)| *end);
-            if end.is_some_and(|end| record.offset >= end) || self.engine.is_done() {
+            if end.is_some_and(|end| record.offset >= end) {
                 return;
             }
-            if halt.is_none() && self.output.bytes() < OUTPUT_BYTES_MAX {
-                let (topic, index) = (&partition.topic, partition.index.unsigned_abs());
-                let (now, output) = (*now.get_or_insert_with(now_ms), &mut self.output);
-                let process = |record: &streambus_sql::Record<'_>| {
-                    self.engine.process(topic, index, record, now, output)
-                };
-                match with_engine_record(record, process) {
-                    Ok(()) => return self.read += 1,
-                    Err(why) => halt = Some((why, partition.clone())),
-                }
+            if self.inbox.bytes() < INBOX_BYTES_MAX {
+                self.inbox.push(partition, record);
+            } else {
+                again.entry(partition.clone()).or_insert(record.offset);
             }
-            again.entry(partition.clone()).or_insert(record.offset);
-        })?;
+        }))
+        .await?;
+        let quiet = self.open.iter().filter(|(partition, (next, _))| {
+            consumer.position(partition).is_none_or(|now| now == *next)
+        });
+        let quiet: BTreeSet<_> = quiet.map(|(partition, _)| partition.clone()).collect();
+        let since = self.stuck_since.unwrap_or_else(Instant::now);
+        self.stuck_since = (quiet.len() == self.open.len()).then_some(since);
         for (partition, offset) in again {
             consumer.assign(partition, Start::Offset(offset));
         }
@@ -235,15 +299,18 @@ impl Select {
             }
             is_open
         });
-        match halt {
-            None => Ok(false),
-            Some((Halt::NeedsSchema(id), partition)) => {
-                let texts = ask(asker, &schema_call(&partition.topic, id))?;
-                self.engine.add_schema(id, parsed(id, texts));
-                Ok(true)
-            }
-            Some((halt, _)) => Err(stopped(&halt)),
+        if self.extent != Extent::Stored {
+            self.next = NextMove::Flush(quiet);
+        } else if self
+            .stuck_since
+            .is_some_and(|since| since.elapsed() > STUCK_AFTER)
+            && let Some(partition) = quiet.first()
+        {
+            return Err(RefusalKind::Unavailable.because(format!(
+                "{partition} can't be read to its end; see `streambus cluster health`"
+            )));
         }
+        Ok(())
     }
 
     fn take_rows(&mut self) -> Vec<String> {
@@ -263,24 +330,13 @@ impl Select {
 }
 
 /// A view of the cluster leaves out a topic that is denied, like one that does not exist.
-fn check_read(client: &mut Client, topic: &str) -> Result<()> {
-    let request = CheckRightsRequest {
-        resource_type: ResourceType::Topic.code(),
-        resource_name: topic.into(),
-        operation: AclOperation::Read.code(),
-        ..CheckRightsRequest::default()
-    };
-    client.metadata(Some(&[]))?;
-    // Another kind of broker does not know the request, and refuses the fetch.
-    if client.version_of::<CheckRightsRequest<'_>>(None).is_ok() {
-        let code = client.call(None, &request)?.read()?.error_code;
-        check(&format!("topic {topic}"), code, None)?;
+async fn check_read(client: &mut AsyncClient, topic: &str) -> Result<()> {
+    let right = (AclOperation::Read, ResourceType::Topic, topic);
+    match Box::pin(client.check_right(question(right, false, None))).await {
+        // Another kind of broker does not know the request, and refuses the fetch.
+        Ok(_) | Err(ClientError::Unsupported(_)) => Ok(()),
+        Err(error) => Err(error.into()),
     }
-    Ok(())
-}
-
-fn stopped(halt: &Halt) -> crate::QueryError {
-    RefusalKind::Conflict.because(halt.to_string())
 }
 
 fn count_rejection(rejections: &mut Vec<Rejection>, notice: &[u8]) {

@@ -1,50 +1,52 @@
-//! The service of one node: it answers calls, follows the catalogue, and has the node's worker.
+//! The service of one node: it answers calls, and starts its other duties.
 //!
-//! Until a query exists it has one sleeping thread, and no connection, topic, timer or metric.
+//! Until a query exists it has one sleeping thread, and no connection, topic, timer or child.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::net::Ipv4Addr;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use serde::Serialize;
 use serde_json::{Value, json};
 use streambus_proto::in_process::{Caller, Entry};
-use streambus_proto::messages::CheckRightsRequest;
 use streambus_proto::principal::Principal;
 use streambus_proto::queries::QueryService;
+use streambus_runtime::{Executor, TurnLimits, Turns, lock};
 use streambus_settings::Config;
 use streambus_telemetry::Registry;
-use tokio::sync::{Notify, Semaphore, mpsc, oneshot};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::sync::{Notify, mpsc, oneshot, watch};
+use tokio::time::{Instant, timeout};
 
 use crate::calls::ServiceCall;
 use crate::catalogue::Catalogue;
+use crate::child::{ChildLimits, SqlProcess};
 use crate::connector::Connector;
-use crate::definition::key;
-use crate::error::{RefusalKind, Result};
+use crate::definition::{Definition, key};
+use crate::error::{MET_A_BUG, RefusalKind, Result};
 use crate::owner::Owner;
 use crate::reports::WorkerReport;
 use crate::rights::Visitor;
 use crate::schemas::{RegistryGet, TopicSchemas};
-use crate::threads::{RuntimeThread, survive_panics};
-use crate::worker::{LOOK_EVERY, Worker, WorkerConfig};
-use crate::{changes, create, describe, orphans, reports};
+use crate::{changes, create, describe, duties, orphans, reports};
 
 /// The most calls that wait. Each holds a megabyte at most.
 const WAITING_MAX: usize = 256;
-/// The most calls at work. Each has a few connections.
-const WORKING_MAX: usize = 64;
+/// The calls at work, by tenant. Each has a few connections.
+const TURNS: TurnLimits = TurnLimits {
+    shared: 48,
+    reserved: 16,
+    held_max: 32,
+    waiting_max: WAITING_MAX,
+};
 /// What one user may report to a node in a second: about 2,000 tasks that change all the time.
 const REPORTED_BYTES_MAX: usize = 2 << 20;
 /// The most reports that wait for their topic. Most have less than a kilobyte.
 const REPORTS_WAITING_MAX: usize = 1_024;
 /// Less than a client waits for an answer. The work goes on after it.
 const ANSWER_WITHIN: Duration = Duration::from_secs(25);
-/// How soon a worker learns of a change that was made through another node.
-pub(crate) const FOLLOW_EVERY: Duration = Duration::from_millis(500);
 
 type PendingCall = (Caller, Vec<u8>, oneshot::Sender<Vec<u8>>);
 
@@ -52,35 +54,66 @@ type PendingCall = (Caller, Vec<u8>, oneshot::Sender<Vec<u8>>);
 /// threads.
 pub struct Queries {
     calls: mpsc::Sender<PendingCall>,
-    is_awake: AtomicBool,
-    woken: Arc<Notify>,
-    _thread: RuntimeThread,
+    service: Arc<Service>,
+    _thread: Executor,
+}
+
+/// Says that the catalogue's topic exists.
+#[derive(Default)]
+pub(crate) struct Alarm {
+    is_set: AtomicBool,
+    rings: Notify,
+}
+
+impl Alarm {
+    pub(crate) async fn wait(&self) {
+        while !self.is_set.load(Ordering::Relaxed) {
+            self.rings.notified().await;
+        }
+    }
+
+    pub(crate) fn reset(&self) {
+        self.is_set.store(false, Ordering::Relaxed);
+    }
 }
 
 pub(crate) struct Service {
     entry: Arc<dyn Entry>,
-    /// Acts as the service, which may do everything. Only for the catalogue and the reports.
+    /// Acts as the service, which may do everything. No query gets it.
     pub(crate) itself: Connector,
     pub(crate) catalogue: Catalogue,
     pub(crate) registry: RegistryGet,
+    pub(crate) sql: SqlProcess,
+    pub(crate) alarm: Alarm,
+    /// Among the tenants that have queries.
+    pub(crate) suspended: watch::Sender<BTreeSet<String>>,
     reporter: mpsc::Sender<reports::KeyedReport>,
     /// The start of this second, and the bytes that each user has reported in it.
     reported: Mutex<(Instant, HashMap<String, usize>)>,
 }
 
 impl Queries {
-    /// Starts the thread. The node need not serve yet.
+    /// Starts the thread. The node need not serve yet. SQL gets what its `lanes` leave of
+    /// `memory_bytes`.
     ///
     /// # Errors
     /// Why the system refuses the thread.
     pub fn start(
         settings: &Config,
+        (lanes, memory_bytes): (u16, u64),
         entry: Arc<dyn Entry>,
         registry: RegistryGet,
         metrics: Registry,
     ) -> Result<Queries, String> {
-        survive_panics();
-        let thread = RuntimeThread::start("service").map_err(|error| error.message)?;
+        let threads = streambus_runtime::Service::new("queries", &metrics);
+        let thread = threads
+            .executor("query-service", 2)
+            .map_err(|error| error.to_string())?;
+        let limits = ChildLimits::new(settings, lanes, memory_bytes);
+        let sql = SqlProcess::new(Arc::clone(&entry), limits, metrics);
+        thread
+            .handle()
+            .spawn(sql.clone().supervise(threads.clone()));
         let caller = Caller {
             principal: Principal::service("queries"),
             address: Ipv4Addr::LOCALHOST.into(),
@@ -88,46 +121,47 @@ impl Queries {
         let itself = Connector::in_process(&entry, caller);
         let (reporter, waiting_reports) = mpsc::channel(REPORTS_WAITING_MAX);
         thread
-            .handle
+            .handle()
             .spawn(reports::keep_appending(itself.clone(), waiting_reports));
         let service = Arc::new(Service {
             entry,
             catalogue: Catalogue::new(itself.clone()),
             itself,
             registry,
+            sql,
+            alarm: Alarm::default(),
+            suspended: watch::Sender::default(),
             reporter,
             reported: Mutex::new((Instant::now(), HashMap::new())),
         });
-        let config = WorkerConfig {
-            name: String::new(),
-            threads: settings.queries.threads,
-            state_bytes_max: settings.queries.state_bytes_max as u64,
-            limit_name: "queries.state_bytes_max",
-        };
-        let ((calls, pending), woken) = (mpsc::channel(WAITING_MAX), Arc::new(Notify::new()));
-        thread.handle.spawn(Arc::clone(&service).serve(pending));
-        let waking = Arc::clone(&woken);
-        thread.handle.spawn(async move {
-            waking.notified().await;
-            tokio::join!(
-                service.follow(),
-                service.keep_sweeping(),
-                service.work(config, &metrics)
-            );
-        });
+        let (calls, pending) = mpsc::channel(WAITING_MAX);
+        thread.handle().spawn(Arc::clone(&service).serve(pending));
+        let (shared, runs_tasks) = (Arc::clone(&service), settings.queries.threads > 0);
+        thread.handle().spawn(threads.keep_running(move || {
+            let service = Arc::clone(&shared);
+            async move {
+                duties::fulfil(&service, runs_tasks).await;
+                Ok(())
+            }
+        }));
         Ok(Queries {
             calls,
-            is_awake: AtomicBool::new(false),
-            woken,
+            service,
             _thread: thread,
         })
+    }
+
+    /// Where the node's other services send their users' SQL.
+    pub fn sql(&self) -> SqlProcess {
+        self.service.sql.clone()
     }
 }
 
 impl QueryService for Queries {
     fn wake(&self) {
-        if !self.is_awake.swap(true, Ordering::Relaxed) {
-            self.woken.notify_one();
+        let alarm = &self.service.alarm;
+        if !alarm.is_set.swap(true, Ordering::Relaxed) {
+            alarm.rings.notify_one();
         }
     }
 
@@ -148,69 +182,28 @@ impl Service {
         Connector::in_process(&self.entry, owner.caller())
     }
 
-    async fn follow(&self) {
-        loop {
-            // Tasks go on with what was read last.
-            if let Err(error) = Box::pin(self.catalogue.current()).await {
-                tracing::debug!(%error, "the stored queries can't be read");
-            }
-            sleep(FOLLOW_EVERY).await;
-        }
-    }
-
-    async fn keep_sweeping(&self) {
-        loop {
-            sleep(orphans::SWEEP_EVERY).await;
-            if let Err(error) = Box::pin(orphans::sweep(self, None)).await {
-                tracing::debug!(%error, "the queries of deleted tenants stay for now");
-            }
-        }
-    }
-
-    async fn work(&self, mut config: WorkerConfig, metrics: &Registry) {
-        if config.threads == 0 {
-            return;
-        }
-        config.name = loop {
-            match self.this_node().await {
-                Ok(node) => break format!("node {node}"),
-                Err(_) => sleep(LOOK_EVERY).await,
-            }
-        };
-        let (mut worker, mut stored) = (
-            Worker::new(config, metrics),
-            self.catalogue.stored.subscribe(),
-        );
-        loop {
-            let queries = Arc::clone(&stored.borrow_and_update());
-            let here = queries
-                .values()
-                .flatten()
-                .filter(|query| !query.is_external);
-            worker.follow(here, |query| self.connector(&query.owner));
-            let _ = timeout(LOOK_EVERY, stored.changed()).await;
-        }
-    }
-
-    /// The settings may leave the number to the cluster. Each decision on a right names it.
-    async fn this_node(&self) -> Result<i32> {
-        let request = CheckRightsRequest::default();
-        let reply = self.itself.connect().await?.call(None, &request).await?;
-        Ok(reply.read()?.node)
+    pub(crate) fn is_suspended(&self, query: &Definition) -> bool {
+        let tenant = query.owner.tenant.as_ref();
+        tenant.is_some_and(|tenant| self.suspended.borrow().contains(tenant))
     }
 
     async fn serve(self: Arc<Self>, mut pending: mpsc::Receiver<PendingCall>) {
-        let places = Arc::new(Semaphore::new(WORKING_MAX));
+        let turns = Turns::new(TURNS);
         while let Some((caller, body, answer)) = pending.recv().await {
-            let (place, service) = (Arc::clone(&places).acquire_owned().await, Arc::clone(&self));
+            let (turns, service) = (turns.clone(), Arc::clone(&self));
             let work = tokio::spawn(async move {
-                let _place = place;
+                let waiting = turns.take(caller.principal.tenant().unwrap_or_default());
+                let Ok(Ok(_turn)) = timeout(ANSWER_WITHIN / 2, waiting).await else {
+                    return Err(RefusalKind::Unavailable
+                        .because("too many calls about queries wait; try again"));
+                };
                 Box::pin(service.answer(&caller, &body)).await
             });
             tokio::spawn(async move {
                 let outcome = match timeout(ANSWER_WITHIN, work).await {
                     Ok(Ok(outcome)) => outcome,
-                    _ => Err(RefusalKind::Unavailable.because(
+Ok(Err(_)) => Err(RefusalKind::Unavailable.because(MET_A_BUG)),
+Err(_) => Err(RefusalKind::Unavailable.because(
                         "the call did not end in time, and a change may still take effect; see `streambus cluster health`",
                     )),
                 };
@@ -243,8 +236,9 @@ impl Service {
                 let visitor = &mut self.visitor(who).await?;
                 as_json(Box::pin(changes::change(self, visitor, name, action, dry_run)).await)
             }
-            ServiceCall::List => {
-                as_json(Box::pin(describe::list(self, &mut self.visitor(who).await?)).await)
+            ServiceCall::List | ServiceCall::ListOfAllTenants => {
+                let of_all = matches!(call, ServiceCall::ListOfAllTenants);
+                as_json(Box::pin(describe::list(self, &mut self.visitor(who).await?, of_all)).await)
             }
             ServiceCall::Describe { name } => {
                 let visitor = &mut self.visitor(who).await?;
@@ -280,7 +274,7 @@ impl Service {
 
     /// The service writes reports, so no quota counts them.
     fn admit_report(&self, who: &Owner, bytes: usize) -> Result<()> {
-        let mut reported = self.reported.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut reported = lock(&self.reported);
         if reported.0.elapsed() >= Duration::from_secs(1) {
             *reported = (Instant::now(), HashMap::new());
         }

@@ -51,12 +51,15 @@ fn run(sql: &str, folder: &Path) -> Result<Value, Box<dyn Error>> {
                 headers: &[],
             };
             local.process(topic, partition.parse()?, &record, i64::MAX, &mut out)?;
+            local.settle(&mut out)?;
             if offset % 16 == 0 {
                 local.flush(0, &|_, _| false, &mut out)?;
+                local.settle(&mut out)?;
             }
         }
     }
     local.finish(&mut out)?;
+    local.settle(&mut out)?;
     let texts = |to: Destination| -> Vec<_> {
         let values = out
             .iter()

@@ -7,11 +7,13 @@ pub(super) const TABLE: &[Function] = &[
     with_nulls("json_object", (0, MANY), object),
     with_nulls("json_array list_value", (0, MANY), |a| Ok(list(a))),
     strict("json_array_length array_length", (1, 1), |a| {
-        Ok(count(items(&a[0].text())?.len()))
+        Ok(count(items(&a[0].text(), |_, _| ())?))
     }),
     strict("list_contains array_contains", (2, 2), |a| {
         let is_it = |item: &str| json::parse(item).order(&a[1]).is_eq();
-        Ok(Value::Bool(items(&a[0].text())?.into_iter().any(is_it)))
+        let mut is_found = false;
+        items(&a[0].text(), |_, item| is_found = is_found || is_it(item))?;
+        Ok(Value::Bool(is_found))
     }),
     strict("json_extract", (2, 2), |a| extract(&a[0], &a[1])),
     strict("json_extract_string", (2, 2), |a| {
@@ -22,7 +24,7 @@ pub(super) const TABLE: &[Function] = &[
     }),
 ];
 
-pub(super) fn list(values: &[Value<'_>]) -> Value<'static> {
+fn list(values: &[Value<'_>]) -> Value<'static> {
     let mut out = Vec::new();
     json::write_array(values, &mut out);
     json::built(&out)
@@ -41,9 +43,9 @@ fn object(args: &[Value<'_>]) -> Outcome {
     Ok(json::built(&out))
 }
 
-fn items(text: &str) -> Result<Vec<&str>, Failure> {
+fn items<'a>(text: &'a str, visit: impl FnMut(usize, &'a str)) -> Result<usize, Failure> {
     let unfit = || format!("{} is not an array", Value::Text(text.into()).described());
-    json::items(text).ok_or_else(unfit)
+    json::items(text, visit).ok_or_else(unfit)
 }
 
 /// Follows a name, an index from 0, or a path such as `$.a[0].b`. Text is read as JSON first.
@@ -53,24 +55,18 @@ fn extract(from: &Value<'_>, path: &Value<'_>) -> Outcome {
         other => other.view(),
     };
     let path = path.text();
-    let steps: Vec<&str> = match path.strip_prefix('$') {
-        Some(steps) => steps
-            .split(['.', '[', ']'])
-            .filter(|step| !step.is_empty())
-            .collect(),
-        None => vec![&path],
-    };
-    for step in steps {
+    let steps = path.strip_prefix('$');
+    let name = steps.is_none().then_some(&*path);
+    let steps = steps.unwrap_or_default().split(['.', '[', ']']);
+    for step in steps.filter(|step| !step.is_empty()).chain(name) {
         let Value::Json(text) = &value else {
             return Ok(Value::Null);
         };
-        value = match (json::items(text), step.parse::<usize>()) {
-            (Some(items), Ok(index)) => items
-                .get(index)
-                .map_or(Value::Null, |item| json::parse(item)),
-            _ => json::member(text, step.trim_matches('"')),
-        }
-        .into_owned();
+        crate::work::read(text.len())?;
+        let item = step.parse().ok().and_then(|index| json::item(text, index));
+        value = item
+            .unwrap_or_else(|| json::member(text, step.trim_matches('"')))
+            .into_owned();
     }
     Ok(value.into_owned())
 }

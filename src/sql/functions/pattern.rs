@@ -61,6 +61,14 @@ impl Pattern {
         regex + "$"
     }
 
+    /// What a clone copies.
+    pub(crate) fn replacement_bytes(&self) -> usize {
+        match &self.action {
+            Action::Replace { with, .. } => with.len(),
+            Action::Test | Action::Extract(_) => 0,
+        }
+    }
+
     pub(crate) fn apply(&self, value: &Value<'_>) -> Outcome {
         if value.is_null() {
             return Ok(Value::Null);
@@ -82,6 +90,7 @@ impl Pattern {
             let whole = groups.get_match();
             out.push_str(&text[done..whole.start()]);
             done = whole.end();
+            crate::work::read(with.len())?;
             let mut letters = with.chars();
             while let Some(letter) = letters.next() {
                 let escaped = if letter == '\\' { letters.next() } else { None };

@@ -46,7 +46,7 @@ pub(super) const TABLE: &[Function] = &[
     }),
     strict("split_part", (3, 3), split_part),
     strict("string_split split", (2, 2), |a| {
-        Ok(split(&a[0].text(), &a[1].text()))
+        split(&a[0].text(), &a[1].text())
     }),
     strict("||", (2, 2), |a| join(a, "")),
     with_nulls("concat", (1, MANY), |a| join(a, "")),
@@ -70,10 +70,10 @@ pub(super) const TABLE: &[Function] = &[
 
 fn length(value: &Value<'_>) -> Value<'static> {
     let items = match value {
-        Value::Json(text) => json::items(text),
+        Value::Json(text) => json::items(text, |_, _| ()),
         _ => None,
     };
-    count(items.map_or_else(|| value.text().chars().count(), |items| items.len()))
+    count(items.unwrap_or_else(|| value.text().chars().count()))
 }
 
 /// Each character stays one character, as in DuckDB.
@@ -181,28 +181,34 @@ fn position(text: &str, part: &str) -> Value<'static> {
     )
 }
 
-fn parts<'a>(text: &'a str, separator: &str) -> Vec<&'a str> {
+fn parts<'a>(text: &'a str, separator: &str) -> impl Iterator<Item = &'a str> {
     let all = text.split(separator);
     all.filter(|part| !separator.is_empty() || !part.is_empty())
-        .collect()
 }
 
 fn split_part(args: &[Value<'_>]) -> Outcome {
     let (text, place) = (args[0].text(), args[2].integer()?);
-    let parts = parts(&text, &args[1].text());
+    let separator = args[1].text();
     let index = if place < 0 {
-        parts.len().checked_sub(size(place.saturating_neg()))
+        parts(&text, &separator)
+            .count()
+            .checked_sub(size(place.saturating_neg()))
     } else {
         size(place).checked_sub(1)
     };
-    let part = index.and_then(|index| parts.get(index).copied());
+    let part = index.and_then(|index| parts(&text, &separator).nth(index));
     Ok(part.unwrap_or("").to_owned().into())
 }
 
-fn split(text: &str, separator: &str) -> Value<'static> {
-    let parts = parts(text, separator).into_iter();
-    let values: Vec<_> = parts.map(|part| Value::Text(part.into())).collect();
-    super::nested::list(&values)
+fn split(text: &str, separator: &str) -> Outcome {
+    let mut out = vec![b'['];
+    for part in parts(text, separator) {
+        out.extend((out.len() > 1).then_some(b','));
+        json::write_string(part, &mut out);
+        check_length(out.len())?;
+    }
+    out.push(b']');
+    Ok(json::built(&out))
 }
 
 fn join(args: &[Value<'_>], separator: &str) -> Outcome {

@@ -5,6 +5,7 @@ use sqlparser::tokenizer::Location;
 
 use super::relation::{self, Relation, Unresolved, member};
 use super::{FLINK, Planned, refuse};
+use crate::TEXT_BYTES_MAX;
 use crate::expr::{Comparison, Expr, Op};
 use crate::functions::Function;
 use crate::functions::pattern::{Action, Pattern};
@@ -506,6 +507,14 @@ impl<'a> Binder<'a> {
 
     pub(super) fn constant_text(&mut self, ast: &Ast) -> Planned<String> {
         match self.constant(ast)? {
+            // Parsing a pattern takes hundreds of bytes for each of its own.
+            Value::Text(text) if text.len() > TEXT_BYTES_MAX => refuse(
+                self.at,
+                format!(
+                    "this text has {} bytes; shorten it to {TEXT_BYTES_MAX}",
+                    text.len()
+                ),
+            ),
             Value::Text(text) => Ok(text.into_owned()),
             other => refuse(
                 self.at,

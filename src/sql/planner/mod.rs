@@ -36,12 +36,12 @@ type Planned<T> = Result<T, SqlError>;
 
 /// Each stage costs a group, topics and transactions.
 const STAGES_MAX: usize = 16;
-/// Without optimization the parser takes about 200 KiB for each level, which is too much for the
-/// stack of a caller. Only the pages in use take memory.
-const STACK_BYTES: usize = 32 << 20;
+/// The stack that planning needs. Without optimization the parser takes about 200 KiB for each
+/// level. Only the pages in use take memory.
+pub const STACK_BYTES: usize = 32 << 20;
 const FLINK: &str = "run this job on Flink";
 
-/// Compiles `SELECT ...` or `INSERT INTO topic SELECT ...`.
+/// Compiles `SELECT ...` or `INSERT INTO topic SELECT ...`, on a thread of its own.
 ///
 /// # Errors
 /// If the text is no such query, or needs something that streams cannot do.
@@ -63,6 +63,8 @@ pub fn compile(text: &str) -> Result<Plan, SqlError> {
 }
 
 fn plan(text: &str) -> Planned<Plan> {
+    // All constants of a query share the bounds of one row.
+    crate::work::begin_row(0);
     let statement = parse::parse(text)?;
     let mut planner = Planner {
         options: statement.options.clone(),
@@ -100,11 +102,12 @@ fn plan(text: &str) -> Planned<Plan> {
     })))
 }
 
-/// Compiles a query that was stored with the [`PLAN_VERSION`] of its time.
+/// Compiles a query by the rules of a [`PLAN_VERSION`], on the calling thread. That must have
+/// [`STACK_BYTES`]. A process with a limit of memory may have no room for another such stack.
 ///
 /// # Errors
 /// As [`compile`], and if a later release stored it.
-pub fn compile_stored(text: &str, version: u32) -> Result<Plan, SqlError> {
+pub fn compile_here(text: &str, version: u32) -> Result<Plan, SqlError> {
     if !(1..=PLAN_VERSION).contains(&version) {
         return refuse(
             parse::START,
@@ -114,7 +117,7 @@ pub fn compile_stored(text: &str, version: u32) -> Result<Plan, SqlError> {
             ),
         );
     }
-    compile(text)
+    plan(text)
 }
 
 fn refuse<T>(at: Location, message: impl Into<String>) -> Planned<T> {

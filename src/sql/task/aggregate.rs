@@ -60,13 +60,13 @@ impl Keyed<'_> {
         watermark: i64,
     ) -> Option<()> {
         if let Grouping::Session(gap) = grouping {
-            while let Some((key, row)) = self.store.pop_due(Shelf::Waiting, watermark) {
+            while let Some((key, row)) = self.pop_due(Shelf::Waiting, watermark) {
                 let key = Shelf::Group.key(&[values_of(&key, 16)?]);
                 self.close_before(grouping, aggregates, &key, row.due)?;
                 self.merge(aggregates, &key, (row.due, row.due + gap), &row.value)?;
             }
         }
-        while let Some((key, entry)) = self.store.pop_due(Shelf::Group, watermark) {
+        while let Some((key, entry)) = self.pop_due(Shelf::Group, watermark) {
             self.close(grouping, aggregates, &key, &entry)?;
         }
         Some(())

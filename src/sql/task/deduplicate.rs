@@ -75,10 +75,10 @@ impl Keyed<'_> {
         } else {
             watermark
         };
-        while let Some((name, row)) = self.store.pop_due(Shelf::Waiting, complete) {
+        while let Some((name, row)) = self.pop_due(Shelf::Waiting, complete) {
             self.pass_once(values_of(&name, 8)?, row.due, &row.value)?;
         }
-        while let Some((name, entry)) = self.store.pop_due(Shelf::Group, watermark) {
+        while let Some((name, entry)) = self.pop_due(Shelf::Group, watermark) {
             self.retire(&name, &entry)?;
         }
         Some(())

@@ -7,8 +7,9 @@ use super::shuffle::{Mark, Message, Parcel, UNKNOWN, partition_of};
 use super::status::{Problem, Reason};
 use super::{Destination, Output, TaskStatus, sink};
 use crate::expr::Expr;
-use crate::plan::{Aggregate, Exit, Operator, Plan, Shuffle, Stage};
+use crate::plan::{Aggregate, Exit, Fold, Operator, Plan, Shuffle, Stage};
 use crate::values::{Failure, Value, codec, time};
+use crate::work::{self, check_row};
 
 /// Partial aggregates leave at this size, so that no shuffle record is much larger.
 const PARTIALS_BYTES_MAX: usize = 512 << 10;
@@ -84,6 +85,7 @@ impl Emitter {
             );
             let passed = self.pass(plan, stage, row, origin, out);
             result = result.and_then(|before| Ok(before | passed?));
+            work::check()?;
             start -= windows.slide;
         }
         result
@@ -149,6 +151,7 @@ impl Emitter {
                 }
                 (_, key) => codec::put_group_key(&key, &mut self.key),
             }
+            check_row(self.key.len())?;
         }
         let time = match (&shuffle.timing, origin.time) {
             (None, _) => 0,
@@ -172,7 +175,9 @@ impl Emitter {
         self.value.clear();
         for column in shuffle.columns.iter().filter(|_| !origin.is_deletion) {
             codec::put_value(&column.eval(row)?, &mut self.value);
+            check_row(self.key.len() + self.value.len())?;
         }
+        work::build(self.key.len() + self.value.len())?;
         let (side, is_deletion) = (shuffle.side, origin.is_deletion);
         let parcel = Parcel {
             side,
@@ -200,9 +205,16 @@ impl Emitter {
     ) -> Result<(), Failure> {
         // All arguments first: a row counts in every aggregate or in none.
         let mut values = recycle(std::mem::take(&mut self.arguments));
+        let mut bytes = self.key.len();
         for (aggregate, column) in aggregates.iter().zip(columns) {
-            values.push(partial::check(aggregate.fold, column.eval(row)?)?);
+            let value = partial::check(aggregate.fold, column.eval(row)?)?;
+            if aggregate.is_distinct || !matches!(aggregate.fold, Fold::Count) {
+                bytes += value.text_bytes();
+            }
+            check_row(bytes + PARTIALS_BYTES_MAX)?;
+            values.push(value);
         }
+        work::build(bytes)?;
         let place = self.places.get(&self.key[..]).copied().unwrap_or_else(|| {
             self.places.insert(self.key[..].into(), self.partials.len());
             self.partials

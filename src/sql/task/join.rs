@@ -9,6 +9,16 @@ use super::shuffle::Parcel;
 use super::store::{Key, Shelf};
 use crate::plan::Join;
 use crate::values::codec::ordered;
+use crate::work;
+
+/// The key, the due time and the value of a stored row.
+type Partner = (Key, i64, Vec<u8>);
+
+/// How far a row has come among its partners. It is not stored, so no commit may fall in between.
+pub(super) struct JoinCursor {
+    next: Key,
+    has_matched: bool,
+}
 
 impl Keyed<'_> {
     pub(super) fn join(&mut self, join: &Join, parcel: Parcel<'_>, offset: i64) -> Option<()> {
@@ -28,12 +38,16 @@ impl Keyed<'_> {
             other.key(&[key, &ordered(first)]),
             other.key(&[key, &ordered(last), &[0xff; 8]]),
         );
-        let partners = self.store.range(&from, &to);
-        let partners: Vec<_> = partners
-            .map(|(name, entry)| (Key::clone(name), entry.due, entry.value.clone()))
-            .collect();
-        let mut has_matched = false;
+        let cursor = self.joining.take();
+        let mut has_matched = cursor.as_ref().is_some_and(|it| it.has_matched);
+        let from = cursor.as_ref().map_or(&from[..], |it| &it.next[..]);
+        let (partners, mut next) = self.partners(from, &to);
         for (name, due, mut value) in partners {
+            if self.step.is_over() {
+                next = Some(name);
+                break;
+            }
+            work::begin_row(payload.len() + value.len());
             let mut sides = [Some(payload), Some(value.get(1..)?)];
             sides.swap(0, side);
             let mut row = self.joined_row(sides)?;
@@ -50,6 +64,10 @@ impl Keyed<'_> {
                 Err(failure) => self.set_aside(failure.into(), key, &row),
             }
         }
+        if let Some(next) = next {
+            *self.joining = Some(JoinCursor { next, has_matched });
+            return Some(());
+        }
         let name = own.key(&[key, &ordered(time), &ordered(offset)]);
         // Due no earlier than its own time, so that it never comes out ahead of the watermark.
         self.store.put(
@@ -60,13 +78,26 @@ impl Keyed<'_> {
         Some(())
     }
 
+    /// Copies as many rows as a step can take. Also returns the key of the next one.
+    fn partners(&self, from: &[u8], to: &[u8]) -> (Vec<Partner>, Option<Key>) {
+        let (mut partners, mut cost) = (Vec::new(), 0);
+        for (name, entry) in self.store.range(from, to) {
+            if cost >= work::STEP_BYTES {
+                return (partners, Some(Key::clone(name)));
+            }
+            cost += work::ROW_COST_BYTES + entry.value.len();
+            partners.push((Key::clone(name), entry.due, entry.value.clone()));
+        }
+        (partners, None)
+    }
+
     pub(super) fn expire_rows(&mut self, join: &Join, watermark: i64) -> Option<()> {
-        while let Some((name, entry)) = self.store.pop_due(Shelf::Left, watermark) {
+        while let Some((name, entry)) = self.pop_due(Shelf::Left, watermark) {
             if let (true, [0, columns @ ..]) = (join.is_outer, &entry.value[..]) {
                 self.emit_joined(values_of(&name, 16)?, [Some(columns), None])?;
             }
         }
-        while self.store.pop_due(Shelf::Right, watermark).is_some() {}
+        while self.pop_due(Shelf::Right, watermark).is_some() {}
         Some(())
     }
 }

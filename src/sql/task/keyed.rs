@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use super::Output;
 use super::clock::Clock;
 use super::emit::{self, Emitter, Origin};
+use super::join::JoinCursor;
 use super::shuffle::Parcel;
 use super::status::{Culprit, Problem};
 use super::store::{Entry, Key, Shelf, Store};
@@ -13,6 +14,7 @@ use crate::expr::Leaf;
 use crate::plan::{Grouping, Keep, Operator, Plan, Stage};
 use crate::values::Value;
 use crate::values::codec::Reader;
+use crate::work::{self, Step};
 
 /// The parts of a task, for one call.
 pub(super) struct Keyed<'a> {
@@ -24,12 +26,16 @@ pub(super) struct Keyed<'a> {
     pub(super) changed: &'a mut BTreeSet<Vec<u8>>,
     pub(super) emitter: &'a mut Emitter,
     pub(super) out: &'a mut Output,
+    /// Each loop over the state ends with it.
+    pub(super) step: Step,
+    pub(super) joining: &'a mut Option<JoinCursor>,
 }
 
 impl Keyed<'_> {
     /// Takes a shuffled row. Its offset orders rows with the same key and time.
     pub(super) fn accept(&mut self, parcel: Parcel<'_>, offset: i64) -> Option<()> {
-        self.emitter.status.records_in += 1;
+        self.emitter.status.records_in += u64::from(self.joining.is_none());
+        work::begin_row(0);
         let operator = &self.stage.operator;
         if parcel.time < self.clock.watermark && operator.has_deadline(parcel.side) {
             let mut problem = emit::late(operator, parcel.time, self.clock.watermark);
@@ -55,7 +61,17 @@ impl Keyed<'_> {
         }
     }
 
-    /// Handles all that is due before `watermark`.
+    /// As [`Store::pop_due`], while the step lasts. So no loop overtakes the one before it.
+    pub(super) fn pop_due(&mut self, on: Shelf, watermark: i64) -> Option<(Key, Entry)> {
+        if self.step.is_over() {
+            return None;
+        }
+        let (key, entry) = self.store.pop_due(on, watermark)?;
+        work::begin_row(key.len() + entry.value.len());
+        Some((key, entry))
+    }
+
+    /// Handles what is due before `watermark`.
     pub(super) fn advance(&mut self, watermark: i64) -> Option<()> {
         match &self.stage.operator {
             Operator::Aggregate(grouping, aggregates) => {
@@ -70,7 +86,9 @@ impl Keyed<'_> {
 
     /// Emits the current row of each group that has changed.
     pub(super) fn emit_changes(&mut self) -> Option<()> {
-        while let Some(key) = self.changed.pop_first() {
+        while !self.step.is_over()
+            && let Some(key) = self.changed.pop_first()
+        {
             let entry = self.store.get(&key)?;
             let (due, mut value) = (entry.due, entry.value.clone());
             let is_visible = u8::from(self.emit_update(&key, &value)?);
@@ -93,6 +111,7 @@ impl Keyed<'_> {
 
     /// A group's value begins with whether the result has a row for it, and with a time.
     fn emit_update(&mut self, key: &[u8], value: &[u8]) -> Option<bool> {
+        work::begin_row(value.len());
         let mut reader = Reader(value);
         let (was_visible, _) = (reader.byte()? == 1, reader.time()?);
         let mut row = match &self.stage.operator {
@@ -103,6 +122,7 @@ impl Keyed<'_> {
         };
         let is_visible = self.emit(&key[1..], &mut row, false);
         if was_visible && !is_visible {
+            work::begin_row(0);
             self.emit(&key[1..], &mut row, true);
         }
         Some(is_visible)

@@ -75,6 +75,7 @@ impl Keyed<'_> {
         let version = version
             .map(|(_, entry)| entry.value.clone())
             .unwrap_or_default();
+        crate::work::begin_row(version.len());
         let mut reader = Reader(&version);
         let found = (reader.byte() == Some(1)).then_some(reader.0);
         if found.is_none() && !join.is_outer {
@@ -90,14 +91,14 @@ impl Keyed<'_> {
         } else {
             self.table_time()
         };
-        while let Some((name, row)) = self.store.pop_due(Shelf::Waiting, table_time) {
+        while let Some((name, row)) = self.pop_due(Shelf::Waiting, table_time) {
             self.answer(join, values_of(&name, 16)?, row.due, &row.value)?;
         }
         let needed = self
             .store
             .first_due(Shelf::Waiting)
             .map_or(watermark, |due| due.min(watermark));
-        while self.store.pop_due(Shelf::Right, needed).is_some() {}
+        while self.pop_due(Shelf::Right, needed).is_some() {}
         Some(())
     }
 }

@@ -27,8 +27,10 @@ use streambus_schemas::{Schema, SchemaId};
 
 use crate::Halt;
 use crate::plan::{Exit, Grouping, Operator, Plan, Stage};
+use crate::work::{self, Step};
 use clock::Clock;
 use emit::{Emitter, Origin};
+use join::JoinCursor;
 use keyed::Keyed;
 use shuffle::{Mark, Message, UNKNOWN};
 use source::Source;
@@ -91,6 +93,17 @@ pub struct Task {
     /// The last watermark that it has sent.
     sent: Option<Mark>,
     is_corrupt: bool,
+    backlog: Backlog,
+    joining: Option<JoinCursor>,
+}
+
+/// Whether the state has rows that the watermark has passed. They come before any further input.
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Backlog {
+    Empty,
+    /// After a restore. The last commit may have held only some of them.
+    Unknown,
+    Due,
 }
 
 impl Task {
@@ -126,6 +139,8 @@ impl Task {
             emitter: Emitter::new(status, config.shuffle_partitions),
             sent: None,
             is_corrupt: false,
+            backlog: Backlog::Empty,
+            joining: None,
         }
     }
 
@@ -141,6 +156,7 @@ impl Task {
         let corrupt =
             || Halt::Corrupt("a record of the changelog has an unknown format".to_owned());
         self.store.restore(key, value).ok_or_else(corrupt)?;
+        self.backlog = Backlog::Unknown;
         if let Some(entry) = self.store.get(CLOCK_KEY).filter(|_| key[1..] == *CLOCK_KEY) {
             self.clock = Clock::decode(&entry.value).ok_or_else(corrupt)?;
             if let Some(source) = &mut self.source {
@@ -178,6 +194,7 @@ impl Task {
             source.process(&self.plan, record, now_ms, &mut self.emitter, out);
             return Ok(());
         }
+        self.release(out)?;
         let (bytes, bytes_max) = (self.store.bytes(), self.config.state_bytes_max);
         let message = record
             .value
@@ -186,8 +203,10 @@ impl Task {
             Some(Message::Mark(side, mark)) => {
                 self.clock
                     .hear(side, mark, &self.plan.stages()[self.config.stage].operator);
-                let watermark = self.clock.watermark;
-                self.keyed(out).advance(watermark)
+                // The mark counts as read only after its rows. Hearing it twice changes nothing.
+                self.backlog = Backlog::Due;
+                self.release(out)?;
+                (!self.is_corrupt).then_some(())
             }
             Some(Message::Parcel(_)) if bytes > bytes_max => {
                 return Err(Halt::StateFull { bytes, bytes_max });
@@ -201,7 +220,40 @@ impl Task {
                 "offset {offset} of the shuffle topic, or the state that it needs, has \
                  an unknown format"
             ))
-        })
+        })?;
+        self.joining.as_ref().map_or(Ok(()), |_| Err(Halt::Busy))
+    }
+
+    /// Whether it has emitted only some rows of a record. It cannot flush before it has taken that.
+    pub fn is_within_record(&self) -> bool {
+        self.joining.is_some()
+    }
+
+    /// Emits rows that event time has passed. Call it before waiting for input.
+    ///
+    /// # Errors
+    /// [`Halt::Busy`] if there may be more. A commit may come between two calls.
+    pub fn release(&mut self, out: &mut Output) -> Result<(), Halt> {
+        if self.has_backlog() {
+            let watermark = self.clock.watermark;
+            let mut keyed = self.keyed(out);
+            let (done, step) = (keyed.advance(watermark), keyed.step);
+            self.is_corrupt |= done.is_none();
+            self.backlog = Backlog::Due;
+            unless_over(step)?;
+        }
+        self.backlog = Backlog::Empty;
+        Ok(())
+    }
+
+    /// Whether [`Task::release`] may have rows.
+    pub fn has_backlog(&self) -> bool {
+        match self.backlog {
+            Backlog::Empty => false,
+            Backlog::Unknown => keyed::first_due(&self.stage().operator, &self.store)
+                .is_some_and(|due| due < self.clock.watermark),
+            Backlog::Due => true,
+        }
     }
 
     fn keyed<'a>(&'a mut self, out: &'a mut Output) -> Keyed<'a> {
@@ -213,23 +265,49 @@ impl Task {
             changed: &mut self.changed,
             emitter: &mut self.emitter,
             out,
+            step: Step::begin(),
+            joining: &mut self.joining,
         }
     }
 
     /// Emits all that a commit must hold: updated rows, partial aggregates, the watermark and the
     /// changes of the state. Call it regularly even without input, because it notices idleness.
     /// `is_at_end` says whether the task has read all that its partition has.
-    pub fn flush(&mut self, now_ms: i64, is_at_end: bool, out: &mut Output) {
+    ///
+    /// # Errors
+    /// [`Halt::Busy`] until all is emitted. Commit only after that.
+    pub fn flush(&mut self, now_ms: i64, is_at_end: bool, out: &mut Output) -> Result<(), Halt> {
+        assert!(!self.is_within_record(), "a commit holds whole records");
         let operator = &self.plan.stages()[self.config.stage].operator;
-        let timeout = self.plan.0.options.idle_timeout();
+        let (step, timeout) = (Step::begin(), self.plan.0.options.idle_timeout());
         if self.clock.tick(now_ms, timeout, operator) {
-            let watermark = self.clock.watermark;
-            self.is_corrupt |= self.keyed(out).advance(watermark).is_none();
+            self.backlog = Backlog::Due;
+            self.release(out)?;
         }
         if self.mode != Mode::Bounded {
             self.is_corrupt |= self.keyed(out).emit_changes().is_none();
+            unless_over(step)?;
         }
         self.emitter.flush_partials(&self.plan, out);
+        // A watermark must not overtake the rows that it releases.
+        if !self.has_backlog() {
+            self.send_watermark(now_ms, is_at_end, out);
+        }
+        if self.mode == Mode::Stored && self.stage().has_changelog() {
+            let clock = self.clock.encode();
+            let old = self
+                .store
+                .get(CLOCK_KEY)
+                .map_or_else(|| Clock::new().encode(), |old| old.value.clone());
+            if clock != old {
+                self.store.put(CLOCK_KEY, NEVER, clock);
+            }
+            self.store.log(step, out);
+        }
+        unless_over(step)
+    }
+
+    fn send_watermark(&mut self, now_ms: i64, is_at_end: bool, out: &mut Output) {
         let stage = &self.plan.stages()[self.config.stage];
         let (watermark, is_idle) = if let Some(source) = &mut self.source {
             self.clock.watermark = source.newest;
@@ -264,20 +342,9 @@ impl Task {
                 self.emitter.broadcast(shuffle, mark, out);
             }
         }
-        if self.mode == Mode::Stored && stage.has_changelog() {
-            let clock = self.clock.encode();
-            let old = self
-                .store
-                .get(CLOCK_KEY)
-                .map_or_else(|| Clock::new().encode(), |old| old.value.clone());
-            if clock != old {
-                self.store.put(CLOCK_KEY, NEVER, clock);
-            }
-            self.store.log(out);
-        }
     }
 
-    /// Emits all that is left, because no input follows.
+    /// Emits all that is left, because no input follows. Repeat it while it is [`Halt::Busy`].
     pub(crate) fn finish(&mut self, out: &mut Output) -> Result<(), Halt> {
         let plan = self.plan.clone();
         let stage = &plan.stages()[self.config.stage];
@@ -289,6 +356,7 @@ impl Task {
         let done = match &stage.operator {
             Operator::Read(_) => Some(()),
             Operator::Nothing => {
+                work::begin_row(0);
                 if let Err(problem) = self.emitter.emit(&plan, &mut [], Origin::default(), out) {
                     self.emitter
                         .status
@@ -297,15 +365,22 @@ impl Task {
                 Some(())
             }
             Operator::Aggregate(Grouping::Running, aggregates) if is_empty => {
+                work::begin_row(0);
                 self.keyed(out).emit_empty_group(aggregates)
             }
             _ => {
                 let mut keyed = self.keyed(out);
-                keyed.advance(NEVER).and_then(|()| keyed.emit_changes())
+                let done = keyed.advance(NEVER).and_then(|()| keyed.emit_changes());
+                done.map(|()| unless_over(keyed.step)).transpose()?
             }
         };
         self.emitter.flush_partials(&plan, out);
         done.ok_or_else(|| Halt::Corrupt("the state has an unknown format".to_owned()))
+    }
+
+    /// The memory of its state.
+    pub fn state_bytes(&self) -> usize {
+        self.store.bytes()
     }
 
     /// Its counts, and its time as of the last flush.
@@ -337,5 +412,13 @@ impl Task {
                 .unwrap_or_default(),
             ..self.emitter.status.clone()
         }
+    }
+}
+
+fn unless_over(step: Step) -> Result<(), Halt> {
+    if step.is_over() {
+        Err(Halt::Busy)
+    } else {
+        Ok(())
     }
 }

@@ -42,6 +42,7 @@ pub struct Emitted<'a> {
 pub struct Output {
     bytes: Vec<u8>,
     items: Vec<Item>,
+    header_bytes: usize,
 }
 
 #[derive(Debug)]
@@ -56,7 +57,11 @@ struct Item {
 impl Output {
     /// The records.
     pub fn iter(&self) -> impl Iterator<Item = Emitted<'_>> {
-        self.items.iter().map(|item| Emitted {
+        (0..self.len()).filter_map(|index| self.get(index))
+    }
+
+    pub(crate) fn get(&self, index: usize) -> Option<Emitted<'_>> {
+        self.items.get(index).map(|item| Emitted {
             to: item.to,
             key: item.key.clone().map(|range| &self.bytes[range]),
             value: item.value.clone().map(|range| &self.bytes[range]),
@@ -75,15 +80,16 @@ impl Output {
         self.items.is_empty()
     }
 
-    /// The size of all keys and values.
+    /// The memory of the records.
     pub fn bytes(&self) -> usize {
-        self.bytes.len()
+        self.bytes.len() + self.header_bytes + self.items.len() * size_of::<Item>()
     }
 
     /// Removes the records, and keeps the memory.
     pub fn clear(&mut self) {
         self.bytes.clear();
         self.items.clear();
+        self.header_bytes = 0;
     }
 
     pub(crate) fn push(&mut self, to: Destination, key: Option<&[u8]>, value: Option<&[u8]>) {
@@ -104,7 +110,13 @@ impl Output {
     /// Completes the last record.
     pub(super) fn stamp(&mut self, timestamp_ms: Option<i64>, headers: Headers) {
         if let Some(item) = self.items.last_mut() {
+            self.header_bytes += headers.iter().map(header_bytes).sum::<usize>();
             (item.timestamp_ms, item.headers) = (timestamp_ms, headers);
         }
     }
+}
+
+/// The memory of a header.
+pub(super) fn header_bytes(header: &(String, Option<Vec<u8>>)) -> usize {
+    size_of_val(header) + header.0.len() + header.1.as_ref().map_or(0, Vec::len)
 }

@@ -1,11 +1,12 @@
 //! Turns a row into a record of the result.
 
 use super::emit::Origin;
-use super::output::Headers;
+use super::output::{Headers, header_bytes};
 use super::{Destination, Output};
 use crate::plan::{Column, Label, Sink};
 use crate::values::codec::{self, Reader};
 use crate::values::{Failure, Value, json};
+use crate::work::{self, ROW_BYTES_MAX, check_row};
 
 pub(super) fn write(
     sink: &Sink,
@@ -37,6 +38,9 @@ pub(super) fn write(
     };
     let headers = sink.headers.as_ref().map(|expr| headers(&expr.eval(row)?));
     let headers = headers.transpose()?.unwrap_or_default();
+    let bytes = key.len() + value.len() + headers.iter().map(header_bytes).sum::<usize>();
+    check_row(bytes)?;
+    work::build(bytes)?;
     out.push(
         Destination::Sink,
         has_key.then_some(&key[..]),
@@ -56,6 +60,7 @@ fn write_key(
 ) -> Result<bool, Failure> {
     for expr in &sink.order {
         codec::put_value(&expr.eval(row)?, out);
+        check_row(out.len())?;
     }
     let values = match (&sink.key, origin.group) {
         _ if !sink.order.is_empty() => return Ok(true),
@@ -125,20 +130,23 @@ fn write_object(columns: &[Column], row: &[Value<'_>], out: &mut Vec<u8>) -> Res
             })?,
             _ => {}
         }
+        check_row(out.len())?;
     }
     out.push(b'}');
     Ok(())
 }
 
 fn headers(object: &Value<'_>) -> Result<Headers, Failure> {
-    let mut headers = Vec::new();
+    let (mut headers, mut size) = (Vec::new(), 0);
     if !object.is_null() {
         let read = json::members(&object.text(), |name, value| {
             let mut bytes = Vec::new();
             let has_value = write_plain(&json::parse(value), &mut bytes);
-            headers.push((name.to_owned(), has_value.then_some(bytes)));
+            let header = (name.to_owned(), has_value.then_some(bytes));
+            size += header_bytes(&header);
+            headers.extend((size <= ROW_BYTES_MAX).then_some(header));
         });
         read.map_err(|_| format!("_headers takes an object, not {}", object.described()))?;
     }
-    Ok(headers)
+    check_row(size).map(|()| headers)
 }

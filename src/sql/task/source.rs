@@ -13,6 +13,7 @@ use crate::Halt;
 use crate::expr::{Expr, Leaf, Op};
 use crate::plan::{Options, Plan, Stage};
 use crate::values::{Failure, Value, json, time};
+use crate::work;
 
 /// Records can name any id, so the cache starts again at this size.
 const SCHEMAS_MAX: usize = 1000;
@@ -104,6 +105,7 @@ impl Source {
         out: &mut Output,
     ) {
         self.quiet_since_ms = None;
+        work::begin_row(record.value.map_or(0, <[u8]>::len));
         emitter.status.records_in += 1;
         if let Err(problem) = self.take(plan, record, now_ms, emitter, out) {
             let topic = plan.stages()[emitter.status.stage]

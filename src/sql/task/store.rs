@@ -3,12 +3,13 @@
 //! Operators keep nothing else, so a restored store is a restored task. A changelog record's key is
 //! the format's version and the entry's key. Its value is the entry's due time and its value.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::sync::Arc;
 
 use super::{Destination, Output};
 use crate::values::codec::{self, Reader};
+use crate::work::{self, Step};
 
 const VERSION: u8 = 1;
 /// The due time of an entry that stays.
@@ -60,7 +61,7 @@ pub(super) struct Store {
     timers: [BTreeSet<(i64, Key)>; 6],
     bytes: usize,
     has_changelog: bool,
-    dirty: Vec<Key>,
+    dirty: VecDeque<Key>,
     /// The removed keys that the changelog still has.
     removed: BTreeSet<Key>,
 }
@@ -146,7 +147,7 @@ impl Store {
             timers.insert((due, Key::clone(&shared)));
         }
         if is_dirty && !was_dirty {
-            self.dirty.push(shared);
+            self.dirty.push_back(shared);
         }
     }
 
@@ -179,13 +180,16 @@ impl Store {
         self.remove(&key).map(|entry| (key, entry))
     }
 
-    /// Writes what has changed since the last call.
-    pub(super) fn log(&mut self, out: &mut Output) {
+    /// Writes what has changed since the last call, until the step is over.
+    pub(super) fn log(&mut self, step: Step, out: &mut Output) {
         let (mut name, mut value) = (vec![VERSION], Vec::new());
-        for key in self.dirty.drain(..) {
+        while !step.is_over()
+            && let Some(key) = self.dirty.pop_front()
+        {
             name.truncate(1);
             name.extend_from_slice(&key);
             if let Some(entry) = self.entries.get_mut(&key).filter(|entry| entry.is_dirty) {
+                work::begin_row(key.len() + entry.value.len());
                 (entry.is_dirty, entry.is_logged) = (false, true);
                 value.clear();
                 codec::put_int(entry.due, &mut value);
@@ -193,7 +197,10 @@ impl Store {
                 out.push(Destination::Changelog, Some(&name), Some(&value));
             }
         }
-        for key in std::mem::take(&mut self.removed) {
+        while !step.is_over()
+            && let Some(key) = self.removed.pop_first()
+        {
+            work::begin_row(key.len());
             name.truncate(1);
             name.extend_from_slice(&key);
             out.push(Destination::Changelog, Some(&name), None);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::{Destination, Output, Plan, Record, Task, TaskConfig, TaskStatus, compile};
+use crate::{Destination, Halt, Output, Plan, Record, Task, TaskConfig, TaskStatus, compile};
 
 pub(super) const PARTITIONS: u32 = 2;
 
@@ -78,14 +78,21 @@ impl Cluster {
         }
     }
 
-    /// Lets a task read up to `count` records. Their timestamp is the cluster's time.
+    /// Lets a task do up to `count` steps after which it could commit. The timestamp of a record is
+    /// the cluster's time.
     pub(super) fn read(&mut self, index: usize, count: usize) {
         let worker = &mut self.workers[index];
         let input = self
             .inputs
             .entry((worker.config.stage, worker.config.partition))
             .or_default();
-        for (key, value) in input.iter().skip(worker.position).take(count) {
+        for _ in 0..count {
+            if worker.task.release(&mut worker.out).is_err() {
+                continue;
+            }
+            let Some((key, value)) = input.get(worker.position) else {
+                return;
+            };
             let (offset, timestamp_ms) = (worker.position.try_into().unwrap(), self.now_ms);
             let record = Record {
                 offset,
@@ -94,11 +101,14 @@ impl Cluster {
                 value: value.as_deref(),
                 headers: &[],
             };
-            worker
-                .task
-                .process(&record, self.now_ms, &mut worker.out)
-                .unwrap();
-            worker.position += 1;
+            let done = loop {
+                let done = worker.task.process(&record, self.now_ms, &mut worker.out);
+                if !worker.task.is_within_record() {
+                    break done;
+                }
+            };
+            assert!(matches!(done, Ok(()) | Err(Halt::Busy)), "{done:?}");
+            worker.position += usize::from(done.is_ok());
         }
     }
 
@@ -109,9 +119,8 @@ impl Cluster {
             .inputs
             .entry((worker.config.stage, worker.config.partition))
             .or_default();
-        worker
-            .task
-            .flush(self.now_ms, worker.position == input.len(), &mut worker.out);
+        let is_at_end = worker.position == input.len();
+        while worker.task.flush(self.now_ms, is_at_end, &mut worker.out) == Err(Halt::Busy) {}
         let out = std::mem::take(&mut worker.out);
         for one in out.iter() {
             let (key, value) = (one.key.map(Vec::from), one.value.map(Vec::from));

@@ -80,7 +80,7 @@ pub(super) fn stored(sql: &str) -> (Plan, Vec<Vec<u8>>, Logged) {
             ..Record::default()
         };
         source.process(&record, 0, &mut out).unwrap();
-        source.flush(0, false, &mut out);
+        source.flush(0, false, &mut out).unwrap();
     }
     let shuffled = out.iter().filter(|one| one.to != Destination::Changelog);
     let shuffled: Vec<_> = shuffled.map(|one| one.value.unwrap().to_vec()).collect();
@@ -98,7 +98,7 @@ pub(super) fn stored(sql: &str) -> (Plan, Vec<Vec<u8>>, Logged) {
             )
             .unwrap();
     }
-    receiver.flush(0, false, &mut out);
+    receiver.flush(0, false, &mut out).unwrap();
     let logged = out.iter().filter(|one| one.to == Destination::Changelog);
     let logged = logged
         .map(|one| (one.key.unwrap().to_vec(), one.value.unwrap().to_vec()))

@@ -1,5 +1,6 @@
 //! Tests of the whole engine. `tests/sql/run` compares it with DuckDB.
 
+mod bounds;
 mod cluster;
 mod expressions;
 mod formats;
@@ -52,8 +53,10 @@ fn once(sql: &str, values: &[&str]) -> Output {
                 ..Record::default()
             };
             local.process(topic, 0, &record, 0, &mut out).unwrap();
+            local.settle(&mut out).unwrap();
         }
     }
     local.finish(&mut out).unwrap();
+    local.settle(&mut out).unwrap();
     out
 }

@@ -142,7 +142,7 @@ fn any_bytes_in_an_internal_topic_are_read_or_refused() {
                 };
                 refused += usize::from(task.process(&record, 0, &mut out).is_err());
             }
-            task.flush(0, true, &mut out);
+            task.flush(0, true, &mut out).unwrap();
             refused += usize::from(task.finish(&mut out).is_err());
         }
     }

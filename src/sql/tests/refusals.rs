@@ -1,6 +1,6 @@
 //! What is refused, where, and with which remedy.
 
-use crate::{PLAN_VERSION, compile, compile_stored};
+use crate::{PLAN_VERSION, compile, compile_here};
 
 /// Each text with a part of its message. `^` marks the position.
 const REFUSALS: &[(&str, &str)] = &[
@@ -127,8 +127,8 @@ fn a_refusal_has_its_position_and_a_remedy() {
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-    assert!(compile_stored("SELECT 1", PLAN_VERSION).is_ok());
-    assert!(compile_stored("SELECT 1", PLAN_VERSION + 1).is_err());
+    assert!(compile_here("SELECT 1", PLAN_VERSION).is_ok());
+    assert!(compile_here("SELECT 1", PLAN_VERSION + 1).is_err());
 }
 
 #[test]

@@ -109,6 +109,26 @@ fn a_task_that_is_rebuilt_at_any_commit_gives_the_same_rows() {
 }
 
 #[test]
+fn a_task_may_be_rebuilt_while_one_watermark_releases_its_rows() {
+    for sql in queries() {
+        let wanted = result(&mut filled(&sql, 7));
+        let mut cluster = filled(&sql, 7);
+        // Each source sends one watermark, behind all its rows.
+        for task in 0..cluster.tasks() {
+            let is_source = cluster.plan.stages()[task / PARTITIONS as usize]
+                .topic()
+                .is_some();
+            for _ in 0..if is_source { 1 } else { 400 } {
+                cluster.read(task, if is_source { usize::MAX } else { 1 });
+                cluster.commit(task);
+                cluster.crash(task);
+            }
+        }
+        assert!(result(&mut cluster) == wanted, "{sql}");
+    }
+}
+
+#[test]
 fn state_and_changelog_shrink_when_time_passes_and_a_quiet_query_writes_nothing() {
     for sql in &queries()[..11] {
         let mut cluster = filled(sql, 1);

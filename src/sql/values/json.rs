@@ -190,11 +190,24 @@ pub(crate) fn members<'a>(text: &'a str, visit: impl FnMut(&str, &'a str)) -> Re
     scanner.end(result, "a JSON object")
 }
 
-/// The texts of the items of an array. `None` for anything else.
-pub(crate) fn items(text: &str) -> Option<Vec<&str>> {
-    let mut items = Vec::new();
-    Scanner::new(text).array(0, |item| items.push(item))?;
-    Some(items)
+/// Visits the index and the text of each item of an array, and counts them. `None` for anything
+/// else.
+pub(crate) fn items<'a>(text: &'a str, mut visit: impl FnMut(usize, &'a str)) -> Option<usize> {
+    let mut count = 0;
+    Scanner::new(text).array(0, |item| {
+        visit(count, item);
+        count += 1;
+    })?;
+    Some(count)
+}
+
+/// The item at an index from 0, or NULL. `None` if the text is no array.
+pub(crate) fn item(text: &str, wanted: usize) -> Option<Value<'_>> {
+    let mut found = None;
+    items(text, |index, item| {
+        found = found.or((index == wanted).then_some(item));
+    })?;
+    Some(found.map_or(Value::Null, parse))
 }
 
 /// The member with this name, or else one whose name differs only in case.

@@ -46,6 +46,15 @@ impl Value<'_> {
         matches!(self, Value::Null)
     }
 
+    /// The length of its text, if it holds any.
+    #[inline]
+    pub(crate) fn text_bytes(&self) -> usize {
+        match self {
+            Value::Text(text) | Value::Json(text) => text.len(),
+            _ => 0,
+        }
+    }
+
     /// A copy that borrows the text.
     #[inline]
     pub(crate) fn view(&self) -> Value<'_> {

@@ -1,34 +1,28 @@
 //! Runs a `SELECT` once, and answers with its rows or sends them as server-sent events.
+//! The node's SQL process does the work, so no call holds a thread.
 
-use std::convert::Infallible;
-use std::time::{Duration, Instant};
+use std::io;
+use std::time::Duration;
 
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
 use futures_util::stream::poll_fn;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::json;
-use serde_json::value::RawValue;
-use streambus_client::blocking::Client;
-use streambus_streams::query_thread;
-use streambus_streams::select::{Extent, Rejection, Select};
-use tokio::sync::{mpsc, oneshot};
+use streambus_runtime::Turn;
+use streambus_streams::select::Extent;
+use streambus_streams::{Delivery, PartHead, RowStream, SelectedRows};
+use tokio::sync::mpsc;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
 use crate::session::{Params, Session};
 use crate::{ApiError, Routes};
 
-/// The state of one `SELECT`. With all tails at work, that is half a gibibyte.
-const STATE_BYTES_MAX: usize = 32 << 20;
-/// An answer takes no further row beyond this size.
-const ANSWER_BYTES_MAX: usize = 8 << 20;
 const ROWS_MAX: u64 = 10_000;
 /// A stream ends before the server closes its connection.
 const DURATION_MS_MAX: u64 = 300_000;
 const TIMEOUT_MS_MAX: u64 = 25_000;
-/// How often an event without rows shows how far the query has read.
-const SIGN_EVERY: Duration = Duration::from_secs(1);
 
 pub(super) fn routes() -> Routes {
     Routes::new()
@@ -74,39 +68,6 @@ struct StreamParams {
     duration_ms: Option<u64>,
 }
 
-/// Rows of a `SELECT`.
-#[derive(Serialize, ToSchema)]
-struct SelectedRows {
-    /// The names of the columns. `*` stands for all fields of a record.
-    columns: Vec<String>,
-    /// An object for each row. Numbers keep all their digits.
-    #[schema(value_type = Vec<Object>)]
-    rows: Vec<Box<RawValue>>,
-    /// Whether the query has ended by itself, and no row is left out.
-    complete: bool,
-    /// The records that it has read so far.
-    read: u64,
-    /// Those of them that gave no row because something is wrong with them.
-    rejections: Vec<Rejection>,
-    /// Why rows of a live tail are held back.
-    why: Vec<String>,
-}
-
-fn rows_as_json(select: &Select, rows: Vec<String>, complete: bool, why: Vec<String>) -> String {
-    let rows = rows
-        .into_iter()
-        .filter_map(|row| RawValue::from_string(row).ok());
-    let selected = SelectedRows {
-        columns: select.columns(),
-        rows: rows.collect(),
-        complete,
-        read: select.records_read(),
-        rejections: select.rejections().to_vec(),
-        why,
-    };
-    serde_json::to_string(&selected).expect("all keys are text")
-}
-
 fn at_most(name: &str, value: u64, least: u64, most: u64) -> Result<u64, ApiError> {
     let refused =
         || ApiError::bad_request(format!("{name}={value} is refused: use {least} to {most}"));
@@ -116,110 +77,101 @@ fn at_most(name: &str, value: u64, least: u64, most: u64) -> Result<u64, ApiErro
         .ok_or_else(refused)
 }
 
-/// A `SELECT` with its clients, on a thread of its own.
+/// A running `SELECT`. It ends when its caller leaves.
 struct Selection {
     session: Session,
-    select: Select,
-    reader: Client,
-    asker: Client,
+    rows: RowStream,
+    /// Its place among the node's tails.
+    _turn: Turn,
 }
+
+/// The bytes of an answer. An error breaks its connection.
+type BodyPieces = mpsc::Sender<io::Result<Vec<u8>>>;
 
 impl Selection {
-    /// Returns once the text is planned and the rights are checked. `work` then goes on.
+    /// Returns once the text is planned and the rights are checked.
     async fn start(
         session: Session,
-        (text, extent): (String, Extent),
-        work: impl FnOnce(Selection) + Send + 'static,
-    ) -> Result<(), ApiError> {
+        text: String,
+        delivery: Delivery,
+        duration: Duration,
+    ) -> Result<Selection, ApiError> {
         session.api.gate.check_records(&session.caller)?;
-        let (turn, executor) = (session.stream_turn()?, tokio::runtime::Handle::current());
-        let (started, has_started) = oneshot::channel();
-        let open = move || {
-            let connect = || session.api.backend.connect(session.caller.clone());
-            let (reader, mut asker) = (connect()?, connect()?);
-            let select = Select::new(&mut asker, &text, extent, STATE_BYTES_MAX)?;
-            Ok(Selection {
-                session,
-                select,
-                reader,
-                asker,
-            })
-        };
-        let run = move || {
-            let _held = (turn, executor.enter());
-            // The caller may have gone.
-            match open() {
-                Ok(selection) => drop(started.send(Ok(())).map(|()| work(selection))),
-                Err(error) => drop(started.send(Err(error))),
-            }
-        };
-        let thread = query_thread("select").spawn(run);
-        thread.map_err(|error| ApiError::unavailable(format!("no thread starts: {error}")))?;
-        has_started.await.map_err(met_a_bug)?
+        let turn = session.stream_turn()?;
+        let rows = session
+            .api
+            .sql
+            .select(&session.caller, text, delivery, duration)
+            .await?;
+        Ok(Selection {
+            session,
+            rows,
+
+            _turn: turn,
+        })
     }
 
-    fn collect(
-        mut self,
-        limit: usize,
-        timeout: Duration,
-        is_awaited: impl Fn() -> bool,
-    ) -> Result<String, ApiError> {
-        let (mut kept, mut bytes, mut is_whole, began) = (Vec::new(), 0, true, Instant::now());
-        let mut take = |_: &Select, rows: Vec<String>| {
-            for row in rows {
-                is_whole &= kept.len() < limit && bytes < ANSWER_BYTES_MAX;
-                bytes += row.len();
-                kept.extend(is_whole.then_some(row));
-            }
-            is_whole && began.elapsed() < timeout && is_awaited()
-        };
-        let has_ended = self
-            .select
-            .run(&mut self.reader, &mut self.asker, &mut take)?;
-        Ok(rows_as_json(
-            &self.select,
-            kept,
-            has_ended && is_whole,
-            Vec::new(),
-        ))
+    async fn next_part(&mut self) -> Result<PartHead, ApiError> {
+        if !self.session.api.health.is_ready() {
+            self.rows.stop().await;
+        }
+        let head = self.rows.next_part().await?;
+        self.session.check_login().await?;
+        Ok(head)
     }
 
-    /// Waits while the caller is behind.
-    fn stream(mut self, events: &mpsc::Sender<String>, duration: Duration) -> Result<(), ApiError> {
-        let session = &self.session;
-        let check_login = || tokio::runtime::Handle::current().block_on(session.check_login());
-        let (began, mut sent_at, mut checked) = (Instant::now(), None::<Instant>, Ok(()));
-        let mut take = |select: &Select, rows: Vec<String>| {
-            if !rows.is_empty() || sent_at.is_none_or(|at| at.elapsed() >= SIGN_EVERY) {
-                checked = check_login();
-                if checked.is_ok() {
-                    let why = if rows.is_empty() {
-                        select.why()
-                    } else {
-                        Vec::new()
-                    };
-                    let _ = events.blocking_send(format!(
-                        "data: {}\n\n",
-                        rows_as_json(select, rows, false, why)
-                    ));
-                }
-                sent_at = Some(Instant::now());
-            }
-            let is_wanted = !events.is_closed() && session.api.health.is_ready();
-            checked.is_ok() && is_wanted && began.elapsed() < duration
-        };
-        let has_ended = self
-            .select
-            .run(&mut self.reader, &mut self.asker, &mut take)?;
-        checked?;
-        let last = rows_as_json(&self.select, Vec::new(), has_ended, Vec::new());
-        let _ = events.blocking_send(format!("event: end\ndata: {last}\n\n"));
+    async fn send_part(&mut self, to: &BodyPieces) -> io::Result<()> {
+        while let Some(piece) = self.rows.next_piece().await? {
+            put(to, piece).await?;
+        }
         Ok(())
+    }
+
+    async fn send_events(mut self, to: BodyPieces) -> io::Result<()> {
+        loop {
+            let is_last = match self.next_part().await {
+                Ok(head) => head.is_last,
+                Err(ApiError { code, message, .. }) => {
+                    let data = json!({ "error": { "code": code, "message": message } });
+                    return put(&to, format!("event: failure\ndata: {data}\n\n")).await;
+                }
+            };
+            put(
+                &to,
+                if is_last {
+                    "event: end\ndata: "
+                } else {
+                    "data: "
+                },
+            )
+            .await?;
+            self.send_part(&to).await?;
+            put(&to, "\n\n").await?;
+            if is_last {
+                return Ok(());
+            }
+        }
     }
 }
 
-fn met_a_bug<E>(_: E) -> ApiError {
-    ApiError::internal("the query met a bug; the node's log has the place")
+/// Waits while the caller is behind, and fails once it has left.
+async fn put(to: &BodyPieces, bytes: impl Into<Vec<u8>>) -> io::Result<()> {
+    to.send(Ok(bytes.into())).await.map_err(io::Error::other)
+}
+
+/// A body that a task fills.
+fn filled_by<F>(fill: impl FnOnce(BodyPieces) -> F) -> Body
+where
+    F: Future<Output = io::Result<()>> + Send + 'static,
+{
+    let (to, mut pieces) = mpsc::channel(4);
+    let filling = fill(to.clone());
+    tokio::spawn(async move {
+        if let Err(error) = filling.await {
+            let _ = to.send(Err(error)).await;
+        }
+    });
+    Body::from_stream(poll_fn(move |cx| pieces.poll_recv(cx)))
 }
 
 /// Run a `SELECT` over the records that its topics have now.
@@ -236,16 +188,15 @@ async fn select_rows(
         0,
         TIMEOUT_MS_MAX,
     )?;
-    let (answer, answered) = oneshot::channel();
-    let work = move |selection: Selection| {
-        let rows = selection.collect(limit, Duration::from_millis(timeout_ms), || {
-            !answer.is_closed()
-        });
-        let _ = answer.send(rows);
-    };
-    Selection::start(session, (params.sql, Extent::Stored), work).await?;
-    let body = answered.await.map_err(met_a_bug)??;
-    Ok(([("content-type", "application/json")], body).into_response())
+    let (delivery, timeout) = (Delivery::AtOnce(limit), Duration::from_millis(timeout_ms));
+    let mut selection = Selection::start(session, params.sql, delivery, timeout).await?;
+    let length = selection.rows.next_part().await?.bytes.to_string();
+    let body = filled_by(|to| async move { selection.send_part(&to).await });
+    let headers = [
+        ("content-type", "application/json"),
+        ("content-length", &length),
+    ];
+    Ok((headers, body).into_response())
 }
 
 /// Send the rows of a `SELECT` as server-sent events, by default those of its topics' live tail.
@@ -266,19 +217,13 @@ async fn stream_rows(
         SelectedRecords::Stored => Extent::Stored,
         SelectedRecords::All => Extent::StoredAndTail,
     };
-    let (events, mut received) = mpsc::channel(1);
-    let work = move |selection: Selection| {
-        if let Err(ApiError { code, message, .. }) = selection.stream(&events, duration) {
-            let data = json!({ "error": { "code": code, "message": message } });
-            let _ = events.blocking_send(format!("event: failure\ndata: {data}\n\n"));
-        }
-    };
-    Selection::start(session, (params.sql, extent), work).await?;
-    let stream = poll_fn(move |cx| received.poll_recv(cx).map(|it| it.map(Ok::<_, Infallible>)));
+    let selection =
+        Selection::start(session, params.sql, Delivery::InParts(extent), duration).await?;
+    let body = filled_by(|to| selection.send_events(to));
     // The second header keeps nginx from holding events back.
     let headers = [
         ("content-type", "text/event-stream"),
         ("x-accel-buffering", "no"),
     ];
-    Ok((headers, Body::from_stream(stream)).into_response())
+    Ok((headers, body).into_response())
 }

@@ -36,11 +36,28 @@ impl From<QueryError> for ApiError {
     }
 }
 
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+struct QueryScope {
+    /// For an operator: also those of all tenants, as `TENANT/NAME`. That name describes, pauses
+    /// and resumes one.
+    all_tenants: Option<bool>,
+}
+
 /// The caller's queries. An admin gets those of all users.
-#[utoipa::path(get, path = "/queries", tag = "queries", params(Paging), responses((status = 200, body = Page<QuerySummary>)))]
-async fn list_queries(session: Session, Params(paging): Params<Paging>) -> Response {
+#[utoipa::path(get, path = "/queries", tag = "queries", params(Paging, QueryScope), responses((status = 200, body = Page<QuerySummary>)))]
+async fn list_queries(
+    session: Session,
+    Params(paging): Params<Paging>,
+    Params(scope): Params<QueryScope>,
+) -> Response {
+    let all_tenants = scope.all_tenants.unwrap_or(false);
     session
-        .run(move |client, _| paging.of(calls::list(client)?, |query| query.name.clone()))
+        .run(move |client, _| {
+            paging.of(calls::list(client, all_tenants)?, |query| {
+                query.name.clone()
+            })
+        })
         .await
 }
 

@@ -76,6 +76,9 @@ struct CreateQuery {
 #[derive(FromArgs, ArgsInfo)]
 #[argh(subcommand, name = "list")]
 struct ListQueries {
+    /// for an operator: also those of all tenants, as TENANT/NAME
+    #[argh(switch)]
+    all_tenants: bool,
     /// text or json
     #[argh(option, default = "Format::Text")]
     format: Format,
@@ -88,7 +91,7 @@ struct ListQueries {
 #[derive(FromArgs, ArgsInfo)]
 #[argh(subcommand, name = "describe")]
 struct DescribeQuery {
-    /// the query
+    /// the query; an operator names a tenant's as TENANT/NAME
     #[argh(positional)]
     name: String,
     /// text or json
@@ -103,7 +106,7 @@ struct DescribeQuery {
 #[derive(FromArgs, ArgsInfo)]
 #[argh(subcommand, name = "pause")]
 struct PauseQuery {
-    /// the query
+    /// the query; an operator names a tenant's as TENANT/NAME
     #[argh(positional)]
     name: String,
     /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
@@ -115,7 +118,7 @@ struct PauseQuery {
 #[derive(FromArgs, ArgsInfo)]
 #[argh(subcommand, name = "resume")]
 struct ResumeQuery {
-    /// the query
+    /// the query; an operator names a tenant's as TENANT/NAME
     #[argh(positional)]
     name: String,
     /// another limit for the state of each task, such as 256MiB
@@ -166,8 +169,12 @@ impl QueryCommand {
         };
         match &self.verb {
             QueryVerb::Create(create) => with_large_stack(|| create.run()),
-            QueryVerb::List(ListQueries { format, bootstrap }) => {
-                let queries = calls::list(&mut connect(bootstrap)?)?;
+            QueryVerb::List(ListQueries {
+                all_tenants,
+                format,
+                bootstrap,
+            }) => {
+                let queries = calls::list(&mut connect(bootstrap)?, *all_tenants)?;
                 print(&match format {
                     Format::Text => text::list(&queries),
                     Format::Json => format!("{}\n", json!(queries)),

@@ -125,6 +125,11 @@ impl Client {
         finish(self.driver.call(broker, request))
     }
 
+    /// The client within, for code that serves both kinds. Run its calls with [`finish`].
+    pub fn as_async(&mut self) -> &mut AsyncClient {
+        &mut self.driver
+    }
+
     /// Runs calls that try again for only half a second: for what may also stay unknown.
     pub fn impatiently<T>(&mut self, calls: impl FnOnce(&mut Client) -> T) -> T {
         self.with_patience(Duration::from_millis(500), calls)
@@ -378,8 +383,11 @@ pub fn open(
     finish(crate::driver::open(&transport, host, port, timeout))
 }
 
-/// Runs a call of the driver to its end.
-fn finish<T>(call: impl Future<Output = T>) -> T {
+/// Runs calls of [`Client::as_async`] to their end. They block, so one poll is enough.
+///
+/// # Panics
+/// If the future waits for anything else.
+pub fn finish<T>(call: impl Future<Output = T>) -> T {
     match pin!(call).poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(done) => done,
         Poll::Pending => {

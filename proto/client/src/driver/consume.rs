@@ -76,6 +76,11 @@ impl AsyncConsumer<'_> {
         self
     }
 
+    /// Changes the bounds of its next fetches.
+    pub fn set_bounds(&mut self, bounds: FetchBounds) {
+        self.bounds = bounds;
+    }
+
     /// Adds a partition, or moves to another place in one it has.
     pub fn assign(&mut self, partition: TopicPartition, start: Start) {
         self.core.assign(partition, start);

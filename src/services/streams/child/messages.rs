@@ -1,0 +1,50 @@
+//! The first message of each conversation between a node and its SQL process.
+
+use serde::{Deserialize, Serialize};
+use streambus_sql::TaskStatus;
+
+use super::Suspect;
+use super::rows::SelectJob;
+use crate::definition::Definition;
+use crate::owner::Owner;
+use crate::worker::Figures;
+
+/// Work for the child. The node ends it by closing the conversation.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Order {
+    /// Whose rights and turns it has.
+    pub(super) owner: Owner,
+    pub(super) suspect: Suspect,
+    pub(super) job: Job,
+}
+
+/// Each answer is a `Result`.
+#[derive(Serialize, Deserialize)]
+pub(super) enum Job {
+    /// Answers with an `Outline`.
+    Outline { sql: String, version: u32 },
+    /// Answers with an `Explanation`.
+    Explain {
+        query: Box<Definition>,
+        statuses: Option<Vec<TaskStatus>>,
+    },
+    /// Answers with `()` once it runs, and then with parts.
+    Select(SelectJob),
+    /// Takes part in a stored query, as the worker of this name. It has no answer.
+    Run {
+        query: Box<Definition>,
+        worker: String,
+    },
+}
+
+/// What the child wants of the node.
+#[derive(Serialize, Deserialize)]
+pub(super) enum ChildRequest {
+    /// A Kafka connection as a user. The child cannot act as a service.
+    Connect {
+        owner: Owner,
+        host: String,
+        port: u16,
+    },
+    Count(Figures),
+}

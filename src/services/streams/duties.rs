@@ -1,0 +1,155 @@
+//! What a node does for stored queries without being asked: it follows the catalogue, and has the
+//! SQL process take part in each query. Without queries, only a fetch waits for the next one.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use streambus_client::consumer::{ConsumerConfig, Start};
+use streambus_client::driver::{FetchBounds, OffsetSpec};
+use streambus_client::partition::TopicPartition;
+use streambus_proto::queries::CATALOGUE_TOPIC;
+use streambus_runtime::{Stopper, stop_pair};
+use tokio::time::sleep;
+
+use crate::catalogue::Stored;
+use crate::connector::{PATIENCE, find_topic, offset_of};
+use crate::definition::Definition;
+use crate::error::Result;
+use crate::rights::{ADMIN, question};
+use crate::service::Service;
+use crate::{changes, orphans, tenants};
+
+/// How soon a worker learns of a change that was made through another node.
+pub(crate) const FOLLOW_EVERY: Duration = Duration::from_millis(500);
+/// How long that fetch waits, and so how long it takes to notice a leader that has fallen silent.
+const EMPTY_WAIT_MS: u16 = 30_000;
+
+/// Never returns.
+pub(crate) async fn fulfil(service: &Arc<Service>, runs_tasks: bool) {
+    let working = async {
+        if runs_tasks {
+            work(service).await;
+        }
+    };
+    tokio::join!(
+        follow(service),
+        keep_sweeping(service),
+        tenants::keep_watching(service),
+        working
+    );
+}
+
+async fn follow(service: &Service) {
+    let mut stored = service.catalogue.stored.subscribe();
+    loop {
+        let read = if stored.borrow_and_update().is_empty() {
+            tokio::select! {
+                read = Box::pin(await_first(service)) => read,
+                _ = stored.changed() => continue,
+            }
+        } else {
+            Box::pin(service.catalogue.current()).await.map(drop)
+        };
+        // Tasks go on with what was read last.
+        if let Err(error) = read {
+            tracing::debug!(%error, "the stored queries can't be read");
+        }
+        sleep(FOLLOW_EVERY).await;
+    }
+}
+
+/// Waits until the catalogue has a query, or for one fetch that brings nothing.
+async fn await_first(service: &Service) -> Result<()> {
+    service.alarm.wait().await;
+    let patience = Duration::from_millis(EMPTY_WAIT_MS.into()) + PATIENCE;
+    let mut client = service.itself.connect_within(patience).await?;
+    if find_topic(&mut client, CATALOGUE_TOPIC).await?.is_none() {
+        service.alarm.reset();
+        return Ok(());
+    }
+    let partition = TopicPartition::new(CATALOGUE_TOPIC, 0);
+    // Before the read, so that no record falls between the two.
+    let end = offset_of(&mut client, &partition, OffsetSpec::Latest).await?;
+    let mut consumer = client
+        .consumer(ConsumerConfig::default())
+        .with_bounds(FetchBounds {
+            wait_ms_max: EMPTY_WAIT_MS.into(),
+            ..FetchBounds::default()
+        });
+    consumer.assign(partition, Start::Offset(end));
+    while Box::pin(service.catalogue.current()).await?.is_empty() {
+        let count = Box::pin(consumer.poll(&mut |_, _, _| ())).await?;
+        if count == 0 {
+            break;
+        }
+    }
+    Ok(())
+}
+
+async fn keep_sweeping(service: &Service) {
+    let mut stored = service.catalogue.stored.subscribe();
+    let has_tenants = |stored: &Arc<Stored>| !tenants::with_queries(stored).is_empty();
+    while stored.wait_for(has_tenants).await.is_ok() {
+        sleep(orphans::SWEEP_EVERY).await;
+        if let Err(error) = Box::pin(orphans::sweep(service, None)).await {
+            tracing::debug!(%error, "the queries of deleted tenants stay for now");
+        }
+    }
+}
+
+async fn work(service: &Arc<Service>) {
+    let mut stored = service.catalogue.stored.subscribe();
+    let mut suspended = service.suspended.subscribe();
+    drop(stored.wait_for(|stored| !stored.is_empty()).await);
+    let name = loop {
+        match this_node(service).await {
+            Ok(node) => break format!("node {node}"),
+            Err(_) => sleep(FOLLOW_EVERY).await,
+        }
+    };
+    let mut running: BTreeMap<(String, u64), Stopper> = BTreeMap::new();
+    loop {
+        let queries = Arc::clone(&stored.borrow_and_update());
+        let here = queries.values().flatten().filter(|query| {
+            !query.is_external && query.paused.is_none() && !service.is_suspended(query)
+        });
+        let kept = here.map(|query| {
+            let (key, start) = ((query.id.clone(), query.revision), || {
+                start(service, query, &name)
+            });
+            running.remove_entry(&key).unwrap_or_else(|| (key, start()))
+        });
+        running = kept.collect();
+        tokio::select! {
+            _ = stored.changed() => {}
+            _ = suspended.changed() => {}
+        }
+    }
+}
+
+fn start(service: &Arc<Service>, query: &Arc<Definition>, worker: &str) -> Stopper {
+    let (service, query, worker) = (Arc::clone(service), Arc::clone(query), worker.to_owned());
+    let taking_part = Box::pin(async move {
+        let reason = service.sql.run(&query, &worker).await;
+        tracing::warn!(query = query.name, reason, "a query is paused");
+        let which = (&*query.name, &*query.id, query.revision);
+        while changes::halt(&service, &query.owner, which, &reason)
+            .await
+            .is_err()
+        {
+            sleep(FOLLOW_EVERY).await;
+        }
+    });
+    let (stopper, stop) = stop_pair();
+    tokio::spawn(async move { stop.unless_set(taking_part).await });
+    stopper
+}
+
+/// The settings may leave the number to the cluster. Each decision on a right names it.
+async fn this_node(service: &Service) -> Result<i32> {
+    let mut client = service.itself.connect().await?;
+    Ok(Box::pin(client.check_right(question(ADMIN, true, None)))
+        .await?
+        .node)
+}

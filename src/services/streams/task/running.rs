@@ -1,0 +1,302 @@
+//! A task whose state is restored: it fetches, works in slices, and commits.
+
+use std::time::Duration;
+
+use streambus_client::consumer::{ConsumerConfig, Isolation, Reset, Start};
+use streambus_client::driver::{AsyncClient, AsyncTransactionalProducer, FetchBounds};
+use streambus_proto::ids::Offset;
+use streambus_runtime::StopSignal;
+use streambus_settings::units::bytes;
+use streambus_sql::{Halt, Output, Task};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::{STOP_WITHIN, TaskSpec, fetch_schema};
+use crate::changelog::{Checkpoint, halted};
+use crate::connector::now_ms;
+use crate::error::{RefusalKind, Result};
+use crate::inbox::Inbox;
+use crate::outlets::Outlets;
+use crate::reports::TaskPhase;
+use crate::runner::QueryRun;
+use crate::slices::Slice;
+
+/// How often a task without input looks at the clock, for idle partitions and expiry.
+const IDLE_WAIT: Duration = Duration::from_millis(500);
+/// How long a source that is ahead of another waits before it looks again.
+const AHEAD_WAIT: Duration = Duration::from_millis(10);
+/// The pause after a fetch that no leader has answered.
+const LEADER_WAIT: Duration = Duration::from_millis(50);
+/// A commit waits this long for the rest of a fetch, so that slow commits do not take all the time.
+const FETCH_ENDS_WITHIN: Duration = Duration::from_secs(1);
+/// A task keeps at least this much of a fetch. Producers' batches have about half of it.
+const INBOX_BYTES_MIN: usize = 2 << 20;
+/// A transaction may hold this many times the limit of state, and at least the second.
+const TRANSACTION_STATES_MAX: u64 = 4;
+const TRANSACTION_BYTES: u64 = 128 << 20;
+
+/// Where the last fetch has ended.
+struct FetchEnd {
+    offset: i64,
+    is_at_end: bool,
+    /// Whether the leader has confirmed that end since the last record.
+    is_confirmed: bool,
+}
+
+pub(super) struct RunningTask<'a> {
+    spec: &'a TaskSpec,
+    engine: Task,
+    outlets: Outlets,
+    producer: AsyncTransactionalProducer<'a>,
+    inbox: Inbox,
+    fetched: FetchEnd,
+    /// What the next transaction writes. It is not begun before, so that it is open only briefly.
+    output: Output,
+    committed: Checkpoint,
+    next: Checkpoint,
+    /// Whether it has committed, or found nothing to commit. Until then an earlier error is shown.
+    has_proved: bool,
+}
+
+impl<'a> RunningTask<'a> {
+    pub(super) fn new(
+        spec: &'a TaskSpec,
+        engine: Task,
+        outlets: Outlets,
+        producer: AsyncTransactionalProducer<'a>,
+        committed: Checkpoint,
+    ) -> Self {
+        RunningTask {
+            spec,
+            engine,
+            outlets,
+            producer,
+            inbox: Inbox::default(),
+            fetched: FetchEnd {
+                offset: committed.offset,
+                is_at_end: false,
+                is_confirmed: false,
+            },
+            output: Output::default(),
+            committed,
+            next: committed,
+            has_proved: false,
+        }
+    }
+
+    /// Reads and commits until the signal, or until its query must pause.
+    pub(super) async fn run(mut self, reader: &mut AsyncClient, stop: &StopSignal) -> Result<()> {
+        let ran = Box::pin(self.read(reader, stop)).await;
+        if ran.is_err() {
+            // Readers of the sink need not wait for the next attempt. That one aborts, too.
+            let _ = timeout(STOP_WITHIN, Box::pin(self.producer.abort())).await;
+        }
+        ran
+    }
+
+    async fn read(&mut self, client: &mut AsyncClient, stop: &StopSignal) -> Result<()> {
+        let (spec, board) = (self.spec, &self.spec.run.board);
+        let interval = Duration::from_millis(spec.run.query.commit_interval_ms);
+        // The first records after a quiet time are committed at once.
+        let (mut commit_at, mut committed_at) = (Instant::now(), Instant::now());
+        let mut is_ahead = self.post(false);
+        loop {
+            let output_bytes_max = spec.run.workshop.output_bytes_max();
+            if self.needs_input() && is_ahead {
+                sleep(AHEAD_WAIT).await;
+            } else if self.needs_input() {
+                let left = commit_at.saturating_duration_since(Instant::now());
+                let wait = if self.has_changes() {
+                    left.min(IDLE_WAIT)
+                } else {
+                    IDLE_WAIT
+                };
+                self.fetch(client, wait, output_bytes_max).await?;
+            }
+            let mut halt = self.work(output_bytes_max).await?;
+            self.next.offset = self
+                .inbox
+                .first()
+                .map_or(self.fetched.offset, |(_, offset)| offset);
+            if let Some(Halt::NeedsSchema(id)) = halt {
+                let mut client = spec.run.connector.connect().await?;
+                let schema = fetch_schema(&mut client, &spec.input.topic, id).await?;
+                self.engine.add_schema(id, schema);
+                halt = None;
+            }
+            let ends = halt.is_some() || stop.is_set() || board.is_halted();
+            let is_at_end = self.needs_input() && self.fetched.is_at_end;
+            let is_due = Instant::now() >= commit_at
+                && (self.needs_input() || committed_at.elapsed() >= FETCH_ENDS_WITHIN);
+            if ends || is_due || self.is_full(output_bytes_max) {
+                let began = Instant::now();
+                if Box::pin(self.commit(is_at_end)).await? {
+                    commit_at = began + interval;
+                }
+                committed_at = Instant::now();
+            }
+            is_ahead = self.post(is_at_end);
+            if ends {
+                return halt.map_or(Ok(()), |halt| Err(halted(&halt)));
+            }
+            tokio::task::yield_now().await;
+        }
+    }
+
+    /// Whether the engine has done all that it can without another fetch.
+    fn needs_input(&self) -> bool {
+        self.inbox.is_empty() && !self.engine.has_backlog()
+    }
+
+    fn is_full(&self, output_bytes_max: usize) -> bool {
+        self.output.bytes() >= output_bytes_max || self.outlets.written_bytes.is_some()
+    }
+
+    fn has_changes(&self) -> bool {
+        self.next != self.committed
+            || !self.output.is_empty()
+            || self.outlets.written_bytes.is_some()
+            || !self.outlets.notices.is_empty()
+    }
+
+    /// Fills the inbox.
+    async fn fetch(
+        &mut self,
+        client: &mut AsyncClient,
+        wait: Duration,
+        output_bytes_max: usize,
+    ) -> Result<()> {
+        // A new consumer knows no end of the partition, so a silent leader does not make it idle.
+        let mut consumer = client.consumer(ConsumerConfig {
+            isolation: Isolation::ReadCommitted,
+            reset: Reset::Fail,
+            ..ConsumerConfig::default()
+        });
+        consumer.set_bounds(FetchBounds {
+            wait_ms_max: i32::try_from(wait.as_millis()).unwrap_or(0) + 1,
+            partition_bytes_max: i32::try_from(output_bytes_max / 4).unwrap_or(i32::MAX),
+            ..FetchBounds::default()
+        });
+        let bytes_max = INBOX_BYTES_MIN.max(2 * output_bytes_max);
+        let (inbox, input, mut again_at) = (&mut self.inbox, &self.spec.input, None);
+        let from = Offset(self.next.offset);
+        consumer.assign(input.clone(), Start::Offset(from));
+        Box::pin(consumer.poll(&mut |_, _, record| {
+            if inbox.bytes() < bytes_max {
+                inbox.push(input, record);
+            } else {
+                again_at.get_or_insert(record.offset);
+            }
+        }))
+        .await?;
+        let next = again_at.or(consumer.position(input)).unwrap_or(from);
+        let mut is_at_end = again_at.is_none() && consumer.at_end();
+        let is_quiet = next == from && wait == IDLE_WAIT && self.spec.is_source(self.spec.stage);
+        // A new leader's fetches may end early. The partition would fall idle with unread records.
+        if is_at_end && is_quiet && !self.fetched.is_confirmed {
+            let end = Box::pin(client.end_offset(input, Isolation::ReadCommitted)).await;
+            is_at_end = end.is_ok_and(|end| end <= next);
+        }
+        if next == from && !is_at_end {
+            sleep(LEADER_WAIT).await;
+        }
+        self.fetched = FetchEnd {
+            offset: next.0,
+            is_at_end,
+            is_confirmed: is_at_end && is_quiet,
+        };
+        Ok(())
+    }
+
+    /// Lets the engine work for a slice, and to the end of a record. Returns why it has halted.
+    async fn work(&mut self, output_bytes_max: usize) -> Result<Option<Halt>> {
+        let (first, mut slice, now) = (Slice::begin(), Slice::begin(), now_ms());
+        let is_source = self.spec.is_source(self.spec.stage);
+        loop {
+            let (engine, output) = (&mut self.engine, &mut self.output);
+            match self
+                .inbox
+                .offer(|_, record| engine.process(record, now, output))
+            {
+                Some(Ok(())) => self.next.totals.read += u64::from(is_source),
+                None if engine.release(output).is_ok() => return Ok(None),
+                None | Some(Err(Halt::Busy)) => {}
+                Some(Err(halt)) => return Ok(Some(halt)),
+            }
+            if self.engine.is_within_record() {
+                self.spill().await?;
+                slice.yield_if_over().await;
+            } else if first.is_over() || self.is_full(output_bytes_max) {
+                return Ok(None);
+            }
+        }
+    }
+
+    /// Moves a large output into the transaction, while the engine allows no commit.
+    async fn spill(&mut self) -> Result<()> {
+        let QueryRun {
+            query, workshop, ..
+        } = &*self.spec.run;
+        if self.output.bytes() < 2 * workshop.output_bytes_max() {
+            return Ok(());
+        }
+        let bytes_max = TRANSACTION_BYTES.max(TRANSACTION_STATES_MAX * query.state_bytes_max);
+        if self.outlets.written_bytes.unwrap_or(0) as u64 > bytes_max {
+            return Err(RefusalKind::Conflict.because(format!(
+                "one record of a join, or the changed groups of one commit, gave more than {} of rows; select less, or raise `--state-limit`: a transaction may hold {TRANSACTION_STATES_MAX} times that",
+                bytes(bytes_max)
+            )));
+        }
+        self.write().await?;
+        // The producer would otherwise gather many outputs.
+        Ok(Box::pin(self.producer.flush()).await?)
+    }
+
+    async fn write(&mut self) -> Result<()> {
+        // A quiet task keeps no buffer.
+        let output = std::mem::take(&mut self.output);
+        Box::pin(
+            self.outlets
+                .write(&mut self.producer, &output, &mut self.next.totals),
+        )
+        .await
+    }
+
+    /// Returns whether there was anything to commit.
+    async fn commit(&mut self, is_at_end: bool) -> Result<bool> {
+        let (mut slice, now) = (Slice::begin(), now_ms());
+        while self.engine.flush(now, is_at_end, &mut self.output) == Err(Halt::Busy) {
+            self.spill().await?;
+            slice.yield_if_over().await;
+        }
+        let is_needed = self.has_changes();
+        if is_needed {
+            self.write().await?;
+            self.outlets.commit(&mut self.producer, self.next).await?;
+            let (now, before) = (self.next.totals, self.committed.totals);
+            let mut counts = self.spec.run.workshop.counts();
+            counts.commits += 1;
+            counts.records.read += now.read - before.read;
+            counts.records.written += now.written - before.written;
+            counts.records.rejected += now.rejected - before.rejected;
+            self.committed = self.next;
+        }
+        self.has_proved |= is_needed || is_at_end;
+        Ok(is_needed)
+    }
+
+    /// Updates the board. Returns whether this task should wait for other sources.
+    fn post(&mut self, is_at_end: bool) -> bool {
+        let (spec, status) = (self.spec, self.engine.status());
+        let watermark_ms = status
+            .watermark_ms
+            .filter(|_| !is_at_end && spec.is_source(spec.stage));
+        spec.run.board.post(spec.number, |task| {
+            if self.has_proved || task.error.is_none() {
+                (task.phase, task.error) = (TaskPhase::Running, None);
+            }
+            (task.committed, task.totals) = (Some(self.committed.offset), self.committed.totals);
+            (task.is_at_end, task.status) = (is_at_end, status);
+        });
+        watermark_ms.is_some_and(|own| spec.run.board.is_ahead(own, |stage| spec.is_source(stage)))
+    }
+}
