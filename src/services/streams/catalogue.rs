@@ -2,15 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
-use streambus_client::consumer::Isolation;
-use streambus_client::driver::{AsyncClient, NewTopic, RangeCursor};
+use streambus_client::driver::{AsyncClient, NewTopic};
 use streambus_client::error::ClientError;
-use streambus_client::partition::TopicPartition;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
 use streambus_proto::queries::{CATALOGUE_TOPIC, REPORTS_TOPIC};
-use streambus_proto::records::Record;
 use streambus_runtime::store::{
     AppendOutcome, StateRules, Store, StoreError, StoreWriter, StoredRecord,
 };
@@ -58,6 +56,11 @@ impl Catalogue {
     pub(crate) async fn current(&self) -> Result<Arc<Stored>> {
         self.store.catch_up(Instant::now() + PATIENCE).await?;
         Ok(Arc::clone(&self.stored.borrow()))
+    }
+
+    /// Reads on, with fetches that each wait this long. Never returns.
+    pub(crate) async fn follow(&self, wait: Duration) {
+        Box::pin(self.store.follow(wait)).await;
     }
 
     /// Writes what `decide` makes of the current queries. Returns those.
@@ -152,31 +155,6 @@ fn apply(stored: &mut Arc<Stored>, key: &[u8], value: Option<&[u8]>) {
         );
     }
     stored.insert(key, query.map(Arc::new));
-}
-
-/// Hands on the committed records of a range, and of those that have replaced compacted ones.
-/// Returns the next offset.
-pub(crate) async fn read_range(
-    client: &mut AsyncClient,
-    partition: &TopicPartition,
-    range: std::ops::Range<Offset>,
-    mut take: impl FnMut(&Record<'_>) + Send,
-) -> Result<Offset> {
-    let cursor = RangeCursor::new(partition.clone(), range, Isolation::ReadCommitted);
-    let mut cursor = cursor.following_compaction();
-    // Retention may pass the start of the range. The next attempt then begins later.
-    let failed = |error: ClientError| match error.code() {
-        Some(ErrorCode::OffsetOutOfRange) => RefusalKind::Unavailable.because(error.to_string()),
-        _ => error.into(),
-    };
-    while let Some(fetched) = Box::pin(client.read_next(&mut cursor))
-        .await
-        .map_err(failed)?
-    {
-        fetched.records(|_, record| take(record))?;
-        tokio::task::yield_now().await;
-    }
-    Ok(cursor.left().start)
 }
 
 impl From<StoreError> for QueryError {

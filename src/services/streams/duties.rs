@@ -5,15 +5,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use streambus_client::consumer::{ConsumerConfig, Start};
-use streambus_client::driver::{FetchBounds, OffsetSpec};
-use streambus_client::partition::TopicPartition;
-use streambus_proto::queries::CATALOGUE_TOPIC;
 use streambus_runtime::{Stopper, stop_pair};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::catalogue::Stored;
-use crate::connector::{PATIENCE, find_topic, offset_of};
 use crate::definition::Definition;
 use crate::error::Result;
 use crate::rights::{ADMIN, question};
@@ -23,7 +18,7 @@ use crate::{changes, orphans, tenants};
 /// How soon a worker learns of a change that was made through another node.
 pub(crate) const FOLLOW_EVERY: Duration = Duration::from_millis(500);
 /// How long that fetch waits, and so how long it takes to notice a leader that has fallen silent.
-const EMPTY_WAIT_MS: u16 = 30_000;
+const EMPTY_WAIT: Duration = Duration::from_secs(30);
 
 /// Never returns.
 pub(crate) async fn fulfil(service: &Arc<Service>, runs_tasks: bool) {
@@ -59,31 +54,13 @@ async fn follow(service: &Service) {
     }
 }
 
-/// Waits until the catalogue has a query, or for one fetch that brings nothing.
+/// Sleeps while the catalogue has no topic, and then follows it for a while.
 async fn await_first(service: &Service) -> Result<()> {
     service.alarm.wait().await;
-    let patience = Duration::from_millis(EMPTY_WAIT_MS.into()) + PATIENCE;
-    let mut client = service.itself.connect_within(patience).await?;
-    if find_topic(&mut client, CATALOGUE_TOPIC).await?.is_none() {
-        service.alarm.reset();
-        return Ok(());
-    }
-    let partition = TopicPartition::new(CATALOGUE_TOPIC, 0);
-    // Before the read, so that no record falls between the two.
-    let end = offset_of(&mut client, &partition, OffsetSpec::Latest).await?;
-    let mut consumer = client
-        .consumer(ConsumerConfig::default())
-        .with_bounds(FetchBounds {
-            wait_ms_max: EMPTY_WAIT_MS.into(),
-            ..FetchBounds::default()
-        });
-    consumer.assign(partition, Start::Offset(end));
-    while Box::pin(service.catalogue.current()).await?.is_empty() {
-        let count = Box::pin(consumer.poll(&mut |_, _, _| ())).await?;
-        if count == 0 {
-            break;
-        }
-    }
+    Box::pin(service.catalogue.current()).await?;
+    // The follower alone would not find a topic that was deleted and created again.
+    let _ = timeout(4 * EMPTY_WAIT, service.catalogue.follow(EMPTY_WAIT)).await;
+    service.alarm.reset();
     Ok(())
 }
 

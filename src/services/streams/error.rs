@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use streambus_client::consumer::ConsumeError;
-use streambus_client::error::{ClientError, Refusal};
+use streambus_client::error::ClientError;
 use streambus_client::member::GroupError;
 use streambus_client::reaction::{Reaction, reaction};
 use streambus_client::transactional::TransactionError;
@@ -64,8 +64,8 @@ impl RefusalKind {
     }
 }
 
-/// The broker's code, if the error has one.
-pub(crate) fn code_of(error: &ClientError) -> Option<ErrorCode> {
+/// The broker's code, also of a consumer's, a member's or a transaction's error.
+fn code_of(error: &ClientError) -> Option<ErrorCode> {
     match error {
         ClientError::Refused { refusal, .. } | ClientError::Group(GroupError::Refused(refusal)) => {
             Some(refusal.code)
@@ -75,20 +75,6 @@ pub(crate) fn code_of(error: &ClientError) -> Option<ErrorCode> {
             TransactionError::Abortable(code) | TransactionError::Fatal(code),
         ) => Some(*code),
         _ => None,
-    }
-}
-
-/// Turns an error code in an answer into an error.
-pub(crate) fn check(what: &str, code: i16, message: Option<&str>) -> Result<(), ClientError> {
-    match ErrorCode::from_i16(code) {
-        ErrorCode::None => Ok(()),
-        code => Err(ClientError::Refused {
-            what: what.to_owned(),
-            refusal: Refusal {
-                code,
-                message: message.map(str::to_owned),
-            },
-        }),
     }
 }
 

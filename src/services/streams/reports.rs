@@ -6,14 +6,13 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use streambus_client::consumer::Isolation;
-use streambus_client::driver::{Acks, AsyncClient, OffsetSpec};
+use streambus_client::driver::{Acks, AsyncClient, OffsetSpec, RangeCursor};
 use streambus_client::partition::TopicPartition;
 use streambus_proto::queries::REPORTS_TOPIC;
 use streambus_proto::records::{BatchBuilder, Codec, NewRecord, Record};
 use streambus_sql::TaskStatus;
 use tokio::sync::mpsc::Receiver;
 
-use crate::catalogue::read_range;
 use crate::connector::{Connector, find_topic, now_ms, offset_of};
 use crate::definition::{Definition, key};
 use crate::error::Result;
@@ -137,13 +136,14 @@ impl RecentReports {
         let found = Box::pin(client.list_offsets(&since, Isolation::ReadUncommitted)).await?;
         if let Some(start) = found.values().find_map(|listed| listed.offset) {
             let end = offset_of(client, &partition(), OffsetSpec::Latest).await?;
-            let take = |record: &Record<'_>| {
+            let mut take = |record: &Record<'_>| {
                 if let Ok(report) = serde_json::from_slice(record.value.unwrap_or_default()) {
                     let key = String::from_utf8_lossy(record.key.unwrap_or_default());
                     recent.add(key.into_owned(), report);
                 }
             };
-            read_range(client, &partition(), start..end, take).await?;
+            let range = RangeCursor::new(partition(), start..end, Isolation::ReadUncommitted);
+            Box::pin(client.read_range(range, |_, record| take(record))).await?;
         }
         Ok(recent)
     }
