@@ -227,13 +227,17 @@ impl Local {
         {
             self.carry_out(chore, out)?;
         }
-        let keyed = self.tasks.iter().filter_map(|tasks| tasks.first());
-        let bytes = self.page.bytes + keyed.map(Task::state_bytes).sum::<usize>();
-        let bytes_max = self.page.bytes_max;
+        let (bytes, bytes_max) = (self.state_bytes(), self.page.bytes_max);
         if bytes > bytes_max {
             return Err(Halt::StateFull { bytes, bytes_max });
         }
         Ok(())
+    }
+
+    /// The memory for the state of all stages, and for sorting.
+    pub fn state_bytes(&self) -> usize {
+        let keyed = self.tasks.iter().filter_map(|tasks| tasks.first());
+        self.page.bytes + keyed.map(Task::state_bytes).sum::<usize>()
     }
 
     /// Does all of that work, for a caller whose output may have any size.

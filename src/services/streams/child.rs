@@ -21,6 +21,7 @@ mod link;
 mod messages;
 mod relay;
 mod rows;
+mod select_memory;
 mod supervisor;
 mod trail;
 

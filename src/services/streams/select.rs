@@ -205,6 +205,11 @@ impl Select {
         consumer
     }
 
+    /// Its state, and the records that wait.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.engine.state_bytes() + self.inbox.bytes()
+    }
+
     /// Whether it has returned its last row.
     pub(crate) fn has_ended(&self) -> bool {
         self.engine.is_done() || matches!(self.next, NextMove::End) && !self.engine.is_busy()

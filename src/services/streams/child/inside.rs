@@ -17,6 +17,7 @@ use tokio::time::timeout;
 
 use super::link::{Conversation, Link, LinkSide};
 use super::messages::{ChildRequest, Job, Order};
+use super::select_memory::{MemoryClaim, SelectMemory};
 use super::{ChildLimits, Suspect, Trail, relay, rows};
 use crate::connector::Connector;
 use crate::definition::Definition;
@@ -31,6 +32,7 @@ struct Inside {
     trail: Arc<Trail>,
     /// For plans and `SELECT`s.
     one_off: SlicedThread,
+    selects: Arc<SelectMemory>,
     /// The stored queries that the node wants run.
     stored: watch::Sender<BTreeMap<Suspect, Arc<Definition>>>,
     worker: OnceLock<()>,
@@ -65,6 +67,7 @@ pub fn run_sql_process(argument: &str) -> Result<(), Box<dyn Error>> {
         limits,
         one_off: SlicedThread::start("query-once", Some(Arc::clone(&trail)))?,
         trail,
+        selects: SelectMemory::new(limits.select_bytes()),
         stored: watch::Sender::default(),
         worker: OnceLock::new(),
     });
@@ -101,8 +104,9 @@ impl Inside {
             return Ok(());
         }
         let connector = relay::connector(&self.link, &owner);
+        let memory = self.selects.claim(owner.tenant.clone());
         let work = async move {
-            let done = catch_async(carry_out(job, &connector, &mut node)).await;
+            let done = catch_async(carry_out(job, memory, &connector, &mut node)).await;
             if let Err(error) = done.unwrap_or_else(|panicked| Err(panicked.into())) {
                 // The node may have given up.
                 let _ = node.say(&Err::<(), _>(error)).await;
@@ -132,7 +136,12 @@ impl Inside {
     }
 }
 
-async fn carry_out(job: Job, connector: &Connector, node: &mut Conversation) -> Result<()> {
+async fn carry_out(
+    job: Job,
+    memory: MemoryClaim,
+    connector: &Connector,
+    node: &mut Conversation,
+) -> Result<()> {
     match job {
         // Its caller has left while it waited for its turn.
         _ if node.is_readable() => Ok(()),
@@ -142,7 +151,7 @@ async fn carry_out(job: Job, connector: &Connector, node: &mut Conversation) -> 
         Job::Explain { query, statuses } => {
             answer(node, Explanation::of(&query.plan()?, statuses.as_deref())).await
         }
-        Job::Select(select) => Box::pin(rows::select(select, connector, node)).await,
+        Job::Select(select) => Box::pin(rows::select(select, memory, connector, node)).await,
         Job::Run { .. } => unreachable!("the worker has it"),
     }
 }

@@ -9,7 +9,7 @@ use streambus_sql::STACK_BYTES;
 
 use crate::worker::WorkerConfig;
 
-/// For what is not state: 16 `SELECT`s of about 64 MiB, and the buffers of tasks.
+/// For what is not state: `SELECT`s, the buffers of tasks, and the row at work.
 const BESIDE_STATE_BYTES: u64 = 3 << 29;
 /// Less would not run a small query.
 const MEMORY_BYTES_MIN: u64 = 64 << 20;
@@ -71,6 +71,11 @@ impl ChildLimits {
         // The kernel then ends this process before the node. Some containers forbid it.
         let _ = std::fs::write("/proc/self/oom_score_adj", "1000");
         Ok(())
+    }
+
+    /// For all `SELECT`s together.
+    pub(super) fn select_bytes(&self) -> u64 {
+        MEMORY_BYTES_MIN.max(self.memory_bytes / 4)
     }
 
     pub(super) fn worker(&self, name: String) -> WorkerConfig {

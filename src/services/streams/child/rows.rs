@@ -14,6 +14,7 @@ use utoipa::ToSchema;
 use super::inside::answer;
 use super::link::Conversation;
 use super::messages::Job;
+use super::select_memory::MemoryClaim;
 use super::supervisor::OpenJob;
 use super::{SqlProcess, Suspect};
 use crate::connector::{Connector, PATIENCE};
@@ -145,6 +146,7 @@ impl RowStream {
 /// In the child: runs the `SELECT`, a slice at a time.
 pub(super) async fn select(
     job: SelectJob,
+    mut memory: MemoryClaim,
     connector: &Connector,
     node: &mut Conversation,
 ) -> Result<()> {
@@ -161,6 +163,9 @@ pub(super) async fn select(
     let (began, mut checked_at, mut sent_at) = (Instant::now(), Instant::now(), None::<Instant>);
     loop {
         let rows = Box::pin(select.advance(&mut consumer, &mut asker, SLICE)).await?;
+        // New rows count twice, because their JSON is a copy.
+        let new: usize = rows.iter().map(|row| 2 * row.len()).sum();
+        memory.set((select.memory_bytes() + bytes + new) as u64)?;
         if let Delivery::AtOnce(limit) = job.delivery {
             for row in rows {
                 is_whole &= kept.len() < limit && bytes < ANSWER_BYTES_MAX;
