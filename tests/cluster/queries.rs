@@ -216,9 +216,9 @@ fn a_query_is_created_paused_resumed_and_deleted() {
         let figures = ["state", "read", "written", "lag"].map(|name| &query[name]);
         json!(figures) == json!(["running", 3, 1, 0])
     });
-    let side = await_rejected(&broker);
+    let rejected = await_rejected(&broker);
     assert_eq!(
-        json!([side[0]["reason"], side[0]["offset"]]),
+        json!([rejected[0]["reason"], rejected[0]["offset"]]),
         json!(["undecodable", 3])
     );
     let written = "streambus_query_records_total{kind=\"written\"}";
@@ -272,8 +272,11 @@ fn open_windows_survive_a_crash_of_the_node() {
     produce(&broker, [event("late", 2), event("a", 13), event("c", 21)]);
     let rows = json!([{"k": "a", "n": 1}, {"k": "a", "n": 2}, {"k": "b", "n": 1}]);
     await_rows(&broker, "out", &rows);
-    let side = await_rejected(&broker);
-    assert_eq!(json!([side.len(), side[0]["reason"]]), json!([1, "late"]));
+    let rejected = await_rejected(&broker);
+    assert_eq!(
+        json!([rejected.len(), rejected[0]["reason"]]),
+        json!([1, "late"])
+    );
 }
 
 #[test]
@@ -368,8 +371,8 @@ fn a_query_reads_and_writes_with_schemas_of_the_registry() {
     );
     create(&broker, DOUBLED, &[]);
     await_why(&broker, "rejected 1 record");
-    let side = await_rejected(&broker);
-    assert_eq!(side[0]["reason"], "unwritable");
+    let rejected = await_rejected(&broker);
+    assert_eq!(rejected[0]["reason"], "unwritable");
     let select = "SELECT k, d FROM out LIMIT 1";
     let select = ["sql", "-f", "--from=start", "--format=json", select];
     assert_eq!(
