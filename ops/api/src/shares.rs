@@ -36,8 +36,9 @@ pub(crate) const CLAIMS: TurnLimits = TurnLimits {
     ..limits(usize::MAX, 0, 2)
 };
 
-/// A call is refused after this wait. It may wait twice before the server closes its connection.
-const WAIT_MAX: Duration = Duration::from_secs(20);
+/// A call is refused after this wait. A pause may follow its turn, and many clients give up after
+/// 30 s. They would not learn whether their records were written.
+const WAIT_MAX: Duration = Duration::from_secs(10);
 
 const fn limits(shared: usize, reserved: usize, held_max: usize) -> TurnLimits {
     TurnLimits {
