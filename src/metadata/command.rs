@@ -297,6 +297,8 @@ pub struct Refusal {
     pub code: ErrorCode,
     /// What was refused and why, with the value, and what to do about it.
     pub message: String,
+    /// Whether it is about one tenant's limits or state. Messages between nodes leave this out.
+    pub is_of_tenant: bool,
 }
 
 impl Refusal {
@@ -305,6 +307,15 @@ impl Refusal {
         Refusal {
             code,
             message: message.into(),
+            is_of_tenant: false,
+        }
+    }
+
+    /// A policy violation that its tenant may read. Any other may count what all tenants have.
+    pub(crate) fn of_tenant(message: String) -> Refusal {
+        Refusal {
+            is_of_tenant: true,
+            ..Refusal::new(ErrorCode::PolicyViolation, message)
         }
     }
 

@@ -1,7 +1,6 @@
 //! The quotas that the controller decides, and that are therefore exact: topics, partitions and the
 //! longest retention.
 
-use streambus_proto::error_code::ErrorCode;
 use streambus_proto::tenant::{self, Quota};
 use streambus_settings::layers::ConfigMap;
 use streambus_settings::topics::TopicSettings;
@@ -71,7 +70,7 @@ fn check_growth(image: &Image, id: &str, topics: u64, partitions: usize) -> Resu
         if used + added > limit {
             let remedy = format!("to add {added}, delete topics");
             let message = quota.refusal(id, limit, used, &remedy);
-            return Err(Refusal::new(ErrorCode::PolicyViolation, message));
+            return Err(Refusal::of_tenant(message));
         }
     }
     Ok(())
@@ -103,7 +102,7 @@ fn limit_retention(
         let message = format!(
             "the quota retention_ms of tenant {id} has a limit of {limit}, and the topic would use {RETENTION}={asked}; set at most {limit}, or ask an operator to raise the quota"
         );
-        return Err(Refusal::new(ErrorCode::PolicyViolation, message));
+        return Err(Refusal::of_tenant(message));
     }
     configs.insert(RETENTION.to_owned(), limit.to_string());
     Ok(())

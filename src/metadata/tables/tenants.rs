@@ -133,7 +133,7 @@ impl Image {
             Some(tenant) if tenant.status == TenantStatus::Deleting => {
                 let message =
                     format!("tenant {id} is being deleted; delete it again to finish that");
-                Err(Refusal::new(ErrorCode::PolicyViolation, message))
+                Err(Refusal::of_tenant(message))
             }
             Some(tenant) => Ok(tenant),
         }
@@ -153,7 +153,7 @@ fn check_room(id: &str, what: &str, count: usize, added: usize, max: usize) -> R
         return Ok(());
     }
     let message = format!("tenant {id} has {count} {what}, and may have {max}; delete some");
-    Err(Refusal::new(ErrorCode::PolicyViolation, message))
+    Err(Refusal::of_tenant(message))
 }
 
 /// Checks that the tenant of a new user, if it has one, can take it.

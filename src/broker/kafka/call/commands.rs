@@ -5,6 +5,7 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{ProducerId, TopicId};
 
 use super::Call;
+use super::names::is_hidden_from_tenants;
 use crate::kafka::access::{Operation, ResourceName};
 use crate::kafka::host::{Host, draw_topic_id};
 
@@ -15,7 +16,7 @@ impl<H: Host> Call<H> {
         let change = self.begin_command(&command)?;
         let stored = self.stored_command(command);
         let decision = match stored.and_then(|it| self.pay_mutations(&it).map(|()| it)) {
-            Ok(command) => self.broker.submit(command).await,
+            Ok(command) => self.submit_stored(command).await,
             Err(refusal) => Err(refusal),
         };
         let decision = decision.map_err(|refusal| self.own_refusal(refusal));
@@ -25,6 +26,17 @@ impl<H: Host> Call<H> {
                 .map_or_else(|refusal| refusal.code, |_| ErrorCode::None),
         );
         decision
+    }
+
+    /// A refusal from another node does not say whether it is the tenant's own. This node has the
+    /// controller's metadata by then, so it finds that out by deciding the command itself.
+    async fn submit_stored(&self, command: Command) -> Decision {
+        let kept = self.conn.tenant.as_ref().map(|_| Box::new(command.clone()));
+        self.broker.submit(command).await.map_err(|refusal| {
+            let kept = kept.filter(|_| is_hidden_from_tenants(&refusal));
+            let again = kept.and_then(|it| self.broker.image(|image| image.judge(&it).err()));
+            again.filter(|it| it.is_of_tenant).unwrap_or(refusal)
+        })
     }
 
     /// Decides a command like the controller, without changing anything.

@@ -14,13 +14,6 @@ use super::Call;
 use crate::kafka::access::{Operation, ResourceName};
 use crate::kafka::host::Host;
 
-/// What a refusal says about a limit of the whole cluster. Its counts are those of all tenants.
-const CLUSTER_LIMITS: [&str; 3] = [
-    "limits.topics_max",
-    "limits.partitions_max",
-    "which is its limit",
-];
-
 impl<H: Host> Call<H> {
     /// Whether the connection belongs to the default tenant and may alter the cluster.
     pub(super) fn is_operator(&self) -> bool {
@@ -159,9 +152,7 @@ impl<H: Host> Call<H> {
         let Some(tenant) = &self.conn.tenant else {
             return refusal;
         };
-        let is_of_cluster = refusal.message.starts_with("the cluster has")
-            || CLUSTER_LIMITS.iter().any(|it| refusal.message.contains(it));
-        if is_of_cluster && refusal.code == ErrorCode::PolicyViolation {
+        if is_hidden_from_tenants(&refusal) {
             let message = "the cluster has no room for more of these; ask its operator";
             return Refusal::new(refusal.code, message);
         }
@@ -171,4 +162,9 @@ impl<H: Host> Call<H> {
         }
         Refusal::new(refusal.code, message)
     }
+}
+
+/// Whether a refusal may be about a limit of the whole cluster, with the counts of all tenants.
+pub(super) fn is_hidden_from_tenants(refusal: &Refusal) -> bool {
+    refusal.code == ErrorCode::PolicyViolation && !refusal.is_of_tenant
 }
