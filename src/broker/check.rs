@@ -59,6 +59,8 @@ pub struct Finding {
     pub found: String,
     /// What to do, unless it is as it should be.
     pub remedy: Option<&'static str>,
+    /// Whether production can't afford this as a warning.
+    pub is_vital: bool,
 }
 
 impl Finding {
@@ -75,7 +77,12 @@ impl Finding {
             verdict,
             found: found.into(),
             remedy,
+            is_vital: false,
         }
+    }
+
+    fn vital_if(self, is_vital: bool) -> Self {
+        Self { is_vital, ..self }
     }
 }
 
@@ -128,7 +135,7 @@ pub fn settings(loaded: &LoadedConfig) -> Vec<Finding> {
     let judged = Some((Verdict::Warn, "correct it, or remove it"));
     let warnings = loaded.warnings.iter();
     warnings
-        .map(|warning| Finding::new("settings", warning, judged))
+        .map(|warning| Finding::new("settings", warning, judged).vital_if(true))
         .collect()
 }
 
@@ -156,7 +163,7 @@ pub fn security(config: &Config) -> Vec<Finding> {
     };
     let risks = advice::risks(config).into_iter();
     let mut findings: Vec<_> = risks
-        .map(|risk| finding(risk.found, Some((Verdict::Warn, risk.remedy))))
+        .map(|risk| finding(risk.found, Some((Verdict::Warn, risk.remedy))).vital_if(true))
         .collect();
     let now = std::time::SystemTime::UNIX_EPOCH
         .elapsed()
@@ -266,7 +273,7 @@ fn open_files(limit: u64) -> Finding {
         OPEN_FILES_MIN..OPEN_FILES_GOOD => Some((Verdict::Warn, remedy)),
         OPEN_FILES_GOOD.. => None,
     };
-    Finding::new("open files", limit.to_string(), judged)
+    Finding::new("open files", limit.to_string(), judged).vital_if(true)
 }
 
 fn governor(name: Option<&str>) -> Finding {
@@ -306,6 +313,7 @@ fn file_system(path: &Path) -> Finding {
                 _ => Some((Verdict::Warn, "ext4 and xfs are the ones that are tested")),
             };
             Finding::new(name, format!("{kind} at {}", path.display()), judged)
+                .vital_if(kind == "tmpfs")
         }
     }
 }
@@ -536,6 +544,14 @@ mod tests {
             let finding = listener_addresses("main", &listener);
             assert_eq!(finding.verdict, wanted, "{finding:?}");
         }
+    }
+
+    #[test]
+    fn only_warnings_that_cost_records_are_vital() {
+        assert!(open_files(1_024).is_vital);
+        assert!(file_system(Path::new("/dev/shm")).is_vital);
+        assert!(!file_system(Path::new("/proc")).is_vital);
+        assert!(!governor(Some("powersave")).is_vital);
     }
 
     #[test]

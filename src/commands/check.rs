@@ -111,6 +111,7 @@ fn cluster(bootstrap: &str, is_production: bool) -> Vec<Finding> {
             verdict: Verdict::Fail,
             found: error.to_string(),
             remedy: Some("give the address of a running node, and the --profile of an admin"),
+            is_vital: true,
         }],
     }
 }

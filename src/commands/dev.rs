@@ -263,8 +263,10 @@ impl Dev {
 /// Reports when a node serves, and when its process ends.
 fn follow(node: u16, child: &mut Child, events: &Sender<NodeEvent>) {
     let banner = child.stdout.take().expect("it is piped");
-    each_line(banner, |line| {
-        if line.contains("is ready after") {
+    // A node prints nothing before its banner.
+    let mut is_ready = false;
+    each_line(banner, |_| {
+        if !std::mem::replace(&mut is_ready, true) {
             let _ = events.send(NodeEvent::Ready);
         }
     });

@@ -31,6 +31,7 @@ fn judge(name: &'static str, sound: &str, rules: impl IntoIterator<Item = Rule>)
         verdict,
         found,
         remedy,
+        is_vital: false,
     };
     let problems = rules.into_iter().filter(|rule| rule.0);
     let mut findings: Vec<Finding> = problems
@@ -46,13 +47,7 @@ fn judge(name: &'static str, sound: &str, rules: impl IntoIterator<Item = Rule>)
 /// certificate that expires soon stays a warning: the node still works.
 pub(super) fn tighten(findings: &mut [Finding]) {
     for finding in findings.iter_mut().filter(|one| one.verdict == Warn) {
-        let is_unsafe = match finding.name {
-            "security" => !finding.found.starts_with("the certificate in"),
-            "file system" => finding.found.starts_with("tmpfs"),
-            "settings" | "open files" => true,
-            _ => false,
-        };
-        if is_unsafe {
+        if finding.is_vital {
             finding.verdict = Fail;
         }
     }

@@ -79,11 +79,13 @@ struct AvroParser {
     /// The first type of the document that is being read.
     first_own: TypeIndex,
     is_strict: bool,
+    /// Whether the error that ends the document names a record already.
+    is_error_placed: bool,
 }
 
 impl AvroParser {
     fn document(&mut self, text: &str) -> Result<TypeIndex, String> {
-        self.first_own = self.types.len();
+        (self.first_own, self.is_error_placed) = (self.types.len(), false);
         self.kind(&Json::of_schema(text, Dialect::Avro)?, "")
     }
 
@@ -254,22 +256,25 @@ impl AvroParser {
     }
 
     fn fields(&mut self, json: &Json<'static>, record: &str) -> Result<Fields, String> {
-        // Only the innermost record names itself.
-        let within = |why: String| {
-            if why.starts_with("in `") {
+        self.unplaced_fields(json, record).map_err(|why| {
+            // Only the innermost record names itself.
+            if std::mem::replace(&mut self.is_error_placed, true) {
                 why
             } else {
                 format!("in `{}`: {why}", brief(record))
             }
-        };
+        })
+    }
+
+    fn unplaced_fields(&mut self, json: &Json<'static>, record: &str) -> Result<Fields, String> {
         let list = json.get("fields").and_then(Json::as_array);
-        let list = list.ok_or_else(|| within("a record needs `fields`, an array".to_owned()))?;
+        let list = list.ok_or("a record needs `fields`, an array")?;
         let mut fields = Fields::default();
         for (place, json) in list.iter().enumerate() {
-            let field = self.field(json, split_name(record).0).map_err(within)?;
+            let field = self.field(json, split_name(record).0)?;
             if fields.places.insert(field.name.clone(), place).is_some() {
                 let name = brief(&field.name);
-                return Err(within(format!("the field `{name}` is defined twice")));
+                return Err(format!("the field `{name}` is defined twice"));
             }
             fields.list.push(field);
         }

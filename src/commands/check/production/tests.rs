@@ -81,19 +81,20 @@ fn each_unsafe_setting_has_its_line() {
 
 #[test]
 fn only_warnings_that_cost_records_become_failures() {
-    for (name, found, expected) in [
-        ("security", "listener main at 0.0.0.0 is open", Fail),
-        ("security", "the certificate in a expires in 9 days", Warn),
-        ("file system", "tmpfs at /tmp", Fail),
-        ("file system", "btrfs at /data", Warn),
-        ("settings", "STREAMBUS_DATA_DIR names no setting", Fail),
-        ("open files", "1024", Fail),
-        ("CPU governor", "powersave", Warn),
+    for (verdict, is_vital, expected) in [
+        (Warn, true, Fail),
+        (Warn, false, Warn),
+        (Verdict::Ok, true, Verdict::Ok),
     ] {
-        let mut findings = judge(name, "", [rule(true, Warn, found, "")]);
+        let mut findings = judge("security", "", [rule(true, verdict, "any words", "")]);
+        findings[0].is_vital = is_vital;
         tighten(&mut findings);
-        assert_eq!(findings[0].verdict, expected, "{found}");
+        assert_eq!(findings[0].verdict, expected);
     }
+    let mut open = streambus::check::security(&settings("listeners.main.host=0.0.0.0"));
+    assert!(open.iter().all(|one| one.verdict == Warn), "{open:?}");
+    tighten(&mut open);
+    assert!(open.iter().all(|one| one.verdict == Fail), "{open:?}");
 }
 
 #[test]
