@@ -156,7 +156,10 @@ fn run(command: Command) -> ExitCode {
         },
         Command::Sql(sql) => outcome(sql.run().map_err(|error| error.to_string())),
         Command::Query(query) => outcome(query.run().map_err(|error| error.to_string())),
-        Command::Node(node) => outcome(node.run().map_err(|error| error.to_string())),
+        Command::Node(node) => match node.run() {
+            Ok(is_safe) => ExitCode::from(u8::from(!is_safe)),
+            Err(error) => outcome(Err(error.to_string())),
+        },
         Command::Cluster(cluster) => match cluster.run() {
             Ok(is_healthy) => ExitCode::from(u8::from(!is_healthy)),
             Err(error) => outcome(Err(error.to_string())),

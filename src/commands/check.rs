@@ -9,8 +9,10 @@ use serde_json::json;
 use streambus::check::{self, Finding, Verdict};
 use streambus::config;
 use streambus_cli::Format;
-use streambus_cli::readiness::{ClusterReadiness, named_cluster};
+use streambus_cli::connect::connect_to_all;
+use streambus_operations::readiness::ClusterReadiness;
 use streambus_shards::disk;
+use streambus_terminal::bootstrap::named_cluster;
 
 use super::{outcome, printed, settings::SettingFlags};
 
@@ -104,7 +106,7 @@ fn cluster(bootstrap: &str, is_production: bool) -> Vec<Finding> {
     } else {
         Verdict::Warn
     };
-    match ClusterReadiness::of(bootstrap) {
+    match connect_to_all(bootstrap).and_then(|mut client| Ok(ClusterReadiness::of(&mut client)?)) {
         Ok(found) => production::cluster(&found, verdict),
         Err(error) => vec![Finding {
             name: "nodes",

@@ -2,6 +2,7 @@
 
 mod callers;
 mod every_call;
+mod operations;
 pub(crate) mod player;
 mod queries;
 pub(crate) mod row;

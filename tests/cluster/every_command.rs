@@ -35,6 +35,7 @@ const ARGUMENTS: &[(&str, &str)] = &[
     ("group seek", "g --to=start --dry-run"),
     ("transaction describe", "x"),
     ("node describe", "0"),
+    ("node restart-safety", "0"),
     ("tenant get", "a"),
     ("tenant stats", "a"),
     ("mirror describe", "m"),

@@ -7,8 +7,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use streambus_client::blocking::Client;
-use streambus_client::error::ClientError;
-use streambus_client::request::{Reply, Request};
 use streambus_proto::in_process::{Caller, Entry};
 use streambus_proto::tenant::ALL_TENANTS_CLIENT;
 use streambus_runtime::Workers;
@@ -79,14 +77,5 @@ impl Backend {
         let mut config = client_config(&self.client_id, time);
         config.connection.request_timeout_ms = time.as_secs() * 1_000;
         Ok(Client::in_process(Arc::clone(&self.entry), caller, config)?)
-    }
-}
-
-/// Sends a request that changes nothing to this node. It is sent again if the node had closed an
-/// idle connection.
-pub(crate) fn ask<R: Request>(client: &mut Client, request: &R) -> Result<Reply<R>, ClientError> {
-    match client.call(None, request) {
-        Err(ClientError::Transport(_)) => client.call(None, request),
-        answered => answered,
     }
 }

@@ -2,11 +2,10 @@
 
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use streambus_cli::CliError;
-use streambus_client::consumer::ConsumeError;
-use streambus_client::error::{ClientError, Refusal};
-use streambus_client::reaction::{Reaction, reaction};
+use streambus_client::error::ClientError;
+use streambus_operations::{ErrorKind, Field, Hint, OperationError};
 use streambus_proto::error_code::ErrorCode;
+use streambus_schemas::subjects::escaped;
 
 /// A failed call. It becomes a response in the shape that all routes share.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -43,96 +42,11 @@ impl ApiError {
         internal INTERNAL_SERVER_ERROR;
         unavailable SERVICE_UNAVAILABLE;
     }
-
-    /// The error for a code of Kafka's protocol.
-    pub(crate) fn of_code(code: ErrorCode, message: String) -> ApiError {
-        use ErrorCode as E;
-        match code {
-            E::TopicAuthorizationFailed
-            | E::GroupAuthorizationFailed
-            | E::ClusterAuthorizationFailed
-            | E::TransactionalIdAuthorizationFailed => Self::forbidden(hinted(
-                message,
-                "explain` shows why",
-                "the user lacks a right, and an admin's GET /api/v1/acls/explain shows why",
-            )),
-            E::UnknownTopicOrPartition
-            | E::UnknownTopicId
-            | E::GroupIdNotFound
-            | E::TransactionalIdNotFound
-            | E::ResourceNotFound
-            | E::NoReassignmentInProgress
-            | E::BrokerIdNotRegistered => Self::not_found(message),
-            E::TopicAlreadyExists => Self::already_exists(message),
-            E::SecurityDisabled => Self::conflict(format!(
-                "{message}; ACLs need security.authorize = true on the nodes"
-            )),
-            E::NonEmptyGroup
-            | E::UnknownMemberId
-            | E::ReassignmentInProgress
-            | E::PolicyViolation
-            | E::InvalidUpdateVersion
-            | E::FeatureUpdateFailed
-            | E::TopicDeletionDisabled
-            | E::UnsupportedVersion => Self::conflict(message),
-            E::MessageTooLarge | E::RecordListTooLarge => Self::too_large(message),
-            E::UnknownServerError => Self::internal(message),
-            code if reaction(code) == Reaction::GiveUp => Self::bad_request(message),
-            _ => Self::unavailable(hinted(message, "try again", "try again")),
-        }
-    }
-
-    /// For a request that is well-formed, and that the state of the cluster forbids.
-    pub(crate) fn as_conflict(error: impl Into<ApiError>) -> ApiError {
-        match error.into() {
-            error if error.status == StatusCode::BAD_REQUEST => Self::conflict(error.message),
-            error => error,
-        }
-    }
-}
-
-/// Adds a hint, unless the broker's message has one with these words.
-fn hinted(message: String, words: &str, hint: &str) -> String {
-    if message.contains(words) {
-        message
-    } else {
-        format!("{message}; {hint}")
-    }
-}
-
-/// The first refusal among the outcomes of a request.
-pub(crate) fn all_done(outcomes: Vec<(String, Result<(), Refusal>)>) -> Result<(), ApiError> {
-    outcomes.into_iter().try_for_each(|(what, outcome)| {
-        outcome.map_err(|refusal| ClientError::Refused { what, refusal }.into())
-    })
 }
 
 /// The error for a code in a response, if it is one.
 pub(crate) fn check_code(what: &str, code: i16, message: Option<&str>) -> Result<(), ApiError> {
-    match ErrorCode::from_i16(code) {
-        ErrorCode::None => Ok(()),
-        code => {
-            let message = message.map(str::to_owned);
-            all_done(vec![(what.to_owned(), Err(Refusal { code, message }))])
-        }
-    }
-}
-
-impl From<ClientError> for ApiError {
-    fn from(error: ClientError) -> ApiError {
-        // The settings of the cluster are a resource without a name.
-        let message = error.to_string().trim_start_matches(": ").to_owned();
-        match error {
-            ClientError::Refused { refusal, .. } => Self::of_code(refusal.code, message),
-            ClientError::Consume(ConsumeError::Refused(code)) => Self::of_code(code, message),
-            ClientError::Consume(_) => Self::conflict(message),
-            ClientError::Encode(_) => Self::bad_request(message),
-            ClientError::Unsupported(_) => {
-                Self::conflict(format!("{message}; upgrade all nodes first"))
-            }
-            _ => Self::unavailable(format!("{message}; try again, and see /health")),
-        }
-    }
+    Ok(ClientError::check(what, code, message)?)
 }
 
 impl From<streambus_proto::wire::DecodeError> for ApiError {
@@ -141,12 +55,83 @@ impl From<streambus_proto::wire::DecodeError> for ApiError {
     }
 }
 
-impl From<CliError> for ApiError {
-    fn from(error: CliError) -> ApiError {
-        match error {
-            CliError::Client { error } => error.into(),
-            other => Self::conflict(other.to_string()),
+impl From<ClientError> for ApiError {
+    fn from(error: ClientError) -> ApiError {
+        OperationError::from(error).into()
+    }
+}
+
+impl From<OperationError> for ApiError {
+    fn from(error: OperationError) -> ApiError {
+        let message = error.worded(field, hint) + remedy(&error);
+        match error.kind {
+            ErrorKind::Invalid => Self::bad_request(message),
+            ErrorKind::TooLarge => Self::too_large(message),
+            ErrorKind::Forbidden => Self::forbidden(message),
+            ErrorKind::NotFound => Self::not_found(message),
+            ErrorKind::Exists => Self::already_exists(message),
+            ErrorKind::Conflict => Self::conflict(message),
+            ErrorKind::Unavailable => Self::unavailable(message),
+            ErrorKind::Internal => Self::internal(message),
         }
+    }
+}
+
+fn field(field: Field) -> &'static str {
+    match field {
+        Field::ReplicationFactor => "replication_factor",
+        Field::Brokers => "`to`",
+    }
+}
+
+fn hint(hint: &Hint) -> String {
+    match hint {
+        Hint::Health => "see GET /api/v1/cluster/health".to_owned(),
+        Hint::ListNodes => "GET /api/v1/nodes lists the nodes".to_owned(),
+        Hint::DescribeNode(node) => format!("see GET /api/v1/nodes/{node}"),
+        Hint::BrokersOfNodes => "GET /api/v1/nodes lists the brokers of each node".to_owned(),
+        Hint::CreateTopic(_) => "GET /api/v1/topics lists those that do".to_owned(),
+        Hint::LowerReplicas(name) => format!(
+            "or lower replication_factor with PATCH /api/v1/topics/{}",
+            escaped(name)
+        ),
+        Hint::AlterTopic => "PATCH /api/v1/topics/TOPIC/settings sets it".to_owned(),
+        Hint::ListGroups => "GET /api/v1/groups lists those that do".to_owned(),
+        Hint::DescribeGroup(id) => format!("GET /api/v1/groups/{} shows them", escaped(id)),
+        Hint::NameTopics => "give `topics`".to_owned(),
+        Hint::ListTransactions => "GET /api/v1/transactions lists those that do".to_owned(),
+        Hint::DescribeTransaction(id) => {
+            format!("GET /api/v1/transactions/{} shows it", escaped(id))
+        }
+        Hint::FindHanging(name) => format!(
+            "GET /api/v1/hanging-transactions?topic={} lists those that hang",
+            escaped(name)
+        ),
+        Hint::ListUsers => "GET /api/v1/users lists those that do".to_owned(),
+        Hint::ListQuotas => "GET /api/v1/client-quotas lists all".to_owned(),
+        Hint::NameHolder => "give user, default_user, client_id or default_client_id".to_owned(),
+        Hint::ShowFile => "change it there, and restart the node".to_owned(),
+        Hint::ExplainAcls => "an admin's GET /api/v1/acls/explain shows why".to_owned(),
+    }
+}
+
+/// What a caller can do about an error of the client.
+fn remedy(error: &OperationError) -> &'static str {
+    let Some(cause) = error.cause.as_deref() else {
+        return "";
+    };
+    match (cause, error.kind) {
+        (ClientError::Unsupported(_), _) => "; upgrade all nodes first",
+        _ if cause.code() == Some(ErrorCode::SecurityDisabled) => {
+            "; ACLs need security.authorize = true on the nodes"
+        }
+        // A broker that explains its refusal also says what to do.
+        (ClientError::Refused { refusal, .. }, _) if refusal.message.is_some() => "",
+        (_, ErrorKind::Forbidden) => {
+            "; the user lacks a right, and an admin's GET /api/v1/acls/explain shows why"
+        }
+        (_, ErrorKind::Unavailable) => "; try again, and see /health",
+        _ => "",
     }
 }
 

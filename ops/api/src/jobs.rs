@@ -6,9 +6,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use streambus_cli::CliError;
-use streambus_cli::operations::Watcher;
 use streambus_client::blocking::Client;
+use streambus_operations::{OperationError, Watcher};
 use streambus_runtime::{Service, Turns, catch, lock};
 
 use crate::ApiError;
@@ -66,7 +65,7 @@ impl Jobs {
         self: &Arc<Self>,
         session: &Session,
         name: JobName,
-        work: impl FnOnce(&mut Client, &mut Watcher<'_>) -> Result<(), CliError> + Send + 'static,
+        work: impl FnOnce(&mut Client, &mut Watcher<'_>) -> Result<(), OperationError> + Send + 'static,
     ) -> Result<(), ApiError> {
         let mut client = session.backend.connect(session.caller.clone())?;
         let mut all = lock(&self.states);
@@ -93,7 +92,7 @@ impl Jobs {
         let started = service.spawn("ops-job", move || {
             let ended = catch(|| work(&mut client, &mut |_| !jobs.state(&own).is_cancelled));
             let error = match ended {
-                Ok(ended) => ended.err().map(|error| error.to_string()),
+                Ok(ended) => ended.err().map(|error| ApiError::from(error).message),
                 Err(bug) => Some(bug.to_string()),
             };
             drop(turn);

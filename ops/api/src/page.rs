@@ -4,6 +4,9 @@
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::{Deserialize, Serialize};
+use streambus_client::blocking::Client;
+use streambus_client::gathered::{Gap, Gathered, Part};
+use streambus_operations::OperationError;
 use utoipa::{IntoParams, ToSchema};
 
 use crate::ApiError;
@@ -30,6 +33,60 @@ pub(crate) struct Page<T> {
     total: usize,
     /// Null on the last page.
     next_cursor: Option<String>,
+    /// What the items or their figures lack. It is left out if they are whole.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) missing: Vec<Missing>,
+}
+
+/// Parts that an answer lacks for one reason.
+#[derive(Debug, Clone, Serialize, ToSchema)]
+pub(crate) struct Missing {
+    /// Such as `orders-3` or `broker 1000`.
+    parts: Vec<String>,
+    /// The first parts and the reason, for people.
+    message: String,
+}
+
+impl Missing {
+    pub(crate) fn of(gap: &Gap) -> Missing {
+        Missing {
+            parts: gap.parts.iter().map(Part::to_string).collect(),
+            message: gap.to_string(),
+        }
+    }
+
+    /// For nodes that have not sent their share of some figures.
+    pub(crate) fn of_nodes(nodes: &[i32], figures: &str) -> Option<Missing> {
+        let parts: Vec<String> = nodes.iter().map(|node| format!("node {node}")).collect();
+        let message = format!(
+            "{}: no answer, so {figures} may be too low",
+            parts.join(", ")
+        );
+        (!parts.is_empty()).then_some(Missing { parts, message })
+    }
+}
+
+/// Whether a list may lack items. A program that does not know `missing` must not get such a list.
+#[derive(Debug, Clone, Copy, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(crate) struct Wholeness {
+    /// If a coordinator does not answer, list the rest and name the gap in `missing`. The default
+    /// is 503.
+    partial: Option<bool>,
+}
+
+impl Wholeness {
+    /// Gathers items. It waits for the missing ones only if the caller needs all.
+    pub(crate) fn gather<T>(
+        self,
+        client: &mut Client,
+        gather: impl FnOnce(&mut Client) -> Result<Gathered<T>, OperationError>,
+    ) -> Result<(T, Vec<Gap>), ApiError> {
+        Ok(match self.partial {
+            Some(true) => client.impatiently(gather)?.partial(),
+            _ => (gather(client)?.whole()?, Vec::new()),
+        })
+    }
 }
 
 /// A number as the part of a sort key.
@@ -95,6 +152,7 @@ impl Paging {
                 .collect(),
             total,
             next_cursor,
+            missing: Vec::new(),
         })
     }
 
@@ -113,12 +171,19 @@ pub(crate) fn wrong_cursor() -> ApiError {
 }
 
 impl<T> Page<T> {
+    /// The same page with more gaps.
+    pub(crate) fn lacking(mut self, gaps: &[Gap]) -> Page<T> {
+        self.missing.extend(gaps.iter().map(Missing::of));
+        self
+    }
+
     /// The same page with other items.
     pub(crate) fn with<U>(&self, items: Vec<U>) -> Page<U> {
         Page {
             items,
             total: self.total,
             next_cursor: self.next_cursor.clone(),
+            missing: self.missing.clone(),
         }
     }
 

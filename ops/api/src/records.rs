@@ -12,13 +12,14 @@ mod transfer;
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 use serde::{Deserialize, Serialize};
-use streambus_cli::operations::Position;
+use streambus_operations::position::Position;
 use streambus_proto::records::Header;
 use utoipa::ToSchema;
 
 use crate::int64::Int64;
 use crate::{ApiError, Routes};
 use codec::DecodedPart;
+
 pub(crate) use transfer::Transfers;
 
 /// The most headers that are shown of a record.
@@ -169,7 +170,7 @@ impl RecordView {
 
 /// A position as the command line writes it. A file of the node is none.
 pub(crate) fn position(text: &str) -> Result<Position, ApiError> {
-    let parsed = Position::parse(text).ok();
+    let parsed = text.parse().ok();
     parsed.filter(|it| !matches!(it, Position::File(_))).ok_or_else(|| {
         ApiError::bad_request(format!(
             "{text:?} is no position; use start, end, an offset, -5 (before the end), -1h30m (before now), 2026-12-18T10:30Z or timestamp:MILLISECONDS"

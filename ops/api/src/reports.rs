@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use streambus_cli::operations::Node;
+use streambus_operations::nodes::Node;
 use streambus_proto::in_process::{Answering, Reporter};
 use streambus_proto::messages::AskServiceRequest;
 use streambus_runtime::{Service, ServiceThread};
@@ -23,11 +23,11 @@ use streambus_telemetry::Registry;
 use tokio::sync::oneshot;
 
 use crate::ApiError;
-use crate::routes::facts;
 use crate::session::Session;
-pub(crate) use audit_file::AuditFilter;
 use history::History;
 use sample::Sample;
+
+pub(crate) use audit_file::AuditFilter;
 
 /// The time between samples while nobody asks. Each costs as much as a scrape of `/metrics`.
 const SAMPLE_EVERY: Duration = Duration::from_secs(10);
@@ -150,7 +150,7 @@ pub(crate) fn ask_all<T: DeserializeOwned + Send>(
     question: &Question,
 ) -> Result<Answers<T>, ApiError> {
     let nodes = match session.caller.principal.tenant() {
-        None => facts::nodes(&mut session.seeing_all()?)?,
+        None => Node::all(&mut session.seeing_all()?)?,
         Some(_) => Vec::new(),
     };
     let question = json!(question).to_string();

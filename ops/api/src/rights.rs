@@ -1,14 +1,13 @@
 //! Asks the broker what a caller may do. Calls need this if no request of Kafka's would check the
 //! right: dry runs, and changes that stay in this crate.
 
+use std::collections::BTreeSet;
+
 use axum::http::StatusCode;
-use streambus_client::blocking::Client;
+use streambus_client::blocking::{Client, RightDecision, RightQuery};
 use streambus_proto::acl::{AclOperation, CLUSTER_NAME, ResourceType};
-use streambus_proto::messages::{CheckRightsRequest, CheckRightsResponse};
 
 use crate::ApiError;
-use crate::backend::ask;
-use crate::error::check_code;
 
 /// An operation on a resource.
 #[derive(Clone, Copy)]
@@ -54,18 +53,15 @@ impl<'a> Right<'a> {
         client: &mut Client,
         is_quiet: bool,
         change: Option<&str>,
-    ) -> Result<CheckRightsResponse, ApiError> {
-        let Right(operation, kind, name) = self;
-        let request = CheckRightsRequest {
-            resource_type: kind.code(),
-            resource_name: name.into(),
-            operation: operation.code(),
+    ) -> Result<RightDecision, ApiError> {
+        let Right(operation, resource_type, name) = self;
+        Ok(client.check_right(RightQuery {
+            operation,
+            resource_type,
+            name,
             is_quiet,
-            change: change.map(Into::into),
-        };
-        let what = format!("{} {} {name:?}", operation.as_str(), kind.as_str());
-        let answer = ask(client, &request)?.read()?;
-        check_code(&what, answer.error_code, None).map(|()| answer)
+            change,
+        })?)
     }
 }
 
@@ -82,4 +78,16 @@ pub(crate) fn unless_forbidden<T>(
         Err(error) if error.status == StatusCode::FORBIDDEN => Ok(None),
         outcome => outcome.map(Some),
     }
+}
+
+/// Fails unless the caller sees these topics. A job acts as its caller, and would skip the others.
+pub(crate) fn check_sees<'a>(
+    client: &mut Client,
+    topics: impl Iterator<Item = &'a str>,
+) -> Result<(), ApiError> {
+    let topics: BTreeSet<&str> = topics.collect();
+    let mut rights = topics
+        .into_iter()
+        .map(|name| Right::on_topic(AclOperation::Describe, name));
+    rights.try_for_each(|right| right.require(client))
 }

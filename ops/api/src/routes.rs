@@ -4,7 +4,6 @@ mod acls;
 mod cluster;
 mod decommission;
 mod events;
-pub(crate) mod facts;
 mod groups;
 mod load;
 pub(crate) mod log_level;
@@ -13,6 +12,7 @@ mod mirrors;
 mod nodes;
 mod partitions;
 mod queries;
+mod quotas;
 mod reassignments;
 mod restart;
 mod settings;
@@ -38,6 +38,7 @@ pub(crate) fn all() -> Routes {
         nodes::routes(),
         partitions::routes(),
         queries::routes(),
+        quotas::routes(),
         reassignments::routes(),
         restart::routes(),
         settings::routes(),

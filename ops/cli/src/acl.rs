@@ -1,11 +1,12 @@
 //! `streambus acl`: creates, lists, deletes and explains ACLs.
 
-pub(crate) mod explain;
+mod explain;
 mod selection;
 
 use argh::{ArgsInfo, FromArgs};
 use serde_json::{Value, json};
-use streambus_proto::acl::{Acl, AclFilter, AclOperation};
+use streambus_operations::acls;
+use streambus_proto::acl::{Acl, AclOperation};
 
 use crate::confirm::confirm_deletion;
 use crate::connect::{connect, local_broker};
@@ -136,7 +137,7 @@ impl AclCommand {
             AclVerb::Create(create) => {
                 let acls = create.selection().acls().map_err(CliError::Refused)?;
                 if !create.dry_run {
-                    connect(&create.bootstrap)?.create_acls(&acls)?;
+                    acls::create(&mut connect(&create.bootstrap)?, &acls, false)?;
                 }
                 show(&acls, create.format)?;
             }
@@ -149,14 +150,7 @@ impl AclCommand {
 
 fn find(selection: &Selection<'_>, bootstrap: &str) -> Result<Vec<Acl>, CliError> {
     let filters = selection.filters().map_err(CliError::Refused)?;
-    let wide = if let [only] = &filters[..] {
-        only.clone()
-    } else {
-        AclFilter::default()
-    };
-    let mut found = connect(bootstrap)?.describe_acls(&wide)?;
-    found.retain(|acl| filters.iter().any(|filter| filter.selects(acl)));
-    Ok(found)
+    Ok(acls::list(&mut connect(bootstrap)?, &filters)?)
 }
 
 impl DeleteAcls {
@@ -172,7 +166,7 @@ impl DeleteAcls {
                 confirm_deletion(&count(found.len() as u64, "ACL"))?;
             }
             let filters = selection.filters().map_err(CliError::Refused)?;
-            found = connect(&self.bootstrap)?.delete_acls(&filters)?;
+            found = acls::delete(&mut connect(&self.bootstrap)?, &filters, false)?;
         }
         show(&found, self.format)?;
         let verb = if self.dry_run {

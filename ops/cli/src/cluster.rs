@@ -1,12 +1,12 @@
 //! `streambus cluster`: describes the cluster, takes work from nodes, and removes them.
 
-pub(crate) mod config;
-pub(crate) mod decommission;
-pub(crate) mod health;
+mod config;
+mod decommission;
+mod health;
 mod info;
-pub(crate) mod maintenance;
-pub(crate) mod rebalance;
-pub(crate) mod upgrade;
+mod maintenance;
+mod rebalance;
+mod upgrade;
 mod voters;
 
 use argh::{ArgsInfo, FromArgs};

@@ -1,27 +1,21 @@
 //! Connects to the cluster that a command operates on.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use streambus_client::{
-    blocking::{Client, ClientConfig, TransportError},
-    error::ClientError,
-    router::Topic,
-};
-use streambus_proto::{
-    error_code::ErrorCode,
-    messages::{MetadataRequest, metadata_request::MetadataRequestTopic},
-    tenant::ALL_TENANTS_CLIENT,
-};
-pub use streambus_terminal::bootstrap::local_broker;
+use streambus_client::blocking::{Client, ClientConfig, TransportError};
+use streambus_client::error::ClientError;
+use streambus_proto::tenant::ALL_TENANTS_CLIENT;
 use streambus_terminal::bootstrap::{BOOTSTRAP, BOOTSTRAP_VARIABLE, from_variable};
 
 use crate::{CliError, profile};
 
+pub use streambus_terminal::bootstrap::local_broker;
+
 const CLIENT_ID: &str = "streambus-cli";
 /// How long to wait for a broker. Shorter than a service would wait, because a person is watching.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// How long to ask again if a broker closes the connection instead of describing a topic.
-const METADATA_WITHIN: Duration = Duration::from_secs(3);
+/// A new leader knows its offsets within this time.
+const BRIEF_PATIENCE: Duration = Duration::from_secs(2);
 
 /// Connects with the security of the current profile.
 ///
@@ -32,7 +26,10 @@ pub fn connect(bootstrap: &str) -> Result<Client, CliError> {
 }
 
 /// As [`connect`]. An operator then also sees the topics and users of tenants, as `ID/NAME`.
-pub(crate) fn connect_to_all(bootstrap: &str) -> Result<Client, CliError> {
+///
+/// # Errors
+/// [`CliError`], ready to be printed.
+pub fn connect_to_all(bootstrap: &str) -> Result<Client, CliError> {
     connect_as(bootstrap, &format!("{ALL_TENANTS_CLIENT}-{CLIENT_ID}"))
 }
 
@@ -41,11 +38,24 @@ pub(crate) fn connect_to_all(bootstrap: &str) -> Result<Client, CliError> {
 /// # Errors
 /// [`CliError`], ready to be printed.
 pub fn connect_as(bootstrap: &str, client_id: &str) -> Result<Client, CliError> {
+    connect_within(bootstrap, client_id, PATIENCE)
+}
+
+/// As [`connect`], for questions whose answers may also stay unknown.
+pub(crate) fn connect_briefly(bootstrap: &str) -> Result<Client, CliError> {
+    connect_within(bootstrap, CLIENT_ID, BRIEF_PATIENCE)
+}
+
+fn connect_within(
+    bootstrap: &str,
+    client_id: &str,
+    patience: Duration,
+) -> Result<Client, CliError> {
     check_addresses(bootstrap)?;
     let config = ClientConfig {
         client_id: client_id.to_owned(),
-        connect_timeout: PATIENCE,
-        patience: PATIENCE,
+        connect_timeout: patience,
+        patience,
         ..ClientConfig::default()
     };
     let security = profile::current()?.security;
@@ -86,69 +96,6 @@ pub(crate) fn check_addresses(bootstrap: &str) -> Result<(), CliError> {
             "{source} {wrong} is refused: it must be HOST:PORT, for instance {BOOTSTRAP}"
         ))),
     }
-}
-
-/// Finds a topic, which must exist.
-pub(crate) fn find_topic(client: &mut Client, name: &str) -> Result<Topic, CliError> {
-    let began = Instant::now();
-    let found = loop {
-        match client.metadata(Some(&[name])) {
-            // A node that has outlived most voters closes the connection for two seconds at a time.
-            Err(ClientError::Transport(_)) if began.elapsed() < METADATA_WITHIN => {
-                std::thread::sleep(METADATA_WITHIN / 30);
-            }
-            answer => break answer?.topics,
-        }
-    };
-    if found.iter().any(|topic| topic.partitions.is_empty()) {
-        return Err(CliError::Refused(format!(
-            "the broker knows no partition of topic {name}; `streambus cluster health` shows whether it has a controller"
-        )));
-    }
-    found.into_iter().find(|topic| &*topic.name == name).ok_or_else(|| {
-        if is_denied(client, name) {
-            return CliError::Refused(format!(
-                "the user may not see topic {name}; an admin's `streambus acl explain` shows why"
-            ));
-        }
-        CliError::Refused(format!(
-            "topic {name} does not exist; `streambus topic list` shows those that do, `streambus \
-             topic create {name}` makes it"
-        ))
-    })
-}
-
-/// A view of the cluster leaves out a topic that is denied, like one that does not exist.
-fn is_denied(client: &mut Client, name: &str) -> bool {
-    let topic = MetadataRequestTopic {
-        name: Some(name.into()),
-        ..Default::default()
-    };
-    let request = MetadataRequest {
-        topics: Some(vec![topic].into()),
-        allow_auto_topic_creation: false,
-        ..Default::default()
-    };
-    let denied = ErrorCode::TopicAuthorizationFailed;
-    client.call(None, &request).is_ok_and(|reply| {
-        reply.read().is_ok_and(|answer| {
-            answer
-                .topics
-                .iter()
-                .any(|topic| ErrorCode::from_i16(topic.error_code) == denied)
-        })
-    })
-}
-
-/// The error for a partition that does not exist.
-pub(crate) fn no_partition(topic: &str, partition: i32, count: usize) -> CliError {
-    let has = match count {
-        1 => "partition 0 only".to_owned(),
-        count => format!("partitions 0 to {}", count.saturating_sub(1)),
-    };
-    CliError::Refused(format!(
-        "--partition {partition} is refused: topic {topic} has {has}"
-    ))
 }
 
 /// Splits `NAME=VALUE`.

@@ -4,8 +4,11 @@ use std::io;
 
 use streambus_client::error::ClientError;
 use streambus_mirror::MirrorError;
+use streambus_operations::OperationError;
 use streambus_streams::QueryError;
-use streambus_terminal::{output::plain, profile::ProfileError, remedy::remedy};
+use streambus_terminal::output::plain;
+use streambus_terminal::profile::ProfileError;
+use streambus_terminal::remedy::{remedy, worded};
 
 /// Why a command failed.
 #[derive(Debug, thiserror::Error)]
@@ -49,5 +52,14 @@ impl From<QueryError> for CliError {
 impl From<ProfileError> for CliError {
     fn from(error: ProfileError) -> CliError {
         CliError::Refused(error.to_string())
+    }
+}
+
+impl From<OperationError> for CliError {
+    fn from(error: OperationError) -> CliError {
+        match error.cause {
+            Some(cause) => (*cause).into(),
+            None => CliError::Refused(plain(&worded(&error))),
+        }
     }
 }

@@ -1,10 +1,12 @@
 //! Reads a file of offsets: lines of `TOPIC,PARTITION,OFFSET`, as Kafka's tool, a spreadsheet or a
 //! person writes them.
 
-use streambus_client::{blocking::Client, partition::TopicPartition};
+use streambus_client::blocking::Offsets;
+use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::Offset;
 
-use crate::{CliError, connect::find_topic, files::read_text, position::Offsets};
+use crate::CliError;
+use crate::files::read_text;
 
 /// What may separate fields, besides spaces. A comma comes last, because a file with another
 /// separator may have commas in its numbers. No topic has any of these in its name.
@@ -18,20 +20,6 @@ pub(crate) fn read(path: &str) -> Result<Offsets, CliError> {
     let refused = |reason| CliError::Refused(format!("{path} is refused: {reason}"));
     let text = read_text(path).map_err(|error| refused(error.to_string()))?;
     parse(&text).map_err(refused)
-}
-
-/// The partitions that a file names. All must exist.
-pub(crate) fn partitions(
-    client: &mut Client,
-    offsets: &Offsets,
-) -> Result<Vec<TopicPartition>, CliError> {
-    for partition in offsets.keys() {
-        let topic = find_topic(client, &partition.topic)?;
-        if !topic.partitions.contains_key(&partition.index) {
-            return Err(CliError::Refused(format!("{partition} does not exist")));
-        }
-    }
-    Ok(offsets.keys().cloned().collect())
 }
 
 /// Where a line has which field.

@@ -2,22 +2,18 @@
 
 use argh::{ArgsInfo, FromArgs};
 use serde_json::{Value, json};
-use streambus_client::{
-    blocking::{Client, Election, Outcome},
-    error::ClientError,
-    partition::TopicPartition,
-    router::Topic,
-};
-use streambus_proto::{error_code::ErrorCode, ids::BrokerId};
-use streambus_rules::rebalance::Site;
+use streambus_client::error::ClientError;
+use streambus_client::partition::TopicPartition;
+use streambus_client::router::Topic;
+use streambus_operations::nodes::ids;
+use streambus_operations::reassignments::Holders;
+use streambus_operations::{reassignments, topics};
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::ids::BrokerId;
 
-use crate::{
-    CliError, Format,
-    connect::{connect_to_all, find_topic, local_broker, no_partition},
-    node::{Node, no_node},
-    output::{print, table},
-    survey::Survey,
-};
+use crate::connect::{connect_to_all, local_broker};
+use crate::output::{print, table};
+use crate::{CliError, Format};
 
 /// Where partitions are, and who leads them.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -131,13 +127,7 @@ fn to_json<'a>(topics: &[Topic], adding: impl Fn(&Topic, i32) -> Option<&'a [Bro
 impl ListPartitions {
     fn run(&self) -> Result<(), CliError> {
         let mut client = connect_to_all(&self.bootstrap)?;
-        let topics = if self.topics.is_empty() {
-            client.list_topics()?
-        } else {
-            let names = self.topics.iter();
-            let found = names.map(|name| find_topic(&mut client, name));
-            found.collect::<Result<_, _>>()?
-        };
+        let topics = topics::named_or_all(&mut client, &self.topics)?;
         let moving = match client.moving_partitions() {
             Err(ClientError::Refused { refusal, .. })
                 if refusal.code == ErrorCode::ClusterAuthorizationFailed =>
@@ -198,14 +188,17 @@ impl ReassignPartition {
             }
         };
         let mut client = connect_to_all(&self.bootstrap)?;
-        let partition = find_partition(&mut client, &self.topic, self.partition)?;
-        let to = wanted.map(|wanted| wanted.brokers(&Survey::take(&mut client)?, &partition.1));
-        let to = to.transpose()?;
-        let verb = if to.is_some() { "moves" } else { "stays" };
-        check(client.move_partitions(vec![(partition.0.clone(), to)])?)?;
+        let partition = TopicPartition::new(&*self.topic, self.partition);
+        let verb = if let Some(to) = wanted {
+            reassignments::begin(&mut client, vec![(partition.clone(), to)], false)?;
+            "moves"
+        } else {
+            reassignments::cancel(&mut client, &partition, false)?;
+            "stays"
+        };
         eprintln!(
-            "{} {verb}; `streambus partition list {}` shows where it is",
-            partition.0, self.topic
+            "{partition} {verb}; `streambus partition list {}` shows where it is",
+            self.topic
         );
         Ok(())
     }
@@ -213,99 +206,20 @@ impl ReassignPartition {
 
 impl TransferLeader {
     fn run(&self) -> Result<(), CliError> {
-        let (wanted, flag) = match (self.to, self.to_node) {
-            (Some(id), None) => (Holders::Brokers(vec![BrokerId(id)]), format!("--to {id}")),
-            (None, Some(node)) => (Holders::Nodes(vec![node]), format!("--to-node {node}")),
+        let wanted = match (self.to, self.to_node) {
+            (Some(id), None) => Holders::Brokers(vec![BrokerId(id)]),
+            (None, Some(node)) => Holders::Nodes(vec![node]),
             _ => {
                 let message = "give either --to with a broker, or --to-node with a node";
                 return Err(CliError::Refused(message.to_owned()));
             }
         };
         let mut client = connect_to_all(&self.bootstrap)?;
-        let (partition, replicas) = find_partition(&mut client, &self.topic, self.partition)?;
-        let leader = wanted.brokers(&Survey::take(&mut client)?, &replicas)?[0];
-        if !replicas.contains(&leader) {
-            return Err(CliError::Refused(format!(
-                "{flag} is refused: {partition} has its replicas on {}; --to takes such a broker id, --to-node the number of its node",
-                ids(&replicas)
-            )));
-        }
-        // The first replica is the preferred leader.
-        let others = replicas.iter().filter(|broker| **broker != leader);
-        let order = std::iter::once(&leader).chain(others).copied().collect();
-        check(client.move_partitions(vec![(partition.clone(), Some(order))])?)?;
-        let mut elected = client.elect_leaders(vec![partition.clone()], Election::Preferred)?;
-        // The controller may have been faster.
-        elected.retain(|(_, outcome)| {
-            !outcome
-                .as_ref()
-                .is_err_and(|refusal| refusal.code == ErrorCode::ElectionNotNeeded)
-        });
-        check(elected)?;
+        let partition = TopicPartition::new(&*self.topic, self.partition);
+        let leader = reassignments::transfer_leader(&mut client, &partition, wanted)?;
         eprintln!("broker {leader} leads {partition}");
         Ok(())
     }
-}
-
-/// Where replicas should be. Number 1 may be a core of node 0, or node 1, so the flag says which.
-enum Holders {
-    Brokers(Vec<BrokerId>),
-    Nodes(Vec<i32>),
-}
-
-impl Holders {
-    /// Their brokers, for a partition with these replicas. A replica that stays keeps its core.
-    fn brokers(self, survey: &Survey, replicas: &[BrokerId]) -> Result<Vec<BrokerId>, CliError> {
-        let numbers = match self {
-            Holders::Nodes(numbers) => numbers,
-            Holders::Brokers(brokers) => {
-                let mut nodes = survey.nodes.iter();
-                let own = |node: &&Node| brokers.iter().filter(|id| node.ids.contains(id)).count();
-                return match nodes.find(|node| own(node) > 1) {
-                    None => Ok(brokers),
-                    Some(node) => Err(CliError::Refused(format!(
-                        "--to {} is refused: it names node {} more than once, and a node holds one replica; --to-nodes takes node numbers",
-                        ids(&brokers),
-                        node.number
-                    ))),
-                };
-            }
-        };
-        let loads = survey.layout.loads();
-        let broker = |number: i32| {
-            let node = survey.nodes.iter().position(|node| node.number == number);
-            let node = node.ok_or_else(|| no_node(number))?;
-            let own = replicas
-                .iter()
-                .find(|id| survey.nodes[node].ids.contains(id));
-            let core = (0..loads[node].len()).min_by_key(|core| loads[node][*core].replicas);
-            let core = core.unwrap_or(0);
-            Ok(own.map_or_else(|| survey.broker(Site { node, core }), |own| *own))
-        };
-        numbers.into_iter().map(broker).collect()
-    }
-}
-
-fn check(outcomes: Vec<Outcome>) -> Result<(), CliError> {
-    for (what, outcome) in outcomes {
-        outcome.map_err(|refusal| ClientError::Refused { what, refusal })?;
-    }
-    Ok(())
-}
-
-/// Finds a partition and its replicas.
-fn find_partition(
-    client: &mut Client,
-    topic: &str,
-    index: i32,
-) -> Result<(TopicPartition, Vec<BrokerId>), CliError> {
-    let found = find_topic(client, topic)?;
-    let partition = found.partitions.get(&index);
-    let partition = partition.ok_or_else(|| no_partition(topic, index, found.partitions.len()))?;
-    Ok((
-        TopicPartition::new(topic, index),
-        partition.replicas.clone(),
-    ))
 }
 
 fn brokers(text: &str) -> Result<Vec<BrokerId>, CliError> {
@@ -328,38 +242,16 @@ fn nodes(text: &str) -> Result<Vec<i32>, CliError> {
     })
 }
 
-/// Broker ids with commas.
-pub(crate) fn ids(brokers: &[BrokerId]) -> String {
-    let ids: Vec<String> = brokers.iter().map(BrokerId::to_string).collect();
-    ids.join(",")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn nodes_and_brokers_are_never_confused() {
-        // Node 1 has a replica on its second core, and node 0 has work on its first.
-        let on = |replicas| [replicas, &[][..], &[]];
-        let survey = crate::survey::tests::survey(&[2, 2], &[on(&[1_001]), on(&[0])]);
-        let found = |holders: Result<Holders, CliError>| {
-            let brokers = holders.and_then(|it| it.brokers(&survey, &[BrokerId(1_001)]));
-            brokers.map_or_else(|error| error.to_string(), |brokers| ids(&brokers))
-        };
-        assert_eq!(found(nodes("1, 0").map(Holders::Nodes)), "1001,1");
-        assert_eq!(found(brokers("1,1000").map(Holders::Brokers)), "1,1000");
-        for (holders, part) in [
-            (
-                brokers("0,1").map(Holders::Brokers),
-                "node 0 more than once",
-            ),
-            (nodes("1000").map(Holders::Nodes), "there is no node 1000"),
-            (nodes("1,1").map(Holders::Nodes), "different node numbers"),
-            (nodes("").map(Holders::Nodes), "different node numbers"),
-        ] {
-            let error = found(holders);
-            assert!(error.contains(part), "{error}");
+    fn nodes_are_different_numbers() {
+        assert_eq!(nodes("1, 0").unwrap(), [1, 0]);
+        for wrong in ["1,1", ""] {
+            let error = nodes(wrong).unwrap_err().to_string();
+            assert!(error.contains("different node numbers"), "{error}");
         }
     }
 

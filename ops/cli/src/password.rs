@@ -6,11 +6,10 @@ use std::path::Path;
 
 use console::Term;
 use streambus_auth::files;
+use streambus_operations::users::PASSWORD_BYTES_MAX;
 
 use crate::CliError;
 use crate::files::expand_home;
-
-const BYTES_MAX: usize = 4_096;
 
 /// The password of a user. A person types a new one twice.
 pub(crate) fn read(file: Option<&str>, user: &str, is_new: bool) -> Result<String, CliError> {
@@ -19,7 +18,7 @@ pub(crate) fn read(file: Option<&str>, user: &str, is_new: bool) -> Result<Strin
         None if stdin().is_terminal() => typed(user, is_new),
         None => {
             let mut bytes = Vec::new();
-            let mut some = stdin().take(2 * BYTES_MAX as u64 + 8);
+            let mut some = stdin().take(2 * PASSWORD_BYTES_MAX as u64 + 8);
             some.read_to_end(&mut bytes).map_err(CliError::Input)?;
             let read = files::secret(&files::without_mark(bytes)).map(str::to_owned);
             read.map_err(|reason| {
@@ -28,8 +27,8 @@ pub(crate) fn read(file: Option<&str>, user: &str, is_new: bool) -> Result<Strin
         }
     };
     match password.map_err(CliError::Refused)? {
-        long if long.len() > BYTES_MAX => Err(CliError::Refused(format!(
-            "a password may have {BYTES_MAX} bytes"
+        long if long.len() > PASSWORD_BYTES_MAX => Err(CliError::Refused(format!(
+            "a password may have {PASSWORD_BYTES_MAX} bytes"
         ))),
         password => Ok(password),
     }

@@ -3,18 +3,12 @@
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
 use streambus_client::blocking::{QuotaEntity, QuotaValues};
+use streambus_operations::quotas;
+use streambus_operations::quotas::{KEYS, QuotaHolder};
 
 use crate::connect::{connect, local_broker};
 use crate::output::{plain, print, table};
 use crate::{CliError, Format};
-
-/// Kafka's names of the quotas.
-const KEYS: [&str; 4] = [
-    "producer_byte_rate",
-    "consumer_byte_rate",
-    "request_percentage",
-    "controller_mutation_rate",
-];
 
 /// Rates for users and client ids, in the whole cluster.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -104,25 +98,6 @@ fn rate(text: &str) -> Result<f64, String> {
     rate.ok_or_else(|| "expected a number above 0, or -1 for no limit".to_owned())
 }
 
-/// The entity for the name and the default switch of the user, and of the client id.
-fn entity(names: [(Option<&String>, bool); 2]) -> Result<QuotaEntity, CliError> {
-    let mut entity = QuotaEntity::new();
-    for (kind, (name, is_default)) in ["user", "client-id"].into_iter().zip(names) {
-        if name.is_some() && is_default {
-            let reason = format!("give --{kind} or --default-{kind}, not both");
-            return Err(CliError::Refused(reason));
-        }
-        if name.is_some() || is_default {
-            entity.insert(kind.to_owned(), name.cloned());
-        }
-    }
-    if entity.is_empty() {
-        let reason = "give --user, --default-user, --client-id or --default-client-id";
-        return Err(CliError::Refused(reason.to_owned()));
-    }
-    Ok(entity)
-}
-
 impl QuotaCommand {
     /// Runs the command.
     ///
@@ -139,10 +114,13 @@ impl QuotaCommand {
 
 impl SetQuota {
     fn run(&self) -> Result<(), CliError> {
-        let entity = entity([
-            (self.user.as_ref(), self.default_user),
-            (self.client_id.as_ref(), self.default_client_id),
-        ])?;
+        let entity = QuotaHolder {
+            user: self.user.clone(),
+            default_user: self.default_user,
+            client_id: self.client_id.clone(),
+            default_client_id: self.default_client_id,
+        }
+        .entity()?;
         let values = [
             self.producer_byte_rate,
             self.consumer_byte_rate,
@@ -158,7 +136,7 @@ impl SetQuota {
             let reason = format!("give at least one of {}", flags.join(", "));
             return Err(CliError::Refused(reason));
         }
-        connect(&self.bootstrap)?.alter_client_quotas(&entity, &changes)?;
+        quotas::set(&mut connect(&self.bootstrap)?, &entity, &changes, false)?;
         eprintln!("changed the quotas; open connections follow them at once");
         Ok(())
     }
@@ -166,16 +144,14 @@ impl SetQuota {
 
 impl DeleteQuota {
     fn run(&self) -> Result<(), CliError> {
-        let entity = entity([
-            (self.user.as_ref(), self.default_user),
-            (self.client_id.as_ref(), self.default_client_id),
-        ])?;
-        let mut client = connect(&self.bootstrap)?;
-        if !client.client_quotas()?.contains_key(&entity) {
-            let reason = "there are no such quotas; `streambus quota list` shows all";
-            return Err(CliError::Refused(reason.to_owned()));
+        let entity = QuotaHolder {
+            user: self.user.clone(),
+            default_user: self.default_user,
+            client_id: self.client_id.clone(),
+            default_client_id: self.default_client_id,
         }
-        client.alter_client_quotas(&entity, &KEYS.map(|key| (key, None)))?;
+        .entity()?;
+        quotas::delete(&mut connect(&self.bootstrap)?, &entity, false)?;
         eprintln!("deleted the quotas");
         Ok(())
     }

@@ -1,20 +1,19 @@
 //! `streambus tenant`: teams that share the cluster, each with its own names.
 
-pub(crate) mod calls;
 mod flags;
 
 use std::collections::BTreeMap;
 
 use argh::{ArgsInfo, FromArgs};
 use serde_json::{Value, json};
-use streambus_client::blocking::Client;
+use streambus_client::blocking::{TenantChange, TenantDescription};
+use streambus_operations::tenants;
 use streambus_proto::tenant::{Quota, TenantStatus};
 
 use crate::confirm::confirm_deletion;
 use crate::connect::{connect, local_broker};
 use crate::output::{plain, print, table};
 use crate::{CliError, Format};
-use calls::{TenantChange, TenantDescription, alter_tenant, delete_tenant, describe_tenants};
 use flags::{CreateTenant, UpdateTenant};
 
 /// Tenants, which share the cluster as if each had its own.
@@ -119,14 +118,14 @@ impl TenantCommand {
             TenantVerb::Stats(verb) => verb.run(),
             TenantVerb::Create(verb) => {
                 let (id, change) = (verb.id.as_str(), verb.change(BTreeMap::new())?);
-                alter_tenant(&mut connect(&verb.bootstrap)?, (id, true), &change, false)?;
+                tenants::create(&mut connect(&verb.bootstrap)?, id, change, false)?;
                 eprintln!("created tenant {id}; `streambus user create {id}/NAME` gives it a user");
                 Ok(())
             }
             TenantVerb::Update(verb) => {
                 let (id, mut client) = (verb.id.as_str(), connect(&verb.bootstrap)?);
-                let change = verb.change(find(&mut client, id)?.metadata)?;
-                alter_tenant(&mut client, (id, false), &change, false)?;
+                let change = verb.change(tenants::find(&mut client, id)?.metadata)?;
+                tenants::update(&mut client, id, change, false)?;
                 eprintln!("updated tenant {id}");
                 Ok(())
             }
@@ -137,17 +136,12 @@ impl TenantCommand {
     }
 }
 
-fn find(client: &mut Client, id: &str) -> Result<TenantDescription, CliError> {
-    let found = describe_tenants(client, Some(id))?.pop();
-    found.ok_or_else(|| CliError::Refused(format!("there is no tenant {id:?}")))
-}
-
 fn set_status(bootstrap: &str, id: &str, status: TenantStatus) -> Result<(), CliError> {
     let change = TenantChange {
         status: Some(status),
         ..TenantChange::default()
     };
-    alter_tenant(&mut connect(bootstrap)?, (id, false), &change, false)?;
+    tenants::update(&mut connect(bootstrap)?, id, change, false)?;
     eprintln!("tenant {id} is {}", status.as_str());
     Ok(())
 }
@@ -168,7 +162,7 @@ fn as_json(tenant: &TenantDescription) -> Value {
 
 impl ListTenants {
     fn run(&self) -> Result<(), CliError> {
-        let tenants = describe_tenants(&mut connect(&self.bootstrap)?, None)?;
+        let tenants = connect(&self.bootstrap)?.describe_tenants(None)?;
         let row = |tenant: &TenantDescription| {
             let status = tenant.status.as_str().to_owned();
             vec![tenant.id.clone(), plain(&tenant.name), status]
@@ -186,7 +180,7 @@ impl ListTenants {
 
 impl GetTenant {
     fn run(&self) -> Result<(), CliError> {
-        let tenant = find(&mut connect(&self.bootstrap)?, &self.id)?;
+        let tenant = tenants::find(&mut connect(&self.bootstrap)?, &self.id)?;
         let text = match self.format {
             Format::Text => described(&tenant),
             Format::Json => format!("{}\n", as_json(&tenant)),
@@ -216,11 +210,11 @@ impl DeleteTenant {
     fn run(&self) -> Result<(), CliError> {
         let (id, mut client) = (&self.id, connect(&self.bootstrap)?);
         if !self.yes {
-            delete_tenant(&mut client, id, self.force, true)?;
+            client.delete_tenant(id, self.force, true)?;
             let with = if self.force { " with its records" } else { "" };
             confirm_deletion(&format!("tenant {id}{with}"))?;
         }
-        delete_tenant(&mut client, id, self.force, false)?;
+        client.delete_tenant(id, self.force, false)?;
         eprintln!("deleted tenant {id}");
         Ok(())
     }

@@ -3,6 +3,7 @@
 use argh::{ArgsInfo, FromArgs};
 use serde_json::{Map, Value, json};
 use streambus_client::blocking::{QuotaUse, TenantUse};
+use streambus_operations::tenants;
 
 use crate::connect::{connect, local_broker};
 use crate::output::{bytes, print, table};
@@ -25,7 +26,7 @@ pub(crate) struct TenantStats {
 
 impl TenantStats {
     pub(crate) fn run(&self) -> Result<(), CliError> {
-        let used = connect(&self.bootstrap)?.tenant_use(&self.id)?;
+        let used = tenants::stats(&mut connect(&self.bootstrap)?, &self.id)?;
         let text = match self.format {
             Format::Text => as_text(&used),
             Format::Json => format!("{}\n", as_json(&self.id, &used)),

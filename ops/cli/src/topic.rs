@@ -2,13 +2,11 @@
 //! records.
 
 mod admin;
-mod bounds;
 mod codecs;
 mod consume;
 mod consume_group;
 mod delivery;
 mod describe;
-pub(crate) mod factor;
 mod layout;
 mod produce;
 mod separator;

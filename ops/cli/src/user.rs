@@ -3,8 +3,9 @@
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
 use streambus_auth::scram::ITERATIONS;
-use streambus_client::blocking::{Client, UserDescription};
 use streambus_client::security::{Hash, Mechanism};
+use streambus_operations::users;
+use streambus_operations::users::Hashing;
 
 use crate::confirm::confirm_deletion;
 use crate::connect::{connect_to_all, local_broker};
@@ -103,27 +104,6 @@ fn iterations(text: &str) -> Result<u32, String> {
     count.ok_or_else(|| format!("expected {} to {}", ITERATIONS.start(), ITERATIONS.end()))
 }
 
-fn find(client: &mut Client, name: &str) -> Result<Option<UserDescription>, CliError> {
-    Ok(client
-        .describe_users()?
-        .into_iter()
-        .find(|user| user.name == name))
-}
-
-/// The mechanisms of a user who must exist, and the most iterations among them.
-fn credentials(client: &mut Client, name: &str) -> Result<(Vec<Hash>, u32), CliError> {
-    let user = find(client, name)?.ok_or_else(|| {
-        CliError::Refused(format!(
-            "user {name:?} does not exist; `streambus user list` shows those that do"
-        ))
-    })?;
-    let (hashes, counts): (_, Vec<u32>) = user.credentials.into_iter().unzip();
-    Ok((
-        hashes,
-        counts.into_iter().max().unwrap_or(*ITERATIONS.start()),
-    ))
-}
-
 impl UserCommand {
     /// Runs the command.
     ///
@@ -138,9 +118,9 @@ impl UserCommand {
                 bootstrap,
             }) => {
                 let mut client = connect_to_all(bootstrap)?;
-                let (hashes, iterations) = credentials(&mut client, name)?;
+                let hashing = Hashing::of(&users::find(&mut client, name)?);
                 let password = password::read(password_file.as_deref(), name, true)?;
-                client.set_password(name, &password, &hashes, iterations)?;
+                users::put(&mut client, name, &password, &hashing, false)?;
                 eprintln!("changed the password of {name:?}");
                 Ok(())
             }
@@ -151,11 +131,11 @@ impl UserCommand {
                 bootstrap,
             }) => {
                 let mut client = connect_to_all(bootstrap)?;
-                let (hashes, _) = credentials(&mut client, name)?;
                 if !yes {
+                    users::delete(&mut client, name, true)?;
                     confirm_deletion(&format!("user {name:?}"))?;
                 }
-                client.delete_credentials(name, &hashes)?;
+                users::delete(&mut client, name, false)?;
                 eprintln!(
                     "deleted user {name:?}; `streambus acl delete --user` removes the user's ACLs"
                 );
@@ -168,11 +148,8 @@ impl UserCommand {
 impl CreateUser {
     fn run(&self) -> Result<(), CliError> {
         let (mut client, name) = (connect_to_all(&self.bootstrap)?, &self.name);
-        if let Some(bare) = name.strip_prefix("User:") {
-            let reason = format!("{name:?} is how ACLs spell a user; name the user {bare:?}");
-            return Err(CliError::Refused(reason));
-        }
-        if find(&mut client, name)?.is_some() {
+        users::check_name(name)?;
+        if users::look_up(&mut client, name)?.is_some() {
             let reason = format!(
                 "user {name:?} exists; `streambus user alter` changes a password, except that of security.admin_user"
             );
@@ -180,7 +157,11 @@ impl CreateUser {
         }
         let password = password::read(self.password_file.as_deref(), name, true)?;
         let hashes = self.mechanism.map_or(Hash::ALL.to_vec(), |one| vec![one]);
-        client.set_password(name, &password, &hashes, self.iterations)?;
+        let hashing = Hashing {
+            hashes,
+            iterations: self.iterations,
+        };
+        users::put(&mut client, name, &password, &hashing, false)?;
         eprintln!("created user {name:?}; `streambus acl create` gives rights");
         Ok(())
     }

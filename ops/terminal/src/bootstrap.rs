@@ -23,3 +23,9 @@ pub fn from_variable() -> Option<String> {
     let value = std::env::var_os(BOOTSTRAP_VARIABLE).filter(|value| !value.is_empty())?;
     Some(value.to_string_lossy().into_owned())
 }
+
+/// The cluster that a command line names: by `--bootstrap`, or else by `--profile`.
+pub fn named_cluster(bootstrap: Option<&str>) -> Option<String> {
+    let by_profile = || profile::is_flagged().then(local_broker);
+    bootstrap.map(str::to_owned).or_else(by_profile)
+}

@@ -96,6 +96,18 @@ fn rate(per_second: f64) -> String {
     format!("{per_second:.decimals$}/s")
 }
 
+/// Watches an operation to its end, and prints its progress when that changes.
+pub fn printing() -> impl FnMut(&str) -> bool {
+    let mut last_shown = String::new();
+    move |line| {
+        if line != last_shown {
+            eprintln!("{line}");
+            line.clone_into(&mut last_shown);
+        }
+        true
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,12 +1,59 @@
-//! What a person at a terminal can do about an error of the client.
+//! What a person at a terminal can do about an error.
 
 use std::io;
 
-use streambus_client::{
-    blocking::TransportError, consumer::ConsumeError, error::ClientError, member::GroupError,
-    producer::DeliveryError,
-};
+use streambus_client::blocking::TransportError;
+use streambus_client::consumer::ConsumeError;
+use streambus_client::error::ClientError;
+use streambus_client::member::GroupError;
+use streambus_client::producer::DeliveryError;
+use streambus_operations::{ErrorKind, Field, Hint, OperationError};
 use streambus_proto::error_code::ErrorCode;
+
+/// An operation's error, with the flags and commands that it is about.
+pub fn worded(error: &OperationError) -> String {
+    error.worded(flag, hint) + error.cause.as_deref().map_or("", remedy)
+}
+
+fn flag(field: Field) -> &'static str {
+    match field {
+        Field::ReplicationFactor => "--replication-factor",
+        Field::Brokers => "--to",
+    }
+}
+
+fn hint(hint: &Hint) -> String {
+    match hint {
+        Hint::Health => "see `streambus cluster health`".to_owned(),
+        Hint::ListNodes => "`streambus node list` shows the nodes".to_owned(),
+        Hint::DescribeNode(node) => format!("see `streambus node describe {node}`"),
+        Hint::BrokersOfNodes => {
+            "--to takes broker ids, --to-node and --to-nodes take node numbers".to_owned()
+        }
+        Hint::CreateTopic(name) => format!(
+            "`streambus topic list` shows those that do, `streambus topic create {name}` makes it"
+        ),
+        Hint::LowerReplicas(name) => format!(
+            "or lower the replicas with `streambus topic alter {name} --replication-factor`"
+        ),
+        Hint::AlterTopic => "`streambus topic alter` sets it".to_owned(),
+        Hint::ListGroups => "`streambus group list` shows those that do".to_owned(),
+        Hint::DescribeGroup(id) => format!("`streambus group describe {id}` shows them"),
+        Hint::NameTopics => "name a --topic".to_owned(),
+        Hint::ListTransactions => "`streambus transaction list` shows those that do".to_owned(),
+        Hint::DescribeTransaction(id) => format!("`streambus transaction describe {id}` shows it"),
+        Hint::FindHanging(name) => {
+            format!("`streambus transaction find-hanging {name}` shows those that hang")
+        }
+        Hint::ListUsers => "`streambus user list` shows those that do".to_owned(),
+        Hint::ListQuotas => "`streambus quota list` shows all".to_owned(),
+        Hint::NameHolder => {
+            "give --user, --default-user, --client-id or --default-client-id".to_owned()
+        }
+        Hint::ShowFile => "`streambus config show` on a node shows it".to_owned(),
+        Hint::ExplainAcls => "an admin's `streambus acl explain` shows why".to_owned(),
+    }
+}
 
 /// The advice that follows the error's own text. It may be empty.
 pub fn remedy(error: &ClientError) -> &'static str {
@@ -21,8 +68,9 @@ pub fn remedy(error: &ClientError) -> &'static str {
             "; check ca_file and cert_file in the profile, and that the broker's certificate names this host"
         }
         ClientError::Refused { refusal, .. } | ClientError::Group(GroupError::Refused(refusal)) => {
-            let message = refusal.message.as_deref().unwrap_or_default();
-            if message.contains("acl explain") {
+            // A broker that explains a denial also says what to do.
+            let is_denial = ErrorKind::of_code(refusal.code) == ErrorKind::Forbidden;
+            if is_denial && refusal.message.is_some() {
                 ""
             } else {
                 remedy_of(refusal.code)

@@ -3,9 +3,9 @@
 use std::fmt::Display;
 
 use serde::{Deserialize, Serialize};
-use streambus_cli::CliError;
-use streambus_cli::profile::ProfileError;
 use streambus_client::error::ClientError;
+use streambus_terminal::profile::ProfileError;
+use streambus_terminal::remedy::remedy;
 
 /// Why there is no result. Agents send it as it is.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
@@ -26,18 +26,12 @@ pub(crate) enum PerfError {
 
 impl From<ClientError> for PerfError {
     fn from(error: ClientError) -> Self {
-        CliError::from(error).into()
+        PerfError::Failed(format!("{error}{}", remedy(&error)))
     }
 }
 
 impl From<ProfileError> for PerfError {
     fn from(error: ProfileError) -> Self {
-        PerfError::Failed(error.to_string())
-    }
-}
-
-impl From<CliError> for PerfError {
-    fn from(error: CliError) -> Self {
         PerfError::Failed(error.to_string())
     }
 }

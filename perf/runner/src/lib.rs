@@ -23,7 +23,7 @@
 
 // Its `eprintln!` replaces the standard one, which panics if standard error is closed.
 #[macro_use]
-extern crate streambus_cli;
+extern crate streambus_terminal;
 
 mod agent;
 mod commands;

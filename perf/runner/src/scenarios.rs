@@ -1,7 +1,7 @@
 //! The table of scenarios.
 
 use argh::FromArgValue;
-use streambus_cli::parse::closest;
+use streambus_terminal::usage::closest;
 
 use crate::workload::{GIB, KIB, MIB, Workload};
 

@@ -9,7 +9,7 @@ use std::path::Path;
 
 use streambus::check::Finding;
 use streambus::check::Verdict::{self, Fail, Warn};
-use streambus_cli::readiness::ClusterReadiness;
+use streambus_operations::readiness::ClusterReadiness;
 use streambus_settings::Config;
 use streambus_settings::security::{AuditOutput, ClientAuth};
 use streambus_settings::topics::{DEFAULT_REPLICATION_FACTOR, IN_SYNC_MIN};

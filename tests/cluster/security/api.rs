@@ -59,6 +59,8 @@ pub(super) fn body(line: &str) -> Value {
         "PUT /users/t" => json!({"password": "p"}),
         "POST /queries" => json!({"name": "t", "sql": "INSERT INTO out SELECT k FROM t"}),
         "POST /acls" => json!({"acls": [allow("all", "t")]}),
+        "PATCH /client-quotas" => json!({"quotas": {"producer_byte_rate": 1}}),
+        "POST /unfreeze" => json!({"topics": "t"}),
         "PUT /log-level" => json!({"level": "info"}),
         _ if line.ends_with("/settings") && line.starts_with("PATCH") => {
             json!({"settings": {"min.insync.replicas": 1}})

@@ -3,12 +3,12 @@
 use axum::response::Response;
 use serde::Deserialize;
 use streambus_client::blocking::Client;
+use streambus_operations::{partitions, topics};
 use streambus_proto::records::Header;
 use utoipa::IntoParams;
 use utoipa_axum::routes;
 
 use super::{Encoding, RecordView};
-use crate::routes::facts;
 use crate::session::{Names, Params, Session};
 use crate::{ApiError, Routes};
 
@@ -36,9 +36,9 @@ fn look_up(
     key: &[u8],
     query: &KeyQuery,
 ) -> Result<Option<RecordView>, ApiError> {
-    let topic = facts::topic(client, name)?;
+    let topic = topics::find(client, name)?;
     let partitions = match query.partition {
-        Some(index) => vec![facts::partition(&topic, index)?.index],
+        Some(index) => vec![partitions::find(&topic, index)?.index],
         None => topic.partitions.keys().copied().collect(),
     };
     Ok(client.lookup_key(name, &partitions, key)?.map(|found| {

@@ -15,6 +15,7 @@ use streambus_client::partition::TopicPartition;
 use streambus_client::partitioner::Partitioner;
 use streambus_client::retry::Retry;
 use streambus_client::router::Topic;
+use streambus_operations::{partitions, topics};
 use streambus_proto::acl::AclOperation;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::messages::ApiVersionsRequest;
@@ -27,7 +28,6 @@ use super::{Encoding, HeaderView, transfer};
 use crate::clients::PATIENCE;
 use crate::int64::Int64;
 use crate::rights::Right;
-use crate::routes::facts;
 use crate::session::{Body, Names, Session};
 use crate::{ApiError, Routes};
 
@@ -228,7 +228,7 @@ fn batches(
             .key
             .map_or(without_key, |key| Partitioner::new(count).choose(Some(key)));
         let index = input.partition.unwrap_or(chosen.try_into().unwrap_or(0));
-        let own = all.entry(facts::partition(topic, index)?).or_default();
+        let own = all.entry(partitions::find(topic, index)?).or_default();
         if own
             .last()
             .is_none_or(|last| last.builder.len_with(&record) > bytes_max)
@@ -255,7 +255,7 @@ fn prepare(
             "send 1 to {RECORDS_MAX} records"
         )));
     }
-    let topic = facts::topic(client, name)?;
+    let topic = topics::find(client, name)?;
     Right::on_topic(AclOperation::Write, name).require(client)?;
     // The leader checks a single record in time.
     let demands = if records.len() == 1 && !session.dry_run {

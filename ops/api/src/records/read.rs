@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use axum::response::Response;
 use serde::{Deserialize, Serialize};
-use streambus_cli::operations::Position;
 use streambus_client::driver::AsyncClient;
+use streambus_operations::position::Position;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 

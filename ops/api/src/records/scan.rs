@@ -8,12 +8,14 @@ use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 use std::sync::Arc;
 
 use serde::Deserialize;
-use streambus_cli::operations::{Offsets, Position, offsets_at};
-use streambus_client::blocking::{Client, FetchBounds, OffsetSpec};
+use streambus_client::blocking::{Client, FetchBounds, Offsets};
 use streambus_client::consumer::{ConsumerConfig, Isolation, Start};
 use streambus_client::driver::{AsyncClient, AsyncConsumer};
 use streambus_client::partition::TopicPartition;
 use streambus_client::router::Topic;
+use streambus_operations::position::Position;
+use streambus_operations::seek::SeekPlan;
+use streambus_operations::{partitions, topics};
 use streambus_proto::acl::AclOperation;
 use streambus_proto::ids::Offset;
 use streambus_proto::records::{BatchView, Record};
@@ -24,7 +26,6 @@ use super::{Encoding, RecordView, position, transfer};
 use crate::ApiError;
 use crate::page::wrong_cursor;
 use crate::rights::Right;
-use crate::routes::facts;
 use crate::session::Session;
 
 /// The most partitions of one scan, so that its cursor fits a URL.
@@ -181,7 +182,10 @@ impl Cursor {
         partitions: &[TopicPartition],
     ) -> Result<BTreeMap<i32, i64>, ApiError> {
         let next = |one: &TopicPartition| self.offsets.get(&one.index).copied().unwrap_or(0);
-        let ends = facts::offsets(client, partitions, OffsetSpec::Latest);
+        let ends = client
+            .impatiently(|client| partitions::ends(client, partitions))
+            .partial()
+            .0;
         if let Some((one, end)) = ends.iter().find(|(one, end)| next(one) > end.0) {
             return Err(ApiError::conflict(format!(
                 "the cursor is beyond {one}, which ends at {}; begin without a cursor",
@@ -228,7 +232,7 @@ impl Scan {
         cursor: Option<&str>,
         by_default: Position,
     ) -> Result<Scan, ApiError> {
-        let (filter, topic) = (Filter::of(query)?, facts::topic(client, name)?);
+        let (filter, topic) = (Filter::of(query)?, topics::find(client, name)?);
         Right::on_topic(AclOperation::Read, name).require(client)?;
         let from = query.from.as_deref().map_or(Ok(by_default), start)?;
         let named = |text: &str| {
@@ -237,11 +241,11 @@ impl Scan {
                     "partition={text:?} is refused: use numbers with commas"
                 ))
             };
-            facts::partition(&topic, text.parse().map_err(wrong)?)
+            Ok::<_, ApiError>(partitions::find(&topic, text.parse().map_err(wrong)?)?)
         };
         let partitions = match &query.partition {
             Some(list) => list.split(',').map(named).collect::<Result<_, _>>()?,
-            None => facts::partitions(&topic),
+            None => partitions::all(&topic),
         };
         if partitions.len() > PARTITIONS_MAX {
             return Err(ApiError::bad_request(format!(
@@ -253,7 +257,7 @@ impl Scan {
             cursor.check(&topic)?;
             cursor.resumed(client, &partitions)?
         } else {
-            let found = offsets_at(&from, client, &partitions, &Offsets::new(), None, &mut drop)?;
+            let found = SeekPlan::at(client, partitions.clone(), &from, &Offsets::new())?.changes;
             found
                 .iter()
                 .map(|one| (one.partition.index, one.after.0))

@@ -12,9 +12,10 @@ use axum::response::{IntoResponse, Response};
 use futures_util::stream::poll_fn;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use streambus_cli::operations::Position;
 use streambus_client::driver::AsyncClient;
 use streambus_client::router::Topic;
+use streambus_operations::position::Position;
+use streambus_operations::topics;
 use tokio::sync::mpsc::{Sender, channel};
 use utoipa::IntoParams;
 use utoipa_axum::routes;
@@ -22,7 +23,6 @@ use utoipa_axum::routes;
 use super::scan::{Scan, ScanQuery};
 use super::{RecordView, transfer};
 use crate::int64::to_json;
-use crate::routes::facts;
 use crate::session::{Names, Params, Session};
 use crate::{ApiError, Routes};
 
@@ -81,7 +81,7 @@ impl Tail {
             _ => {
                 let name = self.name.clone();
                 self.session
-                    .work(move |client, _| facts::topic(client, &name))
+                    .work(move |client, _| Ok(topics::find(client, &name)?))
                     .await?
             }
         };

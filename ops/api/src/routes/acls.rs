@@ -4,10 +4,11 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use axum::response::Response;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
-use streambus_cli::operations::{deciding, is_super};
 use streambus_client::blocking::Client;
-use streambus_proto::acl::{self, Acl, AclFilter, CLUSTER_NAME, USER_PREFIX, WILDCARD};
-use streambus_rules::access::Requester;
+use streambus_operations::acls;
+use streambus_operations::acls::UserRights;
+use streambus_proto::acl;
+use streambus_proto::acl::{Acl, AclFilter, CLUSTER_NAME, WILDCARD};
 use utoipa::openapi::RefOr;
 use utoipa::openapi::schema::{ObjectBuilder, Schema, Type};
 use utoipa::{IntoParams, PartialSchema, ToSchema};
@@ -101,8 +102,8 @@ impl AclRule {
         }
     }
 
-    fn checked(self) -> Result<Acl, ApiError> {
-        let acl = Acl {
+    fn completed(self) -> Result<Acl, ApiError> {
+        Ok(Acl {
             name: resource_name(self.resource_type, self.resource_name)?,
             resource_type: self.resource_type.0,
             pattern: self
@@ -112,9 +113,7 @@ impl AclRule {
             host: self.host.unwrap_or_else(|| WILDCARD.to_owned()),
             operation: self.operation.0,
             permission: self.permission.map_or(acl::Permission::Allow, |it| it.0),
-        };
-        acl.check().map_err(ApiError::bad_request)?;
-        Ok(acl)
+        })
     }
 }
 
@@ -160,7 +159,7 @@ async fn list_acls(
     let work = move |client: &mut Client, _: &Session| {
         let key = |acl: &Acl| format!("{} {acl}", acl.principal);
         Ok(paging
-            .of(client.describe_acls(&query.filter())?, key)?
+            .of(acls::list(client, &[query.filter()])?, key)?
             .map(AclRule::of))
     };
     session.run(work).await
@@ -186,14 +185,9 @@ async fn create_acls(session: Session, Body(new): Body<NewAcls>) -> Response {
         let acls: Vec<Acl> = new
             .acls
             .into_iter()
-            .map(AclRule::checked)
+            .map(AclRule::completed)
             .collect::<Result<_, _>>()?;
-        if !session.dry_run {
-            client.create_acls(&acls)?;
-        } else if let Some(first) = acls.first() {
-            // It fails if ACLs are off.
-            client.describe_acls(&first.clone().into())?;
-        }
+        acls::create(client, &acls, session.dry_run)?;
         Ok(ChangedAcls {
             dry_run: session.dry_run,
             acls: acls.iter().map(AclRule::of).collect(),
@@ -207,17 +201,7 @@ async fn create_acls(session: Session, Body(new): Body<NewAcls>) -> Response {
 async fn delete_acls(session: Session, Params(query): Params<AclQuery>) -> Response {
     let work = move |client: &mut Client, session: &Session| {
         Right::ADMIN.require(client)?;
-        let filter = query.filter();
-        if filter == AclFilter::default() {
-            return Err(ApiError::bad_request(
-                "this would delete all ACLs; give a filter, such as principal",
-            ));
-        }
-        let acls = if session.dry_run {
-            client.describe_acls(&filter)?
-        } else {
-            client.delete_acls(&[filter])?
-        };
+        let acls = acls::delete(client, &[query.filter()], session.dry_run)?;
         Ok(ChangedAcls {
             dry_run: session.dry_run,
             acls: acls.iter().map(AclRule::of).collect(),
@@ -261,37 +245,14 @@ async fn explain_acl(session: Session, Params(query): Params<ExplainQuery>) -> R
             return Err(ApiError::bad_request("name an operation other than all"));
         }
         let name = resource_name(query.resource_type, query.resource_name)?;
-        let user = query
-            .principal
-            .strip_prefix(USER_PREFIX)
-            .unwrap_or(&query.principal);
-        let address = query.host.unwrap_or(Ipv4Addr::LOCALHOST.into()).into();
-        client.metadata(Some(&[]))?;
-        let (acls, is_super) = (
-            client.describe_acls(&AclFilter::default())?,
-            is_super(client, user)?,
-        );
-        let resource = (query.resource_type.0, &*name);
-        let acl = deciding(
-            &acls,
-            Requester { user, address },
-            query.operation.0,
-            resource,
-        );
-        let (allowed, reason, acl) = match acl {
-            _ if is_super == Some(true) => (true, "super_user", None),
-            Some(acl) => (
-                acl.permission == acl::Permission::Allow,
-                "acl",
-                Some(AclRule::of(acl)),
-            ),
-            None => (false, "no_acl", None),
-        };
+        let host = query.host.unwrap_or(Ipv4Addr::LOCALHOST.into());
+        let rights = UserRights::of(client, &query.principal, host)?;
+        let ruling = rights.explain(query.operation.0, (query.resource_type.0, &name));
         Ok(Explanation {
-            allowed,
-            reason,
-            acl,
-            knows_super_users: is_super.is_some(),
+            allowed: ruling.allows(),
+            reason: ruling.as_str(),
+            acl: ruling.acl().map(AclRule::of),
+            knows_super_users: rights.knows_super_users(),
         })
     };
     session.run(work).await

@@ -1,31 +1,28 @@
 //! The cluster as a whole: who the caller is, health, upgrades and rebalancing.
 
 use std::collections::BTreeMap;
-
-use axum::http::StatusCode;
 use std::time::Instant;
 
-use axum::http::HeaderMap;
+use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
 use serde::Serialize;
-use streambus_cli::operations::{HealthReport, Node, RebalancePlan};
-use streambus_client::blocking::{Client, Feature};
-use streambus_client::versions::VERSION_FEATURE;
+use streambus_client::blocking::Client;
+use streambus_operations::health::HealthReport;
+use streambus_operations::nodes::Node;
+use streambus_operations::rebalance::RebalancePlan;
+use streambus_operations::upgrade::ClusterVersions;
+use streambus_operations::{nodes, upgrade};
 use streambus_proto::acl::AclOperation;
-use streambus_proto::messages::UpdateFeaturesRequest;
-use streambus_proto::messages::update_features_request::FeatureUpdateKey;
 use streambus_proto::principal::Principal;
 use streambus_rules::rebalance::Load;
 use utoipa::ToSchema;
 use utoipa_axum::routes;
 
-use super::facts;
 use super::reassignments::PlannedMove;
-use crate::error::check_code;
 use crate::jobs::JobName;
-use crate::rights::{self, Right};
+use crate::rights::Right;
 use crate::session::Session;
-use crate::{ApiError, Routes};
+use crate::{ApiError, Routes, rights};
 
 pub(super) fn routes() -> Routes {
     Routes::new()
@@ -100,18 +97,16 @@ struct Cluster {
 #[utoipa::path(get, path = "/cluster", tag = "cluster", responses((status = 200, body = Cluster)))]
 async fn get_cluster(session: Session) -> Response {
     let work = |client: &mut Client, _: &Session| {
-        let (nodes, this_node) = (facts::nodes(client)?, rights::this_node(client)?);
-        let controller = nodes.iter().find(|node| node.role == "controller");
-        let own = facts::among(&nodes, this_node).ok();
+        let (nodes, this_node) = (Node::all(client)?, rights::this_node(client)?);
+        let controller = nodes::controller(&nodes);
+        let own = Node::among(&nodes, this_node).ok();
         Ok(Cluster {
             id: client.router().cluster_id().unwrap_or_default().to_owned(),
             controller: controller.map(|node| node.number),
             this_node,
             nodes: nodes.len(),
             release: env!("CARGO_PKG_VERSION"),
-            version: own
-                .and_then(|own| versions(client, own))
-                .map(|it| it.finalized),
+            version: own.and_then(|own| versions(client, std::slice::from_ref(own)).finalized()),
         })
     };
     session.run(work).await
@@ -184,36 +179,34 @@ struct NodeVersions {
     newest: Option<i16>,
 }
 
-fn versions(client: &mut Client, node: &Node) -> Option<Feature> {
-    let broker = node.brokers.first()?.id;
+/// The answers show a gap as null.
+fn versions(client: &mut Client, nodes: &[Node]) -> ClusterVersions {
     client
-        .impatiently(|client| client.feature(broker, VERSION_FEATURE))
-        .ok()?
+        .impatiently(|client| ClusterVersions::gather(client, nodes))
+        .partial()
+        .0
 }
 
-fn upgrade(client: &mut Client) -> Result<Upgrade, ApiError> {
-    let nodes = facts::nodes(client)?.into_iter().map(|node| {
-        let known = versions(client, &node);
-        NodeVersions {
-            node: node.number,
-            uses: known.map(|it| it.finalized),
-            oldest: known.map(|it| it.oldest),
-            newest: known.map(|it| it.newest),
-        }
+fn progress(client: &mut Client) -> Result<Upgrade, ApiError> {
+    let nodes = Node::all(client)?;
+    let versions = versions(client, &nodes);
+    let nodes = versions.nodes.iter().map(|(node, known)| NodeVersions {
+        node: *node,
+        uses: known.map(|it| it.finalized),
+        oldest: known.map(|it| it.oldest),
+        newest: known.map(|it| it.newest),
     });
-    let nodes: Vec<NodeVersions> = nodes.collect();
-    let version = nodes.iter().filter_map(|node| node.uses).max();
     Ok(Upgrade {
-        can_finalize: nodes.iter().all(|node| node.newest > version),
-        version,
-        nodes,
+        version: versions.finalized(),
+        can_finalize: versions.can_finalize(),
+        nodes: nodes.collect(),
     })
 }
 
 /// How far a rolling upgrade is.
 #[utoipa::path(get, path = "/cluster/upgrade", tag = "cluster", responses((status = 200, body = Upgrade)))]
 async fn get_upgrade(session: Session) -> Response {
-    session.run(|client, _| upgrade(client)).await
+    session.run(|client, _| progress(client)).await
 }
 
 #[derive(Serialize, ToSchema)]
@@ -227,26 +220,8 @@ struct Finalized {
 async fn finalize_upgrade(session: Session) -> Response {
     let work = |client: &mut Client, session: &Session| {
         Right::ADMIN.require(client)?;
-        let (now, dry_run) = (upgrade(client)?, session.dry_run);
-        let version = now.nodes.iter().filter_map(|node| node.newest).max();
-        let version =
-            version.ok_or_else(|| ApiError::unavailable("no node answers; see /health"))?;
-        if now.version != Some(version) {
-            let update = FeatureUpdateKey {
-                feature: VERSION_FEATURE.into(),
-                max_version_level: version,
-                ..FeatureUpdateKey::default()
-            };
-            let request = UpdateFeaturesRequest {
-                feature_updates: vec![update].into(),
-                validate_only: dry_run,
-                ..UpdateFeaturesRequest::default()
-            };
-            let reply = client.call(None, &request)?;
-            let answer = reply.read()?;
-            let message = answer.error_message.as_deref();
-            check_code("finalize", answer.error_code, message).map_err(ApiError::as_conflict)?;
-        }
+        let dry_run = session.dry_run;
+        let version = upgrade::finalize(client, dry_run)?;
         Ok(Finalized { dry_run, version })
     };
     session.run(work).await
@@ -290,7 +265,8 @@ async fn start_rebalance(session: Session) -> Response {
             ));
         }
         let plan = RebalancePlan::new(&mut session.seeing_all()?)?;
-        let nodes = plan.nodes().map(|(node, cores)| {
+        let summary = plan.summary();
+        let nodes = summary.nodes.into_iter().map(|(node, cores)| {
             let [before, after] = cores.map(|cores| {
                 let Load { replicas, leaders } = Load::of_node(&cores);
                 NodeLoad { replicas, leaders }
@@ -303,14 +279,14 @@ async fn start_rebalance(session: Session) -> Response {
         });
         let answer = Rebalance {
             dry_run: session.dry_run,
-            moves: plan.reassignments().iter().map(PlannedMove::of).collect(),
+            moves: summary.moves.iter().map(PlannedMove::of).collect(),
             nodes: nodes.collect(),
-            notes: plan.exceptions(),
+            notes: summary.notes,
         };
         if session.dry_run || answer.moves.is_empty() {
             return Ok((StatusCode::OK, answer));
         }
-        facts::check_sees(client, answer.moves.iter().map(|one| &*one.topic))?;
+        rights::check_sees(client, answer.moves.iter().map(|one| &*one.topic))?;
         jobs.start(session, JobName::Rebalance, move |client, watcher| {
             plan.apply(client, watcher)
         })?;
@@ -340,7 +316,8 @@ async fn get_rebalance(session: Session) -> Response {
         let job = session.api.jobs.state(&JobName::Rebalance);
         Right::on_cluster(AclOperation::Describe).require(client)?;
         let moves_left = RebalancePlan::new(&mut session.seeing_all()?)?
-            .reassignments()
+            .summary()
+            .moves
             .len();
         let reassigning = client.moving_partitions()?.len();
         Ok(RebalanceProgress {

@@ -3,16 +3,18 @@
 use axum::http::StatusCode;
 use axum::response::Response;
 use serde::Serialize;
-use streambus_cli::operations::{Node, empty_node, plan_decommission, set_maintenance};
 use streambus_client::blocking::Client;
+use streambus_operations::decommission::{DecommissionPlan, DecommissionProgress};
+use streambus_operations::membership::set_maintenance;
+use streambus_operations::nodes;
+use streambus_operations::nodes::Node;
 use streambus_proto::acl::AclOperation;
 use utoipa::ToSchema;
 use utoipa_axum::routes;
 
-use super::facts;
 use super::reassignments::PlannedMove;
 use crate::jobs::JobName;
-use crate::rights::Right;
+use crate::rights::{Right, check_sees};
 use crate::session::{Names, Session};
 use crate::{ApiError, Routes};
 
@@ -52,20 +54,18 @@ struct Decommission {
 }
 
 fn progress(session: &Session, node: &Node) -> Result<Decommission, ApiError> {
-    let (job, mut all) = (
-        session.api.jobs.state(&JobName::Decommission(node.number)),
-        session.seeing_all()?,
-    );
-    let takes_nothing = node.brokers.is_empty() || facts::is_in_maintenance(&mut all, node)?;
-    let is_losing = all
-        .moving_partitions()?
-        .iter()
-        .any(|one| node.is_among(&one.removing));
-    let (replicas_left, _) = facts::load(&all.list_topics()?, |id| node.ids.contains(id));
-    let state = match replicas_left {
-        0 if takes_nothing => DecommissionState::Done,
-        _ if job.running || (takes_nothing && is_losing) => DecommissionState::Moving,
-        _ => DecommissionState::None,
+    let job = session.api.jobs.state(&JobName::Decommission(node.number));
+    let DecommissionProgress {
+        replicas_left,
+        is_done,
+        is_moving,
+    } = DecommissionProgress::of(&mut session.seeing_all()?, node)?;
+    let state = if is_done {
+        DecommissionState::Done
+    } else if job.running || is_moving {
+        DecommissionState::Moving
+    } else {
+        DecommissionState::None
     };
     Ok(Decommission {
         dry_run: None,
@@ -80,11 +80,9 @@ fn progress(session: &Session, node: &Node) -> Result<Decommission, ApiError> {
 
 /// The node, if the cluster has a controller. Without one, no node knows where the replicas are.
 fn known_node(client: &mut Client, number: i32) -> Result<Node, ApiError> {
-    let nodes = facts::nodes(client)?;
-    if !nodes.iter().any(|node| node.role == "controller") {
-        return Err(facts::no_controller());
-    }
-    facts::among(&nodes, number).cloned()
+    let nodes = Node::all(client)?;
+    nodes::controller(&nodes).ok_or_else(nodes::no_controller)?;
+    Ok(Node::among(&nodes, number)?.clone())
 }
 
 /// How many replicas a node has left.
@@ -106,23 +104,20 @@ async fn start_decommission(session: Session, Names(number): Names<i32>) -> Resp
     let work = move |client: &mut Client, session: &Session| {
         Right::ADMIN.require(client)?;
         Right::on_cluster(AclOperation::AlterConfigs).require(client)?;
-        let (node, mut all) = (known_node(client, number)?, session.seeing_all()?);
-        // Change nothing unless every partition finds a place.
-        let moves = plan_decommission(&mut all, &node)?;
-        facts::check_sees(client, moves.iter().map(|one| &*one.partition.topic))?;
+        let node = known_node(client, number)?;
+        let plan = DecommissionPlan::new(&mut session.seeing_all()?, &node)?;
+        let moves: Vec<_> = plan.moves.iter().map(PlannedMove::of).collect();
+        check_sees(client, moves.iter().map(|one| &*one.topic))?;
         if !session.dry_run {
-            if !node.brokers.is_empty() && !facts::is_in_maintenance(&mut all, &node)? {
-                set_maintenance(client, &node, true)?;
-            }
-            let (name, leaving) = (JobName::Decommission(number), node.clone());
-            let jobs = &session.api.jobs;
+            plan.begin(client)?;
+            let (jobs, name) = (&session.api.jobs, JobName::Decommission(number));
             jobs.start(session, name, move |client, watcher| {
-                empty_node(client, &leaving, watcher)
+                plan.finish(client, watcher)
             })?;
         }
         let answer = Decommission {
             dry_run: Some(session.dry_run),
-            moves: Some(moves.iter().map(PlannedMove::of).collect()),
+            moves: Some(moves),
             ..progress(session, &node)?
         };
         Ok((session.unless_dry(StatusCode::ACCEPTED), answer))
@@ -139,7 +134,7 @@ async fn stop_decommission(session: Session, Names(number): Names<i32>) -> Respo
         let node = known_node(client, number)?;
         if !session.dry_run {
             session.api.jobs.cancel(&JobName::Decommission(number));
-            if !node.brokers.is_empty() {
+            if node.runs() {
                 set_maintenance(client, &node, false)?;
             }
         }

@@ -1,19 +1,21 @@
 //! What has happened on all nodes: slow requests and events of the audit log.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use axum::response::Response;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use streambus_client::blocking::{Client, FetchBounds, OffsetSpec};
-use streambus_client::consumer::{ConsumerConfig, Start};
+use streambus_client::blocking::{Client, RangeCursor};
+use streambus_client::consumer::Isolation;
+use streambus_operations::nodes::no_controller;
+use streambus_operations::partitions;
 use streambus_proto::ids::Offset;
 use streambus_settings::security::AuditOutput;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
-use super::facts;
 use crate::page::checked_limit;
 use crate::reports::{AuditFilter, Question, ask_all};
 use crate::rights::Right;
@@ -22,6 +24,8 @@ use crate::{ApiError, Routes};
 
 /// The latest records of each partition of the audit topic that are searched.
 const TOPIC_RECORDS_MAX: i64 = 100_000;
+/// The events that a search holds before it drops all but the newest.
+const RECORDS_AT_ONCE: u16 = 5_000;
 /// A search of that topic ends after this time.
 const SEARCH_FOR: Duration = Duration::from_secs(10);
 
@@ -126,36 +130,27 @@ fn read_topic(
     let Some(topic) = client.metadata(Some(&[name]))?.topics.pop() else {
         return Ok(Vec::new());
     };
-    let partitions = facts::partitions(&topic);
-    let [starts, ends] = [OffsetSpec::Earliest, OffsetSpec::Latest]
-        .map(|spec| facts::offsets(client, &partitions, spec));
-    let bounds = FetchBounds {
-        wait_ms_max: 0,
-        ..FetchBounds::default()
-    };
-    let mut consumer = client
-        .consumer(ConsumerConfig::default())
-        .with_bounds(bounds);
-    for partition in partitions {
-        let (Some(start), Some(end)) = (starts.get(&partition), ends.get(&partition)) else {
-            return Err(ApiError::unavailable(format!("{partition} has no leader")));
-        };
-        let first = Offset(start.0.max(end.0 - TOPIC_RECORDS_MAX));
-        consumer.assign(partition, Start::Offset(first));
+    if topic.partitions.is_empty() {
+        return Err(no_controller().into());
     }
+    let ranges = partitions::ranges(client, &partitions::all(&topic)).whole()?;
     let (mut events, began) = (Vec::new(), Instant::now());
-    while began.elapsed() < SEARCH_FOR {
-        consumer.poll(&mut |_, _, record| {
-            events.extend(record.value.and_then(|line| filter.take(line)));
-        })?;
-        newest_first(&mut events, filter.limit);
-        if consumer.at_end() {
-            return Ok(events);
+    for (partition, Range { start, end }) in ranges {
+        for first in (start.0.max(end.0 - TOPIC_RECORDS_MAX)..end.0).step_by(RECORDS_AT_ONCE.into())
+        {
+            if began.elapsed() >= SEARCH_FOR {
+                let message = format!("{name} can't be read in time; read its records instead");
+                return Err(ApiError::unavailable(message));
+            }
+            let some = Offset(first)..end.min(Offset(first + i64::from(RECORDS_AT_ONCE)));
+            let cursor = RangeCursor::new(partition.clone(), some, Isolation::ReadUncommitted);
+            client.read_range(cursor, |_, record| {
+                events.extend(record.value.and_then(|line| filter.take(line)));
+            })?;
+            newest_first(&mut events, filter.limit);
         }
     }
-    Err(ApiError::unavailable(format!(
-        "{name} can't be read in time; read its records instead"
-    )))
+    Ok(events)
 }
 
 /// The latest events of the audit log. It is only for admins.

@@ -2,24 +2,22 @@
 
 use std::collections::BTreeSet;
 
-use axum::http::StatusCode;
 use axum::response::Response;
 use serde::{Deserialize, Serialize};
-use streambus_cli::operations::{
-    GroupProgress, Offsets, Position, check_unused, group_progress, lags, offsets_at,
-};
-use streambus_client::blocking::{Client, GroupDescription, OffsetSpec};
+use streambus_client::blocking::{Client, GroupDescription};
 use streambus_client::partition::TopicPartition;
+use streambus_operations::groups;
+use streambus_operations::groups::{Group, GroupFilter, GroupProgress, lags};
+use streambus_operations::seek::{SeekPlan, SeekTarget};
 use streambus_proto::acl::AclOperation;
 use streambus_proto::ids::Offset;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
-use super::facts;
 use super::reassignments::PartitionName;
 use super::topics::Deleted;
 use crate::int64::Int64;
-use crate::page::{Page, Paging, partition_key};
+use crate::page::{Missing, Page, Paging, Wholeness, partition_key};
 use crate::records::position;
 use crate::rights::Right;
 use crate::session::{Body, Names, Params, Session};
@@ -31,31 +29,6 @@ pub(super) fn routes() -> Routes {
         .routes(routes!(get_group, delete_group))
         .routes(routes!(list_group_offsets))
         .routes(routes!(seek_group))
-}
-
-type Described = (GroupDescription, Offsets);
-
-fn describe(client: &mut Client, id: &str) -> Result<Described, ApiError> {
-    Ok((client.describe_group(id)?, client.committed_offsets(id)?))
-}
-
-/// The progress of each group. The ends are asked for last, so that no group is ahead of them.
-fn progress(
-    client: &mut Client,
-    groups: &[Described],
-) -> Result<Vec<Vec<GroupProgress>>, ApiError> {
-    let partitions = groups.iter().flat_map(|(group, committed)| {
-        let assigned = group.members.iter().flat_map(|member| &member.assignment);
-        committed.keys().chain(assigned)
-    });
-    let partitions: BTreeSet<&TopicPartition> = partitions.collect();
-    let topics: BTreeSet<&str> = partitions.iter().map(|one| &*one.topic).collect();
-    client.metadata(Some(&Vec::from_iter(topics)))?;
-    let ends = facts::offsets(client, partitions, OffsetSpec::Latest);
-    let all = groups
-        .iter()
-        .map(|(group, committed)| group_progress(group, committed, &ends));
-    Ok(all.collect())
 }
 
 #[derive(Serialize, ToSchema)]
@@ -104,43 +77,45 @@ struct GroupQuery {
 }
 
 /// The groups that the caller may see, with their lag.
-#[utoipa::path(get, path = "/groups", tag = "groups", params(Paging, GroupQuery), responses((status = 200, body = Page<GroupSummary>)))]
+#[utoipa::path(get, path = "/groups", tag = "groups", params(Paging, GroupQuery, Wholeness), responses((status = 200, body = Page<GroupSummary>)))]
 async fn list_groups(
     session: Session,
     Params(paging): Params<Paging>,
-    Params(query): Params<GroupQuery>,
+    Params(GroupQuery {
+        search,
+        state,
+        topic,
+    }): Params<GroupQuery>,
+    Params(wholeness): Params<Wholeness>,
 ) -> Response {
     let work = move |client: &mut Client, _: &Session| {
-        let (search, mut ids) = (query.search.unwrap_or_default().to_lowercase(), Vec::new());
-        let is_asked =
-            |one: &TopicPartition| query.topic.as_ref().is_none_or(|it| *it == *one.topic);
-        for group in client.list_groups()? {
-            if group.id.to_lowercase().contains(&search)
-                && query
-                    .state
+        let filter = GroupFilter {
+            search,
+            state,
+            topic,
+        };
+        let (listed, unlisted) = wholeness.gather(client, |client| filter.list(client))?;
+        let page = paging.of(listed.into_iter().map(|group| group.id), String::clone)?;
+        let (found, undescribed) =
+            wholeness.gather(client, |client| Ok(Group::gather(client, &page.items)))?;
+        let (ends, unknown) = client
+            .impatiently(|client| Group::ends(client, &found))?
+            .partial();
+        let summaries = found.iter().map(|group| {
+            let mut progress = groups::progress(&group.description, &group.committed, &ends);
+            progress.retain(|one| {
+                filter
+                    .topic
                     .as_ref()
-                    .is_none_or(|it| it.eq_ignore_ascii_case(&group.state))
-                && (query.topic.is_none()
-                    || client.committed_offsets(&group.id)?.keys().any(is_asked))
-            {
-                ids.push(group.id);
-            }
-        }
-        let (page, mut groups) = (paging.of(ids, String::clone)?, Vec::new());
-        for id in &page.items {
-            match describe(client, id) {
-                // It was deleted meanwhile, or a right on the cluster has listed it.
-                Err(error)
-                    if [StatusCode::NOT_FOUND, StatusCode::FORBIDDEN].contains(&error.status) => {}
-                described => groups.push(described?),
-            }
-        }
-        let all = groups.iter().zip(progress(client, &groups)?);
-        let summaries = all.map(|((group, _), mut progress)| {
-            progress.retain(|one| is_asked(&one.partition));
-            summary(group, &progress)
+                    .is_none_or(|it| *it == *one.partition.topic)
+            });
+            summary(&group.description, &progress)
         });
-        Ok(page.with(summaries.collect()))
+        let page = page.with(summaries.collect());
+        Ok(page
+            .lacking(&unlisted)
+            .lacking(&undescribed)
+            .lacking(&unknown))
     };
     session.run(work).await
 }
@@ -154,6 +129,9 @@ struct GroupDetails {
     /// The broker that looks after it.
     coordinator: i32,
     members: Vec<Member>,
+    /// What its figures lack. It is left out if they are whole.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    missing: Vec<Missing>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -169,9 +147,11 @@ struct Member {
 #[utoipa::path(get, path = "/groups/{group}", tag = "groups", responses((status = 200, body = GroupDetails)))]
 async fn get_group(session: Session, Names(id): Names<String>) -> Response {
     let work = move |client: &mut Client, _: &Session| {
-        let described = [describe(client, &id)?];
-        let progress = progress(client, &described)?.remove(0);
-        let [(group, _)] = described;
+        let group = Group::find(client, &id)?;
+        let (progress, gaps) = client
+            .impatiently(|client| group.progress(client))?
+            .partial();
+        let group = group.description;
         let summary = summary(&group, &progress);
         let members = group.members.into_iter().map(|member| Member {
             assignment: member.assignment.iter().map(PartitionName::of).collect(),
@@ -185,6 +165,7 @@ async fn get_group(session: Session, Names(id): Names<String>) -> Response {
             assignor: group.assignor,
             coordinator: group.coordinator.0,
             members: members.collect(),
+            missing: gaps.iter().map(Missing::of).collect(),
         })
     };
     session.run(work).await
@@ -195,9 +176,7 @@ async fn get_group(session: Session, Names(id): Names<String>) -> Response {
 async fn delete_group(session: Session, Names(name): Names<String>) -> Response {
     let work = move |client: &mut Client, session: &Session| {
         Right::on_group(AclOperation::Delete, &name).require(client)?;
-        client.describe_group(&name)?;
-        check_unused(client, &name)?;
-        session.change(|| client.delete_group(&name))?;
+        groups::delete(client, &name, session.dry_run)?;
         Ok(Deleted {
             dry_run: session.dry_run,
             name,
@@ -227,19 +206,20 @@ async fn list_group_offsets(
     Params(paging): Params<Paging>,
 ) -> Response {
     let work = move |client: &mut Client, _: &Session| {
-        let described = [describe(client, &id)?];
-        let all = progress(client, &described)?
-            .remove(0)
-            .into_iter()
-            .map(|one| GroupOffset {
-                topic: one.partition.topic.to_string(),
-                partition: one.partition.index,
-                committed: one.committed.map(Int64),
-                end_offset: one.latest.map(Int64),
-                lag: one.lag().map(Int64::saturating),
-                member: one.member,
-            });
-        paging.of(all, |one| partition_key(&one.topic, one.partition))
+        let group = Group::find(client, &id)?;
+        let (progress, gaps) = client
+            .impatiently(|client| group.progress(client))?
+            .partial();
+        let all = progress.into_iter().map(|one| GroupOffset {
+            topic: one.partition.topic.to_string(),
+            partition: one.partition.index,
+            committed: one.committed.map(Int64),
+            end_offset: one.latest.map(Int64),
+            lag: one.lag().map(Int64::saturating),
+            member: one.member,
+        });
+        let page = paging.of(all, |one| partition_key(&one.topic, one.partition))?;
+        Ok(page.lacking(&gaps))
     };
     session.run(work).await
 }
@@ -284,32 +264,25 @@ struct MovedOffset {
 }
 
 impl Seek {
-    /// The position, and the partitions. Their offsets count only if the body lists them.
-    fn target(
-        &self,
-        client: &mut Client,
-        committed: &Offsets,
-    ) -> Result<(Position, Offsets), ApiError> {
-        let mut offsets = Offsets::new();
-        match (&self.to, &self.offsets, &self.topics, &self.partitions) {
+    fn target(self) -> Result<SeekTarget, ApiError> {
+        match (self.to, self.offsets, self.topics, self.partitions) {
             (None, Some(listed), None, None) => {
-                for one in listed {
-                    let partition =
-                        facts::partition(&facts::topic(client, &one.topic)?, one.partition)?;
-                    offsets.insert(partition, Offset(one.offset.0));
-                }
-                Ok((Position::File(String::new()), offsets))
+                let offset = |one: NewOffset| {
+                    (
+                        TopicPartition::new(one.topic, one.partition),
+                        Offset(one.offset.0),
+                    )
+                };
+                Ok(SeekTarget::Offsets(
+                    listed.into_iter().map(offset).collect(),
+                ))
             }
-            (Some(to), None, None, None) => Ok((position(to)?, committed.clone())),
-            (Some(to), None, Some(topics), indexes) => {
-                for name in topics {
-                    let topic = facts::topic(client, name)?;
-                    let all = || topic.partitions.keys().copied().collect();
-                    for index in indexes.clone().unwrap_or_else(all) {
-                        offsets.insert(facts::partition(&topic, index)?, Offset(0));
-                    }
-                }
-                Ok((position(to)?, offsets))
+            (Some(to), None, topics, partitions) if topics.is_some() || partitions.is_none() => {
+                Ok(SeekTarget::Position {
+                    to: position(&to)?,
+                    topics,
+                    partitions,
+                })
             }
             _ => Err(ApiError::bad_request(
                 "give `to`, with `topics` if you give `partitions`; or only `offsets`",
@@ -327,30 +300,17 @@ async fn seek_group(
 ) -> Response {
     let work = move |client: &mut Client, session: &Session| {
         Right::on_group(AclOperation::Read, &id).require(client)?;
-        check_unused(client, &id)?;
-        let committed = client.committed_offsets(&id)?;
-        let (to, offsets) = seek.target(client, &committed)?;
-        if offsets.is_empty() {
-            return Err(ApiError::bad_request(
-                "no partition is named, and the group has no offsets; give `topics`",
-            ));
-        }
-        let topics: BTreeSet<&str> = offsets.keys().map(|one| &*one.topic).collect();
+        let plan = SeekPlan::new(client, &id, seek.target()?)?;
+        let topics: BTreeSet<&str> = plan
+            .changes
+            .iter()
+            .map(|one| &*one.partition.topic)
+            .collect();
         for topic in topics {
             Right::on_topic(AclOperation::Read, topic).require(client)?;
         }
-        let (partitions, mut notes) = (offsets.keys().cloned().collect::<Vec<_>>(), Vec::new());
-        let changes = offsets_at(
-            &to,
-            client,
-            &partitions,
-            &committed,
-            Some(offsets),
-            &mut |note| notes.push(note),
-        )?;
-        let after = changes.iter().map(|one| (one.partition.clone(), one.after));
-        session.change(|| client.set_committed_offsets(&id, &after.collect()))?;
-        let offsets = changes.iter().map(|one| MovedOffset {
+        session.change(|| plan.apply(client, &id))?;
+        let offsets = plan.changes.iter().map(|one| MovedOffset {
             topic: one.partition.topic.to_string(),
             partition: one.partition.index,
             before: one.before.map(|offset| Int64(offset.0)),
@@ -359,7 +319,7 @@ async fn seek_group(
         Ok(Sought {
             dry_run: session.dry_run,
             offsets: offsets.collect(),
-            notes,
+            notes: plan.notes,
         })
     };
     session.run(work).await

@@ -5,13 +5,15 @@ use std::time::{Duration, Instant, SystemTime};
 
 use axum::response::Response;
 use serde::{Deserialize, Serialize};
-use streambus_client::blocking::{Client, OffsetSpec};
+use streambus_client::blocking::Client;
 use streambus_client::partition::TopicPartition;
+use streambus_operations::nodes::Node;
+use streambus_operations::partitions;
 use streambus_proto::acl::AclOperation;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
-use super::facts;
+use crate::page::Missing;
 use crate::reports::history::{
     CoreFigures, KEPT_MS, LoadPoint, RecentLoad, STEP_MS, TopicFigures, points,
 };
@@ -38,13 +40,18 @@ fn now_ms() -> u64 {
 }
 
 /// The load of each topic that has series of its own in the metrics.
-pub(super) fn of_topics(session: &Session) -> Result<BTreeMap<String, TopicFigures>, ApiError> {
+pub(super) fn of_topics(
+    session: &Session,
+) -> Result<(BTreeMap<String, TopicFigures>, Option<Missing>), ApiError> {
     let mut sums: BTreeMap<String, TopicFigures> = BTreeMap::new();
     let answers = ask_all::<BTreeMap<String, TopicFigures>>(session, &Question::Topics)?;
     for (name, figures) in answers.by_node.into_iter().flat_map(|(_, all)| all) {
         sums.entry(name).or_default().add(&figures);
     }
-    Ok(sums)
+    Ok((
+        sums,
+        Missing::of_nodes(&answers.silent_nodes, "rates and lags"),
+    ))
 }
 
 #[derive(Deserialize, IntoParams)]
@@ -126,7 +133,7 @@ async fn list_core_partitions(
 ) -> Response {
     let work = move |client: &mut Client, _: &Session| {
         Right::on_cluster(AclOperation::Describe).require(client)?;
-        let node = facts::node(client, node)?;
+        let node = Node::find(client, node)?;
         let whole_node = node.ids.end.0 - node.ids.start.0 == 1;
         let mut brokers = node.brokers.iter().map(|broker| broker.id);
         let broker = brokers.find(|id| whole_node || id.0 - node.ids.start.0 == core);
@@ -141,13 +148,18 @@ async fn list_core_partitions(
                 own.insert(name, one.leader == Some(broker));
             }
         }
-        let (began, first) = (
-            Instant::now(),
-            facts::offsets(client, own.keys(), OffsetSpec::Latest),
-        );
+        let names: Vec<_> = own.keys().cloned().collect();
+        // The rate of a gap is null.
+        let mut ends = || {
+            client
+                .impatiently(|client| partitions::ends(client, &names))
+                .partial()
+                .0
+        };
+        let (began, first) = (Instant::now(), ends());
         std::thread::sleep(MEASURE_FOR.saturating_sub(began.elapsed()));
         let seconds = began.elapsed().as_secs_f64();
-        let second = facts::offsets(client, own.keys(), OffsetSpec::Latest);
+        let second = ends();
         let rate = |name| {
             let records = u32::try_from(second.get(name)?.0 - first.get(name)?.0).ok()?;
             Some((f64::from(records) / seconds).round())
@@ -175,6 +187,8 @@ async fn list_core_partitions(
 struct LagHistory {
     /// Up to 15 minutes, the oldest first.
     points: Vec<LagPoint>,
+    /// The nodes that have not answered. The points of their time as coordinator are missing.
+    silent_nodes: Vec<i32>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -191,15 +205,18 @@ async fn get_lag_history(session: Session, Names(group): Names<String>) -> Respo
         Right::on_group(AclOperation::Describe, &group).require(client)?;
         let (now_ms, question) = (now_ms(), Question::Lag { group });
         // The coordinator may have been on several nodes.
-        let answers = ask_all::<Vec<(u64, f64)>>(session, &question)?.by_node;
-        let points = answers.into_iter().flat_map(|(_, points)| points);
+        let answers = ask_all::<Vec<(u64, f64)>>(session, &question)?;
+        let points = answers.by_node.into_iter().flat_map(|(_, points)| points);
         let points = points.map(|(age_ms, lag)| LagPoint {
             time_ms: now_ms.saturating_sub(age_ms),
             lag,
         });
         let mut points: Vec<LagPoint> = points.collect();
         points.sort_by_key(|point| point.time_ms);
-        Ok(LagHistory { points })
+        Ok(LagHistory {
+            points,
+            silent_nodes: answers.silent_nodes,
+        })
     };
     session.run(work).await
 }

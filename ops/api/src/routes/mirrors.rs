@@ -32,6 +32,7 @@ pub(super) fn routes() -> Routes {
         .routes(routes!(verify_mirror))
         .routes(routes!(promote_mirror))
         .routes(routes!(fail_mirror_over))
+        .routes(routes!(unfreeze_topics))
 }
 
 impl From<MirrorError> for ApiError {
@@ -342,6 +343,34 @@ async fn fail_mirror_over(
             name,
             partitions,
         })
+    };
+    session.run(work).await
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct Unfreeze {
+    /// Regular expressions for whole names, with commas between them.
+    topics: String,
+}
+
+#[derive(Serialize, ToSchema)]
+struct Unfrozen {
+    dry_run: bool,
+    /// Those that were read-only. A mirror is never among them: it needs a promotion or a failover.
+    topics: Vec<String>,
+}
+
+/// On a source: make topics writable that a promotion or a failback has made read-only.
+#[utoipa::path(post, path = "/unfreeze", tag = "mirrors", request_body = Unfreeze, responses((status = 200, body = Unfrozen)))]
+async fn unfreeze_topics(session: Session, Body(chosen): Body<Unfreeze>) -> Response {
+    let work = move |client: &mut Client, session: &Session| {
+        Right::ADMIN.require(client)?;
+        let (dry_run, mut topics) = (session.dry_run, Vec::new());
+        mirror::unfreeze(client, &chosen.topics, dry_run, |topic| {
+            topics.push(topic.to_owned());
+        })?;
+        Ok(Unfrozen { dry_run, topics })
     };
     session.run(work).await
 }

@@ -2,14 +2,15 @@
 
 use axum::response::Response;
 use serde::Serialize;
-use streambus_cli::operations::{Node, known_topics, set_maintenance};
 use streambus_client::blocking::Client;
 use streambus_client::router::Topic;
+use streambus_operations::membership::set_maintenance;
+use streambus_operations::nodes::{Holdings, Node, known_topics};
+use streambus_operations::{membership, nodes};
 use streambus_proto::acl::AclOperation;
 use utoipa::ToSchema;
 use utoipa_axum::routes;
 
-use super::facts;
 use crate::page::{Page, Paging, padded};
 use crate::rights::Right;
 use crate::session::{Names, Params, Session};
@@ -52,30 +53,26 @@ struct CoreView {
 
 fn view(client: &mut Client, node: &Node, topics: Option<&[Topic]>) -> Result<NodeView, ApiError> {
     let cores = node.brokers.iter().map(|broker| {
-        let (replicas, leaders) = topics
-            .map(|all| facts::load(all, |id| *id == broker.id))
-            .unzip();
+        let held = topics.map(|all| Holdings::of(all, |id| *id == broker.id));
         CoreView {
             core: broker.id.0 - node.ids.start.0,
             broker: broker.id.0,
             host: broker.host.clone(),
             port: broker.port,
-            replicas,
-            leaders,
+            replicas: held.map(|it| it.replicas),
+            leaders: held.map(|it| it.leaders),
         }
     });
-    let (replicas, leaders) = topics
-        .map(|all| facts::load(all, |id| node.ids.contains(id)))
-        .unzip();
+    let held = topics.map(|all| node.holdings(all));
     let first = node.brokers.first();
     Ok(NodeView {
         node: node.number,
-        state: node.state(client)?,
-        role: node.role,
+        state: node.state(client)?.as_str(),
+        role: node.role.as_str(),
         host: first.map(|broker| broker.host.clone()),
         rack: first.and_then(|broker| broker.rack.clone()),
-        replicas,
-        leaders,
+        replicas: held.map(|it| it.replicas),
+        leaders: held.map(|it| it.leaders),
         cores: cores.collect(),
     })
 }
@@ -85,7 +82,7 @@ type Survey = (Vec<Node>, Client, Option<Vec<Topic>>);
 
 /// It needs the caller's right to describe the cluster.
 fn survey(client: &mut Client, session: &Session) -> Result<Survey, ApiError> {
-    let (nodes, mut all) = (facts::nodes(client)?, session.seeing_all()?);
+    let (nodes, mut all) = (Node::all(client)?, session.seeing_all()?);
     let topics = known_topics(&mut all, &nodes)?;
     Ok((nodes, all, topics))
 }
@@ -110,7 +107,7 @@ async fn list_nodes(session: Session, Params(paging): Params<Paging>) -> Respons
 async fn get_node(session: Session, Names(number): Names<i32>) -> Response {
     let work = move |client: &mut Client, session: &Session| {
         let (nodes, mut all, topics) = survey(client, session)?;
-        view(&mut all, facts::among(&nodes, number)?, topics.as_deref())
+        view(&mut all, Node::among(&nodes, number)?, topics.as_deref())
     };
     session.run(work).await
 }
@@ -127,19 +124,10 @@ async fn remove_node(session: Session, Names(number): Names<i32>) -> Response {
     let work = move |client: &mut Client, session: &Session| {
         Right::ADMIN.require(client)?;
         let (nodes, _, topics) = survey(client, session)?;
-        let topics = topics.ok_or_else(facts::no_controller)?;
-        let node = facts::among(&nodes, number)?;
-        let (replicas, _) = facts::load(&topics, |id| node.ids.contains(id));
-        if replicas > 0 || !node.brokers.is_empty() {
-            return Err(ApiError::conflict(format!(
-                "node {number} runs or has replicas ({replicas}); decommission it, then stop it"
-            )));
-        }
-        session.change(|| {
-            client
-                .unregister_broker(node.ids.start)
-                .map_err(ApiError::as_conflict)
-        })?;
+        let topics = topics.ok_or_else(nodes::no_controller)?;
+        let node = Node::among(&nodes, number)?;
+        membership::check_removable(node, &topics)?;
+        session.change(|| membership::remove(client, node))?;
         Ok(RemovedNode {
             dry_run: session.dry_run,
             node: number,
@@ -163,25 +151,21 @@ struct Maintenance {
 async fn maintenance(session: Session, number: i32, wanted: Option<bool>) -> Response {
     let work = move |client: &mut Client, session: &Session| {
         let (nodes, mut all, topics) = survey(client, session)?;
-        let node = facts::among(&nodes, number)?;
-        let topics = topics.ok_or_else(facts::no_controller)?;
+        let node = Node::among(&nodes, number)?;
+        let topics = topics.ok_or_else(nodes::no_controller)?;
         let is_on = if let Some(is_on) = wanted {
             Right::on_cluster(AclOperation::AlterConfigs).require(client)?;
-            if node.brokers.is_empty() {
-                return Err(ApiError::conflict(format!(
-                    "node {number} is down; start it first"
-                )));
-            }
+            node.check_runs()?;
             session.change(|| set_maintenance(client, node, is_on))?;
             is_on
         } else {
-            facts::is_in_maintenance(&mut all, node)?
+            node.is_in_maintenance(&mut all)?
         };
         Ok(Maintenance {
             dry_run: wanted.map(|_| session.dry_run),
             node: number,
             is_on,
-            leaders: facts::load(&topics, |id| node.ids.contains(id)).1,
+            leaders: node.holdings(&topics).leaders,
         })
     };
     session.run(work).await
@@ -215,26 +199,7 @@ struct Vote {
 async fn set_vote(session: Session, number: i32, voter: bool) -> Response {
     let work = move |client: &mut Client, session: &Session| {
         Right::ADMIN.require(client)?;
-        let nodes = facts::nodes(client)?;
-        let node = facts::among(&nodes, number)?;
-        let has_a_say = |node: &Node| node.role != "observer";
-        if !voter
-            && !nodes
-                .iter()
-                .any(|other| other.number != number && has_a_say(other))
-        {
-            return Err(ApiError::conflict(format!(
-                "node {number} is the last voter; add another first"
-            )));
-        }
-        if has_a_say(node) != voter {
-            let set = if voter {
-                Client::add_voter
-            } else {
-                Client::remove_voter
-            };
-            session.change(|| set(client, node.ids.start).map_err(ApiError::as_conflict))?;
-        }
+        membership::set_vote(client, number, voter, session.dry_run)?;
         Ok(Vote {
             dry_run: session.dry_run,
             node: number,

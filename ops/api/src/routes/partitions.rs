@@ -2,15 +2,19 @@
 
 use axum::response::Response;
 use serde::{Deserialize, Serialize};
-use streambus_client::blocking::{Client, OffsetSpec};
+use streambus_client::blocking::{Client, LogRanges};
+use streambus_client::gathered::Gathered;
 use streambus_client::partition::TopicPartition;
 use streambus_client::router::{Partition, Topic};
+use streambus_operations::nodes::Node;
+use streambus_operations::partitions::Sizes;
+use streambus_operations::{partitions, topics};
 use streambus_proto::acl::AclOperation;
+use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{BrokerId, Offset};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
-use super::facts;
 use crate::int64::Int64;
 use crate::page::{Page, Paging, padded};
 use crate::rights::Right;
@@ -49,24 +53,46 @@ struct ReplicaView {
     in_sync: bool,
 }
 
+/// The sizes of partitions. There are none for a caller who may not describe the cluster.
+pub(super) fn sizes(
+    client: &mut Client,
+    names: &[TopicPartition],
+) -> Result<Gathered<Sizes>, ApiError> {
+    if !Right::on_cluster(AclOperation::Describe).is_held(client)? {
+        return Ok(Gathered::new(Sizes::new(), Vec::new()));
+    }
+    let sizes = client.impatiently(|client| partitions::sizes(client, names));
+    Ok(sizes.excusing(ErrorCode::ClusterAuthorizationFailed))
+}
+
+/// Their offsets too.
+pub(super) fn extents(
+    client: &mut Client,
+    names: &[TopicPartition],
+) -> Result<Gathered<(LogRanges, Sizes)>, ApiError> {
+    let (ranges, mut gaps) = client
+        .impatiently(|client| partitions::ranges(client, names))
+        .partial();
+    let answering: Vec<_> = ranges.keys().cloned().collect();
+    let (sizes, more) = sizes(client, &answering)?.partial();
+    gaps.extend(more);
+    Ok(Gathered::new((ranges, sizes), gaps))
+}
+
 fn views(
     client: &mut Client,
     session: &Session,
     topic: &Topic,
     some: &[&Partition],
-) -> Result<Vec<PartitionView>, ApiError> {
+) -> Result<Gathered<Vec<PartitionView>>, ApiError> {
     let name = |one: &&Partition| TopicPartition::new(topic.name.clone(), one.index);
     let names: Vec<TopicPartition> = some.iter().map(name).collect();
-    let [starts, ends] =
-        [OffsetSpec::Earliest, OffsetSpec::Latest].map(|spec| facts::offsets(client, &names, spec));
-    let sizes = facts::sizes(client, &[topic])?
-        .remove(&*topic.name)
-        .unwrap_or_default();
+    let ((ranges, sizes), gaps) = extents(client, &names)?.partial();
     // The right of a tenant on the cluster ends at the tenant.
     let sees_nodes = session.caller.principal.tenant().is_none()
         && Right::on_cluster(AclOperation::Describe).is_held(client)?;
     let nodes = if sees_nodes {
-        facts::nodes(client)?
+        Node::all(client)?
     } else {
         Vec::new()
     };
@@ -85,12 +111,12 @@ fn views(
             leader: one.leader.map(|id| id.0),
             leader_epoch: one.leader_epoch.0,
             replicas: one.replicas.iter().map(replica).collect(),
-            start_offset: starts.get(name).map(|offset| Int64(offset.0)),
-            end_offset: ends.get(name).map(|offset| Int64(offset.0)),
-            size_bytes: sizes.get(&one.index).copied(),
+            start_offset: ranges.get(name).map(|range| Int64(range.start.0)),
+            end_offset: ranges.get(name).map(|range| Int64(range.end.0)),
+            size_bytes: sizes.get(name).copied(),
         }
     });
-    Ok(views.collect())
+    Ok(Gathered::new(views.collect(), gaps))
 }
 
 /// The partitions of a topic, with their replicas, offsets and sizes.
@@ -101,9 +127,10 @@ async fn list_partitions(
     Params(paging): Params<Paging>,
 ) -> Response {
     let work = move |client: &mut Client, session: &Session| {
-        let topic = facts::topic(client, &name)?;
+        let topic = topics::find(client, &name)?;
         let page = paging.of(topic.partitions.values(), |one| padded(one.index))?;
-        Ok(page.with(views(client, session, &topic, &page.items)?))
+        let (views, gaps) = views(client, session, &topic, &page.items)?.partial();
+        Ok(page.with(views).lacking(&gaps))
     };
     session.run(work).await
 }
@@ -112,9 +139,11 @@ async fn list_partitions(
 #[utoipa::path(get, path = "/topics/{topic}/partitions/{partition}", tag = "topics", responses((status = 200, body = PartitionView)))]
 async fn get_partition(session: Session, Names((name, index)): Names<(String, i32)>) -> Response {
     let work = move |client: &mut Client, session: &Session| {
-        let topic = facts::topic(client, &name)?;
-        facts::partition(&topic, index)?;
-        Ok(views(client, session, &topic, &[&topic.partitions[&index]])?.remove(0))
+        let topic = topics::find(client, &name)?;
+        partitions::find(&topic, index)?;
+        let views = views(client, session, &topic, &[&topic.partitions[&index]])?;
+        // A gap is this partition, and shows as null.
+        Ok(views.partial().0.remove(0))
     };
     session.run(work).await
 }
@@ -141,27 +170,9 @@ async fn delete_records(
     Params(query): Params<TrimQuery>,
 ) -> Response {
     let work = move |client: &mut Client, session: &Session| {
-        let partition = facts::partition(&facts::topic(client, &name)?, index)?;
-        let bounds = [OffsetSpec::Earliest, OffsetSpec::Latest]
-            .map(|spec| facts::offsets(client, [&partition], spec).remove(&partition));
-        let [Some(start), Some(end)] = bounds else {
-            return Err(ApiError::unavailable(format!(
-                "no leader of {partition} answers; try again"
-            )));
-        };
-        if !(0..=end.0).contains(&query.before) {
-            let message = format!(
-                "before={} is refused: {partition} ends at {}",
-                query.before, end.0
-            );
-            return Err(ApiError::bad_request(message));
-        }
-        let start = if session.dry_run {
-            Right::on_topic(AclOperation::Delete, &name).require(client)?;
-            start.max(Offset(query.before))
-        } else {
-            client.delete_records(&partition, Offset(query.before))?
-        };
+        let partition = partitions::find(&topics::find(client, &name)?, index)?;
+        Right::on_topic(AclOperation::Delete, &name).require(client)?;
+        let start = partitions::trim(client, &partition, Offset(query.before), session.dry_run)?;
         Ok(Trimmed {
             dry_run: session.dry_run,
             start_offset: Int64(start.0),

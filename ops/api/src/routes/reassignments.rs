@@ -1,19 +1,15 @@
 //! Reassignments of single partitions, and elections of their leaders.
 
-use std::collections::BTreeSet;
-
 use axum::response::Response;
 use serde::{Deserialize, Serialize};
-use streambus_cli::operations::PlannedReassignment;
 use streambus_client::blocking::{Client, Election};
 use streambus_client::partition::TopicPartition;
-use streambus_proto::error_code::ErrorCode;
+use streambus_operations::reassignments::Holders;
+use streambus_operations::{PlannedReassignment, reassignments};
 use streambus_proto::ids::BrokerId;
 use utoipa::ToSchema;
 use utoipa_axum::routes;
 
-use super::facts::{self, numbers};
-use crate::error::all_done;
 use crate::page::{Page, Paging, partition_key};
 use crate::rights::Right;
 use crate::session::{Body, Names, Params, Session};
@@ -110,35 +106,11 @@ async fn reassign(session: Session, Body(new): Body<NewMoves>) -> Response {
     let work = move |client: &mut Client, session: &Session| {
         check_count(new.moves.len())?;
         Right::ADMIN.require(client)?;
-        let (nodes, mut planned) = (facts::nodes(client)?, Vec::new());
-        for NewMove {
-            topic,
-            partition,
-            to,
-        } in new.moves
-        {
-            let topic = facts::topic(client, &topic)?;
-            let partition = facts::partition(&topic, partition)?;
-            let to: Vec<BrokerId> = to.into_iter().map(BrokerId).collect();
-            let owners = to
-                .iter()
-                .filter_map(|id| nodes.iter().position(|node| node.ids.contains(id)));
-            if to.is_empty() || owners.collect::<BTreeSet<_>>().len() < to.len() {
-                return Err(ApiError::bad_request(format!(
-                    "{partition} needs one or more brokers of different nodes; GET /api/v1/nodes lists them"
-                )));
-            }
-            let from = topic.partitions[&partition.index].replicas.clone();
-            planned.push(PlannedReassignment {
-                partition,
-                from,
-                to,
-            });
-        }
-        let moves = planned
-            .iter()
-            .map(|one| (one.partition.clone(), Some(one.to.clone())));
-        session.change(|| all_done(client.move_partitions(moves.collect())?))?;
+        let moves = new.moves.into_iter().map(|one| {
+            let to = Holders::Brokers(one.to.into_iter().map(BrokerId).collect());
+            (TopicPartition::new(one.topic, one.partition), to)
+        });
+        let planned = reassignments::begin(client, moves.collect(), session.dry_run)?;
         let moves = planned.iter().map(PlannedMove::of).collect();
         Ok(BegunMoves {
             dry_run: session.dry_run,
@@ -178,16 +150,9 @@ async fn cancel_reassignment(
 ) -> Response {
     let work = move |client: &mut Client, session: &Session| {
         Right::ADMIN.require(client)?;
-        let partition = facts::partition(&facts::topic(client, &name)?, index)?;
-        if !client
-            .moving_partitions()?
-            .iter()
-            .any(|one| one.partition == partition)
-        {
-            return Err(ApiError::not_found(format!("{partition} does not move")));
-        }
+        let partition = TopicPartition::new(name, index);
+        reassignments::cancel(client, &partition, session.dry_run)?;
         let partitions = vec![PartitionName::of(&partition)];
-        session.change(|| all_done(client.move_partitions(vec![(partition, None)])?))?;
         Ok(ChangedPartitions {
             dry_run: session.dry_run,
             partitions,
@@ -211,34 +176,22 @@ async fn elect_leaders(session: Session, Body(new): Body<NewElection>) -> Respon
     let work = move |client: &mut Client, session: &Session| {
         check_count(new.partitions.len())?;
         Right::ADMIN.require(client)?;
-        let (is_unclean, mut needed) = (new.unclean == Some(true), Vec::new());
-        for name in &new.partitions {
-            let topic = facts::topic(client, &name.topic)?;
-            let partition = facts::partition(&topic, name.partition)?;
-            let now = &topic.partitions[&name.partition];
-            if now.leader.is_none() || (!is_unclean && now.leader.as_ref() != now.replicas.first())
-            {
-                needed.push(partition);
-            }
-        }
+        let election = match new.unclean {
+            Some(true) => Election::Unclean,
+            _ => Election::Preferred,
+        };
+        let named = new.partitions.into_iter();
+        let named = named.map(|one| TopicPartition::new(one.topic, one.partition));
+        let needed = reassignments::elect(client, named.collect(), election, session.dry_run)?;
         let partitions = needed.iter().map(PartitionName::of).collect();
-        if !session.dry_run && !needed.is_empty() {
-            let election = if is_unclean {
-                Election::Unclean
-            } else {
-                Election::Preferred
-            };
-            let mut outcomes = client.elect_leaders(needed, election)?;
-            outcomes.retain(|(_, it)| {
-                it.as_ref()
-                    .is_err_and(|it| it.code != ErrorCode::ElectionNotNeeded)
-            });
-            all_done(outcomes).map_err(ApiError::as_conflict)?;
-        }
         Ok(ChangedPartitions {
             dry_run: session.dry_run,
             partitions,
         })
     };
     session.run(work).await
+}
+
+fn numbers(brokers: &[BrokerId]) -> Vec<i32> {
+    brokers.iter().map(|id| id.0).collect()
 }

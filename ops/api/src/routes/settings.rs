@@ -4,23 +4,14 @@ use std::collections::BTreeMap;
 
 use axum::response::Response;
 use serde::{Deserialize, Serialize};
-use streambus_cli::operations::{broker_name, broker_settings};
-use streambus_client::blocking::{
-    Client, ConfigChange, ConfigEntry, ConfigOperation, ConfigResource,
-};
-use streambus_proto::messages::DescribeConfigsRequest;
-use streambus_proto::messages::describe_configs_request::DescribeConfigsResource;
+use streambus_client::blocking::{Client, ConfigChange, ConfigEntry, ConfigOperation};
+use streambus_operations::settings::{SettingsOwner, set_by};
 use utoipa::ToSchema;
 use utoipa_axum::routes;
 
-use super::facts;
-use crate::backend::ask;
 use crate::page::{Page, Paging};
 use crate::session::{Body, Names, Params, Session};
 use crate::{ApiError, Routes};
-
-/// The sources of values, by Kafka's numbers from 1 on.
-const SOURCES: [&str; 5] = ["topic", "node", "cluster", "file", "default"];
 
 pub(super) fn routes() -> Routes {
     Routes::new()
@@ -45,57 +36,15 @@ struct Setting {
     documentation: Option<String>,
 }
 
-/// The settings of topics count in milliseconds. Some that they inherit have larger units.
-fn in_ms(name: &str, value: &str) -> Option<String> {
-    let unit_ms = match name.rsplit('.').next() {
-        Some("hours") => 3_600_000,
-        Some("minutes") => 60_000,
-        _ => return Some(value.to_owned()),
-    };
-    let ms = value.parse::<i64>().ok()?.saturating_mul(unit_ms);
-    Some(ms.max(-1).to_string())
-}
-
-/// The values that a topic would have without its own, by their names.
-fn topic_defaults(client: &mut Client, name: &str) -> Result<BTreeMap<String, String>, ApiError> {
-    const TOPIC: i8 = 2;
-    const FROM_TOPIC: i8 = 1;
-    let resource = DescribeConfigsResource {
-        resource_type: TOPIC,
-        resource_name: name.into(),
-        configuration_keys: None,
-    };
-    let request = DescribeConfigsRequest {
-        resources: [resource].into_iter().collect(),
-        include_synonyms: true,
-        include_documentation: false,
-    };
-    let (reply, mut defaults) = (ask(client, &request)?, BTreeMap::new());
-    for result in &reply.read()?.results {
-        for entry in &result.configs {
-            let inherited = entry.synonyms.iter().find(|one| one.source != FROM_TOPIC);
-            let value = match entry.config_source {
-                FROM_TOPIC => inherited.and_then(|one| in_ms(&one.name, one.value.as_deref()?)),
-                _ => entry.value.as_deref().map(str::to_owned),
-            };
-            defaults.extend(value.map(|value| (entry.name.to_string(), value)));
-        }
-    }
-    Ok(defaults)
-}
-
 fn page(paging: &Paging, entries: Vec<ConfigEntry>) -> Result<Page<Setting>, ApiError> {
-    let settings = entries.into_iter().map(|entry| {
-        let source = (1..).zip(SOURCES).find(|(code, _)| *code == entry.source);
-        Setting {
-            name: entry.name,
-            value: entry.value,
-            default: None,
-            source: source.map_or("default", |(_, name)| name),
-            read_only: entry.read_only,
-            sensitive: entry.is_sensitive,
-            documentation: entry.documentation,
-        }
+    let settings = entries.into_iter().map(|entry| Setting {
+        source: set_by(&entry),
+        name: entry.name,
+        value: entry.value,
+        default: None,
+        read_only: entry.read_only,
+        sensitive: entry.is_sensitive,
+        documentation: entry.documentation,
     });
     paging.of(settings, |setting| setting.name.clone())
 }
@@ -161,40 +110,20 @@ struct AlteredSettings {
 fn alter(
     client: &mut Client,
     session: &Session,
-    resource: &ConfigResource,
+    owner: SettingsOwner<'_>,
     patch: &SettingsPatch,
 ) -> Result<AlteredSettings, ApiError> {
-    let mut changes = changes(&patch.settings)?;
-    if !matches!(resource, ConfigResource::Topic(_)) {
-        for change in &mut changes {
-            let name = broker_name(&change.name);
-            change.name = name
-                .map_err(|why| ApiError::bad_request(why.to_string()))?
-                .to_owned();
-        }
-    }
-    client.alter_configs(resource, &changes, session.dry_run)?;
     Ok(AlteredSettings {
         dry_run: session.dry_run,
-        names: changes.into_iter().map(|change| change.name).collect(),
+        names: owner.alter(client, changes(&patch.settings)?, session.dry_run)?,
     })
-}
-
-fn running_node(client: &mut Client, number: i32) -> Result<ConfigResource, ApiError> {
-    let node = facts::node(client, number)?;
-    let broker = node
-        .brokers
-        .first()
-        .map(|broker| ConfigResource::Broker(broker.id));
-    broker.ok_or_else(|| ApiError::conflict(format!("node {number} is down; start it first")))
 }
 
 /// The settings of the cluster, over those of its first running node.
 #[utoipa::path(get, path = "/cluster/settings", tag = "settings", params(Paging), responses((status = 200, body = Page<Setting>)))]
 async fn list_cluster_settings(session: Session, Params(paging): Params<Paging>) -> Response {
     let work = move |client: &mut Client, _: &Session| {
-        client.metadata(Some(&[]))?;
-        page(&paging, broker_settings(client, None, true)?)
+        page(&paging, SettingsOwner::Cluster.list(client, true)?)
     };
     session.run(work).await
 }
@@ -203,7 +132,7 @@ async fn list_cluster_settings(session: Session, Params(paging): Params<Paging>)
 #[utoipa::path(patch, path = "/cluster/settings", tag = "settings", request_body = SettingsPatch, responses((status = 200, body = AlteredSettings)))]
 async fn alter_cluster_settings(session: Session, Body(patch): Body<SettingsPatch>) -> Response {
     session
-        .run(move |client, session| alter(client, session, &ConfigResource::AllBrokers, &patch))
+        .run(move |client, session| alter(client, session, SettingsOwner::Cluster, &patch))
         .await
 }
 
@@ -215,8 +144,7 @@ async fn list_node_settings(
     Params(paging): Params<Paging>,
 ) -> Response {
     let work = move |client: &mut Client, _: &Session| {
-        let resource = running_node(client, node)?;
-        page(&paging, client.describe_configs(&resource, true)?)
+        page(&paging, SettingsOwner::Node(node).list(client, true)?)
     };
     session.run(work).await
 }
@@ -229,8 +157,7 @@ async fn alter_node_settings(
     Body(patch): Body<SettingsPatch>,
 ) -> Response {
     let work = move |client: &mut Client, session: &Session| {
-        let resource = running_node(client, node)?;
-        alter(client, session, &resource, &patch)
+        alter(client, session, SettingsOwner::Node(node), &patch)
     };
     session.run(work).await
 }
@@ -243,9 +170,8 @@ async fn list_topic_settings(
     Params(paging): Params<Paging>,
 ) -> Response {
     let work = move |client: &mut Client, _: &Session| {
-        facts::topic(client, &topic)?;
-        let mut defaults = topic_defaults(client, &topic)?;
-        let entries = client.describe_configs(&ConfigResource::Topic(topic), true)?;
+        let entries = SettingsOwner::Topic(&topic).list(client, true)?;
+        let mut defaults = client.inherited_configs(&topic)?;
         let mut page = page(&paging, entries)?;
         for setting in &mut page.items {
             setting.default = defaults.remove(&setting.name);
@@ -263,8 +189,7 @@ async fn alter_topic_settings(
     Body(patch): Body<SettingsPatch>,
 ) -> Response {
     let work = move |client: &mut Client, session: &Session| {
-        facts::topic(client, &topic)?;
-        alter(client, session, &ConfigResource::Topic(topic), &patch)
+        alter(client, session, SettingsOwner::Topic(&topic), &patch)
     };
     session.run(work).await
 }

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use axum::response::Response;
 use serde::Serialize;
 use streambus_client::blocking::Client;
-use streambus_proto::tenant;
+use streambus_operations::tenants;
 use utoipa::ToSchema;
 use utoipa_axum::routes;
 
+use crate::Routes;
 use crate::session::{Names, Session};
-use crate::{ApiError, Routes};
 
 pub(super) fn routes() -> Routes {
     Routes::new().routes(routes!(get_tenant_stats))
@@ -43,8 +43,7 @@ struct QuotaStats {
 #[utoipa::path(get, path = "/tenants/{id}/stats", tag = "tenants", responses((status = 200, body = TenantStats)))]
 async fn get_tenant_stats(session: Session, Names(id): Names<String>) -> Response {
     let work = move |client: &mut Client, _: &Session| {
-        tenant::check_id(&id).map_err(ApiError::not_found)?;
-        let used = client.tenant_use(&id)?;
+        let used = tenants::stats(client, &id)?;
         let quotas = used.quotas.into_iter().map(|quota| {
             let stats = QuotaStats {
                 limit: quota.limit,

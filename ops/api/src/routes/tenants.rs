@@ -5,11 +5,8 @@ use std::collections::BTreeMap;
 use axum::http::StatusCode;
 use axum::response::Response;
 use serde::{Deserialize, Serialize};
-use streambus_cli::operations::{self, TenantChange, TenantDescription, describe_tenants};
-use streambus_client::blocking::Client;
-use streambus_client::error::ClientError;
-use streambus_proto::acl::AclOperation;
-use streambus_proto::error_code::ErrorCode;
+use streambus_client::blocking::{Client, TenantChange, TenantDescription};
+use streambus_operations::tenants;
 use streambus_proto::tenant::{Quota, Quotas, TenantStatus};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
@@ -121,14 +118,8 @@ struct TenantFields {
 }
 
 impl TenantFields {
-    /// Makes the change, and returns the tenant after it.
-    fn apply(
-        self,
-        (client, session): (&mut Client, &Session),
-        before: TenantDescription,
-        is_new: bool,
-    ) -> Result<Tenant, ApiError> {
-        let change = TenantChange {
+    fn change(self) -> TenantChange {
+        TenantChange {
             name: self.name,
             status: self.status.map(|status| match status {
                 WantedStatus::Active => TenantStatus::Active,
@@ -137,37 +128,15 @@ impl TenantFields {
             metadata: self.metadata,
             admins: self.admins,
             quotas: self.quotas.unwrap_or_default().given(),
-        };
-        let altered =
-            operations::alter_tenant(client, (&before.id, is_new), &change, session.dry_run);
-        altered.map_err(|error| match &error {
-            ClientError::Refused { refusal, .. }
-                if refusal.code == ErrorCode::DuplicateResource =>
-            {
-                ApiError::already_exists(error.to_string())
-            }
-            _ => error.into(),
-        })?;
-        Ok(Tenant::of(before.with(change), Some(session.dry_run)))
+        }
     }
-}
-
-/// One tenant, or all. The check of the right also replaces a kept connection that was closed.
-fn find(client: &mut Client, id: Option<&str>) -> Result<Vec<TenantDescription>, ApiError> {
-    Right::on_cluster(AclOperation::Describe).require(client)?;
-    Ok(describe_tenants(client, id)?)
-}
-
-fn find_one(client: &mut Client, id: &str) -> Result<TenantDescription, ApiError> {
-    let found = find(client, Some(id))?.pop();
-    found.ok_or_else(|| ApiError::not_found(format!("there is no tenant {id:?}")))
 }
 
 /// The tenants. The default tenant is not among them.
 #[utoipa::path(get, path = "/tenants", tag = "tenants", params(Paging), responses((status = 200, body = Page<Tenant>)))]
 async fn list_tenants(session: Session, Params(paging): Params<Paging>) -> Response {
     let work = move |client: &mut Client, _: &Session| {
-        let page = paging.of(find(client, None)?, |tenant| tenant.id.clone())?;
+        let page = paging.of(client.describe_tenants(None)?, |tenant| tenant.id.clone())?;
         Ok(page.map(|tenant| Tenant::of(tenant.clone(), None)))
     };
     session.run(work).await
@@ -181,9 +150,10 @@ async fn list_tenants(session: Session, Params(paging): Params<Paging>) -> Respo
 async fn create_tenant(session: Session, Body(fields): Body<TenantFields>) -> Response {
     let work = move |client: &mut Client, session: &Session| {
         Right::ADMIN.require(client)?;
-        let fresh = fields.id.as_deref().map(TenantDescription::fresh);
-        let fresh = fresh.ok_or_else(|| ApiError::bad_request("a new tenant needs an `id`"))?;
-        let tenant = fields.apply((client, session), fresh, true)?;
+        let no_id = || ApiError::bad_request("a new tenant needs an `id`");
+        let id = fields.id.clone().ok_or_else(no_id)?;
+        let tenant = tenants::create(client, &id, fields.change(), session.dry_run)?;
+        let tenant = Tenant::of(tenant, Some(session.dry_run));
         Ok((session.unless_dry(StatusCode::CREATED), tenant))
     };
     session.run_with_status(work).await
@@ -192,7 +162,8 @@ async fn create_tenant(session: Session, Body(fields): Body<TenantFields>) -> Re
 /// A tenant.
 #[utoipa::path(get, path = "/tenants/{id}", tag = "tenants", responses((status = 200, body = Tenant)))]
 async fn get_tenant(session: Session, Names(id): Names<String>) -> Response {
-    let work = move |client: &mut Client, _: &Session| Ok(Tenant::of(find_one(client, &id)?, None));
+    let work =
+        move |client: &mut Client, _: &Session| Ok(Tenant::of(tenants::find(client, &id)?, None));
     session.run(work).await
 }
 
@@ -209,8 +180,8 @@ async fn update_tenant(
             let message = "`id` differs from the path; a tenant's id never changes";
             return Err(ApiError::bad_request(message));
         }
-        let before = find_one(client, &id)?;
-        fields.apply((client, session), before, false)
+        let tenant = tenants::update(client, &id, fields.change(), session.dry_run)?;
+        Ok(Tenant::of(tenant, Some(session.dry_run)))
     };
     session.run(work).await
 }
@@ -239,7 +210,7 @@ async fn delete_tenant(
     let work = move |client: &mut Client, session: &Session| {
         Right::ADMIN.require(client)?;
         let dry_run = session.dry_run;
-        operations::delete_tenant(client, &id, deletion.force == Some(true), dry_run)?;
+        client.delete_tenant(&id, deletion.force == Some(true), dry_run)?;
         Ok(DeletedTenant { dry_run, id })
     };
     session.run(work).await

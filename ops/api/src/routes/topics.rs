@@ -5,30 +5,28 @@ use std::collections::BTreeMap;
 use axum::http::StatusCode;
 use axum::response::Response;
 use serde::{Deserialize, Serialize};
-use streambus_cli::operations::{change_factor, check_factor};
-use streambus_client::blocking::{Client, ConfigResource, OffsetSpec};
+use streambus_client::blocking;
+use streambus_client::blocking::{Client, ConfigResource};
+use streambus_client::gathered::Gap;
 use streambus_client::router::Topic;
+use streambus_operations::partitions::Sizes;
+use streambus_operations::topics::TopicEdit;
+use streambus_operations::{partitions, resize, topics};
 use streambus_proto::acl::AclOperation;
-use streambus_proto::messages::create_partitions_request::CreatePartitionsTopic;
-use streambus_proto::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
-use streambus_proto::messages::{CreatePartitionsRequest, CreateTopicsRequest};
 use streambus_settings::layers::ConfigSource;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
+use super::load;
+use super::partitions::{extents, sizes};
 use super::settings::{SettingEdit, SettingValue, changes};
-use super::{facts, load};
-use crate::error::{all_done, check_code};
 use crate::int64::Int64;
 use crate::jobs::JobName;
-use crate::page::{Page, Paging, padded};
+use crate::page::{Missing, Page, Paging, padded};
 use crate::reports::history::TopicFigures;
 use crate::rights::{Right, unless_forbidden};
 use crate::session::{Body, Names, Params, Session};
 use crate::{ApiError, Routes};
-
-/// How long the controller may take for a change.
-const TIMEOUT_MS: i32 = 20_000;
 
 pub(super) fn routes() -> Routes {
     Routes::new()
@@ -60,11 +58,9 @@ struct TopicSummary {
     lag: Option<f64>,
 }
 
-type Sizes = BTreeMap<String, BTreeMap<i32, i64>>;
-
-fn size(topic: &Topic, sizes: &Sizes) -> Option<i64> {
-    let known = sizes.get(&*topic.name)?;
-    (known.len() == topic.partitions.len()).then(|| known.values().sum())
+fn sizes_of(client: &mut Client, topics: &[&Topic]) -> Result<(Sizes, Vec<Gap>), ApiError> {
+    let names: Vec<_> = topics.iter().copied().flat_map(partitions::all).collect();
+    Ok(sizes(client, &names)?.partial())
 }
 
 fn factor(topic: &Topic) -> usize {
@@ -87,7 +83,7 @@ fn summary(topic: &Topic, sizes: &Sizes, loads: &Loads) -> TopicSummary {
             .filter(|one| one.in_sync.len() < one.replicas.len())
             .count(),
         leaderless: all().filter(|one| one.leader.is_none()).count(),
-        size_bytes: size(topic, sizes),
+        size_bytes: partitions::total_size(topic, sizes),
         bytes_in: load.map(|it| it.bytes_in),
         bytes_out: load.map(|it| it.bytes_out),
         records_in: load.map(|it| it.records_in),
@@ -136,10 +132,10 @@ async fn list_topics(
 ) -> Response {
     let work = move |client: &mut Client, session: &Session| {
         let by_load = matches!(query.sort, Some(TopicSort::Rate | TopicSort::Lag));
-        let loads = if by_load || query.load == Some(true) {
+        let (loads, silent) = if by_load || query.load == Some(true) {
             load::of_topics(session)?
         } else {
-            Loads::new()
+            Default::default()
         };
         // The bits of a number that is not negative sort as the number does.
         let figure = |topic: &Topic, pick: fn(&TopicFigures) -> Option<f64>| {
@@ -156,23 +152,27 @@ async fn list_topics(
         });
         let topics: Vec<&Topic> = topics.collect();
         let by_size = query.sort == Some(TopicSort::Size);
-        let mut sizes = if by_size {
-            facts::sizes(client, &topics)?
+        let (mut sizes, mut gaps) = if by_size {
+            sizes_of(client, &topics)?
         } else {
-            Sizes::new()
+            Default::default()
         };
         let key = |topic: &&Topic| match query.sort {
             None | Some(TopicSort::Name) => topic.name.to_string(),
             Some(TopicSort::Partitions) => padded(topic.partitions.len()) + &topic.name,
-            Some(TopicSort::Size) => padded(size(topic, &sizes).unwrap_or(0)) + &topic.name,
+            Some(TopicSort::Size) => {
+                padded(partitions::total_size(topic, &sizes).unwrap_or(0)) + &topic.name
+            }
             Some(TopicSort::Rate) => figure(topic, |it| Some(it.bytes_in)),
             Some(TopicSort::Lag) => figure(topic, |it| it.lag),
         };
         let page = paging.in_order(topics, key, query.order == Some(SortOrder::Desc))?;
         if !by_size {
-            sizes = facts::sizes(client, &page.items)?;
+            (sizes, gaps) = sizes_of(client, &page.items)?;
         }
-        Ok(page.map(|topic| summary(topic, &sizes, &loads)))
+        let mut page = page.map(|topic| summary(topic, &sizes, &loads));
+        page.missing.extend(silent);
+        Ok(page.lacking(&gaps))
     };
     session.run(work).await
 }
@@ -191,6 +191,9 @@ struct TopicDetails {
     resizing: bool,
     /// Why that has failed.
     resize_error: Option<String>,
+    /// What its figures lack. It is left out if they are whole.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    missing: Vec<Missing>,
 }
 
 #[derive(Deserialize, IntoParams)]
@@ -211,15 +214,14 @@ async fn get_topic(
         // Only topics of the default tenant have such jobs.
         let is_default = session.caller.principal.tenant().is_none();
         let job = is_default.then(|| session.api.jobs.state(&JobName::Resize(name.clone())));
-        let topic = facts::topic(client, &name)?;
+        let topic = topics::find(client, &name)?;
         let loads = (with.load == Some(true)).then(|| load::of_topics(session));
-        let loads = loads.transpose()?.unwrap_or_default();
-        let partitions = facts::partitions(&topic);
-        let [starts, ends] = [OffsetSpec::Earliest, OffsetSpec::Latest]
-            .map(|spec| facts::offsets(client, &partitions, spec));
-        let counts = partitions
+        let (loads, silent) = loads.transpose()?.unwrap_or_default();
+        let names = partitions::all(&topic);
+        let ((ranges, sizes), gaps) = extents(client, &names)?.partial();
+        let counts = names
             .iter()
-            .map(|one| Some(ends.get(one)?.0 - starts.get(one)?.0));
+            .map(|one| ranges.get(one).map(|it| it.end.0 - it.start.0));
         let (mut settings, mut wanted) = (None, None);
         if Right::on_topic(AclOperation::DescribeConfigs, &name).is_held(client)? {
             wanted = client.wanted_replicas(&[&name])?.remove(&name);
@@ -232,12 +234,13 @@ async fn get_topic(
             });
         }
         Ok(TopicDetails {
-            summary: summary(&topic, &facts::sizes(client, &[&topic])?, &loads),
+            summary: summary(&topic, &sizes, &loads),
             records: counts.sum::<Option<i64>>().map(Int64),
             settings,
             wanted_replication_factor: wanted,
             resizing: job.as_ref().is_some_and(|job| job.running),
             resize_error: job.and_then(|job| job.error),
+            missing: gaps.iter().map(Missing::of).chain(silent).collect(),
         })
     };
     session.run(work).await
@@ -289,37 +292,21 @@ fn check_counts(partitions: Option<i32>, factor: Option<i16>) -> Result<(), ApiE
 ))]
 async fn create_topic(session: Session, Body(new): Body<NewTopic>) -> Response {
     let work = move |client: &mut Client, session: &Session| {
-        facts::check_topic_name(&new.name)?;
         check_counts(new.partitions, new.replication_factor)?;
-        let configs = new.settings.iter().flatten().map(|(name, value)| {
-            let (name, value) = (name.as_str().into(), Some(value.text()?.into()));
-            Ok(CreatableTopicConfig { name, value })
-        });
-        let topic = CreatableTopic {
-            name: new.name.as_str().into(),
-            num_partitions: new.partitions.unwrap_or(-1),
-            replication_factor: new.replication_factor.unwrap_or(-1),
-            configs: configs.collect::<Result<Vec<_>, ApiError>>()?.into(),
-            ..CreatableTopic::default()
+        let configs = new.settings.iter().flatten();
+        let configs = configs.map(|(name, value)| Ok((name.clone(), value.text()?)));
+        let topic = blocking::NewTopic {
+            name: new.name.clone(),
+            partitions: new.partitions,
+            replication_factor: new.replication_factor,
+            configs: configs.collect::<Result<_, ApiError>>()?,
+            assignments: BTreeMap::new(),
         };
-        let request = CreateTopicsRequest {
-            topics: vec![topic].into(),
-            timeout_ms: TIMEOUT_MS,
-            validate_only: session.dry_run,
-        };
-        // It also replaces a kept connection that was closed.
-        Right::on_topic(AclOperation::Create, &new.name).require(client)?;
-        let reply = client.call(None, &request)?;
-        let created = reply.read()?.topics.iter().next().unwrap_or_default();
-        check_code(
-            &new.name,
-            created.error_code,
-            created.error_message.as_deref(),
-        )?;
+        let created = topics::create(client, &topic, session.dry_run)?;
         let answer = TopicChange {
             dry_run: session.dry_run,
             name: new.name.clone(),
-            partitions: created.num_partitions,
+            partitions: created.partitions,
             replication_factor: created.replication_factor,
         };
         Ok((session.unless_dry(StatusCode::CREATED), answer))
@@ -340,27 +327,6 @@ struct TopicPatch {
     settings: Option<BTreeMap<String, SettingEdit>>,
 }
 
-fn add_partitions(
-    client: &mut Client,
-    name: &str,
-    count: i32,
-    validate_only: bool,
-) -> Result<(), ApiError> {
-    let topic = CreatePartitionsTopic {
-        name: name.into(),
-        count,
-        assignments: None,
-    };
-    let request = CreatePartitionsRequest {
-        topics: vec![topic].into(),
-        timeout_ms: TIMEOUT_MS,
-        validate_only,
-    };
-    let reply = client.call(None, &request)?;
-    let result = reply.read()?.results.iter().next().unwrap_or_default();
-    check_code(name, result.error_code, result.error_message.as_deref())
-}
-
 /// The replication factor, if it is a change.
 fn new_factor(
     client: &mut Client,
@@ -371,15 +337,7 @@ fn new_factor(
     let Some(asked) = asked else {
         return Ok(None);
     };
-    let (name, count) = (&*topic.name, usize::from(asked.unsigned_abs()));
-    let is_so = match client.wanted_replicas(&[name])?.remove(name) {
-        Some(wanted) => wanted == count,
-        None => topic
-            .partitions
-            .values()
-            .all(|one| one.replicas.len() == count),
-    };
-    if is_so {
+    if resize::has_factor(client, topic, asked)? {
         return Ok(None);
     }
     if session.caller.principal.tenant().is_some() {
@@ -390,20 +348,13 @@ fn new_factor(
     if session
         .api
         .jobs
-        .state(&JobName::Resize(name.to_owned()))
+        .state(&JobName::Resize(topic.name.to_string()))
         .running
     {
         return Err(ApiError::conflict(
             "its replication factor is changing; wait until `resizing` is false",
         ));
     }
-    check_factor(client, name, asked).map_err(|error| {
-        let mut error = ApiError::from(error);
-        error.message = error
-            .message
-            .replace("--replication-factor", "replication_factor");
-        error
-    })?;
     Ok(Some(asked))
 }
 
@@ -416,34 +367,24 @@ async fn alter_topic(
 ) -> Response {
     let work = move |client: &mut Client, session: &Session| {
         check_counts(patch.partitions, patch.replication_factor)?;
-        let topic = facts::topic(client, &name)?;
+        let topic = topics::find(client, &name)?;
         let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
         let resized = new_factor(client, session, &topic, patch.replication_factor)?;
         // Also a value that changes nothing needs the right to change it.
         if patch.partitions.is_some() || patch.replication_factor != resized {
             Right::on_topic(AclOperation::Alter, &name).require(client)?;
         }
-        let changes = changes(&patch.settings.unwrap_or_default())?;
-        for validate_only in [true]
-            .into_iter()
-            .chain((!session.dry_run).then_some(false))
-        {
-            if !changes.is_empty() {
-                client.alter_configs(
-                    &ConfigResource::Topic(name.clone()),
-                    &changes,
-                    validate_only,
-                )?;
-            }
-            if let Some(partitions) = patch.partitions.filter(|asked| *asked != count) {
-                add_partitions(client, &name, partitions, validate_only)?;
-            }
-        }
+        let edit = TopicEdit {
+            partitions: patch.partitions.filter(|asked| *asked != count),
+            replication_factor: resized,
+            settings: changes(&patch.settings.unwrap_or_default())?,
+        };
+        edit.begin(client, &name, session.dry_run)?;
         if let Some(factor) = resized.filter(|_| !session.dry_run) {
             let (job, name) = (JobName::Resize(name.clone()), name.clone());
             let jobs = &session.api.jobs;
             jobs.start(session, job, move |client, watcher| {
-                change_factor(client, &name, factor, watcher)
+                resize::change(client, &name, factor, watcher)
             })?;
         }
         let now = i16::try_from(factor(&topic)).unwrap_or(i16::MAX);
@@ -468,9 +409,13 @@ pub(super) struct Deleted {
 #[utoipa::path(delete, path = "/topics/{topic}", tag = "topics", responses((status = 200, body = Deleted)))]
 async fn delete_topic(session: Session, Names(name): Names<String>) -> Response {
     let work = move |client: &mut Client, session: &Session| {
-        facts::topic(client, &name)?;
+        topics::find(client, &name)?;
         Right::on_topic(AclOperation::Delete, &name).require(client)?;
-        session.change(|| all_done(client.delete_topics(&[&name])?))?;
+        session.change(|| {
+            topics::delete(client, &[&name])?
+                .into_iter()
+                .try_for_each(|(_, deleted)| deleted)
+        })?;
         Ok(Deleted {
             dry_run: session.dry_run,
             name,

@@ -2,23 +2,19 @@
 
 use axum::response::Response;
 use serde::{Deserialize, Serialize};
-use streambus_cli::operations::{find_hanging, hanging_of};
 use streambus_client::blocking::{Client, OpenTransaction, TransactionFilter};
 use streambus_client::router::Topic;
+use streambus_operations::{partitions, topics, transactions};
 use streambus_proto::acl::AclOperation;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
-use super::facts;
 use super::reassignments::PartitionName;
 use crate::int64::Int64;
-use crate::page::{Page, Paging, padded, partition_key};
+use crate::page::{Page, Paging, Wholeness, padded, partition_key};
 use crate::rights::Right;
 use crate::session::{Body, Names, Params, Session};
 use crate::{ApiError, Routes};
-
-/// The default of `transaction.max.timeout.ms`. No transaction may be open for longer.
-const LONGEST_MS: u64 = 15 * 60_000;
 
 pub(super) fn routes() -> Routes {
     Routes::new()
@@ -49,19 +45,20 @@ struct TransactionQuery {
 }
 
 /// The transactional ids that the caller may see.
-#[utoipa::path(get, path = "/transactions", tag = "transactions", params(Paging, TransactionQuery), responses((status = 200, body = Page<TransactionSummary>)))]
+#[utoipa::path(get, path = "/transactions", tag = "transactions", params(Paging, TransactionQuery, Wholeness), responses((status = 200, body = Page<TransactionSummary>)))]
 async fn list_transactions(
     session: Session,
     Params(paging): Params<Paging>,
     Params(query): Params<TransactionQuery>,
+    Params(wholeness): Params<Wholeness>,
 ) -> Response {
     let work = move |client: &mut Client, _: &Session| {
         let filter = TransactionFilter {
             longer_than_ms: query.longer_than_ms.map(i64::from),
             ..TransactionFilter::default()
         };
-        let all = client.list_transactions(&filter)?.into_iter();
-        let all = all.filter(|one| {
+        let (all, gaps) = wholeness.gather(client, |client| transactions::list(client, &filter))?;
+        let all = all.into_iter().filter(|one| {
             query
                 .state
                 .as_ref()
@@ -73,7 +70,7 @@ async fn list_transactions(
             producer_id: Int64(one.producer.0),
             coordinator: one.coordinator.0,
         });
-        paging.of(all, |one| one.id.clone())
+        Ok(paging.of(all, |one| one.id.clone())?.lacking(&gaps))
     };
     session.run(work).await
 }
@@ -94,7 +91,7 @@ struct TransactionDetails {
 #[utoipa::path(get, path = "/transactions/{id}", tag = "transactions", responses((status = 200, body = TransactionDetails)))]
 async fn get_transaction(session: Session, Names(id): Names<String>) -> Response {
     let work = move |client: &mut Client, _: &Session| {
-        let found = client.describe_transaction(&id)?;
+        let found = transactions::describe(client, &id)?;
         Ok(TransactionDetails {
             summary: TransactionSummary {
                 id: found.id,
@@ -162,12 +159,14 @@ async fn list_hanging_transactions(
     Params(paging): Params<Paging>,
     Params(query): Params<HangingQuery>,
 ) -> Response {
-    let work = move |client: &mut Client, _: &Session| {
+    let work = move |client: &mut Client, session: &Session| {
         let topics = match &query.topic {
-            Some(name) => vec![facts::topic(client, name)?],
+            Some(name) => vec![topics::find(client, name)?],
             None => readable_topics(client)?,
         };
-        let all = find_hanging(client, &topics, query.older_than_ms.unwrap_or(LONGEST_MS))?;
+        let older_than_ms = query.older_than_ms.unwrap_or(transactions::LONGEST_MS);
+        let silent = transactions::silent(client, &topics, older_than_ms)?;
+        let all = transactions::hanging(&mut session.seeing_all()?, silent)?;
         let key =
             |one: &Hanging| partition_key(&one.topic, one.partition) + &padded(one.producer_id.0);
         paging.of(all.iter().map(Hanging::of), key)
@@ -194,9 +193,10 @@ struct Aborted {
 async fn abort_hanging_transaction(session: Session, Body(abort): Body<Abort>) -> Response {
     let work = move |client: &mut Client, session: &Session| {
         Right::ADMIN.require(client)?;
-        let partition = facts::partition(&facts::topic(client, &abort.topic)?, abort.partition)?;
+        let partition = partitions::find(&topics::find(client, &abort.topic)?, abort.partition)?;
         // A transactional id that the caller may not see would seem to hang.
-        let open = hanging_of(&mut session.seeing_all()?, &partition, abort.producer_id.0)?;
+        let open =
+            transactions::hanging_of(&mut session.seeing_all()?, &partition, abort.producer_id.0)?;
         session.change(|| client.abort_in_partition(&open))?;
         Ok(Aborted {
             dry_run: session.dry_run,

@@ -4,18 +4,16 @@ use axum::response::Response;
 use serde::{Deserialize, Serialize};
 use streambus_auth::scram::{Hash, ITERATIONS};
 use streambus_client::blocking::{Client, UserDescription};
-use streambus_settings::security::USER_BYTES_MAX;
+use streambus_operations::users;
+use streambus_operations::users::Hashing;
 use utoipa::ToSchema;
 use utoipa_axum::routes;
 
 use super::topics::Deleted;
+use crate::Routes;
 use crate::page::{Page, Paging};
 use crate::rights::Right;
 use crate::session::{Body, Names, Params, Session};
-use crate::{ApiError, Routes};
-
-/// The longest password.
-const PASSWORD_BYTES_MAX: usize = 4_096;
 
 pub(super) fn routes() -> Routes {
     Routes::new()
@@ -72,17 +70,6 @@ impl User {
     }
 }
 
-fn find(client: &mut Client, name: &str) -> Result<Option<UserDescription>, ApiError> {
-    Ok(client
-        .describe_users()?
-        .into_iter()
-        .find(|user| user.name == name))
-}
-
-fn no_user(name: &str) -> ApiError {
-    ApiError::not_found(format!("there is no user {name:?}"))
-}
-
 /// The users with a password, including the first admin.
 #[utoipa::path(get, path = "/users", tag = "security", params(Paging), responses((status = 200, body = Page<User>)))]
 async fn list_users(session: Session, Params(paging): Params<Paging>) -> Response {
@@ -98,11 +85,7 @@ async fn list_users(session: Session, Params(paging): Params<Paging>) -> Respons
 #[utoipa::path(get, path = "/users/{user}", tag = "security", responses((status = 200, body = User)))]
 async fn get_user(session: Session, Names(name): Names<String>) -> Response {
     session
-        .run(move |client, _| {
-            find(client, &name)?
-                .map(User::of)
-                .ok_or_else(|| no_user(&name))
-        })
+        .run(move |client, _| Ok(User::of(users::find(client, &name)?)))
         .await
 }
 
@@ -119,28 +102,16 @@ struct NewPassword {
 }
 
 impl NewPassword {
-    fn checked(&self, name: &str) -> Result<(Vec<Hash>, u32), ApiError> {
+    fn hashing(&self) -> Hashing {
         let is_asked = |hash: &Hash| {
             self.mechanisms
                 .as_ref()
                 .is_none_or(|all| all.contains(&Mechanism::of(*hash)))
         };
-        let hashes: Vec<Hash> = Hash::ALL.into_iter().filter(is_asked).collect();
-        let iterations = self.iterations.unwrap_or(*ITERATIONS.start());
-        let wrong = if name.starts_with("User:") || name.len() > USER_BYTES_MAX {
-            format!(
-                "a user's name has {USER_BYTES_MAX} bytes at most, and `User:` is only for ACLs"
-            )
-        } else if !(1..=PASSWORD_BYTES_MAX).contains(&self.password.len()) {
-            format!("a password has 1 to {PASSWORD_BYTES_MAX} bytes")
-        } else if !ITERATIONS.contains(&iterations) {
-            format!("iterations={iterations} is refused: use {ITERATIONS:?}")
-        } else if hashes.is_empty() {
-            "name a mechanism, or leave `mechanisms` out".to_owned()
-        } else {
-            return Ok((hashes, iterations));
-        };
-        Err(ApiError::bad_request(wrong))
+        Hashing {
+            hashes: Hash::ALL.into_iter().filter(is_asked).collect(),
+            iterations: self.iterations.unwrap_or(*ITERATIONS.start()),
+        }
     }
 }
 
@@ -153,23 +124,16 @@ async fn put_user(
 ) -> Response {
     let work = move |client: &mut Client, session: &Session| {
         Right::ADMIN.require(client)?;
-        let (hashes, iterations) = new.checked(&name)?;
-        let earlier = find(client, &name)?
-            .into_iter()
-            .flat_map(|user| user.credentials);
-        // The old password must not stay valid for another mechanism.
-        let others: Vec<Hash> = earlier
-            .map(|(hash, _)| hash)
-            .filter(|it| !hashes.contains(it))
-            .collect();
-        session.change(|| client.set_password(&name, &new.password, &hashes, iterations))?;
-        if !others.is_empty() {
-            session.change(|| client.delete_credentials(&name, &others))?;
-        }
-        let credentials = hashes.into_iter().map(|hash| (hash, iterations)).collect();
+        let user = users::put(
+            client,
+            &name,
+            &new.password,
+            &new.hashing(),
+            session.dry_run,
+        )?;
         Ok(User {
             dry_run: Some(session.dry_run),
-            ..User::of(UserDescription { name, credentials })
+            ..User::of(user)
         })
     };
     session.run(work).await
@@ -180,9 +144,7 @@ async fn put_user(
 async fn delete_user(session: Session, Names(name): Names<String>) -> Response {
     let work = move |client: &mut Client, session: &Session| {
         Right::ADMIN.require(client)?;
-        let user = find(client, &name)?.ok_or_else(|| no_user(&name))?;
-        let hashes: Vec<Hash> = user.credentials.iter().map(|(hash, _)| *hash).collect();
-        session.change(|| client.delete_credentials(&name, &hashes))?;
+        users::delete(client, &name, session.dry_run)?;
         Ok(Deleted {
             dry_run: session.dry_run,
             name,

@@ -5,10 +5,8 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
-use streambus_client::blocking::{Client, ConfigResource};
-use streambus_proto::acl::{Acl, AclFilter, AclOperation, CLUSTER_NAME, Permission, ResourceType};
-use streambus_rules::access::{Requester, applying};
-use streambus_settings::security::{ADMIN_USER, SUPER_USERS, super_user_names};
+use streambus_operations::acls::{Ruling, UserRights};
+use streambus_proto::acl::AclOperation;
 
 use super::selection::{Resource, Roles, Selection, bare, operations, resources};
 use super::to_json;
@@ -58,44 +56,6 @@ pub(super) struct Explain {
     bootstrap: String,
 }
 
-/// Whether a broker's settings make the user a super user. `None` if they cannot be read.
-///
-/// # Errors
-/// If the cluster does not answer, or refuses.
-pub fn is_super(client: &mut Client, user: &str) -> Result<Option<bool>, CliError> {
-    let broker = client
-        .describe_cluster()?
-        .brokers
-        .first()
-        .map(|broker| broker.id);
-    let settings = broker.map(|id| client.describe_configs(&ConfigResource::Broker(id), false));
-    let Some(Ok(settings)) = settings else {
-        return Ok(None);
-    };
-    Ok(Some(settings.iter().any(|setting| {
-        match (&*setting.name, setting.value.as_deref()) {
-            (SUPER_USERS, Some(list)) => super_user_names(list).any(|name| name == user),
-            (ADMIN_USER, Some(admin)) => admin == user,
-            _ => false,
-        }
-    })))
-}
-
-/// The ACL that decides. To create or delete a topic, the same right on the cluster is enough.
-pub fn deciding<'a>(
-    acls: &'a [Acl],
-    who: Requester<'_>,
-    operation: AclOperation,
-    resource: (ResourceType, &str),
-) -> Option<&'a Acl> {
-    let first = |resource| applying(acls, who, operation, resource).first().copied();
-    let is_shared = resource.0 == ResourceType::Topic
-        && [AclOperation::Create, AclOperation::Delete].contains(&operation);
-    let of_cluster = first((ResourceType::Cluster, CLUSTER_NAME));
-    let of_cluster = of_cluster.filter(|acl| is_shared && acl.permission == Permission::Allow);
-    of_cluster.or_else(|| first(resource))
-}
-
 impl Explain {
     fn questions(&self) -> Result<Vec<(AclOperation, Resource<'_>)>, String> {
         let selection = Selection {
@@ -133,22 +93,18 @@ impl Explain {
             self.questions().map_err(CliError::Refused)?,
             bare(&self.user),
         );
-        let mut client = connect(&self.bootstrap)?;
-        let acls = client.describe_acls(&AclFilter::default())?;
-        let is_super = is_super(&mut client, user)?.unwrap_or_else(|| {
+        let rights = UserRights::of(&mut connect(&self.bootstrap)?, &self.user, self.host)?;
+        if !rights.knows_super_users() {
             eprintln!("the super users can't be read, so only ACLs are explained");
-            false
-        });
-        let address = self.host.into();
+        }
         let (mut text, mut objects, mut allows_all) = (String::new(), Vec::new(), true);
         for (operation, (kind, name)) in questions {
-            let acl = deciding(&acls, Requester { user, address }, operation, (kind, name))
-                .filter(|_| !is_super);
-            let is_allowed = is_super || acl.is_some_and(|acl| acl.permission == Permission::Allow);
-            let (reason, words) = match acl {
-                Some(acl) => ("acl", format!("by the ACL: {acl}")),
-                None if is_super => ("super_user", "as a super user".to_owned()),
-                None => ("no_acl", "no ACL allows it".to_owned()),
+            let ruling = rights.explain(operation, (kind, name));
+            let (is_allowed, reason, acl) = (ruling.allows(), ruling.as_str(), ruling.acl());
+            let words = match ruling {
+                Ruling::Acl(acl) => format!("by the ACL: {acl}"),
+                Ruling::SuperUser => "as a super user".to_owned(),
+                Ruling::NoAcl => "no ACL allows it".to_owned(),
             };
             let (verdict, operation, kind) = (
                 if is_allowed { "may" } else { "may not" },

@@ -2,19 +2,15 @@
 
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
-use streambus_client::{
-    blocking::{Client, ConfigChange, ConfigEntry, ConfigOperation, ConfigResource},
-    error::ClientError,
-};
-use streambus_settings::{Setting, layers::ConfigSource, table};
+use streambus_client::blocking::{ConfigChange, ConfigEntry, ConfigOperation};
+use streambus_operations::settings::{SettingsOwner, broker_name, set_by};
+use streambus_settings::layers::ConfigSource;
+use streambus_settings::table;
 
-use crate::{
-    CliError, Format,
-    connect::{connect, local_broker, pair},
-    node::Node,
-    output::{print, table},
-    parse::closest,
-};
+use crate::connect::{connect, local_broker, pair};
+use crate::output::{print, table};
+use crate::parse::closest;
+use crate::{CliError, Format};
 
 /// The settings of the running cluster.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -103,7 +99,7 @@ impl ClusterConfig {
 
 impl GetSettings {
     fn run(&self) -> Result<(), CliError> {
-        let mut entries = entries(&mut connect(&self.bootstrap)?, self.node, false)?;
+        let mut entries = owner(self.node).list(&mut connect(&self.bootstrap)?, false)?;
         if !self.names.is_empty() {
             let named = self.names.iter().map(|name| find(&entries, name));
             entries = named.collect::<Result<_, _>>()?;
@@ -115,34 +111,8 @@ impl GetSettings {
     }
 }
 
-/// The settings of a node. Without one: those of the cluster, over those of the first running node.
-///
-/// # Errors
-/// If the cluster does not answer, or refuses.
-pub fn entries(
-    client: &mut Client,
-    node: Option<i32>,
-    with_documentation: bool,
-) -> Result<Vec<ConfigEntry>, CliError> {
-    let nodes = match node {
-        Some(number) => vec![Node::find(client, number)?],
-        None => Node::all(client)?,
-    };
-    let Some(broker) = nodes.iter().find_map(|node| node.brokers.first()) else {
-        return Err(CliError::Refused(
-            "the node does not run; `streambus node list` shows those that do".to_owned(),
-        ));
-    };
-    let mut entries =
-        client.describe_configs(&ConfigResource::Broker(broker.id), with_documentation)?;
-    if node.is_none() {
-        for shared in client.describe_configs(&ConfigResource::AllBrokers, with_documentation)? {
-            entries.retain(|entry| entry.name != shared.name);
-            entries.push(shared);
-        }
-    }
-    entries.sort_by(|one, other| one.name.cmp(&other.name));
-    Ok(entries)
+fn owner(node: Option<i32>) -> SettingsOwner<'static> {
+    node.map_or(SettingsOwner::Cluster, SettingsOwner::Node)
 }
 
 /// One setting. A broker lists some only while they have a value, and leaves some without the value
@@ -170,32 +140,6 @@ fn find(entries: &[ConfigEntry], name: &str) -> Result<ConfigEntry, CliError> {
     })
 }
 
-/// Kafka's name of a broker setting, for that name, the name in `streambus.toml`, or the name of
-/// the topic setting that it is the default of. An unknown name stays: the broker may be newer.
-///
-/// # Errors
-/// If the setting is not one of brokers.
-pub fn broker_name(name: &str) -> Result<&str, CliError> {
-    let in_file = || {
-        let (section, key) = name.split_once('.')?;
-        table::in_file(section, key)
-    };
-    let setting = table::broker(name).or_else(in_file);
-    match setting
-        .or_else(|| table::topic(name))
-        .map(Setting::broker_name)
-    {
-        None => Ok(name),
-        Some(Some(known)) => Ok(known),
-        Some(None) if in_file().is_some() => Err(CliError::Refused(format!(
-            "{name} is only in streambus.toml; `streambus config show` on a node shows it"
-        ))),
-        Some(None) => Err(CliError::Refused(format!(
-            "{name} belongs to a topic; `streambus topic alter` sets it"
-        ))),
-    }
-}
-
 /// Reads `NAME=VALUE ...`, or one `NAME VALUE` as in rpk.
 fn pairs(words: &[String]) -> Result<Vec<(String, String)>, CliError> {
     match words {
@@ -211,43 +155,15 @@ fn alter(
     node: Option<i32>,
     changes: impl Iterator<Item = (String, ConfigOperation)>,
 ) -> Result<(), CliError> {
-    let changes = changes.map(|(name, operation)| {
-        let name = broker_name(&name)?.to_owned();
-        Ok(ConfigChange { name, operation })
-    });
-    let changes = changes.collect::<Result<Vec<_>, CliError>>()?;
+    let changes: Vec<_> = changes
+        .map(|(name, operation)| ConfigChange { name, operation })
+        .collect();
     if changes.is_empty() {
         return Err(CliError::Refused("name the settings to change".to_owned()));
     }
-    let mut client = connect(bootstrap)?;
-    let (resource, whose) = match node {
-        Some(number) => {
-            let first = Node::find(&mut client, number)?.ids.start;
-            (ConfigResource::Broker(first), format!("node {number}"))
-        }
-        None => (ConfigResource::AllBrokers, "the cluster".to_owned()),
-    };
-    match client.alter_configs(&resource, &changes, false) {
-        // Kafka's name for the cluster is empty, and that for a node is a broker id.
-        Err(ClientError::Refused { refusal, .. }) => {
-            let what = whose;
-            return Err(ClientError::Refused { what, refusal }.into());
-        }
-        altered => altered?,
-    }
-    let names: Vec<&str> = changes.iter().map(|change| &*change.name).collect();
-    eprintln!("{} changed for {whose}", names.join(", "));
+    let names = owner(node).alter(&mut connect(bootstrap)?, changes, false)?;
+    eprintln!("{} changed for {}", names.join(", "), owner(node));
     Ok(())
-}
-
-fn set_by(entry: &ConfigEntry) -> &'static str {
-    let sources = [
-        (ConfigSource::Broker, "node"),
-        (ConfigSource::Cluster, "cluster"),
-        (ConfigSource::Static, "file"),
-    ];
-    let found = sources.iter().find(|(one, _)| one.code() == entry.source);
-    found.map_or("default", |(_, word)| word)
 }
 
 fn shown(entries: &[ConfigEntry], format: Format) -> String {
@@ -287,7 +203,11 @@ mod tests {
             ("storage.cache_bytes", "`streambus config show`"),
             ("remote.storage.enable", "`streambus topic alter`"),
         ] {
-            assert!(broker_name(name).unwrap_err().to_string().contains(remedy));
+            assert!(
+                CliError::from(broker_name(name).unwrap_err())
+                    .to_string()
+                    .contains(remedy)
+            );
         }
     }
 

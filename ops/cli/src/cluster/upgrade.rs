@@ -3,14 +3,13 @@
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
 use streambus_client::blocking::{Client, Feature};
-use streambus_client::versions::VERSION_FEATURE;
+use streambus_operations::nodes::Node;
+use streambus_operations::upgrade;
+use streambus_operations::upgrade::ClusterVersions;
 
-use crate::{
-    CliError, Format,
-    connect::{connect, local_broker},
-    node::Node,
-    output::{print, table},
-};
+use crate::connect::{connect, local_broker};
+use crate::output::{print, table};
+use crate::{CliError, Format, gaps};
 
 /// The version of the cluster, during and after a rolling upgrade.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -57,18 +56,14 @@ impl Upgrade {
     }
 }
 
-/// Each node's number, with its versions unless it is down.
-fn versions(client: &mut Client) -> Result<Vec<(i32, Option<Feature>)>, CliError> {
-    let nodes = Node::all(client)?.into_iter();
-    let versions = nodes.map(|node| match node.brokers.first() {
-        Some(broker) => Ok((node.number, client.feature(broker.id, VERSION_FEATURE)?)),
-        None => Ok((node.number, None)),
-    });
-    versions.collect()
+fn status(client: &mut Client, format: Format) -> Result<(), CliError> {
+    let nodes = Node::all(client)?;
+    let (versions, gaps) = ClusterVersions::gather(client, &nodes).partial();
+    show(versions.nodes, format)?;
+    gaps::check(&gaps)
 }
 
-fn status(client: &mut Client, format: Format) -> Result<(), CliError> {
-    let versions = versions(client)?;
+fn show(versions: Vec<(i32, Option<Feature>)>, format: Format) -> Result<(), CliError> {
     if format == Format::Json {
         let nodes = versions.iter().map(|(node, feature)| {
             let feature = feature.as_ref();
@@ -96,14 +91,7 @@ fn status(client: &mut Client, format: Format) -> Result<(), CliError> {
 }
 
 fn finalize(client: &mut Client) -> Result<(), CliError> {
-    let known = versions(client)?.into_iter().filter_map(|(_, one)| one);
-    let newest = known.map(|one| one.newest).max();
-    let newest = newest.ok_or_else(|| {
-        CliError::Refused(format!(
-            "no running node has the feature {VERSION_FEATURE}; start the nodes"
-        ))
-    })?;
-    client.finalize_feature(VERSION_FEATURE, newest)?;
+    let newest = upgrade::finalize(client, false)?;
     eprintln!("the cluster has version {newest}");
     Ok(())
 }

@@ -1,12 +1,10 @@
 //! Chooses the nodes that vote on the metadata.
 
 use argh::{ArgsInfo, FromArgs};
+use streambus_operations::membership;
 
-use crate::{
-    CliError,
-    connect::{connect, local_broker},
-    node::Node,
-};
+use crate::CliError;
+use crate::connect::{connect, local_broker};
 
 /// Give a running observer a vote.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -34,9 +32,7 @@ pub(super) struct RemoveVoter {
 
 impl AddVoter {
     pub(super) fn run(&self) -> Result<(), CliError> {
-        let mut client = connect(&self.bootstrap)?;
-        let node = Node::find(&mut client, self.node)?;
-        client.add_voter(node.ids.start)?;
+        set_vote(&self.bootstrap, self.node, true)?;
         eprintln!("node {} is a voter", self.node);
         Ok(())
     }
@@ -44,13 +40,23 @@ impl AddVoter {
 
 impl RemoveVoter {
     pub(super) fn run(&self) -> Result<(), CliError> {
-        let mut client = connect(&self.bootstrap)?;
-        let node = Node::find(&mut client, self.node)?;
-        client.remove_voter(node.ids.start)?;
+        set_vote(&self.bootstrap, self.node, false)?;
         eprintln!(
             "node {0} is an observer until `streambus cluster add-voter {0}`",
             self.node
         );
         Ok(())
     }
+}
+
+fn set_vote(bootstrap: &str, node: i32, votes: bool) -> Result<(), CliError> {
+    if membership::set_vote(&mut connect(bootstrap)?, node, votes, false)? {
+        return Ok(());
+    }
+    let is = if votes {
+        "a voter already"
+    } else {
+        "not a voter"
+    };
+    Err(CliError::Refused(format!("node {node} is {is}")))
 }

@@ -2,16 +2,14 @@
 
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
-use streambus_client::{blocking::ListedGroup, error::ClientError};
-use streambus_proto::error_code::ErrorCode;
+use streambus_client::blocking::ListedGroup;
+use streambus_operations::groups::GroupFilter;
+use streambus_operations::{ErrorKind, groups};
 
-use super::explain;
-use crate::{
-    CliError, Format,
-    confirm::confirm_deletion,
-    connect::{connect, local_broker},
-    output::{print, table},
-};
+use crate::confirm::confirm_deletion;
+use crate::connect::{connect, local_broker};
+use crate::output::{plain, print, table};
+use crate::{CliError, Format, gaps};
 
 /// Show all groups.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -27,10 +25,10 @@ pub(super) struct ListGroups {
 
 impl ListGroups {
     pub(super) fn run(&self) -> Result<(), CliError> {
-        let groups = connect(&self.bootstrap)?.list_groups()?;
-        print(&listed(&groups, self.format))
-            .map(drop)
-            .map_err(CliError::Output)
+        let client = &mut connect(&self.bootstrap)?;
+        let (groups, gaps) = GroupFilter::default().list(client)?.partial();
+        print(&listed(&groups, self.format)).map_err(CliError::Output)?;
+        gaps::check(&gaps)
     }
 }
 
@@ -39,7 +37,7 @@ fn listed(groups: &[ListedGroup], format: Format) -> String {
         Format::Text => {
             let rows = groups
                 .iter()
-                .map(|group| vec![group.id.clone(), group.state.clone(), group.kind.clone()]);
+                .map(|group| vec![plain(&group.id), group.state.clone(), group.kind.clone()]);
             table(&["GROUP", "STATE", "TYPE"], &rows.collect::<Vec<_>>())
         }
         Format::Json => {
@@ -85,15 +83,16 @@ impl DeleteGroups {
         let mut client = connect(&self.bootstrap)?;
         let mut refused = None;
         for group in &self.groups {
-            match client.delete_group(group) {
+            match groups::delete(&mut client, group, false) {
                 Ok(()) => eprintln!("group {group} deleted"),
-                Err(ClientError::Refused { refusal, .. })
-                    if self.if_exists && refusal.code == ErrorCode::GroupIdNotFound => {}
-                // Continue with the other groups.
-                Err(error @ ClientError::Refused { .. }) => {
-                    refused.get_or_insert(explain(group, error));
+                Err(error) if self.if_exists && error.kind == ErrorKind::NotFound => {}
+                // Without a broker, each of the others would wait in turn.
+                Err(error) if error.cause.as_ref().is_some_and(|it| it.code().is_none()) => {
+                    return Err(error.into());
                 }
-                Err(error) => return Err(error.into()),
+                Err(error) => {
+                    refused.get_or_insert(error.into());
+                }
             }
         }
         refused.map_or(Ok(()), Err)

@@ -1,20 +1,14 @@
 //! Describes groups: their members, offsets and lag.
 
-use std::collections::BTreeMap;
-
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
-use streambus_client::{
-    blocking::{Client, GroupDescription, OffsetSpec},
-    partition::TopicPartition,
-};
+use streambus_client::blocking::GroupDescription;
+use streambus_client::gathered::Gap;
+use streambus_operations::groups::{Group, GroupProgress, lags};
 
-use super::{Offsets, explain, list_offsets};
-use crate::{
-    CliError, Format,
-    connect::{connect, local_broker},
-    output::{count, print, table},
-};
+use crate::connect::{connect, local_broker};
+use crate::output::{count, print, table};
+use crate::{CliError, Format, gaps};
 
 /// Show members, committed offsets, and lag: how many records are not consumed yet.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -36,9 +30,15 @@ impl DescribeGroups {
         if self.groups.is_empty() {
             return Err(CliError::Refused("name the groups to describe".to_owned()));
         }
-        let mut client = connect(&self.bootstrap)?;
+        let (mut client, mut missing) = (connect(&self.bootstrap)?, Vec::new());
         for (place, group) in self.groups.iter().enumerate() {
-            let text = describe(&mut client, group, self.format)?;
+            let group = Group::find(&mut client, group)?;
+            let (progress, gaps) = group.progress(&mut client)?.partial();
+            let text = match self.format {
+                Format::Text => to_text(&group.description, &progress, &gaps),
+                Format::Json => to_json(&group.description, &progress, &gaps),
+            };
+            missing.extend(gaps);
             let gap = if place > 0 && self.format == Format::Text {
                 "\n"
             } else {
@@ -48,80 +48,11 @@ impl DescribeGroups {
                 break;
             }
         }
-        Ok(())
+        gaps::check(&missing)
     }
 }
 
-fn describe(client: &mut Client, id: &str, format: Format) -> Result<String, CliError> {
-    let group = client
-        .describe_group(id)
-        .map_err(|error| explain(id, error))?;
-    let committed = client.committed_offsets(id)?;
-    let assigned = group.members.iter().flat_map(|member| &member.assignment);
-    let partitions = committed.keys().chain(assigned).collect();
-    // Ask for the log ends after the committed offsets. Otherwise a fast group could appear to be
-    // ahead of the end.
-    let latest = list_offsets(client, &partitions, OffsetSpec::Latest)?;
-    let progress = progress(&group, &committed, &latest);
-    Ok(match format {
-        Format::Text => to_text(&group, &progress),
-        Format::Json => to_json(&group, &progress),
-    })
-}
-
-/// The progress of a group in a partition.
-#[derive(Debug, PartialEq, Eq)]
-pub struct GroupProgress {
-    /// The partition.
-    pub partition: TopicPartition,
-    /// The next offset that the group will consume. `None` if it has committed none.
-    pub committed: Option<i64>,
-    /// The offset after the last record. `None` if the partition no longer exists.
-    pub latest: Option<i64>,
-    /// The member that consumes it.
-    pub member: Option<String>,
-}
-
-impl GroupProgress {
-    /// The number of records that the group has not consumed yet.
-    pub fn lag(&self) -> Option<u64> {
-        let behind = self.latest?.saturating_sub(self.committed?);
-        // If a topic was deleted and created again, its end may be before the committed offset.
-        Some(u64::try_from(behind).unwrap_or(0))
-    }
-}
-
-/// The partitions with committed offsets or with a member, sorted.
-pub fn progress(
-    group: &GroupDescription,
-    committed: &Offsets,
-    latest: &Offsets,
-) -> Vec<GroupProgress> {
-    let mut readers: BTreeMap<&TopicPartition, Option<&str>> =
-        committed.keys().map(|name| (name, None)).collect();
-    for member in &group.members {
-        let assigned = member.assignment.iter();
-        readers.extend(assigned.map(|name| (name, Some(member.id.as_str()))));
-    }
-    let at = |offsets: &Offsets, name| offsets.get(name).map(|offset| offset.0);
-    readers
-        .into_iter()
-        .map(|(name, member)| GroupProgress {
-            partition: name.clone(),
-            committed: at(committed, name),
-            latest: at(latest, name),
-            member: member.map(str::to_owned),
-        })
-        .collect()
-}
-
-/// The total lag of all partitions, and the largest single one. `None` if no partition has a lag.
-pub fn lags(progress: &[GroupProgress]) -> Option<(u64, u64)> {
-    let lags = progress.iter().filter_map(GroupProgress::lag);
-    lags.clone().max().map(|max| (lags.sum(), max))
-}
-
-fn to_text(group: &GroupDescription, progress: &[GroupProgress]) -> String {
+fn to_text(group: &GroupDescription, progress: &[GroupProgress], gaps: &[Gap]) -> String {
     let shown = |number: Option<i64>| number.map_or_else(|| "-".to_owned(), |it| it.to_string());
     let members = count(group.members.len() as u64, "member");
     let mut facts = vec![format!("group {}", group.id), group.kind.to_owned()];
@@ -130,7 +61,10 @@ fn to_text(group: &GroupDescription, progress: &[GroupProgress]) -> String {
         facts.push(format!("assignor {}", group.assignor));
     }
     if let Some((sum, max)) = lags(progress) {
-        facts.push(format!("lag {sum} (at most {max} in a partition)"));
+        facts.push(match gaps {
+            [] => format!("lag {sum} (at most {max} in a partition)"),
+            _ => format!("lag at least {sum}"),
+        });
     }
     let mut out = format!("{}\n", facts.join("  "));
     let rows = progress.iter().map(|at| {
@@ -161,7 +95,7 @@ fn to_text(group: &GroupDescription, progress: &[GroupProgress]) -> String {
     out
 }
 
-fn to_json(group: &GroupDescription, progress: &[GroupProgress]) -> String {
+fn to_json(group: &GroupDescription, progress: &[GroupProgress], gaps: &[Gap]) -> String {
     let partitions = progress.iter().map(|at| {
         json!({
             "topic": &*at.partition.topic,
@@ -182,7 +116,7 @@ fn to_json(group: &GroupDescription, progress: &[GroupProgress]) -> String {
         })
     });
     let lags = lags(progress);
-    let value = json!({
+    let mut value = json!({
         "id": group.id,
         "state": group.state,
         "type": group.kind,
@@ -193,12 +127,15 @@ fn to_json(group: &GroupDescription, progress: &[GroupProgress]) -> String {
         "members": members.collect::<Vec<_>>(),
         "partitions": partitions.collect::<Vec<_>>(),
     });
+    gaps::add_to(gaps, &mut value);
     format!("{value}\n")
 }
 
 #[cfg(test)]
 mod tests {
-    use streambus_client::blocking::GroupMember;
+    use streambus_client::blocking::{GroupMember, Offsets};
+    use streambus_client::partition::TopicPartition;
+    use streambus_operations::groups::progress;
     use streambus_proto::ids::{BrokerId, Offset};
 
     use super::*;
@@ -240,7 +177,7 @@ mod tests {
         // dash and is left out of the sum. A lag is never negative (golden).
         let (group, progress) = group();
         assert_eq!(
-            to_text(&group, &progress),
+            to_text(&group, &progress, &[]),
             "group billing  consumer  Stable  1 member  assignor uniform  lag 5 (at most 5 in a partition)\n\
              TOPIC   PARTITION  COMMITTED  LATEST  LAG  MEMBER\n\
              orders  0          9          7       0    -\n\
@@ -256,7 +193,8 @@ mod tests {
     fn a_group_is_described_for_programs() {
         // Proves: the sums are there, and what is unknown is null.
         let (group, progress) = group();
-        let value: serde_json::Value = serde_json::from_str(&to_json(&group, &progress)).unwrap();
+        let value: serde_json::Value =
+            serde_json::from_str(&to_json(&group, &progress, &[])).unwrap();
         assert_eq!(
             (&value["lag_sum"], &value["lag_max"]),
             (&5.into(), &5.into())

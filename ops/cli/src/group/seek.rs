@@ -1,25 +1,13 @@
 //! Moves a group to other offsets.
 
-use std::collections::BTreeSet;
-
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
-use streambus_client::{
-    blocking::{Client, OffsetSpec},
-    error::ClientError,
-    partition::TopicPartition,
-};
-use streambus_proto::{error_code::ErrorCode, ids::Offset};
+use streambus_operations::position::Position;
+use streambus_operations::seek::{OffsetChange, SeekPlan, SeekTarget};
 
-use super::{Offsets, explain, in_use, list_offsets};
-use crate::{
-    CliError, Format,
-    connect::{connect, find_topic, local_broker, no_partition},
-    offsets_file,
-    output::{count, print, table},
-    position::{PartitionFacts, Position},
-    time::ago,
-};
+use crate::connect::{connect, local_broker};
+use crate::output::{count, print, table};
+use crate::{CliError, Format, offsets_file};
 
 /// Set the offsets from which a group without members continues, and show them before and after.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -51,47 +39,25 @@ pub(super) struct Seek {
     bootstrap: String,
 }
 
-/// The old and new offset of a partition.
-#[derive(Debug, PartialEq, Eq)]
-pub struct OffsetChange {
-    /// The partition.
-    pub partition: TopicPartition,
-    /// The committed offset.
-    pub before: Option<Offset>,
-    /// The new one, which is in the partition.
-    pub after: Offset,
-}
-
 impl Seek {
     pub(super) fn run(&self) -> Result<(), CliError> {
-        let from_file = match &self.to {
-            Position::File(path) => Some(offsets_file::read(path)?),
-            _ => None,
+        let target = match &self.to {
+            Position::File(path) => SeekTarget::Offsets(offsets_file::read(path)?),
+            to => SeekTarget::Position {
+                to: to.clone(),
+                topics: Some(self.topic.clone()).filter(|it| !it.is_empty()),
+                partitions: Some(self.partition.clone()).filter(|it| !it.is_empty()),
+            },
         };
         self.check_flags()?;
         let mut client = connect(&self.bootstrap)?;
-        check_unused(&mut client, &self.group)?;
-        let committed = client.committed_offsets(&self.group)?;
-        let partitions = match &from_file {
-            Some(offsets) => offsets_file::partitions(&mut client, offsets)?,
-            None => self.partitions(&mut client, &committed)?,
-        };
-        let changes = changes(
-            &self.to,
-            &mut client,
-            &partitions,
-            &committed,
-            from_file,
-            &mut |line| eprintln!("{line}"),
-        )?;
+        let plan = SeekPlan::new(&mut client, &self.group, target)?;
+        plan.notes.iter().for_each(|note| eprintln!("{note}"));
         if !self.dry_run {
-            let offsets = changes.iter().map(|to| (to.partition.clone(), to.after));
-            client
-                .set_committed_offsets(&self.group, &offsets.collect())
-                .map_err(|error| explain(&self.group, error))?;
+            plan.apply(&mut client, &self.group)?;
         }
-        print(&shown(&changes, self.format)).map_err(CliError::Output)?;
-        let partitions = count(changes.len() as u64, "partition");
+        print(&shown(&plan.changes, self.format)).map_err(CliError::Output)?;
+        let partitions = count(plan.changes.len() as u64, "partition");
         if self.dry_run {
             eprintln!("nothing was changed: this was a dry run over {partitions}");
         } else {
@@ -111,117 +77,6 @@ impl Seek {
         };
         Err(CliError::Refused(refused.to_owned()))
     }
-
-    /// The partitions of the named topics, or all partitions with committed offsets.
-    fn partitions(
-        &self,
-        client: &mut Client,
-        committed: &Offsets,
-    ) -> Result<Vec<TopicPartition>, CliError> {
-        if self.topic.is_empty() {
-            if committed.is_empty() {
-                return Err(CliError::Refused(format!(
-                    "group {} has committed no offsets: name a --topic",
-                    self.group
-                )));
-            }
-            return Ok(committed.keys().cloned().collect());
-        }
-        let mut partitions = BTreeSet::new();
-        for name in &self.topic {
-            let topic = find_topic(client, name)?;
-            let has = |index: &&i32| topic.partitions.contains_key(*index);
-            if let Some(missing) = self.partition.iter().find(|index| !has(index)) {
-                return Err(no_partition(name, *missing, topic.partitions.len()));
-            }
-            let indexes = topic.partitions.keys();
-            let wanted = indexes
-                .filter(|index| self.partition.is_empty() || self.partition.contains(index))
-                .map(|index| TopicPartition::new(topic.name.clone(), *index));
-            partitions.extend(wanted);
-        }
-        Ok(partitions.into_iter().collect())
-    }
-}
-
-/// Refuses a group that has members. The broker would refuse it too, but a dry run does not ask
-/// the broker.
-///
-/// # Errors
-/// If it has members.
-pub fn check_unused(client: &mut Client, id: &str) -> Result<(), CliError> {
-    match client.describe_group(id) {
-        Ok(group) if group.members.is_empty() => Ok(()),
-        Ok(_) => Err(in_use(id)),
-        Err(ClientError::Refused { refusal, .. }) if refusal.code == ErrorCode::GroupIdNotFound => {
-            Ok(())
-        }
-        Err(error) => Err(error.into()),
-    }
-}
-
-/// The offsets at a position. `note` learns of each that had to be moved into its partition.
-///
-/// # Errors
-/// If the cluster does not answer, or refuses.
-pub fn changes(
-    to: &Position,
-    client: &mut Client,
-    partitions: &[TopicPartition],
-    committed: &Offsets,
-    from_file: Option<Offsets>,
-    note: &mut dyn FnMut(String),
-) -> Result<Vec<OffsetChange>, CliError> {
-    let names = partitions.iter().collect();
-    let earliest = list_offsets(client, &names, OffsetSpec::Earliest)?;
-    let latest = list_offsets(client, &names, OffsetSpec::Latest)?;
-    let found = match to {
-        Position::Time(ms) => list_offsets(client, &names, OffsetSpec::Timestamp(*ms))?,
-        Position::Ago(ms) => list_offsets(client, &names, OffsetSpec::Timestamp(ago(*ms)))?,
-        _ => from_file.unwrap_or_default(),
-    };
-    let mut changes = Vec::with_capacity(partitions.len());
-    for partition in partitions {
-        // The group may still have offsets of a deleted topic. Skip them.
-        let (Some(earliest), Some(latest)) = (earliest.get(partition), latest.get(partition))
-        else {
-            continue;
-        };
-        let known = PartitionFacts {
-            earliest: *earliest,
-            latest: *latest,
-            committed: committed.get(partition).copied(),
-            found: found.get(partition).copied(),
-        };
-        changes.push(plan(to, partition, &known, note)?);
-    }
-    Ok(changes)
-}
-
-/// Finds the new offset of a partition.
-fn plan(
-    position: &Position,
-    partition: &TopicPartition,
-    known: &PartitionFacts,
-    note: &mut dyn FnMut(String),
-) -> Result<OffsetChange, CliError> {
-    let wanted = position.offset(known).ok_or_else(|| {
-        CliError::Refused(format!(
-            "shift-by is refused: the group has committed no offset of {partition}"
-        ))
-    })?;
-    let after = known.closest(wanted);
-    if after != wanted {
-        note(format!(
-            "offset {} is not in {partition}, which has {} to {}: {} is taken",
-            wanted.0, known.earliest.0, known.latest.0, after.0
-        ));
-    }
-    Ok(OffsetChange {
-        partition: partition.clone(),
-        before: known.committed,
-        after,
-    })
 }
 
 fn shown(changes: &[OffsetChange], format: Format) -> String {
@@ -255,6 +110,9 @@ fn shown(changes: &[OffsetChange], format: Format) -> String {
 
 #[cfg(test)]
 mod tests {
+    use streambus_client::partition::TopicPartition;
+    use streambus_proto::ids::Offset;
+
     use super::*;
 
     #[test]
@@ -275,19 +133,5 @@ mod tests {
             shown(&changes[1..], Format::Json),
             "[{\"after\":0,\"before\":null,\"partition\":1,\"topic\":\"orders\"}]\n"
         );
-    }
-
-    #[test]
-    fn a_shift_needs_a_place_to_start_from() {
-        // Proves: a partition without a committed offset is named, and not moved.
-        let known = PartitionFacts {
-            earliest: Offset(0),
-            latest: Offset(9),
-            committed: None,
-            found: None,
-        };
-        let partition = TopicPartition::new("orders", 1);
-        let refused = plan(&Position::ShiftBy(1), &partition, &known, &mut drop).unwrap_err();
-        assert!(refused.to_string().ends_with("no offset of orders-1"));
     }
 }

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use argh::{ArgsInfo, FromArgs};
+use streambus_client::blocking::TenantChange;
+use streambus_operations::time::parse_duration;
 use streambus_proto::tenant::{Quota, UNLIMITED};
 use streambus_settings::units;
 
-use super::calls::TenantChange;
 use crate::CliError;
 use crate::connect::{local_broker, pair};
-use crate::time::parse_duration;
 
 fn limit(text: &str, parse: impl FnOnce(&str) -> Option<i64>, like: &str) -> Result<i64, String> {
     let value = match text {

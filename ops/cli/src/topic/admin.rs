@@ -1,23 +1,16 @@
 //! Creates, changes and deletes topics.
 
 use argh::{ArgsInfo, FromArgs};
-use streambus_client::{
-    blocking::{ConfigChange, ConfigOperation, ConfigResource, NewTopic, Outcome},
-    error::ClientError,
-};
-use streambus_proto::error_code::ErrorCode;
+use streambus_client::blocking::{ConfigChange, ConfigOperation, ConfigResource, NewTopic};
+use streambus_operations::topics::{Shortfall, TopicEdit};
+use streambus_operations::{ErrorKind, OperationError, resize, topics};
+use streambus_settings::topics::IN_SYNC_MIN;
+use streambus_terminal::progress::printing;
 
-use super::factor;
-use crate::{
-    CliError,
-    confirm::confirm_deletion,
-    connect::{connect, local_broker, pair},
-    output::count,
-    shortfall::Shortfalls,
-};
-
-/// The setting that says how many replicas must be in sync.
-pub(super) const IN_SYNC_MIN: &str = "min.insync.replicas";
+use crate::confirm::confirm_deletion;
+use crate::connect::{connect, local_broker, pair};
+use crate::output::count;
+use crate::{CliError, shortfall};
 
 /// Create a topic.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -58,14 +51,13 @@ impl Create {
             ..NewTopic::default()
         };
         let mut client = connect(&self.bootstrap)?;
-        let outcomes = client.create_topics(std::slice::from_ref(&new), false)?;
-        let tolerated = self.if_not_exists.then_some(ErrorCode::TopicAlreadyExists);
-        let mut made = false;
-        check(outcomes, tolerated, |_| made = true)?;
-        if !made {
-            eprintln!("topic {} exists already", self.name);
-            return Ok(());
-        }
+        match topics::create(&mut client, &new, false) {
+            Err(error) if self.if_not_exists && error.kind == ErrorKind::Exists => {
+                eprintln!("topic {} exists already", self.name);
+                return Ok(());
+            }
+            created => created?,
+        };
         let topic = client.wait_for_topic(&self.name)?;
         let first = topic.partitions.values().next();
         let replicas = first.map_or(0, |partition| partition.replicas.len());
@@ -80,8 +72,8 @@ impl Create {
             count(topic.partitions.len() as u64, "partition"),
             in_sync_min.map_or_else(String::new, |value| format!(", {IN_SYNC_MIN}={value}")),
         );
-        let shortfalls = Shortfalls::of(&mut client, &[topic]).unwrap_or_default();
-        eprint!("{}", shortfalls.to_text());
+        let shortfalls = Shortfall::among(&mut client, &[topic]).unwrap_or_default();
+        eprint!("{}", shortfall::to_text(&shortfalls));
         Ok(())
     }
 }
@@ -134,22 +126,14 @@ impl Alter {
             ));
         }
         let mut client = connect(&self.bootstrap)?;
-        if let Some(replicas) = self.replication_factor {
-            factor::check(&mut client, &self.name, replicas)?;
-        }
-        if !changes.is_empty() {
-            client.alter_configs(&ConfigResource::Topic(self.name.clone()), &changes, false)?;
-        }
-        if let Some(partitions) = self.partitions {
-            client.create_partitions(&self.name, partitions, &[])?;
-        }
-        if let Some(replicas) = self.replication_factor {
-            factor::change(
-                &mut client,
-                &self.name,
-                replicas,
-                &mut crate::reassign::printing(),
-            )?;
+        let edit = TopicEdit {
+            partitions: self.partitions,
+            replication_factor: self.replication_factor,
+            settings: changes,
+        };
+        edit.begin(&mut client, &self.name, false)?;
+        if let Some(factor) = edit.replication_factor {
+            resize::change(&mut client, &self.name, factor, &mut printing())?;
         }
         eprintln!("topic {} altered", self.name);
         Ok(())
@@ -183,8 +167,8 @@ impl DeleteTopics {
             confirm_deletion(&format!("{} and all records", self.names.join(", ")))?;
         }
         let names: Vec<&str> = self.names.iter().map(String::as_str).collect();
-        let outcomes = connect(&self.bootstrap)?.delete_topics(&names)?;
-        let tolerated = self.if_exists.then_some(ErrorCode::UnknownTopicOrPartition);
+        let outcomes = topics::delete(&mut connect(&self.bootstrap)?, &names)?;
+        let tolerated = self.if_exists.then_some(ErrorKind::NotFound);
         check(outcomes, tolerated, |name| {
             eprintln!("topic {name} deleted");
         })
@@ -194,17 +178,17 @@ impl DeleteTopics {
 /// Calls a function for each topic that succeeded. Then returns the first error that is not
 /// tolerated.
 fn check(
-    outcomes: Vec<Outcome>,
-    tolerated: Option<ErrorCode>,
+    outcomes: Vec<(String, Result<(), OperationError>)>,
+    tolerated: Option<ErrorKind>,
     mut done: impl FnMut(&str),
 ) -> Result<(), CliError> {
     let mut refused = None;
     for (what, outcome) in outcomes {
         match outcome {
             Ok(()) => done(&what),
-            Err(refusal) if Some(refusal.code) == tolerated => {}
+            Err(refusal) if Some(refusal.kind) == tolerated => {}
             Err(refusal) => {
-                refused.get_or_insert(ClientError::Refused { what, refusal });
+                refused.get_or_insert(refusal);
             }
         }
     }
@@ -213,37 +197,28 @@ fn check(
 
 #[cfg(test)]
 mod tests {
-    use streambus_client::error::Refusal;
-
     use super::*;
 
     #[test]
     fn only_the_named_refusal_is_tolerated() {
-        // Proves that --if-not-exists ignores exactly one error code, and that successes are still
+        // Proves that --if-exists ignores exactly one kind of error, and that successes are still
         // printed.
-        let checked = |code, tolerated| {
-            let refusal = Refusal {
-                code,
-                message: None,
-            };
-            let outcomes = vec![("b".to_owned(), Err(refusal)), ("a".to_owned(), Ok(()))];
+        let checked = |kind: ErrorKind, tolerated| {
+            let outcomes = vec![
+                ("b".to_owned(), Err(kind.because("no"))),
+                ("a".to_owned(), Ok(())),
+            ];
             let mut done = Vec::new();
             let result = check(outcomes, tolerated, |name| done.push(name.to_owned()));
             (result.is_ok(), done)
         };
-        let tolerated = Some(ErrorCode::TopicAlreadyExists);
+        let tolerated = Some(ErrorKind::NotFound);
         let names = vec!["a".to_owned()];
         assert_eq!(
-            checked(ErrorCode::TopicAlreadyExists, tolerated),
+            checked(ErrorKind::NotFound, tolerated),
             (true, names.clone())
         );
-        assert_eq!(
-            checked(ErrorCode::TopicAlreadyExists, None),
-            (false, names.clone())
-        );
-        assert_eq!(
-            checked(ErrorCode::InvalidPartitions, tolerated),
-            (false, names)
-        );
+        assert_eq!(checked(ErrorKind::NotFound, None), (false, names.clone()));
+        assert_eq!(checked(ErrorKind::Forbidden, tolerated), (false, names));
     }
 }

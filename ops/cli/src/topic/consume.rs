@@ -1,33 +1,29 @@
 //! Prints the records of a topic.
 
-use std::{
-    collections::BTreeMap,
-    io::{self, BufWriter, IsTerminal, Write, stdout},
-};
+use std::collections::BTreeMap;
+use std::io;
+use std::io::{BufWriter, IsTerminal, Write, stdout};
 
 use argh::{ArgsInfo, FromArgs};
 use serde_json::{Value, json};
-use streambus_client::{
-    blocking::{Client, OffsetSpec},
-    consumer::{ConsumerConfig, Isolation, Start},
-    partition::TopicPartition,
-    router::Topic,
-};
-use streambus_proto::{ids::Offset, records::Record};
+use streambus_client::blocking::{Client, OffsetSpec, Offsets};
+use streambus_client::consumer::{ConsumerConfig, Isolation, Start};
+use streambus_client::partition::TopicPartition;
+use streambus_client::router::Topic;
+use streambus_operations::position::Position;
+use streambus_operations::time::ago;
+use streambus_operations::{partitions, topics};
+use streambus_proto::ids::Offset;
+use streambus_proto::records::Record;
 
 use super::codecs::{DecodedRecord, RecordDecoder, subject_prefix};
 use super::consume_group::Membership;
 use super::layout::Layout;
 use super::separator::Separator;
-use crate::{
-    CliError,
-    connect::{connect, find_topic, local_broker, no_partition},
-    offsets_file,
-    position::{Offsets, Position},
-    progress::Progress,
-    registry::RegistryClient,
-    time::ago,
-};
+use crate::connect::{connect, local_broker};
+use crate::progress::Progress;
+use crate::registry::RegistryClient;
+use crate::{CliError, offsets_file};
 
 /// Read records up to the current end. With --count or --follow, continue with new records.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -189,7 +185,7 @@ impl Consume {
             ));
         }
         let mut client = connect(&self.bootstrap)?;
-        let topic = find_topic(&mut client, &self.name)?;
+        let topic = topics::find(&mut client, &self.name)?;
         let partitions = self.partitions(&topic)?;
         let (starts, ends) = self.bounds(&mut client, &partitions)?;
         let mut printer = Printer {
@@ -271,9 +267,8 @@ impl Consume {
     }
 
     fn partitions(&self, topic: &Topic) -> Result<Vec<TopicPartition>, CliError> {
-        let has = |index: &&i32| topic.partitions.contains_key(*index);
-        if let Some(missing) = self.partition.iter().find(|index| !has(index)) {
-            return Err(no_partition(&self.name, *missing, topic.partitions.len()));
+        for index in &self.partition {
+            partitions::find(topic, *index)?;
         }
         let indexes = topic.partitions.keys().copied();
         Ok(indexes

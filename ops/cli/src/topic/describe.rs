@@ -2,19 +2,19 @@
 
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
-use streambus_client::{
-    blocking::{Client, ConfigEntry, ConfigResource},
-    router::{Partition, Topic},
-};
+use streambus_client::blocking::{Client, ConfigEntry, ConfigResource};
+use streambus_client::gathered::{Gap, Gathered};
+use streambus_client::partition::TopicPartition;
+use streambus_client::router::{Partition, Topic};
+use streambus_operations::topics::Shortfall;
+use streambus_operations::{partitions, topics};
+use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::BrokerId;
+use streambus_settings::topics::IN_SYNC_MIN;
 
-use super::bounds::ask_leaders;
-use crate::{
-    CliError, Format,
-    connect::{connect, find_topic, local_broker},
-    output::{bytes, count, print, table},
-    shortfall::Shortfalls,
-};
+use crate::connect::{connect, connect_briefly, local_broker};
+use crate::output::{bytes, count, print, table};
+use crate::{CliError, Format, gaps, shortfall};
 
 /// The protocol's number for a setting that has its default.
 const SOURCE_DEFAULT: i8 = 5;
@@ -190,30 +190,53 @@ fn describe(
     format: Format,
     sections: &[Section],
 ) -> Result<String, CliError> {
-    let topic = find_topic(client, name)?;
+    let topic = topics::find(client, name)?;
     let mut configs = client.describe_configs(&ConfigResource::Topic(name.to_owned()), false)?;
     configs.iter_mut().for_each(mark_default);
-    let bounds = ask_leaders(bootstrap, &topic)?;
-    let details = |partition: &Partition| {
-        let bounds = bounds.get(&partition.index).copied().unwrap_or_default();
-        PartitionDetails {
-            earliest: bounds.earliest,
-            latest: bounds.latest,
-            size_bytes: bounds.size_bytes,
-            partition: partition.clone(),
-        }
-    };
-    let described: Vec<_> = topic.partitions.values().map(details).collect();
-    let shortfalls = Shortfalls::of(client, std::slice::from_ref(&topic))?;
+    let (described, gaps) = details(&mut connect_briefly(bootstrap)?, &topic)?.partial();
+    // A partition without a leader shows that itself.
+    let is_led = |one: &TopicPartition| topic.partitions[&one.index].leader.is_some();
+    for gap in gaps.iter().filter(|gap| gap.partitions().any(is_led)) {
+        eprintln!("some offsets or sizes are unknown: {gap}");
+    }
+    let shortfalls = Shortfall::among(client, std::slice::from_ref(&topic))?;
     Ok(match format {
-        Format::Text => to_text(&topic, &described, &configs, sections) + &shortfalls.to_text(),
-        Format::Json => to_json(&topic, &described, &configs, &shortfalls),
+        Format::Text => {
+            to_text(&topic, &described, &configs, sections) + &shortfall::to_text(&shortfalls)
+        }
+        Format::Json => to_json(&topic, &described, &configs, &shortfalls, &gaps),
     })
+}
+
+fn details(
+    client: &mut Client,
+    topic: &Topic,
+) -> Result<Gathered<Vec<PartitionDetails>>, CliError> {
+    client.metadata(Some(&[&topic.name]))?;
+    let names = partitions::all(topic);
+    let (ranges, mut gaps) = partitions::ranges(client, &names).partial();
+    let answering: Vec<_> = ranges.keys().cloned().collect();
+    // A user who may not describe the cluster never gets sizes.
+    let (sizes, more) = partitions::sizes(client, &answering)
+        .excusing(ErrorCode::ClusterAuthorizationFailed)
+        .partial();
+    gaps.extend(more);
+    let details = topic
+        .partitions
+        .values()
+        .zip(&names)
+        .map(|(partition, name)| PartitionDetails {
+            earliest: ranges.get(name).map(|range| range.start.0),
+            latest: ranges.get(name).map(|range| range.end.0),
+            size_bytes: sizes.get(name).and_then(|size| u64::try_from(*size).ok()),
+            partition: partition.clone(),
+        });
+    Ok(Gathered::new(details.collect(), gaps))
 }
 
 /// Brokers say that `min.insync.replicas` is set for all of them, even if nobody has set it.
 fn mark_default(config: &mut ConfigEntry) {
-    let is_one = config.name == super::admin::IN_SYNC_MIN && config.value.as_deref() == Some("1");
+    let is_one = config.name == IN_SYNC_MIN && config.value.as_deref() == Some("1");
     if is_one && config.source == SOURCE_CLUSTER {
         config.source = SOURCE_DEFAULT;
     }
@@ -275,13 +298,14 @@ fn to_text(
     ];
     let total = partitions
         .iter()
-        .filter_map(|partition| partition.size_bytes);
+        .map(|partition| partition.size_bytes)
+        .sum::<Option<u64>>();
     let summary = format!(
         "topic {}  id {}  {}  {}\n",
         topic.name,
         topic.id,
         count(partitions.len() as u64, "partition"),
-        bytes(total.sum()),
+        total.map_or_else(|| "size unknown".to_owned(), bytes),
     );
     let rows: Vec<_> = rows.collect();
     let set: Vec<_> = configs
@@ -308,7 +332,8 @@ fn to_json(
     topic: &Topic,
     partitions: &[PartitionDetails],
     configs: &[ConfigEntry],
-    shortfalls: &Shortfalls,
+    shortfalls: &[Shortfall],
+    gaps: &[Gap],
 ) -> String {
     let ids = |ids: &[BrokerId]| ids.iter().map(|id| id.0).collect::<Vec<_>>();
     let rows = partitions.iter().map(
@@ -345,7 +370,8 @@ fn to_json(
         "partitions": rows.collect::<Vec<_>>(),
         "settings": settings.collect::<Vec<_>>(),
     });
-    shortfalls.add_to(&mut value);
+    shortfall::add_to(shortfalls, &mut value);
+    gaps::add_to(gaps, &mut value);
     format!("{value}\n")
 }
 
@@ -435,7 +461,8 @@ mod tests {
             &topic(),
             &described(),
             &[config("segment.ms", SOURCE_DEFAULT)],
-            &Shortfalls::default(),
+            &[],
+            &[],
         );
         let value: serde_json::Value = serde_json::from_str(&text).unwrap();
         assert_eq!(value["partitions"][0]["leader_epoch"], 4);

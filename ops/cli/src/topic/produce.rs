@@ -3,29 +3,26 @@
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgValue, FromArgs};
+use streambus_client::blocking::{Acks, Client, ConfigResource};
+use streambus_client::error::ClientError;
+use streambus_client::partition::TopicPartition;
 use streambus_client::partitioner::Partitioner;
-use streambus_client::{
-    blocking::{Acks, Client, ConfigResource},
-    error::ClientError,
-    partition::TopicPartition,
-    producer::ProducerConfig,
-};
+use streambus_client::producer::ProducerConfig;
+use streambus_operations::{partitions, topics};
 use streambus_proto::records::{Codec, Header, NewRecord};
 
-use crate::{
-    CliError,
-    connect::{connect, find_topic, local_broker, no_partition, pair},
-    files::is_utf16,
-    input::{CHUNKS_READ_MAX, Event, Input},
-    line::{Lines, TooLong, split_key},
-    output::count,
-    progress::Progress,
-    registry::RegistryClient,
-    time::seconds,
-    topic::codecs::{RecordEncoder, subject_prefix},
-    topic::delivery::{Delivery, DeliveryStop, Tally},
-    topic::separator::Separator,
-};
+use crate::CliError;
+use crate::connect::{connect, local_broker, pair};
+use crate::files::is_utf16;
+use crate::input::{CHUNKS_READ_MAX, Event, Input};
+use crate::line::{Lines, TooLong, split_key};
+use crate::output::count;
+use crate::progress::Progress;
+use crate::registry::RegistryClient;
+use crate::time::seconds;
+use crate::topic::codecs::{RecordEncoder, subject_prefix};
+use crate::topic::delivery::{Delivery, DeliveryStop, Tally};
+use crate::topic::separator::Separator;
 
 /// The setting that limits the size of a topic's batches.
 const BATCH_BYTES_SETTING: &str = "max.message.bytes";
@@ -194,7 +191,7 @@ impl Produce {
             ));
         }
         let mut client = connect(&self.bootstrap)?;
-        let topic = find_topic(&mut client, &self.name)?;
+        let topic = topics::find(&mut client, &self.name)?;
         let [key_encoder, value_encoder] = self.encoders(&mut client)?;
         let recipe = Recipe {
             key_encoder,
@@ -341,16 +338,10 @@ impl Produce {
         &self,
         topic: &streambus_client::router::Topic,
     ) -> Result<Vec<TopicPartition>, CliError> {
-        if let Some(partition) = self.partition
-            && !topic.partitions.contains_key(&partition)
-        {
-            return Err(no_partition(&self.name, partition, topic.partitions.len()));
-        }
-        let indexes = topic.partitions.keys().copied();
-        Ok(indexes
-            .filter(|index| self.partition.is_none_or(|wanted| wanted == *index))
-            .map(|index| TopicPartition::new(topic.name.clone(), index))
-            .collect())
+        Ok(match self.partition {
+            Some(index) => vec![partitions::find(topic, index)?],
+            None => partitions::all(topic),
+        })
     }
 }
 

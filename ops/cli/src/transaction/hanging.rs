@@ -1,28 +1,17 @@
-//! Finds and aborts hanging transactions (KIP-664). Such a transaction is open in a partition, but
-//! no coordinator will end it. Consumers with `read_committed` wait before it until somebody aborts
-//! it.
-
-use std::collections::BTreeSet;
+//! Finds and aborts hanging transactions.
 
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
-use streambus_client::{
-    blocking::{Client, OpenTransaction, TransactionDescription, TransactionFilter},
-    error::ClientError,
-    partition::TopicPartition,
-    router::Topic,
-};
-use streambus_proto::{error_code::ErrorCode, ids::ProducerId};
+use streambus_client::blocking::OpenTransaction;
+use streambus_client::partition::TopicPartition;
+use streambus_operations::time::{ago, duration};
+use streambus_operations::{acls, partitions, topics, transactions};
+use streambus_proto::acl::ResourceType;
 
-use crate::{
-    CliError, Format, as_called,
-    connect::{connect_to_all, find_topic, local_broker, no_partition},
-    output::{print, table},
-    time::{Age, ago, duration},
-};
-
-/// The default of `transaction.max.timeout.ms`, 15 minutes. No transaction may be open for longer.
-const LONGEST: Age = Age { ms: 15 * 60_000 };
+use crate::connect::{connect_to_all, local_broker};
+use crate::output::{print, table};
+use crate::time::Age;
+use crate::{CliError, Format, as_called};
 
 /// Show transactions that are open in a partition but that no coordinator will end.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -33,7 +22,7 @@ pub(super) struct FindHanging {
     topics: Vec<String>,
     /// only transactions that last wrote before this time (default: 15m, the longest default
     /// timeout)
-    #[argh(option, default = "LONGEST")]
+    #[argh(option, default = "Age { ms: transactions::LONGEST_MS }")]
     older_than: Age,
     /// text or json
     #[argh(option, default = "Format::Text")]
@@ -46,14 +35,14 @@ pub(super) struct FindHanging {
 impl FindHanging {
     pub(super) fn run(&self) -> Result<(), CliError> {
         let mut client = connect_to_all(&self.bootstrap)?;
-        let topics = if self.topics.is_empty() {
-            client.metadata(None)?.topics
-        } else {
-            let names: BTreeSet<&String> = self.topics.iter().collect();
-            let found = names.into_iter().map(|name| find_topic(&mut client, name));
-            found.collect::<Result<_, _>>()?
-        };
-        let hanging = find_hanging(&mut client, &topics, self.older_than.ms)?;
+        let topics = topics::named_or_all(&mut client, &self.topics)?;
+        let silent = transactions::silent(&mut client, &topics, self.older_than.ms)?;
+        let hanging = transactions::hanging(&mut client, silent)?;
+        if !hanging.is_empty() && !acls::sees_all(&mut client, ResourceType::TransactionalId)? {
+            eprintln!(
+                "note: the user may not describe every transactional id, so these may not hang"
+            );
+        }
         let goes_on = print(&shown(&hanging, ago(0), self.format)).map_err(CliError::Output)?;
         if let Some(first) = hanging
             .first()
@@ -72,74 +61,6 @@ impl FindHanging {
         }
         Ok(())
     }
-}
-
-/// The hanging transactions of these topics that have not written for this long.
-///
-/// # Errors
-/// If the cluster does not answer, or refuses.
-pub fn find_hanging(
-    client: &mut Client,
-    topics: &[Topic],
-    older_than_ms: u64,
-) -> Result<Vec<OpenTransaction>, CliError> {
-    let partitions = topics.iter().flat_map(|topic| {
-        let indexes = topic.partitions.keys();
-        indexes.map(|index| TopicPartition::new(topic.name.clone(), *index))
-    });
-    let partitions: Vec<_> = partitions.collect();
-    let last_write_ms = ago(older_than_ms);
-    let mut open = client.open_transactions(&partitions)?;
-    open.retain(|open| open.last_write_ms <= last_write_ms);
-    hanging(client, open)
-}
-
-/// The transactions in `open` that no coordinator will end.
-fn hanging(
-    client: &mut Client,
-    mut open: Vec<OpenTransaction>,
-) -> Result<Vec<OpenTransaction>, CliError> {
-    let known = known_to_coordinators(client, &open)?;
-    open.retain(|open| !known.iter().any(|known| ends(known, open)));
-    // A transaction that ended before the coordinators were asked is no longer open, so it does not
-    // hang.
-    let partitions: BTreeSet<_> = open.iter().map(|open| open.partition.clone()).collect();
-    let partitions: Vec<_> = partitions.into_iter().collect();
-    let still = client.open_transactions(&partitions)?;
-    open.retain(|open| still.contains(open));
-    Ok(open)
-}
-
-/// What coordinators know about the producers of these transactions.
-fn known_to_coordinators(
-    client: &mut Client,
-    open: &[OpenTransaction],
-) -> Result<Vec<TransactionDescription>, CliError> {
-    let producers: BTreeSet<ProducerId> = open.iter().map(|open| open.producer).collect();
-    if producers.is_empty() {
-        // An empty filter would match all producers.
-        return Ok(Vec::new());
-    }
-    let filter = TransactionFilter {
-        producers: producers.into_iter().collect(),
-        ..TransactionFilter::default()
-    };
-    let mut known = Vec::new();
-    for listed in client.list_transactions(&filter)? {
-        match client.describe_transaction(&listed.id) {
-            Ok(described) => known.push(described),
-            // The transactional id has expired.
-            Err(ClientError::Refused { refusal, .. })
-                if refusal.code == ErrorCode::TransactionalIdNotFound => {}
-            Err(error) => return Err(error.into()),
-        }
-    }
-    Ok(known)
-}
-
-/// Whether the coordinator that returned `known` will end `open`.
-fn ends(known: &TransactionDescription, open: &OpenTransaction) -> bool {
-    known.producer == open.producer && known.partitions.contains(&open.partition)
 }
 
 fn shown(hanging: &[OpenTransaction], now_ms: i64, format: Format) -> String {
@@ -196,13 +117,9 @@ pub(super) struct Abort {
 impl Abort {
     pub(super) fn run(&self) -> Result<(), CliError> {
         let mut client = connect_to_all(&self.bootstrap)?;
-        let topic = find_topic(&mut client, &self.topic)?;
-        if !topic.partitions.contains_key(&self.partition) {
-            let count = topic.partitions.len();
-            return Err(no_partition(&self.topic, self.partition, count));
-        }
-        let partition = TopicPartition::new(topic.name, self.partition);
-        let hanging = hanging_of(&mut client, &partition, self.producer)?;
+        let topic = topics::find(&mut client, &self.topic)?;
+        let partition = partitions::find(&topic, self.partition)?;
+        let hanging = transactions::hanging_of(&mut client, &partition, self.producer)?;
         client.abort_in_partition(&hanging)?;
         eprintln!(
             "transaction of producer {} in {partition} aborted",
@@ -212,45 +129,9 @@ impl Abort {
     }
 }
 
-/// The transaction of a producer that hangs in a partition.
-///
-/// # Errors
-/// Also if the producer has none open there, or if its coordinator will end it.
-pub fn hanging_of(
-    client: &mut Client,
-    partition: &TopicPartition,
-    producer: i64,
-) -> Result<OpenTransaction, CliError> {
-    let mut open = client.open_transactions(std::slice::from_ref(partition))?;
-    open.retain(|open| open.producer.0 == producer);
-    let Some(hanging) = open.first() else {
-        return Err(CliError::Refused(format!(
-            "producer {producer} has no transaction open in {partition}; `streambus transaction find-hanging {}` shows \
-             those that hang",
-            partition.topic
-        )));
-    };
-    let known = known_to_coordinators(client, &open)?;
-    match known.iter().find(|known| ends(known, hanging)) {
-        Some(known) => Err(in_hand(known)),
-        None => Ok(hanging.clone()),
-    }
-}
-
-/// The error for a transaction that its coordinator will end.
-fn in_hand(known: &TransactionDescription) -> CliError {
-    let timeout = duration(u64::try_from(known.timeout_ms).unwrap_or(0));
-    CliError::Refused(format!(
-        "transaction {id} does not hang: it is {state}, and its coordinator aborts it if its producer has not ended it \
-         {timeout} after its start; `streambus transaction describe {id}` shows it",
-        id = known.id,
-        state = known.state,
-    ))
-}
-
 #[cfg(test)]
 mod tests {
-    use streambus_proto::ids::{BrokerId, Offset, ProducerEpoch};
+    use streambus_proto::ids::{Offset, ProducerEpoch, ProducerId};
 
     use super::*;
 
@@ -263,27 +144,6 @@ mod tests {
             start: Offset(17),
             last_write_ms: 1_000,
         }
-    }
-
-    #[test]
-    fn a_coordinator_ends_what_it_knows_to_be_open_in_the_partition() {
-        // Proves: neither another partition nor another producer keeps a transaction from hanging.
-        let known = |producer, index| TransactionDescription {
-            id: "copier".to_owned(),
-            state: "Ongoing".to_owned(),
-            producer: ProducerId(producer),
-            epoch: ProducerEpoch(3),
-            coordinator: BrokerId(1),
-            timeout_ms: 60_000,
-            started_ms: Some(0),
-            partitions: vec![TopicPartition::new("orders", index)],
-        };
-        assert!(ends(&known(4_000, 2), &open()));
-        assert!(!ends(&known(4_000, 1), &open()));
-        assert!(!ends(&known(4_001, 2), &open()));
-        let refused = in_hand(&known(4_000, 2)).to_string();
-        assert!(refused.contains("it is Ongoing"), "{refused}");
-        assert!(refused.contains("1m after its start"), "{refused}");
     }
 
     #[test]

@@ -2,18 +2,14 @@
 
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
-use streambus_client::{
-    blocking::{ListedTransaction, TransactionDescription, TransactionFilter},
-    error::ClientError,
-};
-use streambus_proto::error_code::ErrorCode;
+use streambus_client::blocking::{ListedTransaction, TransactionDescription, TransactionFilter};
+use streambus_operations::time::{ago, duration};
+use streambus_operations::transactions;
 
-use crate::{
-    CliError, Format,
-    connect::{connect, local_broker},
-    output::{print, table},
-    time::{Age, ago, duration},
-};
+use crate::connect::{connect, local_broker};
+use crate::output::{print, table};
+use crate::time::Age;
+use crate::{CliError, Format, gaps};
 
 /// Show all transactional ids with the state of their current or last transaction.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -41,23 +37,9 @@ impl ListTransactions {
             longer_than_ms: longer_than.map(|ms| ms.unwrap_or(i64::MAX)),
             ..TransactionFilter::default()
         };
-        let listed = connect(&self.bootstrap)?.list_transactions(&filter);
-        print(&to_list(&listed.map_err(explain_state)?, self.format))
-            .map(drop)
-            .map_err(CliError::Output)
-    }
-}
-
-/// If the broker does not know a state, lists the valid ones.
-fn explain_state(error: ClientError) -> CliError {
-    match error {
-        ClientError::Refused { what, refusal } if refusal.code == ErrorCode::InvalidRequest => {
-            CliError::Refused(format!(
-                "{what} is refused: a transaction is Empty, Ongoing, PrepareCommit, PrepareAbort, CompleteCommit or \
-                 CompleteAbort"
-            ))
-        }
-        error => error.into(),
+        let (listed, gaps) = transactions::list(&mut connect(&self.bootstrap)?, &filter)?.partial();
+        print(&to_list(&listed, self.format)).map_err(CliError::Output)?;
+        gaps::check(&gaps)
     }
 }
 
@@ -112,8 +94,7 @@ impl DescribeTransactions {
         }
         let mut client = connect(&self.bootstrap)?;
         for (place, id) in self.transactions.iter().enumerate() {
-            let described = client.describe_transaction(id);
-            let described = described.map_err(|error| explain(id, error))?;
+            let described = transactions::describe(&mut client, id)?;
             let text = match self.format {
                 Format::Text if place > 0 => format!("\n{}", to_text(&described, ago(0))),
                 Format::Text => to_text(&described, ago(0)),
@@ -124,19 +105,6 @@ impl DescribeTransactions {
             }
         }
         Ok(())
-    }
-}
-
-fn explain(id: &str, error: ClientError) -> CliError {
-    match error {
-        ClientError::Refused { refusal, .. }
-            if refusal.code == ErrorCode::TransactionalIdNotFound =>
-        {
-            CliError::Refused(format!(
-                "transaction {id} does not exist; `streambus transaction list` shows those that do"
-            ))
-        }
-        error => error.into(),
     }
 }
 

@@ -64,8 +64,10 @@ export function failed(error) {
 export function loaded({ data, error }, show) {
   if (data === undefined) return error ? failed(error) : loading();
   const stale = error instanceof ApiError && error.status !== 0;
+  const gaps = /** @type {{ missing?: { message: string }[] } | null} */ (data)?.missing;
   return [
     stale && notice("warn", "This may be out of date", `${sentence(error)} The console keeps trying.`),
+    gaps && notice("warn", "This is not complete", gaps.map((gap) => gap.message).join("; ")),
     show(data),
   ];
 }

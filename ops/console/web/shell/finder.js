@@ -21,7 +21,7 @@ async function find(search) {
   const none = () => ({ items: [] });
   const [topics, groups] = await Promise.all([
     api("GET /topics", params).catch(none),
-    api("GET /groups", params).catch(none),
+    api("GET /groups", { ...params, partial: true }).catch(none),
   ]);
   return [
     ...topics.items.map(

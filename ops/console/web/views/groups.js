@@ -8,7 +8,7 @@ import { groupTable } from "../parts/groups.js";
 
 export default function Groups() {
   const [search, state] = [param("search"), param("state")];
-  const groups = usePages("GET /groups", { search, state }, 3000);
+  const groups = usePages("GET /groups", { search, state, partial: true }, 3000);
   const none =
     search || state
       ? empty("No group fits", "Try a shorter search, or all states.", undefined, "search")

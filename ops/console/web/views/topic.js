@@ -116,7 +116,7 @@ function Partitions({ topic }) {
 
 /** @param {{ topic: string }} props */
 function Consumers({ topic }) {
-  const groups = usePages("GET /groups", { topic }, REFRESH_MS);
+  const groups = usePages("GET /groups", { topic, partial: true }, REFRESH_MS);
   const none = empty("No group reads this topic", "A group appears here when it commits an offset.");
   return card(
     {},

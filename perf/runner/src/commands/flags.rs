@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use streambus_cli::Format;
+use streambus_terminal::Format;
 
 use crate::error::PerfError;
 use crate::load::{Lines, Window};

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
-use streambus_cli::Format;
-use streambus_cli::connect::local_broker;
+use streambus_terminal::Format;
+use streambus_terminal::bootstrap::local_broker;
 
 use super::Delivery;
 use super::flags::SharedFlags;

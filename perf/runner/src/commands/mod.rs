@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgValue, FromArgs};
 use serde_json::json;
-use streambus_cli::parse::EXIT_USAGE;
-use streambus_cli::{CliError, Format, as_called, output, profile};
+use streambus_terminal::usage::EXIT_USAGE;
+use streambus_terminal::{Format, as_called, output, profile};
 
 use crate::agent::{Agent, read_token};
 use crate::connect::Endpoint;
@@ -63,7 +63,7 @@ impl PerfCommand {
     /// wrong arguments.
     pub fn run(&self) -> ExitCode {
         let printed = self.outcome().and_then(|delivery| {
-            output::print(&delivery.text).map_err(CliError::Output)?;
+            output::print(&delivery.text).cannot("write to standard output")?;
             Ok(delivery.problems)
         });
         let (lines, code) = match printed {
@@ -211,7 +211,8 @@ impl AgentVerb {
         let listener = agent.listen(&self.listen)?;
         session::prepare_process();
         let address = listener.local_addr().cannot("listen")?;
-        output::print(&format!("agent listens on {address}\n")).map_err(CliError::Output)?;
+        output::print(&format!("agent listens on {address}\n"))
+            .cannot("write to standard output")?;
         agent.serve(&listener);
         Ok(Delivery::default())
     }

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use streambus_cli::{CliError, Format, interrupt, profile};
 use streambus_client::security::Security;
+use streambus_terminal::{Format, interrupt, profile};
 
 use super::Delivery;
 use super::flags::SharedFlags;
@@ -84,7 +84,7 @@ pub(super) fn runner(agents: Vec<String>, token: String) -> Result<Runner, PerfE
     Ok(Runner {
         agents,
         token,
-        stop: interrupt::stop_flag().map_err(CliError::Signals)?,
+        stop: interrupt::stop_flag().cannot("catch signals")?,
         bar: bar.with_finish(indicatif::ProgressFinish::AndClear),
     })
 }

@@ -1,6 +1,6 @@
 //! A report for the terminal. The HTML page shows the same tables.
 
-use streambus_cli::output::{bytes, count, table};
+use streambus_terminal::output::{bytes, count, table};
 
 use super::{Report, RunResult, figure};
 use crate::compare::Comparison;

@@ -30,7 +30,7 @@ pub(super) fn fill_in(
         return Err(PerfError::Failed(format!(
             "the run reached its limit of {} during the warm-up; raise --bytes-max, free some disk, \
              or shorten --warm-up",
-            streambus_cli::output::bytes(job.bytes_max)
+            streambus_terminal::output::bytes(job.bytes_max)
         )));
     }
     let (seconds, total) = (tally.measured_ns as f64 / 1e9, tally.total());
@@ -175,7 +175,7 @@ fn add_notes(result: &mut RunResult, job: &Job, tally: &Tally) {
         notes.push(format!(
             "the run ended after {} s, at its limit of {} (--bytes-max)",
             number(result.seconds),
-            streambus_cli::output::bytes(job.bytes_max)
+            streambus_terminal::output::bytes(job.bytes_max)
         ));
     }
     if tally.events.unsent > 0 {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use streambus_cli::operations::{TenantChange, alter_tenant};
+use streambus_client::blocking::TenantChange;
 use streambus_client::error::ClientError;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::tenant::Quota;
@@ -36,11 +36,11 @@ impl Runner {
                 ..TenantChange::default()
             };
             // A comparison measures the same nodes several times.
-            let altered = alter_tenant(&mut client, (id, false), &change, false);
+            let altered = client.alter_tenant(id, false, &change, false);
             if let Err(ClientError::Refused { refusal, .. }) = &altered
                 && refusal.code == ErrorCode::ResourceNotFound
             {
-                alter_tenant(&mut client, (id, true), &change, false)?;
+                client.alter_tenant(id, true, &change, false)?;
             } else {
                 altered?;
             }

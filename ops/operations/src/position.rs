@@ -1,16 +1,11 @@
-//! A position in a partition, for `group seek --to` and `topic consume --from`.
+//! A position in a partition, where a group or a reader begins.
 
-use std::collections::BTreeMap;
+use std::str::FromStr;
 
-use argh::FromArgValue;
-use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::Offset;
 use streambus_settings::units::parse_datetime;
 
 use crate::time::parse_duration;
-
-/// Offsets by partition.
-pub type Offsets = BTreeMap<TopicPartition, Offset>;
 
 /// A position: the modes of KIP-122, and the short forms of kcat and rpk.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,8 +30,11 @@ pub enum Position {
     File(String),
 }
 
-impl FromArgValue for Position {
-    fn from_arg_value(value: &str) -> Result<Self, String> {
+impl FromStr for Position {
+    /// The forms that a position may have.
+    type Err = String;
+
+    fn from_str(value: &str) -> Result<Self, String> {
         let value = value.trim();
         let position = match value.split_once(':') {
             Some(("offset", text)) => text.parse().ok().filter(|at| *at >= 0).map(Self::Offset),
@@ -70,14 +68,6 @@ pub(crate) struct PartitionFacts {
 }
 
 impl Position {
-    /// Reads a position as the command line does.
-    ///
-    /// # Errors
-    /// The forms that a position may have.
-    pub fn parse(text: &str) -> Result<Position, String> {
-        Position::from_arg_value(text)
-    }
-
     /// A form without a prefix. `+5` is none: it may count from the start or from the committed
     /// offset.
     fn short(text: &str) -> Option<Self> {
@@ -150,7 +140,7 @@ mod tests {
             ("from-file:a:b.csv", Position::File("a:b.csv".to_owned())),
         ];
         for (text, expected) in table {
-            assert_eq!(Position::from_arg_value(text), Ok(expected), "{text}");
+            assert_eq!(Position::from_str(text), Ok(expected), "{text}");
         }
         for wrong in [
             "",
@@ -165,7 +155,7 @@ mod tests {
             "datetime:noon",
             "from-file:",
         ] {
-            assert!(Position::from_arg_value(wrong).is_err(), "{wrong}");
+            assert!(Position::from_str(wrong).is_err(), "{wrong}");
         }
     }
 
@@ -179,7 +169,7 @@ mod tests {
         };
         let samples = ["-9223372036854775807", "shift-by:-9", "2026-12-18 10:30+02"];
         streambus_shards::sim::mutated(&samples.map(Vec::from), |bytes| {
-            if let Ok(position) = Position::from_arg_value(&String::from_utf8_lossy(bytes)) {
+            if let Ok(position) = Position::from_str(&String::from_utf8_lossy(bytes)) {
                 let offset = known.closest(position.offset(&known).unwrap());
                 assert!((10..=20).contains(&offset.0));
             }

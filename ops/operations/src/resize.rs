@@ -1,35 +1,39 @@
 //! Changes the replication factor of a topic.
 
 use streambus_client::blocking::{Client, ConfigChange, ConfigOperation, ConfigResource};
+use streambus_client::router::Topic;
 use streambus_settings::topics::WANTED_REPLICAS;
+use streambus_settings::units::count;
 
-use crate::{
-    CliError,
-    connect::find_topic,
-    output::count,
-    reassign::{Watcher, carry_out},
-    survey::{Move, Survey},
-};
+use crate::mover::carry_out;
+use crate::survey::{Move, Survey};
+use crate::{ErrorKind, Field, Result, Watcher, topics};
+
+/// Whether a topic has this replication factor, or gets it as nodes join.
+pub fn has_factor(client: &mut Client, topic: &Topic, factor: i16) -> Result<bool> {
+    let (name, count) = (&*topic.name, usize::try_from(factor).ok());
+    Ok(match client.wanted_replicas(&[name])?.remove(name) {
+        None => topic
+            .partitions
+            .values()
+            .all(|one| Some(one.replicas.len()) == count),
+        wanted => wanted == count,
+    })
+}
 
 /// Checks that a topic can get this many replicas.
-///
-/// # Errors
-/// Why it cannot.
-pub fn check(client: &mut Client, topic: &str, factor: i16) -> Result<(), CliError> {
-    find_topic(client, topic)?;
+pub(crate) fn check(client: &mut Client, topic: &str, factor: i16) -> Result<()> {
+    topics::find(client, topic)?;
     left(&Survey::take(client)?, topic, factor).map(drop)
 }
 
 /// Adds or removes replicas, and waits until that is done.
-///
-/// # Errors
-/// As for [`check`].
 pub fn change(
     client: &mut Client,
     topic: &str,
     factor: i16,
     watcher: &mut Watcher<'_>,
-) -> Result<(), CliError> {
+) -> Result<()> {
     let wanted = client.wanted_replicas(&[topic])?.remove(topic);
     if wanted > usize::try_from(factor).ok() {
         // Otherwise the controller would add replicas as nodes join.
@@ -42,9 +46,12 @@ pub fn change(
     carry_out(client, watcher, |survey| left(survey, topic, factor))
 }
 
-fn left(survey: &Survey, topic: &str, factor: i16) -> Result<Vec<Move>, CliError> {
-    let refused =
-        |why| CliError::Refused(format!("--replication-factor {factor} is refused: {why}"));
+fn left(survey: &Survey, topic: &str, factor: i16) -> Result<Vec<Move>> {
+    let refused = |why| {
+        ErrorKind::Conflict
+            .because(format!("{factor} is refused: {why}"))
+            .about(Field::ReplicationFactor)
+    };
     let replicas = usize::try_from(factor).ok().filter(|factor| *factor > 0);
     let replicas = replicas.ok_or_else(|| refused("it must be at least 1".to_owned()))?;
     let mut partitions = survey.partitions.iter().zip(&survey.layout.partitions);

@@ -1,20 +1,18 @@
-//! Carries out many reassignments, a few at a time, and shows the progress.
+//! Carries out many reassignments, a few at a time, and reports the progress.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    thread::sleep,
-    time::Duration,
-};
+use std::collections::{BTreeMap, BTreeSet};
+use std::thread::sleep;
+use std::time::Duration;
 
-use streambus_client::{blocking::Client, error::ClientError, partition::TopicPartition};
+use streambus_client::blocking::Client;
+use streambus_client::error::ClientError;
+use streambus_client::partition::TopicPartition;
 use streambus_proto::error_code::ErrorCode;
+use streambus_settings::units::count;
 
-use crate::{
-    CliError,
-    output::count,
-    partition::ids,
-    survey::{Move, Survey},
-};
+use crate::nodes::ids;
+use crate::survey::{Move, Survey};
+use crate::{ErrorKind, Hint, Result};
 
 /// How often to look whether partitions have moved.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
@@ -27,24 +25,12 @@ const TRIES_MAX: usize = 40;
 /// begins to move.
 pub type Watcher<'a> = dyn FnMut(&str) -> bool + 'a;
 
-/// The watcher of a command. It prints the progress when that changes.
-pub(crate) fn printing() -> impl FnMut(&str) -> bool {
-    let mut last_shown = String::new();
-    move |line| {
-        if line != last_shown {
-            eprintln!("{line}");
-            line.clone_into(&mut last_shown);
-        }
-        true
-    }
-}
-
 /// Moves partitions until `left` returns none. It returns those that are under way too.
 pub(crate) fn carry_out(
     client: &mut Client,
     watcher: &mut Watcher<'_>,
-    mut left: impl FnMut(&Survey) -> Result<Vec<Move>, CliError>,
-) -> Result<(), CliError> {
+    mut left: impl FnMut(&Survey) -> Result<Vec<Move>>,
+) -> Result<()> {
     let mut tries: BTreeMap<TopicPartition, usize> = BTreeMap::new();
     loop {
         let survey = Survey::take(client)?;
@@ -58,10 +44,9 @@ pub(crate) fn carry_out(
             let asked = tries.entry(name.clone()).or_default();
             *asked += 1;
             if *asked > TRIES_MAX {
-                return Err(CliError::Refused(format!(
-                    "{name} does not move to {}; see `streambus cluster health`, then try again",
-                    ids(to)
-                )));
+                return Err(ErrorKind::Conflict
+                    .because(format!("{name} does not move to {}; try again", ids(to)))
+                    .hinting(Hint::Health));
             }
             moves.push((name.clone(), Some(to.clone())));
         }

@@ -2,15 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use streambus_client::{
-    blocking::{Client, MovingPartition},
-    partition::TopicPartition,
-    router::Topic,
-};
+use streambus_client::blocking::{Client, MovingPartition};
+use streambus_client::partition::TopicPartition;
+use streambus_client::router::Topic;
 use streambus_proto::ids::BrokerId;
 use streambus_rules::rebalance::{ClusterLayout, LayoutNode, LayoutPartition, PlannedMove, Site};
 
-use crate::{CliError, node::Node};
+use crate::nodes::{Node, NodeState};
+use crate::{ErrorKind, Result};
 
 /// The nodes and partitions of a cluster at one moment. The layout has them in the same order.
 pub(crate) struct Survey {
@@ -58,7 +57,7 @@ impl Survey {
     }
 
     /// Asks the cluster.
-    pub(crate) fn take(client: &mut Client) -> Result<Survey, CliError> {
+    pub(crate) fn take(client: &mut Client) -> Result<Survey> {
         // A reassignment may begin or end in between. Its extra replicas must not count as settled.
         let mut moving = client.moving_partitions()?;
         let topics = client.list_topics()?;
@@ -68,7 +67,7 @@ impl Survey {
             let (state, holders) = node.condition(client)?;
             node.brokers.sort_by_key(|broker| broker.id);
             node.brokers.truncate(holders);
-            nodes.push((node, state == "running"));
+            nodes.push((node, state == NodeState::Running));
         }
         Survey::of(nodes, &topics, &moving)
     }
@@ -78,7 +77,7 @@ impl Survey {
         nodes: Vec<(Node, bool)>,
         topics: &[Topic],
         moving: &[MovingPartition],
-    ) -> Result<Survey, CliError> {
+    ) -> Result<Survey> {
         let planned = nodes.iter().map(|(node, is_open)| LayoutNode {
             rack: node.brokers.first().and_then(|broker| broker.rack.clone()),
             cores: node.brokers.len().max(1),
@@ -129,12 +128,12 @@ impl Survey {
         topic: usize,
         partition: Surveyed,
         is_behind: impl Fn(&BrokerId) -> bool,
-    ) -> Result<(), CliError> {
+    ) -> Result<()> {
         let (mut replicas, mut behind) = (Vec::new(), Vec::new());
         for broker in &partition.target {
             let node = self.node_of(*broker).ok_or_else(|| {
                 let name = &partition.name;
-                CliError::Refused(format!(
+                ErrorKind::Conflict.because(format!(
                     "{name} has a replica on broker {broker}, which belongs to no node; try again"
                 ))
             })?;
@@ -215,6 +214,7 @@ pub(crate) mod tests {
     use streambus_proto::ids::{LeaderEpoch, TopicId};
 
     use super::*;
+    use crate::nodes::Role;
 
     pub(crate) fn ids(ids: &[i32]) -> Vec<BrokerId> {
         ids.iter().copied().map(BrokerId).collect()
@@ -233,7 +233,7 @@ pub(crate) mod tests {
             let node = Node {
                 number,
                 ids: BrokerId(number * 1_000)..BrokerId(number * 1_000 + 1_000),
-                role: "voter",
+                role: Role::Voter,
                 brokers: (0..*cores).map(broker).collect(),
             };
             (node, *cores > 0)

@@ -1,0 +1,261 @@
+//! Consumer groups: their members and their lag.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use streambus_client::blocking::{Client, GroupDescription, ListedGroup, Offsets};
+use streambus_client::consumer::Isolation;
+use streambus_client::error::ClientError;
+use streambus_client::gathered::{Gap, Gathered, Part};
+use streambus_client::partition::TopicPartition;
+use streambus_proto::error_code::ErrorCode;
+
+use crate::{ErrorKind, Hint, OperationError, Result};
+
+/// Which groups to list.
+#[derive(Debug, Default)]
+pub struct GroupFilter {
+    /// A part of the id, in any case.
+    pub search: Option<String>,
+    /// The state, in any case.
+    pub state: Option<String>,
+    /// A topic of which the group has committed offsets.
+    pub topic: Option<String>,
+}
+
+impl GroupFilter {
+    /// The groups that match, by id.
+    pub fn list(&self, client: &mut Client) -> Result<Gathered<Vec<ListedGroup>>> {
+        let (mut groups, mut gaps) = client.gather_groups()?.partial();
+        let search = self.search.as_deref().unwrap_or_default().to_lowercase();
+        groups.retain(|group| {
+            group.id.to_lowercase().contains(&search)
+                && self
+                    .state
+                    .as_ref()
+                    .is_none_or(|it| it.eq_ignore_ascii_case(&group.state))
+        });
+        if let Some(topic) = &self.topic {
+            let ids: Vec<String> = groups.iter().map(|group| group.id.clone()).collect();
+            let (commits, more) = ask_each(client, &ids, Client::committed_offsets).partial();
+            let reads = |offsets: &Offsets| offsets.keys().any(|one| *one.topic == **topic);
+            groups.retain(|group| commits.get(&group.id).is_some_and(reads));
+            gaps.extend(more);
+        }
+        Ok(Gathered::new(groups, gaps))
+    }
+}
+
+/// Asks about groups that were just listed. One may have been deleted since, or a right on the
+/// cluster may have listed it and not show it: those are absent.
+fn ask_each<T>(
+    client: &mut Client,
+    ids: &[String],
+    ask: impl Fn(&mut Client, &str) -> Result<T, ClientError>,
+) -> Gathered<BTreeMap<String, T>> {
+    let mut found = BTreeMap::new();
+    for (at, id) in ids.iter().enumerate() {
+        match ask(client, id) {
+            Ok(answer) => drop(found.insert(id.clone(), answer)),
+            Err(error)
+                if matches!(
+                    error.code(),
+                    Some(ErrorCode::GroupIdNotFound | ErrorCode::GroupAuthorizationFailed)
+                ) => {}
+            // Each of the others could take the client's whole patience again.
+            Err(cause) => {
+                let parts = ids[at..].iter().cloned().map(Part::Group).collect();
+                return Gathered::new(found, vec![Gap { parts, cause }]);
+            }
+        }
+    }
+    Gathered::new(found, Vec::new())
+}
+
+/// What a coordinator knows of a group.
+#[derive(Debug)]
+pub struct Group {
+    /// Its state and its members.
+    pub description: GroupDescription,
+    /// Where it continues.
+    pub committed: Offsets,
+}
+
+impl Group {
+    /// A group that exists.
+    pub fn find(client: &mut Client, id: &str) -> Result<Group> {
+        Group::ask(client, id).map_err(|error| explain(id, error))
+    }
+
+    /// Groups that were just listed, by id.
+    pub fn gather(client: &mut Client, ids: &[String]) -> Gathered<Vec<Group>> {
+        ask_each(client, ids, Group::ask).map(|found| found.into_values().collect())
+    }
+
+    fn ask(client: &mut Client, id: &str) -> Result<Group, ClientError> {
+        Ok(Group {
+            description: client.describe_group(id)?,
+            committed: client.committed_offsets(id)?,
+        })
+    }
+
+    /// Its progress in each partition.
+    pub fn progress(&self, client: &mut Client) -> Result<Gathered<Vec<GroupProgress>>> {
+        let ends = Group::ends(client, std::slice::from_ref(self))?;
+        Ok(ends.map(|ends| progress(&self.description, &self.committed, &ends)))
+    }
+
+    /// The ends of the partitions of these groups. They are newer than the committed offsets, so no
+    /// group is ahead of them.
+    pub fn ends(client: &mut Client, groups: &[Group]) -> Result<Gathered<Offsets>> {
+        let partitions = groups.iter().flat_map(|group| {
+            let members = group.description.members.iter();
+            group
+                .committed
+                .keys()
+                .chain(members.flat_map(|member| &member.assignment))
+        });
+        let partitions = existing(client, partitions.cloned().collect())?;
+        Ok(client.end_offsets(&partitions, Isolation::ReadUncommitted))
+    }
+}
+
+/// Leaves out the partitions of deleted topics, of which a group may still have offsets.
+pub(crate) fn existing(
+    client: &mut Client,
+    mut partitions: Vec<TopicPartition>,
+) -> Result<Vec<TopicPartition>> {
+    let names: BTreeSet<&str> = partitions.iter().map(|one| &*one.topic).collect();
+    let topics = client.metadata(Some(&Vec::from_iter(names)))?.topics;
+    let topics: BTreeMap<_, _> = topics
+        .iter()
+        .map(|topic| (&topic.name, &topic.partitions))
+        .collect();
+    // A node without a controller shows a topic without its partitions.
+    partitions.retain(|one| {
+        topics
+            .get(&one.topic)
+            .is_some_and(|known| known.is_empty() || known.contains_key(&one.index))
+    });
+    Ok(partitions)
+}
+
+/// The progress of a group in a partition.
+#[derive(Debug, PartialEq, Eq)]
+pub struct GroupProgress {
+    /// The partition.
+    pub partition: TopicPartition,
+    /// The next offset that the group will consume. `None` if it has committed none.
+    pub committed: Option<i64>,
+    /// The offset after the last record. `None` if the partition is gone, or a gap.
+    pub latest: Option<i64>,
+    /// The member that consumes it.
+    pub member: Option<String>,
+}
+
+impl GroupProgress {
+    /// The number of records that the group has not consumed yet.
+    pub fn lag(&self) -> Option<u64> {
+        let behind = self.latest?.saturating_sub(self.committed?);
+        // If a topic was deleted and created again, its end may be before the committed offset.
+        Some(u64::try_from(behind).unwrap_or(0))
+    }
+}
+
+/// The partitions with committed offsets or with a member, sorted.
+pub fn progress(
+    group: &GroupDescription,
+    committed: &Offsets,
+    latest: &Offsets,
+) -> Vec<GroupProgress> {
+    let mut readers: BTreeMap<&TopicPartition, Option<&str>> =
+        committed.keys().map(|name| (name, None)).collect();
+    for member in &group.members {
+        let assigned = member.assignment.iter();
+        readers.extend(assigned.map(|name| (name, Some(member.id.as_str()))));
+    }
+    let at = |offsets: &Offsets, name| offsets.get(name).map(|offset| offset.0);
+    readers
+        .into_iter()
+        .map(|(name, member)| GroupProgress {
+            partition: name.clone(),
+            committed: at(committed, name),
+            latest: at(latest, name),
+            member: member.map(str::to_owned),
+        })
+        .collect()
+}
+
+/// The total lag of all partitions, and the largest single one. `None` if no partition has a lag.
+pub fn lags(progress: &[GroupProgress]) -> Option<(u64, u64)> {
+    let lags = progress.iter().filter_map(GroupProgress::lag);
+    lags.clone().max().map(|max| (lags.sum(), max))
+}
+
+/// Deletes a group without members, and its offsets.
+pub fn delete(client: &mut Client, id: &str, dry_run: bool) -> Result<()> {
+    if dry_run {
+        return check_unused(client, id);
+    }
+    client.delete_group(id).map_err(|error| explain(id, error))
+}
+
+/// Refuses a group that has members. The broker would too, but a dry run does not ask it.
+pub(crate) fn check_unused(client: &mut Client, id: &str) -> Result<()> {
+    let group = client
+        .describe_group(id)
+        .map_err(|error| explain(id, error))?;
+    group
+        .members
+        .is_empty()
+        .then_some(())
+        .ok_or_else(|| in_use(id))
+}
+
+pub(crate) fn explain(id: &str, error: ClientError) -> OperationError {
+    match error.code() {
+        Some(ErrorCode::GroupIdNotFound) => ErrorKind::NotFound
+            .because(format!("group {id} does not exist"))
+            .hinting(Hint::ListGroups),
+        // Kafka returns `UnknownMemberId` if offsets are committed for a group with members.
+        Some(ErrorCode::NonEmptyGroup | ErrorCode::UnknownMemberId) => in_use(id),
+        _ => error.into(),
+    }
+}
+
+fn in_use(id: &str) -> OperationError {
+    ErrorKind::Conflict
+        .because(format!("group {id} is in use: stop its members first"))
+        .hinting(Hint::DescribeGroup(id.to_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use streambus_client::error::Refusal;
+
+    use super::*;
+
+    #[test]
+    fn refusals_say_what_to_do() {
+        // Proves: the codes that a person meets are explained, and any other is shown as it came.
+        let explained = |code| {
+            let refusal = Refusal {
+                code,
+                message: None,
+            };
+            let what = "g".to_owned();
+            explain("g", ClientError::Refused { what, refusal })
+        };
+        assert_eq!(
+            explained(ErrorCode::GroupIdNotFound).hint,
+            Some(Hint::ListGroups)
+        );
+        for code in [ErrorCode::NonEmptyGroup, ErrorCode::UnknownMemberId] {
+            assert!(
+                explained(code).message.contains("stop its members first"),
+                "{code}"
+            );
+        }
+        let other = explained(ErrorCode::InvalidGroupId);
+        assert_eq!(other.message, "g: INVALID_GROUP_ID");
+    }
+}

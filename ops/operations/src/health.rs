@@ -1,0 +1,116 @@
+//! Whether all nodes run, and all partitions have their leaders and replicas.
+
+use std::collections::BTreeMap;
+
+use streambus_client::blocking::Client;
+use streambus_client::router::Topic;
+
+use crate::Result;
+use crate::nodes::{Node, NodeState, Role, known_topics};
+
+/// The most nodes, topics or partitions of a topic that a line names.
+const SHOWN_MAX: usize = 10;
+
+/// The indexes of some partitions, by topic.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct PartitionList(pub BTreeMap<String, Vec<i32>>);
+
+impl PartitionList {
+    /// Adds a partition.
+    pub fn add(&mut self, topic: &str, index: i32) {
+        self.0.entry(topic.to_owned()).or_default().push(index);
+    }
+
+    /// The number of partitions.
+    pub fn count(&self) -> usize {
+        self.0.values().map(Vec::len).sum()
+    }
+
+    /// The first of them, for people.
+    pub fn to_text(&self) -> String {
+        let topics = self.0.iter();
+        some_of(topics.map(|(topic, indexes)| format!("{topic} ({})", some_of(indexes.iter()))))
+    }
+}
+
+/// The first items, with commas, and the number of the others.
+pub fn some_of(items: impl ExactSizeIterator<Item = impl ToString>) -> String {
+    let more = items.len().saturating_sub(SHOWN_MAX);
+    let shown = items.take(SHOWN_MAX).map(|item| item.to_string());
+    let rest = (more > 0).then(|| format!("and {more} more"));
+    shown.chain(rest).collect::<Vec<_>>().join(", ")
+}
+
+/// What is wrong with the nodes and partitions.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct HealthReport {
+    /// The number of partitions.
+    pub partitions: usize,
+    /// Partitions that can't be written or read.
+    pub leaderless: PartitionList,
+    /// Partitions with replicas that lack records.
+    pub incomplete: PartitionList,
+    /// Partitions that are being reassigned.
+    pub moving: PartitionList,
+    /// Nodes that are out of service.
+    pub nodes_down: Vec<i32>,
+    /// Nodes whose replicas have left ISRs because of their disks.
+    pub slow_disks: Vec<i32>,
+    /// The voters, if no controller answers.
+    pub silent_voters: Option<Vec<i32>>,
+}
+
+impl HealthReport {
+    /// Asks the cluster.
+    pub fn new(client: &mut Client) -> Result<HealthReport> {
+        Ok(HealthReport::with_topics(client)?.0)
+    }
+
+    /// Also returns the topics that it has judged.
+    pub fn with_topics(client: &mut Client) -> Result<(HealthReport, Vec<Topic>)> {
+        let moving = client.moving_partitions()?;
+        let nodes = Node::all(client)?;
+        let topics = known_topics(client, &nodes)?;
+        let mut report = HealthReport::of(topics.as_deref().unwrap_or_default());
+        for one in &moving {
+            report.moving.add(&one.partition.topic, one.partition.index);
+        }
+        for node in &nodes {
+            if node.brokers.is_empty() {
+                report.nodes_down.push(node.number);
+            } else if report.incomplete.count() > 0 && node.state(client)? == NodeState::SlowDisk {
+                report.slow_disks.push(node.number);
+            }
+        }
+        if topics.is_none() {
+            let voters = nodes.iter().filter(|node| node.role == Role::Voter);
+            report.silent_voters = Some(voters.map(|node| node.number).collect());
+        }
+        Ok((report, topics.unwrap_or_default()))
+    }
+
+    /// Judges only the partitions of these topics.
+    pub fn of(topics: &[Topic]) -> HealthReport {
+        let mut report = HealthReport::default();
+        for topic in topics {
+            report.partitions += topic.partitions.len();
+            for one in topic.partitions.values() {
+                if one.leader.is_none() {
+                    report.leaderless.add(&topic.name, one.index);
+                }
+                if one.in_sync.len() < one.replicas.len() {
+                    report.incomplete.add(&topic.name, one.index);
+                }
+            }
+        }
+        report
+    }
+
+    /// Whether nothing is wrong.
+    pub fn is_healthy(&self) -> bool {
+        let lists = [&self.leaderless, &self.incomplete, &self.moving];
+        lists.iter().all(|list| list.count() == 0)
+            && self.nodes_down.is_empty()
+            && self.silent_voters.is_none()
+    }
+}

@@ -1,0 +1,46 @@
+//! Each admin operation once. The command line and the REST API are *faces* over these: they parse
+//! a request, call an operation, and show its result under their own field names.
+//!
+//! * An operation acts through a client, with that client's rights. Nothing here prints.
+//! * A change with `dry_run` makes its checks and changes nothing.
+//! * A result that several brokers contribute to is a [`Gathered`](streambus_client::gathered),
+//!   which says what is missing.
+//! * An [`OperationError`] names no flag, command or route. Each face adds its own.
+//!
+//! What is one typed call of the client, such as the list of users, has no wrapper here. The
+//! operations on links and queries are in the crates of their services.
+#![forbid(unsafe_code)]
+#![expect(
+    clippy::missing_errors_doc,
+    reason = "`ErrorKind` says what the caller of any operation should do"
+)]
+
+pub mod acls;
+pub mod decommission;
+mod error;
+pub mod groups;
+pub mod health;
+pub mod membership;
+mod mover;
+pub mod nodes;
+pub mod partitions;
+pub mod position;
+pub mod quotas;
+pub mod readiness;
+pub mod reassignments;
+pub mod rebalance;
+pub mod resize;
+pub mod restart;
+pub mod seek;
+pub mod settings;
+mod survey;
+pub mod tenants;
+pub mod time;
+pub mod topics;
+pub mod transactions;
+pub mod upgrade;
+pub mod users;
+
+pub use error::{ErrorKind, Field, Hint, OperationError, Result};
+pub use mover::Watcher;
+pub use survey::PlannedReassignment;

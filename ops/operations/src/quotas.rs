@@ -1,0 +1,91 @@
+//! Kafka's quotas for users and client ids.
+
+use streambus_client::blocking::{Client, QuotaEntity};
+
+use crate::{ErrorKind, Hint, Result};
+
+/// Kafka's names of the quotas.
+pub const KEYS: [&str; 4] = [
+    "producer_byte_rate",
+    "consumer_byte_rate",
+    "request_percentage",
+    "controller_mutation_rate",
+];
+
+/// The longest name that Kafka's protocol carries.
+const NAME_BYTES_MAX: usize = i16::MAX as usize;
+
+/// Whom quotas are for: a user, a client id, or both together.
+#[derive(Debug)]
+pub struct QuotaHolder {
+    /// `TENANT/NAME` for a user of a tenant.
+    pub user: Option<String>,
+    /// Each user without quotas of its own.
+    pub default_user: bool,
+    /// The client id.
+    pub client_id: Option<String>,
+    /// Each client id without quotas of its own.
+    pub default_client_id: bool,
+}
+
+impl QuotaHolder {
+    /// Its form in Kafka's protocol.
+    pub fn entity(self) -> Result<QuotaEntity> {
+        let (mut entity, wrong) = (QuotaEntity::new(), ErrorKind::Invalid);
+        for (kind, name, is_default) in [
+            ("user", self.user, self.default_user),
+            ("client-id", self.client_id, self.default_client_id),
+        ] {
+            if name.is_some() && is_default {
+                return Err(wrong.because(format!("name a {kind} or the default {kind}, not both")));
+            }
+            if name
+                .as_ref()
+                .is_some_and(|name| name.len() > NAME_BYTES_MAX)
+            {
+                return Err(wrong.because(format!("the {kind} has over {NAME_BYTES_MAX} bytes")));
+            }
+            if name.is_some() || is_default {
+                entity.insert(kind.to_owned(), name);
+            }
+        }
+        if entity.is_empty() {
+            return Err(wrong
+                .because("the quotas are for nobody")
+                .hinting(Hint::NameHolder));
+        }
+        Ok(entity)
+    }
+}
+
+/// Sets some quotas, and removes those without a value. The others stay.
+pub fn set(
+    client: &mut Client,
+    entity: &QuotaEntity,
+    changes: &[(&str, Option<f64>)],
+    dry_run: bool,
+) -> Result<()> {
+    let (known, wrong) = (KEYS.join(", "), ErrorKind::Invalid);
+    if changes.is_empty() {
+        return Err(wrong.because(format!("name at least one of {known}")));
+    }
+    for (key, value) in changes {
+        if !KEYS.contains(key) {
+            return Err(wrong.because(format!("there is no quota {key:?}; there are {known}")));
+        }
+        if let Some(value) = value.filter(|it| !(it.is_finite() && *it > 0.0)) {
+            return Err(wrong.because(format!("{key}={value} is refused: it must be above 0")));
+        }
+    }
+    Ok(client.update_client_quotas(entity, changes, dry_run)?)
+}
+
+/// Removes all quotas of an entity that has some.
+pub fn delete(client: &mut Client, entity: &QuotaEntity, dry_run: bool) -> Result<()> {
+    if !client.client_quotas()?.contains_key(entity) {
+        return Err(ErrorKind::NotFound
+            .because("there are no such quotas")
+            .hinting(Hint::ListQuotas));
+    }
+    set(client, entity, &KEYS.map(|key| (key, None)), dry_run)
+}
