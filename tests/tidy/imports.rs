@@ -1,80 +1,9 @@
-//! Crates use only the crates below them, and name what they depend on.
+//! Crates name what they depend on.
 
 use std::fs;
 
+use crate::ranks::crates;
 use crate::{assert_none, crate_sources, root};
-
-/// Each crate's folder and the crates of this workspace that it may use outside its tests, without
-/// `streambus-`.
-const CRATES: &[(&str, &str)] = &[
-    ("proto", ""),
-    ("proto/tests", ""),
-    ("proto/auth", ""),
-    ("proto/client", "auth proto"),
-    ("shards", ""),
-    ("shards/mapped", ""),
-    ("shards/planted", ""),
-    ("shards/profile", ""),
-    ("storage", "planted proto shards"),
-    ("src/rules", "planted proto"),
-    ("src/schemas", "proto"),
-    (
-        "src/services/registry",
-        "client http proto runtime schemas settings telemetry",
-    ),
-    ("src/sql", "proto schemas"),
-    (
-        "src/services/streams",
-        "client proto runtime schemas settings sql telemetry",
-    ),
-    ("src/settings", "proto"),
-    ("src/security", "auth settings telemetry"),
-    ("src/metadata", "planted proto settings"),
-    (
-        "src/broker",
-        "auth metadata planted proto rules security settings shards storage telemetry",
-    ),
-    (
-        "src/services/mirror",
-        "auth client proto rules runtime settings telemetry",
-    ),
-    ("src/telemetry", "proto"),
-    ("src/services/runtime", "client proto telemetry"),
-    ("src/services/http", "runtime telemetry"),
-    (
-        "ops/api",
-        "auth cli client http mirror proto rules runtime schemas security settings streams telemetry",
-    ),
-    (
-        "src/services/audit",
-        "client proto runtime settings telemetry",
-    ),
-    ("ops/terminal", "auth client proto settings"),
-    (
-        "ops/cli",
-        "auth backup client mirror proto rules schemas settings sql streams telemetry terminal",
-    ),
-    ("ops/debug", "auth http profile runtime settings telemetry"),
-    ("ops/backup", "client proto settings telemetry"),
-    ("ops/console", "http"),
-    ("perf", "proto shards storage"),
-    ("perf/runner", "cli client mapped proto settings terminal"),
-    (
-        ".",
-        "api audit auth broker cli console debug features http metadata mirror profile proto registry runner schemas security settings shards storage streams telemetry",
-    ),
-    (
-        "tests",
-        "broker client metadata planted proto settings shards storage telemetry",
-    ),
-    (
-        "tests/harness",
-        "auth broker client http proto shards telemetry",
-    ),
-    ("tests/librdkafka", ""),
-    ("tests/sim/proof", ""),
-    ("tests/tidy", ""),
-];
 
 /// Dependencies that only select features, so that `cargo test -p` compiles nothing again.
 const FOR_FEATURES: [(&str, &str); 2] = [
@@ -82,30 +11,8 @@ const FOR_FEATURES: [(&str, &str); 2] = [
     ("streambus-planted", "[dev-dependencies]"),
 ];
 
-/// The folders of all crates.
-pub(crate) fn crates() -> impl Iterator<Item = &'static str> {
-    CRATES.iter().map(|(folder, _)| *folder)
-}
-
-#[test]
-fn crates_import_only_downwards() {
-    // Proves the crate graph from the manifests themselves.
-    let mut breaches = Vec::new();
-    for (folder, allowed) in CRATES {
-        for (section, name) in dependencies(folder) {
-            let own = name
-                .strip_prefix("streambus-")
-                .filter(|_| section == "[dependencies]");
-            if own.is_some_and(|own| !allowed.split(' ').any(|one| one == own)) {
-                breaches.push(format!("{folder} uses {name}"));
-            }
-        }
-    }
-    assert_none("a crate may only use those below it", &breaches);
-}
-
 /// The sections of a crate's manifest that list dependencies, with the names in them.
-fn dependencies(folder: &str) -> Vec<(String, String)> {
+pub(crate) fn dependencies(folder: &str) -> Vec<(String, String)> {
     let path = root().join(folder).join("Cargo.toml");
     let manifest = fs::read_to_string(&path).expect("each crate has a manifest");
     let mut section = "";
@@ -127,7 +34,8 @@ fn every_dependency_is_used() {
     // workspace lists.
     let mut breaches = Vec::new();
     let mut used_by_any = Vec::new();
-    for folder in crates() {
+    // All dependencies of `features` only select features.
+    for folder in crates().filter(|folder| *folder != "src/features") {
         let sources = crate_sources(folder);
         for (section, name) in dependencies(folder) {
             if section == "[workspace.dependencies]" {

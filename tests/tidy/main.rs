@@ -11,7 +11,9 @@ mod comments;
 mod imports;
 mod layers;
 mod links;
+mod messages;
 mod names;
+mod ranks;
 mod shape;
 
 /// The folders that hold all source files.
@@ -77,7 +79,7 @@ fn crate_sources(folder: &str) -> Vec<Source> {
         folder => vec![folder],
     };
     let is_inner = |source: &Source| {
-        let mut others = imports::crates().filter(|other| other.len() > folder.len());
+        let mut others = ranks::crates().filter(|other| other.len() > folder.len());
         others.any(|other| other != "tests" && source.path.starts_with(&format!("{other}/")))
     };
     let all = folders.into_iter().flat_map(sources);

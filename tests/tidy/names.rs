@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::imports::crates;
+use crate::ranks::crates;
 use crate::{Source, assert_none, crate_sources};
 
 #[test]
