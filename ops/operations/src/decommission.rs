@@ -1,6 +1,11 @@
 //! Moves all replicas away from a node, which may be down.
 
+use std::thread::sleep;
+use std::time::Duration;
+
 use streambus_client::blocking::Client;
+use streambus_client::category::Category;
+use streambus_client::retry::Retry;
 use streambus_settings::units::count;
 
 use crate::membership::set_maintenance;
@@ -8,6 +13,9 @@ use crate::mover::carry_out;
 use crate::nodes::Node;
 use crate::survey::{Move, Survey};
 use crate::{ErrorKind, Hint, PlannedReassignment, Result, Watcher};
+
+/// How long to wait for a silent node to answer, or to count as down.
+const FENCED_WITHIN: Duration = Duration::from_secs(10);
 
 /// A decommission in which every replica has found a place.
 #[derive(Debug)]
@@ -29,10 +37,18 @@ impl DecommissionPlan {
         })
     }
 
-    /// Lets the node get no new work.
+    /// Lets the node get no new work. One that has just died counts as running for some seconds, and
+    /// needs no maintenance after them.
     pub fn begin(&self, client: &mut Client) -> Result<()> {
-        if self.needs_maintenance {
-            set_maintenance(client, &self.node, true)?;
+        let (retry, mut is_needed) = (Retry::within(FENCED_WITHIN), self.needs_maintenance);
+        while is_needed {
+            match client.impatiently(|client| set_maintenance(client, &self.node, true)) {
+                Err(error) if error.kind == ErrorKind::Unavailable => {
+                    sleep(retry.pause_for(Category::Retriable).ok_or(error)?);
+                }
+                done => return done,
+            }
+            is_needed = Node::find(client, self.node.number)?.runs();
         }
         Ok(())
     }
