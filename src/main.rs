@@ -3,50 +3,44 @@
 
 // Its `eprintln!` replaces the standard one, which panics if standard error is closed.
 #[macro_use]
-extern crate streambus_cli;
+extern crate streambus_terminal;
 
 mod commands;
 
 use std::process::ExitCode;
 
 use argh::{ArgsInfo, FromArgs};
+use streambus_cli::acl::AclCommand;
 use streambus_cli::backup::BackupCommand;
-use streambus_cli::{
-    Format,
-    acl::AclCommand,
-    as_called,
-    cluster::ClusterCommand,
-    completion::CompletionCommand,
-    debug::DebugCommand,
-    group::GroupCommand,
-    health::HealthCommand,
-    mirror::MirrorCommand,
-    node::NodeCommand,
-    parse::{EXIT_USAGE, Stop, parse},
-    partition::PartitionCommand,
-    profile,
-    profiles::ProfileCommand,
-    program,
-    quota::QuotaCommand,
-    schema::SchemaCommand,
-    sql::{QueryCommand, SqlCommand},
-    tenant::TenantCommand,
-    top::TopCommand,
-    topic::TopicCommand,
-    transaction::TransactionCommand,
-    user::UserCommand,
-};
+use streambus_cli::cluster::ClusterCommand;
+use streambus_cli::completion::CompletionCommand;
+use streambus_cli::debug::DebugCommand;
+use streambus_cli::group::GroupCommand;
+use streambus_cli::health::HealthCommand;
+use streambus_cli::mirror::MirrorCommand;
+use streambus_cli::node::NodeCommand;
+use streambus_cli::parse::{Stop, parse};
+use streambus_cli::partition::PartitionCommand;
+use streambus_cli::profiles::ProfileCommand;
+use streambus_cli::quota::QuotaCommand;
+use streambus_cli::schema::SchemaCommand;
+use streambus_cli::sql::{QueryCommand, SqlCommand};
+use streambus_cli::tenant::TenantCommand;
+use streambus_cli::top::TopCommand;
+use streambus_cli::topic::TopicCommand;
+use streambus_cli::transaction::TransactionCommand;
+use streambus_cli::user::UserCommand;
 use streambus_runner::PerfCommand;
+use streambus_terminal::usage::EXIT_USAGE;
+use streambus_terminal::{Format, as_called, profile, program};
 
-use commands::{
-    check::{self, Check},
-    config::{self, Config},
-    dev::Dev,
-    outcome, printed,
-    security::SecurityCommand,
-    start::StartCommand,
-    storage::StorageCommand,
-};
+use commands::check::Check;
+use commands::config::Config;
+use commands::dev::Dev;
+use commands::security::SecurityCommand;
+use commands::start::StartCommand;
+use commands::storage::StorageCommand;
+use commands::{check, config, outcome, printed};
 
 #[global_allocator]
 static ALLOCATOR: streambus_debug::SamplingAllocator = streambus_debug::SamplingAllocator;

@@ -2,19 +2,21 @@
 
 mod production;
 
-use std::{path::Path, process::ExitCode};
+use std::path::Path;
+use std::process::ExitCode;
 
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
-use streambus::check::{self, Finding, Verdict};
-use streambus::config;
-use streambus_cli::Format;
+use streambus::check::{Finding, Verdict};
+use streambus::{check, config};
 use streambus_cli::connect::connect_to_all;
 use streambus_operations::readiness::ClusterReadiness;
 use streambus_shards::disk;
+use streambus_terminal::Format;
 use streambus_terminal::bootstrap::named_cluster;
 
-use super::{outcome, printed, settings::SettingFlags};
+use super::settings::SettingFlags;
+use super::{outcome, printed};
 
 /// Check whether this machine suits a node, and say what to change.
 #[derive(FromArgs, ArgsInfo)]

@@ -5,9 +5,10 @@ use std::process::ExitCode;
 use argh::{ArgsInfo, FromArgs};
 use serde_json::{Value, json};
 use streambus::config;
-use streambus_cli::Format;
+use streambus_terminal::Format;
 
-use super::{outcome, printed, settings::SettingFlags};
+use super::settings::SettingFlags;
+use super::{outcome, printed};
 
 /// The settings.
 #[derive(FromArgs, ArgsInfo)]

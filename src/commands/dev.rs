@@ -3,19 +3,19 @@
 //! Each node is a process of its own, with its own directory and ports. Their log lines appear
 //! together, with the node's number in front.
 
-use std::{
-    collections::BTreeMap,
-    io::{BufRead, BufReader, Read},
-    net::{Ipv4Addr, TcpListener},
-    path::{Path, PathBuf},
-    process::{Child, Command, ExitStatus, Stdio},
-    sync::mpsc::{Receiver, Sender, channel},
-    thread,
-};
+use std::collections::BTreeMap;
+use std::io::{BufRead, BufReader, Read};
+use std::net::{Ipv4Addr, TcpListener};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::thread;
 
 use argh::{ArgsInfo, FromArgs};
-use streambus_cli::{files::expand_home, output::count, program};
 use streambus_shards::{ask_to_stop, catch_stop_signals, wait_for_stop_signal};
+use streambus_terminal::files::expand_home;
+use streambus_terminal::output::count;
+use streambus_terminal::program;
 
 use super::security::{Init, PROFILE, SETTINGS};
 

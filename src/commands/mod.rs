@@ -2,7 +2,8 @@
 
 use std::process::ExitCode;
 
-use streambus_cli::{as_called, output::print};
+use streambus_terminal::as_called;
+use streambus_terminal::output::print;
 
 pub(crate) mod check;
 pub(crate) mod config;

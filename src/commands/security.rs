@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
-use std::fs::{self, Permissions};
+use std::fs;
+use std::fs::Permissions;
 use std::net::IpAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -10,9 +11,9 @@ use std::path::{Path, PathBuf};
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
 use streambus_auth::{files, random_text};
-use streambus_cli::files::{expand_home, write_private};
-use streambus_cli::program;
 use streambus_security::authority::{Authority, NODE_SUBJECTS, PemPair};
+use streambus_terminal::files::{expand_home, write_private};
+use streambus_terminal::program;
 
 /// The first admin's name.
 const ADMIN: &str = "admin";

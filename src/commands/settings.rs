@@ -1,7 +1,8 @@
 //! Reads the settings of a node for a command: its file, the environment and the flags.
 
-use streambus::config::{self, FlagSetting, LoadedConfig, SettingsFile, Sources};
-use streambus_cli::files::{expand_home, read_text};
+use streambus::config;
+use streambus::config::{FlagSetting, LoadedConfig, SettingsFile, Sources};
+use streambus_terminal::files::{expand_home, read_text};
 
 /// The settings file that is read when none is named and it is there.
 const SETTINGS_FILE: &str = "streambus.toml";

@@ -1,17 +1,13 @@
 //! `streambus start`: settings, logs, the ops thread, then the node.
 
-use std::{fmt::Write, net::SocketAddr};
+use std::fmt::Write;
+use std::net::SocketAddr;
 
 use argh::{ArgsInfo, FromArgs};
-use streambus::{
-    config::{CorePlan, LoadedConfig},
-    node::{self, NodeHandles, Ready, Services},
-};
+use streambus::config::{CorePlan, LoadedConfig};
+use streambus::node;
+use streambus::node::{NodeHandles, Ready, Services};
 use streambus_api::ReportSources;
-use streambus_cli::{
-    output::{count, print},
-    program,
-};
 use streambus_debug::{DebugService, traced};
 use streambus_http::{CurrentTls, Handles, OpsConfig};
 use streambus_mirror::MirrorService;
@@ -19,6 +15,8 @@ use streambus_settings::node::{Advertise, ConsoleMode, LogFormat};
 use streambus_settings::security::AuditOutput;
 use streambus_shards::{catch_stop_signals, chosen_backend};
 use streambus_telemetry::logs;
+use streambus_terminal::output::{count, print};
+use streambus_terminal::program;
 
 use super::settings::SettingFlags;
 

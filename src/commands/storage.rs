@@ -12,12 +12,15 @@ use serde_json::{Value, json};
 use streambus::config::choose_io;
 use streambus::control::log::{LogError, MetadataLog};
 use streambus::node::{LANE_PREFIX, METADATA_DIR, mark_repaired, repair_lane};
-use streambus_cli::{Format, output::print, parse::EXIT_USAGE, progress::Progress};
 use streambus_metadata::{Identity, Image};
 use streambus_proto::ids::TopicId;
 use streambus_shards::{DirLock, DiskError, LockError, disk, run_alone};
-use streambus_storage::PartitionKey;
-use streambus_storage::offline::{self, Depth, Examination, Finding, LanePart, Remedy};
+use streambus_storage::offline::{Depth, Examination, Finding, LanePart, Remedy};
+use streambus_storage::{PartitionKey, offline};
+use streambus_terminal::Format;
+use streambus_terminal::output::print;
+use streambus_terminal::progress::Progress;
+use streambus_terminal::usage::EXIT_USAGE;
 
 use super::settings::SettingFlags;
 

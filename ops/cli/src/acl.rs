@@ -7,11 +7,13 @@ use argh::{ArgsInfo, FromArgs};
 use serde_json::{Value, json};
 use streambus_operations::acls;
 use streambus_proto::acl::{Acl, AclOperation};
+use streambus_terminal::Format;
+use streambus_terminal::bootstrap::local_broker;
+use streambus_terminal::output::{count, plain, print, table};
 
+use crate::CliError;
 use crate::confirm::confirm_deletion;
-use crate::connect::{connect, local_broker};
-use crate::output::{count, plain, print, table};
-use crate::{CliError, Format};
+use crate::connect::connect;
 use selection::{Selection, operations};
 
 /// What users may do.

@@ -6,10 +6,9 @@ use streambus_client::blocking::{Client, ClientConfig, TransportError};
 use streambus_client::error::ClientError;
 use streambus_proto::tenant::ALL_TENANTS_CLIENT;
 use streambus_terminal::bootstrap::{BOOTSTRAP, BOOTSTRAP_VARIABLE, from_variable};
+use streambus_terminal::profile;
 
-use crate::{CliError, profile};
-
-pub use streambus_terminal::bootstrap::local_broker;
+use crate::CliError;
 
 const CLIENT_ID: &str = "streambus-cli";
 /// How long to wait for a broker. Shorter than a service would wait, because a person is watching.

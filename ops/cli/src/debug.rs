@@ -2,20 +2,20 @@
 
 mod archive;
 
-use std::fs::{self, File, OpenOptions};
-use std::io;
+use std::fs::{File, OpenOptions};
 use std::os::unix::fs::OpenOptionsExt;
 use std::time::{SystemTime, UNIX_EPOCH};
+use std::{fs, io};
 
 use argh::{ArgsInfo, FromArgs};
 use serde_json::Value;
+use streambus_terminal::files::expand_home;
 use streambus_terminal::http::{HttpClient, Url};
+use streambus_terminal::output::{count, print};
+use streambus_terminal::profile;
 
 use crate::CliError;
-use crate::files::expand_home;
 use crate::health::ADMIN;
-use crate::output::{count, print};
-use crate::profile;
 
 /// The client waits 30 s for an answer, and the node needs some of that to name the functions.
 const SECONDS_MAX: u32 = 20;

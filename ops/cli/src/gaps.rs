@@ -5,9 +5,9 @@ use streambus_client::blocking::Client;
 use streambus_client::gathered::Gap;
 use streambus_operations::acls;
 use streambus_proto::acl::ResourceType;
+use streambus_terminal::output::plain;
 
 use crate::CliError;
-use crate::output::plain;
 
 /// Fails a command that has printed a part of its answer.
 pub(crate) fn check(gaps: &[Gap]) -> Result<(), CliError> {

@@ -1,15 +1,15 @@
 //! `streambus health`: asks a running node for its health report.
 
-use std::{fmt::Write as _, time::Duration};
+use std::fmt::Write as _;
+use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
 use serde_json::Value;
 use streambus_terminal::http::HttpClient;
+use streambus_terminal::output::{count, print};
+use streambus_terminal::{Format, as_called};
 
-use crate::{
-    CliError, Format, as_called,
-    output::{count, print},
-};
+use crate::CliError;
 
 /// The default admin address of a node.
 pub(crate) const ADMIN: &str = "127.0.0.1:9644";

@@ -1,20 +1,19 @@
 //! Reads standard input in its own thread. So a command can send records and react to Ctrl-C while
 //! no input arrives.
 
-use std::{
-    fs::File,
-    io::{self, IsTerminal, Read, Seek, stdin},
-    os::fd::AsFd,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering::Relaxed},
-        mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel},
-    },
-    thread,
-    time::Duration,
-};
+use std::fs::File;
+use std::io::{IsTerminal, Read, Seek, stdin};
+use std::os::fd::AsFd;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
+use std::time::Duration;
+use std::{io, thread};
 
-use crate::{CliError, interrupt::stop_flag};
+use streambus_terminal::interrupt::stop_flag;
+
+use crate::CliError;
 
 /// How many bytes are read at once.
 const CHUNK_BYTES: usize = 256 << 10;

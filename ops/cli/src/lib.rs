@@ -1,4 +1,4 @@
-//! The commands that operate a broker, and what they share: parsing, output formats, progress.
+//! The commands: flags and printing over `streambus_operations`, the services and the backup.
 //!
 //! Data goes to standard output, progress and errors to standard error. Exit codes are 0 for
 //! success, 1 for a failed command, and 2 for wrong arguments. `streambus health`, `streambus
@@ -45,6 +45,3 @@ pub mod transaction;
 pub mod user;
 
 pub use error::CliError;
-pub use streambus_terminal::{
-    Format, as_called, eprint, eprintln, files, interrupt, output, profile, program, progress,
-};

@@ -5,9 +5,9 @@ mod show;
 mod switches;
 
 use argh::{ArgsInfo, FromArgs};
+use streambus_terminal::output::print;
 
 use crate::CliError;
-use crate::output::print;
 
 /// Copies of another cluster's topics, at the same offsets.
 #[derive(FromArgs, ArgsInfo, Debug)]

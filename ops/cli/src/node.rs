@@ -8,11 +8,13 @@ use streambus_client::blocking::Client;
 use streambus_client::router::Topic;
 use streambus_operations::nodes;
 use streambus_operations::nodes::{Node, known_topics};
+use streambus_terminal::Format;
+use streambus_terminal::bootstrap::local_broker;
+use streambus_terminal::output::{print, table};
 
-use crate::connect::{connect_to_all, local_broker};
+use crate::CliError;
+use crate::connect::connect_to_all;
 use crate::gaps::note_hidden_topics;
-use crate::output::{print, table};
-use crate::{CliError, Format};
 
 /// The nodes of the cluster.
 #[derive(FromArgs, ArgsInfo, Debug)]

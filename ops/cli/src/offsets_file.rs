@@ -4,9 +4,9 @@
 use streambus_client::blocking::Offsets;
 use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::Offset;
+use streambus_terminal::files::read_text;
 
 use crate::CliError;
-use crate::files::read_text;
 
 /// What may separate fields, besides spaces. A comma comes last, because a file with another
 /// separator may have commas in its numbers. No topic has any of these in its name.

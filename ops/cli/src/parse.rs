@@ -7,7 +7,7 @@ use std::ffi::OsString;
 
 use argh::{ArgsInfo, EarlyExit, TopLevelCommand};
 use streambus_terminal::bootstrap::BOOTSTRAP_VARIABLE;
-pub use streambus_terminal::usage::{EXIT_USAGE, closest};
+use streambus_terminal::usage::closest;
 
 use crate::arguments::CommandLine;
 

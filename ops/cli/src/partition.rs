@@ -10,10 +10,12 @@ use streambus_operations::reassignments::Holders;
 use streambus_operations::{reassignments, topics};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::BrokerId;
+use streambus_terminal::Format;
+use streambus_terminal::bootstrap::local_broker;
+use streambus_terminal::output::{print, table};
 
-use crate::connect::{connect_to_all, local_broker};
-use crate::output::{print, table};
-use crate::{CliError, Format};
+use crate::CliError;
+use crate::connect::connect_to_all;
 
 /// Where partitions are, and who leads them.
 #[derive(FromArgs, ArgsInfo, Debug)]

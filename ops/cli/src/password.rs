@@ -7,9 +7,9 @@ use std::path::Path;
 use console::Term;
 use streambus_auth::files;
 use streambus_operations::users::PASSWORD_BYTES_MAX;
+use streambus_terminal::files::expand_home;
 
 use crate::CliError;
-use crate::files::expand_home;
 
 /// The password of a user. A person types a new one twice.
 pub(crate) fn read(file: Option<&str>, user: &str, is_new: bool) -> Result<String, CliError> {

@@ -5,14 +5,15 @@ use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
+use streambus_terminal::Format;
 use streambus_terminal::bootstrap::BOOTSTRAP;
+use streambus_terminal::files::{expand_home, write_private};
+use streambus_terminal::output::{plain, print, table};
 use streambus_terminal::profile::{CHOICE, ProfileFile, current_name, folder, load, path_of};
 use toml::Table;
 
 use crate::connect::check_addresses;
-use crate::files::{expand_home, write_private};
-use crate::output::{plain, print, table};
-use crate::{CliError, Format, password};
+use crate::{CliError, password};
 
 /// Addresses and credentials of clusters, for --profile.
 #[derive(FromArgs, ArgsInfo, Debug)]

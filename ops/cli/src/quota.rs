@@ -5,10 +5,12 @@ use serde_json::json;
 use streambus_client::blocking::{QuotaEntity, QuotaValues};
 use streambus_operations::quotas;
 use streambus_operations::quotas::{KEYS, QuotaHolder};
+use streambus_terminal::Format;
+use streambus_terminal::bootstrap::local_broker;
+use streambus_terminal::output::{plain, print, table};
 
-use crate::connect::{connect, local_broker};
-use crate::output::{plain, print, table};
-use crate::{CliError, Format};
+use crate::CliError;
+use crate::connect::connect;
 
 /// Rates for users and client ids, in the whole cluster.
 #[derive(FromArgs, ArgsInfo, Debug)]

@@ -4,9 +4,10 @@ use serde_json::Value;
 use streambus_schemas::subjects::{escaped, references};
 use streambus_schemas::{Format, Reference, Schema, SchemaError, SchemaId, dependencies};
 use streambus_terminal::http::{HttpClient, Url};
+use streambus_terminal::output::plain;
+use streambus_terminal::profile;
 
-use crate::output::plain;
-use crate::{CliError, profile};
+use crate::CliError;
 
 /// The variable that names the registry.
 const VARIABLE: &str = "STREAMBUS_REGISTRY";

@@ -9,14 +9,14 @@ macro_rules! verb {
         pub(super) struct $type {
             $($own)*
             /// text or json
-            #[argh(option, default = "crate::Format::Text")]
-            format: crate::Format,
+            #[argh(option, default = "streambus_terminal::Format::Text")]
+            format: streambus_terminal::Format,
             /// the registry's URL (default: that of the profile, or /registry on the admin port of
             /// the first broker)
             #[argh(option)]
             registry: Option<String>,
             /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
-            #[argh(option, short = 'b', default = "crate::connect::local_broker()")]
+            #[argh(option, short = 'b', default = "streambus_terminal::bootstrap::local_broker()")]
             bootstrap: String,
         }
 
@@ -36,10 +36,11 @@ mod transfer;
 use argh::{ArgsInfo, FromArgs};
 use serde_json::Value;
 use streambus_schemas::subjects::escaped;
+use streambus_terminal::Format;
+use streambus_terminal::output::print;
 
-use crate::output::print;
+use crate::CliError;
 use crate::registry::RegistryClient;
-use crate::{CliError, Format};
 
 /// The schemas of the registry.
 #[derive(FromArgs, ArgsInfo, Debug)]

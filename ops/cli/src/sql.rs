@@ -9,9 +9,10 @@ mod worker;
 use std::io::Read;
 
 use streambus_sql::Plan;
+use streambus_terminal::output::plain;
 
 use crate::CliError;
-use crate::output::plain;
+
 pub use query::QueryCommand;
 pub use shell::SqlCommand;
 
@@ -67,7 +68,7 @@ fn with_large_stack(run: impl FnOnce() -> Result<(), CliError> + Send) -> Result
 }
 
 fn print(text: &str) -> Result<(), CliError> {
-    crate::output::print(text)
+    streambus_terminal::output::print(text)
         .map(drop)
         .map_err(CliError::Output)
 }

@@ -9,11 +9,13 @@ use serde_json::{Value, json};
 use streambus_client::blocking::{TenantChange, TenantDescription};
 use streambus_operations::tenants;
 use streambus_proto::tenant::{Quota, TenantStatus};
+use streambus_terminal::Format;
+use streambus_terminal::bootstrap::local_broker;
+use streambus_terminal::output::{plain, print, table};
 
+use crate::CliError;
 use crate::confirm::confirm_deletion;
-use crate::connect::{connect, local_broker};
-use crate::output::{plain, print, table};
-use crate::{CliError, Format};
+use crate::connect::connect;
 use flags::{CreateTenant, UpdateTenant};
 
 /// Tenants, which share the cluster as if each had its own.

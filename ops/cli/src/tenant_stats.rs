@@ -4,10 +4,12 @@ use argh::{ArgsInfo, FromArgs};
 use serde_json::{Map, Value, json};
 use streambus_client::blocking::{QuotaUse, TenantUse};
 use streambus_operations::tenants;
+use streambus_terminal::Format;
+use streambus_terminal::bootstrap::local_broker;
+use streambus_terminal::output::{bytes, print, table};
 
-use crate::connect::{connect, local_broker};
-use crate::output::{bytes, print, table};
-use crate::{CliError, Format};
+use crate::CliError;
+use crate::connect::connect;
 
 /// Show what a tenant uses of each quota, in the whole cluster.
 #[derive(FromArgs, ArgsInfo, Debug)]

@@ -9,11 +9,12 @@ use std::time::{Duration, Instant};
 
 use argh::{ArgsInfo, FromArgValue, FromArgs};
 use console::Term;
+use streambus_terminal::output::print;
+use streambus_terminal::{Format, interrupt};
 
+use crate::CliError;
 use crate::health::{ADMIN, get};
-use crate::output::print;
 use crate::time::Age;
-use crate::{CliError, Format, interrupt};
 use sample::Sample;
 use view::Overview;
 

@@ -6,11 +6,13 @@ use streambus_auth::scram::ITERATIONS;
 use streambus_client::security::{Hash, Mechanism};
 use streambus_operations::users;
 use streambus_operations::users::Hashing;
+use streambus_terminal::Format;
+use streambus_terminal::bootstrap::local_broker;
+use streambus_terminal::output::{plain, print, table};
 
 use crate::confirm::confirm_deletion;
-use crate::connect::{connect_to_all, local_broker};
-use crate::output::{plain, print, table};
-use crate::{CliError, Format, password};
+use crate::connect::connect_to_all;
+use crate::{CliError, password};
 
 /// Users that log in with a password.
 #[derive(FromArgs, ArgsInfo, Debug)]

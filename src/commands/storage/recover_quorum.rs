@@ -4,9 +4,9 @@ use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
 use streambus::control::recovery::{SurveyedMember, recover, survey};
 use streambus::node::METADATA_DIR;
-use streambus_cli::Format;
 use streambus_metadata::{Image, NodeId};
 use streambus_shards::run_alone;
+use streambus_terminal::Format;
 
 use super::{CommandFailure, Directory, EXIT_USAGE, SettingFlags, machine, said};
 

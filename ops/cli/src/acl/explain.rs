@@ -7,12 +7,14 @@ use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
 use streambus_operations::acls::{Ruling, UserRights};
 use streambus_proto::acl::AclOperation;
+use streambus_terminal::Format;
+use streambus_terminal::bootstrap::local_broker;
+use streambus_terminal::output::print;
 
 use super::selection::{Resource, Roles, Selection, bare, operations, resources};
 use super::to_json;
-use crate::connect::{connect, local_broker};
-use crate::output::print;
-use crate::{CliError, Format};
+use crate::CliError;
+use crate::connect::connect;
 
 /// Say whether a user may do something, and which rule decides. Exits with 1 if not.
 #[derive(FromArgs, ArgsInfo, Debug)]

@@ -6,11 +6,13 @@ use streambus_client::blocking::{ConfigChange, ConfigEntry, ConfigOperation};
 use streambus_operations::settings::{SettingsOwner, broker_name, set_by};
 use streambus_settings::layers::ConfigSource;
 use streambus_settings::table;
+use streambus_terminal::Format;
+use streambus_terminal::bootstrap::local_broker;
+use streambus_terminal::output::{print, table};
+use streambus_terminal::usage::closest;
 
-use crate::connect::{connect, local_broker, pair};
-use crate::output::{print, table};
-use crate::parse::closest;
-use crate::{CliError, Format};
+use crate::CliError;
+use crate::connect::{connect, pair};
 
 /// The settings of the running cluster.
 #[derive(FromArgs, ArgsInfo, Debug)]

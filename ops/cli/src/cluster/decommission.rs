@@ -4,10 +4,11 @@ use argh::{ArgsInfo, FromArgs};
 use streambus_operations::decommission::DecommissionPlan;
 use streambus_operations::membership;
 use streambus_operations::nodes::Node;
+use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::progress::printing;
 
 use crate::CliError;
-use crate::connect::{connect_to_all, local_broker};
+use crate::connect::connect_to_all;
 use crate::gaps::note_hidden_topics;
 
 /// Move all partitions of a node to other nodes, so that it can be removed. It may be down.

@@ -8,11 +8,13 @@ use serde_json::json;
 use streambus_client::blocking::Client;
 use streambus_operations::health::{HealthReport, some_of};
 use streambus_operations::topics::Shortfall;
+use streambus_terminal::Format;
+use streambus_terminal::bootstrap::local_broker;
+use streambus_terminal::output::{count, print};
 
-use crate::connect::{connect_to_all, local_broker};
+use crate::connect::connect_to_all;
 use crate::gaps::note_hidden_topics;
-use crate::output::{count, print};
-use crate::{CliError, Format, shortfall};
+use crate::{CliError, shortfall};
 
 /// How often `--watch` looks.
 const LOOK_EVERY: Duration = Duration::from_secs(1);

@@ -3,12 +3,12 @@
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
 use streambus_client::blocking::ClusterDescription;
+use streambus_terminal::Format;
+use streambus_terminal::bootstrap::local_broker;
+use streambus_terminal::output::{print, table};
 
-use crate::{
-    CliError, Format,
-    connect::{connect, local_broker},
-    output::{print, table},
-};
+use crate::CliError;
+use crate::connect::connect;
 
 /// Show the cluster's id, its brokers and its controller.
 #[derive(FromArgs, ArgsInfo, Debug)]

@@ -3,9 +3,10 @@
 use argh::{ArgsInfo, FromArgs};
 use streambus_operations::membership::{await_handover, set_maintenance};
 use streambus_operations::nodes::Node;
+use streambus_terminal::bootstrap::local_broker;
 
 use crate::CliError;
-use crate::connect::{connect_to_all, local_broker};
+use crate::connect::connect_to_all;
 use crate::gaps::note_hidden_topics;
 
 /// Let other nodes lead the partitions of a node, also after its restart. It keeps its replicas.

@@ -7,12 +7,14 @@ use streambus_operations::nodes::ids;
 use streambus_operations::rebalance::{PlanSummary, RebalancePlan, await_moving};
 use streambus_proto::ids::BrokerId;
 use streambus_rules::rebalance::Load;
+use streambus_terminal::Format;
+use streambus_terminal::bootstrap::local_broker;
+use streambus_terminal::output::{count, print, table};
 use streambus_terminal::progress::printing;
 
-use crate::connect::{connect_to_all, local_broker};
+use crate::CliError;
+use crate::connect::connect_to_all;
 use crate::gaps::note_hidden_topics;
-use crate::output::{count, print, table};
-use crate::{CliError, Format};
 
 /// Move partitions until all nodes, and the cores of each, have equally many replicas and leaders.
 #[derive(FromArgs, ArgsInfo, Debug)]

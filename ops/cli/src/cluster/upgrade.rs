@@ -6,10 +6,12 @@ use streambus_client::blocking::{Client, Feature};
 use streambus_operations::nodes::Node;
 use streambus_operations::upgrade;
 use streambus_operations::upgrade::ClusterVersions;
+use streambus_terminal::Format;
+use streambus_terminal::bootstrap::local_broker;
+use streambus_terminal::output::{print, table};
 
-use crate::connect::{connect, local_broker};
-use crate::output::{print, table};
-use crate::{CliError, Format, gaps};
+use crate::connect::connect;
+use crate::{CliError, gaps};
 
 /// The version of the cluster, during and after a rolling upgrade.
 #[derive(FromArgs, ArgsInfo, Debug)]

@@ -2,9 +2,10 @@
 
 use argh::{ArgsInfo, FromArgs};
 use streambus_operations::membership;
+use streambus_terminal::bootstrap::local_broker;
 
 use crate::CliError;
-use crate::connect::{connect, local_broker};
+use crate::connect::connect;
 
 /// Give a running observer a vote.
 #[derive(FromArgs, ArgsInfo, Debug)]

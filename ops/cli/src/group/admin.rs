@@ -5,11 +5,13 @@ use serde_json::json;
 use streambus_client::blocking::ListedGroup;
 use streambus_operations::groups::GroupFilter;
 use streambus_operations::{ErrorKind, groups};
+use streambus_terminal::Format;
+use streambus_terminal::bootstrap::local_broker;
+use streambus_terminal::output::{plain, print, table};
 
 use crate::confirm::confirm_deletion;
-use crate::connect::{connect, local_broker};
-use crate::output::{plain, print, table};
-use crate::{CliError, Format, gaps};
+use crate::connect::connect;
+use crate::{CliError, gaps};
 
 /// Show all groups.
 #[derive(FromArgs, ArgsInfo, Debug)]

@@ -5,10 +5,12 @@ use serde_json::json;
 use streambus_client::blocking::GroupDescription;
 use streambus_client::gathered::Gap;
 use streambus_operations::groups::{Group, GroupProgress, lags};
+use streambus_terminal::Format;
+use streambus_terminal::bootstrap::local_broker;
+use streambus_terminal::output::{count, print, table};
 
-use crate::connect::{connect, local_broker};
-use crate::output::{count, print, table};
-use crate::{CliError, Format, gaps};
+use crate::connect::connect;
+use crate::{CliError, gaps};
 
 /// Show members, committed offsets, and lag: how many records are not consumed yet.
 #[derive(FromArgs, ArgsInfo, Debug)]

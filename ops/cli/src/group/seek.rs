@@ -4,10 +4,12 @@ use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
 use streambus_operations::position::Position;
 use streambus_operations::seek::{OffsetChange, SeekPlan, SeekTarget};
+use streambus_terminal::Format;
+use streambus_terminal::bootstrap::local_broker;
+use streambus_terminal::output::{count, print, table};
 
-use crate::connect::{connect, local_broker};
-use crate::output::{count, print, table};
-use crate::{CliError, Format, offsets_file};
+use crate::connect::connect;
+use crate::{CliError, offsets_file};
 
 /// Set the offsets from which a group without members continues, and show them before and after.
 #[derive(FromArgs, ArgsInfo, Debug)]

@@ -9,12 +9,13 @@ use streambus_mirror::{
     put, resume, settings_of,
 };
 use streambus_settings::units::parse_size;
+use streambus_terminal::bootstrap::local_broker;
+use streambus_terminal::output::{count, plain};
+use streambus_terminal::profile::ProfileContents;
 
 use super::{done, show};
 use crate::CliError;
-use crate::connect::{connect, local_broker};
-use crate::output::{count, plain};
-use crate::profile::ProfileContents;
+use crate::connect::connect;
 
 /// How long `create` waits for the cluster's first look at the source.
 const START_WITHIN: Duration = Duration::from_secs(15);

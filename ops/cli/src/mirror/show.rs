@@ -5,11 +5,13 @@ use std::fmt::Write;
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
 use streambus_mirror::{LinkReport, describe, list};
+use streambus_terminal::Format;
+use streambus_terminal::bootstrap::local_broker;
+use streambus_terminal::output::{bytes, plain, table};
 
 use super::show;
-use crate::connect::{connect, local_broker};
-use crate::output::{bytes, plain, table};
-use crate::{CliError, Format};
+use crate::CliError;
+use crate::connect::connect;
 
 /// Show each link with its state and its lag.
 #[derive(FromArgs, ArgsInfo, Debug)]

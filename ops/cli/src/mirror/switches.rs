@@ -12,15 +12,17 @@ use streambus_mirror::{
     switches, unfreeze,
 };
 use streambus_settings::units::parse_duration;
+use streambus_terminal::Format;
+use streambus_terminal::bootstrap::local_broker;
+use streambus_terminal::files::expand_home;
+use streambus_terminal::output::{count, plain, table};
 
 use super::links::{replace, source_of};
 use super::show::or_dash;
 use super::{done, show};
-use crate::connect::{connect, local_broker};
-use crate::files::expand_home;
-use crate::output::{count, plain, table};
+use crate::CliError;
+use crate::connect::connect;
 use crate::topic::record_as_json;
-use crate::{CliError, Format};
 
 const POLL_PAUSE: Duration = Duration::from_millis(100);
 /// The shortest time between two lines about what a job waits for.

@@ -6,10 +6,12 @@ use argh::{ArgsInfo, FromArgs};
 use serde_json::{Value, json};
 use streambus_operations::nodes::Node;
 use streambus_operations::restart::{Finding, RestartSafety};
+use streambus_terminal::Format;
+use streambus_terminal::bootstrap::local_broker;
+use streambus_terminal::output::print;
 
-use crate::connect::{connect_to_all, local_broker};
-use crate::output::print;
-use crate::{CliError, Format};
+use crate::CliError;
+use crate::connect::connect_to_all;
 
 /// Say whether a node can stop without costing the controller, a partition, or writes with
 /// acks=all. Exits with 1 if not.

@@ -10,11 +10,11 @@ use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use streambus_schemas::subjects::escaped;
 use streambus_schemas::{Format as SchemaFormat, Reference};
+use streambus_terminal::files::{decode, expand_home};
+use streambus_terminal::output::{count, plain};
 
 use super::{name, show, subject_path};
 use crate::CliError;
-use crate::files::{decode, expand_home};
-use crate::output::{count, plain};
 
 /// More than the registry takes of a schema or a message.
 const ONE_BYTES_MAX: u64 = 3 << 20;

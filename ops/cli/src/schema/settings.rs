@@ -1,11 +1,12 @@
 //! `schema compatibility` and `schema mode`.
 
 use serde_json::json;
+use streambus_terminal::Format;
+use streambus_terminal::output::plain;
 
 use super::{name, scope_path, show, text_of};
-use crate::output::plain;
+use crate::CliError;
 use crate::registry::RegistryClient;
-use crate::{CliError, Format};
 
 /// A setting that subjects inherit.
 struct InheritedSetting {

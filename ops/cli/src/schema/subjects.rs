@@ -3,11 +3,11 @@
 use serde_json::{Value, json};
 use streambus_schemas::SchemaId;
 use streambus_schemas::subjects::escaped;
+use streambus_terminal::output::{plain, table};
 
 use super::{each_version, name, show, subject_path, text_of};
 use crate::CliError;
 use crate::confirm::confirm_deletion;
-use crate::output::{plain, table};
 use crate::registry::path_of;
 
 /// Confluent's codes for a subject and a version that are soft-deleted already.

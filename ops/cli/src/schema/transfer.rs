@@ -4,15 +4,16 @@
 //! `mode` with its `subject`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use streambus_schemas::subjects::{context_of, escaped, references};
 
 use serde_json::{Value, json};
+use streambus_schemas::subjects::{context_of, escaped, references};
+use streambus_terminal::Format;
+use streambus_terminal::output::{count, plain};
 
 use super::files::{MANY_BYTES_MAX, read_text, unreadable};
 use super::{each_version, scope_path, show, subject_path, text_of};
-use crate::output::{count, plain};
+use crate::CliError;
 use crate::registry::RegistryClient;
-use crate::{CliError, Format};
 
 verb! {
     /// Print all versions with their ids, settings and modes. Each format gives JSON lines.

@@ -2,14 +2,17 @@
 
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
-use streambus_streams::calls::{self, NewQuery, QueryAction, QueryChange};
+use streambus_streams::calls;
+use streambus_streams::calls::{NewQuery, QueryAction, QueryChange};
+use streambus_terminal::Format;
+use streambus_terminal::bootstrap::local_broker;
+use streambus_terminal::output::plain;
 
 use super::worker::RunWorker;
 use super::{planned, print, read_sql, size, text, with_large_stack};
+use crate::CliError;
 use crate::confirm::confirm_deletion;
-use crate::connect::{connect, local_broker};
-use crate::output::plain;
-use crate::{CliError, Format};
+use crate::connect::connect;
 
 /// Run SQL queries that keep reading topics and writing rows.
 #[derive(FromArgs, ArgsInfo)]

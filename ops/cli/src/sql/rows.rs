@@ -4,8 +4,7 @@ use std::fmt;
 
 use serde::de::{Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
-
-use crate::output::plain;
+use streambus_terminal::output::plain;
 
 /// Prints rows as they come. The heading is repeated when a column appears or must widen.
 #[derive(Default)]

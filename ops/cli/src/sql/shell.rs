@@ -7,14 +7,16 @@ use std::time::{Duration, Instant};
 use argh::{ArgsInfo, FromArgs};
 use streambus_sql::split_statements;
 use streambus_streams::select::{Extent, Select};
+use streambus_terminal::bootstrap::local_broker;
+use streambus_terminal::interrupt::stop_flag;
+use streambus_terminal::output::{count, plain};
+use streambus_terminal::{Format, output};
 
 use super::query::is_end;
 use super::rows::RowTable;
 use super::{FILE_BYTES_MAX, planned, print, read_sql, size, with_large_stack};
-use crate::connect::{connect, local_broker};
-use crate::interrupt::stop_flag;
-use crate::output::{self, count, plain};
-use crate::{CliError, Format};
+use crate::CliError;
+use crate::connect::connect;
 
 /// After this time without a row, a person who follows a query learns why.
 const EXPLAIN_AFTER: Duration = Duration::from_secs(5);

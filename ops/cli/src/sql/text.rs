@@ -4,8 +4,7 @@ use std::fmt::Write as _;
 
 use serde_json::json;
 use streambus_streams::calls::{QueryDescription, QueryState, QuerySummary, TaskDescription};
-
-use crate::output::{bytes, plain, table};
+use streambus_terminal::output::{bytes, plain, table};
 
 fn state(state: QueryState) -> String {
     json!(state).as_str().unwrap_or_default().to_owned()

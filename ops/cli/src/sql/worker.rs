@@ -3,11 +3,13 @@
 use argh::{ArgsInfo, FromArgs};
 use streambus_streams::ExternalWorker;
 use streambus_telemetry::logs;
+use streambus_terminal::bootstrap::local_broker;
+use streambus_terminal::interrupt::stop_flag;
+use streambus_terminal::profile;
 
 use super::size;
-use crate::connect::{connect, local_broker};
-use crate::interrupt::stop_flag;
-use crate::{CliError, profile};
+use crate::CliError;
+use crate::connect::connect;
 
 /// Run tasks of the queries that your login has created, until Ctrl-C.
 #[derive(FromArgs, ArgsInfo)]

@@ -7,9 +7,10 @@ use streambus_client::blocking::TenantChange;
 use streambus_operations::time::parse_duration;
 use streambus_proto::tenant::{Quota, UNLIMITED};
 use streambus_settings::units;
+use streambus_terminal::bootstrap::local_broker;
 
 use crate::CliError;
-use crate::connect::{local_broker, pair};
+use crate::connect::pair;
 
 fn limit(text: &str, parse: impl FnOnce(&str) -> Option<i64>, like: &str) -> Result<i64, String> {
     let value = match text {

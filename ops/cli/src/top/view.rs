@@ -4,10 +4,10 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
+use streambus_terminal::output::{bytes, plain, table};
 
 use super::TopicOrder;
 use super::sample::Sample;
-use crate::output::{bytes, plain, table};
 
 /// How a metric becomes a cell.
 #[derive(Clone, Copy, PartialEq)]

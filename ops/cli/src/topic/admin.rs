@@ -5,11 +5,12 @@ use streambus_client::blocking::{ConfigChange, ConfigOperation, ConfigResource, 
 use streambus_operations::topics::{Shortfall, TopicEdit};
 use streambus_operations::{ErrorKind, OperationError, resize, topics};
 use streambus_settings::topics::IN_SYNC_MIN;
+use streambus_terminal::bootstrap::local_broker;
+use streambus_terminal::output::count;
 use streambus_terminal::progress::printing;
 
 use crate::confirm::confirm_deletion;
-use crate::connect::{connect, local_broker, pair};
-use crate::output::count;
+use crate::connect::{connect, pair};
 use crate::{CliError, shortfall};
 
 /// Create a topic.

@@ -8,8 +8,10 @@ use streambus_client::error::ClientError;
 use streambus_client::partition::TopicPartition;
 use streambus_proto::records::Record;
 use streambus_schemas::{Framed, KEY_HEADER, Schema, SchemaId, VALUE_HEADER};
+use streambus_terminal::output::count;
 
-use crate::{CliError, output::count, registry::RegistryClient};
+use crate::CliError;
+use crate::registry::RegistryClient;
 
 /// The most schemas that a consumer remembers. Keys that are numbers look like schema ids.
 const CACHED_MAX: usize = 10_000;

@@ -15,13 +15,14 @@ use streambus_operations::time::ago;
 use streambus_operations::{partitions, topics};
 use streambus_proto::ids::Offset;
 use streambus_proto::records::Record;
+use streambus_terminal::bootstrap::local_broker;
+use streambus_terminal::progress::Progress;
 
 use super::codecs::{DecodedRecord, RecordDecoder, subject_prefix};
 use super::consume_group::Membership;
 use super::layout::Layout;
 use super::separator::Separator;
-use crate::connect::{connect, local_broker};
-use crate::progress::Progress;
+use crate::connect::connect;
 use crate::registry::RegistryClient;
 use crate::{CliError, offsets_file};
 

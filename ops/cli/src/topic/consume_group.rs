@@ -1,21 +1,19 @@
 //! Prints the records of a topic as a member of a consumer group.
 
-use std::{
-    io::Write,
-    sync::atomic::Ordering::Relaxed,
-    time::{Duration, Instant},
-};
+use std::io::Write;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, Instant};
 
-use streambus_client::{
-    blocking::{Client, GroupConsumer},
-    consumer::{ConsumerConfig, Start},
-    error::ClientError,
-    partition::TopicPartition,
-};
+use streambus_client::blocking::{Client, GroupConsumer};
+use streambus_client::consumer::{ConsumerConfig, Start};
+use streambus_client::error::ClientError;
+use streambus_client::partition::TopicPartition;
 use streambus_proto::error_code::ErrorCode;
+use streambus_terminal::interrupt::stop_flag;
+use streambus_terminal::progress::Progress;
 
 use super::consume::Printer;
-use crate::{CliError, interrupt::stop_flag, progress::Progress};
+use crate::CliError;
 
 /// After this time without partitions, the member says why it prints nothing. Longer than a
 /// rebalance usually takes.

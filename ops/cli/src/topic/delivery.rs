@@ -2,15 +2,15 @@
 
 use std::time::{Duration, Instant};
 
-use streambus_client::{
-    blocking::BlockingProducer,
-    error::ClientError,
-    partition::TopicPartition,
-    producer::{self, DeliveryError},
-};
-use streambus_proto::{error_code::ErrorCode, records::NewRecord};
-
-use crate::{output::count, progress::Progress};
+use streambus_client::blocking::BlockingProducer;
+use streambus_client::error::ClientError;
+use streambus_client::partition::TopicPartition;
+use streambus_client::producer;
+use streambus_client::producer::DeliveryError;
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::records::NewRecord;
+use streambus_terminal::output::count;
+use streambus_terminal::progress::Progress;
 
 /// The longest single wait for an answer. A signal is noticed after it.
 const TURN: Duration = Duration::from_millis(50);

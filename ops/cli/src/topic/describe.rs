@@ -11,10 +11,12 @@ use streambus_operations::{partitions, topics};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::BrokerId;
 use streambus_settings::topics::IN_SYNC_MIN;
+use streambus_terminal::Format;
+use streambus_terminal::bootstrap::local_broker;
+use streambus_terminal::output::{bytes, count, print, table};
 
-use crate::connect::{connect, connect_briefly, local_broker};
-use crate::output::{bytes, count, print, table};
-use crate::{CliError, Format, gaps, shortfall};
+use crate::connect::{connect, connect_briefly};
+use crate::{CliError, gaps, shortfall};
 
 /// The protocol's number for a setting that has its default.
 const SOURCE_DEFAULT: i8 = 5;

@@ -7,11 +7,13 @@ use streambus_client::partition::TopicPartition;
 use streambus_operations::time::{ago, duration};
 use streambus_operations::{acls, partitions, topics, transactions};
 use streambus_proto::acl::ResourceType;
+use streambus_terminal::bootstrap::local_broker;
+use streambus_terminal::output::{print, table};
+use streambus_terminal::{Format, as_called};
 
-use crate::connect::{connect_to_all, local_broker};
-use crate::output::{print, table};
+use crate::CliError;
+use crate::connect::connect_to_all;
 use crate::time::Age;
-use crate::{CliError, Format, as_called};
 
 /// Show transactions that are open in a partition but that no coordinator will end.
 #[derive(FromArgs, ArgsInfo, Debug)]

@@ -5,11 +5,13 @@ use serde_json::json;
 use streambus_client::blocking::{ListedTransaction, TransactionDescription, TransactionFilter};
 use streambus_operations::time::{ago, duration};
 use streambus_operations::transactions;
+use streambus_terminal::Format;
+use streambus_terminal::bootstrap::local_broker;
+use streambus_terminal::output::{print, table};
 
-use crate::connect::{connect, local_broker};
-use crate::output::{print, table};
+use crate::connect::connect;
 use crate::time::Age;
-use crate::{CliError, Format, gaps};
+use crate::{CliError, gaps};
 
 /// Show all transactional ids with the state of their current or last transaction.
 #[derive(FromArgs, ArgsInfo, Debug)]
