@@ -37,8 +37,8 @@ impl DecommissionPlan {
         })
     }
 
-    /// Lets the node get no new work. One that has just died counts as running for some seconds, and
-    /// needs no maintenance after them.
+    /// Lets the node get no new work. One that has just died counts as running for some seconds,
+    /// and needs no maintenance after them.
     pub fn begin(&self, client: &mut Client) -> Result<()> {
         let (retry, mut is_needed) = (Retry::within(FENCED_WITHIN), self.needs_maintenance);
         while is_needed {
