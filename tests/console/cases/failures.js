@@ -45,6 +45,9 @@ export async function a_node_dies_while_the_console_is_open(visitor, cluster) {
   await visitor.check("node-down");
   await visitor.follow("See node 2");
   await visitor.see("The node is down");
+  await visitor.open("topics");
+  await visitor.see("node 2: no answer, so rates and lags may be too low");
+  await visitor.check("topics-with-a-gap");
   await visitor.open("topics/orders/partitions");
   await visitor.see("under-replicated");
   await visitor.follow("Records");
