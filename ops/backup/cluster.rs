@@ -9,7 +9,8 @@ pub(crate) mod tenants;
 use std::time::Duration;
 
 use streambus_client::blocking::Client;
-use streambus_proto::tenant::{ALL_TENANTS_CLIENT, split};
+use streambus_proto::recovery::InternalTopic;
+use streambus_proto::tenant::{ALL_TENANTS_CLIENT, joined, split};
 
 use crate::BackupError;
 
@@ -46,5 +47,10 @@ pub(crate) fn tenant_of(name: &str) -> Option<&str> {
 
 /// Whether a topic holds the schemas of the cluster or of a tenant.
 pub(crate) fn holds_schemas(topic: &str) -> bool {
-    split(topic).map_or(topic, |(_, own)| own) == "_schemas"
+    InternalTopic::named(topic) == Some(InternalTopic::SCHEMAS)
+}
+
+/// How a report names a group of a tenant, or of none.
+pub(crate) fn group_name(tenant: Option<&str>, group: &str) -> String {
+    tenant.map_or_else(|| group.to_owned(), |id| joined(id, group))
 }

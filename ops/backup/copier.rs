@@ -70,6 +70,8 @@ pub(crate) struct Copier {
     /// Whether the next response must show that the log still has the last batch.
     is_in_doubt: bool,
     restarts: u32,
+    /// The last batch of the chunk that was sealed last.
+    sealed: Option<BatchMark>,
     rules: CopyRules,
     incidents: Vec<Incident>,
 }
@@ -86,6 +88,7 @@ impl Copier {
             is_continued: false,
             is_in_doubt: false,
             restarts: 0,
+            sealed: None,
             rules,
             incidents: Vec::new(),
         };
@@ -174,6 +177,19 @@ impl Copier {
         std::mem::take(&mut self.files)
     }
 
+    /// The sealed chunks, if another backup may continue them. That one would not know of an
+    /// incident, or of the time that tombstones have left.
+    pub(crate) fn progress(&self) -> Option<SavedPartition> {
+        let last = self
+            .sealed
+            .filter(|_| self.incidents.is_empty() && !self.rules.is_compacted)?;
+        Some(SavedPartition {
+            log_end: last.next_offset,
+            last_batch: Some(last),
+            ..self.saved.clone()
+        })
+    }
+
     /// Ends the last chunk, which [`Copier::take_files`] then returns.
     pub(crate) fn finish(&mut self) -> (SavedPartition, Vec<Incident>) {
         assert_eq!(self.position(), None, "the copy is not complete");
@@ -181,7 +197,7 @@ impl Copier {
         if !self.is_continued {
             self.saved.full_copy_bytes = self.saved.bytes();
         }
-        (self.saved.clone(), std::mem::take(&mut self.incidents))
+        (self.saved.clone(), self.incidents.clone())
     }
 
     /// Why this batch cannot follow those that are copied.
@@ -251,6 +267,7 @@ impl Copier {
             (chunk.sha256, chunk.bytes) = (sha256(&bytes), bytes.len() as u64);
             self.files.push((chunk.sha256.clone(), bytes));
             self.saved.chunks.push(chunk);
+            self.sealed = self.saved.last_batch;
         }
     }
 

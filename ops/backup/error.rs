@@ -25,7 +25,7 @@ pub enum BackupError {
     /// The folder or the bucket has failed.
     #[error("cannot {verb} {path}: {cause}")]
     Store {
-        /// `list`, `read` or `write`.
+        /// `list`, `read`, `write` or `delete`.
         verb: &'static str,
         /// The file or folder, with the place in front.
         path: String,
@@ -117,6 +117,26 @@ pub enum BackupError {
     /// A restore has begun to change the cluster. The same request continues it.
     #[error("{0}; the restore is not complete")]
     Interrupted(Box<BackupError>),
+    /// This place has no backup that is restored without its id.
+    #[error("{0} has only partial backups")]
+    OnlyPartial(String),
+    /// A prune cannot tell which files a backup needs.
+    #[error("{0}; nothing was removed")]
+    Unprunable(Box<BackupError>),
+    /// The command has stood still for so long that others may have ignored it.
+    #[error("its lease has expired, or was deleted; run the command again")]
+    LeaseLost,
+    /// The service of queries has failed.
+    #[error("cannot back up the stored queries: {0}")]
+    Queries(#[from] streambus_streams::QueryError),
+    /// The cluster has lower limits than the one that was backed up.
+    #[error("{partition} has a batch of {bytes} bytes, which is too large for this cluster")]
+    TooLarge {
+        /// The partition.
+        partition: TopicPartition,
+        /// The size of the batch.
+        bytes: usize,
+    },
     /// A job has ended because another one failed. The caller gets that other error.
     #[error("stopped")]
     Stopped,

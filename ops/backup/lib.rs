@@ -3,7 +3,8 @@
 //!
 //! | To see | Open |
 //! |---|---|
-//! | a request and its result | `create`, `list`, `verify`, `restore` |
+//! | a request and its result | `create`, `list`, `verify`, `restore`, `prune` |
+//! | how a backup resumes, and keeps a prune away | `lease` |
 //! | what a result says besides | `notes`, `error` |
 //! | the format | `manifest`, and `repository` for the names of files |
 //! | what an incremental backup keeps | `copier` |
@@ -19,10 +20,12 @@ mod create;
 mod dice;
 mod digest;
 mod error;
+mod lease;
 mod list;
 mod manifest;
 mod notes;
 mod observer;
+mod prune;
 mod repository;
 mod restore;
 mod store;
@@ -34,8 +37,9 @@ pub use create::{CreateRequest, CreatedBackup, TopicPattern, create};
 pub use error::BackupError;
 pub use list::{BackupList, TopicSummary, list, list_topics};
 pub use manifest::Summary;
-pub use notes::{Omission, RestoreFailure, Warning};
+pub use notes::{Omission, RestoreFailure, Warning, never_carried};
 pub use observer::{Advance, Observer, Stage};
+pub use prune::{PruneReport, PruneRequest, prune};
 pub use repository::Repository;
 pub use restore::{Part, RestoreReport, RestoreRequest, RestoredTopic, TopicState, restore};
 pub use verify::{Damage, Verdict, VerifyRequest, verify};

@@ -10,15 +10,17 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::digest::{is_sha256, sha256};
+use crate::repository::PARTIAL;
 
 const MAGIC: &str = "streambus-backup";
-const VERSION: u32 = 1;
+/// The newest format. A manifest without its fields is written in format 1.
+const VERSION: u32 = 2;
 /// The header and the summary end within this many bytes, so that a list need not read more.
 pub(crate) const HEAD_BYTES_MAX: u64 = 64 << 10;
 /// About six million chunks.
 pub(crate) const MANIFEST_BYTES_MAX: u64 = 1 << 30;
-/// A chunk ends with the batch that fills it, and the client takes no response over 128 MiB.
-const CHUNK_BYTES_MAX: u64 = 256 << 20;
+/// A chunk ends with the batch that fills it, and that came in one answer.
+const CHUNK_BYTES_MAX: u64 = streambus_client::mirror::ANSWER_BYTES_MAX as u64;
 
 /// Settings by Kafka's names.
 pub(crate) type Settings = BTreeMap<String, String>;
@@ -67,6 +69,26 @@ pub(crate) struct Contents {
     pub(crate) quotas: Vec<SavedQuota>,
     /// By id. Their topics and users are among those above, as `ID/NAME`.
     pub(crate) tenants: Vec<SavedTenant>,
+    /// The offsets of all groups were read before this time. Format 1 lacks this and what follows.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) offsets_ms: Option<i64>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) queries: Vec<SavedQuery>,
+    /// All of them. The summary has only the first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) omissions: Vec<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct SavedQuery {
+    pub(crate) name: String,
+    /// Only the service of queries reads it.
+    pub(crate) definition: serde_json::Value,
+    pub(crate) sources: Vec<String>,
+    pub(crate) outputs: Vec<String>,
+    /// Why it cannot continue from this backup.
+    pub(crate) flaw: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -92,6 +114,9 @@ pub(crate) struct SavedTopic {
     pub(crate) replication_factor: i16,
     /// Those that were set for this topic.
     pub(crate) settings: Settings,
+    /// The defaults of the cluster that decided which records it took and kept. Not in format 1.
+    #[serde(default, skip_serializing_if = "Settings::is_empty")]
+    pub(crate) inherited: Settings,
     /// `delete.retention.ms`, if the topic is compacted.
     pub(crate) delete_retention_ms: Option<i64>,
     /// By index.
@@ -204,7 +229,7 @@ impl SavedPartition {
         self.chunks.iter().map(|chunk| chunk.bytes).sum()
     }
 
-    fn is_sound(&self) -> bool {
+    pub(crate) fn is_sound(&self) -> bool {
         let is_sound = |chunk: &Chunk| {
             is_sha256(&chunk.sha256)
                 && (1..=CHUNK_BYTES_MAX).contains(&chunk.bytes)
@@ -230,7 +255,8 @@ impl Manifest {
         let summary = serde_json::to_string(&self.summary).map_err(|error| error.to_string())?;
         let contents = serde_json::to_string(&self.contents).map_err(|error| error.to_string())?;
         let sums = [&summary, &contents].map(|line| sha256(line.as_bytes()));
-        let head = format!("{MAGIC} {VERSION} {} {}\n{summary}\n", sums[0], sums[1]);
+        let version = self.contents.offsets_ms.map_or(1, |_| VERSION);
+        let head = format!("{MAGIC} {version} {} {}\n{summary}\n", sums[0], sums[1]);
         if head.len() as u64 > HEAD_BYTES_MAX {
             return Err("its summary is over 64 KiB; shorten --topics".to_owned());
         }
@@ -245,8 +271,11 @@ impl Manifest {
     /// # Errors
     /// What is wrong with the bytes.
     pub(crate) fn decode(bytes: &[u8]) -> Result<Manifest, String> {
-        let (summary, sum, rest) = decode_head(bytes)?;
+        let (summary, is_first_format, sum, rest) = decode_head(bytes)?;
         let (contents, rest): (Contents, _) = decode_line(rest, sum)?;
+        if is_first_format != contents.offsets_ms.is_none() {
+            return Err("its contents do not fit its format".to_owned());
+        }
         if !rest.is_empty() {
             return Err("bytes follow its end".to_owned());
         }
@@ -264,20 +293,25 @@ impl Manifest {
 }
 
 impl Summary {
+    /// Whether it lacks partitions or groups that had no leader.
+    pub fn is_partial(&self) -> bool {
+        self.id.ends_with(PARTIAL)
+    }
+
     /// Reads the summary from the first bytes of a manifest.
     pub(crate) fn decode(bytes: &[u8]) -> Result<Summary, String> {
         decode_head(bytes).map(|(summary, ..)| summary)
     }
 }
 
-/// Returns the summary, the checksum of the contents, and the bytes after the summary.
-fn decode_head(bytes: &[u8]) -> Result<(Summary, &str, &[u8]), String> {
+/// Returns the summary, whether the format is 1, the checksum of the contents, and their bytes.
+fn decode_head(bytes: &[u8]) -> Result<(Summary, bool, &str, &[u8]), String> {
     let (header, rest) = split_line(bytes)?;
     let words = str::from_utf8(header).unwrap_or_default().splitn(5, ' ');
     match words.collect::<Vec<_>>()[..] {
-        [MAGIC, version, of_summary, of_contents] if version == VERSION.to_string() => {
+        [MAGIC, version @ ("1" | "2"), of_summary, of_contents] => {
             let (summary, rest) = decode_line(rest, of_summary)?;
-            Ok((summary, of_contents, rest))
+            Ok((summary, version == "1", of_contents, rest))
         }
         [MAGIC, version, ..] if version.parse().is_ok_and(|found: u32| found > VERSION) => {
             Err(format!(

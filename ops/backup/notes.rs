@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use streambus_client::error::ClientError;
 use streambus_client::partition::TopicPartition;
+use streambus_proto::recovery::StateKind;
 use streambus_settings::units::count;
 use streambus_telemetry::audit::rfc_3339;
 
@@ -76,6 +77,61 @@ pub enum Warning {
         /// The topics.
         topics: Vec<String>,
     },
+    /// A prune holds the lease in this file.
+    #[error(
+        "waiting for the prune that holds {0}; if that was killed, this takes up to 15 minutes"
+    )]
+    WaitsForPrune(String),
+    /// The list of groups cannot be proved whole.
+    #[error(
+        "groups whose coordinator is away would be missing unnoticed; let this user describe __consumer_offsets"
+    )]
+    UnprovedGroups,
+    /// A newer backup is passed over.
+    #[error("backup {0} is newer, but partial")]
+    NewerPartial(String),
+    /// The cluster has its own version of this, and keeps it.
+    #[error("{0} differs from the backup, and stays as this cluster has it")]
+    Differs(String),
+    /// A restored ACL reaches topics that are not from the backup.
+    #[error("the ACL to {acl} also opens this cluster's own {}", some_of(.topics))]
+    OpensOwnTopics {
+        /// The ACL, as a sentence.
+        acl: String,
+        /// The topics.
+        topics: Vec<String>,
+    },
+    /// No backup has all that a partition had at the time to restore to.
+    #[error("{partition} may differ from its state at that time: {} from {from} on went before a backup had them", count(*.offsets, "offset"))]
+    Thinned {
+        /// The partition.
+        partition: TopicPartition,
+        /// It is exact before this offset.
+        from: i64,
+        /// How many are missing.
+        offsets: u64,
+    },
+    /// A group gets earlier offsets than the newest backup has.
+    #[error("group {group:?} goes back to {}, and reads again what it read after that", .backup.as_ref().map_or("the start of its topics".to_owned(), |id| format!("where it was in backup {id}")))]
+    GroupRewound {
+        /// The group.
+        group: String,
+        /// The last backup before the time to restore to.
+        backup: Option<String>,
+    },
+    /// No backup is older than the time to restore to.
+    #[error(
+        "group {0:?} may have been further back at that time; no backup has its offsets from then"
+    )]
+    GroupAhead(String),
+    /// A query is restored, and paused for good.
+    #[error("query {name} cannot continue, and is restored as paused: {reason}")]
+    QueryPaused {
+        /// The query.
+        name: String,
+        /// Why.
+        reason: String,
+    },
     /// This topic is not restored.
     #[error("topic {0} exists and is left as it is")]
     TopicKept(String),
@@ -110,9 +166,46 @@ pub enum Omission {
         "the users are not in the backup, because this broker does not hand out their credentials"
     )]
     Users,
-    /// All stored queries.
-    #[error("stored queries are not in the backup; create them again after a restore")]
+    /// All stored queries, on request or before cluster version 3.
+    #[error(
+        "stored queries are not in the backup, which needs cluster version 3 and no --no-queries; create them again after a restore"
+    )]
     Queries,
+    /// The position of one query.
+    #[error("query {name} cannot continue from this backup: {reason}")]
+    QueryState {
+        /// The query.
+        name: String,
+        /// Why.
+        reason: String,
+    },
+    /// The topic of the audit log.
+    #[error("topic {0} is not in the backup, because this user may not read the audit log")]
+    AuditLog(String),
+    /// A link.
+    #[error("link {0} is not in the backup; its topics are restored as ordinary ones")]
+    Link(String),
+    /// A group that has other state than offsets.
+    #[error("group {id:?} is not in the backup, because it is a {kind} group")]
+    GroupOfType {
+        /// The group.
+        id: String,
+        /// Its type.
+        kind: String,
+    },
+    /// The end of a partition. The backup is partial.
+    #[error(
+        "{partition} had no leader: its records from offset {from} on are not in the backup, and groups that write to it may be ahead"
+    )]
+    Partition {
+        /// The partition.
+        partition: TopicPartition,
+        /// Where its copy in the last whole backup ends.
+        from: i64,
+    },
+    /// The groups of a coordinator. The backup is partial.
+    #[error("groups are not in the backup, because their coordinator is away: {0}")]
+    Groups(String),
     /// A setting of the cluster.
     #[error("the setting {0} is not in the backup, because it is a secret")]
     Secret(String),
@@ -132,7 +225,18 @@ pub enum RestoreFailure {
         /// The refusal, which names it.
         cause: ClientError,
     },
-    /// A file of a topic is bad.
+    /// The cluster refuses what a topic had inherited from the other one.
+    #[error("a topic has this cluster's defaults instead of those in the backup: {0}")]
+    Defaults(ClientError),
+    /// The service has refused a query.
+    #[error("query {name} is not restored: {cause}")]
+    Query {
+        /// The query.
+        name: String,
+        /// The refusal.
+        cause: streambus_streams::QueryError,
+    },
+    /// A file of a topic is bad, or the cluster does not take one of its batches.
     #[error("topic {topic} is incomplete and read-only: {cause}")]
     Topic {
         /// Its name in the cluster.
@@ -186,7 +290,7 @@ pub(crate) fn summarized(omissions: &[Omission]) -> Vec<String> {
     });
     let more = omissions.len().saturating_sub(KEPT_MAX);
     sentences
-        .chain((more > 0).then(|| format!("{more} more warnings are not shown")))
+        .chain((more > 0).then(|| format!("{more} more omissions are not shown here")))
         .collect()
 }
 
@@ -198,4 +302,12 @@ pub(crate) fn some_of(names: &[String]) -> String {
         0 => shown,
         more => format!("{shown} and {more} more"),
     }
+}
+
+/// What no backup has, each with its reason.
+pub fn never_carried() -> Vec<String> {
+    StateKind::ALL
+        .iter()
+        .filter_map(|kind| kind.absence(kind.in_backup()))
+        .collect()
 }

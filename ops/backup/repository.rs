@@ -6,13 +6,16 @@
 use std::collections::BTreeMap;
 use std::io;
 
-use crate::BackupError;
-use crate::digest::sha256;
+use crate::clock::id_prefix;
+use crate::digest::{random_hex, sha256};
 use crate::manifest::{Chunk, HEAD_BYTES_MAX, MANIFEST_BYTES_MAX, Manifest, Summary};
-use crate::store::{self, Store};
+use crate::store::{FileFacts, Store};
+use crate::{BackupError, store};
 
 const MANIFESTS: &str = "backups";
-const CHUNKS: &str = "chunks";
+pub(crate) const CHUNKS: &str = "chunks";
+/// Ends the id of a backup that lacks partitions or groups.
+pub(crate) const PARTIAL: &str = "-partial";
 const SUFFIX: &str = ".manifest";
 
 /// The backups in one folder, or below one prefix of a bucket.
@@ -23,11 +26,18 @@ pub struct Repository {
 }
 
 /// The sizes of the chunks that a repository has.
-pub(crate) struct Inventory(BTreeMap<String, u64>);
+#[derive(Default)]
+pub(crate) struct Inventory(BTreeMap<String, FileFacts>);
 
 impl Inventory {
     pub(crate) fn has(&self, chunk: &Chunk) -> bool {
-        self.0.get(&chunk_name(&chunk.sha256)) == Some(&chunk.bytes)
+        self.has_file(&chunk.sha256, chunk.bytes)
+    }
+
+    pub(crate) fn has_file(&self, sha256: &str, bytes: u64) -> bool {
+        self.0
+            .get(&chunk_name(sha256))
+            .is_some_and(|file| file.bytes == bytes)
     }
 }
 
@@ -50,10 +60,7 @@ impl Repository {
 
     /// The ids of all finished backups, the oldest first.
     pub(crate) fn ids(&self) -> Result<Vec<String>, BackupError> {
-        let files = self
-            .store
-            .list(MANIFESTS)
-            .map_err(|error| self.failed("list", MANIFESTS, error))?;
+        let files = self.files(MANIFESTS)?;
         let ids = files
             .keys()
             .filter_map(|name| name.get(MANIFESTS.len() + 1..)?.strip_suffix(SUFFIX));
@@ -101,8 +108,35 @@ impl Repository {
     }
 
     pub(crate) fn inventory(&self) -> Result<Inventory, BackupError> {
-        let files = self.store.list(CHUNKS).map(Inventory);
-        files.map_err(|error| self.failed("list", CHUNKS, error))
+        self.files(CHUNKS).map(Inventory)
+    }
+
+    pub(crate) fn files(&self, folder: &str) -> Result<BTreeMap<String, FileFacts>, BackupError> {
+        self.store
+            .list(folder)
+            .map_err(|error| self.failed("list", folder, error))
+    }
+
+    pub(crate) fn put(&self, name: &str, bytes: Vec<u8>) -> Result<(), BackupError> {
+        self.store
+            .put(name, bytes)
+            .map_err(|error| self.failed("write", name, error))
+    }
+
+    pub(crate) fn remove(&self, name: &str) -> Result<(), BackupError> {
+        self.store
+            .remove(name)
+            .map_err(|error| self.failed("delete", name, error))
+    }
+
+    pub(crate) fn remove_manifest(&self, id: &str) -> Result<(), BackupError> {
+        self.remove(&manifest_name(id))
+    }
+
+    /// An id that sorts by time. The random part keeps two of one millisecond apart.
+    pub(crate) fn new_id(&self, started_ms: i64) -> Result<String, BackupError> {
+        let random = random_hex::<4>().map_err(|error| self.failed("write", MANIFESTS, error))?;
+        Ok(format!("{}-{random}", id_prefix(started_ms)))
     }
 
     /// The bytes of a chunk, if they have its checksum.
@@ -121,13 +155,10 @@ impl Repository {
 
     /// Writes a chunk even if it exists, which replaces a damaged one.
     pub(crate) fn put_chunk(&self, sha256: &str, bytes: Vec<u8>) -> Result<(), BackupError> {
-        let name = chunk_name(sha256);
-        self.store
-            .put(&name, bytes)
-            .map_err(|error| self.failed("write", &name, error))
+        self.put(&chunk_name(sha256), bytes)
     }
 
-    fn read<T>(
+    pub(crate) fn read<T>(
         &self,
         name: &str,
         bytes_max: u64,

@@ -6,24 +6,27 @@
 //!
 //! A restore only adds. It replaces no topic, user, setting or committed offset.
 
+mod conflicts;
 mod cut;
 mod plan;
 mod request;
+mod rewind;
 mod topics;
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use streambus_client::blocking::{Client, ConfigOwner};
 use streambus_client::error::ClientError;
+use streambus_streams::{QueryError, RefusalKind, recovery};
 
-use crate::cluster::groups::{self, TopicNames};
-use crate::cluster::settings;
-use crate::cluster::{connect, rights, tenant_of, tenants};
+use crate::cluster::groups::TopicNames;
+use crate::cluster::{connect, groups, rights, settings, tenant_of, tenants};
 use crate::manifest::{Contents, SavedGroup, SavedOffset};
 use crate::notes::{Notes, RestoreFailure};
 use crate::repository::Repository;
-use crate::{BackupError, Connector, Observer};
+use crate::{BackupError, Connector, Observer, Warning};
 use plan::Target;
+
 pub use request::{Part, RestoreReport, RestoreRequest, RestoredTopic, TopicState};
 
 /// Restores a backup at the same offsets.
@@ -55,7 +58,11 @@ pub fn restore(
     let manifest = restore.choose_backup(repository, &mut tally.notes)?;
     let mut client = connect(connector)?;
     let mut targets = restore.plan(&mut client, repository, &manifest, &mut tally.notes)?;
-    if !request.dry_run {
+    restore.name_conflicts(&mut client, &manifest.contents, &targets, &mut tally.notes)?;
+    if request.dry_run {
+        topics::warn_of_expiry(&targets, topics::planned_retention_ms, &mut tally.notes);
+        restore.restore_queries(&mut client, &manifest.contents, &targets, &mut tally);
+    } else {
         observer.restoring(&manifest.summary);
         let done = restore.carry_out(
             &mut client,
@@ -73,6 +80,11 @@ pub fn restore(
             .map(|target| restore.outcome(target))
             .collect(),
         added: Part::ALL.into_iter().zip(tally.added).collect(),
+        selected: Part::ALL
+            .into_iter()
+            .filter(|part| restore.has(*part))
+            .map(|part| (part, restore.count_of(part, &manifest.contents)))
+            .collect(),
         tenants: tally.tenants,
         warnings: tally.notes.warnings,
         failures: tally.notes.failures,
@@ -152,18 +164,94 @@ impl Restore<'_> {
             }
         }
         topics::create(client, targets, &mut tally.notes)?;
-        self.fill(repository, targets, tally)?;
+        self.fill(repository, client.mirror_bytes_max()?, targets, tally)?;
         // Before the switch, so that a group has its offsets when the topic gets new records.
         if self.has(Part::Groups) {
             self.restore_groups(client, contents, targets, tally)?;
         }
         self.switch(targets, &mut tally.notes)?;
+        self.restore_queries(client, contents, targets, tally);
         // Last, because they could slow the restore down, or refuse a part of it.
         if self.has(Part::Quotas) {
             tally.count(Part::Quotas, rights::add_quotas(client, &contents.quotas))?;
             tally.count(Part::Quotas, tenants::add_quotas(client, &contents.tenants))?;
         }
         Ok(())
+    }
+
+    fn count_of(&self, part: Part, contents: &Contents) -> usize {
+        let (tenants, chosen) = (contents.tenants.iter(), &self.request.topics);
+        let is_chosen = |group: &&SavedGroup| {
+            chosen.is_empty() || group.offsets.iter().any(|one| chosen.contains(&one.topic))
+        };
+        match part {
+            Part::Groups => tenants
+                .flat_map(|one| &one.groups)
+                .chain(&contents.groups)
+                .filter(is_chosen)
+                .count(),
+            Part::Settings => contents.settings.len(),
+            Part::Users => contents.users.len(),
+            Part::Acls => contents.acls.len() + tenants.map(|one| one.acls.len()).sum::<usize>(),
+            Part::Quotas => {
+                contents.quotas.len() + tenants.filter(|one| !one.quotas.is_empty()).count()
+            }
+            Part::Queries => contents.queries.len(),
+        }
+    }
+
+    /// A query continues only if all its topics are those of the backup.
+    fn restore_queries(
+        &self,
+        client: &mut Client,
+        contents: &Contents,
+        targets: &[Target<'_>],
+        tally: &mut Tally<'_>,
+    ) {
+        let target = |name: &String| {
+            targets
+                .binary_search_by(|one| one.saved.name.cmp(name))
+                .ok()
+                .map(|place| &targets[place])
+        };
+        for query in contents.queries.iter().filter(|_| self.has(Part::Queries)) {
+            let (name, topics) = (query.name.clone(), || {
+                query.sources.iter().chain(&query.outputs)
+            });
+            // An earlier run's query may have written to its sink, before its state was deleted.
+            let has_new_output = query
+                .outputs
+                .iter()
+                .filter_map(target)
+                .any(|one| one.creation.is_some());
+            let is_other = |topic: &&String| {
+                target(topic).is_none_or(|one| {
+                    has_new_output && one.was_complete && query.outputs.contains(topic)
+                })
+            };
+            let flaw = query.flaw.clone().or_else(|| {
+                topics()
+                    .find(is_other)
+                    .map(|topic| format!("topic {topic} was not restored together with its state"))
+            });
+            let imported = if self.request.dry_run {
+                Ok(true)
+            } else if topics().filter_map(target).all(Target::is_filled) {
+                recovery::import(client, query.definition.clone(), flaw.clone())
+            } else {
+                Err(QueryError {
+                    kind: RefusalKind::Conflict,
+                    message: "one of its topics is incomplete".to_owned(),
+                })
+            };
+            tally.added[Part::Queries as usize] +=
+                usize::from(imported == Ok(true) && !self.request.dry_run);
+            match (imported, flaw) {
+                (Err(cause), _) => tally.notes.fail(RestoreFailure::Query { name, cause }),
+                (Ok(true), Some(reason)) => tally.notes.warn(Warning::QueryPaused { name, reason }),
+                (Ok(_), _) => {}
+            }
+        }
     }
 
     fn restore_groups(
@@ -177,10 +265,9 @@ impl Restore<'_> {
         let names: TopicNames = filled.map(|target| target.name.clone()).collect();
         let mut restore = |client: &mut Client, tenant: Option<&str>, groups: &[SavedGroup]| {
             groups.iter().try_for_each(|group| {
-                tally.count(
-                    Part::Groups,
-                    self.restore_group(client, tenant, group, targets, &names),
-                )
+                let added =
+                    self.restore_group(client, tenant, group, targets, &names, &mut tally.notes);
+                tally.count(Part::Groups, added)
             })
         };
         restore(client, None, &contents.groups)?;
@@ -207,6 +294,7 @@ impl Restore<'_> {
         group: &SavedGroup,
         targets: &[Target<'_>],
         names: &TopicNames,
+        notes: &mut Notes<'_>,
     ) -> Result<usize, ClientError> {
         let mut added = 0;
         if self.request.topics.is_empty() {
@@ -220,17 +308,25 @@ impl Restore<'_> {
             return Ok(added.min(1));
         }
         let present = groups::offsets(client, tenant, &group.id, names)?;
-        let present: BTreeSet<_> = present
+        let present: BTreeMap<_, _> = present
             .iter()
-            .map(|one| (&one.topic, one.partition))
+            .map(|one| ((&one.topic, one.partition), one.offset))
             .collect();
         for of_topic in group.offsets.chunk_by(|one, next| one.topic == next.topic) {
             let Some(target) = target_of(&of_topic[0]) else {
                 continue;
             };
+            let is_ahead =
+                |one: &SavedOffset| present.get(&(&one.topic, one.partition)) > Some(&one.offset);
+            if !target.was_complete && of_topic.iter().any(is_ahead) {
+                notes.warn(Warning::Differs(format!(
+                    "the position of group {:?} in {}",
+                    group.id, target.name
+                )));
+            }
             let missing = of_topic
                 .iter()
-                .filter(|one| !present.contains(&(&one.topic, one.partition)));
+                .filter(|one| !present.contains_key(&(&one.topic, one.partition)));
             let clamped = missing.filter_map(|one| {
                 let end = *target.ends.get(usize::try_from(one.partition).ok()?)?;
                 Some(SavedOffset {

@@ -2,22 +2,34 @@
 
 mod bucket;
 mod folder;
+mod retries;
 
 use std::collections::BTreeMap;
 use std::io;
 
 use crate::BackupError;
 
+/// What a listing says of a file.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct FileFacts {
+    pub(crate) bytes: u64,
+    /// By the clock of the store.
+    pub(crate) written_ms: i64,
+}
+
 /// Files by name. A name is a relative path with `/` between its parts.
-pub(crate) trait Store: Sync {
+pub(crate) trait Store: Send + Sync {
     /// Writes a file durably. A reader sees the old file or the whole new one.
     fn put(&self, name: &str, bytes: Vec<u8>) -> io::Result<()>;
 
     /// Reads the first `bytes_max` bytes of a file, or all if it has fewer.
     fn get(&self, name: &str, bytes_max: u64) -> io::Result<Vec<u8>>;
 
-    /// The files anywhere below a folder, with their sizes. A missing folder has none.
-    fn list(&self, folder: &str) -> io::Result<BTreeMap<String, u64>>;
+    /// The files anywhere below a folder. A missing folder has none.
+    fn list(&self, folder: &str) -> io::Result<BTreeMap<String, FileFacts>>;
+
+    /// Removes a file, if it exists.
+    fn remove(&self, name: &str) -> io::Result<()>;
 }
 
 /// See [`Repository::open`](crate::Repository::open).

@@ -18,6 +18,7 @@ pub mod partition;
 pub mod principal;
 pub mod queries;
 pub mod records;
+pub mod recovery;
 pub mod tenant;
 pub mod validation;
 pub mod wire;

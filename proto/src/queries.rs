@@ -4,12 +4,13 @@
 use std::pin::Pin;
 
 use crate::in_process::Caller;
+use crate::recovery::InternalTopic;
 
 /// The topic of the stored queries. Each record names the user that its query acts as, so no ACL
 /// gives access to it.
-pub const CATALOGUE_TOPIC: &str = "__streambus_queries";
+pub const CATALOGUE_TOPIC: &str = InternalTopic::QUERIES.name();
 /// The topic of the workers' reports. No ACL gives access to it either.
-pub const REPORTS_TOPIC: &str = "__streambus_query_reports";
+pub const REPORTS_TOPIC: &str = InternalTopic::QUERY_REPORTS.name();
 /// What the groups of workers end with. They have short sessions.
 pub const GROUP_SUFFIX: &str = ".query-workers";
 /// The largest body of a `CallQueries` request. A core copies it in one step.

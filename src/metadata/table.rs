@@ -10,6 +10,7 @@ use std::ops::RangeInclusive;
 
 use rkyv::{Archive, Deserialize, Serialize};
 use streambus_proto::ids::TopicId;
+use streambus_proto::recovery::StateKind;
 
 use super::delta::{Change, Delta};
 use super::derived::{AsPlain, Numbered, Plain};
@@ -84,6 +85,29 @@ impl Change {
         }
     }
 
+    /// What it changes, for backups and mirrors. No arm is a wildcard, so a new change must say.
+    pub fn state_kind(&self) -> StateKind {
+        match self {
+            Change::TopicCreated { .. }
+            | Change::TopicDeleted { .. }
+            | Change::PartitionsAdded { .. }
+            | Change::TopicConfigsSet { .. } => StateKind::Topics,
+            Change::BrokerConfigsSet { .. } => StateKind::ClusterSettings,
+            Change::GroupConfigsSet { .. } => StateKind::GroupSettings,
+            Change::ProducerIdsAllocated { .. } => StateKind::Producers,
+            Change::PartitionChanged { .. }
+            | Change::DeletedTopicsSet { .. }
+            | Change::NodeRegistered { .. }
+            | Change::NodeFenced { .. }
+            | Change::VotersSet { .. }
+            | Change::ObserversSet { .. }
+            | Change::ReassignmentSet { .. }
+            | Change::VersionFinalized { .. }
+            | Change::NodeRemoved { .. } => StateKind::Nodes,
+            Change::Record(edit) => edit.state_kind(),
+        }
+    }
+
     /// The first cluster version that may write the change.
     pub(super) fn version(&self) -> u8 {
         match self {
@@ -151,7 +175,7 @@ pub(super) fn orphans<R: Listed>(table: &Table<R>, change: &Change, removals: &m
 
 /// Declares all that exists once for each kind of record.
 macro_rules! tables {
-    ($($(#[$when:meta])* $number:literal => $module:ident::$name:ident since $version:literal;)*) => {
+    ($($(#[$when:meta])* $number:literal => $module:ident::$name:ident since $version:literal as $kind:ident;)*) => {
         $($(#[$when])* pub use $module::$name;)*
 
         $crate::derived_enum! {
@@ -192,6 +216,13 @@ macro_rules! tables {
         )*
 
         impl AnyEdit {
+            #[allow(clippy::match_same_arms, reason = "one arm for each line")]
+            pub(crate) fn state_kind(&self) -> streambus_proto::recovery::StateKind {
+                match self {
+                    $($(#[$when])* AnyEdit::$name(_) => streambus_proto::recovery::StateKind::$kind,)*
+                }
+            }
+
             /// See [`crate::Record::earlier_form`].
             pub(crate) fn earlier_form(&self) -> Option<$crate::Change> {
                 match self {

@@ -2,6 +2,9 @@
 //!
 //! A line has the kind's type in the metadata log, and the first cluster version that writes it. A
 //! number is never used again.
+//!
+//! The last word is a [`streambus_proto::recovery::StateKind`]. It says whether backups and mirrors
+//! carry the records.
 
 pub mod acls;
 pub mod auto_rebalance;
@@ -21,23 +24,23 @@ pub mod users;
 pub mod wanted_replicas;
 
 crate::table::tables! {
-    100 => group_configs::GroupConfigs since 2;
-    110 => core_moves::CoreMove since 2;
-    111 => wanted_replicas::WantedReplicas since 2;
-    112 => clean_stops::CleanStop since 2;
-    120 => auto_rebalance::AutoRebalance since 2;
-    130 => longest_lease::LongestLease since 2;
-    132 => unclean_elections::UncleanElection since 2;
-    140 => acls::AclExists since 2;
-    141 => users::User since 2;
-    142 => users::DecoyKey since 2;
-    150 => tenants::Tenant since 2;
-    151 => tenants::FormerTenant since 2;
-    160 => client_quotas::ClientQuota since 2;
-    170 => mirror_links::MirrorLink since 2;
-    171 => mirror_topics::MirrorTopic since 2;
-    172 => mirror_steps::MirrorStep since 2;
-    173 => mirror_steps::SkippedProducerIds since 2;
+    100 => group_configs::GroupConfigs since 2 as GroupSettings;
+    110 => core_moves::CoreMove since 2 as Nodes;
+    111 => wanted_replicas::WantedReplicas since 2 as Topics;
+    112 => clean_stops::CleanStop since 2 as Nodes;
+    120 => auto_rebalance::AutoRebalance since 2 as Nodes;
+    130 => longest_lease::LongestLease since 2 as Nodes;
+    132 => unclean_elections::UncleanElection since 2 as Nodes;
+    140 => acls::AclExists since 2 as Acls;
+    141 => users::User since 2 as Users;
+    142 => users::DecoyKey since 2 as Nodes;
+    150 => tenants::Tenant since 2 as Tenants;
+    151 => tenants::FormerTenant since 2 as Nodes;
+    160 => client_quotas::ClientQuota since 2 as ClientQuotas;
+    170 => mirror_links::MirrorLink since 2 as Links;
+    171 => mirror_topics::MirrorTopic since 2 as Links;
+    172 => mirror_steps::MirrorStep since 2 as Links;
+    173 => mirror_steps::SkippedProducerIds since 2 as Producers;
     #[cfg(test)]
-    65_535 => tests::Note since 2;
+    65_535 => tests::Note since 2 as Nodes;
 }

@@ -137,6 +137,8 @@ pub struct Pull {
     reached_ms: Option<i64>,
     /// Whether the source had time to drop tombstones that the mirror has not seen.
     is_late: bool,
+    /// Whether the mirror has seen the source begin at offset 0, and so may skip nothing.
+    begins_at_zero: bool,
 }
 
 impl Pull {
@@ -156,12 +158,18 @@ impl Pull {
             whole_ms: followed_ms,
             reached_ms: None,
             is_late: false,
+            begins_at_zero: false,
         }
     }
 
     /// Goes on at the real end of the log, after an append has failed.
     pub fn restart(&mut self, position: PullPosition) {
         (self.position, self.phase) = (position, PullPhase::Locate);
+    }
+
+    /// Says that the source had deleted nothing when the mirror began. An empty log cannot tell.
+    pub fn begin_at_zero(&mut self) {
+        self.begins_at_zero = true;
     }
 
     /// Sets the last batch of the log, which the source must have too.
@@ -247,13 +255,14 @@ impl Pull {
         self.phase = PullPhase::Bound;
     }
 
-    /// The source's log begins at `start`, and its high watermark is `end`. A mirror that has
-    /// never had a record moves its position to `start`.
+    /// The source's log begins at `start`, and its high watermark is `end`. A new mirror moves its
+    /// position to `start`.
     ///
     /// # Errors
     /// If the position is outside these bounds.
     pub fn bounded(&mut self, start: Offset, end: Offset) -> Result<(), PullStop> {
-        if self.position == PullPosition::default() {
+        self.begins_at_zero |= start == Offset(0);
+        if self.position == PullPosition::default() && !self.begins_at_zero {
             self.position.end = start;
         }
         let own = self.position.end;

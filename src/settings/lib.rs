@@ -29,6 +29,7 @@ pub mod layers;
 pub mod limits;
 pub mod node;
 pub mod queries;
+pub mod recovery;
 pub mod registry;
 mod section;
 pub mod security;

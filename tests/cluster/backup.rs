@@ -2,6 +2,8 @@
 
 mod changes;
 mod damage;
+mod prune;
+mod wholeness;
 
 use std::path::PathBuf;
 use std::process::Command;

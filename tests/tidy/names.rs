@@ -45,3 +45,19 @@ fn declared_type(code: &str) -> Option<&str> {
     let is_type = ["struct", "enum", "trait", "type", "union"].contains(&kind);
     is_type.then(|| &rest[..end])
 }
+
+#[test]
+fn each_internal_topic_of_a_service_says_whether_recovery_carries_it() {
+    let mut breaches = Vec::new();
+    for source in ["src", "ops"]
+        .into_iter()
+        .flat_map(crate::sources)
+        .filter(|one| !one.is_test())
+    {
+        let named = source
+            .code()
+            .filter(|(_, line)| line.contains("TOPIC: &") && line.contains("= \"_"));
+        breaches.extend(named.map(|(_, line)| line.to_owned()));
+    }
+    assert_none("declare the topic in proto/src/recovery.rs", &breaches);
+}

@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use streambus_client::blocking::{Client, FetchBounds, FetchPosition};
 use streambus_client::consumer::Isolation;
+use streambus_client::driver::RangeCursor;
 use streambus_client::error::ClientError;
+use streambus_client::gathered::Gathered;
 use streambus_client::partition::TopicPartition;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{Offset, TopicId};
@@ -25,19 +27,48 @@ const FETCH: FetchBounds = FetchBounds {
 /// node may lag behind.
 const ABSENCES_MAX: u32 = 35;
 /// How long a survey waits for a leader. It waits as long for a topic that was just deleted.
-const SURVEY_PATIENCE: Duration = Duration::from_secs(10);
+const SURVEY_PATIENCE: Duration = Duration::from_secs(15);
+/// How long it waits for open transactions. The markers of a commit take milliseconds.
+const MARKERS_WITHIN: Duration = Duration::from_secs(3);
 
-/// The bounds of all these partitions, with few requests.
-pub(crate) fn bounds(
-    client: &mut Client,
-    partitions: &[TopicPartition],
-) -> Result<BTreeMap<TopicPartition, Bounds>, ClientError> {
+pub(crate) type AllBounds = BTreeMap<TopicPartition, Bounds>;
+
+/// The bounds of these partitions, with few requests.
+pub(crate) fn bounds(client: &mut Client, partitions: &[TopicPartition]) -> Gathered<AllBounds> {
     let ranges = client.with_patience(SURVEY_PATIENCE, |client| client.log_ranges(partitions, ALL));
-    Ok(ranges
-        .whole()?
-        .into_iter()
-        .map(|(partition, range)| (partition, range.into()))
-        .collect())
+    ranges.map(|all| {
+        all.into_iter()
+            .map(|(partition, range)| (partition, range.into()))
+            .collect()
+    })
+}
+
+/// Waits briefly for the transactions that were open within these bounds. A commit may have reached
+/// a group's offsets and not yet its output. Returns the partitions in which one is still open.
+pub(crate) fn await_markers(client: &mut Client, bounds: &AllBounds) -> Vec<TopicPartition> {
+    let (began, mut open): (_, Vec<_>) = (Instant::now(), bounds.keys().cloned().collect());
+    loop {
+        let (stable, _) = client
+            .impatiently(|client| client.end_offsets(&open, Isolation::ReadCommitted))
+            .partial();
+        open.retain(|one| {
+            stable
+                .get(one)
+                .is_none_or(|end| end.0 < bounds[one].high_watermark)
+        });
+        if open.is_empty() || began.elapsed() > MARKERS_WITHIN {
+            return open;
+        }
+        std::thread::sleep(Duration::from_millis(50));
+    }
+}
+
+/// Whether the user lacks the right to read a topic.
+pub(crate) fn is_denied(client: &mut Client, topic: &str) -> bool {
+    let mut cursor = RangeCursor::new(TopicPartition::new(topic, 0), Offset(0)..Offset(1), ALL);
+    client
+        .impatiently(|client| client.read_next(&mut cursor))
+        .is_err_and(|error| error.code() == Some(ErrorCode::TopicAuthorizationFailed))
 }
 
 impl From<Range<Offset>> for Bounds {

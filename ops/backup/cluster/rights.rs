@@ -75,9 +75,8 @@ pub(crate) fn acls(client: &mut Client) -> Result<Vec<SavedAcl>, ClientError> {
     Ok(saved.collect())
 }
 
-/// Creates ACLs, those that deny first: a restore that stops halfway must not allow too much.
-pub(crate) fn add_acls(client: &mut Client, saved: &[SavedAcl]) -> Result<usize, ClientError> {
-    let acls = saved.iter().map(|acl| Acl {
+pub(crate) fn acl_of(acl: &SavedAcl) -> Acl {
+    Acl {
         resource_type: ResourceType::from_code(acl.resource_type),
         name: acl.name.clone(),
         pattern: PatternType::from_code(acl.pattern),
@@ -85,7 +84,12 @@ pub(crate) fn add_acls(client: &mut Client, saved: &[SavedAcl]) -> Result<usize,
         host: acl.host.clone(),
         operation: AclOperation::from_code(acl.operation),
         permission: Permission::from_code(acl.permission),
-    });
+    }
+}
+
+/// Creates ACLs, those that deny first: a restore that stops halfway must not allow too much.
+pub(crate) fn add_acls(client: &mut Client, saved: &[SavedAcl]) -> Result<usize, ClientError> {
+    let acls = saved.iter().map(acl_of);
     let (denying, allowing): (Vec<_>, Vec<_>) =
         acls.partition(|acl| acl.permission == Permission::Deny);
     client.create_acls(&denying)?;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use streambus_client::blocking::{Client, ConfigChange, ConfigOperation, ConfigOwner, ConfigSet};
 use streambus_client::error::ClientError;
+use streambus_settings::recovery::EFFECTIVE;
 
 use crate::manifest::Settings;
 
@@ -21,6 +22,24 @@ pub(crate) fn own(set: &ConfigSet) -> Settings {
     set.own()
         .filter_map(|one| Some((one.name.clone(), one.value.clone()?)))
         .collect()
+}
+
+/// The defaults that decide which records a topic takes and keeps.
+pub(crate) fn inherited(set: &ConfigSet) -> Settings {
+    let names = EFFECTIVE
+        .into_iter()
+        .filter(|name| set.own().all(|one| one.name != *name));
+    names
+        .filter_map(|name| Some((name.to_owned(), set.value(name)?.to_owned())))
+        .collect()
+}
+
+/// Whether nobody has chosen the value of this setting.
+pub(crate) fn is_built_in(set: &ConfigSet, name: &str) -> bool {
+    const DEFAULT_SOURCE: i8 = 5;
+    set.entries()
+        .iter()
+        .any(|one| one.name == name && one.source == DEFAULT_SOURCE)
 }
 
 /// The groups that may have settings. Such a group need not exist.

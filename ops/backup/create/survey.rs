@@ -1,23 +1,27 @@
 //! Reads everything of a backup except the records.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use streambus_client::blocking::{Client, ConfigOwner};
 use streambus_client::error::ClientError;
+use streambus_client::mirror::MirrorQuery;
 use streambus_client::partition::TopicPartition;
 use streambus_client::router::Topic;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::queries::{CATALOGUE_TOPIC, is_reserved_topic};
-use streambus_proto::tenant::split;
+use streambus_proto::recovery::{Carriage, InternalTopic, has_only_offsets, is_query_state};
+use streambus_streams::recovery::ExportedQuery;
+use streambus_streams::{RefusalKind, recovery};
 
 use super::TopicPattern;
-use crate::cluster::groups::{self, TopicNames};
-use crate::cluster::settings;
-use crate::cluster::{connect_as, holds_schemas, logs, rights, tenant_of, tenants};
-use crate::copier::Bounds;
+use crate::clock::now_ms;
+use crate::cluster::groups::TopicNames;
+use crate::cluster::{connect_as, group_name, groups, logs, rights, settings, tenant_of, tenants};
+use crate::create::CreateRequest;
 use crate::manifest::{Contents, SavedGroup, SavedPartition, SavedTopic};
 use crate::notes::{Notes, Omission};
-use crate::{BackupError, Connector};
+use crate::{BackupError, Connector, Warning};
 
 /// How often the topics are listed, if one is deleted meanwhile.
 const TRIES_MAX: u32 = 3;
@@ -27,24 +31,36 @@ pub(super) struct Survey {
     pub(super) cluster_id: String,
     /// Its partitions are still empty.
     pub(super) contents: Contents,
-    pub(super) bounds: BTreeMap<TopicPartition, Bounds>,
+    pub(super) queries: Vec<ExportedQuery>,
+    /// Whether the cluster can still go back to a release that reads only format 1.
+    pub(super) needs_first_format: bool,
+    allows_partial: bool,
+    /// What the last reading of the groups has left out.
+    omissions: Vec<Omission>,
 }
 
 impl Survey {
     pub(super) fn take(
         client: &mut Client,
         connector: &dyn Connector,
-        pattern: Option<&TopicPattern>,
+        request: &CreateRequest,
         notes: &mut Notes<'_>,
     ) -> Result<Survey, BackupError> {
         catch_up(client)?;
+        let (pattern, version) = (request.topics.as_ref(), client.cluster_version()?);
         let mut survey = Survey {
             cluster_id: client.describe_cluster()?.id,
             contents: Contents::default(),
-            bounds: BTreeMap::new(),
+            queries: Vec::new(),
+            needs_first_format: version.is_some_and(|version| version < 3),
+            allows_partial: request.allow_partial,
+            omissions: Vec::new(),
         };
         if pattern.is_none() {
             survey.read_cluster(client, notes)?;
+            if has_topic(client, InternalTopic::QUERIES)? {
+                survey.read_queries(client, request, notes)?;
+            }
         }
         for tries in 1.. {
             match survey.read_topics(client, connector, pattern) {
@@ -56,6 +72,11 @@ impl Survey {
                     break;
                 }
             }
+        }
+        survey.contents.offsets_ms = Some(now_ms());
+        survey.omissions.drain(..).for_each(|one| notes.omit(one));
+        if pattern.is_some() && version < Some(3) && !has_topic(client, InternalTopic::OFFSETS)? {
+            notes.warn(Warning::UnprovedGroups);
         }
         survey.drop_users_of_deleted_tenants(connector)?;
         match pattern {
@@ -80,12 +101,12 @@ impl Survey {
             }
             Err(error) => return Err(error.into()),
         }
-        let topics = client.retrying(Client::list_topics)?;
-        if topics
-            .iter()
-            .any(|topic| own_name(&topic.name) == CATALOGUE_TOPIC)
-        {
-            notes.omit(Omission::Queries);
+        match client.describe_mirrors(&MirrorQuery::default()) {
+            Err(ClientError::Unsupported(_)) => {}
+            mirrors => mirrors?
+                .links
+                .into_iter()
+                .for_each(|link| notes.omit(Omission::Link(link.name))),
         }
         self.contents.acls = rights::acls(client)?;
         self.contents.quotas = rights::quotas(client)?;
@@ -97,8 +118,28 @@ impl Survey {
         Ok(())
     }
 
-    /// The order matters. Group offsets come before the ends of the logs, so that none lies beyond
-    /// them. The end of the schemas comes last, so that each record has its schema.
+    /// Before the topics, so that each query's topics are listed.
+    fn read_queries(
+        &mut self,
+        client: &mut Client,
+        request: &CreateRequest,
+        notes: &mut Notes<'_>,
+    ) -> Result<(), BackupError> {
+        if request.no_queries || self.needs_first_format {
+            notes.omit(Omission::Queries);
+            return Ok(());
+        }
+        match recovery::export(client) {
+            Err(error) if self.allows_partial && error.kind == RefusalKind::Unavailable => notes
+                .omit(Omission::Partition {
+                    partition: TopicPartition::new(CATALOGUE_TOPIC, 0),
+                    from: 0,
+                }),
+            queries => self.queries = queries?,
+        }
+        Ok(())
+    }
+
     fn read_topics(
         &mut self,
         client: &mut Client,
@@ -106,7 +147,22 @@ impl Survey {
         pattern: Option<&TopicPattern>,
     ) -> Result<(), BackupError> {
         let mut topics = client.retrying(Client::list_topics)?;
-        topics.retain(|topic| !topic.is_internal && is_chosen(&topic.name, pattern));
+        let outputs: BTreeSet<&str> = self
+            .queries
+            .iter()
+            .flat_map(|query| &query.outputs)
+            .map(String::as_str)
+            .collect();
+        topics.retain(|topic| {
+            !topic.is_internal
+                && (is_chosen(&topic.name, pattern) || outputs.contains(&*topic.name))
+        });
+        self.omissions.clear();
+        let denied = topics.extract_if(.., |topic| {
+            &*topic.name == InternalTopic::AUDIT.name() && logs::is_denied(client, &topic.name)
+        });
+        self.omissions
+            .extend(denied.map(|topic| Omission::AuditLog(topic.name.to_string())));
         for topic in topics
             .iter_mut()
             .filter(|topic| topic.partitions.is_empty())
@@ -114,20 +170,8 @@ impl Survey {
             *topic = client.wait_for_topic(&topic.name)?;
         }
         self.read_tenants(client, connector, &mut topics, pattern.is_none())?;
-        self.contents.topics = saved_topics(client, &topics)?;
-        self.contents.groups = saved_groups(client, None, &topics, pattern.is_none())?;
-        self.bounds.clear();
-        for is_last in [false, true] {
-            let some = topics
-                .iter()
-                .filter(|topic| holds_schemas(&topic.name) == is_last);
-            let partitions = some.flat_map(|topic| {
-                let indexes = (0..).take(topic.partitions.len());
-                indexes.map(|index| TopicPartition::new(topic.name.clone(), index))
-            });
-            self.bounds
-                .extend(logs::bounds(client, &partitions.collect::<Vec<_>>())?);
-        }
+        self.contents.topics = saved_topics(client, &topics, self.needs_first_format)?;
+        self.contents.groups = self.saved_groups(client, None, &topics, pattern.is_none())?;
         Ok(())
     }
 
@@ -157,13 +201,73 @@ impl Survey {
         for tenant in &mut all {
             let mut within = tenants::connect_within(connector, &tenant.id)?;
             let topics = own.remove(&tenant.id).unwrap_or_default();
-            tenant.groups = saved_groups(&mut within, Some(&tenant.id), &topics, is_whole)?;
+            tenant.groups = self.saved_groups(&mut within, Some(&tenant.id), &topics, is_whole)?;
             if is_whole {
                 tenant.acls = rights::acls(&mut within)?;
             }
         }
         self.contents.tenants = all;
         Ok(())
+    }
+
+    fn saved_groups(
+        &mut self,
+        client: &mut Client,
+        tenant: Option<&str>,
+        topics: &[Topic],
+        with_settings: bool,
+    ) -> Result<Vec<SavedGroup>, ClientError> {
+        let names: TopicNames = topics.iter().map(|topic| topic.name.to_string()).collect();
+        let listed = if self.allows_partial {
+            // A coordinator that was waited for once is not waited for in each tenant.
+            let has_waited = self
+                .omissions
+                .iter()
+                .any(|one| matches!(one, Omission::Groups(_)));
+            let patience = Duration::from_secs(if has_waited { 0 } else { 15 });
+            let (listed, gaps) = client
+                .with_patience(patience, Client::gather_groups)?
+                .partial();
+            let whose = tenant
+                .map(|id| format!("tenant {id}, "))
+                .unwrap_or_default();
+            self.omissions.extend(
+                gaps.iter()
+                    .map(|gap| Omission::Groups(format!("{whose}{gap}"))),
+            );
+            listed
+        } else {
+            client.gather_groups()?.whole()?
+        };
+        let mut saved: BTreeMap<String, SavedGroup> = BTreeMap::new();
+        for group in listed {
+            if !has_only_offsets(&group.kind) {
+                self.omissions.push(Omission::GroupOfType {
+                    id: group_name(tenant, &group.id),
+                    kind: group.kind,
+                });
+                continue;
+            }
+            match groups::offsets(client, tenant, &group.id, &names) {
+                Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => {}
+                Err(error) if self.allows_partial && error.may_pass() => self
+                    .omissions
+                    .push(Omission::Groups(group_name(tenant, &group.id))),
+                offsets => saved.entry(group.id).or_default().offsets = offsets?,
+            }
+        }
+        if with_settings {
+            let configured = settings::configured_groups(client)?;
+            let configured: Vec<&str> = configured.iter().map(String::as_str).collect();
+            for (id, set) in settings::describe(client, ConfigOwner::Group, &configured)? {
+                saved.entry(id).or_default().settings = settings::own(&set);
+            }
+        }
+        saved.retain(|_, group| !group.offsets.is_empty() || !group.settings.is_empty());
+        Ok(saved
+            .into_iter()
+            .map(|(id, group)| SavedGroup { id, ..group })
+            .collect())
     }
 
     /// Without its tenant, a restored `ID/NAME` would be a user of the default tenant.
@@ -188,20 +292,25 @@ impl Survey {
     }
 }
 
-fn own_name(topic: &str) -> &str {
-    split(topic).map_or(topic, |(_, own)| own)
+fn has_topic(client: &mut Client, wanted: InternalTopic) -> Result<bool, ClientError> {
+    Ok(client
+        .retrying(Client::list_topics)?
+        .iter()
+        .any(|topic| &*topic.name == wanted.name()))
 }
 
-/// Whether a topic belongs in the backup. The positions of stored queries are bound to the ids of
-/// topics, so their state is of no use after a restore. The records that they rejected are.
+/// Whether a topic belongs in the backup. The state of a query is of no use without the query.
 fn is_chosen(topic: &str, pattern: Option<&TopicPattern>) -> bool {
-    let own = own_name(topic);
-    let is_query_state = own.starts_with("_query.") && own.rsplit('.').next() != Some("rejected");
-    !is_reserved_topic(own) && pattern.map_or(!is_query_state, |one| one.whole.is_match(topic))
+    let is_carried =
+        InternalTopic::named(topic).is_none_or(|one| one.holds().in_backup() == Carriage::Carried);
+    !is_reserved_topic(topic)
+        && pattern.map_or(is_carried && !is_query_state(topic), |one| {
+            one.whole.is_match(topic)
+        })
 }
 
 /// Waits until the node knows every topic and user that exists now.
-fn catch_up(client: &mut Client) -> Result<(), ClientError> {
+pub(super) fn catch_up(client: &mut Client) -> Result<(), ClientError> {
     match client.catch_up() {
         Err(ClientError::Unsupported(_)) => Ok(()),
         Err(error) if error.code() == Some(ErrorCode::ClusterAuthorizationFailed) => Ok(()),
@@ -209,7 +318,11 @@ fn catch_up(client: &mut Client) -> Result<(), ClientError> {
     }
 }
 
-fn saved_topics(client: &mut Client, topics: &[Topic]) -> Result<Vec<SavedTopic>, ClientError> {
+fn saved_topics(
+    client: &mut Client,
+    topics: &[Topic],
+    is_first_format: bool,
+) -> Result<Vec<SavedTopic>, ClientError> {
     let names: Vec<&str> = topics.iter().map(|topic| &*topic.name).collect();
     let described = settings::describe(client, ConfigOwner::Topic, &names)?;
     let wanted = client.wanted_replicas(&names)?;
@@ -222,50 +335,24 @@ fn saved_topics(client: &mut Client, topics: &[Topic]) -> Result<Vec<SavedTopic>
             .map(|one| one.replicas.len())
             .min();
         let factor = wanted.get(&*topic.name).copied().or(present).unwrap_or(1);
+        let (mut settings, mut inherited) =
+            (settings::own(described), settings::inherited(described));
+        if is_first_format {
+            // It has no field for them, so those that were chosen become the topic's own.
+            inherited.retain(|name, _| !settings::is_built_in(described, name));
+            settings.append(&mut inherited);
+        }
         SavedTopic {
             name: topic.name.to_string(),
             id: topic.id.to_string(),
             replication_factor: i16::try_from(factor.max(1)).unwrap_or(i16::MAX),
-            settings: settings::own(described),
+            settings,
+            inherited,
             delete_retention_ms: described.delete_retention_ms(),
             partitions: vec![SavedPartition::default(); topic.partitions.len()],
         }
     });
     Ok(saved.collect())
-}
-
-fn saved_groups(
-    client: &mut Client,
-    tenant: Option<&str>,
-    topics: &[Topic],
-    with_settings: bool,
-) -> Result<Vec<SavedGroup>, ClientError> {
-    let names: TopicNames = topics.iter().map(|topic| topic.name.to_string()).collect();
-    let listed = client.gather_groups()?.whole()?;
-    let mut ids: BTreeSet<String> = listed.into_iter().map(|group| group.id).collect();
-    let mut described = BTreeMap::new();
-    if with_settings {
-        let configured = settings::configured_groups(client)?;
-        let configured: Vec<&str> = configured.iter().map(String::as_str).collect();
-        described = settings::describe(client, ConfigOwner::Group, &configured)?;
-        ids.extend(described.keys().cloned());
-    }
-    let mut saved = Vec::new();
-    for id in ids {
-        let offsets = match groups::offsets(client, tenant, &id, &names) {
-            Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => Vec::new(),
-            offsets => offsets?,
-        };
-        let settings = described.get(&id).map(settings::own).unwrap_or_default();
-        if !offsets.is_empty() || !settings.is_empty() {
-            saved.push(SavedGroup {
-                id,
-                settings,
-                offsets,
-            });
-        }
-    }
-    Ok(saved)
 }
 
 #[cfg(test)]

@@ -34,6 +34,7 @@ fn sample_topic() -> SavedTopic {
         id: "AAAAAAAAAAAAAAAAAAAAAQ".to_owned(),
         replication_factor: 3,
         settings: settings("cleanup.policy", "compact"),
+        inherited: Settings::new(),
         delete_retention_ms: Some(60_000),
         partitions: vec![partition, SavedPartition::default()],
     }
@@ -107,6 +108,7 @@ fn sample() -> Manifest {
             acls: vec![acl],
             quotas: vec![quota],
             tenants: vec![sample_tenant()],
+            ..Contents::default()
         },
     }
 }
@@ -143,9 +145,9 @@ fn any_damage_is_noticed() {
 
 #[test]
 fn a_later_format_asks_for_a_newer_release() {
-    let error = Manifest::decode(b"streambus-backup 2 anything\n").unwrap_err();
+    let error = Manifest::decode(b"streambus-backup 3 anything\n").unwrap_err();
     assert!(
-        error.contains("format 2") && error.contains("newer release"),
+        error.contains("format 3") && error.contains("newer release"),
         "{error}"
     );
 }
@@ -167,4 +169,21 @@ fn chunks_that_do_not_fit_are_refused_despite_a_right_checksum() {
             "{number}"
         );
     }
+}
+
+#[test]
+fn format_2_has_golden_bytes() {
+    let (mut manifest, golden) = (sample(), include_bytes!("golden/2.manifest"));
+    let contents = &mut manifest.contents;
+    contents.topics[0].inherited = settings("retention.ms", "-1");
+    (contents.offsets_ms, contents.omissions) = (Some(2_100), vec!["something".to_owned()]);
+    contents.queries.push(SavedQuery {
+        name: "q".to_owned(),
+        definition: serde_json::json!({"format": 1}),
+        sources: vec!["orders".to_owned()],
+        outputs: vec!["sums".to_owned()],
+        flaw: None,
+    });
+    assert_eq!(manifest.encode().unwrap(), golden);
+    assert_eq!(Manifest::decode(golden), Ok(manifest));
 }

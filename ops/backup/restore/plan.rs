@@ -9,6 +9,7 @@ use streambus_client::mirror::{
 };
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
+use streambus_proto::recovery::{InternalTopic, is_query_state};
 use streambus_settings::cluster::{FOLLOWER_REPLICAS, LEADER_REPLICAS};
 
 use super::Restore;
@@ -17,12 +18,13 @@ use crate::clock::id_prefix;
 use crate::cluster::{holds_schemas, tenant_of};
 use crate::manifest::{Manifest, SavedTopic};
 use crate::notes::{Notes, Warning};
-use crate::repository::Repository;
+use crate::repository::{PARTIAL, Repository};
+use crate::restore::request::Part;
 
 /// Begins the label of a restored topic. The backup's id follows, and then `until_ms`.
 const LABEL: &str = "restore:";
 /// The topics of the audit log and of mirror links. A new cluster may have made its own.
-const OWN_TOPICS: [&str; 2] = ["_audit", "_mirrors"];
+const OWN_TOPICS: [&str; 2] = [InternalTopic::AUDIT.name(), InternalTopic::MIRRORS.name()];
 
 /// A topic to restore.
 pub(super) struct Target<'a> {
@@ -35,7 +37,6 @@ pub(super) struct Target<'a> {
     pub(super) was_filled: bool,
     /// Whether that run has also made it writable.
     pub(super) was_complete: bool,
-    pub(super) until_ms: Option<i64>,
     /// Where the restored records of each partition end. Empty until the topic has them all.
     pub(super) ends: Vec<i64>,
     /// The transactions that were open at those ends.
@@ -54,9 +55,18 @@ impl Restore<'_> {
         repository: &Repository,
         notes: &mut Notes<'_>,
     ) -> Result<Manifest, BackupError> {
-        let ids = repository.select(self.request.id.as_deref())?;
+        let mut ids = repository.select(self.request.id.as_deref())?;
+        if self.request.id.is_none() {
+            if let Some(newest) = ids.last().filter(|id| id.ends_with(PARTIAL)) {
+                notes.warn(Warning::NewerPartial(newest.clone()));
+            }
+            ids.retain(|id| !id.ends_with(PARTIAL));
+            if ids.is_empty() {
+                return Err(BackupError::OnlyPartial(repository.place().to_owned()));
+            }
+        }
         for (place, id) in ids.iter().enumerate().rev() {
-            let manifest = repository
+            let mut manifest = repository
                 .manifest(id)
                 .map_err(|error| BackupError::UnusableBackup(Box::new(error)))?;
             let has = |name: &String| {
@@ -72,6 +82,9 @@ impl Restore<'_> {
             if self.request.id.is_none() {
                 self.compare_with_earlier(repository, &manifest, &ids[..place], notes);
             }
+            if let Some(until_ms) = self.request.until_ms {
+                self.rewind(repository, &mut manifest, until_ms, notes)?;
+            }
             self.tell_limits(&manifest, notes);
             return Ok(manifest);
         }
@@ -84,8 +97,13 @@ impl Restore<'_> {
 
     fn tell_limits(&self, manifest: &Manifest, notes: &mut Notes<'_>) {
         let summary = &manifest.summary;
-        if self.request.topics.is_empty() {
-            for omission in &summary.omissions {
+        if self.request.topics.is_empty() || summary.is_partial() {
+            let all = &manifest.contents.omissions;
+            for omission in if all.is_empty() {
+                &summary.omissions
+            } else {
+                all
+            } {
                 notes.warn(Warning::Omitted(omission.clone()));
             }
             if let Some(pattern) = &summary.pattern {
@@ -131,11 +149,7 @@ impl Restore<'_> {
         let is_reduced = |then: &&SavedTopic| {
             now.get(&*then.id).is_none_or(|topic| {
                 let mut pairs = topic.partitions.iter().zip(&then.partitions);
-                // Without `until_ms`, a later start is only retention at work.
-                pairs.any(|(now, then)| {
-                    now.log_end < then.log_end
-                        || (self.request.until_ms.is_some() && now.log_start > then.log_start)
-                })
+                pairs.any(|(now, then)| now.log_end < then.log_end)
             })
         };
         let topics = earlier
@@ -155,8 +169,11 @@ impl Restore<'_> {
         }
     }
 
-    fn selects(&self, topic: &SavedTopic) -> bool {
-        self.request.topics.is_empty() || self.request.topics.contains(&topic.name)
+    pub(super) fn selects(&self, topic: &SavedTopic) -> bool {
+        if self.request.topics.is_empty() {
+            return self.has(Part::Queries) || !is_query_state(&topic.name);
+        }
+        self.request.topics.contains(&topic.name)
     }
 
     /// The topics to restore, sorted by their names in the backup.
@@ -169,7 +186,7 @@ impl Restore<'_> {
     ) -> Result<Vec<Target<'a>>, BackupError> {
         let mirrors = mirrors(client)?;
         let present: BTreeSet<_> = client
-            .list_topics()?
+            .retrying(Client::list_topics)?
             .into_iter()
             .map(|topic| topic.name)
             .collect();
@@ -181,12 +198,7 @@ impl Restore<'_> {
             .filter(|topic| self.selects(topic))
         {
             let name = self.request.new_name.as_ref().unwrap_or(&saved.name);
-            // A record may use a schema that is younger than the record's timestamp.
-            let until_ms = self
-                .request
-                .until_ms
-                .filter(|_| !holds_schemas(&saved.name) || !self.request.topics.is_empty());
-            let source = source(manifest, saved, until_ms);
+            let source = source(manifest, saved, self.until_of(&saved.name));
             let earlier = mirrors.get(name).filter(|mirror| mirror.source == source);
             if earlier.is_none() && present.contains(&**name) {
                 if self.request.skip_existing
@@ -206,7 +218,6 @@ impl Restore<'_> {
                 creation: earlier.is_none().then(|| self.creation(saved, source)),
                 was_filled: was_complete || state.is_some_and(MirrorState::is_unsettled),
                 was_complete,
-                until_ms,
                 ends: Vec::new(),
                 aborted: 0,
             });
@@ -231,7 +242,9 @@ impl Restore<'_> {
         let mut settings = saved.settings.clone();
         // They name brokers of the other cluster.
         settings.retain(|name, _| ![LEADER_REPLICAS, FOLLOWER_REPLICAS].contains(&&**name));
-        if !holds_schemas(&saved.name) || !self.request.topics.is_empty() {
+        if !(holds_schemas(&saved.name) || is_query_state(&saved.name))
+            || !self.request.topics.is_empty()
+        {
             settings.extend(self.request.settings.iter().cloned());
         }
         MirrorChange::Create {

@@ -42,21 +42,24 @@ pub enum Part {
     Acls,
     /// The quotas of clients and of tenants.
     Quotas,
+    /// Stored queries with their state.
+    Queries,
 }
 
 impl Part {
     /// All parts.
-    pub const ALL: [Part; 5] = [
+    pub const ALL: [Part; 6] = [
         Part::Groups,
         Part::Settings,
         Part::Users,
         Part::Acls,
         Part::Quotas,
+        Part::Queries,
     ];
 
     /// Its name in flags and in JSON.
     pub fn name(self) -> &'static str {
-        ["groups", "settings", "users", "acls", "quotas"][self as usize]
+        ["groups", "settings", "users", "acls", "quotas", "queries"][self as usize]
     }
 }
 
@@ -70,6 +73,8 @@ pub struct RestoreReport {
     pub topics: Vec<RestoredTopic>,
     /// How many of each part were added. It has every part.
     pub added: BTreeMap<Part, usize>,
+    /// How many of each part the backup has, for the parts that the request includes.
+    pub selected: BTreeMap<Part, usize>,
     /// How many tenants were created.
     pub tenants: usize,
     /// What the user should know.

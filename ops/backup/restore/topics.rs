@@ -3,21 +3,21 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use streambus_client::blocking::{Client, ConfigOwner};
-use streambus_client::mirror::MirrorChange;
+use streambus_client::mirror::{MirrorChange, batch_runs};
 use streambus_client::partition::TopicPartition;
+use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{LeaderEpoch, Offset};
-use streambus_proto::records::{Batches, RecordsError};
+use streambus_proto::records::RecordsError;
 
 use super::plan::Target;
 use super::{Restore, Tally, cut};
 use crate::clock::now_ms;
-use crate::cluster::connect;
-use crate::cluster::settings;
+use crate::cluster::{connect, settings};
 use crate::manifest::SavedPartition;
 use crate::notes::{Notes, RestoreFailure, Warning};
 use crate::repository::Repository;
-use crate::workers::{self, Stop};
-use crate::{Advance, BackupError, Stage};
+use crate::workers::Stop;
+use crate::{Advance, BackupError, Stage, workers};
 
 /// The most bytes in one request, unless one batch has more.
 const APPEND_BYTES: usize = 2 << 20;
@@ -28,13 +28,14 @@ const BAD_PARTITIONS_MAX: usize = 16;
 struct FillJob<'a> {
     partition: TopicPartition,
     saved: &'a SavedPartition,
-    until_ms: Option<i64>,
+    /// The largest request that the cluster takes.
+    bytes_max: usize,
     was_filled: bool,
 }
 
 /// Why a partition lacks batches.
 enum FillError {
-    /// A file is bad. Other topics can go on.
+    /// A file is bad, or a batch is too large. Other topics can go on.
     File(BackupError),
     /// The restore ends.
     Fatal(BackupError),
@@ -66,11 +67,33 @@ pub(super) fn create(
     }
     let unfinished = || targets.iter().filter(|target| !target.was_complete);
     let names: Vec<&str> = unfinished().map(|target| &*target.name).collect();
+    client.catch_up()?;
     let described = settings::describe(client, ConfigOwner::Topic, &names)?;
+    for target in unfinished() {
+        // Only what differs, so that the topic follows later changes of the other defaults.
+        let mut lacking = target.saved.inherited.clone();
+        lacking.retain(|name, value| described[&target.name].value(name) != Some(value));
+        match settings::add(client, ConfigOwner::Topic, &target.name, &lacking) {
+            Err(cause) if !cause.may_pass() => notes.fail(RestoreFailure::Defaults(cause)),
+            added => drop(added?),
+        }
+    }
+    let described = settings::describe(client, ConfigOwner::Topic, &names)?;
+    warn_of_expiry(
+        targets,
+        |target| described[&target.name].retention_ms(),
+        notes,
+    );
+    Ok(())
+}
+
+pub(super) fn warn_of_expiry(
+    targets: &[Target<'_>],
+    retention_ms: impl Fn(&Target<'_>) -> Option<i64>,
+    notes: &mut Notes<'_>,
+) {
     let has_expired = |target: &&Target<'_>| {
-        let oldest_ms = described[&target.name]
-            .retention_ms()
-            .map(|ms| now_ms().saturating_sub(ms));
+        let oldest_ms = retention_ms(target).map(|ms| now_ms().saturating_sub(ms));
         oldest_ms.is_some_and(|oldest| {
             target
                 .saved
@@ -78,14 +101,28 @@ pub(super) fn create(
                 .any(|chunk| (0..oldest).contains(&chunk.max_timestamp))
         })
     };
-    let expired: Vec<_> = unfinished()
+    let expired: Vec<_> = targets
+        .iter()
+        .filter(|target| !target.was_complete)
         .filter(has_expired)
         .map(|target| target.name.clone())
         .collect();
-    if !expired.is_empty() {
-        notes.warn(Warning::Expired(expired));
+    // A warning shows five names.
+    for some in expired.chunks(5) {
+        notes.warn(Warning::Expired(some.to_vec()));
     }
-    Ok(())
+}
+
+/// The retention of a topic that is not created yet, if the backup has it.
+pub(super) fn planned_retention_ms(target: &Target<'_>) -> Option<i64> {
+    let Some(MirrorChange::Create { configs, .. }) = &target.creation else {
+        return None;
+    };
+    let mut all = target.saved.inherited.clone();
+    all.extend(configs.iter().cloned());
+    all.get("cleanup.policy")
+        .filter(|policy| policy.contains("delete"))?;
+    all.get("retention.ms")?.parse().ok().filter(|ms| *ms >= 0)
 }
 
 impl Restore<'_> {
@@ -93,6 +130,7 @@ impl Restore<'_> {
     pub(super) fn fill(
         &self,
         repository: &Repository,
+        bytes_max: usize,
         targets: &mut [Target<'_>],
         tally: &mut Tally<'_>,
     ) -> Result<(), BackupError> {
@@ -104,7 +142,7 @@ impl Restore<'_> {
                     .map(|(index, saved)| FillJob {
                         partition: TopicPartition::new(&*target.name, index),
                         saved,
-                        until_ms: target.until_ms,
+                        bytes_max,
                         was_filled: target.was_filled,
                     }),
             );
@@ -153,7 +191,7 @@ impl Restore<'_> {
         notes: &mut Notes<'_>,
     ) -> Result<(), BackupError> {
         let work = |client: &mut Client, target: &Target<'_>, _: &Stop| {
-            if !target.is_filled() || target.was_complete {
+            if !target.is_filled() {
                 return Ok(0);
             }
             // Consumers that have outlived the old cluster know its epochs, and ignore lower ones.
@@ -163,7 +201,10 @@ impl Restore<'_> {
                 .iter()
                 .filter_map(|one| one.last_batch);
             let source_epoch = last_batches.map(|one| LeaderEpoch(one.leader_epoch)).max();
-            client.alter_mirror(&target.name, &MirrorChange::Switch { source_epoch }, false)?;
+            // A run that was interrupted may have switched it, and reported nothing.
+            if !target.was_complete {
+                client.alter_mirror(&target.name, &MirrorChange::Switch { source_epoch }, false)?;
+            }
             let settled = client.settle_mirror(&target.name)?;
             Ok(settled
                 .forks
@@ -199,7 +240,7 @@ impl FillJob<'_> {
         advance: &Advance,
         stop: &Stop,
     ) -> Result<i64, FillError> {
-        let (end, log_start) = (self.end(repository)?, self.saved.log_start);
+        let (end, log_start) = (self.saved.log_end, self.saved.log_start);
         if self.was_filled {
             return Ok(end);
         }
@@ -211,7 +252,7 @@ impl FillJob<'_> {
                 let bytes = repository.chunk(chunk).map_err(FillError::File)?;
                 let batches = cut::between(&bytes, log_end.max(log_start), end)?;
                 drop(bytes);
-                for request in requests(&batches) {
+                for request in batch_runs(&batches, APPEND_BYTES.min(self.bytes_max)) {
                     log_end = self.append(client, log_end, request)?;
                 }
             }
@@ -222,7 +263,14 @@ impl FillJob<'_> {
         }
         self.move_log_start(client)?;
         // Only a cut can fall into a gap, which the end of a log cannot have.
-        if log_end > end || (log_end < end && end == self.saved.log_end) {
+        if log_end > end
+            || (log_end < end
+                && self
+                    .saved
+                    .chunks
+                    .last()
+                    .is_some_and(|last| last.next_offset == end))
+        {
             return Err(fatal(BackupError::WrongEnd {
                 partition: self.partition.clone(),
                 found: log_end,
@@ -232,29 +280,28 @@ impl FillJob<'_> {
         Ok(log_end)
     }
 
-    /// No record at or after this offset is restored.
-    fn end(&self, repository: &Repository) -> Result<i64, FillError> {
-        let Some(until_ms) = self.until_ms else {
-            return Ok(self.saved.log_end);
-        };
-        for chunk in self
-            .saved
-            .chunks
-            .iter()
-            .filter(|chunk| chunk.max_timestamp > until_ms)
-        {
-            let bytes = repository.chunk(chunk).map_err(FillError::File)?;
-            if let Some(end) = cut::end_at(&bytes, self.saved.log_start, until_ms)? {
-                return Ok(end);
-            }
-        }
-        Ok(self.saved.log_end)
-    }
-
     fn append(&self, client: &mut Client, log_end: i64, batches: &[u8]) -> Result<i64, FillError> {
         let log_start = Some(Offset(self.saved.log_start));
-        let position = client.mirror_append(&self.partition, Offset(log_end), log_start, batches);
-        Ok(position.map_err(fatal)?.log_end.0)
+        let too_large = || {
+            FillError::File(BackupError::TooLarge {
+                partition: self.partition.clone(),
+                bytes: batches.len(),
+            })
+        };
+        if batches.len() > self.bytes_max {
+            return Err(too_large());
+        }
+        match client.mirror_append(&self.partition, Offset(log_end), log_start, batches) {
+            Err(error)
+                if matches!(
+                    error.code(),
+                    Some(ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge)
+                ) =>
+            {
+                Err(too_large())
+            }
+            position => Ok(position.map_err(fatal)?.log_end.0),
+        }
     }
 
     /// Hides the deleted records of a first batch that begins before the log start.
@@ -273,20 +320,4 @@ impl FillJob<'_> {
         }
         Ok(())
     }
-}
-
-/// Splits whole batches into the parts that one request takes.
-fn requests(mut batches: &[u8]) -> impl Iterator<Item = &[u8]> {
-    std::iter::from_fn(move || {
-        let mut bytes = 0;
-        for batch in Batches::new(batches).flatten() {
-            if bytes > 0 && bytes + batch.as_bytes().len() > APPEND_BYTES {
-                break;
-            }
-            bytes += batch.as_bytes().len();
-        }
-        batches
-            .split_off(..bytes)
-            .filter(|request| !request.is_empty())
-    })
 }

@@ -1,10 +1,11 @@
 //! Backups in S3, or in a server that speaks its protocol.
 
 use std::collections::BTreeMap;
-use std::io::{self, ErrorKind};
+use std::io;
+use std::io::ErrorKind;
 
 use futures_util::TryStreamExt;
-use object_store::aws::{AmazonS3, AmazonS3Builder};
+use object_store::aws::{AmazonS3, AmazonS3Builder, Checksum};
 use object_store::path::Path;
 use object_store::{GetOptions, ObjectStore, ObjectStoreExt, RetryConfig};
 use tokio::runtime::Runtime;
@@ -12,6 +13,8 @@ use tokio::runtime::Runtime;
 use super::Store;
 use crate::BackupError;
 use crate::BackupError::Invalid;
+use crate::store::FileFacts;
+use crate::store::retries::{OUTAGE_MAX, RetryingConnector};
 
 /// The variables that name another server than Amazon's.
 const ENDPOINTS: [&str; 3] = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"];
@@ -22,7 +25,7 @@ const IN_HEADERS: [&str; 4] = [
     "AWS_REGION",
     "AWS_DEFAULT_REGION",
 ];
-/// With the library's pauses, a server may be away for about ten seconds.
+/// The library tries a server that has never answered, and continues a broken download.
 const RETRIES_MAX: usize = 8;
 
 /// A prefix in a bucket.
@@ -47,10 +50,15 @@ impl Bucket {
         check_credentials(&variable, may_ask_instance)?;
         let retry = RetryConfig {
             max_retries: RETRIES_MAX,
+            retry_timeout: OUTAGE_MAX,
             ..RetryConfig::default()
         };
         let mut builder = AmazonS3Builder::from_env()
             .with_bucket_name(bucket)
+            .with_http_connector(RetryingConnector)
+            // A bucket with Object Lock refuses an upload without a checksum.
+            .with_checksum_algorithm(Checksum::SHA256)
+            .with_disable_bulk_delete(true)
             .with_retry(retry);
         if is_plain_http(&variable).map_err(Invalid)? {
             builder = builder.with_allow_http(true);
@@ -105,7 +113,14 @@ impl Store for Bucket {
         self.wait(read).map(Vec::from)
     }
 
-    fn list(&self, folder: &str) -> io::Result<BTreeMap<String, u64>> {
+    fn remove(&self, name: &str) -> io::Result<()> {
+        match self.wait(self.client.delete(&self.path(name)?)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+            removed => removed,
+        }
+    }
+
+    fn list(&self, folder: &str) -> io::Result<BTreeMap<String, FileFacts>> {
         let objects = self
             .client
             .list(Some(&self.path(folder)?))
@@ -113,7 +128,10 @@ impl Store for Bucket {
                 let key = object.location.as_ref();
                 (
                     key.strip_prefix(&self.prefix).unwrap_or(key).to_owned(),
-                    object.size,
+                    FileFacts {
+                        bytes: object.size,
+                        written_ms: object.last_modified.timestamp_millis(),
+                    },
                 )
             });
         self.wait(objects.try_collect())

@@ -1,13 +1,15 @@
 //! Backups in a folder. The files hold records and password hashes, so only their owner reads them.
 
 use std::collections::BTreeMap;
-use std::fs::{self, DirBuilder, File, OpenOptions};
-use std::io::{self, ErrorKind, Read, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::fs::{DirBuilder, File, OpenOptions};
+use std::io::{ErrorKind, Read, Write};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use super::Store;
 use crate::digest::random_hex;
+use crate::store::FileFacts;
 
 /// How far below the listed folder a file may be. Chunks are one level down.
 const DEPTH_MAX: usize = 2;
@@ -26,7 +28,7 @@ impl Folder {
         &self,
         folder: &str,
         depth: usize,
-        found: &mut BTreeMap<String, u64>,
+        found: &mut BTreeMap<String, FileFacts>,
     ) -> io::Result<()> {
         let entries = match fs::read_dir(self.root.join(folder)) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
@@ -39,7 +41,16 @@ impl Folder {
                 // Another backup has just renamed its unfinished file.
                 Err(error) if error.kind() == ErrorKind::NotFound => {}
                 Err(error) => return Err(error),
-                Ok(file) if file.is_file() => drop(found.insert(name, file.len())),
+                Ok(file) if file.is_file() => {
+                    let written_ms = file.mtime().saturating_mul(1_000);
+                    found.insert(
+                        name,
+                        FileFacts {
+                            bytes: file.len(),
+                            written_ms,
+                        },
+                    );
+                }
                 Ok(file) if file.is_dir() && depth < DEPTH_MAX => {
                     self.walk(&name, depth + 1, found)?;
                 }
@@ -74,7 +85,16 @@ impl Store for Folder {
         Ok(bytes)
     }
 
-    fn list(&self, folder: &str) -> io::Result<BTreeMap<String, u64>> {
+    fn remove(&self, name: &str) -> io::Result<()> {
+        let path = self.root.join(name);
+        match fs::remove_file(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+            // After a power failure, a manifest must not come back without its chunks.
+            removed => removed.and_then(|()| File::open(parent(&path))?.sync_all()),
+        }
+    }
+
+    fn list(&self, folder: &str) -> io::Result<BTreeMap<String, FileFacts>> {
         let mut found = BTreeMap::new();
         self.walk(folder, 0, &mut found)?;
         Ok(found)
@@ -129,7 +149,15 @@ mod tests {
         folder.put("a/b/c", b"two".to_vec()).unwrap();
         assert_eq!(folder.get("a/b/c", 9).unwrap(), b"two");
         assert_eq!(folder.get("a/b/c", 2).unwrap(), b"tw");
-        assert_eq!(folder.list("a").unwrap(), [("a/b/c".to_owned(), 3)].into());
+        assert_eq!(
+            folder
+                .list("a")
+                .unwrap()
+                .iter()
+                .map(|(name, file)| (&**name, file.bytes))
+                .collect::<Vec<_>>(),
+            [("a/b/c", 3)]
+        );
         for (path, mode) in [("new/place", 0o700), ("new/place/a/b/c", 0o600)] {
             let found = fs::metadata(home.path().join(path)).unwrap().permissions();
             assert_eq!(found.mode() & 0o777, mode, "{path}");

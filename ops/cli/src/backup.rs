@@ -5,6 +5,7 @@ mod create;
 mod list;
 mod meter;
 mod printer;
+mod prune;
 mod restore;
 mod verify;
 
@@ -31,6 +32,7 @@ enum BackupVerb {
     List(list::ListBackups),
     Verify(verify::VerifyBackups),
     Restore(restore::RestoreBackup),
+    Prune(prune::PruneBackups),
 }
 
 impl BackupCommand {
@@ -44,6 +46,7 @@ impl BackupCommand {
             BackupVerb::List(list) => list.run(),
             BackupVerb::Verify(verify) => verify.run(),
             BackupVerb::Restore(restore) => restore.run(),
+            BackupVerb::Prune(prune) => prune.run(),
         }
     }
 }

@@ -16,6 +16,24 @@ use streambus_proto::messages::describe_mirrors_response::{
 use streambus_proto::messages::mirror_append_response::MirrorAppendResult;
 use streambus_proto::mirror::MirrorAction;
 pub use streambus_proto::mirror::MirrorState;
+use streambus_proto::records::Batches;
+
+/// The largest answer to a fetch: a batch of the largest request that a broker can allow, and more.
+pub const ANSWER_BYTES_MAX: usize = (1 << 30) + (64 << 20);
+
+/// Splits whole batches into runs of at most `bytes_max`. A larger batch is a run of its own.
+pub fn batch_runs(mut batches: &[u8], bytes_max: usize) -> impl Iterator<Item = &[u8]> {
+    std::iter::from_fn(move || {
+        let mut bytes = 0;
+        for batch in Batches::new(batches).flatten() {
+            if bytes > 0 && bytes + batch.as_bytes().len() > bytes_max {
+                break;
+            }
+            bytes += batch.as_bytes().len();
+        }
+        batches.split_off(..bytes).filter(|run| !run.is_empty())
+    })
+}
 
 /// What to describe. The default is all links and topics, as the node knows them now.
 #[derive(Debug, Clone, Default)]

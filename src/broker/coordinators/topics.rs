@@ -3,15 +3,16 @@
 use std::borrow::Cow;
 
 use streambus_proto::ids::TopicId;
+use streambus_proto::recovery::InternalTopic;
 use streambus_proto::tenant::{joined, split_marked};
 use streambus_rules::groups::{Topic, Topics};
 
 use streambus_metadata::Image;
 
 /// The topic that stores groups and committed offsets.
-pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
+pub const OFFSETS_TOPIC: &str = InternalTopic::OFFSETS.name();
 /// The topic that stores transactions.
-pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
+pub const TRANSACTIONS_TOPIC: &str = InternalTopic::TRANSACTIONS.name();
 
 /// The topics of an image that belong to one tenant, by the names that it knows.
 pub(super) struct ImageTopics<'a>(&'a Image, Option<&'a str>);

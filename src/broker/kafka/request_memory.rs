@@ -76,6 +76,7 @@ impl RequestMemory {
         // The records of a produce request are not copied.
         let copied_bytes = match api {
             ApiKey::Produce => 0,
+            ApiKey::MirrorAppend => body_bytes,
             _ => body_bytes * COPIES,
         };
         let mut memory = RequestMemory {
@@ -86,7 +87,11 @@ impl RequestMemory {
             copied_bytes,
             entries_max: 0,
         };
-        let left = bytes_max.checked_sub(copied_bytes);
+        let left = match api {
+            // A mirror must take each batch that a producer may send. Its one copy is charged.
+            ApiKey::MirrorAppend => Some(bytes_max),
+            _ => bytes_max.checked_sub(copied_bytes),
+        };
         let fitting = left.ok_or_else(|| memory.too_large())? / entry_bytes;
         memory.entries_max = fitting.min(bytes_max / LIMIT_BYTES_PER_ENTRY);
         Ok(memory)

@@ -119,7 +119,7 @@ pub(crate) fn is_open_to_tenants(api: ApiKey) -> bool {
 }
 
 /// The tenant that a request visits. An operator names it with the client id `__all_tenants@ID`,
-/// and so reaches its groups and ACLs, which have no names outside of it. Backups need that.
+/// and so reaches its groups and ACLs, which have no names outside of it. Recovery needs that.
 #[inline]
 pub(super) fn visited_tenant(api: ApiKey, client_id: Option<&str>) -> Option<&str> {
     use ApiKey as A;
@@ -134,6 +134,8 @@ pub(super) fn visited_tenant(api: ApiKey, client_id: Option<&str>) -> Option<&st
             | A::IncrementalAlterConfigs
             | A::DescribeAcls
             | A::CreateAcls
+            | A::DeleteAcls
+            | A::ListTransactions
     );
     let client_id = client_id.filter(|_| is_about_groups_or_acls)?;
     client_id

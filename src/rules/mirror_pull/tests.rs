@@ -207,3 +207,16 @@ fn any_bytes_from_a_source_never_move_the_mirror_back() {
         assert!(pull.position().end >= Offset(10));
     });
 }
+
+#[test]
+fn an_empty_mirror_that_is_overtaken_stops() {
+    let (mut running, mut restarted) = (located(0, None), located(0, None));
+    running.bounded(Offset(0), Offset(0)).unwrap();
+    restarted.begin_at_zero();
+    for mut pull in [running, restarted] {
+        assert_eq!(
+            pull.bounded(Offset(80), Offset(100)),
+            Err(PullStop::Overtaken(Offset(0)..Offset(80)))
+        );
+    }
+}

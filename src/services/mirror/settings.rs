@@ -1,13 +1,14 @@
 //! What a link copies, and from where.
 
 use serde::{Deserialize, Serialize};
+use streambus_proto::recovery::InternalTopic;
 use utoipa::ToSchema;
 
 use crate::error::{MirrorError, Result};
 use crate::pattern::Pattern;
 use crate::status::STATUS_TOPIC;
 
-pub(crate) const SCHEMAS_TOPIC: &str = "_schemas";
+pub(crate) const SCHEMAS_TOPIC: &str = InternalTopic::SCHEMAS.name();
 /// Topics in which a cluster keeps its own affairs. Kafka's begin with two underscores.
 const OWN_TOPICS: [&str; 2] = [STATUS_TOPIC, "_audit"];
 const NAME_BYTES_MAX: usize = 64;

@@ -9,13 +9,14 @@ use streambus_client::blocking::{Acks, Client, NewTopic};
 use streambus_client::consumer::Isolation;
 use streambus_client::partition::TopicPartition;
 use streambus_proto::records::{BatchBuilder, Codec, NewRecord};
+use streambus_proto::recovery::InternalTopic;
 use utoipa::ToSchema;
 
 use crate::error::Result;
 use crate::options::{Job, JobKind};
 use crate::requests::now_ms;
 
-pub(crate) const STATUS_TOPIC: &str = "_mirrors";
+pub(crate) const STATUS_TOPIC: &str = InternalTopic::MIRRORS.name();
 
 /// The state of a link at one time.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

@@ -8,6 +8,7 @@ use streambus_client::driver::{AsyncClient, ClientConfig, InProcess};
 use streambus_client::error::ClientError;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
+use streambus_proto::recovery::InternalTopic;
 use streambus_runtime::store::{StateRules, Store, StoreError, StoredRecord};
 use streambus_telemetry::SchemaMetrics;
 use tokio::time::Instant;
@@ -15,7 +16,7 @@ use tokio::time::Instant;
 use crate::error::{Code, RegistryError, Result};
 use crate::state::State;
 
-pub(crate) const TOPIC: &str = "_schemas";
+pub(crate) const TOPIC: &str = InternalTopic::SCHEMAS.name();
 /// For this long after a read to the end of the log began, a node answers for known ids without
 /// another. A hard delete is acknowledged this much later, so no node answers after it.
 pub(crate) const LEASE: Duration = Duration::from_millis(50);
@@ -79,7 +80,7 @@ pub(crate) struct SchemaLog {
 }
 
 impl StateRules for SchemaLog {
-    const TOPIC: &'static str = TOPIC;
+    const TOPIC: InternalTopic = InternalTopic::SCHEMAS;
     const CLIENT_ID: &'static str = "streambus-registry";
     type State = State;
 

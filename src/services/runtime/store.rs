@@ -19,6 +19,7 @@ use streambus_client::error::ClientError;
 use streambus_client::retry::{PAUSE_MIN, Retry};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{Offset, TopicId};
+use streambus_proto::recovery::InternalTopic;
 use tokio::sync::{Mutex, Notify, RwLock, RwLockReadGuard};
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -32,8 +33,8 @@ const FOLLOWER_PAUSE: Duration = Duration::from_millis(500);
 
 /// What the records of a topic mean. Readers wait while these methods run.
 pub trait StateRules: Send + Sync + 'static {
-    /// The topic's name.
-    const TOPIC: &'static str;
+    /// The topic. Its declaration says whether backups and mirrors carry it.
+    const TOPIC: InternalTopic;
     /// The name that brokers know the store's clients by.
     const CLIENT_ID: &'static str;
     /// The default is the state of an empty topic.
@@ -199,7 +200,7 @@ impl<R: StateRules> Store<R> {
             }
             let (before, began) = (self.position().await, Instant::now());
             if let Err(error) = Box::pin(self.follow_once(&mut client, wait)).await {
-                tracing::debug!(topic = R::TOPIC, %error, "a service cannot read its state");
+                tracing::debug!(topic = R::TOPIC.name(), %error, "a service cannot read its state");
                 sleep(FOLLOWER_PAUSE).await;
             } else if self.position().await == before {
                 // A broker that stops, or lacks memory, answers at once without records.
@@ -233,7 +234,7 @@ impl<R: StateRules> Store<R> {
             if chunk.next == from.offset {
                 let why = format!("its leader hands out nothing from offset {} on", chunk.next);
                 return Err(ClientError::refused(
-                    R::TOPIC,
+                    R::TOPIC.name(),
                     ErrorCode::OffsetNotAvailable,
                     why,
                 ));
@@ -289,7 +290,7 @@ impl<R: StateRules> Store<R> {
         if stale.offset > Offset(0) {
             tracing::warn!(
                 "the topic {} was deleted or cut; its service reads it again",
-                R::TOPIC
+                R::TOPIC.name()
             );
         }
         *snapshot = Snapshot {

@@ -182,6 +182,7 @@ pub(crate) enum ServiceCall {
     /// The definitions of the caller's own queries, for a worker.
     Owned,
     Report(WorkerReport),
+    Recovery(crate::recovery::RecoveryCall),
     /// A worker pauses a query, unless that has changed since this revision.
     Halt {
         name: String,

@@ -9,6 +9,7 @@ use streambus_client::error::ClientError;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
 use streambus_proto::queries::{CATALOGUE_TOPIC, REPORTS_TOPIC};
+use streambus_proto::recovery::InternalTopic;
 use streambus_runtime::store::{
     AppendOutcome, StateRules, Store, StoreError, StoreWriter, StoredRecord,
 };
@@ -121,7 +122,7 @@ impl Catalogue {
 struct QueryLog(watch::Sender<Arc<Stored>>);
 
 impl StateRules for QueryLog {
-    const TOPIC: &'static str = CATALOGUE_TOPIC;
+    const TOPIC: InternalTopic = InternalTopic::QUERIES;
     const CLIENT_ID: &'static str = "streambus-query";
     type State = Arc<Stored>;
 

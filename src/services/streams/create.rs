@@ -175,6 +175,7 @@ async fn define(visitor: &mut Visitor, new: &NewQuery, topics: &[Topic]) -> Resu
         state_bytes_max: within("the limit of state in bytes", state_bytes_max, &STATE_BYTES)?,
         commit_interval_ms: within("the commit interval in ms", interval_ms, &(10..=60_000))?,
         is_external: new.external,
+        held_until_ms: None,
     })
 }
 
@@ -251,7 +252,7 @@ async fn check_rights(
     Ok(())
 }
 
-fn check_room(stored: &Stored, key: &str, new: &Definition) -> Result<()> {
+pub(crate) fn check_room(stored: &Stored, key: &str, new: &Definition) -> Result<()> {
     let name = &new.name;
     if stored.contains_key(key) {
         return Err(RefusalKind::Exists.because(format!(

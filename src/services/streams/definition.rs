@@ -43,6 +43,9 @@ pub(crate) struct Definition {
     pub(crate) commit_interval_ms: u64,
     /// Whether the workers of the nodes leave it to those of `streambus query worker`.
     pub(crate) is_external: bool,
+    /// Until this time no task runs, so that a backup gets state and sink of one instant.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) held_until_ms: Option<i64>,
 }
 
 /// A topic that a query reads.

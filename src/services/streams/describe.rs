@@ -152,6 +152,11 @@ pub(crate) async fn describe(
         Explanation::default()
     });
     let mut reasons = Vec::from_iter(paused(name, &query));
+    reasons.extend(
+        query
+            .is_held()
+            .then(|| "it waits while a backup copies its state".to_owned()),
+    );
     if let Some(tenant) = query.owner.tenant.as_ref().filter(|_| is_suspended) {
         reasons.push(format!(
             "its tenant is suspended; `streambus tenant activate {tenant}` lets it go on"

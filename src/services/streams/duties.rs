@@ -88,8 +88,12 @@ async fn work(service: &Arc<Service>) {
     let mut running: BTreeMap<(String, u64), Stopper> = BTreeMap::new();
     loop {
         let queries = Arc::clone(&stored.borrow_and_update());
+        let has_held = queries.values().flatten().any(|query| query.is_held());
         let here = queries.values().flatten().filter(|query| {
-            !query.is_external && query.paused.is_none() && !service.is_suspended(query)
+            !query.is_external
+                && query.paused.is_none()
+                && !query.is_held()
+                && !service.is_suspended(query)
         });
         let kept = here.map(|query| {
             let (key, start) = ((query.id.clone(), query.revision), || {
@@ -101,6 +105,7 @@ async fn work(service: &Arc<Service>) {
         tokio::select! {
             _ = stored.changed() => {}
             _ = suspended.changed() => {}
+            () = sleep(FOLLOW_EVERY), if has_held => {}
         }
     }
 }

@@ -20,6 +20,7 @@
 //! | which tasks run where | `duties.rs`, `worker.rs`, `runner.rs`, `board.rs` |
 //! | what a task reads, restores and commits | `task.rs`, `changelog.rs`, `outlets.rs` |
 //! | how a `SELECT` runs once | `select.rs` |
+//! | what backups and failbacks do with queries | `recovery.rs` |
 //! | a worker outside the nodes | `external.rs` |
 #![forbid(unsafe_code)]
 
@@ -41,6 +42,7 @@ mod orphans;
 mod outlets;
 mod outline;
 mod owner;
+pub mod recovery;
 mod reports;
 mod rights;
 mod runner;

@@ -24,7 +24,7 @@ pub(crate) struct Visitor {
 }
 
 impl Visitor {
-    async fn decide(
+    pub(crate) async fn decide(
         &mut self,
         right: Permission<'_>,
         is_quiet: bool,

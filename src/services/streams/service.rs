@@ -244,9 +244,20 @@ Err(_) => Err(RefusalKind::Unavailable.because(
                 let visitor = &mut self.visitor(who).await?;
                 as_json(Box::pin(describe::describe(self, visitor, &name)).await)
             }
+            ServiceCall::Recovery(call) => {
+                Box::pin(crate::recovery::answer(
+                    self,
+                    &mut self.visitor(who).await?,
+                    call,
+                ))
+                .await
+            }
             ServiceCall::Owned => {
                 let stored = self.catalogue.current().await?;
-                let owned = stored.values().flatten().filter(|one| one.owner.is(&who));
+                let owned = stored
+                    .values()
+                    .flatten()
+                    .filter(|one| one.owner.is(&who) && !one.is_held());
                 Ok(owned.map(|query| json!(**query)).collect())
             }
             ServiceCall::Report(report) => {

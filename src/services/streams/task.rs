@@ -105,6 +105,9 @@ pub(crate) async fn run(spec: TaskSpec, stop: StopSignal) {
 /// Fails if a source was deleted and created again.
 pub(crate) fn check_source(query: &Definition, topic: &Topic) -> Result<()> {
     match query.source(&topic.name) {
+        Some(source) if source.id == crate::recovery::VOID => Err(RefusalKind::Conflict.because(
+            format!("after a failback or a restore, its state does not fit its topics{BEGIN_AGAIN}"),
+        )),
         Some(source) if source.id != topic.id.to_string() => Err(RefusalKind::Conflict.because(format!(
             "topic {} was deleted and created again, so the query's positions are void{BEGIN_AGAIN}",
             topic.name

@@ -7,7 +7,7 @@ use std::process::Stdio;
 use super::*;
 
 /// The finished files below a folder.
-fn files(folder: &Path) -> Vec<PathBuf> {
+pub(super) fn files(folder: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(folder)
         .into_iter()
         .flatten()
@@ -24,7 +24,7 @@ fn files(folder: &Path) -> Vec<PathBuf> {
 }
 
 /// The chunk that has this value.
-fn chunk_with(site: &Site, value: &str) -> PathBuf {
+pub(super) fn chunk_with(site: &Site, value: &str) -> PathBuf {
     let has = |path: &PathBuf| String::from_utf8_lossy(&fs::read(path).unwrap()).contains(value);
     files(&site.path("b/chunks")).into_iter().find(has).unwrap()
 }

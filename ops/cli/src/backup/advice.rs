@@ -25,6 +25,11 @@ fn for_error(error: &BackupError) -> String {
             "; `streambus backup list --id` shows the topics of one"
         }
         BackupError::UnusableBackup(_) => "; `streambus backup list` shows other backups for --id",
+        BackupError::OnlyPartial(_) => {
+            "; `streambus backup list` shows them, and --id restores one"
+        }
+        BackupError::Unprunable(_) => "; if that manifest is damaged for good, delete it",
+        BackupError::Queries(_) => "; --no-queries leaves them out",
         BackupError::NoSuperUser => ": give the --profile of one, or choose topics with --topics",
         BackupError::TopicsExist(_) => {
             "; delete such a topic first, restore it with --topic and --as under another name, or give --skip-existing"
@@ -56,7 +61,7 @@ pub(super) fn for_warning(warning: &Warning) -> String {
     let advice = match warning {
         Warning::OtherCluster { .. } => "; to restore one of them from now on, name it with --id",
         Warning::EndsEarly(_) => ", before --until",
-        Warning::EarlierHasMore { .. } => "; --id chooses it",
+        Warning::EarlierHasMore { .. } | Warning::NewerPartial(_) => "; --id chooses it",
         Warning::TopicKept(_) => "; --topic and --as restore it under another name",
         Warning::Expired(_) => {
             "; to keep them, delete the topic and restore it with --set retention.ms=-1"
@@ -78,6 +83,14 @@ pub(super) fn for_failure(failure: &RestoreFailure) -> String {
                 part.name()
             )
         }
+        RestoreFailure::Query { .. } => format!("{failure}; --skip queries leaves queries out"),
+        RestoreFailure::Defaults(_) => {
+            format!("{failure}; `streambus topic alter` sets other values")
+        }
+        RestoreFailure::Topic {
+            cause: BackupError::TooLarge { .. },
+            ..
+        } => format!("{failure}; raise limits.request_bytes_max and storage.wal_file_bytes"),
         RestoreFailure::Topic { .. } => format!(
             "{failure}; mend the file, or delete the topic and choose another backup with --id"
         ),

@@ -1,7 +1,9 @@
 //! `streambus backup create`.
 
 use argh::{ArgsInfo, FromArgs};
-use streambus_backup::{CreateRequest, Parallelism, TopicPattern, create};
+use streambus_backup::{
+    BackupError, CreateRequest, Parallelism, TopicPattern, create, never_carried,
+};
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{bytes, count};
@@ -13,6 +15,7 @@ use crate::CliError;
 /// Back up a running cluster. Only what the last backup in the same place lacks is copied. The
 /// files hold records and password hashes, and are not encrypted.
 #[derive(FromArgs, ArgsInfo, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "flags")]
 #[argh(subcommand, name = "create")]
 pub(super) struct CreateBackup {
     /// a folder, or `s3://BUCKET/PREFIX` with credentials in the usual AWS variables
@@ -24,6 +27,12 @@ pub(super) struct CreateBackup {
     /// copy everything again
     #[argh(switch)]
     full: bool,
+    /// go on without partitions and groups that have no leader; only --id restores such a backup
+    #[argh(switch)]
+    allow_partial: bool,
+    /// leave stored queries out; otherwise a busy one waits a few seconds
+    #[argh(switch)]
+    no_queries: bool,
     /// how many partitions are copied at once (default: 4)
     #[argh(
         option,
@@ -56,6 +65,8 @@ impl CreateBackup {
         let request = CreateRequest {
             topics: self.topics.clone(),
             full: self.full,
+            allow_partial: self.allow_partial,
+            no_queries: self.no_queries,
             parallel: self.parallel,
         };
         let created = create(
@@ -63,12 +74,24 @@ impl CreateBackup {
             &ProfileConnector(&self.bootstrap),
             &request,
             &printer,
-        )?;
-        printer.omissions.finish();
+        )
+        .map_err(|error| match &error {
+            BackupError::Client(cause) if cause.may_pass() && !self.allow_partial => {
+                CliError::Refused(format!(
+                    "{}; --allow-partial saves what has a leader",
+                    CliError::from(error)
+                ))
+            }
+            _ => error.into(),
+        })?;
+        let omissions = printer.omissions.finish();
         let (summary, warnings) = (&created.summary, printer.warnings.finish());
         if self.format == Format::Json {
             let mut object = list::json(summary);
             object["warnings"] = warnings.into();
+            object["omissions"] = omissions.into();
+            object["queries"] = created.queries.into();
+            object["not_carried"] = never_carried().into();
             return print(&format!("{object}\n"));
         }
         print(&format!(

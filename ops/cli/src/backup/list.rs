@@ -99,6 +99,7 @@ impl ListBackups {
 /// A summary for programs.
 pub(super) fn json(summary: &Summary) -> Value {
     let mut object = json!(summary);
+    object["partial"] = summary.is_partial().into();
     object["time"] = rfc_3339(summary.started_ms).into();
     object
 }

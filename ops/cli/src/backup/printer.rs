@@ -1,6 +1,5 @@
 //! Shows on standard error what happens during a backup or a restore.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 use streambus_backup::{Advance, Observer, Omission, RestoreFailure, Stage, Summary, Warning};
@@ -11,7 +10,7 @@ use streambus_terminal::output::plain;
 use super::advice;
 use super::meter::Meter;
 
-/// The most warnings of one kind that are printed and kept.
+/// The most warnings of one kind that are printed. The JSON has all.
 const WARNINGS_MAX: usize = 50;
 
 #[derive(Default)]
@@ -56,32 +55,28 @@ impl Observer for NotePrinter {
 #[derive(Default)]
 pub(super) struct WarningLines {
     kept: Mutex<Vec<String>>,
-    count: AtomicUsize,
 }
 
 impl WarningLines {
     pub(super) fn add(&self, text: &str) {
-        if self.count.fetch_add(1, Ordering::Relaxed) < WARNINGS_MAX {
-            let text = plain(text);
+        let (text, mut kept) = (
+            plain(text),
+            self.kept.lock().unwrap_or_else(PoisonError::into_inner),
+        );
+        if kept.len() < WARNINGS_MAX {
             eprintln!("warning: {}", as_called(&text));
-            self.kept
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .push(text);
         }
+        kept.push(text);
     }
 
-    /// Says how many were not printed, and returns the others with that sentence.
+    /// Says how many were not printed, and returns all.
     pub(super) fn finish(self) -> Vec<String> {
-        let mut kept = self
+        let kept = self
             .kept
             .into_inner()
             .unwrap_or_else(PoisonError::into_inner);
-        let more = self.count.into_inner() - kept.len();
-        if more > 0 {
-            let text = format!("{more} more warnings are not shown");
-            eprintln!("warning: {text}");
-            kept.push(text);
+        if let more @ 1.. = kept.len().saturating_sub(WARNINGS_MAX) {
+            eprintln!("warning: {more} more warnings are not shown; --format=json has all");
         }
         kept
     }

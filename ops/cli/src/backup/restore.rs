@@ -2,7 +2,9 @@
 
 use argh::{ArgsInfo, FromArgs};
 use serde_json::{Value, json};
-use streambus_backup::{Parallelism, Part, RestoreReport, RestoreRequest, TopicState, restore};
+use streambus_backup::{
+    Parallelism, Part, RestoreReport, RestoreRequest, TopicState, never_carried, restore,
+};
 use streambus_settings::units::parse_datetime;
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
@@ -39,7 +41,7 @@ pub(super) struct RestoreBackup {
     /// the replicas of each partition (default: as in the backup, if the cluster has the nodes)
     #[argh(option)]
     replication_factor: Option<i16>,
-    /// leave out groups, settings, users, acls or quotas; may be repeated
+    /// leave out groups, settings, users, acls, quotas or queries; may be repeated
     #[argh(option, from_str_fn(part))]
     skip: Vec<Part>,
     /// leave out the topics that the cluster has already
@@ -68,7 +70,7 @@ pub(super) struct RestoreBackup {
 
 fn part(text: &str) -> Result<Part, String> {
     let found = Part::ALL.into_iter().find(|part| part.name() == text);
-    found.ok_or_else(|| "expected groups, settings, users, acls or quotas".to_owned())
+    found.ok_or_else(|| "expected groups, settings, users, acls, quotas or queries".to_owned())
 }
 
 fn time(text: &str) -> Result<i64, String> {
@@ -120,8 +122,11 @@ impl RestoreBackup {
         let (warnings, failures) = (printer.warnings.finish(), printer.failures.finish());
         print(&match self.format {
             Format::Json => format!("{}\n", to_json(&report, &warnings, &failures)),
-            Format::Text => to_text(&report),
+            Format::Text => to_text(&report, self.dry_run),
         })?;
+        if self.format == Format::Text {
+            eprintln!("not carried: {}", not_carried(&report).join("; "));
+        }
         if report.failures.is_empty() {
             return Ok(());
         }
@@ -141,6 +146,16 @@ fn words(state: TopicState) -> &'static str {
     }
 }
 
+fn not_carried(report: &RestoreReport) -> Vec<String> {
+    let skipped = Part::ALL
+        .into_iter()
+        .filter(|part| !report.selected.contains_key(part));
+    skipped
+        .map(|part| format!("{} (not asked for)", part.name()))
+        .chain(never_carried())
+        .collect()
+}
+
 fn to_json(report: &RestoreReport, warnings: &[String], failures: &[String]) -> Value {
     let topics = report.topics.iter().map(|one| {
         json!({
@@ -157,13 +172,19 @@ fn to_json(report: &RestoreReport, warnings: &[String], failures: &[String]) -> 
         "warnings": warnings,
         "failures": failures,
     });
+    object["not_carried"] = not_carried(report).into();
+    object["selected"] = report
+        .selected
+        .iter()
+        .map(|(part, count)| (part.name(), *count))
+        .collect();
     for (part, added) in &report.added {
         object[part.name()] = (*added).into();
     }
     object
 }
 
-fn to_text(report: &RestoreReport) -> String {
+fn to_text(report: &RestoreReport, dry_run: bool) -> String {
     let rows = report.topics.iter().map(|one| {
         vec![
             plain(&one.name),
@@ -178,19 +199,25 @@ fn to_text(report: &RestoreReport) -> String {
         Part::Users => "user",
         Part::Acls => "ACL",
         Part::Quotas => "quota",
+        Part::Queries => "query",
     };
-    let parts = report
-        .added
-        .iter()
-        .map(|(part, added)| (*added, noun(*part)));
+    let (parts, verb) = if dry_run {
+        (&report.selected, "would also restore")
+    } else {
+        (&report.added, "also restored")
+    };
+    let parts = parts.iter().map(|(part, added)| (*added, noun(*part)));
     let added = parts
         .chain([(report.tenants, "tenant")])
         .filter(|(added, _)| *added > 0);
     let added: Vec<_> = added
-        .map(|(added, noun)| count(added as u64, noun))
+        .map(|(added, noun)| match (added, noun) {
+            (2.., "query") => format!("{added} queries"),
+            _ => count(added as u64, noun),
+        })
         .collect();
     if added.is_empty() {
         return topics;
     }
-    format!("{topics}also restored: {}\n", added.join(", "))
+    format!("{topics}{verb}: {}\n", added.join(", "))
 }

@@ -176,6 +176,14 @@ impl Client {
         finish(self.driver.version_of::<R>(broker))
     }
 
+    /// See [`AsyncClient::sibling`].
+    ///
+    /// # Errors
+    /// As [`Client::connect`].
+    pub fn sibling(&mut self, change: impl FnOnce(&mut ClientConfig)) -> Result<Self, ClientError> {
+        finish(self.driver.sibling(change)).map(|driver| Client { driver })
+    }
+
     blocking! { AsyncClient:
         wait fn create_topic(
             name: &str, partitions: i32, replication_factor: i16
@@ -351,6 +359,8 @@ impl Client {
         wait fn update_feature(
             name: &str, version: i16, validate_only: bool
         ) -> Result<(), ClientError>;
+        wait fn cluster_version() -> Result<Option<i16>, ClientError>;
+        wait fn mirror_bytes_max() -> Result<usize, ClientError>;
         wait fn catch_up() -> Result<(), ClientError>;
         wait fn check_right(query: RightQuery<'_>) -> Result<RightDecision, ClientError>;
         wait fn append_at(

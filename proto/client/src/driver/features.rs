@@ -21,6 +21,25 @@ pub struct Feature {
 }
 
 impl AsyncClient {
+    /// The version that a StreamBus cluster has finalized. `None` for Kafka.
+    ///
+    /// # Errors
+    /// If no broker answers.
+    pub async fn cluster_version(&mut self) -> Result<Option<i16>, ClientError> {
+        patiently!(self, |client| {
+            let mut found = Err(super::groups::unanswered("the cluster's version"));
+            for broker in client.brokers_in_service().await? {
+                found = client
+                    .feature(broker, crate::versions::VERSION_FEATURE)
+                    .await;
+                if found.is_ok() {
+                    break;
+                }
+            }
+            found.map(|feature| feature.map(|it| it.finalized))
+        })
+    }
+
     /// A feature of a broker. `None` if it does not have it.
     ///
     /// # Errors

@@ -119,6 +119,14 @@ impl FetchedBatches {
         false
     }
 
+    /// For a committed read, the aborted transactions that reach into these batches: the producer
+    /// and the first offset of each.
+    pub fn aborted(&self) -> impl Iterator<Item = (ProducerId, Offset)> {
+        self.aborted
+            .iter()
+            .map(|one| (one.producer_id, one.first_offset))
+    }
+
     /// The first offset of the log.
     pub fn log_start(&self) -> Offset {
         self.log_start

@@ -13,6 +13,7 @@ use streambus_proto::records::Batches;
 use streambus_proto::wire::Records;
 
 use super::AsyncClient;
+use super::ConfigResource;
 use crate::error::ClientError;
 use crate::mirror::{MirrorChange, MirrorPosition, MirrorQuery, MirroredTopic, Mirrors};
 use crate::partition::TopicPartition;
@@ -205,6 +206,35 @@ impl AsyncClient {
         patiently!(self, |client| client
             .append_once(partition, None, None, &[])
             .await)
+    }
+
+    /// The most bytes of batches that fit one request. A broker closes the connection of a larger
+    /// one, and says nothing. Nodes are taken to have the same limit.
+    ///
+    /// # Errors
+    /// If no broker answers. A user who may not see the limit gets its default.
+    pub async fn mirror_bytes_max(&mut self) -> Result<usize, ClientError> {
+        const DEFAULT_BYTES: usize = 100 << 20;
+        // The header and the fields of one partition.
+        const FRAMING_BYTES: usize = 96;
+        let settings = patiently!(self, |client| {
+            let brokers = client.brokers_in_service().await?;
+            let resource = brokers
+                .first()
+                .map_or(ConfigResource::AllBrokers, |id| ConfigResource::Broker(*id));
+            let described = client.describe_configs(&resource, false).await;
+            match described {
+                Err(error) if error.code() == Some(ErrorCode::ClusterAuthorizationFailed) => {
+                    Ok(Vec::new())
+                }
+                described => described,
+            }
+        })?;
+        let limit = settings
+            .into_iter()
+            .find(|one| one.name == "socket.request.max.bytes");
+        let limit = limit.and_then(|one| one.value?.parse().ok());
+        Ok(limit.unwrap_or(DEFAULT_BYTES).saturating_sub(FRAMING_BYTES))
     }
 
     async fn append_once(

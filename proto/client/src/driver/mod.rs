@@ -157,6 +157,32 @@ impl AsyncClient {
         Ok(client)
     }
 
+    /// Another client of the same cluster and user, with these settings.
+    ///
+    /// # Errors
+    /// As [`AsyncClient::connect`].
+    pub async fn sibling(
+        &mut self,
+        change: impl FnOnce(&mut ClientConfig),
+    ) -> Result<Self, ClientError> {
+        let known = self
+            .router
+            .brokers()
+            .map(|broker| (broker.host.clone(), broker.port));
+        let mut client = AsyncClient {
+            bootstrap: self.bootstrap.iter().cloned().chain(known).collect(),
+            config: self.config.clone(),
+            router: Router::default(),
+            links: BTreeMap::new(),
+            first: None,
+            clock: Clock::start(),
+            transport: Arc::clone(&self.transport),
+        };
+        change(&mut client.config);
+        client.refresh(Some(&[])).await?;
+        Ok(client)
+    }
+
     /// What was last heard of the cluster.
     pub fn router(&self) -> &Router {
         &self.router

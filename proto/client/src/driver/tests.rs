@@ -49,7 +49,7 @@ const _: fn() = || {
         configured_groups() alter_configs_of(_ _ _ _) add_topic(_ _) ensure_topic(_)
         describe_topics(_) grow_topic(_ _ _ _) update_feature(_ _ _) catch_up() check_right(_)
         append_at(_ _ _ _) export_credentials() import_credentials(_ _) describe_tenants(_)
-        alter_tenant(_ _ _ _) delete_tenant(_ _ _)
+        alter_tenant(_ _ _ _) delete_tenant(_ _ _) cluster_version() mirror_bytes_max()
     }
     are_send! { AsyncProducer:
         send(_ _ _) append(_ _) offer(_ _) turn_within(_ _) poll() flush()

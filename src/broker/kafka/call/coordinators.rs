@@ -5,6 +5,7 @@ use std::rc::Rc;
 use streambus_metadata::{Command, Layout, PartitionPlace, Refusal, Topic};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::in_process::OWN_SOFTWARE;
+use streambus_proto::recovery::InternalTopic;
 
 use super::Call;
 use crate::coordinators::topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC, partition_of};
@@ -94,18 +95,24 @@ impl<H: Host> StatePartitions<'_, H> {
 /// such a coordinator. The topic is the broker's own, so the client needs no right to it.
 async fn state_topic(call: &Call<impl Host>, key_type: i8) -> Result<Rc<Topic>, Refusal> {
     let settings = call.broker.image(|image| Rc::clone(image.settings()));
-    let (name, partitions, replicas, compression) = match key_type {
+    // The type makes a new kind of coordinator say whether backups and mirrors carry its state.
+    let (declared, partitions, replicas, compression) = match key_type {
         GROUP => {
             let groups = &settings.groups;
             let partitions = groups.offsets_topic_num_partitions;
             let replicas = groups.offsets_topic_replication_factor;
-            (OFFSETS_TOPIC, partitions, replicas, "producer")
+            (InternalTopic::OFFSETS, partitions, replicas, "producer")
         }
         TRANSACTION => {
             let transactions = &settings.transactions;
             let partitions = transactions.state_log_num_partitions;
             let replicas = transactions.state_log_replication_factor;
-            (TRANSACTIONS_TOPIC, partitions, replicas, "uncompressed")
+            (
+                InternalTopic::TRANSACTIONS,
+                partitions,
+                replicas,
+                "uncompressed",
+            )
         }
         other => {
             let message = format!(
@@ -114,6 +121,7 @@ async fn state_topic(call: &Call<impl Host>, key_type: i8) -> Result<Rc<Topic>, 
             return Err(Refusal::new(ErrorCode::InvalidRequest, message));
         }
     };
+    let name = declared.name();
     let find = || call.broker.image(|image| image.topic(name).cloned());
     if let Some(topic) = find() {
         return Ok(topic);

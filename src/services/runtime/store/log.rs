@@ -72,7 +72,7 @@ impl LogClient {
         LogClient {
             transport: Arc::clone(transport),
             config,
-            partition: TopicPartition::new(R::TOPIC, 0),
+            partition: TopicPartition::new(R::TOPIC.name(), 0),
             client: None,
             found: None,
         }

@@ -38,7 +38,7 @@ fn framed<'a>(header: &RequestHeader<'_>, message: &impl Message<'a>) -> Vec<u8>
 fn metadata(header: &RequestHeader<'_>, topic_id: TopicId) -> Vec<u8> {
     let partitions = vec![MetadataResponsePartition::default()].into();
     let topic = MetadataResponseTopic {
-        name: Some(Keys::TOPIC.into()),
+        name: Some(Keys::TOPIC.name().into()),
         topic_id,
         partitions,
         ..Default::default()
@@ -84,7 +84,7 @@ impl FakeLog {
                     ..Default::default()
                 };
                 let topic = ListOffsetsTopicResponse {
-                    name: Keys::TOPIC.into(),
+                    name: Keys::TOPIC.name().into(),
                     partitions: vec![partition].into(),
                 };
                 framed(
@@ -193,7 +193,7 @@ impl Stream for FakeLeader {
 struct Keys(std::sync::Mutex<Vec<String>>);
 
 impl StateRules for Keys {
-    const TOPIC: &'static str = "t";
+    const TOPIC: InternalTopic = InternalTopic::SCHEMAS;
     const CLIENT_ID: &'static str = "test";
     type State = String;
 

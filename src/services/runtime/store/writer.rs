@@ -82,7 +82,7 @@ impl<R: StateRules> StoreWriter<R> {
         assert!(!records.is_empty(), "a batch has a record");
         if end.topic == TopicId::ZERO {
             let gone = ClientError::refused(
-                R::TOPIC,
+                R::TOPIC.name(),
                 ErrorCode::UnknownTopicOrPartition,
                 "it was deleted",
             );

@@ -1,0 +1,149 @@
+//! Removes old backups, and the chunks that no other one needs.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use serde::Serialize;
+
+use crate::clock::now_ms;
+use crate::digest::is_sha256;
+use crate::lease::{Holder, LEASES, Lease};
+use crate::manifest::SavedTopic;
+use crate::repository::{CHUNKS, Repository};
+use crate::{BackupError, Parallelism, lease, workers};
+
+/// What to keep. A backup stays if either rule keeps it.
+#[derive(Debug, Clone)]
+pub struct PruneRequest {
+    /// How many whole backups stay of each cluster and pattern. The newest always does.
+    pub keep_last: usize,
+    /// Younger backups stay.
+    pub keep_within: Duration,
+    /// Younger files stay, also if no backup needs them.
+    pub grace: Duration,
+    /// Whether to write and remove nothing.
+    pub dry_run: bool,
+}
+
+/// What a prune has done.
+#[derive(Debug, Default, Serialize)]
+pub struct PruneReport {
+    /// The ids of the backups that stay, the newest first.
+    pub kept: Vec<String>,
+    /// The ids of the others.
+    pub removed: Vec<String>,
+    /// The number of deleted files, besides manifests.
+    pub deleted_files: u64,
+    /// Their size.
+    pub deleted_bytes: u64,
+    /// The size of the files that no backup needs, and that a later prune deletes.
+    pub deferred_bytes: u64,
+    /// The leases of running backups. While there is one, no chunk is deleted.
+    pub running: Vec<String>,
+}
+
+/// Prunes a repository. It needs no cluster.
+///
+/// # Errors
+/// [`BackupError`]. Every backup that is still listed then has all its files.
+pub fn prune(repository: &Repository, request: &PruneRequest) -> Result<PruneReport, BackupError> {
+    repository.select(None)?;
+    if request.dry_run {
+        return request.run(repository, None);
+    }
+    let id = repository.new_id(now_ms())?;
+    Lease::during(repository, (&id, Holder::Prune), |lease| {
+        request.run(repository, Some(lease))
+    })
+}
+
+fn is_within(age_ms: i64, limit: Duration) -> bool {
+    Duration::from_millis(u64::try_from(age_ms).unwrap_or(0)) < limit
+}
+
+impl PruneRequest {
+    fn run(
+        &self,
+        repository: &Repository,
+        lease: Option<&Lease<'_>>,
+    ) -> Result<PruneReport, BackupError> {
+        let store_ms = lease.map_or_else(|| Ok(now_ms()), Lease::store_ms)?;
+        // Leases first: a backup that has none by now has written its manifest.
+        let mut report = PruneReport {
+            running: lease::running(repository, Holder::Backup, store_ms)?,
+            ..PruneReport::default()
+        };
+        let needed = self.choose(repository, &mut report)?;
+        let mut unneeded = repository.files(CHUNKS)?;
+        unneeded.retain(|path, _| {
+            let name = path.rsplit('/').next().unwrap_or_default();
+            (is_sha256(name) && !needed.contains(name)) || name.ends_with(".unfinished")
+        });
+        unneeded.extend(
+            repository
+                .files(LEASES)?
+                .into_iter()
+                .filter(|(_, file)| lease::has_expired(*file, store_ms)),
+        );
+        let mut doomed = Vec::new();
+        for (name, file) in unneeded {
+            if report.running.is_empty() && !is_within(store_ms - file.written_ms, self.grace) {
+                report.deleted_files += 1;
+                report.deleted_bytes += file.bytes;
+                doomed.push(name);
+            } else {
+                report.deferred_bytes += file.bytes;
+            }
+        }
+        if let Some(lease) = lease {
+            report
+                .removed
+                .iter()
+                .rev()
+                .try_for_each(|id| repository.remove_manifest(id))?;
+            workers::run(
+                &doomed,
+                Parallelism::default(),
+                || Ok(()),
+                |(), name, _| {
+                    if lease.has_lapsed() {
+                        return Err(BackupError::LeaseLost);
+                    }
+                    repository.remove(name)
+                },
+            )?;
+        }
+        Ok(report)
+    }
+
+    /// Sorts the backups into the report. Returns the checksums of the chunks that stay.
+    fn choose(
+        &self,
+        repository: &Repository,
+        report: &mut PruneReport,
+    ) -> Result<BTreeSet<String>, BackupError> {
+        let (ids, inventory) = (repository.ids()?, repository.inventory()?);
+        let (mut whole, mut needed) = (BTreeMap::new(), BTreeSet::new());
+        let unreadable = |error| BackupError::Unprunable(Box::new(error));
+        for id in ids.into_iter().rev() {
+            let summary = repository.summary(&id).map_err(unreadable)?;
+            let newer: &mut usize = whole
+                .entry((summary.cluster_id, summary.pattern))
+                .or_default();
+            if *newer >= self.keep_last.max(1)
+                && !is_within(now_ms() - summary.started_ms, self.keep_within)
+            {
+                report.removed.push(id);
+                continue;
+            }
+            let manifest = repository.manifest(&id).map_err(unreadable)?;
+            let chunks = || manifest.contents.topics.iter().flat_map(SavedTopic::chunks);
+            *newer += usize::from(
+                !manifest.summary.is_partial() && chunks().all(|chunk| inventory.has(chunk)),
+            );
+            needed.extend(chunks().map(|chunk| chunk.sha256.clone()));
+            report.kept.push(id);
+        }
+        Ok(needed)
+    }
+}

@@ -1,0 +1,354 @@
+//! Turns a backup into the cluster as it was at an earlier time.
+//!
+//! The backup lacks what was compacted or deleted after that time, and its groups have read on. So
+//! a partition begins with its copy in the last backup before the time, and later copies add the
+//! rest. The groups get the offsets of that earlier backup.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use streambus_client::partition::TopicPartition;
+use streambus_proto::records::Batches;
+use streambus_proto::recovery::is_query_state;
+
+use super::{Restore, cut};
+use crate::clock::id_prefix;
+use crate::cluster::{group_name, holds_schemas, tenant_of};
+use crate::manifest::{Contents, Manifest, SavedPartition};
+use crate::notes::Notes;
+use crate::repository::{PARTIAL, Repository};
+use crate::restore::request::Part;
+use crate::{BackupError, Warning, workers};
+
+/// Format 1 does not say when it had read the groups. This is ample after its start.
+const SURVEY_MS: i64 = 60_000;
+
+/// A partition up to a time.
+struct Rewound {
+    partition: SavedPartition,
+    /// Whether the chosen backup has later records.
+    is_cut: bool,
+    /// From where how many offsets are missing that may have been there at the time.
+    thinned: Option<(i64, u64)>,
+}
+
+impl Restore<'_> {
+    /// The time at which a topic ends. A record may use a schema younger than its timestamp.
+    pub(super) fn until_of(&self, topic: &str) -> Option<i64> {
+        self.request
+            .until_ms
+            .filter(|_| !holds_schemas(topic) || !self.request.topics.is_empty())
+    }
+
+    pub(super) fn rewind(
+        &self,
+        repository: &Repository,
+        manifest: &mut Manifest,
+        until_ms: i64,
+        notes: &mut Notes<'_>,
+    ) -> Result<(), BackupError> {
+        let (before, after) = neighbours(repository, manifest, until_ms, notes)?;
+        let inventory = repository.inventory()?;
+        let by_id = [&before, &after].map(|one| {
+            one.iter()
+                .flat_map(|one| &one.contents.topics)
+                .filter(|topic| topic.chunks().all(|chunk| inventory.has(chunk)))
+                .map(|topic| (&*topic.id, topic))
+                .collect::<BTreeMap<_, _>>()
+        });
+        let (mut cut_topics, mut count) = (BTreeSet::new(), 0);
+        for topic in manifest
+            .contents
+            .topics
+            .iter_mut()
+            .filter(|topic| self.selects(topic) && self.until_of(&topic.name).is_some())
+        {
+            count += 1;
+            let is_state = is_query_state(&topic.name);
+            let jobs: Vec<_> = topic.partitions.iter().enumerate().collect();
+            let rewound = workers::run(
+                &jobs,
+                self.request.parallel,
+                || Ok(()),
+                |(), (place, newest), _| {
+                    let earlier = by_id.each_ref().map(|all| {
+                        all.get(&*topic.id)
+                            .filter(|_| !is_state)?
+                            .partitions
+                            .get(*place)
+                    });
+                    rewound(repository, earlier, newest, until_ms)
+                },
+            )?;
+            for ((index, one), saved) in (0..).zip(rewound).zip(&mut topic.partitions) {
+                if let Some((from, offsets)) = one.thinned.filter(|_| !is_state) {
+                    notes.warn(Warning::Thinned {
+                        partition: TopicPartition::new(&*topic.name, index),
+                        from,
+                        offsets,
+                    });
+                }
+                cut_topics.extend(one.is_cut.then(|| topic.name.clone()));
+                *saved = one.partition;
+            }
+        }
+        for query in &mut manifest.contents.queries {
+            if let Some(topic) = query
+                .sources
+                .iter()
+                .chain(&query.outputs)
+                .find(|topic| cut_topics.contains(*topic))
+            {
+                query.flaw = Some(format!(
+                    "topic {topic} was restored up to an earlier time than the query's state"
+                ));
+            }
+        }
+        // Without a cut, each output still has what its group has read.
+        if self.has(Part::Groups) && !cut_topics.is_empty() {
+            self.rewind_groups(&mut manifest.contents, before.as_ref(), count == 1, notes);
+        }
+        Ok(())
+    }
+
+    /// An unknown offset goes to the start: without one, a consumer might skip to the end.
+    /// But one topic alone is cut without any output, so its groups need not read it all again.
+    fn rewind_groups(
+        &self,
+        contents: &mut Contents,
+        before: Option<&Manifest>,
+        is_one_topic: bool,
+        notes: &mut Notes<'_>,
+    ) {
+        let mut earlier = BTreeMap::new();
+        if let Some(Manifest { contents, .. }) = before {
+            let ids: BTreeMap<_, _> = contents
+                .topics
+                .iter()
+                .map(|one| (&one.name, &one.id))
+                .collect();
+            for group in contents
+                .groups
+                .iter()
+                .chain(contents.tenants.iter().flat_map(|one| &one.groups))
+            {
+                earlier.extend(group.offsets.iter().filter_map(|one| {
+                    Some(((&group.id, *ids.get(&one.topic)?, one.partition), one))
+                }));
+            }
+        }
+        let topics: BTreeMap<_, _> = contents
+            .topics
+            .iter()
+            .filter(|one| self.selects(one))
+            .map(|one| (&one.name, one))
+            .collect();
+        let stays = before.is_none() && is_one_topic;
+        for group in contents
+            .groups
+            .iter_mut()
+            .chain(contents.tenants.iter_mut().flat_map(|one| &mut one.groups))
+            .filter(|group| !is_query_state(&group.id))
+        {
+            let mut name = None;
+            for one in &mut group.offsets {
+                let Some(topic) = topics.get(&one.topic) else {
+                    continue;
+                };
+                let start = usize::try_from(one.partition)
+                    .ok()
+                    .and_then(|place| topic.partitions.get(place))
+                    .map_or(0, |it| it.log_start);
+                let then = earlier.get(&(&group.id, &topic.id, one.partition));
+                let (offset, metadata) = then.map_or((start, String::new()), |it| {
+                    (it.offset.max(start), it.metadata.clone())
+                });
+                if offset < one.offset {
+                    name = Some(group_name(tenant_of(&one.topic), &group.id));
+                    if !stays {
+                        (one.offset, one.metadata) = (offset, metadata);
+                    }
+                }
+            }
+            match name {
+                Some(group) if stays => notes.warn(Warning::GroupAhead(group)),
+                Some(group) => notes.warn(Warning::GroupRewound {
+                    group,
+                    backup: before.map(|one| one.summary.id.clone()),
+                }),
+                None => {}
+            }
+        }
+    }
+}
+
+/// The last backup that had read its groups by that time, and the next one before the chosen one.
+fn neighbours(
+    repository: &Repository,
+    chosen: &Manifest,
+    until_ms: i64,
+    notes: &mut Notes<'_>,
+) -> Result<(Option<Manifest>, Option<Manifest>), BackupError> {
+    let is_before = |one: &Manifest| {
+        one.contents
+            .offsets_ms
+            .unwrap_or(one.summary.started_ms + SURVEY_MS)
+            <= until_ms
+    };
+    if is_before(chosen) {
+        return Ok((Some(chosen.clone()), None));
+    }
+    let (mut ids, chosen) = (repository.ids()?, &chosen.summary);
+    ids.retain(|id| *id < chosen.id && !id.ends_with(PARTIAL));
+    let mut related = |id: &String| {
+        let found = repository
+            .manifest(id)
+            .map_err(|error| notes.warn(Warning::UnreadableBackup(error)))
+            .ok();
+        found.filter(|Manifest { summary, .. }| {
+            summary.cluster_id == chosen.cluster_id
+                && (summary.pattern.is_none() || summary.pattern == chosen.pattern)
+        })
+    };
+    let before = ids
+        .iter()
+        .rev()
+        .filter(|id| **id < id_prefix(until_ms))
+        .filter_map(&mut related)
+        .find(is_before);
+    let after = ids
+        .iter()
+        .filter(|id| before.as_ref().is_none_or(|one| one.summary.id < **id))
+        .find_map(related);
+    Ok((before, after))
+}
+
+fn rewound(
+    repository: &Repository,
+    [before, after]: [Option<&SavedPartition>; 2],
+    newest: &SavedPartition,
+    until_ms: i64,
+) -> Result<Rewound, BackupError> {
+    let mut joined = before.or(after).unwrap_or(newest).clone();
+    let mut exact_end = before.map(|one| one.log_end);
+    let mut end = late_offset(repository, &joined, until_ms)?;
+    for later in after.into_iter().chain([newest]) {
+        if end.is_some() {
+            break;
+        }
+        if continues(repository, &joined, later)? {
+            joined.chunks.extend(
+                later
+                    .chunks
+                    .iter()
+                    .filter(|chunk| chunk.next_offset > joined.log_end)
+                    .cloned(),
+            );
+            (joined.log_end, joined.last_batch) = (later.log_end, later.last_batch);
+        } else {
+            (joined, exact_end) = (later.clone(), None);
+        }
+        end = late_offset(repository, &joined, until_ms)?;
+    }
+    // A gap in a single copy that is restored whole has its replacement in that copy.
+    let is_whole = end.is_none() && joined.chunks == newest.chunks;
+    joined.log_end = end.unwrap_or(joined.log_end);
+    joined
+        .chunks
+        .retain(|chunk| chunk.base_offset < joined.log_end);
+    joined.last_batch = newest.last_batch;
+    let from = exact_end
+        .filter(|exact| *exact <= joined.log_end)
+        .unwrap_or(joined.log_start);
+    let missing = if is_whole {
+        0
+    } else {
+        missing_offsets(repository, &joined, from)?
+    };
+    Ok(Rewound {
+        partition: joined,
+        is_cut: end.is_some(),
+        thinned: (missing > 0).then_some((from, missing)),
+    })
+}
+
+/// The offset of the first record after the time.
+fn late_offset(
+    repository: &Repository,
+    saved: &SavedPartition,
+    until_ms: i64,
+) -> Result<Option<i64>, BackupError> {
+    for chunk in saved
+        .chunks
+        .iter()
+        .filter(|chunk| chunk.max_timestamp > until_ms)
+    {
+        if let Some(end) = cut::end_at(&repository.chunk(chunk)?, saved.log_start, until_ms)? {
+            return Ok(Some(end));
+        }
+    }
+    Ok(None)
+}
+
+/// Whether a later copy is of the same log. It is not if the log was cut in between.
+fn continues(
+    repository: &Repository,
+    earlier: &SavedPartition,
+    later: &SavedPartition,
+) -> Result<bool, BackupError> {
+    if later.log_end < earlier.log_end {
+        return Ok(false);
+    }
+    let Some(last) = earlier.last_batch else {
+        return Ok(true);
+    };
+    let overlaps = |base: i64, next: i64| base < last.next_offset && next > last.base_offset;
+    let chunk = later
+        .chunks
+        .iter()
+        .find(|chunk| overlaps(chunk.base_offset, chunk.next_offset));
+    let Some(chunk) = chunk.filter(|chunk| earlier.chunks.last() != Some(chunk)) else {
+        return Ok(true);
+    };
+    let bytes = repository.chunk(chunk)?;
+    let found = Batches::new(&bytes)
+        .flatten()
+        .find(|batch| overlaps(batch.base_offset().0, batch.next_offset().0));
+    Ok(found.is_none_or(|batch| {
+        let is_cleaned =
+            batch.record_count() < last.records || batch.attributes().has_delete_horizon();
+        (batch.next_offset().0, batch.partition_leader_epoch().0)
+            == (last.next_offset, last.leader_epoch)
+            && (is_cleaned || batch.crc() == last.crc)
+    }))
+}
+
+/// How many offsets from `from` to the end have no record.
+fn missing_offsets(
+    repository: &Repository,
+    saved: &SavedPartition,
+    from: i64,
+) -> Result<u64, BackupError> {
+    let (mut next, mut records) = (from, 0);
+    for chunk in &saved.chunks {
+        let (start, end) = (
+            next.max(chunk.base_offset),
+            chunk.next_offset.min(saved.log_end),
+        );
+        if start >= end {
+            continue;
+        }
+        records += if chunk.records == chunk.next_offset.abs_diff(chunk.base_offset) {
+            end.abs_diff(start)
+        } else if (start, end) == (chunk.base_offset, chunk.next_offset) {
+            chunk.records
+        } else {
+            let part = cut::between(&repository.chunk(chunk)?, start, end)?;
+            Batches::new(&part)
+                .flatten()
+                .map(|batch| u64::from(batch.record_count().unsigned_abs()))
+                .sum()
+        };
+        next = end;
+    }
+    Ok(saved.log_end.abs_diff(from).saturating_sub(records))
+}

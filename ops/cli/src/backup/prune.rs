@@ -1,0 +1,95 @@
+//! `streambus backup prune`.
+
+use std::time::Duration;
+
+use argh::{ArgsInfo, FromArgs};
+use streambus_backup::{PruneRequest, prune};
+use streambus_settings::units::{bytes, count, parse_duration};
+use streambus_terminal::Format;
+
+use super::{open, print};
+use crate::CliError;
+
+/// Remove old backups, and the files that only they need. The newest whole backup always stays.
+/// Upgrade everything that writes to the place first: a backup of release 0.2 takes no lease.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "prune")]
+pub(super) struct PruneBackups {
+    /// a folder, or `s3://BUCKET/PREFIX`
+    #[argh(option)]
+    from: String,
+    /// keep this many whole backups of each cluster and each --topics
+    #[argh(option)]
+    keep_last: Option<usize>,
+    /// keep the backups that are younger than this, such as 30d
+    #[argh(option, from_str_fn(age))]
+    keep_within: Option<Duration>,
+    /// keep the files that are younger than this, even if no backup needs them (default: 24h)
+    #[argh(option, from_str_fn(age), default = "Duration::from_hours(24)")]
+    grace: Duration,
+    /// only show what would be removed
+    #[argh(switch)]
+    dry_run: bool,
+    /// for S3 without keys, ask the metadata service of this instance or container
+    #[argh(switch)]
+    instance_credentials: bool,
+    /// text or json
+    #[argh(option, default = "Format::Text")]
+    format: Format,
+}
+
+/// A number without a unit may be meant as days, and would remove nearly everything.
+fn age(text: &str) -> Result<Duration, String> {
+    parse_duration(text)
+        .filter(|_| text.ends_with(char::is_alphabetic))
+        .ok_or_else(|| "expected a time with its unit, such as 12h or 30d".to_owned())
+}
+
+impl PruneBackups {
+    pub(super) fn run(&self) -> Result<(), CliError> {
+        if self.keep_last.is_none() && self.keep_within.is_none() {
+            return Err(CliError::Refused(
+                "say what stays, for instance --keep-last 7 or --keep-within 30d".to_owned(),
+            ));
+        }
+        let request = PruneRequest {
+            keep_last: self.keep_last.unwrap_or(1),
+            keep_within: self.keep_within.unwrap_or_default(),
+            grace: self.grace,
+            dry_run: self.dry_run,
+        };
+        let report = prune(&open(&self.from, self.instance_credentials)?, &request)?;
+        if report.deferred_bytes > 0 {
+            let why = if report.running.is_empty() {
+                "they are younger than --grace"
+            } else {
+                "a backup is running"
+            };
+            eprintln!(
+                "note: files of {} stay until a later prune, because {why}",
+                bytes(report.deferred_bytes)
+            );
+        }
+        if self.format == Format::Json {
+            let mut object = serde_json::json!(report);
+            object["dry_run"] = self.dry_run.into();
+            return print(&format!("{object}\n"));
+        }
+        let verb = if self.dry_run {
+            "would remove"
+        } else {
+            "removed"
+        };
+        report
+            .removed
+            .iter()
+            .rev()
+            .try_for_each(|id| print(&format!("{verb} backup {id}\n")))?;
+        print(&format!(
+            "{verb} {} of {}, keeping {}\n",
+            count(report.deleted_files, "file"),
+            bytes(report.deleted_bytes),
+            count(report.kept.len() as u64, "backup")
+        ))
+    }
+}
