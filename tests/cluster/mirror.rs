@@ -1,7 +1,10 @@
 //! Links between two clusters of real processes.
 
 mod crashes;
+mod failbacks;
+mod guards;
 mod nodes;
+mod reports;
 mod stops;
 mod switches;
 
@@ -32,13 +35,19 @@ struct Side {
     node: Option<Broker>,
     port: u16,
     site: Site,
+    settings: &'static str,
 }
 
 impl Side {
     fn new() -> Side {
+        Side::with("")
+    }
+
+    fn with(settings: &'static str) -> Side {
         let site = Site::new(PROGRAM);
         Side {
-            node: Some(site.start(0, "")),
+            node: Some(site.start(0, settings)),
+            settings,
             port: site.addresses(0).node.port(),
             site,
         }
@@ -49,7 +58,7 @@ impl Side {
     }
 
     fn start(&mut self) {
-        self.node = Some(self.site.start(0, ""));
+        self.node = Some(self.site.start(0, self.settings));
     }
 
     fn kill(&mut self) {
@@ -95,6 +104,27 @@ impl Side {
     fn link(&self, name: &str, source: &Side, flags: &str) {
         let port = source.port;
         self.good(format!("mirror create {name} --source 127.0.0.1:{port} {flags}").trim());
+    }
+
+    /// The command that makes this side a mirror of the one that took over.
+    fn failback(&self, other: &Side) -> String {
+        format!(
+            "mirror failback back --source 127.0.0.1:{} --save-to {}",
+            other.port,
+            self.path("tail").display()
+        )
+    }
+
+    fn await_note(&self, words: &str) {
+        eventually(words, || {
+            self.good("mirror describe dr").out.contains(words)
+        });
+    }
+
+    fn delete_before(&self, topic: &str, offset: i64) {
+        self.client()
+            .delete_records(&TopicPartition::new(topic, 0), Offset(offset))
+            .unwrap();
     }
 
     /// Writes one record for each word.

@@ -1,11 +1,12 @@
 //! `streambus mirror`: creates and shows links, and switches their topics.
 
 mod links;
+mod queries;
 mod show;
 mod switches;
 
 use argh::{ArgsInfo, FromArgs};
-use streambus_terminal::output::print;
+use streambus_terminal::output::{plain, print};
 
 use crate::CliError;
 
@@ -67,5 +68,15 @@ fn done(dry_run: bool, (did, would): (&str, &str), what: &str) {
         eprintln!("would {would} {what}");
     } else {
         eprintln!("{did} {what}");
+    }
+}
+
+/// Says what a command does not bring.
+fn tell(notes: &[String], not_carried: &[String]) {
+    for note in notes {
+        eprintln!("note: {}", plain(note));
+    }
+    if !not_carried.is_empty() {
+        eprintln!("not carried: {}", not_carried.join("; "));
     }
 }

@@ -1,27 +1,34 @@
-//! Compares a mirror with its source, as far as both have come.
+//! Compares a mirror with its source. One that has switched is compared up to its forks.
 //!
 //! Batches must be equal byte for byte. Each side compacts by itself, so in a compacted topic the
 //! newest committed record of each key counts.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::Range;
+use std::time::{Duration, Instant};
 
 use streambus_client::blocking::{Client, ConfigOwner};
 use streambus_client::consumer::Isolation;
 use streambus_client::mirror::{MirrorState, MirroredTopic};
 use streambus_client::partition::TopicPartition;
+use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
 use streambus_proto::records::BatchView;
 use streambus_rules::mirror_pull::PullStop;
 
 use crate::error::{MirrorError, Result};
-use crate::read::{BatchReader, committed_records};
+use crate::follow::mirrors_of;
+use crate::read::{BatchReader, committed_records, is_cleaned};
 use crate::requests::partitions_of;
 use crate::status::TopicVerdict;
 
 /// The most keys of a partition in memory, at about 50 bytes each. More take several passes.
 const KEYS_MAX: usize = 2_000_000;
+/// A mirror that lacks records is waited for until it has not advanced for this long.
+const STALL: Duration = Duration::from_secs(15);
+/// How often retention may overtake the comparison of a partition.
+const RESTARTS_MAX: usize = 100;
 
 /// A hash of each side, and the number of things in them.
 #[derive(Default)]
@@ -45,6 +52,12 @@ struct Comparison<'c> {
     local: &'c mut Client,
     goes_on: &'c dyn Fn() -> bool,
     digests: Digests,
+    topic: &'c MirroredTopic,
+    /// Whether the source now mirrors this cluster, so that its later records are ours.
+    is_reversed: bool,
+    /// Whether the mirror may still get what it lacks.
+    advances: bool,
+    notes: Vec<String>,
 }
 
 fn check_wanted(goes_on: &dyn Fn() -> bool) -> Result<()> {
@@ -72,11 +85,17 @@ pub(crate) fn compare(
         .gather_configs(ConfigOwner::Topic, &[name], None)?
         .whole()?;
     let is_compacted = configs[name].delete_retention_ms().is_some();
+    let is_reversed =
+        !topic.state.is_mirror() && mirrors_of(source, local.router().cluster_id())?.contains(name);
     let mut comparison = Comparison {
         source,
         local,
         goes_on,
         digests: Digests::default(),
+        topic,
+        is_reversed,
+        advances: topic.state == MirrorState::Mirroring,
+        notes: Vec::new(),
     };
     let mut difference = (topic.state == MirrorState::Stopped).then(|| topic.reason.clone());
     for partition in partitions_of(&found) {
@@ -96,6 +115,7 @@ pub(crate) fn compare(
         source_hash: format!("{:016x}", source.finish()),
         mirror_hash: format!("{:016x}", mirror.finish()),
         difference,
+        notes: comparison.notes,
     })
 }
 
@@ -119,27 +139,103 @@ impl Comparison<'_> {
         partition: &TopicPartition,
         is_compacted: bool,
     ) -> Result<Option<String>> {
+        let source = bounds(self.source, partition, false)?;
+        let (fork, end) = if self.topic.state.is_mirror() {
+            (None, self.await_end(partition, &source)?)
+        } else {
+            let fork = self
+                .topic
+                .forks
+                .iter()
+                .find(|fork| fork.partition == partition.index)
+                .map_or(Offset(0), |fork| fork.offset);
+            (Some(fork), fork)
+        };
+        let lacking = (end < source.end && !self.is_reversed).then(|| {
+            format!(
+                "the mirror lacks offsets {end} to {}{}",
+                source.end.0 - 1,
+                if fork.is_some() {
+                    ", which the source has beyond the switch"
+                } else {
+                    ""
+                }
+            )
+        });
+        let mut restarts = 0;
+        while end > Offset(0) {
+            match self.common(partition, fork, is_compacted) {
+                Err(error)
+                    if error.code() == Some(ErrorCode::OffsetOutOfRange)
+                        && restarts < RESTARTS_MAX =>
+                {
+                    restarts += 1;
+                }
+                found => return Ok(found?.or(lacking)),
+            }
+        }
+        Ok(lacking)
+    }
+
+    /// Where the mirror ends once it has what the source has now, or gets no further.
+    fn await_end(&mut self, partition: &TopicPartition, source: &Range<Offset>) -> Result<Offset> {
+        let (mut end, mut advanced) = (Offset(0), Instant::now());
+        while partition.index < self.topic.partition_count {
+            let before = std::mem::replace(&mut end, bounds(self.local, partition, false)?.end);
+            if end > before {
+                advanced = Instant::now();
+            }
+            self.advances &= advanced.elapsed() < STALL;
+            if end >= source.end || !self.advances {
+                break;
+            }
+            check_wanted(self.goes_on)?;
+            std::thread::sleep(Duration::from_millis(100));
+        }
+        Ok(end)
+    }
+
+    /// Compares the offsets that both sides have.
+    fn common(
+        &mut self,
+        partition: &TopicPartition,
+        fork: Option<Offset>,
+        is_compacted: bool,
+    ) -> Result<Option<String>> {
         // The mirror first, so that it cannot be ahead only because it was asked later.
         let mirror = bounds(self.local, partition, is_compacted)?;
-        let source = bounds(self.source, partition, is_compacted)?;
-        if source.end < mirror.end {
-            return Ok(Some(
-                PullStop::Truncated(source.end..mirror.end).to_string(),
+        let (end, source) = (
+            fork.unwrap_or(mirror.end),
+            bounds(self.source, partition, false)?,
+        );
+        if source.end < end {
+            return Ok(Some(PullStop::Truncated(source.end..end).to_string()));
+        }
+        let (common, mut found) = (source.start.max(mirror.start)..end, None);
+        if is_compacted && !common.is_empty() {
+            // The tombstones of keys that were deleted after the switch may be gone.
+            let may_lack_keys = fork.is_some() && is_cleaned(self.local, partition, end)?;
+            found = self.keys(partition, &common, may_lack_keys)?;
+            self.notes.extend(may_lack_keys.then(|| {
+                format!(
+                    "{partition} was compacted after the switch, so keys that it lacks do not count"
+                )
+            }));
+        } else if !common.is_empty() {
+            found = self.batches(partition, common.clone())?;
+        }
+        let (first, last) = (source.start.min(mirror.start), common.start.min(end).0 - 1);
+        if first.0 <= last {
+            let side = if first == source.start {
+                "source"
+            } else {
+                "mirror"
+            };
+            self.notes.push(format!(
+                "only the {side} still has offsets {first} to {last} of {partition}"
             ));
         }
-        if mirror.end < source.start && mirror.end > Offset(0) {
-            return Ok(Some(
-                PullStop::Overtaken(mirror.end..source.start).to_string(),
-            ));
-        }
-        let common = source.start.max(mirror.start)..mirror.end;
-        if common.is_empty() {
-            Ok(None)
-        } else if is_compacted {
-            self.keys(partition, &common, source.end)
-        } else {
-            self.batches(partition, common)
-        }
+        Ok(found)
     }
 
     fn batches(
@@ -166,19 +262,25 @@ impl Comparison<'_> {
         }
     }
 
-    /// The source is read to its end, because a record there may have replaced one in `common`.
+    /// Each side is read to its end, because a record there may have replaced one in `common`.
     fn keys(
         &mut self,
         partition: &TopicPartition,
         common: &Range<Offset>,
-        source_end: Offset,
+        may_lack_keys: bool,
     ) -> Result<Option<String>> {
         // A part of the keys that does not fit into memory is split in two.
         let (mut parts, mut first) = (vec![(1_u64, 0_u64)], None);
         while let Some(part @ (modulus, rest)) = parts.pop() {
-            let ours = newest(self.local, (partition, common.clone()), part, self.goes_on)?;
+            let end = bounds(self.local, partition, true)?.end;
+            let ours = newest(
+                self.local,
+                (partition, common.start..end),
+                part,
+                self.goes_on,
+            )?;
             // Compaction goes on during the comparison, and needs the records up to its own time.
-            let end = bounds(self.source, partition, true)?.end.max(source_end);
+            let end = bounds(self.source, partition, true)?.end;
             let theirs = newest(
                 self.source,
                 (partition, common.start..end),
@@ -189,10 +291,16 @@ impl Comparison<'_> {
                 parts.extend([(2 * modulus, rest), (2 * modulus, rest + modulus)]);
                 continue;
             };
-            ours.retain(|key, (_, value)| {
-                value.is_some() && theirs.get(key).is_none_or(|(at, _)| *at < common.end)
-            });
-            theirs.retain(|_, (at, value)| value.is_some() && *at < common.end);
+            let replaced: BTreeSet<u64> = ours
+                .iter()
+                .chain(&theirs)
+                .filter(|(_, (at, _))| *at >= common.end)
+                .map(|(key, _)| *key)
+                .collect();
+            theirs.retain(|key, _| !may_lack_keys || ours.contains_key(key));
+            for side in [&mut ours, &mut theirs] {
+                side.retain(|key, (_, value)| value.is_some() && !replaced.contains(key));
+            }
             theirs.hash(&mut self.digests.source);
             ours.hash(&mut self.digests.mirror);
             self.digests.count += theirs.len() as u64;

@@ -15,18 +15,21 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
-use streambus_client::blocking::{Client, EpochQuery};
+use streambus_client::blocking::{Client, ConfigOwner, EpochQuery};
 use streambus_client::consumer::Isolation;
 use streambus_client::error::ClientError;
 use streambus_client::mirror::{Fork, MirrorChange, MirrorSource, MirrorState, MirroredTopic};
 use streambus_client::partition::TopicPartition;
 use streambus_client::router::Topic;
 use streambus_proto::ids::{LeaderEpoch, Offset};
-use streambus_proto::records::Record;
+use streambus_proto::records::{BatchView, Record};
 
 use crate::error::{MirrorError, Result};
+use crate::failback::steps::Failback;
 use crate::options::latest;
-use crate::read::committed_records;
+use crate::read::{
+    Transactions, aborted_by, committed_records, is_cleaned, open_at, outrunning_retention,
+};
 use crate::requests::partitions_of;
 use crate::settings::Selection;
 
@@ -59,6 +62,17 @@ pub struct Tail {
     pub saved: Option<u64>,
     /// The file, if it has records of this partition.
     pub file: Option<PathBuf>,
+    /// Whether the partition is emptied and copied anew.
+    pub anew: bool,
+    /// The number of transactions before the cut that the other cluster has aborted.
+    pub aborted_count: i32,
+}
+
+impl Tail {
+    /// Whether readers here may have seen records that the other cluster lacks.
+    fn loses_records(&self) -> bool {
+        self.cut < self.end || self.saved > Some(0)
+    }
 }
 
 fn fork_sum(topic: &MirroredTopic) -> i128 {
@@ -183,18 +197,39 @@ impl Return {
     }
 
     /// The tails as they are now.
-    pub(crate) fn tails(&self, local: &mut Client) -> Result<Vec<Tail>> {
+    pub(crate) fn tails(&self, local: &mut Client, other: &mut Client) -> Result<Vec<Tail>> {
         local.metadata(Some(&[&self.own.name]))?;
         let partitions: Vec<TopicPartition> = partitions_of(&self.own).collect();
         let ends = local
             .end_offsets(&partitions, Isolation::ReadUncommitted)
             .whole()?;
+        let name = &*self.own.name;
+        let mut is_compacted = false;
+        for side in [&mut *local, &mut *other] {
+            is_compacted |= side
+                .gather_configs(ConfigOwner::Topic, &[name], None)?
+                .whole()?[name]
+                .delete_retention_ms()
+                .is_some();
+        }
         let tail = |partition: &TopicPartition| {
             let end = ends[partition];
+            let cut = self.cut(local, partition)?.min(end);
+            // This log cannot go on if the other has lost records or tombstones after the cut.
+            let anew = cut.0 > 0
+                && (other
+                    .log_range(partition, Isolation::ReadUncommitted)?
+                    .start
+                    > cut
+                    || (is_compacted && (cut < end || is_cleaned(other, partition, cut)?)));
             Ok(Tail {
                 topic: partition.topic.to_string(),
                 partition: partition.index,
-                cut: self.cut(local, partition)?.min(end).0,
+                cut: cut.0,
+                anew,
+                aborted_count: self
+                    .fork(partition.index)
+                    .map_or(0, |fork| fork.aborted_count),
                 end: end.0,
                 saved: None,
                 file: None,
@@ -228,14 +263,16 @@ impl Return {
         Ok(())
     }
 
-    /// Writes the committed records that the cut loses to a file in `folder`, durably.
+    /// Writes the committed records that the cut loses to a file, durably.
     pub(crate) fn save(
         &self,
-        local: &mut Client,
+        (local, other): (&mut Client, &mut Client),
         tails: &mut [Tail],
-        folder: &Path,
-        line: RecordLine,
+        request: &Failback<'_>,
     ) -> Result<()> {
+        let Failback {
+            folder, line, note, ..
+        } = *request;
         let mut hasher = DefaultHasher::new();
         (
             self.own.id,
@@ -246,7 +283,11 @@ impl Return {
         )
             .hash(&mut hasher);
         // The same tail gets the same name, and another tail never replaces it.
-        let name = format!("{:.200}.{:016x}.jsonl", self.own.name, hasher.finish());
+        let name = format!(
+            "{:.200}.{:016x}.jsonl",
+            self.own.name.replace('/', "+"),
+            hasher.finish()
+        );
         let (path, partial) = (folder.join(&name), folder.join(format!("{name}.partial")));
         let unwritten = |error: std::io::Error| {
             MirrorError::Conflict(format!(
@@ -256,23 +297,26 @@ impl Return {
         };
         let mut file = None;
         let partitions: Vec<TopicPartition> = partitions_of(&self.own).collect();
-        let starts = local.start_offsets(&partitions).whole()?;
         for (partition, tail) in partitions.iter().zip(&mut *tails) {
             // The other cluster has aborted these, though they may have been committed here.
-            let aborted = self
+            let listed = self
                 .fork(partition.index)
-                .map_or(&[][..], |fork| &fork.aborted);
-            let first = aborted
-                .iter()
-                .map(|(_, first)| *first)
-                .fold(Offset(tail.cut), Offset::min);
-            let range = first.max(starts[partition])..Offset(tail.end);
-            let mut saved = 0;
-            committed_records(local, (partition, range), |batch, record| {
-                let is_own = |(producer, first): &(_, Offset)| {
-                    batch.producer_id() == Some(*producer) && record.offset >= *first
-                };
-                if record.offset.0 < tail.cut && !aborted.iter().any(is_own) {
+                .map_or(Some(Transactions::new()), |fork| {
+                    aborted_by(other, partition, fork)
+                });
+            let aborted = listed.map_or_else(|| open_at(local, partition, Offset(tail.cut)), Ok)?;
+            let (first, mut saved) = (
+                aborted
+                    .values()
+                    .copied()
+                    .fold(Offset(tail.cut), Offset::min),
+                0,
+            );
+            let mut write = |batch: &BatchView<'_>, record: &Record<'_>| {
+                let begun = batch
+                    .producer_id()
+                    .and_then(|producer| aborted.get(&producer));
+                if record.offset.0 < tail.cut && begun.is_none_or(|first| record.offset < *first) {
                     return Ok(());
                 }
                 let out = match &mut file {
@@ -281,17 +325,44 @@ impl Return {
                 };
                 saved += 1;
                 writeln!(out, "{}", line(partition, record)).map_err(unwritten)
-            })?;
+            };
+            let read = |local: &mut Client, range| {
+                committed_records(local, (partition, range), &mut write)
+            };
+            if let Some(start) =
+                outrunning_retention(local, (partition, first..Offset(tail.end)), read)?
+            {
+                note(&format!(
+                    "offsets {first} to {} of {partition} were deleted here, and may be neither mirrored nor saved",
+                    start.0 - 1
+                ));
+            }
             (tail.saved, tail.file) = (Some(saved), (saved > 0).then(|| path.clone()));
         }
         file.map_or(Ok(()), |out| publish(out, (&partial, &path), folder))
             .map_err(unwritten)
     }
 
+    /// Replaces the topic with an empty mirror. Its new id makes every registry forget what it has
+    /// read. A registry might not notice a cut, because the log soon has its old length.
+    pub(crate) fn recreate(&self, local: &mut Client) -> Result<()> {
+        let name = &*self.own.name;
+        let configs = local
+            .gather_configs(ConfigOwner::Topic, &[name], None)?
+            .whole()?;
+        for (_, outcome) in local.delete_topics(&[name])? {
+            outcome.map_err(|refusal| refusal.of(name))?;
+        }
+        crate::follow::create(local, &self.own, self.source.clone(), &configs[name])
+    }
+
     pub(crate) fn cut_at(&self, local: &mut Client, tails: &[Tail]) -> Result<()> {
         let change = MirrorChange::Cut {
             source: self.source.clone(),
-            offsets: tails.iter().map(|tail| Offset(tail.cut)).collect(),
+            offsets: tails
+                .iter()
+                .map(|tail| Offset(if tail.anew { 0 } else { tail.cut }))
+                .collect(),
         };
         Ok(local.alter_mirror(&self.own.name, &change, false)?)
     }

@@ -2,14 +2,31 @@
 
 use serde::Serialize;
 use streambus_client::blocking::Client;
-use streambus_client::mirror::{Fork, MirrorChange, MirrorState, MirroredTopic};
+use streambus_client::mirror::{Fork, MirrorChange, MirrorState, MirroredTopic, Mirrors};
 use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::LeaderEpoch;
 
-use crate::error::{MirrorError, Result};
+use crate::error::Result;
 use crate::operations::chosen;
-use crate::options::{Ending, LinkOptions, edit, find, latest};
-use crate::status::{self, LinkStatus};
+use crate::options::{Ending, LinkOptions, edit, find, latest, topics_of};
+use crate::read::aborted_by;
+use crate::requests::across_tenants;
+use crate::settings::LinkSettings;
+use crate::status;
+use crate::status::LinkStatus;
+
+/// What a switch has brought, and what not.
+#[derive(Debug, Clone, Serialize)]
+pub struct SwitchReport {
+    /// How far each partition came.
+    pub partitions: Vec<PartitionSwitch>,
+    /// What is missing besides their tails.
+    pub notes: Vec<String>,
+    /// The groups whose offsets may be ahead of the records that they wrote.
+    pub groups_at_risk: Vec<String>,
+    /// The kinds of state that the link never copies.
+    pub not_carried: Vec<String>,
+}
 
 /// Where a partition leaves its source.
 #[derive(Debug, Clone, Serialize)]
@@ -20,11 +37,11 @@ pub struct PartitionSwitch {
     pub partition: i32,
     /// The offset after the last mirrored batch.
     pub offset: i64,
-    /// The source's end, as last heard. The source may have gone on after that.
+    /// The source's end, as last heard. The source may have gone on after that. `None` if unknown.
     pub source_end: Option<i64>,
     /// The number of transactions that were open, and are aborted.
     pub aborted_count: i32,
-    /// The first of them.
+    /// All of them, while the log has their markers.
     pub aborted: Vec<AbortedTransaction>,
 }
 
@@ -46,12 +63,14 @@ pub fn failover(
     name: &str,
     topics: Option<&str>,
     dry_run: bool,
-) -> Result<Vec<PartitionSwitch>> {
+) -> Result<SwitchReport> {
+    let client = &mut across_tenants(client)?;
     let mirrors = latest(client, false)?;
     chosen(&mirrors, name, topics)?;
+    let before = last_status(client, name, &mirrors);
     let has_options = find(&mirrors, name).is_ok_and(|link| LinkOptions::of(link).is_ok());
     if dry_run {
-        return switches(client, name, topics);
+        return report(client, (name, topics), &before, true);
     }
     if has_options && topics.is_none() {
         edit(client, name, |options, _| {
@@ -60,7 +79,8 @@ pub fn failover(
             Ok(())
         })?;
     }
-    let (status, mirrors) = (last_status(client, name), latest(client, false)?);
+    let mirrors = latest(client, false)?;
+    let mut status = last_status(client, name, &mirrors);
     let mut left = chosen(&mirrors, name, topics)?;
     left.retain(|topic| topic.state.is_mirror());
     // One topic without a leader must not keep the others read-only.
@@ -83,47 +103,126 @@ pub fn failover(
         left.iter()
             .filter_map(|topic| client.settle_mirror(&topic.name).err()),
     );
-    match failures.into_iter().next() {
-        Some(error) => Err(MirrorError::Client(error)),
-        None => switches(client, name, topics),
+    if let Some(error) = failures.into_iter().next() {
+        return Err(error.into());
     }
+    // Offsets may have been copied until the switch.
+    status.groups_ahead.extend(
+        before
+            .groups_ahead
+            .into_iter()
+            .chain(last_status(client, name, &mirrors).groups_ahead),
+    );
+    report(client, (name, topics), &status, true)
 }
 
-/// A switch needs no status, so one that cannot be read is empty.
-fn last_status(client: &mut Client, name: &str) -> LinkStatus {
-    status::read(client, name)
-        .ok()
-        .flatten()
-        .unwrap_or_default()
+/// A switch needs no status, so one that cannot be read has only a note.
+fn last_status(client: &mut Client, name: &str, mirrors: &Mirrors) -> LinkStatus {
+    let unknown = |why: String| LinkStatus {
+        notes: vec![format!(
+            "the link's status is not known ({why}), so topics may be missing, and any group may be ahead of what it wrote"
+        )],
+        ..LinkStatus::default()
+    };
+    let mut status = match status::read(client, name) {
+        Ok(Some(status)) => status,
+        Ok(None) => unknown("it has none yet".to_owned()),
+        Err(error) => unknown(error.to_string()),
+    };
+    for topic in topics_of(mirrors, name)
+        .into_iter()
+        .filter(|it| it.state == MirrorState::Stopped)
+    {
+        status.topics.entry(topic.name.clone()).or_default().stop = Some(topic.reason.clone());
+    }
+    status
 }
 
-/// Where the partitions of a link have left their source, or would leave it now.
+/// The link's notes, and what these topics lack besides their tails.
+pub(crate) fn losses(status: &LinkStatus, topics: &[&MirroredTopic]) -> Vec<String> {
+    let mut notes = status.notes.clone();
+    for topic in topics {
+        let (name, Some(known)) = (&topic.name, status.topics.get(&topic.name)) else {
+            continue;
+        };
+        notes.extend(
+            known
+                .stop
+                .iter()
+                .map(|reason| format!("topic {name} had stopped: {reason}")),
+        );
+        notes.extend(
+            known
+                .source_ends
+                .range(topic.partition_count..)
+                .map(|(index, end)| {
+                    format!("{name}-{index} is not mirrored; it ends at offset {end} at the source")
+                }),
+        );
+    }
+    notes
+}
+
+pub(crate) fn risks(status: &LinkStatus) -> Vec<String> {
+    status.groups_ahead.keys().map(|group| format!("group {group:?} may be ahead of the records that it wrote; if it writes any, move it back")).collect()
+}
+
+/// What a promotion has brought, or where the partitions stand before one.
 ///
 /// # Errors
 /// If there is no such link or topic.
-pub fn switches(
+pub fn promotion(client: &mut Client, name: &str, topics: Option<&str>) -> Result<SwitchReport> {
+    let client = &mut across_tenants(client)?;
+    let mirrors = latest(client, false)?;
+    let mut status = last_status(client, name, &mirrors);
+    status
+        .notes
+        .extend(status.job.take().into_iter().flat_map(|job| job.notes));
+    report(client, (name, topics), &status, false)
+}
+
+fn report(
     client: &mut Client,
-    name: &str,
-    topics: Option<&str>,
-) -> Result<Vec<PartitionSwitch>> {
-    let (status, mirrors) = (last_status(client, name), latest(client, true)?);
-    let mut all = Vec::new();
-    for topic in chosen(&mirrors, name, topics)? {
+    (name, topics): (&str, Option<&str>),
+    status: &LinkStatus,
+    is_forced: bool,
+) -> Result<SwitchReport> {
+    let mirrors = latest(client, true)?;
+    let (topics, options) = (
+        chosen(&mirrors, name, topics)?,
+        find(&mirrors, name).and_then(LinkOptions::of),
+    );
+    let settings = options.map_or_else(|_| LinkSettings::new(String::new()), |it| it.settings);
+    let mut report = SwitchReport {
+        partitions: Vec::new(),
+        notes: losses(status, &topics),
+        groups_at_risk: Vec::new(),
+        not_carried: settings.not_carried(),
+    };
+    if is_forced {
+        report.notes.extend(risks(status));
+        report.notes.push("what the source changed after its last answer, or while the link was paused, is missing too: topics, offsets, settings and ACLs".to_owned());
+        report.groups_at_risk = status.groups_ahead.keys().cloned().collect();
+    }
+    for topic in topics {
         let mut own = if topic.state.is_mirror() {
             expected(client, topic)?
         } else {
-            forks(topic)
+            forks(client, topic)
         };
         for one in &mut own {
-            let known = status
-                .topics
-                .get(&topic.name)
-                .and_then(|it| it.source_ends.get(&one.partition));
-            one.source_end = known.map(|end| one.offset.max(*end));
+            one.source_end = status.topics.get(&topic.name).and_then(|known| {
+                // A stopped topic's source may have other records at the same offsets.
+                let end = known
+                    .source_ends
+                    .get(&one.partition)
+                    .filter(|end| known.stop.is_none() || **end > one.offset)?;
+                Some(one.offset.max(*end))
+            });
         }
-        all.extend(own);
+        report.partitions.extend(own);
     }
-    Ok(all)
+    Ok(report)
 }
 
 fn switch(
@@ -141,15 +240,18 @@ fn switch(
     }
 }
 
-fn forks(topic: &MirroredTopic) -> Vec<PartitionSwitch> {
+fn forks(client: &mut Client, topic: &MirroredTopic) -> Vec<PartitionSwitch> {
     let of_fork = |fork: &Fork| {
-        let aborted = fork
-            .aborted
-            .iter()
-            .map(|(producer, first)| AbortedTransaction {
-                producer_id: producer.0,
-                first_offset: first.0,
-            });
+        let all = aborted_by(
+            client,
+            &TopicPartition::new(&*topic.name, fork.partition),
+            fork,
+        );
+        let all = all.unwrap_or_else(|| fork.aborted.iter().copied().collect());
+        let aborted = all.iter().map(|(producer, first)| AbortedTransaction {
+            producer_id: producer.0,
+            first_offset: first.0,
+        });
         PartitionSwitch {
             aborted_count: fork.aborted_count,
             ..switch(

@@ -6,11 +6,12 @@
 mod acls;
 mod groups;
 mod promote;
+mod starts;
 mod tenants;
 mod topics;
 mod verify;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -25,16 +26,18 @@ use crate::link::{ActiveLink, Local};
 use crate::options::{Ending, Job, JobKind, LinkOptions, edit, find, latest, topics_of};
 use crate::requests::{ends_now, now_ms, partitions_of};
 use crate::source::Source;
-use crate::status::{self, JobState, JobStatus, LinkStatus};
-pub(crate) use topics::plan;
+use crate::status;
+use crate::status::{JobState, JobStatus, LinkStatus};
+
+pub(crate) use topics::{create, mirrors_of, plan};
 
 const PAUSE: Duration = Duration::from_secs(1);
 /// The pause while a job runs. Producers wait during a promotion.
 const JOB_PAUSE: Duration = Duration::from_millis(100);
 /// How often settings and ACLs are compared.
 const SETTINGS_EVERY: Duration = Duration::from_secs(3);
-/// The most notes of one kind.
-const NOTES_MAX: usize = 20;
+/// The most notes of one kind. The others are counted.
+const NOTES_MAX: usize = 1_000;
 
 /// The state of the node that follows a link.
 struct Follower {
@@ -49,8 +52,11 @@ struct Follower {
     missing: BTreeMap<String, Instant>,
     /// Whether the source had topics to create in this round.
     has_new_topics: bool,
-    /// The groups that this pass has not visited yet.
-    groups: VecDeque<String>,
+    groups: groups::GroupPass,
+    tenants: tenants::Tenants,
+    names: acls::KnownNames,
+    /// Why rights or settings may be behind. A promotion waits for them.
+    unfollowed: Option<String>,
     settings_compared: Option<Instant>,
     tenants_counted: Option<Instant>,
     promotion: Option<promote::Promotion>,
@@ -118,12 +124,19 @@ impl Follower {
             link: Arc::clone(link),
             local,
             source: Source::new(link.settings.source.clone(), link),
+            // They stay while the source is down, because a failover reports them.
+            notes: status
+                .iter()
+                .map(|it| ("earlier", it.notes.clone()))
+                .collect(),
             status: status.unwrap_or_default(),
-            notes: BTreeMap::new(),
             targets: BTreeMap::new(),
             missing: BTreeMap::new(),
             has_new_topics: false,
-            groups: VecDeque::new(),
+            groups: groups::GroupPass::default(),
+            tenants: tenants::Tenants::default(),
+            names: acls::KnownNames::new(),
+            unfollowed: None,
             settings_compared: None,
             tenants_counted: None,
             promotion: None,
@@ -145,11 +158,23 @@ impl Follower {
             return Ok(());
         };
         let options = LinkOptions::of(link)?;
-        if options.ending.is_some() || options.settings != self.link.settings {
+        if options.created_ms != self.link.created_ms || options.settings != self.link.settings {
             return Ok(());
         }
         (self.status.created_ms, self.status.revision) = (options.created_ms, link.revision);
         self.status.checked_ms = now_ms();
+        if options.ending.is_some() {
+            let Some(job) = options.job.filter(|job| job.kind == JobKind::Verify) else {
+                return Ok(());
+            };
+            self.work(
+                &job,
+                &Err(MirrorError::Conflict("the link has ended".to_owned())),
+            );
+            status::write(self.local.client()?, &self.link.name, &self.status)?;
+            return self.close(&job);
+        }
+        self.note_stops(&mirrors);
         let view = self.source.ask(|client| Ok(client.metadata(None)?));
         self.status.is_source_down = view.is_err();
         let survey = view.and_then(|view| self.follow(view, &mirrors, options.is_paused));
@@ -163,9 +188,41 @@ impl Follower {
                 .job
                 .take_if(|job| job.state == JobState::Running);
         }
-        self.status.notes = self.notes.values().flatten().cloned().collect();
+        let mut seen = BTreeSet::new();
+        self.status.notes = self
+            .notes
+            .values()
+            .flatten()
+            .filter(|note| seen.insert(*note))
+            .cloned()
+            .collect();
         status::write(self.local.client()?, &self.link.name, &self.status)?;
         options.job.map_or(Ok(()), |job| self.close(&job))
+    }
+
+    fn note_stops(&mut self, mirrors: &Mirrors) {
+        for topic in topics_of(mirrors, &self.link.name) {
+            if let Some(status) = self
+                .status
+                .topics
+                .get_mut(&topic.name)
+                .filter(|_| topic.state.is_mirror() && !topic.state.is_unsettled())
+            {
+                status.stop = (topic.state == MirrorState::Stopped).then(|| topic.reason.clone());
+            }
+        }
+    }
+
+    /// Notes the outcome of a step that follows rights or settings.
+    fn note_step(&mut self, kind: &'static str, outcome: Result<Vec<String>>) {
+        let notes = outcome.unwrap_or_else(|error| {
+            let note = format!("{kind} do not follow: {error}");
+            if !matches!(error, MirrorError::Client(cause) if !cause.may_pass()) {
+                self.unfollowed = Some(note.clone());
+            }
+            vec![note]
+        });
+        self.note(kind, notes);
     }
 
     fn follow(
@@ -176,7 +233,7 @@ impl Follower {
     ) -> Result<Survey> {
         view.topics
             .sort_unstable_by(|one, other| one.name.cmp(&other.name));
-        let has_changed = !is_paused && self.follow_topics(&view, mirrors)?;
+        let has_changed = self.follow_topics(&view, mirrors, is_paused)?;
         let newer = has_changed
             .then(|| latest(self.local.client()?, false))
             .transpose()?;
@@ -188,7 +245,10 @@ impl Follower {
             source_ends: Offsets::new(),
             local_ends: Offsets::new(),
         };
+        let began_ms = now_ms();
         self.measure(&mut survey)?;
+        self.clear_groups(&survey, began_ms);
+        self.note_empty_partitions(&survey)?;
         if is_paused {
             return Ok(survey);
         }
@@ -203,25 +263,35 @@ impl Follower {
             .follow_groups(&survey)
             .unwrap_or_else(|error| vec![format!("the offsets of groups do not follow: {error}")]);
         self.note("groups", notes);
+        self.notes.remove("earlier");
         Ok(survey)
     }
 
-    /// Follows settings and ACLs.
+    /// Follows settings, tenants, ACLs and deletions.
     fn follow_rules(&mut self, survey: &Survey) {
-        let failed =
-            |what: &str, error: MirrorError| vec![format!("{what} do not follow: {error}")];
-        let notes = self
-            .follow_settings(survey)
-            .unwrap_or_else(|error| failed("settings", error));
-        self.note("settings", notes);
-        if self.link.settings.acls {
-            let notes = self
-                .follow_acls(survey)
-                .unwrap_or_else(|error| failed("ACLs", error));
-            self.note("ACLs", notes);
+        self.unfollowed = None;
+        let outcome = self.follow_settings(survey);
+        self.note_step("settings", outcome);
+        self.follow_rights(&survey.view);
+        if self.link.settings.deletions {
+            let outcome = self.follow_deletions(survey);
+            self.note_step("deletions", outcome);
         }
-        self.note_tenants();
         self.settings_compared = Some(Instant::now());
+    }
+
+    fn follow_rights(&mut self, view: &ClusterView) {
+        if self.link.settings.tenants.is_empty() {
+            self.note_tenants();
+        } else {
+            // No refusal lets a promotion go on without them.
+            let outcome = self
+                .follow_tenants(view)
+                .map_err(|error| MirrorError::Conflict(error.to_string()));
+            self.note_step("tenants", outcome);
+        }
+        let outcome = self.follow_acls(view);
+        self.note_step("ACLs", outcome);
     }
 
     /// Reads the ends of both sides, the source first, and works out the lag.
@@ -263,7 +333,12 @@ impl Follower {
                 .source_ends
                 .extend(ends.iter().map(|(partition, end)| (partition.index, end.0)));
             let lag = |(partition, end): (&TopicPartition, &Offset)| {
-                Some((end.0 - survey.local_ends.get(partition)?.0).max(0))
+                let own = if partition.index < topic.partition_count {
+                    survey.local_ends.get(partition)?.0
+                } else {
+                    0
+                };
+                Some((end.0 - own).max(0))
             };
             status.lag_records = ends.iter().filter_map(lag).sum();
             if status.reached_ms == 0 {
@@ -297,7 +372,7 @@ impl Follower {
         if status.state == JobState::Running {
             match job.kind {
                 JobKind::Promote => self.promote(job, survey, &mut status),
-                JobKind::Verify => self.verify(job, survey, &mut status),
+                JobKind::Verify => self.verify(job, &mut status),
             }
         }
         self.status.job = Some(status);

@@ -36,8 +36,11 @@ mod source;
 mod status;
 
 pub use error::MirrorError;
-pub use failback::{Tail, steps::Failback};
-pub use failover::{AbortedTransaction, PartitionSwitch, failover, switches};
+pub use failback::{
+    Tail,
+    steps::{Failback, PauseQueries},
+};
+pub use failover::{AbortedTransaction, PartitionSwitch, SwitchReport, failover, promotion};
 pub use operations::{
     JobRequest, LinkPreview, LinkSpec, begin, check_new, delete, job_status, pause, preview, put,
     resume, settings_of, unfreeze,

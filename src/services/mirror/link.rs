@@ -61,7 +61,7 @@ impl Local {
                 principal: Principal::service("mirror"),
                 address: Ipv4Addr::LOCALHOST.into(),
             };
-            Client::in_process(Arc::clone(&self.entry), caller, client_config())?
+            Client::in_process(Arc::clone(&self.entry), caller, client_config(true))?
         };
         Ok(self.client.insert(client))
     }
@@ -74,6 +74,10 @@ pub(crate) struct ActiveLink {
     pub(crate) selection: Selection,
     pub(crate) security: Security,
     pub(crate) created_ms: i64,
+    /// Each of its topics followed the source at this time or later.
+    pub(crate) followed_ms: i64,
+    /// Whether it has switched, and runs only for a comparison.
+    has_ended: bool,
     pub(crate) entry: Arc<dyn Entry>,
     pub(crate) metrics: MirrorMetrics,
     /// The partitions that this node leads, by their topic's id here.
@@ -114,6 +118,12 @@ impl ActiveLink {
             selection: options.settings.selection()?,
             security,
             created_ms: options.created_ms,
+            followed_ms: if options.inherits_topics {
+                0
+            } else {
+                options.created_ms
+            },
+            has_ended: options.ending.is_some(),
             entry: Arc::clone(entry),
             metrics,
             slots: Mutex::default(),
@@ -131,7 +141,8 @@ impl ActiveLink {
         let secret = link.secret.as_ref().map(|secret| &secret.0);
         (&self.settings, self.created_ms) == (&options.settings, options.created_ms)
             && self.secret.as_ref() == secret
-            && options.ending.is_none()
+            && options.ending.is_some() == self.has_ended
+            && (!self.has_ended || options.job.is_some())
     }
 
     /// Takes a change of the metadata. Any change may have moved a leader.

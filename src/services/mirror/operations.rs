@@ -11,10 +11,11 @@ use crate::error::{MirrorError, Result};
 use crate::follow::plan;
 use crate::options::{Ending, Job, JobKind, LinkOptions, edit, find, latest, retrying, topics_of};
 use crate::pattern::Pattern;
-use crate::requests::now_ms;
+use crate::requests::{across_tenants, now_ms, require_third_version};
 use crate::secret::{LinkSecret, SourceSecurity};
-use crate::settings::{LinkSettings, check_name};
-use crate::status::{self, JobStatus};
+use crate::settings::{LinkSettings, check_name, tenant_of};
+use crate::status;
+use crate::status::JobStatus;
 
 /// The most that the broker stores.
 const SECRET_BYTES_MAX: usize = 64 << 10;
@@ -41,10 +42,25 @@ pub fn put(client: &mut Client, name: &str, spec: &LinkSpec, dry_run: bool) -> R
         .as_ref()
         .map(|it| secret_of(&spec.settings, it))
         .transpose()?;
+    if spec.settings.deletions || !spec.settings.tenants.is_empty() {
+        require_third_version(client, "a link with tenants or deletions")?;
+    }
+    let client = &mut across_tenants(client)?;
     retrying(|| {
         let mirrors = latest(client, false)?;
         let link = find(&mirrors, name).ok();
         let before = link.map(LinkOptions::of).transpose()?;
+        let mut topics = topics_of(&mirrors, name);
+        topics.retain(|topic| topic.state.is_mirror());
+        if let Some(topic) = topics
+            .iter()
+            .find(|it| spec.settings.tenants.is_empty() && tenant_of(&it.name).is_some())
+        {
+            return Err(MirrorError::Conflict(format!(
+                "link {name} needs --tenants, because it mirrors {}; delete or switch such topics first",
+                topic.name
+            )));
+        }
         let mut after = before.clone().unwrap_or_else(|| LinkOptions {
             settings: spec.settings.clone(),
             security: None,
@@ -52,6 +68,7 @@ pub fn put(client: &mut Client, name: &str, spec: &LinkSpec, dry_run: bool) -> R
             is_paused: spec.is_paused.unwrap_or(false),
             ending: None,
             job: None,
+            inherits_topics: !topics.is_empty(),
         });
         if let Some(security) = &spec.security {
             after.security = security.summary();
@@ -99,6 +116,7 @@ fn alter_topics(
     change: &MirrorChange,
     dry_run: bool,
 ) -> Result<Vec<String>> {
+    let client = &mut across_tenants(client)?;
     let mirrors = latest(client, false)?;
     let mut changed = Vec::new();
     for topic in topics_of(&mirrors, name)
@@ -172,6 +190,7 @@ pub fn resume(client: &mut Client, name: &str, dry_run: bool) -> Result<Vec<Stri
 /// # Errors
 /// If there is no such link, or it is being promoted.
 pub fn delete(client: &mut Client, name: &str, dry_run: bool) -> Result<Vec<String>> {
+    let client = &mut across_tenants(client)?;
     let mirrors = latest(client, false)?;
     let job = LinkOptions::of(find(&mirrors, name)?)
         .ok()
@@ -233,6 +252,7 @@ pub fn begin(
     request: &JobRequest<'_>,
     dry_run: bool,
 ) -> Result<Option<i64>> {
+    let client = &mut across_tenants(client)?;
     let mirrors = latest(client, false)?;
     let topics = chosen(&mirrors, name, request.topics)?;
     let is_promotion = request.kind == JobKind::Promote;
@@ -240,9 +260,10 @@ pub fn begin(
     if is_promotion && ending == Some(Ending::Promoted) {
         return Ok(None);
     }
-    let options = running(&mirrors, name)?;
     if is_promotion {
-        check_promotion(name, &options, &topics)?;
+        check_promotion(name, &running(&mirrors, name)?, &topics)?;
+    } else if ending.is_some() {
+        require_third_version(client, "a comparison after a switch")?;
     }
     edit(client, name, |options, revision| {
         let topics = request.topics.map(str::to_owned);
@@ -339,8 +360,9 @@ pub fn preview(
     settings: &LinkSettings,
     security: &SourceSecurity,
 ) -> Result<LinkPreview> {
+    let client = &mut across_tenants(client)?;
     let (selection, mirrors) = (settings.selection()?, latest(client, false)?);
-    let mut source = crate::source::connect(&settings.source, &security.for_client()?)?;
+    let mut source = crate::source::connect(settings, &security.for_client()?)?;
     let view = source.metadata(None)?;
     let found = plan((client, &mirrors), (&mut source, &view), (name, &selection))?;
     Ok(LinkPreview {
@@ -380,6 +402,7 @@ pub fn unfreeze(
     mut each: impl FnMut(&str),
 ) -> Result<()> {
     let pattern = Pattern::new("topics", topics)?;
+    let client = &mut across_tenants(client)?;
     for topic in latest(client, false)?.topics {
         if topic.state == MirrorState::ReadOnly && pattern.matches(&topic.name) {
             client.alter_mirror(&topic.name, &MirrorChange::Unfreeze, dry_run)?;

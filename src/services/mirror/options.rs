@@ -13,6 +13,10 @@ use crate::settings::{LinkSettings, check_name};
 
 /// The key of the options. Other keys are left as they are, for later releases.
 const KEY: &str = "link";
+/// Release 0.2 would drop these from the options when it edits a link, so each has its own key.
+const TENANTS_KEY: &str = "tenants";
+const DELETIONS_KEY: &str = "deletions";
+const INHERITS_KEY: &str = "inherits";
 /// How often a change is decided again, because somebody else changed the link first.
 const ATTEMPTS_MAX: usize = 20;
 
@@ -28,6 +32,9 @@ pub(crate) struct LinkOptions {
     /// Once set, the link copies nothing, and all its topics are to be switched.
     pub(crate) ending: Option<Ending>,
     pub(crate) job: Option<Job>,
+    /// Whether it has topics of a deleted link, which stopped following before `created_ms`.
+    #[serde(skip)]
+    pub(crate) inherits_topics: bool,
 }
 
 /// How a link came to its end.
@@ -73,12 +80,37 @@ impl JobKind {
 impl LinkOptions {
     pub(crate) fn of(link: &MirrorLink) -> Result<LinkOptions> {
         let text = link.options.get(KEY).map_or("", String::as_str);
-        serde_json::from_str(text).map_err(|error| {
+        let read = serde_json::from_str(text).map(|mut options: LinkOptions| {
+            options.settings.tenants = link.options.get(TENANTS_KEY).cloned().unwrap_or_default();
+            options.settings.deletions = link.options.contains_key(DELETIONS_KEY);
+            options.inherits_topics = link.options.contains_key(INHERITS_KEY);
+            options
+        });
+        read.map_err(|error| {
             MirrorError::Conflict(format!(
                 "this release cannot read the options of link {} ({error}); delete the link and create it again",
                 link.name
             ))
         })
+    }
+
+    fn store(&self, map: &mut BTreeMap<String, String>) {
+        let (mut rest, flag) = (self.clone(), |is_on: bool| is_on.then(|| "true".to_owned()));
+        for (key, value) in [
+            (
+                TENANTS_KEY,
+                Some(std::mem::take(&mut rest.settings.tenants)).filter(|it| !it.is_empty()),
+            ),
+            (
+                DELETIONS_KEY,
+                flag(std::mem::take(&mut rest.settings.deletions)),
+            ),
+            (INHERITS_KEY, flag(self.inherits_topics)),
+        ] {
+            map.remove(key);
+            map.extend(value.map(|value| (key.to_owned(), value)));
+        }
+        map.insert(KEY.to_owned(), serde_json::json!(rest).to_string());
     }
 
     /// Writes the link, if it is still `before`.
@@ -89,7 +121,7 @@ impl LinkOptions {
         secret: Option<&[u8]>,
     ) -> Result<()> {
         let mut map = before.map_or_else(BTreeMap::new, |link| link.options.clone());
-        map.insert(KEY.to_owned(), serde_json::json!(self).to_string());
+        self.store(&mut map);
         let revision = before.map_or(0, |link| link.revision);
         Ok(client.put_mirror_link(name, &map, secret, Some(revision))?)
     }
@@ -166,5 +198,20 @@ mod tests {
         );
         let options: LinkOptions = serde_json::from_str(golden).unwrap();
         assert_eq!(serde_json::to_string(&options).unwrap(), golden);
+        let (mut later, mut map) = (options.clone(), BTreeMap::new());
+        (
+            later.settings.tenants,
+            later.settings.deletions,
+            later.inherits_topics,
+        ) = ("a".to_owned(), true, true);
+        later.store(&mut map);
+        assert_eq!(
+            map.remove(KEY),
+            Some(serde_json::json!(options).to_string())
+        );
+        assert_eq!(
+            serde_json::json!(map).to_string(),
+            r#"{"deletions":"true","inherits":"true","tenants":"a"}"#
+        );
     }
 }

@@ -51,6 +51,70 @@ impl Pattern {
     }
 }
 
+/// Names as an ACL can describe them.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Scope {
+    Prefix(String),
+    Name(String),
+}
+
+impl Scope {
+    pub(crate) fn has(&self, name: &str) -> bool {
+        match self {
+            Scope::Prefix(prefix) => name.starts_with(prefix),
+            Scope::Name(own) => own == name,
+        }
+    }
+
+    pub(crate) fn includes(&self, other: &Scope) -> bool {
+        match (self, other) {
+            (Scope::Name(_), Scope::Prefix(_)) => false,
+            (_, Scope::Prefix(text) | Scope::Name(text)) => self.has(text),
+        }
+    }
+
+    /// The names that are in both.
+    pub(crate) fn meet(&self, other: &Scope) -> Option<Scope> {
+        if self.includes(other) {
+            Some(other.clone())
+        } else {
+            other.includes(self).then(|| self.clone())
+        }
+    }
+}
+
+/// The scope of each expression, and whether it matches all of that. A lone dot counts as a dot,
+/// as people mean it.
+pub(crate) fn scopes(text: &str) -> Vec<(Scope, bool)> {
+    let is_plain = |letter: char| letter.is_alphanumeric() || "._-/".contains(letter);
+    let alternatives = parts(text).into_iter().flat_map(|part| {
+        if part.contains(['(', '[']) {
+            vec![part]
+        } else {
+            part.split('|').collect()
+        }
+    });
+    let scope = |part: &str| {
+        let part = part.trim_start_matches('^').trim_end_matches('$');
+        let stem = part.strip_suffix(".*");
+        let plain = stem.unwrap_or(part).replace("\\.", ".");
+        match plain.find(|letter| !is_plain(letter)) {
+            None if stem.is_some() => (Scope::Prefix(plain), true),
+            None => (Scope::Name(plain), true),
+            Some(_) if plain.contains('|') => (Scope::Prefix(String::new()), false),
+            // The last letter may be optional.
+            Some(end) => (
+                Scope::Prefix(plain[..plain.floor_char_boundary(end.saturating_sub(1))].to_owned()),
+                false,
+            ),
+        }
+    };
+    alternatives
+        .filter(|part| !part.is_empty())
+        .map(scope)
+        .collect()
+}
+
 /// Splits at the commas that are not part of an expression, as that of `a{1,3}` is.
 fn parts(text: &str) -> Vec<&str> {
     let (mut depth, mut is_escaped) = (0_usize, false);
@@ -96,6 +160,7 @@ mod tests {
     #[test]
     fn any_bytes_are_a_pattern_or_an_error_of_one_line() {
         mutated(&[Vec::from("a{1,2},[b,c]\\,(d|e).*")], |bytes| {
+            scopes(&String::from_utf8_lossy(bytes));
             if let Err(error) = Pattern::new("topics", &String::from_utf8_lossy(bytes)) {
                 assert!(!error.to_string().contains('\n'));
             }

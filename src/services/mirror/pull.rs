@@ -27,7 +27,9 @@ use crate::link::{ActiveLink, Local, lock};
 use crate::read::BatchReader;
 use crate::requests::now_ms;
 use crate::source::Source;
+use crate::status;
 use fetcher::{Bandwidth, Fetcher};
+
 pub(crate) use slot::Slot;
 
 /// The time between two rounds if nothing happens, and the least time between them.
@@ -177,6 +179,17 @@ impl Dispatcher {
         let positions = self.positions(topics)?;
         let by_id: BTreeMap<TopicId, &MirroredTopic> =
             topics.iter().map(|it| (it.id, *it)).collect();
+        let is_new_and_empty = |(key, position): (_, &MirrorPosition)| {
+            !before.contains_key(key) && position.log_end.0 == 0
+        };
+        // Without the status, the other partitions go on.
+        let status = positions
+            .iter()
+            .any(is_new_and_empty)
+            .then(|| status::of_link(self.local.client()?, &self.link.name, self.link.created_ms));
+        let status = status
+            .and_then(|read| read.map_err(|error| self.link.failed(&error)).ok())
+            .map(Option::unwrap_or_default);
         let mut after = BTreeMap::new();
         for (key, position) in positions {
             let Some(topic) = by_id.get(&key.0) else {
@@ -188,7 +201,7 @@ impl Dispatcher {
             let slot = if let Some(slot) = known {
                 let mut state = slot.state();
                 // The log is shorter if another node led it for a moment.
-                if state.needs_position
+                if (state.needs_position && state.rests_until <= Instant::now())
                     || appended
                         .get(&key)
                         .is_some_and(|end| position.log_end < *end)
@@ -196,16 +209,24 @@ impl Dispatcher {
                     state.restart(position);
                 }
                 Arc::clone(slot)
+            } else if position.log_end.0 == 0 && status.is_none() {
+                continue;
             } else {
                 let partition = TopicPartition::new(topic.name.as_str(), key.1);
                 let last = self.last_batch(&partition, position);
                 // The partition followed its source at least until its newest record.
                 let followed_ms =
-                    last.map_or(i64::MAX, |it| it.max_timestamp.max(self.link.created_ms));
+                    last.map_or(i64::MAX, |it| it.max_timestamp.max(self.link.followed_ms));
                 self.configs_read = None;
                 let slot = Slot::new(partition, topic, position, followed_ms.min(now_ms()));
                 if let Some(last) = last {
                     slot.state().pull.ends_with(last);
+                }
+                let seen = status.as_ref().and_then(|it| it.topics.get(&topic.name));
+                if seen
+                    .is_some_and(|it| it.id == topic.id.to_string() && it.awaited.contains(&key.1))
+                {
+                    slot.state().pull.begin_at_zero();
                 }
                 Arc::new(slot)
             };

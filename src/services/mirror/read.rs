@@ -1,12 +1,15 @@
 //! Reads a range of one partition, as batches or as committed records.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
 use streambus_client::blocking::{Client, FetchedBatches, RangeCursor};
 use streambus_client::consumer::Isolation;
+use streambus_client::mirror::Fork;
 use streambus_client::partition::TopicPartition;
-use streambus_proto::ids::Offset;
+use streambus_proto::error_code::ErrorCode;
+use streambus_proto::ids::{Offset, ProducerId};
 use streambus_proto::records::{BatchHeader, BatchView, Batches, Record};
 
 use crate::error::Result;
@@ -85,4 +88,107 @@ pub(crate) fn committed_records(
         outcome?;
     }
     Ok(())
+}
+
+/// Reads a range, and goes on at the new start of the log whenever retention overtakes the read.
+/// Returns the last such start.
+pub(crate) fn outrunning_retention(
+    client: &mut Client,
+    (partition, mut range): (&TopicPartition, Range<Offset>),
+    mut read: impl FnMut(&mut Client, Range<Offset>) -> Result<()>,
+) -> Result<Option<Offset>> {
+    let mut moved = None;
+    loop {
+        match read(client, range.clone()) {
+            Err(error) if error.code() == Some(ErrorCode::OffsetOutOfRange) => {
+                let start = client
+                    .log_range(partition, Isolation::ReadUncommitted)?
+                    .start;
+                if start <= range.start {
+                    return Err(error);
+                }
+                (range.start, moved) = (start, Some(start));
+            }
+            outcome => return outcome.map(|()| moved),
+        }
+    }
+}
+
+/// Whether compaction has worked on the records from this offset on.
+pub(crate) fn is_cleaned(
+    client: &mut Client,
+    partition: &TopicPartition,
+    from: Offset,
+) -> Result<bool> {
+    let end = client.end_offset(partition, Isolation::ReadUncommitted)?;
+    let mut cursor = RangeCursor::new(partition.clone(), from..end, Isolation::ReadUncommitted);
+    loop {
+        match read_next(client, &mut cursor, STALL) {
+            Ok(None) => return Ok(false),
+            Ok(Some(fetched))
+                if !fetched.has_gaps()
+                    && !fetched
+                        .batches()
+                        .any(|it| it.attributes().has_delete_horizon()) => {}
+            Err(error) if error.code() != Some(ErrorCode::OffsetOutOfRange) => return Err(error),
+            _ => return Ok(true),
+        }
+    }
+}
+
+/// The first offset of each transaction, by its producer.
+pub(crate) type Transactions = BTreeMap<ProducerId, Offset>;
+
+/// All transactions that a switch has aborted. The metadata lists only the first, and the log the
+/// others. `None` if it no longer does.
+pub(crate) fn aborted_by(
+    client: &mut Client,
+    partition: &TopicPartition,
+    fork: &Fork,
+) -> Option<Transactions> {
+    let (mut found, count): (Transactions, _) = (
+        fork.aborted.iter().copied().collect(),
+        usize::try_from(fork.aborted_count).ok()?,
+    );
+    let markers = fork.offset..Offset(fork.offset.0 + i64::from(fork.aborted_count));
+    let mut cursor = RangeCursor::new(partition.clone(), markers, Isolation::ReadCommitted);
+    while found.len() < count {
+        found.extend(
+            client
+                .read_next(&mut cursor)
+                .ok()??
+                .aborted()
+                .filter(|(_, first)| *first < fork.offset),
+        );
+    }
+    Some(found)
+}
+
+/// The transactions that are open at an offset. It reads the whole log before that.
+pub(crate) fn open_at(
+    client: &mut Client,
+    partition: &TopicPartition,
+    end: Offset,
+) -> Result<Transactions> {
+    let mut open = Transactions::new();
+    outrunning_retention(client, (partition, Offset(0)..end), |client, range| {
+        open.clear();
+        let mut reader = BatchReader::new(client, partition, range);
+        while let Some(batch) = reader.next_batch()? {
+            match batch
+                .producer_id()
+                .filter(|_| batch.attributes().is_transactional())
+            {
+                Some(producer) if batch.attributes().is_control() => {
+                    open.remove(&producer);
+                }
+                Some(producer) => {
+                    open.entry(producer).or_insert(batch.base_offset());
+                }
+                None => {}
+            }
+        }
+        Ok(())
+    })?;
+    Ok(open)
 }

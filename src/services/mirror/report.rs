@@ -6,10 +6,12 @@ use streambus_client::mirror::{MirrorLink, MirrorQuery, MirrorState, MirroredTop
 use utoipa::ToSchema;
 
 use crate::error::Result;
+use crate::failover::{losses, risks};
 use crate::options::{Ending, JobKind, LinkOptions, find, latest, topics_of};
-use crate::requests::now_ms;
+use crate::requests::{across_tenants, now_ms};
 use crate::settings::LinkSettings;
-use crate::status::{self, JobState, JobStatus, LinkStatus};
+use crate::status;
+use crate::status::{JobState, JobStatus, LinkStatus};
 
 /// A status is written each second, unless requests to the source run into their timeouts.
 const STALE_MS: i64 = 60_000;
@@ -57,6 +59,8 @@ pub struct LinkReport {
     pub error: Option<String>,
     /// What it leaves out, and why.
     pub notes: Vec<String>,
+    /// The kinds of state that it never copies.
+    pub not_carried: Vec<String>,
     /// The job that runs, or the last one.
     pub job: Option<JobStatus>,
     /// Its topics, by name.
@@ -92,7 +96,9 @@ fn topic_report(topic: &MirroredTopic, status: Option<&LinkStatus>) -> TopicRepo
         state: topic.state.as_str(),
         reason: Some(topic.reason.clone()).filter(|reason| !reason.is_empty()),
         partitions: topic.partition_count,
-        lag_records: known.map(|known| known.lag_records),
+        lag_records: known
+            .map(|known| known.lag_records)
+            .filter(|lag| *lag > 0 || topic.state != MirrorState::Stopped),
         lag_seconds: known.map(|known| seconds(known.reached_ms)),
     }
 }
@@ -159,7 +165,9 @@ fn link_report(client: &mut Client, link: &MirrorLink, mirrors: &Mirrors) -> Res
     Ok(LinkReport {
         name: link.name.clone(),
         state: state(&options, status, &topics),
-        lag_records: measured.map(|_| reports.iter().filter_map(|topic| topic.lag_records).sum()),
+        lag_records: measured
+            .map(|_| reports.iter().filter_map(|topic| topic.lag_records).sum())
+            .filter(|lag| *lag > 0 || topics.iter().all(|it| it.state != MirrorState::Stopped)),
         lag_seconds: measured.map(|_| {
             reports
                 .iter()
@@ -168,7 +176,16 @@ fn link_report(client: &mut Client, link: &MirrorLink, mirrors: &Mirrors) -> Res
                 .unwrap_or(0)
         }),
         error: unreadable.or(stale).or_else(|| live?.error.clone()),
-        notes: live.map(|status| status.notes.clone()).unwrap_or_default(),
+        notes: status
+            .map(|status| {
+                if options.ending == Some(Ending::FailedOver) {
+                    [losses(status, &topics), risks(status)].concat()
+                } else {
+                    status.notes.clone()
+                }
+            })
+            .unwrap_or_default(),
+        not_carried: options.settings.not_carried(),
         settings: options.settings,
         security: options.security,
         job,
@@ -189,6 +206,7 @@ fn known(client: &mut Client) -> Result<Mirrors> {
 /// # Errors
 /// If the cluster does not answer, or refuses.
 pub fn list(client: &mut Client) -> Result<Vec<LinkReport>> {
+    let client = &mut across_tenants(client)?;
     let mirrors = known(client)?;
     mirrors
         .links
@@ -202,6 +220,7 @@ pub fn list(client: &mut Client) -> Result<Vec<LinkReport>> {
 /// # Errors
 /// Also if there is no such link.
 pub fn describe(client: &mut Client, name: &str) -> Result<LinkReport> {
+    let client = &mut across_tenants(client)?;
     let mirrors = known(client)?;
     link_report(client, find(&mirrors, name)?, &mirrors)
 }

@@ -6,8 +6,12 @@ use std::time::{Duration, SystemTime};
 use streambus_client::blocking::{Client, Offsets};
 use streambus_client::consumer::Isolation;
 use streambus_client::gathered::Gathered;
+use streambus_client::mirror::ANSWER_BYTES_MAX;
 use streambus_client::partition::TopicPartition;
 use streambus_client::router::Topic;
+use streambus_proto::tenant::{ALL_TENANTS_CLIENT, joined};
+
+use crate::error::{MirrorError, Result};
 
 pub(crate) fn now_ms() -> i64 {
     let since_1970 = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
@@ -24,4 +28,36 @@ pub(crate) fn ends_now(client: &mut Client, partitions: &[TopicPartition]) -> Ga
     client.with_patience(Duration::ZERO, |client| {
         client.end_offsets(partitions, Isolation::ReadUncommitted)
     })
+}
+
+pub(crate) fn id_for_all_tenants() -> String {
+    format!("{ALL_TENANTS_CLIENT}-mirror")
+}
+
+/// A client of the same user that also sees the topics of tenants, if that user is an operator.
+pub(crate) fn across_tenants(client: &mut Client) -> Result<Client> {
+    Ok(client.sibling(|config| {
+        config.client_id = id_for_all_tenants();
+        config.connection.frame_bytes_max = ANSWER_BYTES_MAX;
+    })?)
+}
+
+/// A client for which groups, transactions and ACLs are those of a tenant.
+pub(crate) fn within_tenant(client: &mut Client, id: &str) -> Result<Client> {
+    Ok(client.sibling(|config| config.client_id = format!("{ALL_TENANTS_CLIENT}@{id}"))?)
+}
+
+/// A name with its tenant in front, if it has one.
+pub(crate) fn full_name(tenant: Option<&str>, name: &str) -> String {
+    tenant.map_or_else(|| name.to_owned(), |id| joined(id, name))
+}
+
+/// Nodes of an earlier version would ignore what is asked.
+pub(crate) fn require_third_version(client: &mut Client, what: &str) -> Result<()> {
+    if client.cluster_version()? >= Some(3) {
+        return Ok(());
+    }
+    Err(MirrorError::Conflict(format!(
+        "{what} needs cluster version 3; run `streambus cluster upgrade finalize` once all nodes are upgraded"
+    )))
 }

@@ -138,7 +138,7 @@ impl Supervisor {
             self.links.remove(&link.name);
         }
         let options = options?;
-        if options.ending.is_some() {
+        if options.ending.is_some() && options.job.is_none() {
             return Ok(());
         }
         let topics = topics_of(mirrors, &link.name)
@@ -149,7 +149,7 @@ impl Supervisor {
             Some(active) => active,
             None => self.start(link, &options)?,
         };
-        active.update(options.is_paused, topics);
+        active.update(options.is_paused || options.ending.is_some(), topics);
         self.links.insert(link.name.clone(), active);
         Ok(())
     }

@@ -1,16 +1,14 @@
 //! What a link copies, and from where.
 
 use serde::{Deserialize, Serialize};
-use streambus_proto::recovery::InternalTopic;
+use streambus_proto::recovery::{Carriage, InternalTopic, StateKind, is_query_state};
+use streambus_proto::tenant::split;
 use utoipa::ToSchema;
 
 use crate::error::{MirrorError, Result};
-use crate::pattern::Pattern;
-use crate::status::STATUS_TOPIC;
+use crate::pattern::{Pattern, Scope, scopes};
 
 pub(crate) const SCHEMAS_TOPIC: &str = InternalTopic::SCHEMAS.name();
-/// Topics in which a cluster keeps its own affairs. Kafka's begin with two underscores.
-const OWN_TOPICS: [&str; 2] = [STATUS_TOPIC, "_audit"];
 const NAME_BYTES_MAX: usize = 64;
 const SOURCE_BYTES_MAX: usize = 4_096;
 /// With less, one batch of the usual largest size would take more than a quarter of an hour.
@@ -33,6 +31,12 @@ pub struct LinkSettings {
     pub acls: bool,
     /// The most that all nodes together copy.
     pub bytes_per_second: Option<u64>,
+    /// The tenants that follow whole, as a pattern of their ids. Absent for none.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub tenants: String,
+    /// Whether records go here when the source deletes them. Absent for false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub deletions: bool,
 }
 
 impl LinkSettings {
@@ -46,7 +50,26 @@ impl LinkSettings {
             schemas: true,
             acls: false,
             bytes_per_second: None,
+            tenants: String::new(),
+            deletions: false,
         }
+    }
+
+    /// The kinds of state that such a link leaves, each with the reason.
+    pub fn not_carried(&self) -> Vec<String> {
+        let absence = |kind: &StateKind| {
+            kind.absence(match kind {
+                StateKind::Acls if self.acls => Carriage::Carried,
+                StateKind::Deletions if self.deletions => Carriage::Carried,
+                StateKind::Tenants if !self.tenants.is_empty() => Carriage::Carried,
+                StateKind::Schemas if !self.schemas => Carriage::Left("not asked for"),
+                StateKind::GroupOffsets if self.groups.trim().is_empty() => {
+                    Carriage::Left("not asked for")
+                }
+                _ => kind.in_mirror(),
+            })
+        };
+        StateKind::ALL.iter().filter_map(absence).collect()
     }
 
     /// Checks the settings and the name of a link, without a cluster.
@@ -87,6 +110,12 @@ impl LinkSettings {
             exclude: Pattern::new("exclude", &self.exclude)?,
             groups: Pattern::new("groups", &self.groups)?,
             schemas: self.schemas,
+            tenants: Pattern::new("tenants", &self.tenants)?,
+            named: scopes(&self.topics)
+                .into_iter()
+                .map(|(scope, _)| scope)
+                .filter(|scope| !scope.has(""))
+                .collect(),
         })
     }
 }
@@ -97,20 +126,64 @@ pub(crate) struct Selection {
     topics: Pattern,
     exclude: Pattern,
     pub(crate) groups: Pattern,
+    pub(crate) tenants: Pattern,
+    /// What `topics` spells out, at least by its first letter.
+    named: Vec<Scope>,
     schemas: bool,
 }
 
 impl Selection {
     pub(crate) fn has_topic(&self, name: &str) -> bool {
-        // A query does not follow, so its state would be of no use.
-        let is_of_query = name.starts_with("_query.") && !name.ends_with(".rejected");
-        let is_own = name.starts_with("__") || OWN_TOPICS.contains(&name) || is_of_query;
-        let is_named = match name {
-            SCHEMAS_TOPIC => self.schemas,
-            _ => self.topics.matches(name),
-        };
-        is_named && !is_own && !self.exclude.matches(name)
+        self.matches(name) && !is_own_affair(name) && (!name.starts_with("__") || self.names(name))
     }
+
+    fn matches(&self, name: &str) -> bool {
+        let is_matched = match split(name) {
+            Some((tenant, _)) => self.tenants.matches(tenant),
+            None if name == SCHEMAS_TOPIC => self.schemas,
+            None => self.topics.matches(name),
+        };
+        is_matched && !self.exclude.matches(name)
+    }
+
+    pub(crate) fn names(&self, name: &str) -> bool {
+        self.named.iter().any(|scope| scope.has(name))
+    }
+
+    /// Why a topic is left out although the patterns match it, unless nobody would expect it.
+    pub(crate) fn refusal(&self, name: &str) -> Option<&'static str> {
+        if !self.matches(name) || self.has_topic(name) {
+            None
+        } else if is_own_affair(name) {
+            self.names(name)
+                .then_some("it holds the source's own state")
+        } else {
+            Some("a name with two underscores in front must be spelled out in --topics")
+        }
+    }
+}
+
+/// Whether a cluster keeps state in this topic that is of no use as records in another.
+pub(crate) fn is_own_affair(name: &str) -> bool {
+    is_query_state(name)
+        || InternalTopic::named(name).is_some_and(|one| one != InternalTopic::SCHEMAS)
+}
+
+/// Whether the topic has the schemas of the cluster or of a tenant.
+pub(crate) fn holds_schemas(name: &str) -> bool {
+    InternalTopic::named(name) == Some(InternalTopic::SCHEMAS)
+}
+
+pub(crate) fn tenant_of(name: &str) -> Option<&str> {
+    split(name).map(|(id, _)| id)
+}
+
+/// Whether the records of a topic may name the schemas in this other one.
+pub(crate) fn uses_schemas(topic: &str, schemas: &str) -> bool {
+    tenant_of(topic) == tenant_of(schemas)
+        && topic != schemas
+        && !is_own_affair(topic)
+        && !topic.starts_with("__")
 }
 
 /// A name goes into metrics, paths and the keys of the status topic.

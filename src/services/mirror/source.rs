@@ -4,12 +4,15 @@ use std::time::{Duration, Instant};
 
 use streambus_client::blocking::{Client, ClientConfig, TransportError};
 use streambus_client::error::ClientError;
+use streambus_client::mirror::ANSWER_BYTES_MAX;
 use streambus_client::security::Security;
 use streambus_rules::breaker::{Breaker, BreakerSettings};
 use streambus_telemetry::MirrorMetrics;
 
 use crate::error::{MirrorError, Result};
 use crate::link::ActiveLink;
+use crate::requests::id_for_all_tenants;
+use crate::settings::LinkSettings;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// A source that is down gets one attempt in this time from each thread.
@@ -20,18 +23,30 @@ const BREAKER: BreakerSettings = BreakerSettings {
 };
 
 /// How the service and the commands connect to any cluster.
-pub(crate) fn client_config() -> ClientConfig {
-    ClientConfig {
-        client_id: "streambus-mirror".to_owned(),
+pub(crate) fn client_config(sees_tenants: bool) -> ClientConfig {
+    let mut config = ClientConfig {
+        client_id: if sees_tenants {
+            id_for_all_tenants()
+        } else {
+            "streambus-mirror".to_owned()
+        },
         connect_timeout: CONNECT_TIMEOUT,
         patience: Duration::from_secs(3),
         ..ClientConfig::default()
-    }
+    };
+    config.connection.frame_bytes_max = ANSWER_BYTES_MAX;
+    config
 }
 
 /// Connects to a source. An error names the likely cause.
-pub(crate) fn connect(address: &str, security: &Security) -> Result<Client> {
-    Client::connect_securely(address, client_config(), security.clone()).map_err(|error| {
+pub(crate) fn connect(settings: &LinkSettings, security: &Security) -> Result<Client> {
+    let address = &settings.source;
+    Client::connect_securely(
+        address,
+        client_config(!settings.tenants.is_empty()),
+        security.clone(),
+    )
+    .map_err(|error| {
         let hint = match error {
             ClientError::Protocol(_) | ClientError::Transport(TransportError::Closed) => {
                 "; if it needs TLS or a login, give --source-profile"
@@ -46,7 +61,7 @@ pub(crate) fn connect(address: &str, security: &Security) -> Result<Client> {
 
 /// One thread's way to the source.
 pub(crate) struct Source {
-    address: String,
+    settings: LinkSettings,
     security: Security,
     client: Option<Client>,
     breaker: Breaker,
@@ -58,7 +73,10 @@ pub(crate) struct Source {
 impl Source {
     pub(crate) fn new(address: String, link: &ActiveLink) -> Source {
         Source {
-            address,
+            settings: LinkSettings {
+                source: address,
+                ..link.settings.clone()
+            },
             security: link.security.clone(),
             client: None,
             breaker: Breaker::SOUND,
@@ -76,7 +94,7 @@ impl Source {
         let client = self
             .client
             .take()
-            .map_or_else(|| connect(&self.address, &self.security), Ok);
+            .map_or_else(|| connect(&self.settings, &self.security), Ok);
         let outcome = client.and_then(|client| requests(self.client.insert(client)));
         match &outcome {
             Ok(_) => self.breaker = Breaker::SOUND,

@@ -1,7 +1,7 @@
 //! What the cluster last saw of a link. It is the newest record with the link's name in a compacted
 //! topic, so that every client and the next node to follow the link can read it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -35,6 +35,8 @@ pub(crate) struct LinkStatus {
     pub(crate) topics: BTreeMap<String, TopicStatus>,
     /// The job that runs, or the last one.
     pub(crate) job: Option<JobStatus>,
+    /// The groups that may have written what the mirror lacks, and when their offsets were read.
+    pub(crate) groups_ahead: BTreeMap<String, i64>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -47,6 +49,12 @@ pub(crate) struct TopicStatus {
     pub(crate) lag_records: i64,
     /// The mirror has all that the source had at this time.
     pub(crate) reached_ms: i64,
+    /// The id of the topic here. A topic that is copied anew has another.
+    pub(crate) id: String,
+    /// The partitions without a record here that were seen to begin at offset 0 at the source.
+    pub(crate) awaited: BTreeSet<i32>,
+    /// Why it has stopped. A switch removes that from the metadata.
+    pub(crate) stop: Option<String>,
 }
 
 /// How far a job is.
@@ -106,6 +114,9 @@ pub struct TopicVerdict {
     pub mirror_hash: String,
     /// The first difference.
     pub difference: Option<String>,
+    /// What could not be compared.
+    #[serde(default)]
+    pub notes: Vec<String>,
 }
 
 fn partition() -> TopicPartition {

@@ -142,17 +142,14 @@ fn after_a_failback_an_id_names_the_schema_of_the_cluster_that_took_over() {
         );
         assert_eq!(ran.code, Some(0), "{ran:?}");
     };
-    let (mut old, new) = linked();
+    let (old, new) = linked();
     register(&old, "int");
     new.await_records("_schemas", &old);
     new.good("mirror failover dr");
     register(&old, "long");
     register(&new, "string");
-    let notes = old.good(&failback(&old, &new)).errors;
-    assert!(notes.contains("restart this cluster's nodes"), "{notes}");
+    old.good(&failback(&old, &new));
     old.await_records("_schemas", &new);
-    old.kill();
-    old.start();
     eventually("the registry answers", || {
         let found = exchange(
             old.broker().admin,

@@ -61,6 +61,8 @@ struct Mirror {
     error: Option<String>,
     /// What it leaves out, and why.
     notes: Vec<String>,
+    /// The kinds of state that it never copies.
+    not_carried: Vec<String>,
     /// The job that runs, or the last one.
     job: Option<JobStatus>,
     topics: Vec<MirrorTopic>,
@@ -96,6 +98,7 @@ impl Mirror {
             lag_seconds: link.lag_seconds,
             error: link.error,
             notes: link.notes,
+            not_carried: link.not_carried,
             job: link.job,
             topics: topics.collect(),
         }
@@ -135,6 +138,10 @@ struct NewMirror {
     schemas: Option<bool>,
     /// Whether ACLs follow. The default is false.
     acls: Option<bool>,
+    /// The tenants that follow whole. The default leaves it as it is: none for a new link.
+    tenants: Option<String>,
+    /// Whether deletions of records follow. The default leaves it as it is: false for a new link.
+    deletions: Option<bool>,
     /// The most that all nodes together copy.
     #[schema(minimum = 1024)]
     bytes_per_second: Option<u64>,
@@ -145,7 +152,10 @@ struct NewMirror {
 }
 
 impl NewMirror {
-    fn spec(self) -> LinkSpec {
+    fn spec(self, before: Option<LinkSettings>) -> LinkSpec {
+        let (tenants, deletions) = before
+            .map(|it| (it.tenants, it.deletions))
+            .unwrap_or_default();
         let usual = LinkSettings::new(self.source);
         let settings = LinkSettings {
             source: usual.source,
@@ -155,6 +165,8 @@ impl NewMirror {
             schemas: self.schemas.unwrap_or(usual.schemas),
             acls: self.acls.unwrap_or(usual.acls),
             bytes_per_second: self.bytes_per_second,
+            tenants: self.tenants.unwrap_or(tenants),
+            deletions: self.deletions.unwrap_or(deletions),
         };
         LinkSpec {
             settings,
@@ -192,8 +204,13 @@ async fn put_mirror(
     Names(name): Names<String>,
     Body(new): Body<NewMirror>,
 ) -> Response {
-    let put =
-        |client: &mut Client, name: &str, dry_run| mirror::put(client, name, &new.spec(), dry_run);
+    let put = |client: &mut Client, name: &str, dry_run| {
+        let before = match mirror::settings_of(client, name) {
+            Err(MirrorError::NotFound(_)) => None,
+            found => Some(found?),
+        };
+        mirror::put(client, name, &new.spec(before), dry_run)
+    };
     change(session, name, put).await
 }
 
@@ -287,6 +304,12 @@ struct Failover {
     dry_run: bool,
     name: String,
     partitions: Vec<MirrorFork>,
+    /// What is missing besides their tails.
+    notes: Vec<String>,
+    /// The groups whose offsets may be ahead of the records that they wrote.
+    groups_at_risk: Vec<String>,
+    /// The kinds of state that the link never copies.
+    not_carried: Vec<String>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -299,7 +322,7 @@ struct MirrorFork {
     source_end: Option<Int64>,
     /// The number of open transactions, which the failover aborts.
     aborted_count: i32,
-    /// The first of them.
+    /// All of them, while the log has their markers.
     aborted: Vec<MirrorAbort>,
 }
 
@@ -337,11 +360,14 @@ async fn fail_mirror_over(
         Right::ADMIN.require(client)?;
         let dry_run = session.dry_run;
         let all = mirror::failover(client, &name, chosen.topics.as_deref(), dry_run)?;
-        let partitions = all.into_iter().map(MirrorFork::of).collect();
+        let partitions = all.partitions.into_iter().map(MirrorFork::of).collect();
         Ok(Failover {
             dry_run,
             name,
             partitions,
+            notes: all.notes,
+            groups_at_risk: all.groups_at_risk,
+            not_carried: all.not_carried,
         })
     };
     session.run(work).await

@@ -13,7 +13,7 @@ use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{count, plain};
 use streambus_terminal::profile::ProfileContents;
 
-use super::{done, show};
+use super::{done, show, tell};
 use crate::CliError;
 use crate::connect::connect;
 
@@ -51,6 +51,12 @@ pub(super) struct CreateLink {
     /// copy the ACLs too
     #[argh(switch)]
     acls: bool,
+    /// the tenants to copy whole, with their users and ACLs: ids or regular expressions
+    #[argh(option)]
+    tenants: Vec<String>,
+    /// delete records here when the source deletes them
+    #[argh(switch)]
+    deletions: bool,
     /// the most bytes a second, for instance 50MB (default: no limit)
     #[argh(option, from_str_fn(rate))]
     bandwidth: Option<u64>,
@@ -93,6 +99,12 @@ pub(super) struct UpdateLink {
     /// whether to copy the ACLs: true or false
     #[argh(option)]
     acls: Option<bool>,
+    /// the tenants to copy whole, with their users and ACLs: ids or regular expressions
+    #[argh(option)]
+    tenants: Vec<String>,
+    /// whether to delete records here when the source deletes them: true or false
+    #[argh(option)]
+    deletions: Option<bool>,
     /// the most bytes a second, for instance 50MB; 0 for no limit
     #[argh(option, from_str_fn(rate))]
     bandwidth: Option<u64>,
@@ -173,8 +185,10 @@ impl CreateLink {
         replace(&mut settings.topics, &self.topics);
         replace(&mut settings.exclude, &self.exclude);
         replace(&mut settings.groups, &self.groups);
+        replace(&mut settings.tenants, &self.tenants);
         (settings.schemas, settings.acls) = (!self.no_schemas, self.acls);
         settings.bytes_per_second = self.bandwidth.filter(|rate| *rate > 0);
+        settings.deletions = self.deletions;
         settings.check(name)?;
         let client = &mut connect(&self.bootstrap)?;
         check_new(client, name, &settings)?;
@@ -185,10 +199,7 @@ impl CreateLink {
                     .topics
                     .iter()
                     .try_for_each(|topic| show(&format!("{}\n", plain(topic))))?;
-                found
-                    .notes
-                    .iter()
-                    .for_each(|note| eprintln!("note: {}", plain(note)));
+                tell(&found.notes, &settings.not_carried());
             }
         }
         let what = format!("link {name} from {}", settings.source);
@@ -237,7 +248,9 @@ impl UpdateLink {
         replace(&mut settings.topics, &self.topics);
         replace(&mut settings.exclude, &self.exclude);
         replace(&mut settings.groups, &self.groups);
+        replace(&mut settings.tenants, &self.tenants);
         settings.schemas = self.schemas.unwrap_or(settings.schemas);
+        settings.deletions = self.deletions.unwrap_or(settings.deletions);
         settings.acls = self.acls.unwrap_or(settings.acls);
         settings.bytes_per_second = self
             .bandwidth

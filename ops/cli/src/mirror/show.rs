@@ -102,6 +102,8 @@ fn text(link: &LinkReport) -> String {
         ("groups", Some(settings.groups.clone())),
         ("schemas", follows(settings.schemas)),
         ("acls", follows(settings.acls)),
+        ("tenants", Some(settings.tenants.clone())),
+        ("deletions", follows(settings.deletions)),
         (
             "limit",
             settings

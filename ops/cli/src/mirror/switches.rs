@@ -1,5 +1,6 @@
 //! `mirror verify`, `promote`, `failover`, `failback` and `unfreeze`.
 
+use std::cell::RefCell;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -8,8 +9,8 @@ use serde_json::json;
 use streambus_client::blocking::Client;
 use streambus_mirror::{
     Failback, JobKind, JobRequest, JobState, JobStatus, LinkSettings, LinkSpec, LinkState,
-    MirrorError, PartitionSwitch, Tail, begin, describe, failover, job_status, settings_of,
-    switches, unfreeze,
+    MirrorError, PartitionSwitch, SwitchReport, Tail, begin, describe, failover, job_status,
+    promotion, settings_of, unfreeze,
 };
 use streambus_settings::units::parse_duration;
 use streambus_terminal::Format;
@@ -18,8 +19,9 @@ use streambus_terminal::files::expand_home;
 use streambus_terminal::output::{count, plain, table};
 
 use super::links::{replace, source_of};
+use super::queries::pause_queries;
 use super::show::or_dash;
-use super::{done, show};
+use super::{done, show, tell};
 use crate::CliError;
 use crate::connect::connect;
 use crate::topic::record_as_json;
@@ -113,6 +115,15 @@ pub(super) struct FailBack {
     /// the topics to leave out
     #[argh(option)]
     exclude: Vec<String>,
+    /// copy the ACLs too
+    #[argh(switch)]
+    acls: bool,
+    /// the tenants to copy whole, with their users and ACLs: ids or regular expressions
+    #[argh(option)]
+    tenants: Vec<String>,
+    /// delete records here when the source deletes them
+    #[argh(switch)]
+    deletions: bool,
     /// the folder for the records that were never mirrored (default: ./NAME-tail)
     #[argh(option)]
     save_to: Option<String>,
@@ -160,9 +171,10 @@ fn await_job(client: &mut Client, name: &str, id: i64) -> Result<JobStatus, CliE
     loop {
         let failure = match job_status(client, name, id) {
             Ok((Some(job), false, _)) if job.state != JobState::Running => {
-                job.notes
-                    .iter()
-                    .for_each(|note| eprintln!("note: {}", plain(note)));
+                // The report of a promotion has them.
+                if job.state == JobState::Failed {
+                    tell(&job.notes, &[]);
+                }
                 return Ok(job);
             }
             Ok((_, false, _)) => {
@@ -235,11 +247,14 @@ impl VerifyLink {
                 json!({ "equal": job.state == JobState::Done, "topics": job.topics })
             ),
         })?;
+        job.topics.iter().for_each(|topic| tell(&topic.notes, &[]));
         succeeded(&job)
     }
 }
 
-fn show_switches(all: &[PartitionSwitch], format: Format, dry_run: bool) -> Result<(), CliError> {
+fn show_switches(report: &SwitchReport, format: Format, dry_run: bool) -> Result<(), CliError> {
+    let all = &report.partitions;
+    tell(&report.notes, &report.not_carried);
     let row = |one: &PartitionSwitch| {
         let aborted = one
             .aborted
@@ -271,7 +286,11 @@ fn show_switches(all: &[PartitionSwitch], format: Format, dry_run: bool) -> Resu
     ];
     show(&match format {
         Format::Text => table(&heads, &all.iter().map(row).collect::<Vec<_>>()),
-        Format::Json => format!("{}\n", json!({ "dry_run": dry_run, "partitions": all })),
+        Format::Json => {
+            let mut object = json!(report);
+            object["dry_run"] = dry_run.into();
+            format!("{object}\n")
+        }
     })
 }
 
@@ -294,18 +313,15 @@ impl PromoteLink {
                 plain(&link.error.unwrap_or_default())
             )));
         }
-        link.notes
-            .iter()
-            .for_each(|note| eprintln!("note: {}", plain(note)));
         if let Some(id) = begin(client, name, &request, self.dry_run)?.filter(|_| !self.dry_run) {
-            succeeded(&await_job(client, name, id)?)?;
+            succeeded(&await_job(client, name, id)?).inspect_err(|_| tell(&link.notes, &[]))?;
         }
-        let all = switches(client, name, request.topics)?;
+        let all = promotion(client, name, request.topics)?;
         show_switches(&all, self.format, self.dry_run)?;
         done(
             self.dry_run,
             ("promoted", "promote"),
-            &partitions_of_link(&all, name),
+            &partitions_of_link(&all.partitions, name),
         );
         Ok(())
     }
@@ -319,7 +335,7 @@ impl FailOver {
         done(
             self.dry_run,
             ("failed over", "fail over"),
-            &partitions_of_link(&all, &self.name),
+            &partitions_of_link(&all.partitions, &self.name),
         );
         eprintln!("SOURCE-END is what the source last said, so more may be missing");
         Ok(())
@@ -345,6 +361,9 @@ impl FailBack {
         };
         replace(&mut settings.topics, &self.topics);
         replace(&mut settings.exclude, &self.exclude);
+        replace(&mut settings.tenants, &self.tenants);
+        settings.acls |= self.acls;
+        settings.deletions |= self.deletions;
         let spec = LinkSpec {
             settings,
             security: self.source_profile.is_some().then_some(security),
@@ -355,19 +374,25 @@ impl FailBack {
             .clone()
             .unwrap_or_else(|| format!("{name}-tail"));
         let folder = PathBuf::from(expand_home(&folder).map_err(CliError::Refused)?);
+        let notes = RefCell::new(Vec::new());
+        let note = |note: &str| {
+            eprintln!("note: {}", plain(note));
+            notes.borrow_mut().push(note.to_owned());
+        };
         let failback = Failback {
             name,
             folder: &folder,
             line: record_as_json,
             timeout: self.timeout,
             dry_run: self.dry_run,
-            note: &|note| eprintln!("note: {note}"),
+            note: &note,
+            pause_queries: &|client, topics| pause_queries(client, topics, self.dry_run, &note),
         };
         let mut tails = Vec::new();
         let outcome = failback.run(client, &spec, &mut tails);
         // Also after a failure, because some topics may be cut.
         if outcome.is_ok() || !tails.is_empty() {
-            self.show(&tails)?;
+            self.show(&tails, &notes.borrow(), &spec.settings.not_carried())?;
         }
         let topics = count(outcome? as u64, "topic");
         let what = format!("{topics} from {} through link {name}", spec.settings.source);
@@ -375,7 +400,13 @@ impl FailBack {
         Ok(())
     }
 
-    fn show(&self, tails: &[Tail]) -> Result<(), CliError> {
+    fn show(
+        &self,
+        tails: &[Tail],
+        notes: &[String],
+        not_carried: &[String],
+    ) -> Result<(), CliError> {
+        tell(&[], not_carried);
         let row = |tail: &Tail| {
             let file = or_dash(tail.file.as_ref().map(|path| path.display()));
             vec![
@@ -392,7 +423,7 @@ impl FailBack {
             Format::Text => table(&heads, &tails.iter().map(row).collect::<Vec<_>>()),
             Format::Json => format!(
                 "{}\n",
-                json!({ "dry_run": self.dry_run, "partitions": tails })
+                json!({ "dry_run": self.dry_run, "partitions": tails, "notes": notes, "not_carried": not_carried })
             ),
         })
     }

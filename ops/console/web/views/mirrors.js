@@ -91,7 +91,7 @@ function Link({ name }) {
     },
     loaded(query, (mirror) => [
       mirror.error && notice("bad", "The link does not advance", sentence(mirror.error)),
-      mirror.notes.map((note) => notice("warn", "Note", note)),
+      mirror.notes.length > 0 && card({ title: "What it leaves out" }, notesTable(mirror.notes)),
       stats([
         { label: "Lag", value: count(lagOf(mirror).lag_records), note: "offsets" },
         { label: "Behind by", value: behind(lagOf(mirror)), note: "what a failover would lose" },
@@ -103,6 +103,10 @@ function Link({ name }) {
     ]),
   );
 }
+
+/** @param {string[]} notes */
+const notesTable = (notes) =>
+  table({ label: "Notes", rows: notes, pageRows: 10, columns: [{ title: "Note", wide: true, cell: (note) => note }] });
 
 /** @param {Mirror} mirror */
 const topicsTable = ({ topics, error }) =>
@@ -122,7 +126,7 @@ const topicsTable = ({ topics, error }) =>
   });
 
 /** @param {Mirror} mirror */
-const settingsFacts = ({ settings, security }) =>
+const settingsFacts = ({ settings, security, not_carried }) =>
   facts([
     ["Source", mono(settings.source)],
     ["Security", security ?? "None"],
@@ -131,6 +135,8 @@ const settingsFacts = ({ settings, security }) =>
     ["Groups", settings.groups ? mono(settings.groups) : "None"],
     ["Schemas", settings.schemas ? "Follow" : "Do not follow"],
     ["ACLs", settings.acls ? "Follow" : "Do not follow"],
+    ["Tenants", settings.tenants ? mono(settings.tenants) : "None"],
+    ["Not carried", sentence(not_carried.join("; "))],
     ["Bandwidth", settings.bytes_per_second ? byteRate(settings.bytes_per_second) : "No limit"],
   ]);
 
@@ -150,7 +156,7 @@ const jobCard = ({ kind, state, message, notes, topics }) =>
           { title: "Topic", cell: ({ name }) => name },
           { title: "By", cell: ({ unit }) => unit },
           { title: "Compared", number: true, cell: ({ compared }) => count(compared) },
-          { title: "Result", wide: true, cell: ({ difference }) => difference ?? "Equal" },
+          { title: "Result", wide: true, cell: (one) => [one.difference ?? "Equal", ...(one.notes ?? [])].join("; ") },
         ],
       }),
   );
@@ -158,12 +164,13 @@ const jobCard = ({ kind, state, message, notes, topics }) =>
 /** @param {Mirror} mirror */
 function actions({ name, state }) {
   const deletion = changeButton("Delete", () => remove(name), { icon: "trash" });
-  if (state === "promoted" || state === "failed_over") return deletion;
+  const verify = changeButton("Verify", () => confirm(name, "verify", "The cluster reads all topics on both sides."));
+  if (state === "promoted" || state === "failed_over") return [verify, deletion];
   return [
     state !== "paused" && changeButton("Pause", () => confirm(name, "pause", "The lag grows until you resume it.")),
     (state === "paused" || state === "stopped") &&
       changeButton("Resume", () => confirm(name, "resume", "Stopped topics try again too.")),
-    changeButton("Verify", () => confirm(name, "verify", "The cluster reads all topics on both sides.")),
+    verify,
     changeButton("Promote", () => promote(name)),
     changeButton("Fail over", () => failOver(name)),
     deletion,
@@ -212,8 +219,8 @@ function failOver(name) {
     typeToConfirm: name,
     fields: () => null,
     preview: async () => {
-      const { partitions } = await api("POST /mirrors/{link}/failover", { link: name, dry_run: true });
-      return table({
+      const { partitions, notes } = await api("POST /mirrors/{link}/failover", { link: name, dry_run: true });
+      const ends = table({
         label: "Partitions",
         rows: partitions,
         pageRows: 10,
@@ -225,6 +232,7 @@ function failOver(name) {
           { title: "Open transactions", number: true, cell: ({ aborted_count }) => aborted_count },
         ],
       });
+      return [ends, notesTable(notes)];
     },
     submit: async () => {
       const { partitions } = await api("POST /mirrors/{link}/failover", { link: name });

@@ -6,22 +6,36 @@ use streambus_client::blocking::{Client, Offsets};
 use streambus_client::partition::TopicPartition;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
+use streambus_proto::recovery::{has_only_offsets, is_query_state};
+use streambus_proto::tenant::split;
 
 use super::{Tail, WAIT_PAUSE};
 use crate::error::{MirrorError, Result};
+use crate::settings::tenant_of;
 
 /// The groups that have committed an offset beyond a cut, each with the cuts of these partitions.
-pub(crate) fn beyond(local: &mut Client, tails: &[Tail]) -> Result<Vec<(String, Offsets)>> {
-    let cuts = tails.iter().filter(|tail| tail.cut < tail.end).map(|tail| {
-        let partition = TopicPartition::new(tail.topic.as_str(), tail.partition);
-        (partition, Offset(tail.cut))
-    });
+pub(crate) fn beyond(
+    local: &mut Client,
+    tenant: Option<&str>,
+    tails: &[Tail],
+) -> Result<Vec<(String, Offsets)>> {
+    let cuts = tails
+        .iter()
+        .filter(|tail| tail.cut < tail.end && tenant_of(&tail.topic) == tenant)
+        .map(|tail| {
+            let partition = TopicPartition::new(
+                split(&tail.topic).map_or(&*tail.topic, |(_, own)| own),
+                tail.partition,
+            );
+            (partition, Offset(tail.cut))
+        });
     let (cuts, mut found): (Offsets, _) = (cuts.collect(), Vec::new());
     if cuts.is_empty() {
         return Ok(found);
     }
     let mut groups = local.gather_groups()?.whole()?;
-    groups.retain(|group| group.kind != "share");
+    // A query has its position in its state, and is paused instead.
+    groups.retain(|group| has_only_offsets(&group.kind) && !is_query_state(&group.id));
     for group in groups {
         let committed = local.committed_offsets(&group.id)?.into_iter();
         let back = committed.filter_map(|(partition, offset)| {

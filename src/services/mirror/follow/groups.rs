@@ -1,105 +1,217 @@
 //! Follows the offsets that groups commit at the source.
 
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
-use streambus_client::blocking::{Client, ListedGroup, Offsets};
+use streambus_client::blocking::{Client, CommittedOffset, ListedGroup, Offsets};
 use streambus_client::gathered::Gathered;
 use streambus_client::mirror::MirrorState;
+use streambus_client::partition::TopicPartition;
 use streambus_proto::error_code::ErrorCode;
+use streambus_proto::recovery::{InternalTopic, has_only_offsets, is_query_state};
 
 use super::{Follower, Survey};
 use crate::error::{MirrorError, Result};
+use crate::requests::{full_name, now_ms};
+use crate::status;
 
 /// The time for groups in one round. The next round goes on with the next group.
 const ROUND_TIME: Duration = Duration::from_secs(1);
 
-/// What became of a group's offsets.
-#[derive(PartialEq, Eq)]
-pub(super) enum GroupCopy {
-    /// It reads none of the topics.
-    Unrelated,
-    Equal,
-    /// It has members in this cluster, and only they may commit.
-    InUse,
+/// A group at the source, and its tenant.
+type SourceGroup = (Option<String>, ListedGroup);
+type Commits = Vec<(TopicPartition, CommittedOffset)>;
+
+/// One pass over all groups. It may take several rounds.
+#[derive(Default)]
+pub(super) struct GroupPass {
+    unvisited: VecDeque<SourceGroup>,
+    /// By group, from its last visit.
+    notes: BTreeMap<String, String>,
+    /// The ends of all partitions of the source at one time, until the mirror has reached them.
+    target: Option<(i64, Offsets)>,
+}
+
+fn name_of((tenant, group): &SourceGroup) -> String {
+    full_name(tenant.as_deref(), &group.id)
 }
 
 impl Follower {
     /// The groups at the source that the link selects.
-    pub(super) fn source_groups(&mut self) -> Result<Gathered<Vec<ListedGroup>>> {
-        if self.link.settings.groups.trim().is_empty() {
-            return Ok(Gathered::new(Vec::new(), Vec::new()));
+    fn source_groups(&mut self) -> Result<Gathered<Vec<SourceGroup>>> {
+        let (mut all, mut gaps, mut notes) = (Vec::new(), Vec::new(), Vec::new());
+        for tenant in self.all_tenants() {
+            if tenant.is_none() && self.link.settings.groups.trim().is_empty() {
+                continue;
+            }
+            let (mut groups, unlisted) = self
+                .visit(tenant.as_deref())?
+                .0
+                .impatiently(Client::gather_groups)?
+                .partial();
+            groups.retain(|it| {
+                !is_query_state(&it.id)
+                    && (tenant.is_some() || self.link.selection.groups.matches(&it.id))
+            });
+            all.extend(groups.into_iter().map(|group| (tenant.clone(), group)));
+            gaps.extend(unlisted);
         }
-        let groups = self.source.client()?.impatiently(Client::gather_groups)?;
-        let is_selected = |group: &ListedGroup| {
-            self.link.selection.groups.matches(&group.id) && group.kind != "share"
-        };
-        Ok(groups.map(|all| all.into_iter().filter(is_selected).collect()))
+        let others = all.extract_if(.., |(_, group)| !has_only_offsets(&group.kind));
+        notes.extend(others.map(|it| {
+            format!(
+                "group {:?} is left out: it is a {} group",
+                name_of(&it),
+                it.1.kind
+            )
+        }));
+        notes.extend(
+            gaps.iter()
+                .map(|gap| format!("the source does not list the groups of {gap}")),
+        );
+        self.note("coordinators", notes);
+        Ok(Gathered::new(all, gaps))
     }
 
     /// Returns notes.
     pub(super) fn follow_groups(&mut self, survey: &Survey) -> Result<Vec<String>> {
-        if self.groups.is_empty() {
-            let (groups, gaps) = self.source_groups()?.partial();
-            self.groups = groups.into_iter().map(|group| group.id).collect();
-            let unlisted = |gap| format!("the source does not list the groups of {gap}");
-            self.note("coordinators", gaps.iter().map(unlisted).collect());
+        if self.groups.unvisited.is_empty() {
+            self.groups.unvisited = self.source_groups()?.partial().0.into();
+            let names: BTreeSet<_> = self.groups.unvisited.iter().map(name_of).collect();
+            self.groups.notes.retain(|name, _| names.contains(name));
         }
-        let (began, mut notes) = (Instant::now(), Vec::new());
+        let (began, mut visited, mut has_new_risk) = (Instant::now(), Vec::new(), false);
         while began.elapsed() < ROUND_TIME
-            && let Some(group) = self.groups.pop_front()
+            && let Some(group) = self.groups.unvisited.pop_front()
         {
-            match self.copy_group(&group, &survey.local_ends) {
-                Ok(GroupCopy::InUse) => notes.push(in_use(&group)),
-                Ok(_) => {}
-                Err(error) => notes.push(format!(
-                    "the offsets of group {group:?} do not follow: {error}"
-                )),
+            let commits = self
+                .lacking_commits(&group, &survey.local_ends, false)
+                .map(Option::unwrap_or_default);
+            if commits.as_ref().is_ok_and(|commits| !commits.is_empty()) {
+                has_new_risk |= self
+                    .status
+                    .groups_ahead
+                    .insert(name_of(&group), now_ms())
+                    .is_none();
             }
+            visited.push((group, commits));
+        }
+        // The status comes first, so that a failover at any moment names these groups.
+        if has_new_risk {
+            status::write(self.local.client()?, &self.link.name, &self.status)?;
+        }
+        for (group, commits) in visited {
+            let (name, outcome) = (
+                name_of(&group),
+                commits.and_then(|commits| self.commit(&group, commits)),
+            );
+            let note = outcome.unwrap_or_else(|error| {
+                Some(format!(
+                    "the offsets of group {name:?} do not follow: {error}"
+                ))
+            });
+            self.groups.notes.remove(&name);
+            self.groups.notes.extend(note.map(|note| (name, note)));
+        }
+        Ok(self.groups.notes.values().cloned().collect())
+    }
+
+    /// A group is no risk once the mirror has all that the source had when its offsets were read.
+    pub(super) fn clear_groups(&mut self, survey: &Survey, surveyed_ms: i64) {
+        let partitions: BTreeSet<_> = survey.partitions(&survey.topics).into_iter().collect();
+        let is_whole = !self.has_new_topics && partitions.len() == survey.source_ends.len();
+        let now = is_whole.then(|| (surveyed_ms, survey.source_ends.clone()));
+        for (at_ms, mut ends) in self.groups.target.take().into_iter().chain(now) {
+            ends.retain(|partition, _| partitions.contains(partition));
+            if survey.has_reached(&ends) {
+                self.status
+                    .groups_ahead
+                    .retain(|_, read_ms| *read_ms >= at_ms);
+            } else {
+                self.groups.target.get_or_insert((at_ms, ends));
+            }
+        }
+    }
+
+    /// For a promotion. Returns notes about groups that may read some records twice.
+    pub(super) fn copy_all_groups(&mut self, ends: &Offsets) -> Result<Vec<String>> {
+        let mut notes = Vec::new();
+        for group in self.source_groups()?.whole()? {
+            let is_active = !matches!(group.1.state.as_str(), "" | "Empty" | "Dead");
+            let Some(commits) = self.lacking_commits(&group, ends, !is_active)? else {
+                continue;
+            };
+            let active = is_active.then(|| format!("group {:?} still has members at the source; what they commit from now on is not copied", name_of(&group)));
+            notes.extend(self.commit(&group, commits)?.or(active));
+        }
+        let source = self.source.client()?;
+        if source
+            .router()
+            .topic(InternalTopic::OFFSETS.name())
+            .is_none()
+            && source.router().brokers().count() > 1
+            && source.cluster_version()? < Some(3)
+        {
+            notes.push("groups whose coordinator was away would be missing unnoticed; the link's user may not describe __consumer_offsets".to_owned());
         }
         Ok(notes)
     }
 
-    /// Copies a group's offsets in these partitions. None goes beyond the partition's end here:
-    /// after a failover, other records get the later offsets, and the group must not skip them.
-    pub(super) fn copy_group(&mut self, group: &str, local_ends: &Offsets) -> Result<GroupCopy> {
-        let committed = self.source.client()?.committed_offsets(group)?;
-        let clamped = committed.into_iter().filter_map(|(partition, offset)| {
-            let end = *local_ends.get(&partition)?;
-            Some((partition, offset.min(end)))
-        });
-        let mut wanted: Offsets = clamped.collect();
+    /// What a group lacks here in these partitions; `None` if it reads none of them. No offset goes
+    /// beyond the end here: after a failover, other records get the later offsets.
+    fn lacking_commits(
+        &mut self,
+        (tenant, group): &SourceGroup,
+        ends: &Offsets,
+        is_stable: bool,
+    ) -> Result<Option<Commits>> {
+        let (source, local) = self.visit(tenant.as_deref())?;
+        let clamped = source
+            .group_commits(&group.id, is_stable)?
+            .into_iter()
+            .filter_map(|(partition, mut commit)| {
+                let stored = TopicPartition::new(
+                    full_name(tenant.as_deref(), &partition.topic),
+                    partition.index,
+                );
+                commit.offset = commit.offset.min(*ends.get(&stored)?);
+                Some((partition, commit))
+            });
+        let mut wanted: Commits = clamped.collect();
         if wanted.is_empty() {
-            return Ok(GroupCopy::Unrelated);
+            return Ok(None);
         }
-        let local = self.local.client()?;
-        let known = local.committed_offsets(group)?;
+        let known = local.group_commits(&group.id, false)?;
+        wanted.retain(|(partition, commit)| known.get(partition) != Some(commit));
+        Ok(Some(wanted))
+    }
+
+    /// Returns a note if the group has members here, because only they may commit.
+    fn commit(&mut self, group: &SourceGroup, mut commits: Commits) -> Result<Option<String>> {
         // A failover may have come since the round began.
-        let topics = self.link.topics();
-        let has_switched = |name: &str| {
-            let place = topics.binary_search_by(|topic| topic.name.as_str().cmp(name));
-            place.is_ok_and(|at| {
+        let (topics, tenant) = (self.link.topics(), group.0.as_deref());
+        commits.retain(|(partition, _)| {
+            let name = full_name(tenant, &partition.topic);
+            let place = topics.binary_search_by(|topic| topic.name.cmp(&name));
+            !place.is_ok_and(|at| {
                 !topics[at].state.is_mirror() || topics[at].state == MirrorState::Switching
             })
-        };
-        wanted.retain(|partition, offset| {
-            known.get(partition) != Some(offset) && !has_switched(&partition.topic)
         });
+        if commits.is_empty() {
+            return Ok(None);
+        }
         if self.link.is_over() {
             return Err(MirrorError::Conflict("the link has changed".to_owned()));
         }
-        if wanted.is_empty() {
-            return Ok(GroupCopy::Equal);
-        }
-        match local
-            .set_committed_offsets(group, &wanted)
-            .map_err(MirrorError::from)
+        match self
+            .visit(tenant)?
+            .1
+            .set_group_commits(&group.1.id, &commits)
         {
-            Err(error) if error.code() == Some(ErrorCode::UnknownMemberId) => Ok(GroupCopy::InUse),
-            outcome => outcome.map(|()| GroupCopy::Equal),
+            Err(error) if error.code() == Some(ErrorCode::UnknownMemberId) => Ok(Some(format!(
+                "group {:?} keeps its own offsets, because it has members in this cluster",
+                name_of(group)
+            ))),
+            outcome => Ok(outcome.map(|()| None)?),
         }
     }
-}
-
-pub(super) fn in_use(group: &str) -> String {
-    format!("group {group:?} keeps its own offsets, because it has members in this cluster")
 }

@@ -2,6 +2,7 @@
 //!
 //! Each round tries from the top and stops at the first thing that it must wait for.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use streambus_client::blocking::Offsets;
@@ -12,12 +13,12 @@ use streambus_client::partition::TopicPartition;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::LeaderEpoch;
 
-use super::groups::{GroupCopy, in_use};
-use super::{Follower, NOTES_MAX, Survey};
+use super::{Follower, Survey};
 use crate::error::{MirrorError, Result};
 use crate::options::{Job, latest, topics_of};
 use crate::pattern::Pattern;
 use crate::requests::ends_now;
+use crate::settings::{holds_schemas, uses_schemas};
 use crate::status::{JobState, JobStatus};
 
 /// For this long a source that cannot be made read-only must take no record.
@@ -166,16 +167,7 @@ impl Follower {
         }
         let partitions = survey.partitions(&topics);
         if !topics.is_empty() {
-            self.drain(survey, (&topics, &partitions), promotion)?;
-            self.follow_rules(survey);
-            status.notes = self.copy_all_groups(survey, &partitions)?;
-            // The offsets of many groups take their time.
-            let ends = ends_now(self.source.client()?, &partitions).whole()?;
-            if let Some(moved) = first_unequal(&partitions, &ends, &survey.local_ends) {
-                return wait(format!(
-                    "the source still takes records in {moved}; stop its producers"
-                ));
-            }
+            status.notes = self.copy_the_rest(survey, &topics, promotion)?;
         }
         let local = self.local.client()?;
         for topic in &topics {
@@ -196,6 +188,54 @@ impl Follower {
         Ok(())
     }
 
+    /// Succeeds once these topics can switch. Returns notes.
+    fn copy_the_rest(
+        &mut self,
+        survey: &Survey,
+        topics: &[MirroredTopic],
+        promotion: &mut Promotion,
+    ) -> Result<Vec<String>, Hindrance> {
+        // A registry stays writable while topics that use it stay at the source.
+        let mut leaving: BTreeSet<_> = self
+            .link
+            .topics()
+            .iter()
+            .filter(|it| !it.state.is_mirror())
+            .map(|it| it.name.clone())
+            .collect();
+        leaving.extend(topics.iter().map(|topic| topic.name.clone()));
+        let is_shared =
+            |topic: &MirroredTopic| {
+                holds_schemas(&topic.name)
+                    && survey.view.topics.iter().any(|it| {
+                        uses_schemas(&it.name, &topic.name) && !leaving.contains(&*it.name)
+                    })
+            };
+        let (shared, frozen): (Vec<_>, Vec<_>) = topics.iter().cloned().partition(is_shared);
+        self.drain(survey, (&frozen, &survey.partitions(&frozen)), promotion)?;
+        self.tenants.users_compared = None;
+        self.follow_rules(survey);
+        self.unfollowed.take().map_or(Ok(()), wait)?;
+        let mut partitions = survey.partitions(topics);
+        let known = |it: &TopicPartition| Some((it.clone(), *survey.local_ends.get(it)?));
+        let mut notes = self.copy_all_groups(&partitions.iter().filter_map(known).collect())?;
+        notes.extend(shared.iter().map(|it| format!("{} stays writable at the source for its other topics; from now on, both registries give out the same ids to different schemas", it.name)));
+        // The offsets of many groups take their time. And each record needs its schema.
+        let schemas = survey.topics.iter().filter(|it| {
+            holds_schemas(&it.name)
+                && it.state == MirrorState::Mirroring
+                && !leaving.contains(&it.name)
+        });
+        partitions.extend(survey.partitions(&schemas.cloned().collect::<Vec<_>>()));
+        let ends = ends_now(self.source.client()?, &partitions).whole()?;
+        if let Some(moved) = first_unequal(&partitions, &ends, &survey.local_ends) {
+            return wait(format!(
+                "the source still takes records in {moved}; stop its producers"
+            ));
+        }
+        Ok(notes)
+    }
+
     /// After the switch from a source that could not be made read-only.
     fn look_for_late_records(
         &mut self,
@@ -205,7 +245,7 @@ impl Follower {
     ) -> Result<()> {
         status
             .notes
-            .push("the source still accepts records, and they are not copied any more".to_owned());
+            .push("the source still accepts records, and they are not copied any more; `streambus mirror verify` finds them".to_owned());
         let (ends, gaps) = self
             .source
             .client()?
@@ -247,7 +287,11 @@ impl Follower {
         if !survey.has_reached(backlog) {
             return wait(lag(&ends));
         }
-        promotion.is_frozen = self.freeze(topics)?;
+        let was_frozen = std::mem::replace(&mut promotion.is_frozen, self.freeze(topics)?);
+        // The next survey has each partition that the source had before the freeze.
+        if promotion.is_frozen && !was_frozen {
+            return wait("the source has just become read-only".to_owned());
+        }
         let source = self.source.client()?;
         let stable = source
             .end_offsets(partitions, Isolation::ReadCommitted)
@@ -307,27 +351,5 @@ impl Follower {
             }
         }
         Ok(is_frozen)
-    }
-
-    /// Returns notes about groups that may read some records twice.
-    fn copy_all_groups(
-        &mut self,
-        survey: &Survey,
-        partitions: &[TopicPartition],
-    ) -> Result<Vec<String>> {
-        let known = |it: &TopicPartition| Some((it.clone(), *survey.local_ends.get(it)?));
-        let (ends, mut notes) = (partitions.iter().filter_map(known).collect(), Vec::new());
-        for group in self.source_groups()?.whole()? {
-            match self.copy_group(&group.id, &ends)? {
-                GroupCopy::InUse => notes.push(in_use(&group.id)),
-                GroupCopy::Equal if !matches!(group.state.as_str(), "" | "Empty" | "Dead") => notes.push(format!(
-                    "group {:?} still has members at the source; what they commit from now on is not copied",
-                    group.id
-                )),
-                _ => {}
-            }
-        }
-        notes.truncate(NOTES_MAX);
-        Ok(notes)
     }
 }

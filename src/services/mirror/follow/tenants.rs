@@ -1,19 +1,214 @@
-//! Warns that the topics of the source's tenants do not follow.
+//! Follows the source's tenants with their users and quotas, or warns that they do not follow.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use streambus_client::blocking::{Client, ClientConfig};
+use serde::{Deserialize, Serialize};
+use streambus_client::blocking::{Client, TenantChange};
+use streambus_client::driver::TenantDescription;
+use streambus_client::router::ClusterView;
 use streambus_proto::messages::DescribeMirrorsRequest;
-use streambus_proto::tenant::ALL_TENANTS_CLIENT;
+use streambus_proto::tenant::{Quota, TenantStatus};
 
 use super::Follower;
 use crate::error::Result;
-use crate::source::client_config;
+use crate::options::{latest, topics_of};
+use crate::requests::{across_tenants, within_tenant};
+use crate::settings::tenant_of;
+use crate::status;
 
 /// It takes a connection of its own, and tenants are seldom created.
 const COUNTED_EVERY: Duration = Duration::from_mins(5);
 
+/// Each reading of the credentials is an event in the source's audit log.
+const USERS_EVERY: Duration = Duration::from_secs(30);
+/// The tenants whose connections stay open. The others connect for each visit.
+const VISITS_MAX: usize = 64;
+
+#[derive(Default)]
+pub(super) struct Tenants {
+    /// Those that are the same tenant on both sides.
+    pub(super) carried: BTreeSet<String>,
+    pub(super) users_compared: Option<Instant>,
+    /// A client of the source and one of this cluster, within a tenant.
+    visits: BTreeMap<String, (Client, Client)>,
+}
+
+/// What the link has made here. It changes no other tenant, and deletes no other user.
+#[derive(Default, Clone, PartialEq, Serialize, Deserialize)]
+struct CopiedTenants {
+    tenants: BTreeSet<String>,
+    users: BTreeSet<String>,
+}
+
+fn change_to(tenant: &TenantDescription) -> TenantChange {
+    TenantChange {
+        name: Some(tenant.name.clone()),
+        status: Some(tenant.status),
+        metadata: Some(tenant.metadata.clone()),
+        admins: Some(tenant.admins.clone()),
+        quotas: Quota::ALL.map(|quota| (quota, tenant.quotas[quota])).into(),
+    }
+}
+
 impl Follower {
+    /// The default tenant, and those that follow.
+    pub(super) fn all_tenants(&self) -> Vec<Option<String>> {
+        [None]
+            .into_iter()
+            .chain(self.tenants.carried.iter().cloned().map(Some))
+            .collect()
+    }
+
+    /// Clients of the source and of this cluster for the groups and ACLs of a tenant.
+    pub(super) fn visit(&mut self, tenant: Option<&str>) -> Result<(&mut Client, &mut Client)> {
+        let (source, local, visits) = (
+            self.source.client()?,
+            self.local.client()?,
+            &mut self.tenants.visits,
+        );
+        let Some(id) = tenant else {
+            return Ok((source, local));
+        };
+        let pair = match visits.remove(id) {
+            Some(pair) => pair,
+            None => (within_tenant(source, id)?, within_tenant(local, id)?),
+        };
+        if visits.len() >= VISITS_MAX {
+            visits.pop_last();
+        }
+        let (source, local) = visits.entry(id.to_owned()).or_insert(pair);
+        Ok((source, local))
+    }
+
+    /// Returns notes.
+    pub(super) fn follow_tenants(&mut self, view: &ClusterView) -> Result<Vec<String>> {
+        let (local, key) = (self.local.client()?, format!("{}/tenants", self.link.name));
+        let before: CopiedTenants = status::read(local, &key)?.unwrap_or_default();
+        let ours: BTreeMap<_, _> = local
+            .describe_tenants(None)?
+            .into_iter()
+            .map(|it| (it.id.clone(), it))
+            .collect();
+        // A tenant of the same id may be another customer, unless both share a topic.
+        let (mirrors, mut shares_topic) = (latest(local, false)?, BTreeMap::<&str, bool>::new());
+        let at_source: BTreeSet<_> = view.topics.iter().map(|topic| topic.id).collect();
+        let mut mirroring = BTreeSet::new();
+        for topic in topics_of(&mirrors, &self.link.name) {
+            if let Some(id) = tenant_of(&topic.name) {
+                *shares_topic.entry(id).or_default() |= at_source.contains(&topic.source.topic_id);
+                mirroring.extend(topic.state.is_mirror().then_some(id));
+            }
+        }
+        let (mut theirs, mut notes) = (self.source.client()?.describe_tenants(None)?, Vec::new());
+        theirs.retain(|it| it.status != TenantStatus::Deleting);
+        let mut after = before.clone();
+        after.tenants.retain(|id| ours.contains_key(id));
+        notes.extend(
+            after
+                .tenants
+                .iter()
+                .filter(|id| theirs.iter().all(|it| it.id != **id))
+                .map(|id| {
+                    format!("tenant {id} is deleted at the source, and stays here with its users")
+                }),
+        );
+        theirs.retain(|TenantDescription { id, .. }| {
+            let why = match shares_topic.get(&**id) {
+                // Once all its topics have switched, the tenant is this cluster's.
+                Some(true) => return mirroring.contains(&**id),
+                Some(false) => {
+                    "the source has none of its mirrored topics any more; delete those here"
+                }
+                None if !self.link.selection.tenants.matches(id) => "--tenants does not match it",
+                None if ours.contains_key(id) && !before.tenants.contains(id) => {
+                    "this cluster has a tenant of that id; delete that one, or change --tenants"
+                }
+                None => return true,
+            };
+            notes.push(format!("tenant {id} is left out: {why}"));
+            false
+        });
+        let carried: BTreeSet<String> = theirs.iter().map(|it| it.id.clone()).collect();
+        self.tenants.carried.retain(|id| carried.contains(id));
+        after.tenants.extend(carried.iter().cloned());
+        if after != before {
+            status::write(local, &key, &after)?;
+        }
+        for tenant in theirs.iter().filter(|it| ours.get(&it.id) != Some(it)) {
+            local.alter_tenant(
+                &tenant.id,
+                !ours.contains_key(&tenant.id),
+                &change_to(tenant),
+                false,
+            )?;
+        }
+        if carried != self.tenants.carried
+            || self
+                .tenants
+                .users_compared
+                .is_none_or(|at| at.elapsed() > USERS_EVERY)
+        {
+            self.follow_users(&carried, (&key, after))?;
+            (self.tenants.carried, self.tenants.users_compared) = (carried, Some(Instant::now()));
+        }
+        Ok(notes)
+    }
+
+    fn follow_users(
+        &mut self,
+        tenants: &BTreeSet<String>,
+        (key, mut copied): (&str, CopiedTenants),
+    ) -> Result<()> {
+        let local = self.local.client()?;
+        let (mut theirs, mut ours) = (
+            self.source.client()?.export_credentials()?,
+            local.export_credentials()?,
+        );
+        let is_carried = |name: &str| tenant_of(name).is_some_and(|id| tenants.contains(id));
+        for side in [&mut theirs, &mut ours] {
+            side.retain(|name, _| is_carried(name));
+        }
+        let (before, mut notes) = (copied.clone(), Vec::new());
+        for user in local
+            .describe_users()?
+            .into_iter()
+            .filter(|user| ours.contains_key(&user.name))
+        {
+            let wanted = theirs.get(&user.name).map_or(&[][..], Vec::as_slice);
+            if wanted.is_empty() && !copied.users.contains(&user.name) {
+                notes.push(format!("user {:?} exists only here", user.name));
+            }
+            // An import would leave the password of a mechanism that the source has removed.
+            else if ours[&user.name]
+                .iter()
+                .any(|own| wanted.iter().all(|it| it.mechanism != own.mechanism))
+            {
+                local.delete_credentials(
+                    &user.name,
+                    &user
+                        .credentials
+                        .iter()
+                        .map(|(hash, _)| *hash)
+                        .collect::<Vec<_>>(),
+                )?;
+            }
+        }
+        copied.users.retain(|name| !is_carried(name));
+        copied.users.extend(theirs.keys().cloned());
+        if copied != before {
+            status::write(local, key, &copied)?;
+        }
+        for (name, credentials) in theirs
+            .iter()
+            .filter(|(name, it)| ours.get(*name) != Some(it))
+        {
+            local.import_credentials(name, credentials)?;
+        }
+        self.note("users", notes);
+        Ok(())
+    }
+
     pub(super) fn note_tenants(&mut self) {
         if self
             .tenants_counted
@@ -24,7 +219,7 @@ impl Follower {
         self.tenants_counted = Some(Instant::now());
         if let Ok(count) = self.topics_of_tenants() {
             let note = format!(
-                "topics of the source's tenants are left out ({count}): a link copies one tenant, that of its user"
+                "topics of the source's tenants are left out ({count}): --tenants copies them"
             );
             self.note("tenants", (count > 0).then_some(note).into_iter().collect());
         }
@@ -35,12 +230,7 @@ impl Follower {
         self.source
             .client()?
             .version_of::<DescribeMirrorsRequest<'_>>(None)?;
-        let config = ClientConfig {
-            client_id: ALL_TENANTS_CLIENT.to_owned(),
-            ..client_config()
-        };
-        let security = self.link.security.clone();
-        let mut client = Client::connect_securely(&self.link.settings.source, config, security)?;
+        let mut client = across_tenants(self.source.client()?)?;
         let topics = client.metadata(None)?.topics;
         Ok(topics
             .iter()

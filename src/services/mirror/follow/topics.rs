@@ -1,6 +1,7 @@
 //! Follows the source's topics: new ones, new partitions, and settings.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use streambus_client::blocking::{
@@ -12,13 +13,15 @@ use streambus_client::mirror::{
 };
 use streambus_client::router::{ClusterView, Topic};
 use streambus_proto::ids::Offset;
+use streambus_proto::messages::DescribeMirrorsRequest;
 use streambus_rules::mirror_pull::PullStop;
+use streambus_settings::recovery::{EFFECTIVE, is_placement};
 
 use super::{Follower, Survey};
 use crate::error::{MirrorError, Result};
 use crate::options::topics_of;
-use crate::requests::{ends_now, partitions_of};
-use crate::settings::{SCHEMAS_TOPIC, Selection};
+use crate::requests::{ends_now, full_name, partitions_of};
+use crate::settings::{SCHEMAS_TOPIC, Selection, holds_schemas, tenant_of};
 
 /// A broker that has just started may not list a topic yet.
 const MISSING_FOR: Duration = Duration::from_secs(5);
@@ -27,28 +30,6 @@ const CREATED_AT_ONCE: usize = 200;
 /// The protocol's numbers for a setting of the topic itself, and for a default.
 const OWN: i8 = 1;
 const DEFAULT: i8 = 5;
-/// The settings that decide which records a topic keeps. They follow wherever the source has them
-/// from, because the defaults of this cluster could delete what the source keeps.
-const KEEPING: [&str; 6] = [
-    "cleanup.policy",
-    "delete.retention.ms",
-    "max.message.bytes",
-    "min.compaction.lag.ms",
-    "retention.bytes",
-    "retention.ms",
-];
-
-/// Whether a setting is about where the replicas are, which each cluster decides for itself.
-fn is_placement(name: &str) -> bool {
-    let prefixes = [
-        "min.insync.",
-        "unclean.",
-        "remote.",
-        "local.retention.",
-        "streambus.replication.",
-    ];
-    prefixes.iter().any(|prefix| name.starts_with(prefix)) || name.ends_with(".throttled.replicas")
-}
 
 /// The topics of a source that a link is to create, and why it leaves others out.
 pub(crate) struct TopicPlan<'v> {
@@ -91,7 +72,7 @@ pub(crate) fn plan<'v>(
         let has_state = mirrors.topics.iter().any(|one| one.name == *topic.name);
         match existing.get(&*topic.name) {
             // The registry creates its topic before its first schema.
-            Some(own) if &*own.name == SCHEMAS_TOPIC && !has_state && is_unused(local, own) => new.push(topic),
+            Some(own) if holds_schemas(&own.name) && !has_state && is_unused(local, own) => new.push(topic),
             Some(_) => notes.push(format!(
                 "topic {} is left out: this cluster has a topic of that name; delete that one, or exclude it",
                 topic.name
@@ -99,6 +80,13 @@ pub(crate) fn plan<'v>(
             None => new.push(topic),
         }
     }
+    notes.extend(view.topics.iter().filter_map(|it| {
+        Some(format!(
+            "topic {} is left out: {}",
+            it.name,
+            selection.refusal(&it.name).filter(|_| !it.is_internal)?
+        ))
+    }));
     Ok(TopicPlan { new, notes })
 }
 
@@ -109,7 +97,7 @@ fn is_unused(local: &mut Client, topic: &Topic) -> bool {
 }
 
 /// The topics that a source mirrors from this cluster. Copying them back would be a loop.
-fn mirrors_of(source: &mut Client, cluster: Option<&str>) -> Result<BTreeSet<String>> {
+pub(crate) fn mirrors_of(source: &mut Client, cluster: Option<&str>) -> Result<BTreeSet<String>> {
     let topics = match source.describe_mirrors(&MirrorQuery::default()) {
         Ok(mirrors) => mirrors.topics,
         // Kafka has no mirrors, and a user may lack the right to see them. No loop can form even
@@ -126,45 +114,74 @@ fn mirrors_of(source: &mut Client, cluster: Option<&str>) -> Result<BTreeSet<Str
         .collect())
 }
 
-/// The changes that make the settings of a mirror those of its source.
-fn changes(source: &ConfigSet, mirror: &ConfigSet) -> Vec<ConfigChange> {
-    let change = |own: &ConfigEntry| {
-        let (name, value) = (&own.name, own.value.as_ref()?);
-        let theirs = source.entries().iter().find(|one| one.name == *name)?;
-        let wanted = theirs.value.as_ref().filter(|_| !is_placement(name))?;
-        let follows = theirs.source == OWN || KEEPING.contains(&name.as_str());
-        let operation =
-            if follows && (wanted != value || (theirs.source == OWN && own.source != OWN)) {
-                ConfigOperation::Set(wanted.clone())
-            } else if !follows && own.source == OWN {
-                ConfigOperation::Delete
-            } else {
-                return None;
-            };
-        let name = name.clone();
-        Some(ConfigChange { name, operation })
-    };
-    mirror.entries().iter().filter_map(change).collect()
+/// The settings of a source that its mirror must have.
+fn carried(source: &ConfigSet) -> impl Iterator<Item = (&ConfigEntry, &String)> {
+    let entries = source.entries().iter().filter(|one| {
+        (one.source == OWN || EFFECTIVE.contains(&&*one.name)) && !is_placement(&one.name)
+    });
+    entries.filter_map(|one| Some((one, one.value.as_ref()?)))
+}
+
+/// The changes that make the settings of a mirror those of its source. A topic lists the settings
+/// of validation only if it has them, so either side may lack a name.
+fn changes(source: &ConfigSet, mirror: &ConfigSet, is_kafka: bool) -> Vec<ConfigChange> {
+    let lacking = carried(source).filter(|(theirs, value)| {
+        mirror.value(&theirs.name) != Some(value)
+            || (theirs.source == OWN && mirror.own().all(|own| own.name != theirs.name))
+    });
+    // Kafka knows no validation, so there a guard that was set here stays.
+    let surplus = mirror.own().filter(|own| {
+        !is_placement(&own.name)
+            && (!is_kafka || source.value(&own.name).is_some())
+            && carried(source).all(|(theirs, _)| theirs.name != own.name)
+    });
+    let set = lacking.map(|(theirs, value)| (theirs, ConfigOperation::Set(value.clone())));
+    set.chain(surplus.map(|own| (own, ConfigOperation::Delete)))
+        .map(|(entry, operation)| ConfigChange {
+            name: entry.name.clone(),
+            operation,
+        })
+        .collect()
 }
 
 impl Follower {
     /// Returns whether it changed any topic.
-    pub(super) fn follow_topics(&mut self, view: &ClusterView, mirrors: &Mirrors) -> Result<bool> {
-        let (local, link) = (self.local.client()?, &self.link);
-        let source = self.source.client()?;
+    pub(super) fn follow_topics(
+        &mut self,
+        view: &ClusterView,
+        mirrors: &Mirrors,
+        is_paused: bool,
+    ) -> Result<bool> {
+        let link = Arc::clone(&self.link);
         let TopicPlan { mut new, mut notes } = plan(
-            (local, mirrors),
-            (source, view),
+            (self.local.client()?, mirrors),
+            (self.source.client()?, view),
             (&link.name, &link.selection),
         )?;
+        // A topic needs its tenant, and must not be open for a moment without its denies.
+        if !new.is_empty() && !is_paused {
+            self.follow_rights(view);
+        }
         self.has_new_topics = !new.is_empty();
-        new.truncate(CREATED_AT_ONCE);
-        let mut has_changed = create_all(local, (source, view), &link.name, &new, &mut notes)?;
+        let mut room = if is_paused { 0..0 } else { 0..CREATED_AT_ONCE };
+        let waiting = new.extract_if(.., |it| {
+            tenant_of(&it.name).is_some_and(|id| !self.tenants.carried.contains(id))
+                || room.next().is_none()
+        });
+        notes.extend(waiting.map(|topic| format!("topic {} is not mirrored yet", topic.name)));
+        let local = self.local.client()?;
+        let mut has_changed = create_all(
+            local,
+            (self.source.client()?, view),
+            &link.name,
+            &new,
+            &mut notes,
+        )?;
         let mut missing = std::mem::take(&mut self.missing);
         let sources: BTreeMap<&str, &Topic> =
             view.topics.iter().map(|it| (&*it.name, it)).collect();
         for topic in topics_of(mirrors, &link.name) {
-            if topic.state != MirrorState::Mirroring {
+            if topic.state != MirrorState::Mirroring || is_paused {
                 continue;
             }
             let mut stop = |reason: String| {
@@ -217,6 +234,10 @@ impl Follower {
             .map(|topic| topic.name.as_str());
         let names: Vec<&str> = names.collect();
         let (source, local) = (self.source.client()?, self.local.client()?);
+        let is_kafka = matches!(
+            source.version_of::<DescribeMirrorsRequest<'_>>(None),
+            Err(ClientError::Unsupported(_))
+        );
         let (sources, there) = source
             .gather_configs(ConfigOwner::Topic, &names, None)?
             .partial();
@@ -234,14 +255,25 @@ impl Follower {
             let Some(source) = sources.get(&name) else {
                 continue;
             };
-            let wanted = changes(source, &own);
+            let wanted = changes(source, &own, is_kafka);
+            let validates = source.own().any(|one| {
+                one.name.ends_with(".schema.validation") && one.value.as_deref() != Some("off")
+            });
+            if validates && !names.contains(&&*full_name(tenant_of(&name), SCHEMAS_TOPIC)) {
+                notes.push(format!(
+                    "topic {name} validates its records, and the link copies no schemas for it"
+                ));
+            }
             let topic = ConfigResource::Topic(name.clone());
             if wanted.is_empty() || local.alter_configs(&topic, &wanted, false).is_ok() {
                 continue;
             }
             // One setting that this cluster refuses must not keep the others out.
             for one in wanted.chunks(1) {
-                let refused = local.alter_configs(&topic, one, false).err();
+                let refused = match local.alter_configs(&topic, one, false) {
+                    Err(error) if error.may_pass() => return Err(error.into()),
+                    outcome => outcome.err(),
+                };
                 notes.extend(
                     refused.map(|error| format!("{} does not follow in {error}", one[0].name)),
                 );
@@ -292,7 +324,7 @@ fn create_all(
 }
 
 /// Creates a mirror with the settings that it needs before its first record. The others follow.
-fn create(
+pub(crate) fn create(
     local: &mut Client,
     topic: &Topic,
     source: MirrorSource,
@@ -300,20 +332,20 @@ fn create(
 ) -> Result<()> {
     let existing = local.metadata(Some(&[&topic.name]))?.topics.pop();
     let change = match existing {
-        Some(own) if &*own.name == SCHEMAS_TOPIC && is_unused(local, &own) => MirrorChange::Cut {
+        Some(own) if holds_schemas(&own.name) && is_unused(local, &own) => MirrorChange::Cut {
             source,
             offsets: vec![Offset(0); own.partitions.len()],
         },
         _ => {
-            let is_needed =
-                |one: &&ConfigEntry| KEEPING.contains(&one.name.as_str()) && one.source != DEFAULT;
-            let needed = configs.entries().iter().filter(is_needed);
+            let needed = carried(configs).filter(|(one, value)| {
+                one.source != DEFAULT && streambus_settings::topics::check(&one.name, value).is_ok()
+            });
             MirrorChange::Create {
                 source,
                 partitions: count(topic),
                 replication_factor: None,
                 configs: needed
-                    .filter_map(|one| Some((one.name.clone(), one.value.clone()?)))
+                    .map(|(one, value)| (one.name.clone(), value.clone()))
                     .collect(),
             }
         }
@@ -356,7 +388,7 @@ mod tests {
                 };
                 ConfigSet::new(ConfigOwner::Topic, vec![entry])
             };
-            let found = changes(&configs(source), &configs(mirror)).pop();
+            let found = changes(&configs(source), &configs(mirror), false).pop();
             assert_eq!(
                 found.map(|it| it.operation),
                 expected,

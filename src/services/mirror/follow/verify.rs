@@ -2,11 +2,14 @@
 
 use std::sync::{Arc, Mutex};
 
-use super::{Follower, Survey};
+use streambus_client::blocking::Client;
+
+use super::Follower;
 use crate::compare::compare;
 use crate::error::Result;
+use crate::follow::mirrors_of;
 use crate::link::{ActiveLink, Local, lock, spawn};
-use crate::options::Job;
+use crate::options::{Job, LinkOptions, find, latest, topics_of};
 use crate::pattern::Pattern;
 use crate::source::connect;
 use crate::status::{JobState, JobStatus, TopicVerdict};
@@ -18,16 +21,42 @@ pub(super) struct Verification {
 }
 
 impl Verification {
-    fn start(link: &Arc<ActiveLink>, job: &Job, survey: &Survey) -> Result<Verification> {
-        let chosen = Pattern::or_all(job.topics.as_deref())?;
-        let mut topics = survey.topics.clone();
-        topics.retain(|topic| chosen.matches(&topic.name));
+    fn start(link: &Arc<ActiveLink>, job: &Job, local: &mut Client) -> Result<Verification> {
+        let (chosen, mirrors) = (
+            Pattern::or_all(job.topics.as_deref())?,
+            latest(local, true)?,
+        );
+        let mut source = connect(&link.settings, &link.security)?;
+        let with_switched = job.topics.is_some()
+            || LinkOptions::of(find(&mirrors, &link.name)?)?
+                .ending
+                .is_some();
+        let mut topics: Vec<_> = topics_of(&mirrors, &link.name)
+            .into_iter()
+            .cloned()
+            .collect();
+        let mut known = mirrors_of(&mut source, local.router().cluster_id())?;
+        known.extend(topics.iter().map(|topic| topic.name.clone()));
+        topics.retain(|topic| {
+            chosen.matches(&topic.name) && (with_switched || topic.state.is_mirror())
+        });
+        let mut absent = source.metadata(None)?.topics;
+        absent.retain(|it| {
+            !it.is_internal
+                && link.selection.has_topic(&it.name)
+                && chosen.matches(&it.name)
+                && !known.contains(&*it.name)
+        });
+        let verdicts = absent.iter().map(|topic| TopicVerdict {
+            name: topic.name.to_string(),
+            difference: Some("the link selects it, and has no copy".to_owned()),
+            ..TopicVerdict::default()
+        });
         let verification = Verification {
-            verdicts: Arc::default(),
-            topics: topics.len(),
+            verdicts: Arc::new(Mutex::new(verdicts.collect())),
+            topics: topics.len() + absent.len(),
         };
         let (verdicts, link) = (Arc::downgrade(&verification.verdicts), Arc::clone(link));
-        let mut source = connect(&link.settings.source, &link.security)?;
         spawn("mirror-verify", move || {
             let (mut local, goes_on) = (Local::new(&link.entry), || verdicts.strong_count() > 0);
             for topic in topics {
@@ -50,18 +79,13 @@ impl Verification {
 }
 
 impl Follower {
-    pub(super) fn verify(&mut self, job: &Job, survey: &Result<Survey>, status: &mut JobStatus) {
-        let verification = match (self.verification.take(), survey) {
-            (Some(running), _) => Ok(running),
-            (None, Ok(survey)) => {
-                Verification::start(&self.link, job, survey).map_err(|it| it.to_string())
-            }
-            (None, Err(error)) => Err(error.to_string()),
-        };
+    pub(super) fn verify(&mut self, job: &Job, status: &mut JobStatus) {
+        let start = || Verification::start(&self.link, job, self.local.client()?);
+        let verification = self.verification.take().map_or_else(start, Ok);
         let verification = match verification {
             Ok(verification) => self.verification.insert(verification),
             Err(reason) => {
-                (status.state, status.message) = (JobState::Failed, reason);
+                (status.state, status.message) = (JobState::Failed, reason.to_string());
                 return;
             }
         };
@@ -75,7 +99,7 @@ impl Follower {
             match verdicts.iter().filter(|it| it.difference.is_some()).count() {
                 0 => (
                     JobState::Done,
-                    "all that both sides have is equal".to_owned(),
+                    "nothing is missing, and all that both sides have is equal".to_owned(),
                 ),
                 differing => (
                     JobState::Failed,

@@ -3,9 +3,11 @@
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;
+use std::time::{Duration, Instant};
 
-use streambus_client::blocking::FetchedBatches;
+use streambus_client::blocking::{Client, FetchedBatches};
 use streambus_client::error::ClientError;
+use streambus_client::mirror::batch_runs;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
 use streambus_proto::messages::MirrorAppendRequest;
@@ -18,6 +20,9 @@ use crate::link::{ActiveLink, Local};
 
 /// How long an append waits for the replicas, if it waits at all.
 const COMMIT_TIMEOUT_MS: i32 = 5_000;
+const REST_AFTER_FAILURE: Duration = Duration::from_secs(1);
+/// More than the fields of one partition in a request.
+const FRAMING_BYTES: usize = 64;
 
 /// The batches for one partition.
 pub(super) struct Piece {
@@ -39,6 +44,49 @@ impl Piece {
         state.generation == self.generation && !state.needs_position
     }
 
+    /// Returns the end of the log.
+    fn append_in_runs(&self, client: &mut Client, bytes_max: usize) -> Result<Offset, ClientError> {
+        let (partition, batches) = (
+            &self.slot.partition,
+            &self.fetched.as_bytes()[self.bytes.clone()],
+        );
+        let mut end = self.expected_end;
+        for run in batch_runs(batches, bytes_max).chain(batches.is_empty().then_some(batches)) {
+            if run.len() > bytes_max {
+                let why = format!(
+                    "a batch of {} bytes is above this cluster's limits.request_bytes_max; raise that, and resume the link",
+                    run.len()
+                );
+                return Err(ClientError::refused(
+                    partition.to_string(),
+                    ErrorCode::MessageTooLarge,
+                    why,
+                ));
+            }
+            end = client
+                .mirror_append(partition, end, self.log_start, run)?
+                .log_end;
+        }
+        Ok(end)
+    }
+
+    fn settle(&self, link: &ActiveLink, client: &mut Client, outcome: Result<Offset, ClientError>) {
+        let (partition, end) = match outcome {
+            Ok(end) => (&self.slot.partition, end),
+            Err(error) => return self.failed(link, &error.into()),
+        };
+        link.metrics.bytes.increment(self.bytes.len() as u64);
+        if let Some(start) = self.log_start.filter(|_| self.begins_early)
+            && let Err(error) = client.delete_records(partition, start)
+        {
+            tracing::warn!(%partition, %error, "a mirror begins with records that its source has deleted");
+        }
+        let mut state = self.slot.state();
+        if state.generation == self.generation {
+            state.appended_end = end;
+        }
+    }
+
     fn failed(&self, link: &ActiveLink, error: &MirrorError) {
         let mut state = self.slot.state();
         if state.generation != self.generation {
@@ -54,7 +102,10 @@ impl Piece {
             }
             // The topic was paused or switched, or its leader has moved.
             Some(ErrorCode::PolicyViolation | ErrorCode::NotLeaderOrFollower) => {}
-            _ => link.failed(error),
+            _ => {
+                state.rests_until = Instant::now() + REST_AFTER_FAILURE;
+                link.failed(error);
+            }
         }
         link.wake();
     }
@@ -62,13 +113,16 @@ impl Piece {
 
 /// The appender's thread. It ends with its fetcher.
 pub(super) fn run(link: &ActiveLink, arrivals: &Receiver<Vec<Piece>>) {
-    let mut local = Local::new(&link.entry);
+    let (mut local, mut bytes_max) = (Local::new(&link.entry), None);
     for mut pieces in arrivals {
         pieces.retain(|piece| piece.is_current() && !link.is_over());
         if pieces.is_empty() {
             continue;
         }
-        if let Err(error) = append(link, &mut local, &pieces) {
+        if let Err(error) = local
+            .client()
+            .and_then(|client| append(link, client, &pieces, &mut bytes_max))
+        {
             for piece in &pieces {
                 piece.failed(link, &error);
             }
@@ -76,7 +130,25 @@ pub(super) fn run(link: &ActiveLink, arrivals: &Receiver<Vec<Piece>>) {
     }
 }
 
-fn append(link: &ActiveLink, local: &mut Local, pieces: &[Piece]) -> Result<()> {
+fn append(
+    link: &ActiveLink,
+    client: &mut Client,
+    pieces: &[Piece],
+    bytes_max: &mut Option<usize>,
+) -> Result<()> {
+    let bytes: usize = pieces
+        .iter()
+        .map(|piece| piece.bytes.len() + FRAMING_BYTES)
+        .sum();
+    let limit = bytes_max.map_or_else(|| client.mirror_bytes_max(), Ok)?;
+    if bytes > *bytes_max.insert(limit) {
+        for piece in pieces {
+            let outcome = piece.append_in_runs(client, limit);
+            piece.settle(link, client, outcome);
+        }
+        return Ok(());
+    }
+
     let partitions = pieces.iter().map(|piece| MirrorAppendPartition {
         topic_id: piece.slot.local_id,
         partition: piece.slot.partition.index,
@@ -91,26 +163,13 @@ fn append(link: &ActiveLink, local: &mut Local, pieces: &[Piece]) -> Result<()> 
         timeout_ms: if waits { COMMIT_TIMEOUT_MS } else { 0 },
         partitions: partitions.collect(),
     };
-    let client = local.client()?;
     let appended = client.call(None, &request)?;
     let answer = appended.read()?;
     for (piece, result) in pieces.iter().zip(&answer.partitions) {
         let partition = &piece.slot.partition;
         let message = result.error_message.as_deref();
-        if let Err(error) = ClientError::check(partition.to_string(), result.error_code, message) {
-            piece.failed(link, &error.into());
-            continue;
-        }
-        link.metrics.bytes.increment(piece.bytes.len() as u64);
-        if let Some(start) = piece.log_start.filter(|_| piece.begins_early)
-            && let Err(error) = client.delete_records(partition, start)
-        {
-            tracing::warn!(%partition, %error, "a mirror begins with records that its source has deleted");
-        }
-        let mut state = piece.slot.state();
-        if state.generation == piece.generation {
-            state.appended_end = Offset(result.log_end);
-        }
+        let checked = ClientError::check(partition.to_string(), result.error_code, message);
+        piece.settle(link, client, checked.map(|()| Offset(result.log_end)));
     }
     Ok(())
 }

@@ -1,12 +1,14 @@
 //! One mirrored partition, as the dispatcher, a fetcher and an appender share it.
 
 use std::sync::{Mutex, MutexGuard};
+use std::time::Instant;
 
 use streambus_client::mirror::{MirrorPosition, MirroredTopic};
 use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::{Offset, TopicId};
 use streambus_rules::mirror_pull::{Pull, PullPosition, PullStep, PullStop};
 
+use crate::error::Result;
 use crate::link::lock;
 
 /// A partition that this node leads.
@@ -31,6 +33,8 @@ pub(crate) struct SlotState {
     pub(super) known_end: Option<Offset>,
     /// Set after a failed append, until the dispatcher has asked where the log ends.
     pub(super) needs_position: bool,
+    /// A failed append is not repeated before this time, because each attempt fetches again.
+    pub(super) rests_until: Instant,
     /// Why the topic must stop.
     pub(super) stop: Option<String>,
 }
@@ -69,6 +73,7 @@ impl Slot {
                 appended_end: position.log_end,
                 known_end: None,
                 needs_position: false,
+                rests_until: Instant::now(),
                 stop: None,
             }),
         }

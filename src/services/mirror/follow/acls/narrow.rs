@@ -1,0 +1,188 @@
+//! Narrows the ACLs of a source to what a link covers. It has no I/O.
+//!
+//! No copy reaches a name of this cluster's own, and each deny reaches as far as any copied allow.
+
+use std::collections::BTreeSet;
+
+use streambus_proto::acl::{Acl, PatternType, Permission, ResourceType, WILDCARD};
+
+use crate::pattern::Scope;
+
+/// What a link covers of one kind of resource.
+#[derive(Debug, Default)]
+pub(super) struct Coverage {
+    /// Where it selects names, and whether it selects all of those.
+    pub(super) selected: Vec<(Scope, bool)>,
+    pub(super) excluded: Vec<Scope>,
+    /// The names that it has.
+    pub(super) present: BTreeSet<String>,
+    /// The names of this cluster's own.
+    pub(super) foreign: BTreeSet<String>,
+}
+
+/// What stands for one ACL.
+#[derive(Debug, Default)]
+pub(super) struct Narrowed {
+    pub(super) scopes: Vec<Scope>,
+    /// Whether names that the link may get later are left out.
+    pub(super) lacks_future: bool,
+}
+
+pub(super) fn scope_of(acl: &Acl) -> Scope {
+    match acl.pattern {
+        PatternType::Prefixed => Scope::Prefix(acl.name.clone()),
+        _ if acl.name == WILDCARD => Scope::Prefix(String::new()),
+        _ => Scope::Name(acl.name.clone()),
+    }
+}
+
+pub(super) fn with_scope(acl: &Acl, scope: Scope) -> Acl {
+    let (pattern, name) = match scope {
+        Scope::Prefix(all) if all.is_empty() => (PatternType::Literal, WILDCARD.to_owned()),
+        Scope::Prefix(prefix) => (PatternType::Prefixed, prefix),
+        Scope::Name(name) => (PatternType::Literal, name),
+    };
+    Acl {
+        name,
+        pattern,
+        ..acl.clone()
+    }
+}
+
+pub(super) fn within<'n>(
+    names: &'n BTreeSet<String>,
+    scope: &'n Scope,
+) -> impl Iterator<Item = &'n String> {
+    let (Scope::Prefix(first) | Scope::Name(first)) = scope;
+    names
+        .range(first.clone()..)
+        .take_while(|name| scope.has(name))
+}
+
+impl Coverage {
+    /// For a deny, `allowed` has the scopes of all copied allows.
+    pub(super) fn narrow(&self, acl: &Acl, allowed: &BTreeSet<Scope>) -> Narrowed {
+        let (own, denies) = (scope_of(acl), acl.permission == Permission::Deny);
+        let (mut found, mut narrowed) = (BTreeSet::new(), Narrowed::default());
+        for (selected, is_exact) in &self.selected {
+            let Some(scope) = own.meet(selected) else {
+                continue;
+            };
+            let is_covered = match &scope {
+                Scope::Name(name) if self.present.contains(name) => continue,
+                // This cluster may create a topic of that name itself.
+                Scope::Name(_) if acl.resource_type == ResourceType::Topic => false,
+                _ => {
+                    *is_exact
+                        && self
+                            .excluded
+                            .iter()
+                            .all(|excluded| excluded.meet(&scope).is_none())
+                }
+            };
+            if (denies || is_covered) && within(&self.foreign, &scope).next().is_none() {
+                found.insert(scope);
+            } else {
+                narrowed.lacks_future = true;
+            }
+        }
+        // A group may be called like the wildcard.
+        found.extend(
+            within(&self.present, &own)
+                .filter(|name| *name != WILDCARD && !name.is_empty())
+                .cloned()
+                .map(Scope::Name),
+        );
+        if denies {
+            found.extend(allowed.iter().filter_map(|scope| own.meet(scope)));
+        }
+        // Prefixes come first, and a shorter one before those that it includes.
+        for scope in found {
+            if !narrowed
+                .scopes
+                .iter()
+                .take_while(|it| matches!(it, Scope::Prefix(_)))
+                .any(|wider| wider.includes(&scope))
+            {
+                narrowed.scopes.push(scope);
+            }
+        }
+        narrowed
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use streambus_proto::acl::AclOperation;
+
+    use super::*;
+    use crate::pattern::{Pattern, scopes};
+
+    const NAMES: [&str; 6] = ["a", "ab", "abc", "b", "ba", "c"];
+
+    fn acl(permission: Permission, text: &str) -> Acl {
+        let any = Acl {
+            resource_type: ResourceType::Topic,
+            name: String::new(),
+            pattern: PatternType::Literal,
+            principal: "User:u".to_owned(),
+            host: "*".to_owned(),
+            operation: AclOperation::Read,
+            permission,
+        };
+        with_scope(&any, scopes(text).remove(0).0)
+    }
+
+    #[test]
+    fn a_mirror_decides_as_its_source_for_its_names_and_never_allows_more() {
+        let rules = [".*", "a.*", "ab.*", "ab", "b.*"];
+        for (topics, exclude) in [
+            (".*", ""),
+            ("a.*", "abc"),
+            ("ab|b", ""),
+            ("ab?c?,ba", ""),
+            (".*", "(a|b)a?"),
+            ("[ab]+", ""),
+        ] {
+            let patterns = [topics, exclude].map(|text| Pattern::new("", text).unwrap());
+            let selects = |name: &str| patterns[0].matches(name) && !patterns[1].matches(name);
+            // Each name is absent, at the source, or this cluster's own.
+            for world in 0..3_usize.pow(6) {
+                let with = |state| {
+                    (0..)
+                        .zip(NAMES)
+                        .filter(move |(place, _)| world / 3_usize.pow(*place) % 3 == state)
+                        .map(|(_, name)| name.to_owned())
+                };
+                let coverage = Coverage {
+                    selected: scopes(topics),
+                    excluded: scopes(exclude).into_iter().map(|it| it.0).collect(),
+                    present: with(1).filter(|name| selects(name)).collect(),
+                    foreign: with(2).collect(),
+                };
+                let (allow, deny) = (
+                    acl(Permission::Allow, rules[world % 5]),
+                    acl(Permission::Deny, rules[world / 5 % 5]),
+                );
+                let allowed = coverage.narrow(&allow, &BTreeSet::new());
+                let denied = coverage.narrow(&deny, &allowed.scopes.iter().cloned().collect());
+                for name in NAMES {
+                    let here =
+                        [&allowed, &denied].map(|it| it.scopes.iter().any(|scope| scope.has(name)));
+                    let there = [allow.covers(name), deny.covers(name)];
+                    let is_right = if coverage.foreign.contains(name) {
+                        here == [false; 2]
+                    } else if coverage.present.contains(name) || here[0] {
+                        here == there && selects(name)
+                    } else {
+                        !selects(name)
+                            || here == there
+                            || allowed.lacks_future
+                            || denied.lacks_future
+                    };
+                    assert!(is_right, "{name}: {allow}, {deny}, {coverage:?}");
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! Follows where the source's logs begin.
+
+use std::time::Duration;
+
+use streambus_client::mirror::MirrorState;
+
+use super::{Follower, Survey};
+use crate::error::Result;
+use crate::requests::partitions_of;
+
+impl Follower {
+    /// Remembers which empty partitions must get offset 0. After a restart, nothing else tells one
+    /// that retention has overtaken from one that is new.
+    pub(super) fn note_empty_partitions(&mut self, survey: &Survey) -> Result<()> {
+        let mut unknown = Vec::new();
+        for topic in &survey.topics {
+            let (Some(source), Some(status)) = (
+                survey.source_of(topic),
+                self.status.topics.get_mut(&topic.name),
+            ) else {
+                continue;
+            };
+            if std::mem::replace(&mut status.id, topic.id.to_string()) != status.id {
+                status.awaited.clear();
+            }
+            for partition in partitions_of(source) {
+                if survey
+                    .local_ends
+                    .get(&partition)
+                    .is_some_and(|end| end.0 > 0)
+                {
+                    status.awaited.remove(&partition.index);
+                } else if !status.awaited.contains(&partition.index) {
+                    unknown.push(partition);
+                }
+            }
+        }
+        // The next round asks again for those without a leader.
+        let (starts, _) = self
+            .source
+            .client()?
+            .with_patience(Duration::ZERO, |client| client.start_offsets(&unknown))
+            .partial();
+        for (partition, _) in starts.into_iter().filter(|(_, start)| start.0 == 0) {
+            self.status
+                .topics
+                .entry(partition.topic.to_string())
+                .or_default()
+                .awaited
+                .insert(partition.index);
+        }
+        Ok(())
+    }
+
+    /// Deletes what the source has deleted. A topic that was overtaken keeps its records.
+    pub(super) fn follow_deletions(&mut self, survey: &Survey) -> Result<Vec<String>> {
+        let mut topics = survey.topics.clone();
+        topics.retain(|topic| topic.state == MirrorState::Mirroring);
+        let (partitions, local) = (survey.partitions(&topics), self.local.client()?);
+        let (theirs, mut gaps) = self
+            .source
+            .client()?
+            .impatiently(|client| client.start_offsets(&partitions))
+            .partial();
+        let (ours, here) = local
+            .impatiently(|client| client.start_offsets(&partitions))
+            .partial();
+        gaps.extend(here);
+        let mut notes: Vec<_> = gaps
+            .iter()
+            .map(|gap| format!("deletions do not follow in {gap}"))
+            .collect();
+        for (partition, start) in theirs {
+            if ours.get(&partition).is_some_and(|own| *own < start)
+                && survey.local_ends.get(&partition) >= Some(&start)
+            {
+                notes.extend(
+                    local
+                        .delete_records(&partition, start)
+                        .err()
+                        .map(|error| format!("deletions do not follow in {error}")),
+                );
+            }
+        }
+        Ok(notes)
+    }
+}

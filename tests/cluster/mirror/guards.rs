@@ -1,0 +1,145 @@
+//! A mirror never allows more than its source.
+
+use streambus_client::blocking::Acks;
+use streambus_proto::records::{BatchBuilder, Codec, NewRecord};
+
+use super::*;
+
+const WITH_ACLS: &str = "security.authorize=true security.super_users=User:ANONYMOUS";
+
+#[test]
+fn validation_inherited_settings_deletions_and_the_largest_records_follow() {
+    let source = Side::with(
+        "storage.wal_file_bytes=64MiB topics.message_timestamp_type=LogAppendTime topics.message_max_bytes=30000000",
+    );
+    let mut mirror = Side::with("storage.wal_file_bytes=64MiB limits.request_bytes_max=2MiB");
+    source.good("topic create strict -p 1 -c value.schema.validation=payload");
+    for (topic, sizes) in [("large", &[20_000_000][..]), ("many", &[900_000; 5])] {
+        let mut client = source.client();
+        client.create_topic(topic, 1, 1).unwrap();
+        for size in sizes {
+            let mut batch = BatchBuilder::new(Codec::None);
+            batch.push(&NewRecord {
+                value: Some(&vec![b'x'; *size]),
+                ..NewRecord::default()
+            });
+            client
+                .produce_batch(&TopicPartition::new(topic, 0), &batch.build(), Acks::All)
+                .unwrap();
+        }
+    }
+    mirror.link("dr", &source, "--deletions");
+    assert!(
+        mirror
+            .await_stop("large")
+            .contains("limits.request_bytes_max")
+    );
+    eventually("a fetch is split into requests", || {
+        mirror.end("many") == Some(5)
+    });
+    mirror.kill();
+    mirror.settings = "storage.wal_file_bytes=64MiB";
+    mirror.start();
+    mirror.good("mirror resume dr");
+    source.delete_before("many", 4);
+    source.good("topic alter many -c key.schema.validation=id");
+    mirror.good("mirror promote dr");
+    assert_eq!(mirror.end("large"), Some(1));
+    assert_eq!(records(mirror.broker(), "many").unwrap().len(), 1);
+    assert_eq!(
+        ["message.timestamp.type", "key.schema.validation"]
+            .map(|name| setting(&mirror, "many", name).unwrap()),
+        ["LogAppendTime", "id"]
+    );
+    assert!(mirror.is_writable("large") && !mirror.is_writable("strict"));
+}
+
+#[test]
+fn acls_reach_what_the_link_covers_and_nothing_of_the_mirror_itself() {
+    let (source, mirror) = (Side::with(WITH_ACLS), Side::with(WITH_ACLS));
+    source.good("topic create orders -p 1");
+    mirror.good("topic create own -p 1");
+    source.commit("billing", "orders", 0);
+    mirror.commit("payroll", "own", 0);
+    source.good("acl create --user=u --operation=read --topic=* --group=*");
+    source.good("acl create --user=u --operation=all --topic=log-secret --prefix --deny");
+    // Release 0.2 has copied this one.
+    for side in [&source, &mirror] {
+        side.good("acl create --user=old --operation=read --topic=*");
+    }
+    mirror.good("topic create _mirrors -p 1 -c cleanup.policy=compact");
+    mirror.write(
+        "_mirrors -K =",
+        &format!(
+            "dr/acls={}",
+            json!([json!([[2, 3, 3, 3], "*", "User:old", "*"]).to_string()])
+        ),
+    );
+    mirror.link("dr", &source, "--acls --topics orders,log-.*");
+    let notes = mirror.json("mirror promote dr")["notes"].to_string();
+    for words in ["is narrowed", "cannot be narrowed", "was copied earlier"] {
+        assert!(notes.contains(words), "{notes}");
+    }
+    for (resource, is_allowed) in [
+        ("topic=orders", true),
+        ("topic=log-new", true),
+        ("topic=log-secret-new", false),
+        ("topic=own", false),
+        ("topic=later", false),
+        ("group=billing", true),
+        ("group=payroll", false),
+    ] {
+        let ran = mirror.run(
+            &format!("acl explain --user=u --operation=read --{resource}"),
+            "",
+        );
+        assert_eq!(ran.code == Some(0), is_allowed, "{ran:?}");
+    }
+}
+
+#[test]
+fn a_tenant_follows_with_its_users_and_never_joins_another_of_its_id() {
+    let (source, mirror) = (Side::with(WITH_ACLS), Side::with(WITH_ACLS));
+    let operator = |side: &Side| {
+        side.client()
+            .sibling(|config| config.client_id = "__all_tenants".to_owned())
+            .unwrap()
+    };
+    let users = || {
+        operator(&mirror)
+            .export_credentials()
+            .unwrap()
+            .into_keys()
+            .collect::<Vec<_>>()
+    };
+    let hashes = &streambus_auth::scram::Hash::ALL;
+    for id in ["a", "b"] {
+        source.good(&format!("tenant create {id} --topics=5"));
+        operator(&source)
+            .create_topic(&format!("{id}/t"), 1, 1)
+            .unwrap();
+        operator(&source)
+            .set_password(&format!("{id}/u"), "a password", hashes, 4_096)
+            .unwrap();
+    }
+    mirror.good("tenant create b");
+    mirror.link("dr", &source, "--tenants .*");
+    mirror.await_note("tenant b is left out");
+    assert_eq!(users(), ["a/u"]);
+    mirror.refuses(
+        "mirror promote dr --timeout 1s",
+        "topic b/t is not mirrored",
+    );
+    mirror.good("mirror update dr --tenants a");
+    operator(&source).delete_credentials("a/u", hashes).unwrap();
+    source.good("tenant suspend a");
+    assert_eq!(
+        mirror.json("mirror promote dr")["partitions"][0]["topic"],
+        "a/t"
+    );
+    assert_eq!(
+        mirror.client().describe_tenants(Some("a")).unwrap(),
+        source.client().describe_tenants(Some("a")).unwrap()
+    );
+    assert!(users().is_empty());
+}

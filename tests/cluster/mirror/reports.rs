@@ -1,0 +1,87 @@
+//! What a mirror lacks stands in the reports of its commands.
+
+use super::*;
+
+#[test]
+fn verify_and_failover_name_all_that_is_missing() {
+    let (source, mut mirror) = (Side::new(), Side::new());
+    for topic in ["input", "empty", "again", "__named", "__other"] {
+        source.good(&format!("topic create {topic} -p 1"));
+    }
+    source.write("input", "a b c");
+    source.write("again", "a b");
+    source.commit("early", "input", 1);
+    mirror.link("dr", &source, "--topics .*,__named");
+    mirror.await_records("again", &source);
+    eventually("a group is no risk once all has arrived", || {
+        mirror.committed("early", "input") == Some(1)
+            && mirror.json("mirror failover dr --dry-run")["groups_at_risk"] == json!([])
+    });
+    assert_eq!(mirror.end("__named"), Some(0));
+
+    mirror.good("mirror pause dr");
+    source.write("empty", "a b c");
+    mirror.refuses("mirror verify dr", "the mirror lacks offsets 0 to 2");
+    mirror.kill();
+    source.delete_before("empty", 2);
+    source.good("topic delete again --yes");
+    source.good("topic create again -p 1");
+    source.commit("job", "input", 3);
+    mirror.start();
+    mirror.good("mirror resume dr");
+    assert!(
+        mirror
+            .await_stop("empty")
+            .contains("offsets 0 to 1 are missing")
+    );
+    mirror.await_stop("again");
+    eventually("the offset follows", || {
+        mirror.committed("job", "input") == Some(3)
+    });
+
+    mirror.good("mirror pause dr");
+    source.good("topic alter input --partitions 2");
+    source.good("topic create late");
+    mirror.await_note("topic late is not mirrored");
+    mirror.refuses("mirror verify dr", "has no copy");
+    for line in ["failover dr --dry-run", "failover dr", "describe dr"] {
+        let report = mirror.json(&format!("mirror {line}"));
+        for words in [
+            "topic late",
+            "topic __other",
+            "topic again had stopped",
+            "input-1 is not",
+            "job",
+        ] {
+            assert!(
+                report["notes"].to_string().contains(words),
+                "{words}: {report}"
+            );
+        }
+    }
+    let report = mirror.json("mirror failover dr --topics again");
+    assert_eq!(
+        (
+            &report["partitions"][0]["source_end"],
+            &report["groups_at_risk"]
+        ),
+        (&Value::Null, &json!(["job"]))
+    );
+}
+
+#[test]
+fn verify_after_a_promotion_finds_what_a_slow_producer_left_at_the_source() {
+    let (source, mirror) = (Side::new(), Side::new());
+    source.good("topic create t -p 1 -c cleanup.policy=compact");
+    source.write("t -K:", "a:1 b:1");
+    mirror.link("dr", &source, "");
+    mirror.good("mirror promote dr");
+    mirror.write("t -K:", "a:2");
+    assert_eq!(mirror.json("mirror verify dr")["topics"][0]["compared"], 1);
+    source.good("mirror unfreeze t");
+    source.write("t -K:", "late:1");
+    mirror.refuses(
+        "mirror verify dr",
+        "offsets 2 to 2, which the source has beyond the switch",
+    );
+}
