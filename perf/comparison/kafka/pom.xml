@@ -22,4 +22,16 @@
       <version>2.25.4</version>
     </dependency>
   </dependencies>
+  <profiles>
+    <profile>
+      <id>mirror-maker</id>
+      <dependencies>
+        <dependency>
+          <groupId>org.apache.kafka</groupId>
+          <artifactId>connect-mirror</artifactId>
+          <version>4.3.1</version>
+        </dependency>
+      </dependencies>
+    </profile>
+  </profiles>
 </project>
