@@ -462,7 +462,9 @@ impl Survey {
         }
         let to_come = (tombstones > 0 && horizon.is_none())
             .then(|| now_ms.saturating_add(policy.delete_retention_ms));
-        if kept == batch.record_count() && to_come.is_none() {
+        // Release 0.2 left empty batches compressed, which the builder mends.
+        let is_unreadable = kept == 0 && batch.codec()? != streambus_proto::records::Codec::None;
+        if kept == batch.record_count() && to_come.is_none() && !is_unreadable {
             return Ok(Remains::Whole);
         }
         let mut builder = BatchBuilder::remaining_of(batch, to_come)?;

@@ -237,11 +237,20 @@ impl BatchBuilder {
         }
     }
 
+    /// A batch without records is not compressed, as in Kafka. librdkafka aborts on one that is.
+    fn written_codec(&self) -> Codec {
+        if self.is_empty() {
+            Codec::None
+        } else {
+            self.codec
+        }
+    }
+
     fn encoder(&self) -> Encoder {
         // Compressed output may be slightly larger than its input.
         let mut out = Vec::with_capacity(self.len() + 64);
         out.resize(BATCH_BYTES_MIN, 0);
-        Encoder::new(self.codec, None, out)
+        Encoder::new(self.written_codec(), None, out)
     }
 
     /// Writes the batch, whose records are in `encoder`.
@@ -251,7 +260,7 @@ impl BatchBuilder {
         let (id, epoch, sequence) =
             self.producer
                 .unwrap_or((ProducerId(-1), ProducerEpoch(-1), -1));
-        let attributes = self.flags | i16::from(self.codec as u8);
+        let attributes = self.flags | i16::from(self.written_codec() as u8);
         put::<{ at::BASE_OFFSET }, 8>(&mut out, self.base_offset.0.to_be_bytes());
         put::<{ at::BATCH_LENGTH }, 4>(&mut out, length.to_be_bytes());
         put::<{ at::PARTITION_LEADER_EPOCH }, 4>(&mut out, self.leader_epoch.0.to_be_bytes());
@@ -348,4 +357,22 @@ fn put_bytes(out: &mut Vec<u8>, bytes: Option<&[u8]>) {
 /// Converts a length, which never exceeds `isize::MAX`.
 fn size_as_varint(size: usize) -> i64 {
     i64::try_from(size).unwrap_or(i64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_batch_that_has_lost_all_records_is_only_a_header() {
+        for codec in Codec::ALL {
+            let mut builder = BatchBuilder::new(codec);
+            builder.stretch_to(3);
+            let bytes = builder.build();
+            assert_eq!(
+                (bytes.len(), BatchView::whole(&bytes).unwrap().codec()),
+                (BATCH_BYTES_MIN, Ok(Codec::None))
+            );
+        }
+    }
 }
