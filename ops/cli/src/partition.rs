@@ -16,6 +16,7 @@ use streambus_terminal::output::{print, table};
 
 use crate::CliError;
 use crate::connect::connect_to_all;
+use crate::gaps::note_hidden_topics;
 
 /// Where partitions are, and who leads them.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -130,6 +131,9 @@ impl ListPartitions {
     fn run(&self) -> Result<(), CliError> {
         let mut client = connect_to_all(&self.bootstrap)?;
         let topics = topics::named_or_all(&mut client, &self.topics)?;
+        if self.topics.is_empty() {
+            note_hidden_topics(&mut client);
+        }
         let moving = match client.moving_partitions() {
             Err(ClientError::Refused { refusal, .. })
                 if refusal.code == ErrorCode::ClusterAuthorizationFailed =>

@@ -45,30 +45,35 @@ impl GroupFilter {
     }
 }
 
-/// Asks about groups that were just listed. One may have been deleted since, or a right on the
-/// cluster may have listed it and not show it: those are absent.
+/// Asks about groups that were just listed. One that was deleted since is absent. A right on the
+/// cluster lists groups that it does not show: those are one gap.
 fn ask_each<T>(
     client: &mut Client,
     ids: &[String],
     ask: impl Fn(&mut Client, &str) -> Result<T, ClientError>,
 ) -> Gathered<BTreeMap<String, T>> {
-    let mut found = BTreeMap::new();
+    let (mut found, mut gaps) = (BTreeMap::new(), Vec::<Gap>::new());
     for (at, id) in ids.iter().enumerate() {
         match ask(client, id) {
             Ok(answer) => drop(found.insert(id.clone(), answer)),
-            Err(error)
-                if matches!(
-                    error.code(),
-                    Some(ErrorCode::GroupIdNotFound | ErrorCode::GroupAuthorizationFailed)
-                ) => {}
+            Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => {}
+            Err(cause) if is_denial(&cause) => match gaps.first_mut() {
+                Some(hidden) => hidden.parts.push(Part::Group(id.clone())),
+                None => gaps.push(Gap::of(Part::Group(id.clone()), cause)),
+            },
             // Each of the others could take the client's whole patience again.
             Err(cause) => {
                 let parts = ids[at..].iter().cloned().map(Part::Group).collect();
-                return Gathered::new(found, vec![Gap { parts, cause }]);
+                gaps.push(Gap { parts, cause });
+                break;
             }
         }
     }
-    Gathered::new(found, Vec::new())
+    Gathered::new(found, gaps)
+}
+
+fn is_denial(error: &ClientError) -> bool {
+    error.code() == Some(ErrorCode::GroupAuthorizationFailed)
 }
 
 /// What a coordinator knows of a group.
@@ -86,9 +91,12 @@ impl Group {
         Group::ask(client, id).map_err(|error| explain(id, error))
     }
 
-    /// Groups that were just listed, by id.
-    pub fn gather(client: &mut Client, ids: &[String]) -> Gathered<Vec<Group>> {
-        ask_each(client, ids, Group::ask).map(|found| found.into_values().collect())
+    /// Groups that were just listed, by id. Those that the client may not describe are named beside
+    /// them, because waiting would not close that gap.
+    pub fn gather(client: &mut Client, ids: &[String]) -> Gathered<(Vec<Group>, Vec<Gap>)> {
+        let (found, gaps) = ask_each(client, ids, Group::ask).partial();
+        let (hidden, gaps) = gaps.into_iter().partition(|gap| is_denial(&gap.cause));
+        Gathered::new((found.into_values().collect(), hidden), gaps)
     }
 
     fn ask(client: &mut Client, id: &str) -> Result<Group, ClientError> {

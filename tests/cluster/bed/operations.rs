@@ -30,6 +30,12 @@ fn both_faces_agree_and_say_what_they_lack() {
     restart_safety_needs_sight_of_all(&bed);
     a_hidden_transaction_does_not_hang(&bed);
     an_absent_node_leaves_named_gaps(&bed);
+    let carl = bed.add_user("carl");
+    bed.admin()
+        .good("acl create --user carl --cluster --group g0 --operation all");
+    await_everywhere(&bed, &carl, "group describe g0");
+    hidden_groups_are_named(&carl);
+    hidden_topics_are_not_taken_for_absent(&carl);
 }
 
 /// Runs a command that must fail with these words. Returns its output.
@@ -319,4 +325,26 @@ fn an_absent_node_leaves_named_gaps(bed: &Bed) {
     bed.start_node(2);
     await_everywhere(bed, &admin, "node restart-safety 2 --caught-up");
     assert_eq!(http.get("/groups")["total"], GROUPS);
+}
+
+/// The user may list all groups, and describe one.
+fn hidden_groups_are_named(user: &User<'_>) {
+    let http = user.http();
+    assert_eq!(http.get("/groups")["items"][0]["id"], "g0");
+    for path in ["/groups", "/groups?topic=single&partial=true"] {
+        let page = http.get(path);
+        let named = page["missing"][0]["parts"].as_array().map(Vec::len);
+        assert_eq!(named, Some(GROUPS - 1), "{page}");
+    }
+    http.bare(403, "GET /groups?topic=single");
+}
+
+fn hidden_topics_are_not_taken_for_absent(user: &User<'_>) {
+    for line in ["partition list", "transaction find-hanging"] {
+        assert!(
+            user.good(line).errors.contains("leaves out topics"),
+            "{line}"
+        );
+    }
+    refused(user, "cluster decommission 2", "may still hold partitions");
 }

@@ -96,7 +96,7 @@ async fn list_groups(
         };
         let (listed, unlisted) = wholeness.gather(client, |client| filter.list(client))?;
         let page = paging.of(listed.into_iter().map(|group| group.id), String::clone)?;
-        let (found, undescribed) =
+        let ((found, hidden), undescribed) =
             wholeness.gather(client, |client| Ok(Group::gather(client, &page.items)))?;
         let (ends, unknown) = client
             .impatiently(|client| Group::ends(client, &found))?
@@ -114,6 +114,7 @@ async fn list_groups(
         let page = page.with(summaries.collect());
         Ok(page
             .lacking(&unlisted)
+            .lacking(&hidden)
             .lacking(&undescribed)
             .lacking(&unknown))
     };

@@ -2,14 +2,14 @@
 
 use argh::{ArgsInfo, FromArgs};
 use streambus_operations::decommission::DecommissionPlan;
-use streambus_operations::membership;
 use streambus_operations::nodes::Node;
+use streambus_operations::{acls, membership};
+use streambus_proto::acl::ResourceType;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::progress::printing;
 
 use crate::CliError;
 use crate::connect::connect_to_all;
-use crate::gaps::note_hidden_topics;
 
 /// Move all partitions of a node to other nodes, so that it can be removed. It may be down.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -52,7 +52,13 @@ impl Decommission {
         let plan = DecommissionPlan::new(&mut client, &node)?;
         plan.begin(&mut client)?;
         plan.finish(&mut client, &mut printing())?;
-        note_hidden_topics(&mut client);
+        // A script takes success as leave to discard the node's disk.
+        if !acls::sees_all(&mut client, ResourceType::Topic)? {
+            return Err(CliError::Refused(format!(
+                "node {} may still hold partitions of topics that the user may not describe; keep it running, and repeat this as a user who may describe all",
+                self.node
+            )));
+        }
         eprintln!(
             "node {0} holds no partitions now; stop it, then run `streambus cluster remove {0}`",
             self.node

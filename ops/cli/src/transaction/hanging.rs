@@ -13,6 +13,7 @@ use streambus_terminal::{Format, as_called};
 
 use crate::CliError;
 use crate::connect::connect_to_all;
+use crate::gaps::note_hidden_topics;
 use crate::time::Age;
 
 /// Show transactions that are open in a partition but that no coordinator will end.
@@ -38,6 +39,9 @@ impl FindHanging {
     pub(super) fn run(&self) -> Result<(), CliError> {
         let mut client = connect_to_all(&self.bootstrap)?;
         let topics = topics::named_or_all(&mut client, &self.topics)?;
+        if self.topics.is_empty() {
+            note_hidden_topics(&mut client);
+        }
         let silent = transactions::silent(&mut client, &topics, self.older_than.ms)?;
         let hanging = transactions::hanging(&mut client, silent)?;
         if !hanging.is_empty() && !acls::sees_all(&mut client, ResourceType::TransactionalId)? {
