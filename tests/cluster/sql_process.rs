@@ -5,12 +5,13 @@ use std::fs;
 use serde_json::{Value, json};
 use streambus_harness::http::{Http, column, escaped};
 use streambus_harness::metrics::{counter, scrape};
-use streambus_harness::process::{Broker, eventually, within};
+use streambus_harness::process::{Broker, eventually, signal, within};
 use streambus_harness::site::Site;
 
 use crate::PROGRAM;
 
-const LONG: std::time::Duration = std::time::Duration::from_mins(3);
+/// The SQL process has a low priority, so a busy machine slows it most.
+pub(crate) const LONG: std::time::Duration = std::time::Duration::from_mins(3);
 
 fn proc(process: u32, file: &str) -> String {
     fs::read_to_string(format!("/proc/{process}/{file}")).unwrap_or_default()
@@ -73,7 +74,7 @@ fn select(sql: &str) -> String {
     format!("GET /sql?sql={}", escaped(sql))
 }
 
-fn await_answer(http: &Http, line: &str, fits: impl Fn(&Value) -> bool) {
+pub(crate) fn await_answer(http: &Http, line: &str, fits: impl Fn(&Value) -> bool) {
     within(LONG, || {
         let (_, answer) = http.call(line, &Value::Null);
         fits(&answer)
@@ -126,13 +127,7 @@ fn it_starts_at_first_use_within_limits_and_ends_with_the_node() {
     write(&http, "t", [json!({"v": 1})]);
     await_row(&http, "SELECT max(s) AS s FROM sums", &json!({"s": 1}));
     assert_eq!(child_of(&node), Some(first));
-    let mut kill = std::process::Command::new("sh");
-    assert!(
-        kill.args(["-c", &format!("kill -9 {first}")])
-            .status()
-            .unwrap()
-            .success()
-    );
+    signal(first, "KILL");
     write(&http, "t", [json!({"v": 10})]);
     await_row(&http, "SELECT max(s) AS s FROM sums", &json!({"s": 11}));
     let second = child_of(&node).unwrap();
@@ -144,6 +139,78 @@ fn it_starts_at_first_use_within_limits_and_ends_with_the_node() {
     let third = child_of(&node).unwrap();
     node.stop();
     eventually("it ends with a stop of the node", || !runs(third));
+}
+
+#[test]
+fn one_that_hangs_is_replaced_and_nobody_is_blamed() {
+    let site = Site::new(PROGRAM);
+    let node = site.start(0, "node.cores=1");
+    let http = Http::to("http", &node);
+    add_topics(&http, &["t"]);
+    store(&http, "copy", "SELECT v FROM t");
+    let mut tail = http.events("/sql/stream?sql=SELECT+v+FROM+t");
+    assert!(tail.next().is_some());
+    let first = child_of(&node).unwrap();
+    signal(first, "STOP");
+    write(&http, "t", [json!({"v": 1})]);
+    within(LONG, || {
+        (!runs(first))
+            .then_some(())
+            .ok_or_else(|| "it stays".to_owned())
+    });
+    let last = tail.last().unwrap().to_string();
+    assert!(
+        last.contains("did not answer for 20 s; try again"),
+        "{last}"
+    );
+    http.bare(200, &select("SELECT 1"));
+    await_row(&http, "SELECT v FROM copy", &json!({"v": 1}));
+}
+
+#[test]
+fn an_answer_that_is_not_complete_says_why() {
+    let site = Site::new(PROGRAM);
+    let node = site.start(0, "node.cores=1");
+    let http = Http::to("http", &node);
+    add_topics(&http, &["t"]);
+    write(&http, "t", (0..1_000).map(|v| json!({ "v": v })));
+    for (column, more, words) in [
+        ("v", "&limit=1000", "[]"),
+        ("v", "&limit=999", "more rows than `limit`"),
+        ("repeat('x', 1000000)", "&timeout_ms=25000", "after 8 MiB"),
+        (
+            "md5(repeat('x', 1000000 + v))",
+            "&timeout_ms=0",
+            "time ran out",
+        ),
+    ] {
+        let answer = http.bare(200, &(select(&format!("SELECT {column} FROM t")) + more));
+        let why = answer["why"].to_string();
+        assert!(why.contains(words), "{more}: {why}");
+        assert_eq!(answer["complete"], why == "[]");
+    }
+}
+
+#[test]
+fn the_streams_of_a_suspended_tenant_end_with_that_reason() {
+    let site = Site::new(PROGRAM);
+    let node = site.start(0, "node.cores=1");
+    let operator = Http::to("http", &node);
+    operator.expect(201, "POST /tenants", &json!({"id": "shop"}));
+    operator.expect(
+        200,
+        "PUT /users/shop%2Fann",
+        &json!({"password": "hush-hush"}),
+    );
+    let ann = operator.login("shop/ann", "hush-hush");
+    add_topics(&ann, &["t"]);
+    let streams =
+        ["/topics/t/tail", "/sql/stream?sql=SELECT+k+FROM+t"].map(|path| ann.events(path));
+    operator.expect(200, "PUT /tenants/shop", &json!({"status": "suspended"}));
+    for events in streams {
+        let last = events.last().unwrap();
+        assert_eq!(last["error"]["code"], "forbidden", "{last}");
+    }
 }
 
 /// The lanes may take all memory, so the child gets its least.

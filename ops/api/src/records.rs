@@ -9,14 +9,17 @@ mod sql;
 mod tail;
 mod transfer;
 
+use axum::http::StatusCode;
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 use streambus_operations::position::Position;
 use streambus_proto::records::Header;
 use utoipa::ToSchema;
 
 use crate::int64::Int64;
+use crate::session::Session;
 use crate::{ApiError, Routes};
 use codec::DecodedPart;
 
@@ -34,6 +37,28 @@ pub(crate) fn routes() -> Routes {
         tail::routes(),
     ];
     all.into_iter().fold(Routes::new(), Routes::merge)
+}
+
+/// The cause of a failure within a long call. The broker only closes the connections of a deleted
+/// user or a suspended tenant, and 503 would tell such a caller to try again.
+async fn true_cause(session: &Session, error: ApiError) -> ApiError {
+    if error.status == StatusCode::SERVICE_UNAVAILABLE
+        && let Err(refusal) = session.check_login().await
+        && matches!(
+            refusal.status,
+            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN
+        )
+    {
+        return refusal;
+    }
+    error
+}
+
+/// The event that ends a stream with an error.
+async fn failure_event(session: &Session, error: ApiError) -> String {
+    let ApiError { code, message, .. } = true_cause(session, error).await;
+    let data = json!({ "error": { "code": code, "message": message } });
+    format!("event: failure\ndata: {data}\n\n")
 }
 
 /// How a string stands for bytes.

@@ -8,7 +8,6 @@ use axum::body::Body;
 use axum::response::{IntoResponse, Response};
 use futures_util::stream::poll_fn;
 use serde::Deserialize;
-use serde_json::json;
 use streambus_runtime::Turn;
 use streambus_streams::select::Extent;
 use streambus_streams::{Delivery, PartHead, RowStream, SelectedRows};
@@ -16,6 +15,7 @@ use tokio::sync::mpsc;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
+use super::{failure_event, true_cause};
 use crate::session::{Params, Session};
 use crate::{ApiError, Routes};
 
@@ -106,7 +106,6 @@ impl Selection {
         Ok(Selection {
             session,
             rows,
-
             _turn: turn,
         })
     }
@@ -131,10 +130,7 @@ impl Selection {
         loop {
             let is_last = match self.next_part().await {
                 Ok(head) => head.is_last,
-                Err(ApiError { code, message, .. }) => {
-                    let data = json!({ "error": { "code": code, "message": message } });
-                    return put(&to, format!("event: failure\ndata: {data}\n\n")).await;
-                }
+                Err(error) => return put(&to, failure_event(&self.session, error).await).await,
             };
             put(
                 &to,
@@ -190,7 +186,10 @@ async fn select_rows(
     )?;
     let (delivery, timeout) = (Delivery::AtOnce(limit), Duration::from_millis(timeout_ms));
     let mut selection = Selection::start(session, params.sql, delivery, timeout).await?;
-    let length = selection.rows.next_part().await?.bytes.to_string();
+    let length = match selection.rows.next_part().await {
+        Ok(head) => head.bytes.to_string(),
+        Err(error) => return Err(true_cause(&selection.session, error.into()).await),
+    };
     let body = filled_by(|to| async move { selection.send_part(&to).await });
     let headers = [
         ("content-type", "application/json"),

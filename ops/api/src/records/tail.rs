@@ -11,7 +11,6 @@ use axum::http::HeaderMap;
 use axum::response::{IntoResponse, Response};
 use futures_util::stream::poll_fn;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 use streambus_client::driver::AsyncClient;
 use streambus_client::router::Topic;
 use streambus_operations::position::Position;
@@ -21,7 +20,7 @@ use utoipa::IntoParams;
 use utoipa_axum::routes;
 
 use super::scan::{Scan, ScanQuery};
-use super::{RecordView, transfer};
+use super::{RecordView, failure_event, transfer};
 use crate::int64::to_json;
 use crate::session::{Names, Params, Session};
 use crate::{ApiError, Routes};
@@ -154,12 +153,9 @@ async fn tail_records(
     let following = session.api.workers.drive(&session.owner(), tail.follow());
     tokio::spawn(async move {
         let ended = following.await.unwrap_or_else(|lost| Err(lost.into()));
-        if let Err(ApiError { code, message, .. }) = ended {
-            let data = json!({ "error": { "code": code, "message": message } });
+        if let Err(error) = ended {
             // The caller may have gone.
-            let _ = events
-                .send(format!("event: failure\ndata: {data}\n\n"))
-                .await;
+            let _ = events.send(failure_event(&session, error).await).await;
         }
         drop(turn);
     });

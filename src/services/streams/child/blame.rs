@@ -10,6 +10,8 @@ use super::Suspect;
 
 /// A slice takes milliseconds. After this much time and CPU time, the node ends the process.
 const STALL: Duration = Duration::from_secs(10);
+/// The thread that has the socket runs no SQL. If it is silent this long, the process hangs.
+pub(super) const SILENCE: Duration = Duration::from_secs(20);
 /// The allocation that fails may be a small one of a query that is not at fault.
 const STRIKES_MAX: usize = 3;
 const STRIKE_COUNTS_FOR: Duration = Duration::from_hours(1);
@@ -23,6 +25,8 @@ pub(super) enum Cause {
     Memory(u64),
     Stack,
     Stall(Suspect),
+    /// It hangs without using the CPU, for example after SIGSTOP.
+    Silence,
     /// A fault of its own, with the signal.
     Fault(i32),
     /// Somebody has killed it, or it could not start. With its exit status.
@@ -36,6 +40,7 @@ impl fmt::Display for Cause {
             Cause::Memory(limit) => write!(out, "ran out of its {} of memory", bytes(*limit)),
             Cause::Stack => write!(out, "overflowed its stack"),
             Cause::Stall(_) => write!(out, "spent {} s on one row or plan", STALL.as_secs()),
+            Cause::Silence => write!(out, "did not answer for {} s", SILENCE.as_secs()),
             Cause::Fault(signal) => write!(out, "crashed with signal {signal}"),
             Cause::Outside(status) => write!(out, "ended with {status}"),
         }
@@ -59,7 +64,7 @@ impl Crash {
         largest: Option<Suspect>,
     ) -> Crash {
         let (culprit, is_unclear) = match (&cause, running.len()) {
-            (Cause::Outside(_), _) => (None, false),
+            (Cause::Outside(_) | Cause::Silence, _) => (None, false),
             (Cause::Stall(suspect), _) => (Some(*suspect), false),
             (Cause::Memory(_), 0) => (largest, false),
             (_, 0 | 1) => (running.first().copied(), false),

@@ -86,11 +86,14 @@ pub fn run_sql_process(argument: &str) -> Result<(), Box<dyn Error>> {
 
 impl Inside {
     async fn serve(self: Arc<Self>, mut node: Conversation) -> io::Result<()> {
-        let Order {
+        let Some(Order {
             owner,
             suspect,
             job,
-        } = node.hear().await?;
+        }) = node.hear().await?
+        else {
+            return Ok(());
+        };
         if let Job::Run { query, worker } = job {
             self.worker
                 .get_or_init(|| drop(tokio::spawn(Arc::clone(&self).work(worker))));

@@ -10,6 +10,7 @@ use crate::owner::Owner;
 use crate::worker::Figures;
 
 /// Work for the child. The node ends it by closing the conversation.
+/// In its place, `None` is a probe: the child only closes the conversation.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Order {
     /// Whose rights and turns it has.

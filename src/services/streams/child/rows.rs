@@ -65,7 +65,7 @@ pub struct SelectedRows {
     read: u64,
     /// Those of them that gave no row because something is wrong with them.
     rejections: Vec<Rejection>,
-    /// Why rows of a live tail are held back.
+    /// Why rows of a live tail are held back, or why the answer for stored records is not complete.
     why: Vec<String>,
 }
 
@@ -178,7 +178,15 @@ pub(super) async fn select(
         }
         if select.has_ended() || !is_whole || began.elapsed() >= job.duration || node.is_readable()
         {
-            return send(node, &select, kept, Some(select.has_ended() && is_whole)).await;
+            let end = match job.delivery {
+                Delivery::AtOnce(limit) if !is_whole && kept.len() == limit => SelectEnd::Rows,
+                _ if !is_whole => SelectEnd::Bytes,
+                _ if select.has_ended() => SelectEnd::Complete,
+                _ if !matches!(extent, Extent::Stored) => SelectEnd::Tail,
+                _ if began.elapsed() >= job.duration => SelectEnd::Time,
+                _ => SelectEnd::Stopped,
+            };
+            return send(node, &select, kept, Some(end)).await;
         }
         // A suspension closes the connections. A long join would not notice that.
         if checked_at.elapsed() >= SIGN_EVERY {
@@ -189,23 +197,54 @@ pub(super) async fn select(
     }
 }
 
-/// Only the last part has `complete`.
+/// What has ended a `SELECT`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum SelectEnd {
+    Complete,
+    /// A live tail never completes, so its end needs no reason.
+    Tail,
+    Rows,
+    Bytes,
+    Time,
+    Stopped,
+}
+
+impl SelectEnd {
+    fn reason(self) -> Option<String> {
+        Some(match self {
+            SelectEnd::Complete | SelectEnd::Tail => return None,
+            SelectEnd::Rows => {
+                "There are more rows than `limit`; raise it, or stream the rows.".to_owned()
+            }
+            SelectEnd::Bytes => format!(
+                "An answer ends after {} MiB; select less, or stream the rows.",
+                ANSWER_BYTES_MAX >> 20
+            ),
+            SelectEnd::Time => {
+                "The time ran out before the query had ended; give it longer.".to_owned()
+            }
+            SelectEnd::Stopped => "This node does not serve now; ask another.".to_owned(),
+        })
+    }
+}
+
+/// Only the last part has an `end`.
 async fn send(
     node: &mut Conversation,
     select: &Select,
     rows: Vec<String>,
-    complete: Option<bool>,
+    end: Option<SelectEnd>,
 ) -> Result<()> {
-    let is_last = complete.is_some();
+    let is_last = end.is_some();
     let text = serde_json::to_vec(&SelectedRows {
         why: if rows.is_empty() && !is_last {
             select.why()
         } else {
-            Vec::new()
+            Vec::from_iter(end.and_then(SelectEnd::reason))
         },
         columns: select.columns(),
         rows: rows.into_iter().flat_map(RawValue::from_string).collect(),
-        complete: complete.unwrap_or(false),
+        complete: end == Some(SelectEnd::Complete),
         read: select.records_read(),
         rejections: select.rejections().to_vec(),
     });

@@ -14,7 +14,7 @@ use streambus_telemetry::{QueryMetrics, Registry};
 use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 
-use super::blame::{Bans, Cause, Crash, Strikes};
+use super::blame::{Bans, Cause, Crash, SILENCE, Strikes};
 use super::launch::ChildProcess;
 use super::link::{Conversation, Link, LinkSide};
 use super::messages::{ChildRequest, Job, Order};
@@ -267,9 +267,10 @@ impl Supervisor {
             crash,
         }));
         let accept = |child| drop(tokio::spawn(Arc::clone(self).serve(child)));
-        let (is_idle, stalled) = tokio::select! {
+        let (is_idle, noticed) = tokio::select! {
             () = link.drive(socket, accept) => (false, None),
-            stalled = keep_looking(&mut process, &link) => (stalled.is_none(), stalled),
+            stalled = keep_looking(&mut process, &link) => (stalled.is_none(), stalled.map(Cause::Stall)),
+            () = await_silence(&link) => (false, Some(Cause::Silence)),
         };
         link.close();
         let ended = tokio::task::spawn_blocking(move || process.end()).await;
@@ -282,7 +283,7 @@ impl Supervisor {
             tracing::info!("the SQL process ends, because it has no work");
             return Ok(());
         }
-        let crash = Crash::new(stalled.map_or(cause, Cause::Stall), &running, largest);
+        let crash = Crash::new(noticed.unwrap_or(cause), &running, largest);
         self.is_careful.store(crash.is_unclear, Ordering::Relaxed);
         if let Some(culprit) = crash.culprit {
             lock(&self.bans).add(culprit, Instant::now());
@@ -337,4 +338,23 @@ async fn keep_looking(process: &mut ChildProcess, link: &Link) -> Option<Suspect
         before = now;
     }
     None
+}
+
+/// Returns once the process leaves a probe unanswered.
+async fn await_silence(link: &Link) {
+    loop {
+        sleep(LOOK_EVERY).await;
+        // Probes must not keep an idle process alive.
+        if link.unused_at().is_none()
+            && let Some(mut child) = link.open()
+        {
+            let probe = async {
+                child.say(&None::<Order>).await?;
+                child.hear::<()>().await
+            };
+            if timeout(SILENCE, probe).await.is_err() {
+                return;
+            }
+        }
+    }
 }
