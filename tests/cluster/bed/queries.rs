@@ -1,13 +1,13 @@
 //! The queries of tenants: their turns, their memory, and what operators do with them.
 
-use serde_json::json;
+use serde_json::{Value, json};
 use streambus_harness::bed::Bed;
-use streambus_harness::http::{Http, column, escaped};
+use streambus_harness::http::{Http, escaped};
 use streambus_harness::metrics::counter;
-use streambus_harness::process::eventually;
+use streambus_harness::process::within;
 use streambus_harness::site::together;
 
-use crate::sql_process::{add_topics, await_row, await_why, store, write};
+use crate::sql_process::{LONG, add_topics, await_answer, await_row, await_why, store, write};
 
 const COUNTED: &str = "SELECT k, count(*) AS n FROM t GROUP BY k";
 
@@ -61,14 +61,14 @@ fn a_join_on_a_hot_key_holds_up_nobody(shop: &Http, busy: &Http) {
     let stopped = busy.get(&format!("/sql?timeout_ms=500&sql={}", escaped(join)));
     assert_eq!(stopped["complete"], false);
     store(busy, "hot", join);
-    busy.until("/queries/hot", "/read", &json!(10_000));
+    await_answer(busy, "GET /queries/hot", |it| it["read"] == 10_000);
     count_to(shop, 2);
     count_to(shop, 3);
-    assert!(busy.get("/queries/hot")["lag"].as_u64() > Some(0));
+    await_answer(busy, "GET /queries/hot", |it| it["lag"].as_u64() > Some(0));
 }
 
 fn await_tasks(bed: &Bed, running: u64) {
-    eventually(&format!("there are {running} tasks"), || {
+    within(LONG, || {
         let metrics = bed.metrics(0);
         let count = |state| {
             counter(
@@ -76,7 +76,10 @@ fn await_tasks(bed: &Bed, running: u64) {
                 &format!("streambus_query_tasks{{state=\"{state}\"}}"),
             )
         };
-        ["running", "restoring", "failing"].map(count) == [running, 0, 0]
+        let found = ["running", "restoring", "failing"].map(count);
+        (found == [running, 0, 0])
+            .then_some(())
+            .ok_or_else(|| format!("the tasks are {found:?}, and {running} should run"))
     });
 }
 
@@ -105,8 +108,9 @@ fn only_an_operator_reaches_it(bed: &Bed, shop: &Http, busy: &Http) {
     operator.good("query pause busy/hot");
     await_why(busy, "hot", "an operator of the cluster paused it");
     await_tasks(bed, 2);
-    let all = operator.http().get("/queries?all_tenants=true");
-    assert_eq!(column(&all, "state")[0], "paused");
+    await_answer(&operator.http(), "GET /queries?all_tenants=true", |it| {
+        it["items"][0]["state"] == "paused"
+    });
 }
 
 /// The largest query is the shop's, with 4 MB. The other tenant has two of 3 MB.
@@ -120,12 +124,16 @@ fn the_tenant_with_most_state_pauses(shop: &Http, busy: &Http) {
             );
         }
     }
-    shop.until("/queries/counts", "/written", &json!(43));
+    await_answer(shop, "GET /queries/counts", |it| it["written"] == 43);
     store(busy, "a", COUNTED);
     store(busy, "b", COUNTED);
-    eventually("one of the two pauses", || {
-        let why = ["/queries/a", "/queries/b"].map(|path| busy.get(path)["why"].to_string());
-        why.concat().contains("queries.state_bytes_max")
+    within(LONG, || {
+        let why = ["GET /queries/a", "GET /queries/b"]
+            .map(|line| busy.call(line, &Value::Null).1["why"].to_string())
+            .concat();
+        why.contains("queries.state_bytes_max")
+            .then_some(())
+            .ok_or(why)
     });
     count_to(shop, 4);
 }
