@@ -341,4 +341,6 @@ fn split_line(bytes: &[u8]) -> Result<(&[u8], &[u8]), String> {
 }
 
 #[cfg(test)]
+mod fuzz;
+#[cfg(test)]
 mod tests;

@@ -3,7 +3,7 @@
 
 use std::fmt::Debug;
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
@@ -20,7 +20,37 @@ pub struct Caller {
     /// Where the user's own request came from, or loopback. The limit of connections per address
     /// applies to it.
     pub address: IpAddr,
+    /// The port that it came from, for the audit log. 0 for work that outlasts a connection.
+    pub port: u16,
 }
+
+impl Caller {
+    /// A service that acts for nobody else.
+    pub fn service(name: &str, tenant: Option<&str>) -> Caller {
+        Caller {
+            principal: Principal::service(name).within(tenant),
+            address: Ipv4Addr::LOCALHOST.into(),
+            port: 0,
+        }
+    }
+
+    /// The same caller on any of its connections.
+    #[must_use]
+    pub fn without_port(&self) -> Caller {
+        Caller {
+            port: 0,
+            ..self.clone()
+        }
+    }
+}
+
+/// The service that runs links. It changes topics and rights on the word of another cluster, so the
+/// audit log gets its changes.
+pub const MIRROR_SERVICE: &str = "mirror";
+
+/// Why the tenant of an HTTP request may store no more. It is among the request's extensions.
+#[derive(Debug, Clone)]
+pub struct StorageFull(pub String);
 
 /// The way into a node for its services.
 pub trait Entry: Debug + Send + Sync {

@@ -16,6 +16,7 @@ pub mod messages;
 pub mod mirror;
 pub mod partition;
 pub mod principal;
+pub mod protection;
 pub mod queries;
 pub mod records;
 pub mod recovery;

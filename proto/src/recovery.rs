@@ -3,6 +3,8 @@
 //! Each kind of metadata and each internal topic names its [`StateKind`], or it does not compile.
 //! The commands report from this table, and a test compares the manual with it.
 
+use crate::protection::Protection::{self, Changes, Contents, Everything};
+
 /// What a backup or a mirror does with a kind of state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Carriage {
@@ -85,14 +87,16 @@ impl StateKind {
 pub struct InternalTopic {
     name: &'static str,
     holds: StateKind,
+    pub(crate) protection: Option<Protection>,
 }
 
 macro_rules! internal_topics {
-    ($($constant:ident $name:literal $kind:ident;)*) => {
+    ($($constant:ident $name:literal $kind:ident $protection:expr;)*) => {
         impl InternalTopic {
             $(
                 #[doc = concat!("`", $name, "`.")]
-                pub const $constant: Self = Self { name: $name, holds: StateKind::$kind };
+                pub const $constant: Self =
+                    Self { name: $name, holds: StateKind::$kind, protection: $protection };
             )*
             /// All of them.
             pub const ALL: &[Self] = &[$(Self::$constant,)*];
@@ -100,14 +104,15 @@ macro_rules! internal_topics {
     };
 }
 
+// Kafka's own rules protect the first two. Whoever could write a query could act as any user.
 internal_topics! {
-    OFFSETS "__consumer_offsets" GroupOffsets;
-    TRANSACTIONS "__transaction_state" Producers;
-    QUERIES "__streambus_queries" Queries;
-    QUERY_REPORTS "__streambus_query_reports" Nodes;
-    SCHEMAS "_schemas" Schemas;
-    MIRRORS "_mirrors" Links;
-    AUDIT "_audit" AuditLog;
+    OFFSETS "__consumer_offsets" GroupOffsets None;
+    TRANSACTIONS "__transaction_state" Producers None;
+    QUERIES "__streambus_queries" Queries Some(Everything);
+    QUERY_REPORTS "__streambus_query_reports" Nodes Some(Everything);
+    SCHEMAS "_schemas" Schemas Some(Changes);
+    MIRRORS "_mirrors" Links Some(Changes);
+    AUDIT "_audit" AuditLog Some(Contents);
 }
 
 impl InternalTopic {

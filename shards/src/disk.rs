@@ -4,6 +4,7 @@ mod real;
 mod threaded;
 
 use std::io;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use crate::buffer::{BLOCK_BYTES, Buf, BufMut};
@@ -454,7 +455,11 @@ pub fn create_dir_all(path: &Path) -> Result<(), DiskError> {
         let made = simulated::create_dir_all(&world, path);
         return made.map_err(|error| failure(path, "mkdir", error));
     }
-    std::fs::create_dir_all(path).map_err(|error| failure(path, "mkdir", error))
+    let made = std::fs::DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(path);
+    made.map_err(|error| failure(path, "mkdir", error))
 }
 
 /// Creates a directory and its parents durably. Without a durable entry in its parent, a directory

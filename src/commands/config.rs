@@ -57,15 +57,15 @@ fn show_config(show: &ConfigShow) -> ExitCode {
         Err(line) => return outcome(Err(line)),
     };
     printed(&match (show.format, show.origin) {
-        (Format::Json, _) => format!("{}\n", as_json(&loaded)),
+        (Format::Json, _) => format!("{}\n", as_json(loaded.shown().into_iter())),
         (Format::Text, true) => loaded.to_text_with_origins(),
         (Format::Text, false) => config::to_toml(&loaded.config),
     })
 }
 
-/// Each setting with its value and its origin. Secrets are in files, so no value is one.
-pub(super) fn as_json(loaded: &config::LoadedConfig) -> Value {
-    let settings = loaded.shown().into_iter().map(
+/// Each setting with its value and its origin.
+pub(super) fn as_json(settings: impl Iterator<Item = config::SettingView>) -> Value {
+    let settings = settings.map(
         |shown| json!({ "key": shown.path, "value": shown.value, "origin": shown.origin.to_string() }),
     );
     settings.collect()

@@ -20,7 +20,10 @@ const POLICY: Policy = Policy {
 
 /// The routes for the admin port.
 pub(super) fn routes(registry: &Registry, gate: &Gate) -> Router {
-    Gate::open_to_tenants(gate.guard(registry.router(ADMIN_PREFIX), POLICY))
+    Gate::open_to_tenants(
+        gate.of_registry()
+            .guard(registry.router(ADMIN_PREFIX), POLICY),
+    )
 }
 
 /// Listens on `registry.address`, if it is set.
@@ -34,7 +37,10 @@ pub(super) fn listen(
         return Ok(None);
     };
     let address: SocketAddr = address.parse().expect("the settings were checked");
-    let guarded = gate.at(address).guard(registry.router(""), POLICY);
+    let guarded = gate
+        .at(address)
+        .of_registry()
+        .guard(registry.router(""), POLICY);
     let router = streambus_debug::traced(Gate::open_to_tenants(guarded));
     let tls = node.admin_tls.clone();
     let tls = tls.map(|tls| Box::new(move || tls.config()) as CurrentTls);

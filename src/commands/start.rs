@@ -4,7 +4,7 @@ use std::fmt::Write;
 use std::net::SocketAddr;
 
 use argh::{ArgsInfo, FromArgs};
-use streambus::config::{CorePlan, LoadedConfig};
+use streambus::config::{CorePlan, LoadedConfig, Origin, SettingView};
 use streambus::node;
 use streambus::node::{NodeHandles, Ready, Services};
 use streambus_api::ReportSources;
@@ -107,6 +107,20 @@ impl StartCommand {
     }
 }
 
+fn start_debug(loaded: &LoadedConfig, node: &NodeHandles) -> Result<DebugService, String> {
+    let shown = loaded.shown().into_iter().map(SettingView::without_secrets);
+    let standard_variable = |setting: &str| match loaded.origin(setting) {
+        Origin::Variable(name) if name.starts_with("OTEL_") => Some(name),
+        _ => None,
+    };
+    DebugService::start(
+        &loaded.config,
+        super::config::as_json(shown),
+        &standard_variable,
+        &node.registry,
+    )
+}
+
 /// Starts the services. They stop in the order of `running`.
 fn start_services(
     loaded: &LoadedConfig,
@@ -114,7 +128,7 @@ fn start_services(
     log_lines_dropped: logs::DropCount,
 ) -> Result<Services, String> {
     let settings = &loaded.config;
-    let debug = DebugService::start(settings, super::config::as_json(loaded), &node.registry)?;
+    let debug = start_debug(loaded, &node)?;
     let config = OpsConfig {
         admin_address: node.admin_address,
     };

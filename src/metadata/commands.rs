@@ -6,6 +6,7 @@
 mod suspect_node;
 
 use crate::tables::acls;
+use crate::tables::address_quotas;
 use crate::tables::auto_rebalance;
 use crate::tables::client_quotas;
 use crate::tables::core_moves;
@@ -13,6 +14,7 @@ use crate::tables::longest_lease;
 use crate::tables::mirror_links;
 use crate::tables::mirror_steps;
 use crate::tables::mirror_topics;
+use crate::tables::registry_topics;
 use crate::tables::tenants::{self, deletion};
 #[cfg(test)]
 use crate::tables::tests;
@@ -29,11 +31,13 @@ crate::command::commands! {
     50 => tenants::AlterTenant since 2;
     51 => deletion::DeleteTenant since 2;
     60 => client_quotas::AlterClientQuota since 2;
+    61 => address_quotas::AlterAddressQuota since 3;
     70 => mirror_links::AlterMirrorLink since 2;
     71 => mirror_topics::CreateMirror since 2;
     72 => mirror_topics::AlterMirror since 2;
     73 => mirror_steps::PrepareMirror since 2;
     74 => mirror_steps::SettleMirror since 2;
+    80 => registry_topics::ClaimRegistryTopic since 3;
     #[cfg(test)]
     65_535 => tests::WriteNote since 2;
 }

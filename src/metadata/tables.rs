@@ -7,6 +7,7 @@
 //! carry the records.
 
 pub mod acls;
+pub mod address_quotas;
 pub mod auto_rebalance;
 pub mod clean_stops;
 pub mod client_quotas;
@@ -16,6 +17,7 @@ pub mod longest_lease;
 pub mod mirror_links;
 pub mod mirror_steps;
 pub mod mirror_topics;
+pub mod registry_topics;
 pub mod tenants;
 #[cfg(test)]
 pub mod tests;
@@ -37,10 +39,12 @@ crate::table::tables! {
     150 => tenants::Tenant since 2 as Tenants;
     151 => tenants::FormerTenant since 2 as Nodes;
     160 => client_quotas::ClientQuota since 2 as ClientQuotas;
+    161 => address_quotas::AddressQuota since 3 as ClientQuotas;
     170 => mirror_links::MirrorLink since 2 as Links;
     171 => mirror_topics::MirrorTopic since 2 as Links;
     172 => mirror_steps::MirrorStep since 2 as Links;
     173 => mirror_steps::SkippedProducerIds since 2 as Producers;
+    180 => registry_topics::RegistryTopic since 3 as Nodes;
     #[cfg(test)]
     65_535 => tests::Note since 2 as Nodes;
 }

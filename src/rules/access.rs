@@ -7,9 +7,10 @@ use std::collections::BTreeMap;
 
 use rustc_hash::FxHashMap;
 use streambus_proto::acl::{
-    Acl, AclOperation, ClientAddress, Hosts, PatternType, Permission, ResourceType, USER_PREFIX,
-    WILDCARD,
+    Acl, AclOperation, CLUSTER_NAME, ClientAddress, Hosts, PatternType, Permission, ResourceType,
+    USER_PREFIX, WILDCARD,
 };
+use streambus_proto::protection::Grantors;
 
 /// Who asks.
 #[derive(Debug, Clone, Copy)]
@@ -176,6 +177,34 @@ impl AclIndex {
             }
         }
         is_allowed
+    }
+
+    /// As [`AclIndex::allows`], if only some of the ACLs can allow it.
+    pub fn allows_by(
+        &self,
+        grantors: Grantors,
+        who: Requester<'_>,
+        operation: AclOperation,
+        (kind, name): (ResourceType, &str),
+    ) -> bool {
+        // No deny applies by then, so each grant that applies allows.
+        let is_named = || {
+            let lists = self
+                .about(who.user, kind)
+                .flat_map(|acls| [&acls.literal, &acls.prefixed]);
+            let mut grants = lists.filter_map(|names| names.get(name)).flatten();
+            grants.any(|grant| grant.applies(operation, who.address))
+        };
+        let cluster = (ResourceType::Cluster, CLUSTER_NAME);
+        self.allows(who, operation, (kind, name))
+            && match grantors {
+                Grantors::Any => true,
+                Grantors::Naming => is_named(),
+                Grantors::NamingUnlessOperator => {
+                    is_named() || self.allows(who, AclOperation::Alter, cluster)
+                }
+                Grantors::Nobody => false,
+            }
     }
 
     /// Whether they allow an operation on at least one name of a kind.

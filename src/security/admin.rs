@@ -17,6 +17,8 @@ pub(crate) struct FirstAdmin {
 
 pub(crate) struct AdminPassword {
     text: String,
+    /// Random. It stands for this password in the sessions that began with it.
+    pub(crate) stamp: [u8; 32],
     /// For SHA-256 and SHA-512, with the last salts that were used.
     hashed: [ArcSwapOption<Credential>; 2],
 }
@@ -33,6 +35,7 @@ impl FirstAdmin {
         let make = |contents: &[Content<'_>]| {
             Ok(AdminPassword {
                 text: contents[0].parse(|bytes| Ok(files::secret(bytes)?.to_owned()))?,
+                stamp: streambus_auth::random_bytes(),
                 hashed: Default::default(),
             })
         };

@@ -192,22 +192,7 @@ pub fn risks(config: &Config) -> Vec<Risk> {
             .to_owned(),
         "set cluster.tls_cert_file, tls_key_file and tls_ca_file, and leave cluster.tls_required on",
     );
-    let admin = &config.admin;
-    let is_public = admin
-        .address
-        .parse::<SocketAddr>()
-        .is_ok_and(|it| !it.ip().is_loopback());
-    risk(
-        admin.enabled
-            && is_public
-            && security.authorize
-            && admin.tls_client_auth != ClientAuth::Required,
-        format!(
-            "the metrics at {} show names of topics and groups to everybody",
-            admin.address
-        ),
-        "set admin.tls_client_auth = \"required\", or let a firewall guard the port",
-    );
+    http_risks(config, &mut risk);
     for path in secret_files(config) {
         let is_open =
             std::fs::metadata(path).is_ok_and(|file| file.permissions().mode() & 0o004 != 0);
@@ -218,6 +203,35 @@ pub fn risks(config: &Config) -> Vec<Risk> {
         );
     }
     risks
+}
+
+fn http_risks(config: &Config, risk: &mut impl FnMut(bool, String, &'static str)) {
+    let (admin, security) = (&config.admin, &config.security);
+    let is_public = |address: &&String| {
+        address
+            .parse::<SocketAddr>()
+            .is_ok_and(|it| !it.ip().to_canonical().is_loopback())
+    };
+    let of_admin = Some(&admin.address).filter(|it| admin.enabled && is_public(it));
+    risk(
+        of_admin.is_some() && security.authorize && admin.tls_client_auth != ClientAuth::Required,
+        format!(
+            "the metrics at {} show names of topics and groups to everybody",
+            admin.address
+        ),
+        "set admin.tls_client_auth = \"required\", or let a firewall guard the port",
+    );
+    let has_passwords = security.admin_user.is_some()
+        || config.listeners.values().any(|one| !one.sasl.0.is_empty());
+    let of_registry = config.registry.address.as_ref().filter(is_public);
+    for (server, address) in [("admin server", of_admin), ("schema registry", of_registry)] {
+        let Some(address) = address else { continue };
+        risk(
+            has_passwords && admin.tls_cert_file.is_none(),
+            format!("the {server} at {address} takes passwords or tokens in clear text"),
+            "set admin.tls_cert_file and admin.tls_key_file",
+        );
+    }
 }
 
 fn listener_risks(

@@ -6,8 +6,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::SystemTime;
 
 use regex::Regex;
-use rustls::{ClientConfig, Connection, RootCertStore, ServerConfig, ServerConnection};
-use streambus_auth::tls::{self, Ciphers};
+use rustls::sign::CertifiedKey;
+use rustls::{CertificateError, ClientConfig, Connection, ServerConfig, ServerConnection};
+use streambus_auth::tls::{self, Authorities, Ciphers};
 use streambus_settings::cluster::ClusterConfig;
 use streambus_settings::node::{AdminConfig, ListenerConfig};
 use streambus_settings::security::ClientAuth;
@@ -47,11 +48,12 @@ impl<'a> TlsFiles<'a> {
         files_of!("cluster".to_owned(), config)
     }
 
-    /// Loads them, if there is a certificate.
+    /// Loads them, if there is a certificate. Later ones must pass the `trial`.
     fn watch(
         &self,
         clients: ClientAuth,
         ciphers: &Ciphers,
+        trial: impl Fn(&LoadedTls) -> Result<(), String> + Send + Sync + 'static,
     ) -> Result<Option<Watched<LoadedTls>>, String> {
         if self.certificate.is_none() {
             return Ok(None);
@@ -75,6 +77,7 @@ impl<'a> TlsFiles<'a> {
             let loaded = LoadedTls::new(contents, clients, &ciphers)?;
             if has_one.swap(true, Ordering::Relaxed) {
                 loaded.check_dates()?;
+                trial(&loaded)?;
             }
             Ok(loaded)
         };
@@ -87,7 +90,8 @@ pub(crate) struct LoadedTls {
     server: Arc<ServerConfig>,
     /// For connections to other nodes.
     client: Arc<ClientConfig>,
-    authorities: RootCertStore,
+    identity: Arc<CertifiedKey>,
+    authorities: Authorities,
     /// The subject of the own certificate.
     subject: String,
     /// When its whole chain is valid, in seconds since 1970.
@@ -109,11 +113,11 @@ impl LoadedTls {
         let ends = chain.iter().filter_map(|one| subject::expiry(one));
         let mut expiries = Vec::from_iter(ends.min().map(|end| (own.file.setting.clone(), end)));
         let start = chain.iter().filter_map(|one| subject::start(one)).max();
-        let subject = subject::of(&chain[0]).unwrap_or_default();
+
         let identity = ciphers.identity(chain, key.parse(tls::private_key)?);
         let identity = identity
             .map_err(|reason| format!("{} and {}: {reason}", own.file.setting, key.file.setting))?;
-        let mut roots = RootCertStore::empty();
+        let mut roots = Authorities::of(Vec::new());
         if let Some(file) = authorities.first() {
             roots = file.parse(tls::authorities)?;
             // While an authority is replaced, the file has the old one too.
@@ -124,10 +128,11 @@ impl LoadedTls {
         let verified =
             (!roots.is_empty()).then(|| (roots.clone(), clients == ClientAuth::Required));
         Ok(LoadedTls {
-            server: Arc::new(ciphers.server(Arc::clone(&identity), verified)?),
-            client: Arc::new(ciphers.client(roots.clone(), Some(identity))),
+            server: Arc::new(ciphers.server(Arc::clone(&identity), verified)),
+            client: Arc::new(ciphers.client(roots.clone(), Some(Arc::clone(&identity)))),
             authorities: roots,
-            subject,
+            subject: subject::of(&identity.cert[0]).unwrap_or_default(),
+            identity,
             start: start.unwrap_or_default(),
             expiries,
         })
@@ -146,6 +151,18 @@ impl LoadedTls {
             Some((setting, _)) => Err(format!("{setting}: the certificate has expired")),
             None => Ok(()),
         }
+    }
+
+    /// Connects the node to itself, as other nodes would.
+    fn try_as_node(
+        &self,
+        host: &str,
+        ciphers: &Ciphers,
+        trusted: Authorities,
+    ) -> Result<(), rustls::Error> {
+        let client = ciphers.client(trusted.clone(), Some(Arc::clone(&self.identity)));
+        let server = ciphers.server(Arc::clone(&self.identity), Some((trusted, true)));
+        tls::try_handshake(client.into(), server.into(), host)
     }
 
     fn accept(&self) -> io::Result<Connection> {
@@ -168,7 +185,11 @@ impl ServerTls {
         ciphers: &Ciphers,
     ) -> Result<Option<Arc<ServerTls>>, String> {
         let section = files.section.clone();
-        let loaded = files.watch(clients, ciphers)?;
+        let (setting, own) = (format!("{section}.tls_cert_file"), ciphers.clone());
+        let loaded = files.watch(clients, ciphers, move |new| {
+            let tried = own.try_serving(Arc::clone(&new.identity));
+            tried.map_err(|error| format!("{setting}: clients would refuse it: {error}"))
+        })?;
         Ok(loaded.map(|loaded| Arc::new(ServerTls { section, loaded })))
     }
 
@@ -186,6 +207,47 @@ impl ServerTls {
     }
 }
 
+/// Finds out whether other nodes would accept a node's certificate.
+struct NodeTrial {
+    host: Option<String>,
+    subjects: Option<Regex>,
+    ciphers: Ciphers,
+    /// Whether its own authorities have ever vouched for it. They may list only the other nodes.
+    trusts_itself: AtomicBool,
+}
+
+impl NodeTrial {
+    fn run(&self, own: &LoadedTls) -> Result<(), String> {
+        if self
+            .subjects
+            .as_ref()
+            .is_some_and(|it| !it.is_match(&own.subject))
+        {
+            return Err(format!(
+                "cluster.tls_node_subjects does not match this node's own subject, {:?}, so other nodes would refuse it",
+                own.subject
+            ));
+        }
+        // Dates have a message of their own.
+        let Some(host) = self.host.as_ref().filter(|_| own.check_dates().is_ok()) else {
+            return Ok(());
+        };
+        let mut tried = own.try_as_node(host, &self.ciphers, own.authorities.clone());
+        let was_trusted = self
+            .trusts_itself
+            .fetch_or(tried.is_ok(), Ordering::Relaxed);
+        if !was_trusted && tried == Err(CertificateError::UnknownIssuer.into()) {
+            tried = own.try_as_node(
+                host,
+                &self.ciphers,
+                Authorities::of(own.identity.cert.clone()),
+            );
+        }
+        tried
+            .map_err(|error| format!("cluster.tls_cert_file: other nodes would refuse it: {error}"))
+    }
+}
+
 /// Mutual TLS between nodes.
 #[derive(Debug)]
 pub struct NodeTls {
@@ -200,23 +262,24 @@ impl NodeTls {
         config: &ClusterConfig,
         ciphers: &Ciphers,
     ) -> Result<Option<Arc<NodeTls>>, String> {
-        let Some(loaded) = TlsFiles::of_cluster(config).watch(ClientAuth::Required, ciphers)?
-        else {
-            return Ok(None);
-        };
         let subjects = config.tls_node_subjects.as_deref().map(|pattern| {
             crate::principal_rules::whole(pattern)
                 .map_err(|reason| format!("cluster.tls_node_subjects: {reason}"))
         });
-        let (subjects, own) = (subjects.transpose()?, loaded.get().subject.clone());
-        if subjects
-            .as_ref()
-            .is_some_and(|subjects| !subjects.is_match(&own))
-        {
-            return Err(format!(
-                "cluster.tls_node_subjects does not match this node's own subject, {own:?}, so other nodes would refuse it"
-            ));
-        }
+        let subjects = subjects.transpose()?;
+        let address = config.address.as_deref().and_then(|it| it.rsplit_once(':'));
+        let trial = Arc::new(NodeTrial {
+            host: address.map(|(host, _)| host.to_owned()),
+            subjects: subjects.clone(),
+            ciphers: ciphers.clone(),
+            trusts_itself: AtomicBool::new(false),
+        });
+        let (files, later) = (TlsFiles::of_cluster(config), Arc::clone(&trial));
+        let Some(loaded) = files.watch(ClientAuth::Required, ciphers, move |new| later.run(new))?
+        else {
+            return Ok(None);
+        };
+        trial.run(&loaded.get())?;
         Ok(Some(Arc::new(NodeTls {
             loaded,
             subjects,
@@ -227,8 +290,7 @@ impl NodeTls {
     /// Refuses settings with which any client of `server` could pose as a node.
     pub(crate) fn check_apart_from(&self, server: &ServerTls) -> Result<(), String> {
         let (own, other) = (self.loaded.get(), server.loaded.get());
-        let is_shared = |root| other.authorities.roots.contains(root);
-        if self.subjects.is_none() && own.authorities.roots.iter().any(is_shared) {
+        if self.subjects.is_none() && own.authorities.overlap(&other.authorities) {
             return Err(format!(
                 "cluster.tls_ca_file and {}.tls_ca_file share an authority, so any client could act as a node; set cluster.tls_node_subjects, for instance to {:?}",
                 server.section,

@@ -129,7 +129,9 @@ impl NodeSecurity {
         if let Some(tokens) = &security.tokens {
             tokens.keys.keep_fetching(registry)?;
         }
-        if !security.listeners.is_empty() || security.cluster.is_some() || security.http.is_some() {
+        let has_tls = security.cluster.is_some() || security.http.is_some();
+        let has_logins = security.admin.is_some() || security.tokens.is_some();
+        if !security.listeners.is_empty() || has_tls || has_logins {
             let mut upkeep = Upkeep {
                 registry: registry.clone(),
                 warns_within: Duration::from_millis(config.security.tls_expiry_warning_ms),
@@ -158,6 +160,12 @@ impl NodeSecurity {
     /// The name of the first admin.
     pub fn admin_user(&self) -> Option<&str> {
         self.admin.as_ref().map(|admin| admin.name.as_str())
+    }
+
+    /// For the first admin: bytes that change with its password, and tell nothing about it.
+    pub fn password_stamp(&self, user: &str) -> Option<Vec<u8>> {
+        let admin = self.admin.as_ref().filter(|admin| admin.name == user)?;
+        Some(admin.password.get().stamp.to_vec())
     }
 
     /// The user that a verified certificate in DER names.

@@ -9,12 +9,15 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jsonwebtoken::DecodingKey;
 use jsonwebtoken::jwk::{AlgorithmParameters, Jwk, PublicKeyUse};
 use serde_json::Value;
 use streambus_auth::files;
 use streambus_auth::tls::{self, Ciphers};
 use streambus_settings::security::SecurityConfig;
+use streambus_settings::urls::without_secrets;
 use streambus_telemetry::Registry;
 use ureq::Agent;
 use ureq::http::Uri;
@@ -43,7 +46,10 @@ fn parse(bytes: &[u8]) -> Result<Vec<SigningKey>, String> {
     let set: Value =
         serde_json::from_slice(bytes).map_err(|error| format!("is not JSON: {error}"))?;
     let key = |entry: &Value| {
-        let jwk: Jwk = serde_json::from_value(entry.clone()).ok()?;
+        let mut jwk: Jwk = serde_json::from_value(entry.clone()).ok()?;
+        if let AlgorithmParameters::RSA(rsa) = &mut jwk.algorithm {
+            (rsa.n, rsa.e) = (shortest(&rsa.n)?, shortest(&rsa.e)?);
+        }
         let is_secret = matches!(jwk.algorithm, AlgorithmParameters::OctetKey(_));
         if is_secret || jwk.common.public_key_use == Some(PublicKeyUse::Encryption) {
             return None;
@@ -64,6 +70,17 @@ fn parse(bytes: &[u8]) -> Result<Vec<SigningKey>, String> {
         return Err("has no public RSA, EC or OKP key for signatures under \"keys\"".to_owned());
     }
     Ok(keys)
+}
+
+/// A number as RFC 7518 wants it. Java puts a zero in front, and some providers use plain base64.
+fn shortest(number: &str) -> Option<String> {
+    let text = number
+        .trim_end_matches('=')
+        .replace('+', "-")
+        .replace('/', "_");
+    let bytes = URL_SAFE_NO_PAD.decode(text).ok()?;
+    let first = bytes.iter().position(|byte| *byte != 0)?;
+    Some(URL_SAFE_NO_PAD.encode(&bytes[first..]))
 }
 
 pub(crate) enum SigningKeys {
@@ -192,7 +209,7 @@ fn safe_address(text: &str) -> Result<Uri, String> {
         (Some("http"), Some(host)) => is_local(host),
         _ => false,
     };
-    text.parse().ok().filter(is_safe).ok_or_else(|| {
+    text.parse().ok().filter(is_safe).ok_or_else(|| { let text = without_secrets(text);
         format!(
             "security.oauth_jwks_url = {text:?} is refused: it must begin with https://, or with http:// for this machine; security.oauth_jwks_file takes a file"
         )

@@ -1,6 +1,7 @@
 //! Settings and files, through [`NodeSecurity`].
 
 mod logins;
+mod shapes;
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -212,6 +213,20 @@ fn unsafe_combinations_are_named() {
         (format!("{guarded};User:ANONYMOUS"), &["ANONYMOUS"]),
         ("cluster.address=10.0.0.1:9".to_owned(), &["act as a node"]),
         (format!("admin.address=0.0.0.0:1 {guarded}"), &["metrics"]),
+        (
+            format!("registry.address=0.0.0.0:1 main.sasl=SCRAM-SHA-256 {guarded}"),
+            &["registry at 0.0.0.0:1 takes passwords"],
+        ),
+        (
+            format!(
+                "registry.address=0.0.0.0:1 main.sasl=SCRAM-SHA-256 admin.tls_cert_file=c {guarded}"
+            ),
+            &[],
+        ),
+        (
+            format!("admin.address=0.0.0.0:1 main.sasl=SCRAM-SHA-256 {guarded}"),
+            &["metrics", "takes passwords"],
+        ),
     ] {
         let risks = advice::risks(&folder.config(&settings));
         let mut found = risks.iter().zip(expected);

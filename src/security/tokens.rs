@@ -42,9 +42,8 @@ impl Tokens {
         let claims = self.signed_claims(token)?;
         #[expect(clippy::cast_possible_truncation, reason = "it saturates")]
         let time_ms = |name: &str| claims[name].as_f64().map(|seconds| (seconds * 1e3) as i64);
-        let (Some(expires_ms), Some(issued_ms)) = (time_ms("exp"), time_ms("iat")) else {
-            return Err("a token without exp or iat");
-        };
+        let expires_ms = time_ms("exp").ok_or("a token without exp")?;
+        let issued_ms = time_ms("iat").unwrap_or(i64::MIN);
         if expires_ms.saturating_add(self.skew_ms) <= now_ms {
             return Err("an expired token");
         }

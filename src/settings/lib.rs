@@ -40,6 +40,7 @@ pub mod topics;
 pub mod tracing;
 pub mod transactions;
 pub mod units;
+pub mod urls;
 pub mod validation;
 pub mod value;
 

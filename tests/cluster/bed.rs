@@ -1,11 +1,15 @@
 //! The hard test bed.
 
+mod audited;
 mod callers;
 mod every_call;
+mod guards;
+mod metering;
 mod operations;
 pub(crate) mod player;
 mod queries;
 pub(crate) mod row;
+mod securing;
 
 use streambus_harness::bed::Bed;
 

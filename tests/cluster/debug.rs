@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::io::Read;
 use std::net::{SocketAddr, TcpListener};
 use std::process::Command;
 use std::sync::mpsc::Receiver;
@@ -293,4 +294,37 @@ fn a_bundle_has_what_an_admin_may_see_and_no_secret() {
         .output();
     let all = String::from_utf8_lossy(&all.unwrap().stdout).into_owned();
     assert!(all.contains("security.admin_password_file") && !all.contains("hush-hush"));
+}
+
+#[test]
+fn a_platforms_variables_neither_stop_a_node_nor_lose_their_tls() {
+    let (site, collector) = (
+        Site::new(PROGRAM),
+        TcpListener::bind("127.0.0.1:0").unwrap(),
+    );
+    let at = collector.local_addr().unwrap().to_string();
+    let start = |endpoint: &str, (name, value): (&str, &str)| {
+        let mut command = site.node_command(None, 0, "node.cores=1 tracing.sampler=always");
+        let variables = [("ENDPOINT", endpoint), ("PROTOCOL", "grpc"), (name, value)];
+        command.envs(variables.map(|(name, value)| (format!("OTEL_EXPORTER_OTLP_{name}"), value)));
+        site.launch(0, command)
+    };
+    start(&format!("grpc://{at}?key=hush"), ("TIMEOUT", "soon")).stop();
+    start(&format!("https://{at}"), ("CERTIFICATE", "/not/mounted")).stop();
+    let logs = site.logs();
+    assert!(
+        logs.contains("_ENDPOINT is ignored")
+            && logs.contains("_CERTIFICATE is ignored")
+            && !logs.contains("hush")
+    );
+    let (node, mut first) = (start(&at, ("INSECURE", "false")), [0]);
+    client(node.node).list_topics().unwrap();
+    collector.set_nonblocking(true).unwrap();
+    eventually("the node calls", || {
+        collector
+            .accept()
+            .and_then(|(mut it, _)| it.read_exact(&mut first))
+            .is_ok()
+    });
+    assert_eq!(first, [0x16], "a handshake of TLS begins so");
 }

@@ -7,7 +7,7 @@ mod api;
 mod audit;
 mod backup;
 mod commands;
-mod logins;
+pub(crate) mod logins;
 mod mirror;
 mod nodes;
 mod perf;

@@ -132,6 +132,24 @@ impl Bed {
         text
     }
 
+    /// The events in the audit files of the running nodes, from a time in RFC 3339 on.
+    pub fn audit_events(&self, from: &str) -> Vec<Value> {
+        let files = self
+            .nodes()
+            .into_iter()
+            .map(|node| self.site.data(node).join("audit/audit.log"));
+        let text = files
+            .flat_map(fs::read_to_string)
+            .collect::<Vec<_>>()
+            .join("\n");
+
+        let first = format!(r#"{{"time":"{from}"#);
+        text.lines()
+            .filter(|line| **line >= *first)
+            .flat_map(str::parse)
+            .collect()
+    }
+
     /// Waits until each running node sees the others, and all replicas in sync.
     pub fn await_health(&self) {
         let nodes = self.nodes();

@@ -56,6 +56,7 @@ async fn serve(
     let caller = Caller {
         principal: Principal::user("echo"),
         address: [127, 0, 0, 1].into(),
+        port: 0,
     };
     let mut transport = InProcess::new(entry, caller);
     if reach == "node" {

@@ -39,6 +39,7 @@ const KAFKA: Layers = Layers {
     path: "crate::kafka::",
     rows: &[
         &["access", "fetch_sessions", "host", "in_flight", "limits"],
+        &["protection"],
         &["guard", "request_memory", "routing", "session"],
         &["tenancy"],
         &["listener", "quotas"],

@@ -16,6 +16,8 @@ use crate::ApiError;
 
 /// The most clients that wait for the next call of their caller.
 const IDLE_MAX: usize = 32;
+/// The most of them for other ports of the same caller. A browser keeps six connections.
+const OTHER_PORTS_MAX: usize = 6;
 /// How long they wait.
 const IDLE_FOR: Duration = Duration::from_secs(20);
 /// A client that knows more topics is not kept: its memory costs more than a new connection.
@@ -65,6 +67,20 @@ impl<C: Send + 'static> ClientPool<C> {
 
     pub(crate) fn keep(&self, caller: Caller, client: C) {
         let mut idle = lock(&self.0);
+        // A script makes each call from a new port, and must not use up its tenant's connections.
+        let is_of_other_port = |(of, ..): &(Caller, C, Instant)| {
+            *of != caller && of.without_port() == caller.without_port()
+        };
+        if idle
+            .clients
+            .iter()
+            .filter(|one| is_of_other_port(one))
+            .count()
+            >= OTHER_PORTS_MAX
+            && let Some(oldest) = idle.clients.iter().position(is_of_other_port)
+        {
+            idle.clients.remove(oldest);
+        }
         if idle.clients.len() == IDLE_MAX {
             idle.clients.remove(0);
         }

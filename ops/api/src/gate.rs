@@ -2,7 +2,9 @@
 //! finds out who calls, and puts the [`Caller`] into the request's extensions.
 
 pub(crate) mod cookies;
+mod denials;
 mod login;
+mod meter;
 mod rules;
 pub(crate) mod tenants;
 
@@ -27,15 +29,19 @@ use streambus_proto::principal::Principal;
 use streambus_runtime::{Turn, Turns, WorkLost, catch_async};
 use streambus_settings::Config;
 use streambus_settings::node::AnonymousAccess;
+use streambus_settings::security::AuditOutput;
 
 use crate::ApiError;
 use crate::clients::AsyncClients;
 use crate::rights::unless_forbidden;
 use crate::shares::{self, SMALL_BODY_BYTES_MAX, busy, owner_of, wait_for};
 use cookies::Cookies;
+use denials::Denials;
 pub(crate) use login::Login;
 use login::{Logins, Proof};
+use meter::Meter;
 use rules::{Rules, Visit};
+use tenants::Payment;
 
 /// How long the body of a call without a turn is read and dropped. A client that still sends would
 /// otherwise see a broken connection, and not the answer.
@@ -69,6 +75,9 @@ pub struct Gate {
     logins: Arc<Logins>,
     cookies: Arc<Cookies>,
     clients: Arc<AsyncClients>,
+    meter: Arc<Meter>,
+    /// `None` without an audit log.
+    denials: Option<Arc<Denials>>,
     large_bodies: Turns,
 }
 
@@ -79,6 +88,9 @@ impl Gate {
             rules: Arc::new(Rules::of(settings)),
             logins: Arc::new(Logins::new(Arc::clone(&entry))),
             cookies: Arc::new(Cookies::new()),
+            meter: Arc::new(Meter::new(Arc::clone(&entry))),
+            denials: (settings.audit.output != AuditOutput::Off)
+                .then(|| Arc::new(Denials::new(Arc::clone(&entry)))),
             clients: Arc::new(AsyncClients::new(entry)),
             large_bodies: Turns::new(shares::LARGE_BODIES),
         }
@@ -89,6 +101,15 @@ impl Gate {
     pub fn at(&self, address: SocketAddr) -> Gate {
         Gate {
             rules: Arc::new(self.rules.at(address)),
+            ..self.clone()
+        }
+    }
+
+    /// The same gate for the routes of the schema registry: it follows `registry.anonymous`.
+    #[must_use]
+    pub fn of_registry(&self) -> Gate {
+        Gate {
+            rules: Arc::new(self.rules.of_registry()),
             ..self.clone()
         }
     }
@@ -166,7 +187,28 @@ impl Gate {
         Ok(())
     }
 
-    async fn admit(&self, request: &mut Parts, policy: Policy) -> Result<Caller, ApiError> {
+    /// The caller of a request before its login.
+    fn stranger(&self, request: &Parts) -> Caller {
+        let peer = request
+            .extensions
+            .get::<ConnectInfo<Peer>>()
+            .map(|peer| peer.address);
+        Caller {
+            principal: Principal::anonymous(),
+            address: peer.map_or(Ipv4Addr::LOCALHOST.into(), |it| it.ip().to_canonical()),
+            // Each port needs clients of its own, and only the audit log has a use for it.
+            port: peer
+                .filter(|_| self.denials.is_some())
+                .map_or(0, |it| it.port()),
+        }
+    }
+
+    async fn log_in(
+        &self,
+        caller: &mut Caller,
+        request: &mut Parts,
+        policy: Policy,
+    ) -> Result<(), ApiError> {
         let peer = request.extensions.get::<ConnectInfo<Peer>>();
         let of_cookie = self.cookies.find(&request.headers, Instant::now());
         let certificate = peer.and_then(|peer| peer.certificate());
@@ -178,13 +220,11 @@ impl Gate {
             is_change: (policy.is_change)(&request.method, request.uri.path()),
         };
         self.rules.check(&visit, policy.any_host_outside_browsers)?;
-        let address = peer.map(|peer| peer.address.ip().to_canonical());
-        let mut caller = Caller {
-            principal: Principal::anonymous(),
-            address: address.unwrap_or(Ipv4Addr::LOCALHOST.into()),
-        };
         if let Some(proof) = proof? {
-            let login = self.logins.check(caller.address, proof).await;
+            let login = self
+                .logins
+                .check((caller.address, caller.port), proof)
+                .await;
             // Otherwise its browser could not even act without a login.
             let login = login.inspect_err(|error| {
                 if error.status == StatusCode::UNAUTHORIZED {
@@ -194,7 +234,7 @@ impl Gate {
             caller.principal = login.principal();
             request.extensions.insert(login);
         }
-        Ok(caller)
+        Ok(())
     }
 
     /// Counts the call towards its owner's share of the server. A large body also waits for a turn,
@@ -221,26 +261,32 @@ impl Gate {
 
     async fn serve(
         &self,
-        caller: Caller,
+        (caller, payment): (&Caller, Payment),
         (mut parts, body): (Parts, Body),
         next: Next,
     ) -> Result<Response, ApiError> {
         let body_bytes = body.size_hint().upper();
-        let turns = match self.take_turns(&caller, &parts, body_bytes).await {
+        let turns = match self.take_turns(caller, &parts, body_bytes).await {
             Ok(turns) => turns,
             Err(refusal) => {
                 discard(body);
                 return Err(refusal);
             }
         };
-        parts.extensions.insert(caller);
-        let response = catch_async(next.run(Request::from_parts(parts, body))).await;
-        Ok(holding(response.map_err(WorkLost::from)?, turns))
+        parts.extensions.insert(caller.clone());
+        let request = Request::from_parts(parts, body);
+        let response = catch_async(async {
+            if payment == Payment::AtGate {
+                return Box::pin(self.meter.run(caller, request, next)).await;
+            }
+            Ok(next.run(request).await)
+        });
+        Ok(holding(response.await.map_err(WorkLost::from)??, turns))
     }
 
-    async fn admit_admin(&self, caller: Caller) -> Result<Caller, ApiError> {
-        if self.is_admin(&caller).await? {
-            return Ok(caller);
+    async fn admit_admin(&self, caller: &Caller) -> Result<(), ApiError> {
+        if self.is_admin(caller).await? {
+            return Ok(());
         }
         Err(ApiError::forbidden(format!(
             "{} may not alter the cluster, and this is only for admins",
@@ -261,11 +307,16 @@ async fn pass(
     next: Next,
 ) -> Response {
     let (mut parts, body) = request.into_parts();
-    let admitted = match gate.admit(&mut parts, policy).await {
-        Ok(caller) if only_admins => gate.admit_admin(caller).await,
+    let (mut caller, method, uri) = (
+        gate.stranger(&parts),
+        parts.method.clone(),
+        parts.uri.clone(),
+    );
+    let admitted = match gate.log_in(&mut caller, &mut parts, policy).await {
+        Ok(()) if only_admins => gate.admit_admin(&caller).await,
         admitted => admitted,
     };
-    let admitted = admitted.and_then(|caller| tenants::admit(caller, &parts));
+    let admitted = admitted.and_then(|()| tenants::admit(&caller, &parts));
     // A browser answers the challenge Basic with a dialog, which a page's own script does not want.
     let challenge = if parts.headers.contains_key("x-requested-with") {
         "Bearer realm=\"streambus\""
@@ -273,12 +324,19 @@ async fn pass(
         "Basic realm=\"streambus\", charset=\"UTF-8\""
     };
     let served = match admitted {
-        Ok(caller) => gate.serve(caller, (parts, body), next).await,
+        Ok(payment) => gate.serve((&caller, payment), (parts, body), next).await,
         Err(refusal) => Err(refusal),
     };
     let mut response =
         served.unwrap_or_else(|error| (policy.error)(error.status, error.code, &error.message));
     let is_unauthenticated = response.status() == StatusCode::UNAUTHORIZED;
+    if let Some(denials) = &gate.denials
+        && (is_unauthenticated || response.status() == StatusCode::FORBIDDEN)
+    {
+        denials
+            .log(&caller, method, uri.path(), response.status())
+            .await;
+    }
     let headers = response.headers_mut();
     if is_unauthenticated {
         headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static(challenge));

@@ -198,6 +198,7 @@ impl Session {
         Caller {
             principal: Principal::service("api").within(self.caller.principal.tenant()),
             address: self.caller.address,
+            port: 0,
         }
     }
 }

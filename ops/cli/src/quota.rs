@@ -1,4 +1,4 @@
-//! `streambus quota`: Kafka's quotas for users and client ids.
+//! `streambus quota`: Kafka's quotas for users, client ids and addresses.
 
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
@@ -7,12 +7,12 @@ use streambus_operations::quotas;
 use streambus_operations::quotas::{KEYS, QuotaHolder};
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
-use streambus_terminal::output::{plain, print, table};
+use streambus_terminal::output::{print, table};
 
 use crate::CliError;
 use crate::connect::connect;
 
-/// Rates for users and client ids, in the whole cluster.
+/// Rates for users, client ids and addresses, in the whole cluster.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "quota")]
 pub struct QuotaCommand {
@@ -28,7 +28,7 @@ enum QuotaVerb {
     Delete(DeleteQuota),
 }
 
-/// Set quotas of a user, a client id, or both together. Other quotas stay; -1 removes one.
+/// Set quotas of a user, a client id, both, or an address. Other quotas stay; -1 removes one.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "set")]
 struct SetQuota {
@@ -44,6 +44,12 @@ struct SetQuota {
     /// each client id without a quota of its own
     #[argh(switch)]
     default_client_id: bool,
+    /// the IP address of clients
+    #[argh(option)]
+    ip: Option<String>,
+    /// each address without a quota of its own
+    #[argh(switch)]
+    default_ip: bool,
     /// produced bytes a second
     #[argh(option, from_str_fn(rate))]
     producer_byte_rate: Option<f64>,
@@ -56,12 +62,15 @@ struct SetQuota {
     /// partitions that are created or deleted in a second
     #[argh(option, from_str_fn(rate))]
     controller_mutation_rate: Option<f64>,
+    /// new connections a second; only for an address
+    #[argh(option, from_str_fn(rate))]
+    connection_creation_rate: Option<f64>,
     /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
     #[argh(option, short = 'b', default = "local_broker()")]
     bootstrap: String,
 }
 
-/// List the quotas of users and client ids.
+/// List the quotas of users, client ids and addresses.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "list")]
 struct ListQuotas {
@@ -73,7 +82,7 @@ struct ListQuotas {
     bootstrap: String,
 }
 
-/// Remove all quotas of a user, a client id, or both together.
+/// Remove all quotas of a user, a client id, both, or an address.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "delete")]
 struct DeleteQuota {
@@ -89,6 +98,12 @@ struct DeleteQuota {
     /// the default for client ids
     #[argh(switch)]
     default_client_id: bool,
+    /// the IP address of clients
+    #[argh(option)]
+    ip: Option<String>,
+    /// each address without a quota of its own
+    #[argh(switch)]
+    default_ip: bool,
     /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
     #[argh(option, short = 'b', default = "local_broker()")]
     bootstrap: String,
@@ -121,6 +136,8 @@ impl SetQuota {
             default_user: self.default_user,
             client_id: self.client_id.clone(),
             default_client_id: self.default_client_id,
+            ip: self.ip.clone(),
+            default_ip: self.default_ip,
         }
         .entity()?;
         let values = [
@@ -128,6 +145,7 @@ impl SetQuota {
             self.consumer_byte_rate,
             self.request_percentage,
             self.controller_mutation_rate,
+            self.connection_creation_rate,
         ];
         let given = KEYS.into_iter().zip(values);
         let given =
@@ -151,6 +169,8 @@ impl DeleteQuota {
             default_user: self.default_user,
             client_id: self.client_id.clone(),
             default_client_id: self.default_client_id,
+            ip: self.ip.clone(),
+            default_ip: self.default_ip,
         }
         .entity()?;
         quotas::delete(&mut connect(&self.bootstrap)?, &entity, false)?;
@@ -168,7 +188,7 @@ impl ListQuotas {
                     .iter()
                     .map(|(entity, values)| row(entity, values))
                     .collect();
-                table(&["USER", "CLIENT ID", "QUOTAS"], &rows)
+                table(&["USER", "CLIENT ID", "IP", "QUOTAS"], &rows)
             }
             Format::Json => {
                 let objects = all.iter();
@@ -184,9 +204,14 @@ fn row(entity: &QuotaEntity, values: &QuotaValues) -> Vec<String> {
     let name = |kind| match entity.get(kind) {
         None => "-".to_owned(),
         Some(None) => "(default)".to_owned(),
-        Some(Some(name)) => plain(name),
+        Some(Some(name)) => name.clone(),
     };
     let values = values.iter().map(|(key, value)| format!("{key}={value}"));
     let values: Vec<_> = values.collect();
-    vec![name("user"), name("client-id"), plain(&values.join(", "))]
+    vec![
+        name("user"),
+        name("client-id"),
+        name("ip"),
+        values.join(", "),
+    ]
 }

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use argh::{ArgsInfo, FromArgValue, FromArgs};
 use console::Term;
-use streambus_terminal::output::print;
+use streambus_terminal::output::draw;
 use streambus_terminal::{Format, interrupt};
 
 use crate::CliError;
@@ -82,9 +82,9 @@ impl TopCommand {
         if !is_live {
             return self.follow(first, false, &stop);
         }
-        print(ENTER_SCREEN).map_err(CliError::Output)?;
+        draw(ENTER_SCREEN).map_err(CliError::Output)?;
         let followed = self.follow(first, true, &stop);
-        print(LEAVE_SCREEN).map_err(CliError::Output)?;
+        draw(LEAVE_SCREEN).map_err(CliError::Output)?;
         followed
     }
 
@@ -112,7 +112,7 @@ impl TopCommand {
                 }
                 Format::Text => overview.to_text(usize::MAX) + if self.watch { "\n" } else { "" },
             };
-            if !print(&text).map_err(CliError::Output)? || !(is_live || self.watch) {
+            if !draw(&text).map_err(CliError::Output)? || !(is_live || self.watch) {
                 return Ok(());
             }
             before = now;

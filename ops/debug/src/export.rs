@@ -118,16 +118,30 @@ enum Destination {
     Zipkin(HttpSender),
 }
 
+/// A setting, and the line that says what is wrong with it.
+#[derive(Debug)]
+pub(crate) struct WrongSetting(pub(crate) &'static str, pub(crate) String);
+
 impl Exporter {
     /// `None` if spans go nowhere.
-    pub(crate) fn new(settings: &Config, variables: Variables<'_>) -> Result<Option<Self>, String> {
+    pub(crate) fn new(
+        settings: &Config,
+        variables: Variables<'_>,
+    ) -> Result<Option<Self>, WrongSetting> {
+        let of_ca = |reason| WrongSetting("tracing.ca_file", reason);
         let collector = || Collector::new(&settings.tracing, variables);
         let destination = match settings.tracing.exporter {
             SpanExporter::Off => return Ok(None),
             SpanExporter::Stdout => Destination::Stdout,
-            SpanExporter::OtlpGrpc => Destination::Grpc(GrpcSender::new(collector()?)?),
-            SpanExporter::OtlpHttp => Destination::Http(HttpSender::new(collector()?)?),
-            SpanExporter::Zipkin => Destination::Zipkin(HttpSender::new(collector()?)?),
+            SpanExporter::OtlpGrpc => {
+                Destination::Grpc(GrpcSender::new(collector()?).map_err(of_ca)?)
+            }
+            SpanExporter::OtlpHttp => {
+                Destination::Http(HttpSender::new(collector()?).map_err(of_ca)?)
+            }
+            SpanExporter::Zipkin => {
+                Destination::Zipkin(HttpSender::new(collector()?).map_err(of_ca)?)
+            }
         };
         Ok(Some(Exporter {
             destination,
@@ -266,7 +280,7 @@ mod tests {
         );
 
         settings.tracing.exporter = SpanExporter::OtlpHttp;
-        let refusal = |settings: &Config| Exporter::new(settings, &|_| None).err().unwrap();
+        let refusal = |settings: &Config| Exporter::new(settings, &|_| None).err().unwrap().1;
         settings.tracing.ca_file = Some("/no/ca".to_owned());
         assert!(refusal(&settings).starts_with("tracing.ca_file: /no/ca"));
         settings.tracing.headers_file = Some("/no/headers".to_owned());

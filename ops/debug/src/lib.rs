@@ -29,7 +29,7 @@ use streambus_settings::tracing::{SpanExporter, SpanSampler, TracingConfig};
 use streambus_telemetry::traces::{self, Sampler, TracerConfig};
 use streambus_telemetry::{Registry, core_stats};
 
-use export::{Exporter, SpanThreads};
+use export::{Exporter, SpanThreads, WrongSetting};
 pub use http_spans::traced;
 use routes::Debugged;
 /// The binary's allocator must be this one, or heap profiles are empty.
@@ -43,17 +43,28 @@ pub struct DebugService {
 
 impl DebugService {
     /// Starts tracing and sampling as the settings say. Call it before the cores start. `shown` is
-    /// what `/debug/settings` returns.
+    /// what `/debug/settings` returns. `standard_variable` names the `OTEL_` variable behind a
+    /// setting, if there is one. A platform sets these for all programs, so none may stop a node.
     ///
     /// # Errors
     /// A line that says which setting is wrong, or that a thread can't start.
     pub fn start(
         settings: &Config,
         shown: Value,
+        standard_variable: &dyn Fn(&str) -> Option<String>,
         metrics: &Registry,
     ) -> Result<DebugService, String> {
         let variables = |name: &str| std::env::var(name).ok();
-        let exporter = Exporter::new(settings, &variables)?;
+        let exporter = match Exporter::new(settings, &variables) {
+            Ok(exporter) => exporter,
+            Err(WrongSetting(setting, reason)) => {
+                let variable = standard_variable(setting).ok_or_else(|| reason.clone())?;
+                tracing::warn!(
+                    "variable {variable} is ignored, and no spans are exported: {reason}"
+                );
+                None
+            }
+        };
         core_stats::enable();
         if settings.profiling.enabled {
             streambus_profile::sample_heap();

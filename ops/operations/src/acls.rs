@@ -10,6 +10,7 @@ use streambus_proto::acl::{
 };
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::messages::CheckRightsRequest;
+use streambus_proto::protection::{Grantors, Protection};
 use streambus_rules::access::{Requester, applying};
 use streambus_settings::security::{ADMIN_USER, SUPER_USERS, super_user_names};
 
@@ -141,6 +142,8 @@ pub enum Ruling<'a> {
     Acl(&'a Acl),
     /// No ACL allows it.
     NoAcl,
+    /// An ACL would allow it, but the topic is protected.
+    Protected,
 }
 
 impl<'a> UserRights<'a> {
@@ -164,11 +167,51 @@ impl<'a> UserRights<'a> {
     }
 
     /// What decides about an operation other than `All`.
-    pub fn explain(&self, operation: AclOperation, resource: (ResourceType, &str)) -> Ruling<'_> {
+    pub fn explain(
+        &self,
+        client: &mut Client,
+        operation: AclOperation,
+        resource: (ResourceType, &str),
+    ) -> Result<Ruling<'_>> {
         if self.is_super == Some(true) {
-            return Ruling::SuperUser;
+            return Ok(Ruling::SuperUser);
         }
-        deciding(&self.acls, self.who, operation, resource).map_or(Ruling::NoAcl, Ruling::Acl)
+        let by_acls = |operation, resource| {
+            deciding(&self.acls, self.who, operation, resource).map_or(Ruling::NoAcl, Ruling::Acl)
+        };
+        let (usual, (kind, name)) = (by_acls(operation, resource), resource);
+        if kind != ResourceType::Topic || !usual.allows() {
+            return Ok(usual);
+        }
+        let is_operator =
+            || by_acls(AclOperation::Alter, (ResourceType::Cluster, CLUSTER_NAME)).allows();
+        Ok(
+            match protection_of(client, name)?.map_or(Grantors::Any, |it| it.grantors(operation)) {
+                Grantors::Any => usual,
+                Grantors::NamingUnlessOperator if is_operator() => usual,
+                Grantors::Naming | Grantors::NamingUnlessOperator => {
+                    let mut all = applying(&self.acls, self.who, operation, resource).into_iter();
+                    all.find(|acl| acl.name == name)
+                        .map_or(Ruling::Protected, Ruling::Acl)
+                }
+                Grantors::Nobody => Ruling::Protected,
+            },
+        )
+    }
+}
+
+/// What is protected of a topic. Kafka protects none.
+pub fn protection_of(client: &mut Client, name: &str) -> Result<Option<Protection>> {
+    let query = RightQuery {
+        operation: AclOperation::Describe,
+        resource_type: ResourceType::Topic,
+        name,
+        is_quiet: true,
+        change: None,
+    };
+    match client.check_right(query) {
+        Err(ClientError::Unsupported(_)) => Ok(None),
+        decided => Ok(decided?.protection),
     }
 }
 
@@ -195,6 +238,7 @@ impl<'a> Ruling<'a> {
             Ruling::SuperUser => "super_user",
             Ruling::Acl(_) => "acl",
             Ruling::NoAcl => "no_acl",
+            Ruling::Protected => "protected",
         }
     }
 }

@@ -1,21 +1,24 @@
-//! Kafka's quotas for users and client ids.
+//! Kafka's quotas for users, client ids and IP addresses.
+
+use std::net::IpAddr;
 
 use streambus_client::blocking::{Client, QuotaEntity};
 
 use crate::{ErrorKind, Hint, Result};
 
-/// Kafka's names of the quotas.
-pub const KEYS: [&str; 4] = [
+/// Kafka's names of the quotas. The last is the one of an IP address.
+pub const KEYS: [&str; 5] = [
     "producer_byte_rate",
     "consumer_byte_rate",
     "request_percentage",
     "controller_mutation_rate",
+    "connection_creation_rate",
 ];
 
 /// The longest name that Kafka's protocol carries.
 const NAME_BYTES_MAX: usize = i16::MAX as usize;
 
-/// Whom quotas are for: a user, a client id, or both together.
+/// Whom quotas are for: a user, a client id, both together, or an IP address.
 #[derive(Debug)]
 pub struct QuotaHolder {
     /// `TENANT/NAME` for a user of a tenant.
@@ -26,15 +29,25 @@ pub struct QuotaHolder {
     pub client_id: Option<String>,
     /// Each client id without quotas of its own.
     pub default_client_id: bool,
+    /// The IP address.
+    pub ip: Option<String>,
+    /// Each address without a quota of its own.
+    pub default_ip: bool,
 }
 
 impl QuotaHolder {
     /// Its form in Kafka's protocol.
     pub fn entity(self) -> Result<QuotaEntity> {
+        // The broker lists an address in one spelling.
+        let ip = self.ip.map(|text| {
+            text.parse::<IpAddr>()
+                .map_or(text, |it| it.to_canonical().to_string())
+        });
         let (mut entity, wrong) = (QuotaEntity::new(), ErrorKind::Invalid);
         for (kind, name, is_default) in [
             ("user", self.user, self.default_user),
             ("client-id", self.client_id, self.default_client_id),
+            ("ip", ip, self.default_ip),
         ] {
             if name.is_some() && is_default {
                 return Err(wrong.because(format!("name a {kind} or the default {kind}, not both")));
@@ -82,10 +95,11 @@ pub fn set(
 
 /// Removes all quotas of an entity that has some.
 pub fn delete(client: &mut Client, entity: &QuotaEntity, dry_run: bool) -> Result<()> {
-    if !client.client_quotas()?.contains_key(entity) {
+    let Some(values) = client.client_quotas()?.remove(entity) else {
         return Err(ErrorKind::NotFound
             .because("there are no such quotas")
             .hinting(Hint::ListQuotas));
-    }
-    set(client, entity, &KEYS.map(|key| (key, None)), dry_run)
+    };
+    let changes: Vec<_> = values.keys().map(|key| (&**key, None)).collect();
+    set(client, entity, &changes, dry_run)
 }

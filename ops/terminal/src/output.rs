@@ -1,6 +1,6 @@
 //! Formats and prints results.
 
-use std::io::{self, Write};
+use std::io::{self, IsTerminal, Write};
 
 use argh::FromArgValue;
 pub use streambus_settings::units::{bytes, count};
@@ -26,8 +26,12 @@ impl FromArgValue for Format {
 }
 
 /// Formats rows below their headings. Each column is as wide as its widest cell, with two spaces in
-/// between.
+/// between. Each cell is [`plain`].
 pub fn table(heads: &[&str], rows: &[Vec<String>]) -> String {
+    let rows: Vec<Vec<String>> = rows
+        .iter()
+        .map(|row| row.iter().map(|cell| plain(cell)).collect())
+        .collect();
     let width = |column: usize| {
         let cells = rows
             .iter()
@@ -53,10 +57,33 @@ pub fn table(heads: &[&str], rows: &[Vec<String>]) -> String {
     out
 }
 
+/// Formats the facts about one thing as a line. Each is [`plain`].
+pub fn headline(facts: &[String]) -> String {
+    plain(&facts.join("  ")) + "\n"
+}
+
+/// Whether a terminal acts on a character, or changes the order of others for it.
+fn is_active(letter: char) -> bool {
+    letter.is_control() || matches!(letter, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+/// Whole lines for a terminal, whoever has written them. The escapes are those of JSON, so that
+/// JSON keeps its meaning.
+pub fn inert(lines: &str) -> String {
+    let shown = |letter: char| {
+        if is_active(letter) && !matches!(letter, '\n' | '\t') {
+            format!("\\u{:04x}", u32::from(letter))
+        } else {
+            letter.to_string()
+        }
+    };
+    lines.replace("\r\n", "\n").chars().map(shown).collect()
+}
+
 /// A client's text for a terminal: control characters are written as escapes.
 pub fn plain(text: &str) -> String {
     let shown = |letter: char| {
-        if letter.is_control() {
+        if is_active(letter) {
             letter.escape_default().to_string()
         } else {
             letter.to_string()
@@ -65,11 +92,23 @@ pub fn plain(text: &str) -> String {
     text.chars().map(shown).collect()
 }
 
-/// Writes to standard output. Returns `false` if the reader has closed it, as `| head` does.
+/// Writes to standard output. Returns `false` if the reader has closed it, as `| head` does. A
+/// terminal gets the text [`inert`].
 ///
 /// # Errors
 /// Any other failure, such as a full disk.
 pub fn print(text: &str) -> io::Result<bool> {
+    if io::stdout().is_terminal() {
+        return draw(&inert(text));
+    }
+    draw(text)
+}
+
+/// As [`print()`], for a text with control sequences of our own.
+///
+/// # Errors
+/// The same.
+pub fn draw(text: &str) -> io::Result<bool> {
     let mut out = io::stdout().lock();
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
         Ok(()) => Ok(true),
@@ -91,6 +130,16 @@ mod tests {
         ];
         let text = table(&["TOPIC", "PARTITIONS"], &rows.map(Vec::from));
         assert_eq!(text, "TOPIC   PARTITIONS\norders  6\na       12\n");
+    }
+
+    #[test]
+    fn names_stay_text() {
+        let name = "a\x1b[2J\n\u{9b}\u{202e}ü".to_owned();
+        let escaped = "a\\u{1b}[2J\\n\\u{9b}\\u{202e}ü\n";
+        assert_eq!(inert(&name), "a\\u001b[2J\n\\u009b\\u202eü");
+        let row = vec![name];
+        assert_eq!(headline(&row), escaped);
+        assert_eq!(table(&["ID"], &[row]), format!("ID\n{escaped}"));
     }
 
     #[test]

@@ -4,6 +4,7 @@
 //! counts.
 
 mod contents;
+mod properties;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -12,6 +13,7 @@ use std::sync::OnceLock;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use streambus_auth::files::read_secret;
+use streambus_auth::tls::{NamedPem, client_from_pem};
 use streambus_client::security::{Hash, Login, Mechanism, Security};
 use toml::Table;
 
@@ -192,6 +194,13 @@ impl ProfileFile {
         let text = read_text(&path.to_string_lossy());
         let text =
             text.map_err(|error| format!("{error}; `streambus profile list` shows the profiles"))?;
+        let folder = path.parent().unwrap_or(Path::new("")).to_owned();
+        if let Some(values) = properties::translate(&text, &folder) {
+            return Ok(ProfileFile {
+                values: values?,
+                folder,
+            });
+        }
         let values: Table = text.parse().map_err(|error: toml::de::Error| {
             // The library's own text shows the line, which may hold a password.
             let before = text
@@ -217,7 +226,7 @@ impl ProfileFile {
                 _ => {}
             }
         }
-        let folder = path.parent().unwrap_or(Path::new("")).to_owned();
+
         Ok(ProfileFile { values, folder })
     }
 
@@ -229,6 +238,20 @@ impl ProfileFile {
     fn path(&self, key: &str) -> Result<Option<PathBuf>, String> {
         let path = self.text(key).map(expand_home).transpose()?;
         Ok(path.map(|path| self.folder.join(path)))
+    }
+
+    /// The text of `ca`, `cert` or `key`. Java's settings may hold it themselves.
+    fn pem(&self, part: &str) -> Result<Option<NamedPem>, String> {
+        if let Some(text) = self.text(&format!("{part}_pem")) {
+            return Ok(Some(NamedPem::new(
+                &format!("the text of its {part}"),
+                text,
+            )));
+        }
+        self.path(&format!("{part}_file"))?
+            .as_deref()
+            .map(NamedPem::read)
+            .transpose()
     }
 
     /// Whether it uses TLS.
@@ -244,12 +267,11 @@ impl ProfileFile {
     pub fn profile(&self) -> Result<Profile, String> {
         let mut security = Security::default();
         if self.has_tls() {
-            let (certificate, key) = (self.path("cert_file")?, self.path("key_file")?);
+            let (certificate, key) = (self.pem("cert")?, self.pem("key")?);
             if certificate.is_some() != key.is_some() {
                 return Err("cert_file and key_file need each other".to_owned());
             }
-            let own = certificate.as_deref().zip(key.as_deref());
-            security = security.with_tls(self.path("ca_file")?.as_deref(), own)?;
+            security.tls = Some(client_from_pem(self.pem("ca")?, certificate.zip(key))?);
         }
         security.login = self.login()?;
         let bootstrap = self.text("bootstrap").map(str::to_owned);

@@ -48,9 +48,10 @@ impl Progress {
 
     /// Writes a line to standard error, above the bar if there is one.
     pub fn say(&self, line: &str) {
-        match &self.bar {
-            Some(bar) => bar.println(line),
-            None => eprintln!("{line}"),
+        if let Some(bar) = &self.bar {
+            bar.println(crate::output::inert(line));
+        } else {
+            eprintln!("{line}");
         }
     }
 

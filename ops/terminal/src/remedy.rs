@@ -48,7 +48,7 @@ fn hint(hint: &Hint) -> String {
         Hint::ListUsers => "`streambus user list` shows those that do".to_owned(),
         Hint::ListQuotas => "`streambus quota list` shows all".to_owned(),
         Hint::NameHolder => {
-            "give --user, --default-user, --client-id or --default-client-id".to_owned()
+            "give --user, --default-user, --client-id or --default-client-id; or --ip or --default-ip".to_owned()
         }
         Hint::ShowFile => "`streambus config show` on a node shows it".to_owned(),
         Hint::ExplainAcls => "an admin's `streambus acl explain` shows why".to_owned(),

@@ -3,10 +3,11 @@
 
 #![forbid(unsafe_code)]
 
+mod certificate;
 pub mod files;
 pub mod scram;
-mod self_signed;
 pub mod tls;
+mod verifier;
 
 /// Other crates build their connections with this version of rustls.
 pub use rustls;

@@ -11,19 +11,40 @@ use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{
-    ClientConfig, ClientConnection, RootCertStore, ServerConfig, SupportedCipherSuite,
-    SupportedProtocolVersion, version,
+    ClientConfig, ClientConnection, Connection, ServerConfig, ServerConnection,
+    SupportedCipherSuite, SupportedProtocolVersion, version,
 };
 
+use crate::certificate::in_order;
 use crate::files;
-use crate::self_signed::SelfSigned;
+pub use crate::verifier::Authorities;
+use crate::verifier::{ClientVerifier, ServerVerifier};
+
+/// Gives each marker of a PEM text a line of its own. People join files that lack a last newline or
+/// begin with a byte order mark, and paste them indented or on one line.
+fn tidied(pem: &[u8]) -> Vec<u8> {
+    let (text, mut tidy) = (String::from_utf8_lossy(pem), String::new());
+    let lines: Vec<&str> = text
+        .lines()
+        .filter(|line| !line.trim_start().starts_with('#'))
+        .collect();
+    for part in lines.join("\n").split("-----") {
+        let part = part.trim_start_matches('-');
+        if part.starts_with("BEGIN ") || part.starts_with("END ") {
+            tidy.extend(["-----", part, "-----\n"]);
+        } else {
+            tidy.extend(part.split_whitespace().flat_map(|word| [word, "\n"]));
+        }
+    }
+    tidy.into_bytes()
+}
 
 /// The certificates in a PEM text, at least one.
 ///
 /// # Errors
 /// What is wrong, to follow the name of the file.
 pub fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
-    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
+    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&tidied(pem)).collect();
     match all {
         Ok(all) if all.is_empty() => Err(
             "has no `BEGIN CERTIFICATE`; it must be PEM: `openssl pkcs12 -nodes` converts a key store"
@@ -42,7 +63,7 @@ pub fn private_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
     if pem.windows(9).any(|word| word == b"ENCRYPTED") {
         return Err("has a passphrase; remove it with `openssl pkey -in FILE -out NEW`".to_owned());
     }
-    PrivateKeyDer::from_pem_slice(pem)
+    PrivateKeyDer::from_pem_slice(&tidied(pem))
         .map_err(|_| "has no complete `BEGIN PRIVATE KEY`; it must be PEM".to_owned())
 }
 
@@ -50,12 +71,9 @@ pub fn private_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
 ///
 /// # Errors
 /// What is wrong, to follow the name of the file.
-pub fn authorities(pem: &[u8]) -> Result<RootCertStore, String> {
-    let mut roots = RootCertStore::empty();
-    match roots.add_parsable_certificates(certificates(pem)?) {
-        (0, _) => Err("has no certificate that can be an authority".to_owned()),
-        _ => Ok(roots),
-    }
+pub fn authorities(pem: &[u8]) -> Result<Authorities, String> {
+    let trusted = Some(Authorities::of(certificates(pem)?)).filter(|all| !all.is_empty());
+    trusted.ok_or_else(|| "has no certificate that can be an authority".to_owned())
 }
 
 /// The authorities that this machine trusts.
@@ -128,46 +146,43 @@ impl Ciphers {
         Arc::clone(&self.provider)
     }
 
-    /// A certificate with its key.
+    /// A certificate with its key. The chain may be in any order.
     ///
     /// # Errors
-    /// If the key is not that of the first certificate, or cannot be used.
+    /// If the key is that of no certificate, or cannot be used.
     pub fn identity(
         &self,
         chain: Vec<CertificateDer<'static>>,
         key: PrivateKeyDer<'static>,
     ) -> Result<Arc<CertifiedKey>, String> {
-        match CertifiedKey::from_der(chain, key, &self.provider) {
-            Ok(identity) => Ok(Arc::new(identity)),
-            Err(rustls::Error::InconsistentKeys(_)) => Err(
-                "the key is not that of the first certificate; name a pair that belongs together"
-                    .to_owned(),
-            ),
-            Err(error) => Err(format!(
-                "{error}; use an X.509 version 3 certificate with RSA of 2048 bits or more, ECDSA or Ed25519"
-            )),
+        let key = self
+            .provider
+            .key_provider
+            .load_private_key(key)
+            .map_err(|error| format!("{error}; use RSA of 2048 bits or more, ECDSA or Ed25519"))?;
+        let ordered = key
+            .public_key()
+            .and_then(|public| in_order(chain.clone(), &public));
+        let is_found = ordered.is_some();
+        let identity = CertifiedKey::new(ordered.unwrap_or(chain), key);
+        // The library reads some certificates that our stricter parser does not.
+        if !is_found && identity.keys_match().is_err() {
+            return Err("the key is not that of the first certificate, nor of another; name a pair that belongs together".to_owned());
         }
+        Ok(Arc::new(identity))
     }
 
     /// The settings of a server. `clients` has the authorities of their certificates, and whether
     /// they must show one.
-    ///
-    /// # Errors
-    /// If there is no authority.
     pub fn server(
         &self,
         identity: Arc<CertifiedKey>,
-        clients: Option<(RootCertStore, bool)>,
-    ) -> Result<ServerConfig, String> {
+        clients: Option<(Authorities, bool)>,
+    ) -> ServerConfig {
         let verifier: Arc<dyn ClientCertVerifier> = match clients {
             None => WebPkiClientVerifier::no_client_auth(),
-            Some((roots, is_required)) => {
-                let mut builder =
-                    WebPkiClientVerifier::builder_with_provider(roots.into(), self.provider());
-                if !is_required {
-                    builder = builder.allow_unauthenticated();
-                }
-                builder.build().map_err(|error| error.to_string())?
+            Some((trusted, is_required)) => {
+                Arc::new(ClientVerifier::new(trusted, is_required, self.provider()))
             }
         };
         let mut config = ServerConfig::builder_with_provider(self.provider())
@@ -179,19 +194,48 @@ impl Ciphers {
         // A resumed session would skip the check of a certificate that has expired since.
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
-        Ok(config)
+        config
+    }
+
+    /// Tries a server's certificate and key with a client that trusts them under any name.
+    ///
+    /// # Errors
+    /// Why no client could connect.
+    pub fn try_serving(&self, identity: Arc<CertifiedKey>) -> Result<(), rustls::Error> {
+        let client = self.client_with(Authorities::of(identity.cert.clone()), false, None);
+        try_handshake(
+            client.into(),
+            self.server(identity, None).into(),
+            "localhost",
+        )
     }
 
     /// The settings of a client that trusts these authorities.
     pub fn client(
         &self,
-        roots: RootCertStore,
+        trusted: Authorities,
         identity: Option<Arc<CertifiedKey>>,
     ) -> ClientConfig {
+        self.client_with(trusted, true, identity)
+    }
+
+    fn client_with(
+        &self,
+        trusted: Authorities,
+        checks_name: bool,
+        identity: Option<Arc<CertifiedKey>>,
+    ) -> ClientConfig {
+        let algorithms = self.provider.signature_verification_algorithms;
+        let verifier = ServerVerifier {
+            trusted,
+            algorithms,
+            checks_name,
+        };
         let builder = ClientConfig::builder_with_provider(self.provider())
             .with_protocol_versions(&self.versions)
             .expect("each version has a suite")
-            .with_root_certificates(roots);
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(verifier));
         let mut config = match identity {
             Some(own) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own))),
             None => builder.with_no_client_auth(),
@@ -201,9 +245,86 @@ impl Ciphers {
     }
 }
 
-/// Reads a file and parses it.
-fn parsed<T>(path: &Path, parse: fn(&[u8]) -> Result<T, String>) -> Result<T, String> {
-    parse(&files::read(path)?).map_err(|reason| format!("{} {reason}", path.display()))
+/// Makes a handshake in memory.
+///
+/// # Errors
+/// That of the end which refuses first.
+pub fn try_handshake(
+    client: Arc<ClientConfig>,
+    server: Arc<ServerConfig>,
+    host: &str,
+) -> Result<(), rustls::Error> {
+    /// More than a handshake with a second hello needs.
+    const FLIGHTS_MAX: usize = 8;
+    let failed = |error: std::io::Error| rustls::Error::General(error.to_string());
+    let mut sender = Connection::from(connection_to(client, host).map_err(failed)?);
+    let mut receiver = Connection::from(ServerConnection::new(server)?);
+    for _ in 0..FLIGHTS_MAX {
+        let mut flight = Vec::new();
+        while sender.write_tls(&mut flight).map_err(failed)? > 0 {}
+        let mut rest = &flight[..];
+        while !rest.is_empty() && receiver.read_tls(&mut rest).map_err(failed)? > 0 {
+            receiver.process_new_packets()?;
+        }
+        if !sender.is_handshaking() && !receiver.is_handshaking() {
+            return Ok(());
+        }
+        std::mem::swap(&mut sender, &mut receiver);
+    }
+    Err(rustls::Error::HandshakeNotComplete)
+}
+
+/// A PEM text. It has no `Debug`, because it may be a key.
+pub struct NamedPem {
+    /// What errors call it.
+    pub name: String,
+    /// The text.
+    pub bytes: Vec<u8>,
+}
+
+impl NamedPem {
+    /// Reads a file.
+    ///
+    /// # Errors
+    /// The path and what is wrong with it.
+    pub fn read(path: &Path) -> Result<NamedPem, String> {
+        Ok(NamedPem {
+            name: path.display().to_string(),
+            bytes: files::read(path)?,
+        })
+    }
+
+    /// A text that is in no file of its own.
+    pub fn new(name: &str, text: &str) -> NamedPem {
+        NamedPem {
+            name: name.to_owned(),
+            bytes: text.into(),
+        }
+    }
+
+    fn parse<T>(&self, parse: fn(&[u8]) -> Result<T, String>) -> Result<T, String> {
+        parse(&self.bytes).map_err(|reason| format!("{} {reason}", self.name))
+    }
+}
+
+/// As [`client_from_files`], from their texts.
+///
+/// # Errors
+/// The text's name and what is wrong with it.
+pub fn client_from_pem(
+    trusted: Option<NamedPem>,
+    identity: Option<(NamedPem, NamedPem)>,
+) -> Result<Arc<ClientConfig>, String> {
+    let ciphers = Ciphers::default();
+    let trusted = trusted.map_or_else(
+        || Ok(Authorities::of_system()),
+        |pem| pem.parse(authorities),
+    )?;
+    let identity = identity.map(|(chain, key)| {
+        let own = ciphers.identity(chain.parse(certificates)?, key.parse(private_key)?);
+        own.map_err(|reason| format!("{} and {}: {reason}", chain.name, key.name))
+    });
+    Ok(Arc::new(ciphers.client(trusted, identity.transpose()?)))
 }
 
 /// The settings of a client from PEM files. Without `ca_file` it trusts the authorities of the
@@ -215,24 +336,12 @@ pub fn client_from_files(
     ca_file: Option<&Path>,
     identity: Option<(&Path, &Path)>,
 ) -> Result<Arc<ClientConfig>, String> {
-    let ciphers = Ciphers::default();
-    let mut roots = RootCertStore::empty();
-    match ca_file {
-        Some(path) => roots = parsed(path, authorities)?,
-        None => drop(roots.add_parsable_certificates(system_certificates())),
-    }
-    let identity = identity.map(|(chain, key)| {
-        let own = ciphers.identity(parsed(chain, certificates)?, parsed(key, private_key)?);
-        own.map_err(|reason| format!("{} and {}: {reason}", chain.display(), key.display()))
-    });
-    let mut config = ciphers.client(roots.clone(), identity.transpose()?);
-    if let Some(path) = ca_file {
-        let verifier = SelfSigned::new(roots, parsed(path, certificates)?, ciphers.provider())?;
-        config
-            .dangerous()
-            .set_certificate_verifier(Arc::new(verifier));
-    }
-    Ok(Arc::new(config))
+    let trusted = ca_file.map(NamedPem::read).transpose()?;
+    let identity = match identity {
+        Some((chain, key)) => Some((NamedPem::read(chain)?, NamedPem::read(key)?)),
+        None => None,
+    };
+    client_from_pem(trusted, identity)
 }
 
 /// Begins a connection to a server whose certificate must name `host`.

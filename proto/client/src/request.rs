@@ -120,6 +120,8 @@ requests! {
     CatchUp: CatchUpRequest => CatchUpResponse;
     AuthorizeSubjects: AuthorizeSubjectsRequest<'_> => AuthorizeSubjectsResponse<'f>;
     LogSubjectChange: LogSubjectChangeRequest<'_> => LogSubjectChangeResponse;
+    PayCall: PayCallRequest => PayCallResponse<'f>;
+    LogEvent: LogEventRequest<'_> => LogEventResponse;
     DescribeTenants: DescribeTenantsRequest<'_> => DescribeTenantsResponse<'f>;
     AlterTenant: AlterTenantRequest<'_> => AlterTenantResponse<'f>;
     DeleteTenant: DeleteTenantRequest<'_> => DeleteTenantResponse<'f>;

@@ -18,8 +18,8 @@ use crate::scheduler;
 use crate::uring::Uring;
 
 const HERE: types::Fd = types::Fd(libc::AT_FDCWD);
-/// The permissions of a new file.
-const MODE: u32 = 0o644;
+/// The permissions of a new file. Records and the secrets of links are for the node's user only.
+const MODE: u32 = 0o600;
 
 /// An open file. The jobs of `threaded` share it.
 pub(super) type RealFile = Arc<File>;

@@ -11,6 +11,7 @@
 mod both;
 pub(crate) mod disk;
 pub(crate) mod executor;
+mod exploration;
 mod host;
 mod mutations;
 pub(crate) mod network;
@@ -26,6 +27,7 @@ use std::time::Duration;
 
 pub use both::in_both_worlds;
 pub use disk::{Atlas, Backup, DiskFaults};
+pub use exploration::explored;
 pub use host::{HostId, Kill, Process};
 pub use mutations::mutated;
 pub use network::NetworkFaults;

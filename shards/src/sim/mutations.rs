@@ -10,7 +10,7 @@ const SECONDS_BY_DEFAULT: f64 = 0.3;
 /// The variable that sets the first seed. A failure prints it.
 const SEED: &str = "STREAMBUS_FUZZ_SEED";
 /// The least number of mutations, even on a slow machine.
-const ROUNDS_MIN: u64 = 2_000;
+const ROUNDS_MIN: usize = 2_000;
 /// The most changes to one sample.
 const CHANGES_MAX: usize = 4;
 /// Values that replace lengths and counts.
@@ -23,6 +23,17 @@ const NUMBERS: [u64; 8] = [0, 1, 0x7f, 0xff, 0xffff, 0x7fff_ffff, 0xffff_ffff, u
 /// If `check` panics. The message says how to repeat it.
 pub fn mutated(samples: &[Vec<u8>], mut check: impl FnMut(&mut Vec<u8>)) {
     assert!(!samples.is_empty(), "there is nothing to mutate");
+    rounds(|round, chance, bytes| {
+        *bytes = samples
+            .get(round)
+            .cloned()
+            .unwrap_or_else(|| chance.mutation(samples));
+        check(bytes);
+    });
+}
+
+/// Calls `play` until the time is over. It leaves its input in the last argument, for a failure.
+pub(super) fn rounds(mut play: impl FnMut(usize, &mut Chance, &mut Vec<u8>)) {
     let variable = |name| std::env::var(name).ok();
     let seconds = variable(SECONDS).and_then(|text| text.parse().ok());
     let time = Duration::from_secs_f64(seconds.unwrap_or(SECONDS_BY_DEFAULT));
@@ -33,24 +44,22 @@ pub fn mutated(samples: &[Vec<u8>], mut check: impl FnMut(&mut Vec<u8>)) {
     let mut chance = Chance(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
     let mut round = 0;
     while round < ROUNDS_MIN || began.elapsed() < time {
-        let mut bytes = match samples.get(usize::try_from(round).unwrap_or(usize::MAX)) {
-            Some(sample) => sample.clone(),
-            None => chance.mutation(samples),
-        };
-        let tried = catch_unwind(AssertUnwindSafe(|| check(&mut bytes)));
+        let mut bytes = Vec::new();
+        let tried = catch_unwind(AssertUnwindSafe(|| play(round, &mut chance, &mut bytes)));
         if let Err(panic) = tried {
             eprintln!("round {round} of {SEED}={seed} failed, with {bytes:02x?}");
             resume_unwind(panic);
         }
         round += 1;
     }
+    eprintln!("{round} rounds of {SEED}={seed} passed");
 }
 
-struct Chance(u64);
+pub(super) struct Chance(u64);
 
 impl Chance {
     /// A random number below `end`, or 0 if `end` is 0.
-    fn below(&mut self, end: usize) -> usize {
+    pub(super) fn below(&mut self, end: usize) -> usize {
         self.0 ^= self.0 << 13;
         self.0 ^= self.0 >> 7;
         self.0 ^= self.0 << 17;
@@ -58,7 +67,7 @@ impl Chance {
         usize::try_from(self.0 % end).unwrap_or(0)
     }
 
-    fn mutation(&mut self, samples: &[Vec<u8>]) -> Vec<u8> {
+    pub(super) fn mutation(&mut self, samples: &[Vec<u8>]) -> Vec<u8> {
         let mut bytes = samples[self.below(samples.len())].clone();
         for _ in 0..=self.below(CHANGES_MAX) {
             let other = &samples[self.below(samples.len())];

@@ -4,6 +4,7 @@
 //! wrong value is ignored with a warning, as the standard says.
 
 use streambus_settings::table;
+use streambus_settings::urls::without_secrets;
 
 use super::Origin;
 use super::source::{Assignment, Raw};
@@ -130,6 +131,11 @@ impl OtelSettings {
     }
 
     fn ignore(&mut self, (name, value): Given<'_>, wanted: &str) {
+        let value = if name.ends_with("_ENDPOINT") {
+            &without_secrets(value)
+        } else {
+            value
+        };
         let value = &value[..value.floor_char_boundary(64)];
         let warning = format!("variable {name}={value:?} is ignored: use {wanted}");
         self.warnings.push(warning);

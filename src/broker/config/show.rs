@@ -2,6 +2,7 @@
 
 use std::fmt::Write;
 
+use streambus_settings::urls::{URL_SETTINGS, without_secrets};
 use streambus_settings::value::{Bound, Kind};
 use streambus_settings::{Config, Effect, Section, Setting};
 
@@ -87,6 +88,19 @@ pub struct SettingView {
     pub value: Option<String>,
     /// Where the value came from.
     pub origin: Origin,
+}
+
+impl SettingView {
+    /// The same for other eyes than those of the node's own user.
+    #[must_use]
+    pub fn without_secrets(mut self) -> SettingView {
+        if URL_SETTINGS.contains(&&*self.path) {
+            self.value = self
+                .value
+                .map(|url| quoted(&without_secrets(url.trim_matches('"'))));
+        }
+        self
+    }
 }
 
 impl LoadedConfig {

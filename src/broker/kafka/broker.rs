@@ -23,7 +23,7 @@ use crate::coordinators::transactions::TransactionCoordinator;
 use crate::peers::Network;
 use crate::shard::Shard;
 use streambus_metadata::{Command, Decision, NodeView};
-use streambus_proto::in_process::Reporter;
+use streambus_proto::in_process::{MIRROR_SERVICE, Reporter};
 use streambus_proto::principal::Principal;
 use streambus_proto::queries::QueryService;
 use streambus_settings::Config;
@@ -129,24 +129,29 @@ impl Broker {
         let authorizes = self.config.security.authorize;
         let access = authorizes.then(|| {
             self.guard
-                .access(self.shard.rights(), &conn.principal, peer)
+                .access(self.shard.rights(), &self.config, &conn.principal, peer)
         });
         if let Some(access) = access.flatten() {
             conn.restrict(access);
         }
         self.confine(&mut conn);
-        // A service that writes the audit log must not wait for it.
-        if let Some(queue) = self
-            .guard
-            .audit
-            .clone()
-            .filter(|_| !conn.principal.is_service())
-        {
-            let logged = RefCell::default();
-            conn.audit = Some(Box::new(ConnAudit { queue, logged }));
-            conn.is_watched |= self.config.audit.grants;
+        // The other services log what they do as the changes of their callers.
+        let is_service = conn.principal.is_service();
+        let is_logged = !is_service || conn.principal.name() == MIRROR_SERVICE;
+        if let Some(queue) = self.guard.audit.clone().filter(|_| is_logged) {
+            conn.audit = Some(Box::new(ConnAudit {
+                queue,
+                is_never_refused: is_service || self.is_first_admin(&conn.principal),
+                logged: RefCell::default(),
+            }));
+            conn.is_watched |= self.config.audit.grants && !is_service;
         }
         conn
+    }
+
+    /// A tenant may have a user of the same name.
+    pub(super) fn is_first_admin(&self, user: &Principal) -> bool {
+        user.tenant().is_none() && self.guard.security.admin_user() == Some(user.name())
     }
 
     /// The connection as which an operator's request runs within a tenant, also a suspended one.

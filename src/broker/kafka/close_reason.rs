@@ -49,8 +49,13 @@ pub(crate) enum CloseReason {
     #[error("{0}")]
     NoTenant(String),
     /// There is no response that could name the quota. It was logged where it was reached.
-    #[error("a quota of its tenant is reached")]
+    #[error("a quota of its tenant or address is reached")]
     OverQuota,
+    /// The client would give up before its turn. Nothing of its request was done.
+    #[error(
+        "other connections have used up its rate for the next {0} s; keep connections open, send less, or raise the quota"
+    )]
+    RateUsedUp(u64),
     /// A login cannot be logged.
     #[error("the audit log is behind, and audit.when_full is \"refuse\"")]
     AuditFull,

@@ -41,6 +41,8 @@ pub(crate) struct Conn {
     pub(crate) is_watched: bool,
     /// Whether a service of this node has opened it.
     pub(crate) is_in_process: bool,
+    /// Set if a service of any node has opened it. It tells apart connections of the same caller.
+    pub(crate) service_number: Option<u64>,
     /// Its way to the audit log.
     pub(crate) audit: Option<Box<ConnAudit>>,
     /// Its login, if the listener has SASL.
@@ -55,8 +57,17 @@ pub(crate) struct Conn {
 #[derive(Debug)]
 pub(crate) struct ConnAudit {
     pub(crate) queue: Arc<AuditQueue>,
+    /// While the queue is full, the first admin must be able to repair, and a link to revoke.
+    pub(crate) is_never_refused: bool,
     /// The decisions that were logged lately, by their hash: the resource's name, and when.
     pub(crate) logged: RefCell<FxHashMap<u64, (Box<str>, Instant)>>,
+}
+
+impl ConnAudit {
+    /// Whether something that must be logged may begin.
+    pub(crate) fn admits(&self) -> bool {
+        self.is_never_refused || self.queue.admits()
+    }
 }
 
 /// The client library's name and version, which `ApiVersions` sends from version 3 on (KIP-511).
@@ -77,6 +88,7 @@ impl Conn {
             access: None,
             is_watched: false,
             is_in_process: false,
+            service_number: None,
             audit: None,
             session: None,
             quotas: ConnQuotas::default(),
@@ -100,7 +112,10 @@ impl Conn {
     /// Identifies it on other cores. If two keys are equal by chance, the connections share their
     /// turns.
     pub(crate) fn key(&self) -> ConnectionKey {
-        ConnectionKey(FxBuildHasher.hash_one(self.peer))
+        ConnectionKey(
+            self.service_number
+                .unwrap_or_else(|| FxBuildHasher.hash_one(self.peer)),
+        )
     }
 
     /// Stores the client id of a request. Clients send the same one with each request.

@@ -183,8 +183,10 @@ pub(crate) async fn dispatch(
         None => Rc::clone(conn),
         Some(id) => broker.visit(conn, id).map_err(CloseReason::NoTenant)?,
     };
-    if row.needs != Needs::Nothing && broker.pay_request(conn, row.api) {
-        Box::pin(broker.pay_first(conn, row.api)).await;
+    if broker.pay_request(conn, row.pays, frame.len()) {
+        Box::pin(broker.pay_first(conn, row.pays, frame.len())).await?;
+        // Its tenant or its session may have ended meanwhile.
+        admit(broker, conn, row)?;
     }
     let call = Call::new(Rc::clone(broker), caller, version, memory);
     let body = Body {

@@ -7,12 +7,13 @@ use std::sync::Arc;
 use streambus_metadata::NodeView;
 use streambus_proto::acl::{AclOperation, ClientAddress, ResourceType};
 use streambus_proto::principal::Principal;
-use streambus_proto::queries::is_reserved_topic;
 use streambus_rules::access::Requester;
 use streambus_security::NodeSecurity;
+use streambus_settings::Config;
 use streambus_telemetry::audit::AuditQueue;
 
 use super::access::{Access, Operation, ResourceName};
+use super::protection::Namespace;
 use crate::shard::Rights;
 
 /// How a node secures its connections. The default asks nothing of anybody, and logs nothing.
@@ -29,6 +30,7 @@ impl Guard {
     pub(super) fn access(
         &self,
         rights: &Rc<Rights>,
+        config: &Arc<Config>,
         principal: &Principal,
         peer: SocketAddr,
     ) -> Option<Box<dyn Access>> {
@@ -37,6 +39,7 @@ impl Guard {
         }
         Some(Box::new(ByAcls {
             rights: Rc::clone(rights),
+            config: Arc::clone(config),
             address: peer.ip().into(),
         }))
     }
@@ -45,6 +48,7 @@ impl Guard {
 #[derive(Debug)]
 struct ByAcls {
     rights: Rc<Rights>,
+    config: Arc<Config>,
     address: ClientAddress,
 }
 
@@ -60,17 +64,20 @@ impl ByAcls {
 impl Access for ByAcls {
     fn allows(
         &self,
-        _: &NodeView,
+        image: &NodeView,
         principal: &Principal,
         operation: Operation,
         resource: ResourceName<'_>,
     ) -> bool {
-        // Whoever could write a stored query could act as any user.
-        if matches!(resource, ResourceName::Topic(name) if is_reserved_topic(name)) {
-            return false;
-        }
+        let grantors =
+            Namespace::Cluster(&self.config.audit.topic).grantors(image, operation, resource);
         let acls = self.rights.acls();
-        acls.allows(self.who(principal), operation.in_acls(), resource.in_acls())
+        acls.allows_by(
+            grantors,
+            self.who(principal),
+            operation.in_acls(),
+            resource.in_acls(),
+        )
     }
 
     fn allows_writing(&self, principal: &Principal) -> bool {

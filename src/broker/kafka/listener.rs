@@ -11,7 +11,10 @@ use std::rc::Rc;
 use streambus_proto::ids::BrokerId;
 
 use crate::kafka::routing::{BrokerAddress, BrokerPlace, NO_BROKER, Routing};
-use streambus_metadata::{Endpoint, Image, MetadataIndex, NodeId, PartitionPlace, Registration};
+use streambus_metadata::{
+    CLUSTER_ENDPOINT, Endpoint, Image, MetadataIndex, NodeId, PartitionPlace, Registration,
+};
+use streambus_settings::DEFAULT_LISTENER;
 use streambus_settings::node::Advertise;
 
 /// The broker id of a core is the node's number times this, plus the number of the core.
@@ -51,12 +54,23 @@ pub struct CorePort {
     pub advertised: u16,
 }
 
+/// The listener whose brokers the services of a node see: `main`, or else the first one.
+pub(crate) fn endpoint_of_services(registration: &Registration) -> Option<&Endpoint> {
+    let listeners = registration
+        .listeners
+        .iter()
+        .filter(|one| one.name != CLUSTER_ENDPOINT);
+    listeners.min_by_key(|one| (one.name != DEFAULT_LISTENER, &one.name))
+}
+
 /// A listener as one connection sees it.
 #[derive(Debug, Clone)]
 pub(crate) struct View {
     plan: Rc<ListenerPlan>,
     host: Rc<str>,
     core: u16,
+    /// See [`View::through_tunnels`].
+    has_tunnels: bool,
     /// Whether any node showed its cores at an index of the metadata.
     has_core_ids: Cell<Option<(MetadataIndex, bool)>>,
 }
@@ -72,7 +86,17 @@ impl View {
             plan: Rc::clone(plan),
             host: host.into(),
             core,
+            has_tunnels: false,
             has_core_ids: Cell::new(None),
+        }
+    }
+
+    /// The view of a service that reaches other nodes through tunnels. It needs no listener of the
+    /// same name there, so it sees all nodes while an operator replaces one.
+    pub(crate) fn through_tunnels(self) -> View {
+        View {
+            has_tunnels: true,
+            ..self
         }
     }
 
@@ -103,6 +127,9 @@ impl View {
 
     /// The listener of the same name on another node.
     fn endpoint<'a>(&self, registration: &'a Registration) -> Option<&'a Endpoint> {
+        if self.has_tunnels {
+            return endpoint_of_services(registration);
+        }
         let mut listeners = registration.listeners.iter();
         listeners.find(|one| one.name == self.plan.name)
     }

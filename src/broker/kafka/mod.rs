@@ -28,6 +28,7 @@ mod host;
 mod in_flight;
 mod limits;
 mod listener;
+mod protection;
 mod quotas;
 mod request_memory;
 mod response;

@@ -26,6 +26,37 @@ const CLIENT_RATES: [(Rate, f64); 4] = [
 /// What one partition costs of [`Rate::Mutations`].
 pub(crate) const MILLI_PARTITIONS: u32 = 1_000;
 
+/// What a request pays to quotas. Each row of the table of APIs has one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Pays {
+    /// Nothing: it is part of a login, or of a service's bookkeeping.
+    Free,
+    /// One request, and its time. It carries no records.
+    Request,
+    /// The same, and its bytes and records. A tenant that is full is refused.
+    Writes,
+    /// The same as a request, and the records of its response.
+    Reads,
+}
+
+impl Pays {
+    /// The rates that it spends. The first one stands for its kind.
+    pub(super) fn rates(self) -> &'static [Rate] {
+        match self {
+            Pays::Free => &[],
+            Pays::Request => &[Rate::Requests, Rate::RequestTime],
+            Pays::Writes => &[Rate::BytesIn, Rate::Records, Rate::Requests],
+            Pays::Reads => &[Rate::BytesOut, Rate::Requests],
+        }
+    }
+}
+
+/// The response of an API that pays as [`Pays::Reads`].
+pub(crate) trait CarriesRecords {
+    /// The bytes of its records.
+    fn record_bytes(&self) -> usize;
+}
+
 /// A connection's way to its accounts. Without a tenant and a client quota it is empty.
 #[derive(Debug, Default)]
 pub(crate) struct ConnQuotas {
@@ -154,8 +185,11 @@ impl Metering {
         self.pause(now, self.pay(rate, amount, now))
     }
 
-    /// Pays for one request, and pauses for the time of earlier ones.
-    pub(super) fn spend_request(&mut self) {
+    /// Pays for one request of this size, and pauses for the time of earlier ones.
+    pub(super) fn spend_request(&mut self, pays: Pays, bytes: usize) {
+        if pays == Pays::Writes {
+            self.spend(Rate::BytesIn, bytes as u64);
+        }
         self.spend(Rate::Requests, 1);
         self.spend(Rate::RequestTime, 0);
     }

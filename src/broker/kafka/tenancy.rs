@@ -11,6 +11,7 @@ use streambus_proto::tenant::{ALL_TENANTS_CLIENT, TenantStatus, marked_prefix};
 use streambus_rules::access::Requester;
 
 use super::access::{Access, Operation, ResourceName};
+use super::protection::Namespace;
 use crate::shard::Rights;
 
 /// The tenant of a connection, unless that is the default one.
@@ -110,6 +111,8 @@ pub(crate) fn is_open_to_tenants(api: ApiKey) -> bool {
             | A::DescribeUserScramCredentials
             | A::AlterUserScramCredentials
             | A::CheckRights
+            | A::PayCall
+            | A::LogEvent
             | A::AppendAt
             | A::CatchUp
             | A::AuthorizeSubjects
@@ -180,8 +183,9 @@ impl Access for TenantAccess {
         };
         let is_granted = || {
             let acls = self.rights.acls_of(&self.tenant.marked);
+            let grantors = Namespace::Tenant(self.tenant.id()).grantors(image, operation, resource);
             let (who, operation) = (self.who(principal), operation.in_acls());
-            acls.is_some_and(|acls| acls.allows(who, operation, resource.in_acls()))
+            acls.is_some_and(|acls| acls.allows_by(grantors, who, operation, resource.in_acls()))
         };
         !self.has_acls || is_admin() || is_granted()
     }

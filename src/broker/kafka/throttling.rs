@@ -1,33 +1,30 @@
 //! How quotas hold a connection back: its admission, and the pauses between its requests.
 
+use std::net::IpAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
-use streambus_proto::api::ApiKey;
+use streambus_metadata::tables::AddressQuota;
 use streambus_proto::tenant::Quota;
 use streambus_rules::quota::{Count, EXCHANGE_EVERY, Rate};
 use streambus_shards::{Instant, now, sleep, timeout};
 
 use super::broker::Broker;
+use super::close_reason::CloseReason;
 use super::conn::Conn;
-use super::quotas::Metering;
+use super::quotas::{Metering, Pays};
 use crate::shard::quotas::messages::QuotaOwner;
 use crate::shard::quotas::{Account, Held};
 
 /// How long a new connection waits for a debt of others. Otherwise a client that connects for each
-/// request would never pause. No answer announces this wait, so it must be below its timeouts.
-const FIRST_WAIT_MAX: Duration = Duration::from_secs(5);
+/// request would never pause. No answer announces this wait, and Kafka's clients wait for 30 s.
+const FIRST_WAIT_MAX: Duration = Duration::from_secs(20);
+/// How long it also waits for debts that arise meanwhile. Open connections may keep one up forever.
+const FIRST_WAIT_USUAL: Duration = Duration::from_secs(5);
+/// How long a connection waits for the quota of its address, as in Kafka.
+const ADDRESS_WAIT_MAX: Duration = Duration::from_secs(1);
 /// A claim is tried again after this time, in which the home learns what other cores have closed.
 const SECOND_TRY_AFTER: Duration = Duration::from_millis(300);
-
-/// The rates that a connection begins to spend with its first request of an API.
-fn rates_of(api: ApiKey) -> &'static [Rate] {
-    match api {
-        ApiKey::Produce => &[Rate::BytesIn, Rate::Records, Rate::Requests],
-        ApiKey::Fetch => &[Rate::BytesOut, Rate::Requests],
-        _ => &[Rate::Requests],
-    }
-}
 
 impl Broker {
     fn follow_quotas(&self, conn: &Conn) {
@@ -39,24 +36,26 @@ impl Broker {
     }
 
     /// Pays for a request. Returns `true` instead if [`Broker::pay_first`] must do that.
-    pub(super) fn pay_request(&self, conn: &Conn, api: ApiKey) -> bool {
+    pub(super) fn pay_request(&self, conn: &Conn, pays: Pays, bytes: usize) -> bool {
+        let Some(kind) = pays.rates().first() else {
+            return false;
+        };
         self.follow_quotas(conn);
         let is_first = conn.quotas.with(|metering| {
-            let is_first = !metering.has_spent[rates_of(api)[0] as usize];
+            let is_first = !metering.has_spent[*kind as usize];
             if !is_first {
-                metering.spend_request();
+                metering.spend_request(pays, bytes);
             }
             is_first
         });
         is_first == Some(true)
     }
 
-    /// Pays for a connection's first request of its kind, after the debts of other connections.
-    pub(super) async fn pay_first(&self, conn: &Conn, api: ApiKey) {
-        let rates = rates_of(api);
+    /// The time until the debts of these rates are paid, also those of other cores.
+    pub(super) async fn debt_of(&self, conn: &Conn, rates: &[Rate]) -> Duration {
+        self.follow_quotas(conn);
         for rate in rates {
             let payers = conn.quotas.with(|metering| {
-                metering.has_spent[*rate as usize] = true;
                 let quotas = metering.tenant.as_ref().map(|(_, quotas)| quotas);
                 let has_space_limit = quotas.and_then(|it| it.limit(Quota::StoredBytes)).is_some();
                 let has_limit = |it: &&Rc<Account>| has_space_limit || it.limit(*rate).is_some();
@@ -69,9 +68,71 @@ impl Broker {
                 }
             }
         }
-        self.wait_for_debts(conn, rates, now() + FIRST_WAIT_MAX)
-            .await;
-        conn.quotas.with(Metering::spend_request);
+        conn.quotas
+            .with(|it| it.delay(rates, now()))
+            .unwrap_or_default()
+    }
+
+    /// Pays for a connection's first request of its kind, after the debts of other connections.
+    ///
+    /// # Errors
+    /// If these outlast the client's patience.
+    pub(super) async fn pay_first(
+        &self,
+        conn: &Conn,
+        pays: Pays,
+        bytes: usize,
+    ) -> Result<(), CloseReason> {
+        let rates = pays.rates();
+        let debt = self.debt_of(conn, rates).await;
+        let wait = conn.quotas.with(|metering| {
+            for rate in rates {
+                metering.has_spent[*rate as usize] = true;
+            }
+            if debt > FIRST_WAIT_MAX {
+                let is_excepted = rates
+                    .iter()
+                    .flat_map(|rate| metering.payers(*rate))
+                    .next()
+                    .is_some_and(|it| it.take_exception());
+                return is_excepted.then_some((FIRST_WAIT_USUAL, bytes));
+            }
+            if pays == Pays::Writes && metering.delay(&[Rate::Records], now()).is_zero() {
+                // Paying now takes a place in line: the next newcomer waits for these bytes too.
+                metering.pay(Rate::BytesIn, bytes as u64, now());
+                return Some((debt, 0));
+            }
+            Some((debt.max(FIRST_WAIT_USUAL), bytes))
+        });
+        let (time, unpaid_bytes) = wait.flatten().unwrap_or((FIRST_WAIT_MAX, bytes));
+        if !self.wait_for_debts(conn, rates, now() + time).await && wait == Some(None) {
+            return Err(CloseReason::RateUsedUp(debt.as_secs()));
+        }
+        conn.quotas.with(|it| it.spend_request(pays, unpaid_bytes));
+        Ok(())
+    }
+
+    /// Delays a new connection for the quota of its address. Returns whether it is served.
+    pub(super) async fn admit_address(&self, address: IpAddr) -> bool {
+        let Some(quota) = self
+            .shard
+            .image(|image| AddressQuota::of(image, address.to_canonical()))
+        else {
+            return true;
+        };
+        let account = self.shard.quotas().account(QuotaOwner::of_address(address));
+        account.set_limit(Rate::Requests, Some(quota.connections_per_second.into()));
+        if !account.is_informed() {
+            self.shard.inform(&account).await;
+        }
+        let debt = account.delay(Rate::Requests, now());
+        let is_served = debt <= ADDRESS_WAIT_MAX;
+        if is_served {
+            account.spend(Rate::Requests, 1, now());
+        }
+        // A client that was closed at once would only come back sooner.
+        sleep(debt.min(ADDRESS_WAIT_MAX)).await;
+        is_served
     }
 
     /// Waits until a pause ends: at `until`, or once its debts are paid or its quota is gone.

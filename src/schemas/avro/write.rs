@@ -30,6 +30,8 @@ struct AvroWriter<'a> {
     budget: &'a mut Budget,
     /// Whether the value is a default. Other libraries read those, so only their forms are valid.
     in_default: bool,
+    /// Whether the bytes are dropped, because only a schema's default is checked.
+    only_checks: bool,
     out: Vec<u8>,
 }
 
@@ -39,6 +41,7 @@ impl<'a> AvroWriter<'a> {
             schema,
             budget,
             in_default,
+            only_checks: in_default,
             out: Vec::new(),
         }
     }
@@ -103,8 +106,8 @@ impl<'a> AvroWriter<'a> {
             (Shape::Bytes, _) => self.counted(&self.bytes(kind, json, None)?),
             (Shape::Fixed(size), _) => {
                 let bytes = self.bytes(kind, json, Some(*size))?;
-                // Java's library does not check the length of a default.
-                (bytes.len() == *size || self.in_default).then_some(())?;
+                // Java's library does not check the length of a default, but no message can hold it.
+                (bytes.len() == *size || self.only_checks).then_some(())?;
                 self.out.extend(bytes);
             }
             _ => return None,

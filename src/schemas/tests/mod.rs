@@ -2,6 +2,7 @@
 //! for the property tests, and `STREAMBUS_SCHEMA_SEEDS` their number.
 
 mod avro;
+mod fuzz;
 mod json_schema;
 mod protobuf;
 mod shared;

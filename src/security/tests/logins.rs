@@ -196,7 +196,8 @@ fn only_a_signed_token_for_this_cluster_is_accepted() {
         ),
         (json!({"exp": 999_960}), "expired"),
         (json!({"exp": null}), "without exp"),
-        (json!({"iat": null}), "without exp or iat"),
+        (json!({"iat": null}), "eve"),
+        (json!({"iat": 1_000_040}), "not valid yet"),
         (json!({"nbf": 1_000_040}), "not valid yet"),
         (json!({"aud": "x"}), "another audience"),
         (json!({"aud": null}), "without iss or aud"),
@@ -281,4 +282,23 @@ fn keys_are_fetched_and_fetched_again_for_an_unknown_one() {
     *set.lock().unwrap() = new.set();
     until(&|| accepts(&hourly, &new));
     until(&|| !accepts(&often, &old));
+}
+
+#[test]
+fn a_modulus_may_begin_with_a_zero() {
+    let folder = Folder::new();
+    folder.openssl("genrsa -traditional -out rsa.key 2048");
+    let key = tls::private_key(&fs::read(folder.dir.path().join("rsa.key")).unwrap()).unwrap();
+    let issuer = EncodingKey::from_rsa_der(key.secret_der());
+    let mut jwk = json!(Jwk::from_encoding_key(&issuer, Algorithm::RS256).unwrap());
+    let modulus = URL_SAFE_NO_PAD.decode(jwk["n"].as_str().unwrap()).unwrap();
+    jwk["n"] = URL_SAFE_NO_PAD.encode([&[0], &modulus[..]].concat()).into();
+    jwk["kid"] = "k".into();
+    folder.write("keys", &json!({"keys": [jwk]}).to_string());
+    let node = folder
+        .load(&format!("{OAUTH} security.oauth_jwks_file=@keys"))
+        .unwrap();
+    let claims = json!({"iss": "i", "aud": "a", "name": "eve", "exp": 1_000_100});
+    let token = signed(Algorithm::RS256, "k", &claims, &issuer);
+    assert_eq!(bearer(&node, "", &token).unwrap(), "eve");
 }

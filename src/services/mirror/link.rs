@@ -1,7 +1,6 @@
 //! What the threads of one link share on one node.
 
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::thread::Thread;
@@ -11,8 +10,7 @@ use streambus_client::blocking::Client;
 use streambus_client::mirror::{MirrorLink, MirrorState, MirroredTopic};
 use streambus_client::security::Security;
 use streambus_proto::ids::TopicId;
-use streambus_proto::in_process::{Caller, Entry};
-use streambus_proto::principal::Principal;
+use streambus_proto::in_process::{Caller, Entry, MIRROR_SERVICE};
 use streambus_runtime::Service;
 pub(crate) use streambus_runtime::lock;
 use streambus_telemetry::MirrorMetrics;
@@ -57,10 +55,7 @@ impl Local {
         let client = if let Some(client) = self.client.take() {
             client
         } else {
-            let caller = Caller {
-                principal: Principal::service("mirror"),
-                address: Ipv4Addr::LOCALHOST.into(),
-            };
+            let caller = Caller::service(MIRROR_SERVICE, None);
             Client::in_process(Arc::clone(&self.entry), caller, client_config(true))?
         };
         Ok(self.client.insert(client))

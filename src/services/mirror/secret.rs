@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use streambus_auth::rustls::RootCertStore;
-use streambus_auth::tls::{Ciphers, authorities, certificates, private_key, system_certificates};
+use streambus_auth::rustls::ClientConfig;
+use streambus_auth::tls::{NamedPem, client_from_pem};
 use streambus_client::security::{Hash, Login, Mechanism, Security};
 use utoipa::ToSchema;
 
@@ -53,28 +53,24 @@ impl SourceSecurity {
         let mut security = Security::default();
         security.login = self.login().map_err(MirrorError::Invalid)?;
         if self.has_tls() {
-            security.tls = Some(Arc::new(self.tls_config().map_err(MirrorError::Invalid)?));
+            security.tls = Some(self.tls_config().map_err(MirrorError::Invalid)?);
         }
         Ok(security)
     }
 
-    fn tls_config(&self) -> Result<streambus_auth::rustls::ClientConfig, String> {
-        let (ciphers, mut roots) = (Ciphers::default(), RootCertStore::empty());
-        match &self.ca_pem {
-            Some(pem) => {
-                roots = authorities(pem.as_bytes()).map_err(|why| format!("ca_pem {why}"))?;
-            }
-            None => drop(roots.add_parsable_certificates(system_certificates())),
-        }
+    fn tls_config(&self) -> Result<Arc<ClientConfig>, String> {
         let identity = match (&self.certificate_pem, &self.key_pem) {
             (None, None) => None,
-            (Some(chain), Some(key)) => Some(ciphers.identity(
-                certificates(chain.as_bytes()).map_err(|why| format!("certificate_pem {why}"))?,
-                private_key(key.as_bytes()).map_err(|why| format!("key_pem {why}"))?,
-            )?),
+            (Some(chain), Some(key)) => Some((
+                NamedPem::new("certificate_pem", chain),
+                NamedPem::new("key_pem", key),
+            )),
             _ => return Err("certificate_pem and key_pem need each other".to_owned()),
         };
-        Ok(ciphers.client(roots, identity))
+        client_from_pem(
+            self.ca_pem.as_ref().map(|pem| NamedPem::new("ca_pem", pem)),
+            identity,
+        )
     }
 
     fn login(&self) -> Result<Option<Login>, String> {

@@ -62,6 +62,22 @@ pub(crate) struct RegistryError {
     pub(crate) message: String,
 }
 
+/// Stands for reasons that the caller may not learn.
+pub(crate) const HIDDEN_REASONS: &str =
+    "the details involve a subject that the user may not read; ask a user who may";
+
+impl RegistryError {
+    /// The same refusal without what it says about other subjects.
+    pub(crate) fn without_reasons(self) -> RegistryError {
+        let what = match self.code {
+            Code::Incompatible => "The schema is incompatible with an earlier one",
+            Code::Referenced => "Other schemas refer to it",
+            _ => return self,
+        };
+        self.code.because(format!("{what}; {HIDDEN_REASONS}"))
+    }
+}
+
 pub(crate) type Result<T, E = RegistryError> = std::result::Result<T, E>;
 
 impl From<SchemaError> for RegistryError {

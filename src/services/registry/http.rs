@@ -94,6 +94,10 @@ async fn serve(
     })?;
     let service = registry.of_tenant(caller.principal.tenant());
     service
-        .serve(caller, (head.method, head.uri, prefix), body)
+        .serve(
+            (caller, head.extensions.get().cloned()),
+            (head.method, head.uri, prefix),
+            body,
+        )
         .await
 }

@@ -25,6 +25,7 @@ mod catalog;
 mod error;
 mod http;
 mod record;
+mod relatives;
 mod replica;
 mod request;
 mod restart;

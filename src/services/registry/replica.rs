@@ -32,6 +32,7 @@ pub(crate) struct Replica {
     pub(crate) metrics: Arc<SchemaMetrics>,
     /// Grows when a version is deleted or the state is dropped. The cores read it.
     pub(crate) deletions: Arc<AtomicU64>,
+    log_bytes: Arc<AtomicU64>,
 }
 
 impl Replica {
@@ -44,13 +45,20 @@ impl Replica {
             metrics: Arc::clone(&metrics),
             shows_size,
             deletions: Arc::clone(&deletions),
+            log_bytes: Arc::default(),
             skipped: AtomicUsize::new(0),
         };
         Replica {
+            log_bytes: Arc::clone(&log.log_bytes),
             store: Arc::new(Store::new(log, Arc::new(transport))),
             metrics,
             deletions,
         }
+    }
+
+    /// The bytes of the records that this node has read.
+    pub(crate) fn log_bytes(&self) -> u64 {
+        self.log_bytes.load(Ordering::Relaxed)
     }
 
     /// Whether the state has every record that was committed more than [`LEASE`] ago.
@@ -76,6 +84,7 @@ pub(crate) struct SchemaLog {
     /// Whether the metrics show its size: only that of the default tenant.
     shows_size: bool,
     deletions: Arc<AtomicU64>,
+    log_bytes: Arc<AtomicU64>,
     skipped: AtomicUsize,
 }
 
@@ -87,6 +96,8 @@ impl StateRules for SchemaLog {
     fn apply(&self, state: &mut State, records: &[(Offset, StoredRecord)]) {
         let deletions = state.deletions();
         for (offset, record) in records {
+            let bytes = record.key.len() + record.value.as_ref().map_or(0, Vec::len);
+            self.log_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
             let Err(reason) = state.apply(record) else {
                 continue;
             };
@@ -105,6 +116,7 @@ impl StateRules for SchemaLog {
     }
 
     fn cleared(&self) {
+        self.log_bytes.store(0, Ordering::Relaxed);
         self.skipped.store(0, Ordering::Relaxed);
         self.deletions.fetch_add(1, Ordering::Release);
     }

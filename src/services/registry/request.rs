@@ -109,6 +109,8 @@ pub(crate) struct Options {
     pub(crate) latest_only: bool,
     pub(crate) normalize: bool,
     pub(crate) verbose: bool,
+    /// Whether the reasons of a refusal could quote a subject that the caller may not read.
+    pub(crate) hides_reasons: bool,
     pub(crate) permanent: bool,
     pub(crate) force: bool,
     pub(crate) default_to_global: bool,

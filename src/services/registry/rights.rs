@@ -13,9 +13,11 @@ use streambus_proto::messages::{AuthorizeSubjectsRequest, LogSubjectChangeReques
 use tokio::sync::Semaphore;
 
 use crate::error::{Code, RegistryError, Result, short};
+use crate::record::Content;
+use crate::relatives::{compared, referenced, referrers};
 use crate::replica::connect;
 use crate::request::{Action, Change, Draft, IdQuestion, Listing, Request, SubjectQuestion};
-use crate::rules::{Visible, locate};
+use crate::rules::{Visible, find_version, locate};
 use crate::state::State;
 use crate::subject::{context_of, qualified};
 
@@ -30,13 +32,56 @@ pub(crate) struct Needs {
     /// Each operation must be allowed on one of its subjects.
     pub(crate) required: Vec<(AclOperation, Vec<String>)>,
     /// The answer shows only those of these subjects on which the operation is allowed.
-    listed: Option<(AclOperation, Vec<String>)>,
+    pub(crate) listed: Option<(AclOperation, Vec<String>)>,
 }
 
 impl Needs {
     /// Also ties a request for an id to the context in which it was found, so that it reads the
     /// schema whose rights were checked.
     pub(crate) fn of(state: &State, request: &mut Request) -> Result<Needs> {
+        let mut needs = Needs::of_subject(state, request)?;
+        let subject = &*request.subject;
+        // Samples would reveal a schema field by field, even without a reason in the answer.
+        let mut require = |content: &Content| {
+            let names = referenced(state, context_of(subject), &content.references);
+            needs.required.extend(
+                names
+                    .into_iter()
+                    .map(|name| (AclOperation::Read, vec![name])),
+            );
+        };
+        match &request.action {
+            Action::ById(id, IdQuestion::Validate(_)) => {
+                let place = locate(state, *id, subject).first().copied();
+                if let Some(content) = place.and_then(|(context, id)| state.content(context, id)) {
+                    require(content);
+                }
+            }
+            Action::OfSubject(SubjectQuestion::Validate(name, _)) => {
+                if let Ok((_, version)) =
+                    find_version(state, subject, *name, request.options.deleted)
+                {
+                    require(&version.content);
+                }
+            }
+            Action::OfSubject(SubjectQuestion::Check(_, draft))
+            | Action::Change(Change::Register(draft)) => {
+                needs.listed = Some((
+                    AclOperation::Read,
+                    compared(state, subject, &draft.references),
+                ));
+            }
+            Action::OfSubject(SubjectQuestion::Referrers(_))
+            | Action::Change(Change::DeleteSubject | Change::DeleteVersion(_)) => {
+                needs.listed = Some((AclOperation::Read, referrers(state, subject)));
+            }
+            _ => {}
+        }
+        Ok(needs)
+    }
+
+    /// What it needs of the subjects that it names itself.
+    fn of_subject(state: &State, request: &mut Request) -> Result<Needs> {
         use AclOperation::{AlterConfigs, Delete, Describe, DescribeConfigs, Read, Write};
         let subject = request.subject.clone();
         let one = |operation| vec![(operation, vec![subject.clone()])];
@@ -169,6 +214,7 @@ impl Rights {
             let request = AuthorizeSubjectsRequest {
                 user: caller.principal.name().into(),
                 address: caller.address.to_string().into(),
+                port: caller.port.into(),
                 operation: operation.code(),
                 is_quiet,
                 subjects: names.into(),
@@ -240,6 +286,7 @@ impl Rights {
         let event = LogSubjectChangeRequest {
             user: caller.principal.name().into(),
             address: caller.address.to_string().into(),
+            port: caller.port.into(),
             action: action.into(),
             subject: request.subject.as_str().into(),
             result: result.into(),

@@ -67,7 +67,7 @@ fn no_subject(subject: &str) -> RegistryError {
 }
 
 /// Finds a version. Soft-deleted ones count only `with_deleted`.
-fn find_version<'a>(
+pub(crate) fn find_version<'a>(
     state: &'a State,
     subject: &str,
     name: VersionName,

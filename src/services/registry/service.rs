@@ -3,7 +3,7 @@
 //! The thread of the HTTP server does only what is short: it answers a look-up by id, and asks for
 //! rights. The thread `registry` talks to the topic. Its workers parse, compare and list.
 
-use std::net::Ipv4Addr;
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
@@ -13,8 +13,7 @@ use axum::body::Bytes;
 use axum::http::{Method, Uri};
 use serde_json::json;
 use streambus_client::driver::InProcess;
-use streambus_proto::in_process::{Caller, Entry};
-use streambus_proto::principal::Principal;
+use streambus_proto::in_process::{Caller, Entry, StorageFull};
 use streambus_runtime::{Executor, TurnLimits, WorkLost, Workers};
 use streambus_schemas::Catalog;
 use streambus_settings::Config;
@@ -24,9 +23,9 @@ use tokio::runtime::Handle;
 use tokio::sync::{Mutex, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
-use crate::error::{Code, Result};
+use crate::error::{Code, RegistryError, Result};
 use crate::replica::{LEASE, Replica, connect, late};
-use crate::request::{Action, IdQuestion, Request};
+use crate::request::{Action, Change, IdQuestion, Request};
 use crate::restart::{Fuse, ServiceSlot};
 use crate::rights::{Needs, Rights};
 use crate::rules::{self, Visible};
@@ -51,6 +50,9 @@ const STACK_BYTES: usize = 8 << 20;
 const WAITING_MAX: usize = 2_048;
 /// The most changes that wait. Each may hold a few megabytes.
 const CHANGES_MAX: usize = 256;
+/// What the registry of a tenant may hold whatever its quota says: enough for ordinary schemas, so
+/// that its applications start while its topics are full.
+const FREE_BYTES: u64 = 1 << 20;
 
 /// The schema registry of one node. Until its first request, it only has a sleeping thread. The
 /// thread ends when the last clone, router and catalog are dropped.
@@ -80,10 +82,7 @@ pub(crate) struct Workshop {
 impl Workshop {
     /// A new registry. The broker shows its connections only what belongs to its tenant.
     pub(crate) fn service(&self, tenant: Option<&str>) -> Arc<Service> {
-        let caller = Caller {
-            principal: Principal::service("registry").within(tenant),
-            address: Ipv4Addr::LOCALHOST.into(),
-        };
+        let caller = Caller::service("registry", tenant);
         let transport = InProcess::new(Arc::clone(&self.node), caller);
         let metrics = (Arc::clone(&self.metrics), tenant.is_none());
         let replica = Replica::new(transport.clone(), metrics, Arc::clone(&self.deletions));
@@ -174,7 +173,7 @@ impl Registry {
     pub async fn get(&self, caller: Caller, path: &str) -> Result<Option<String>, (u16, String)> {
         let uri = Uri::try_from(path).map_err(|error| (400, error.to_string()))?;
         let service = self.of_tenant(caller.principal.tenant());
-        let serving = service.serve(caller, (Method::GET, uri, ""), Bytes::new());
+        let serving = service.serve((caller, None), (Method::GET, uri, ""), Bytes::new());
         match Box::pin(serving).await {
             Ok(answer) => Ok(Some(answer)),
             Err(error) if error.code.status() == 404 => Ok(None),
@@ -183,7 +182,7 @@ impl Registry {
     }
 }
 
-pub(crate) fn busy<E>(_: E) -> crate::error::RegistryError {
+pub(crate) fn busy<E>(_: E) -> RegistryError {
     Code::Store.because("Too many requests wait for the schema registry; try again")
 }
 
@@ -218,7 +217,7 @@ impl Service {
     /// Answers an HTTP request, whose path has `prefix` in front.
     pub(crate) async fn serve(
         self: &Arc<Self>,
-        caller: Caller,
+        (caller, full): (Caller, Option<StorageFull>),
         (method, uri, prefix): (Method, Uri, &'static str),
         body: Bytes,
     ) -> Result<String> {
@@ -267,7 +266,7 @@ impl Service {
                 service.replica.catch_up(deadline).await?;
             }
             match request.action {
-                Action::Change(_) => service.change(&caller, request, deadline).await,
+                Action::Change(_) => service.change(&caller, full, request, deadline).await,
                 _ => service.answer(&caller, request).await,
             }
         };
@@ -290,7 +289,24 @@ impl Service {
         };
         let needs = Needs::of(&snapshot.state, request)?;
         drop(snapshot);
-        Box::pin(rights.check(caller, needs)).await
+        let asked = needs.listed.as_ref().map(|(_, names)| names.len());
+        let visible = Box::pin(rights.check(caller, needs)).await?;
+        request.options.hides_reasons = visible.0.as_ref().map(HashSet::len) != asked;
+        Ok(visible)
+    }
+
+    /// Refuses a change that adds to the registry of a tenant that is full.
+    fn check_storage(&self, full: Option<StorageFull>, request: &Request) -> Result<()> {
+        let adds = matches!(
+            request.action,
+            Action::Change(Change::Register(_) | Change::SetConfig(_) | Change::SetMode(_))
+        );
+        match full.filter(|_| adds && self.replica.log_bytes() >= FREE_BYTES) {
+            Some(StorageFull(why)) => {
+                Err(Code::NotPermitted.because(format!("Nothing is written: {why}")))
+            }
+            None => Ok(()),
+        }
     }
 
     async fn answer(&self, caller: &Caller, mut request: Request) -> Result<String> {
@@ -311,6 +327,7 @@ impl Service {
     async fn change(
         &self,
         caller: &Caller,
+        full: Option<StorageFull>,
         mut request: Request,
         deadline: Instant,
     ) -> Result<String> {
@@ -322,9 +339,10 @@ impl Service {
             Ok(decided) => {
                 let _place = self.changes.try_acquire().map_err(busy)?;
                 match timeout_at(deadline, self.writer.lock()).await {
-                    Ok(mut writer) => {
-                        Box::pin(writer.write(self, &request, decided, deadline)).await
-                    }
+                    Ok(mut writer) => match self.check_storage(full, &request) {
+                        Ok(()) => Box::pin(writer.write(self, &request, decided, deadline)).await,
+                        Err(refusal) => Err(refusal),
+                    },
                     Err(_) => Err(late(None, ", and nothing was changed")),
                 }
             }
@@ -335,6 +353,9 @@ impl Service {
         }
         if request.options.permanent && outcome.is_ok() {
             tokio::time::sleep(LEASE).await;
+        }
+        if request.options.hides_reasons {
+            return outcome.map_err(RegistryError::without_reasons);
         }
         outcome
     }

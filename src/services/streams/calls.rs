@@ -1,6 +1,8 @@
 //! What commands, routes and workers ask a node, and its answers. Both are JSON in the body of a
 //! `CallQueries` request.
 
+use std::net::IpAddr;
+
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use streambus_client::blocking::Client;
@@ -10,6 +12,7 @@ use streambus_proto::messages::{CallQueriesRequest, CallQueriesResponse};
 use streambus_proto::queries::BODY_BYTES_MAX;
 use utoipa::ToSchema;
 
+use crate::audit::AskedChange;
 use crate::error::{QueryError, RefusalKind, Result};
 use crate::reports::WorkerReport;
 
@@ -160,6 +163,13 @@ pub enum QueryAction {
     },
     /// Removes it with its internal topics and groups. The sink stays.
     Delete,
+    /// Lets it act as another user from now on.
+    Transfer {
+        /// A user of the query's tenant.
+        owner: String,
+        /// The address for ACLs that name a host. `None` keeps it.
+        host: Option<IpAddr>,
+    },
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -197,6 +207,32 @@ pub(crate) enum ServiceCall {
     },
 }
 
+impl ServiceCall {
+    /// What the audit log gets of it.
+    pub(crate) fn change(&self) -> Option<AskedChange> {
+        Some(match self {
+            ServiceCall::Create {
+                query,
+                dry_run: false,
+            } => AskedChange::new("create", &query.name, ""),
+            ServiceCall::Change {
+                name,
+                action,
+                dry_run: false,
+            } => match action {
+                QueryAction::Pause => AskedChange::new("pause", name, ""),
+                QueryAction::Resume { .. } => AskedChange::new("resume", name, ""),
+                QueryAction::Delete => AskedChange::new("delete", name, ""),
+                QueryAction::Transfer { owner, .. } => {
+                    AskedChange::new("transfer", name, &format!(" to {owner}"))
+                }
+            },
+            ServiceCall::Recovery(call) => call.change()?,
+            _ => return None,
+        })
+    }
+}
+
 /// Stores a query, and creates its topics.
 ///
 /// # Errors
@@ -205,7 +241,7 @@ pub fn create(client: &mut Client, query: NewQuery, dry_run: bool) -> Result<Que
     ask(client, &ServiceCall::Create { query, dry_run })
 }
 
-/// Pauses, resumes or deletes a query.
+/// Pauses, resumes, transfers or deletes a query.
 ///
 /// # Errors
 /// As [`create`].

@@ -1,4 +1,4 @@
-//! Pauses, resumes and deletes stored queries.
+//! Pauses, resumes, transfers and deletes stored queries.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,10 +9,11 @@ use tokio::time::{Instant, sleep};
 
 use crate::calls::{QueryAction, QueryChange};
 use crate::catalogue::{Decision, Stored};
-use crate::create::{STATE_BYTES, within};
-use crate::definition::{Definition, key};
+use crate::create::{STATE_BYTES, cluster_version, within};
+use crate::definition::{Definition, OWNERSHIP_VERSION, key};
 use crate::error::{RefusalKind, Result};
 use crate::owner::Owner;
+use crate::ownership::{new_owner, owner_is_deleted, password_mark};
 use crate::rights::{Visitor, no_query};
 use crate::service::Service;
 
@@ -20,6 +21,24 @@ use crate::service::Service;
 const LEAVE_WITHIN: Duration = Duration::from_secs(6);
 /// The most of a worker's reason that is stored.
 const REASON_BYTES_MAX: usize = 2_000;
+
+/// A change that was checked.
+enum QueryEdit {
+    Pause {
+        reason: String,
+        binds_tenant: bool,
+    },
+    Resume {
+        state_bytes_max: Option<u64>,
+        is_by_operator: bool,
+        has_password: bool,
+    },
+    Transfer {
+        owner: Owner,
+        has_password: bool,
+    },
+    Delete,
+}
 
 pub(crate) async fn change(
     service: &Service,
@@ -31,34 +50,16 @@ pub(crate) async fn change(
     let query = visitor
         .find(&*service.catalogue.current().await?, &name)
         .await?;
-    let is_of_other_tenant = query.owner.tenant != visitor.who.tenant;
-    let verb = match action {
-        QueryAction::Pause => "pause",
-        QueryAction::Resume { state_bytes_max } => {
-            let checked = |bytes| within("the limit of state in bytes", bytes, &STATE_BYTES);
-            state_bytes_max.map(checked).transpose()?;
-            "resume"
-        }
-        QueryAction::Delete if is_of_other_tenant => {
-            return Err(RefusalKind::Forbidden.because(format!(
-                "only its tenant deletes query {name}; `streambus query pause {name}` stops it"
-            )));
-        }
-        QueryAction::Delete => "delete",
-    };
     let mut notes = Vec::new();
+    let edit = Box::pin(checked(service, visitor, &query, &action, &mut notes)).await?;
+    decided(&query, &edit)?;
     if !dry_run {
-        visitor.log(verb, &query).await?;
         let key = key(&query.owner, &query.name);
-        // A tenant may have a user of the operator's name.
-        let user = if is_of_other_tenant {
-            "an operator of the cluster"
-        } else {
-            &format!("User:{}", visitor.who.user)
-        };
-        // The rights were checked for this query, and not for a later one of its name.
+        // The rights were checked for this query and its owner, and not for a later one.
         let decide = |stored: &Stored| match stored.get(&key) {
-            Some(Some(now)) if now.id == query.id => Ok(decided(now, &action, user)),
+            Some(Some(now)) if now.id == query.id && now.owner == query.owner => {
+                decided(now, &edit)
+            }
             _ => Err(no_query(&name)),
         };
         service.catalogue.change(&key, decide).await?;
@@ -73,25 +74,113 @@ pub(crate) async fn change(
     })
 }
 
-fn decided(query: &Definition, action: &QueryAction, user: &str) -> Decision {
-    let mut changed = query.clone();
-    match action {
-        QueryAction::Delete => return Decision::Remove,
-        QueryAction::Pause => {
-            changed
-                .paused
-                .get_or_insert_with(|| format!("{user} paused it"));
+async fn checked(
+    service: &Service,
+    visitor: &mut Visitor,
+    query: &Arc<Definition>,
+    action: &QueryAction,
+    notes: &mut Vec<String>,
+) -> Result<QueryEdit> {
+    let (name, is_by_operator) = (
+        visitor.name_of(query),
+        query.owner.tenant != visitor.who.tenant,
+    );
+    Ok(match *action {
+        QueryAction::Pause if is_by_operator => {
+            let binds_tenant = cluster_version(&mut visitor.client).await? >= OWNERSHIP_VERSION;
+            if !binds_tenant {
+                notes.push(format!("its tenant can resume it; preventing that needs cluster version {OWNERSHIP_VERSION}"));
+            }
+            // A tenant may have a user of the operator's name.
+            let reason = "an operator of the cluster paused it".to_owned();
+            QueryEdit::Pause {
+                reason,
+                binds_tenant,
+            }
         }
+        QueryAction::Pause => QueryEdit::Pause {
+            reason: format!("User:{} paused it", visitor.who.user),
+            binds_tenant: false,
+        },
         QueryAction::Resume { state_bytes_max } => {
-            changed.paused = None;
+            let check = |bytes| within("the limit of state in bytes", bytes, &STATE_BYTES);
+            state_bytes_max.map(check).transpose()?;
+            let has_password = password_mark(service, &query.owner).await?;
+            // An owner who asks has another way to log in.
+            if query.owner_has_password && !has_password && !query.owner.is(&visitor.who) {
+                return Err(RefusalKind::Conflict.because(format!(
+                    "query {name} stays paused: {}",
+                    owner_is_deleted(query)
+                )));
+            }
+            QueryEdit::Resume {
+                state_bytes_max,
+                is_by_operator,
+                has_password,
+            }
+        }
+        QueryAction::Transfer { ref owner, host } => {
+            let owner = new_owner(service, visitor, query, (owner, host)).await?;
+            if query.paused.is_some() {
+                notes.push(format!(
+                    "it stays paused until `streambus query resume {name}`"
+                ));
+            }
+            QueryEdit::Transfer {
+                has_password: password_mark(service, &owner).await?,
+                owner,
+            }
+        }
+        QueryAction::Delete if is_by_operator => {
+            return Err(RefusalKind::Forbidden.because(format!(
+                "only its tenant deletes query {name}; `streambus query pause {name}` stops it"
+            )));
+        }
+        QueryAction::Delete => QueryEdit::Delete,
+    })
+}
+
+fn decided(query: &Definition, edit: &QueryEdit) -> Result<Decision> {
+    let mut changed = query.clone();
+    match edit {
+        QueryEdit::Delete => return Ok(Decision::Remove),
+        QueryEdit::Pause {
+            reason,
+            binds_tenant,
+        } => {
+            changed.paused.get_or_insert_with(|| reason.clone());
+            changed.is_paused_by_operator |= binds_tenant;
+        }
+        QueryEdit::Resume {
+            is_by_operator: false,
+            ..
+        } if query.is_paused_by_operator => {
+            return Err(RefusalKind::Forbidden.because(format!(
+                "an operator of the cluster has paused query {}; ask an operator to resume it",
+                query.name
+            )));
+        }
+        QueryEdit::Resume {
+            state_bytes_max,
+            has_password,
+            ..
+        } => {
+            (changed.paused, changed.is_paused_by_operator) = (None, false);
             changed.state_bytes_max = state_bytes_max.unwrap_or(query.state_bytes_max);
+            changed.owner_has_password = *has_password;
+        }
+        QueryEdit::Transfer {
+            owner,
+            has_password,
+        } => {
+            (changed.owner, changed.owner_has_password) = (owner.clone(), *has_password);
         }
     }
     if changed == *query {
-        return Decision::Keep;
+        return Ok(Decision::Keep);
     }
     changed.revision += 1;
-    Decision::Put(Box::new(changed))
+    Ok(Decision::Put(Box::new(changed)))
 }
 
 /// Pauses a query for one of its workers. That worker may not have seen a later resume yet.
@@ -172,26 +261,50 @@ mod tests {
     use super::*;
     use crate::definition::tests::sample;
 
+    fn pause(binds_tenant: bool) -> QueryEdit {
+        QueryEdit::Pause {
+            reason: "bob".to_owned(),
+            binds_tenant,
+        }
+    }
+
+    fn resume(state_bytes_max: Option<u64>, is_by_operator: bool) -> QueryEdit {
+        QueryEdit::Resume {
+            state_bytes_max,
+            is_by_operator,
+            has_password: false,
+        }
+    }
+
+    /// `None` if nothing changes.
+    fn after(query: &Definition, edit: &QueryEdit) -> Option<Definition> {
+        match decided(query, edit).unwrap() {
+            Decision::Put(changed) => Some(*changed),
+            _ => None,
+        }
+    }
+
     #[test]
     fn only_a_change_makes_a_revision_and_a_pause_keeps_the_first_reason() {
-        let resume = |state_bytes_max| QueryAction::Resume { state_bytes_max };
         let paused = sample();
-        assert!(matches!(
-            decided(&paused, &QueryAction::Pause, "User:bob"),
-            Decision::Keep
-        ));
-        let Decision::Put(running) = decided(&paused, &resume(Some(4_096)), "User:bob") else {
-            panic!("no change");
-        };
+        assert_eq!(after(&paused, &pause(false)), None);
+        let running = after(&paused, &resume(Some(4_096), false)).unwrap();
         assert_eq!((running.revision, running.state_bytes_max), (3, 4_096));
-        assert!(matches!(
-            decided(&running, &resume(None), "User:bob"),
-            Decision::Keep
-        ));
-        let Decision::Put(again) = decided(&running, &QueryAction::Pause, "User:bob") else {
-            panic!("no change");
-        };
-        assert_eq!(again.paused.as_deref(), Some("User:bob paused it"));
+        assert_eq!(after(&running, &resume(None, false)), None);
+        let again = after(&running, &pause(false)).unwrap();
+        assert_eq!(again.paused.as_deref(), Some("bob"));
         assert_eq!(again.owner, paused.owner);
+    }
+
+    #[test]
+    fn an_operators_pause_binds_also_before_and_after_that_of_the_tenant() {
+        let bound = after(&sample(), &pause(true)).unwrap();
+        assert_eq!(after(&bound, &pause(false)), None);
+        assert!(decided(&bound, &resume(None, false)).is_err());
+        assert!(
+            !after(&bound, &resume(None, true))
+                .unwrap()
+                .is_paused_by_operator
+        );
     }
 }

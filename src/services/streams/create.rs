@@ -1,11 +1,11 @@
 //! Checks a new query, creates its topics, and stores it.
 
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use streambus_client::consumer::Isolation;
-use streambus_client::driver::{NewTopic, OffsetSpec};
+use streambus_client::driver::{AsyncClient, NewTopic, OffsetSpec};
 use streambus_client::router::Topic;
-use streambus_client::versions::VERSION_FEATURE;
 use streambus_proto::acl::{AclOperation, ResourceType};
 use streambus_sql::PLAN_VERSION;
 
@@ -18,6 +18,7 @@ use crate::definition::{Definition, FORMAT, Source, check_name, key};
 use crate::error::{RefusalKind, Result};
 use crate::outlets::OWN_RECORD_BYTES_MAX;
 use crate::outline::Outline;
+use crate::ownership::password_mark;
 use crate::rights::Visitor;
 use crate::schemas::TopicSchemas;
 use crate::service::Service;
@@ -93,12 +94,13 @@ pub(crate) async fn create(
             "topic {sink} is new{kind}, with the cluster's defaults"
         ));
     }
-    wanted.extend(topics);
+    // The sink comes last, because its creator may lack the right to delete it after a refusal.
+    wanted.splice(..0, topics);
     for topic in &wanted {
         create_topic(&mut visitor.client, topic, true).await?;
     }
     if !dry_run {
-        visitor.log("create", &query).await?;
+        query.owner_has_password = Box::pin(password_mark(service, &query.owner)).await?;
         Box::pin(store(service, visitor, &query, &plan, &wanted)).await?;
     }
     Ok(QueryChange {
@@ -119,25 +121,15 @@ fn sink_of(plan: &Outline) -> Result<&str> {
 
 /// Nodes of the first version would let any client write the catalogue.
 async fn check_version(visitor: &mut Visitor) -> Result<()> {
-    let brokers: Vec<_> = visitor
-        .client
-        .router()
-        .brokers()
-        .map(|one| one.id)
-        .collect();
-    let mut failure = RefusalKind::Unavailable.because("no broker serves; try again");
-    for broker in brokers {
-        match Box::pin(visitor.client.feature(broker, VERSION_FEATURE)).await {
-            Ok(Some(version)) if version.finalized >= 2 => return Ok(()),
-            Ok(_) => {
-                return Err(RefusalKind::Conflict.because(
-                    "stored queries need cluster version 2; see `streambus cluster upgrade`",
-                ));
-            }
-            Err(error) => failure = error.into(),
-        }
+    if cluster_version(&mut visitor.client).await? >= 2 {
+        return Ok(());
     }
-    Err(failure)
+    Err(RefusalKind::Conflict
+        .because("stored queries need cluster version 2; see `streambus cluster upgrade`"))
+}
+
+pub(crate) async fn cluster_version(client: &mut AsyncClient) -> Result<i16> {
+    Ok(Box::pin(client.cluster_version()).await?.unwrap_or(1))
 }
 
 async fn define(visitor: &mut Visitor, new: &NewQuery, topics: &[Topic]) -> Result<Definition> {
@@ -169,6 +161,8 @@ async fn define(visitor: &mut Visitor, new: &NewQuery, topics: &[Topic]) -> Resu
         sql: new.sql.clone(),
         plan_version: PLAN_VERSION,
         paused: None,
+        is_paused_by_operator: false,
+        owner_has_password: false,
         sources,
         sink_schema: None,
         partitions: within("the number of partitions", partitions, &(1..=256))?,
@@ -213,7 +207,7 @@ fn own_topics(
 }
 
 /// Refuses now what the broker would refuse the tasks later.
-async fn check_rights(
+pub(crate) async fn check_rights(
     visitor: &mut Visitor,
     query: &Definition,
     plan: &Outline,
@@ -301,11 +295,13 @@ async fn store(
     plan: &Outline,
     topics: &[NewTopic],
 ) -> Result<()> {
-    let mut is_sent = false;
+    let (mut is_sent, mut created) = (false, Vec::new());
     let stored = async {
         service.catalogue.prepare().await?;
         for topic in topics {
-            create_topic(&mut visitor.client, topic, false).await?;
+            if create_topic(&mut visitor.client, topic, false).await? {
+                created.push(topic.name.clone());
+            }
         }
         let key = key(&query.owner, &query.name);
         let decide = |stored: &Stored| {
@@ -321,7 +317,14 @@ async fn store(
         .as_ref()
         .is_err_and(|error| !is_sent || error.kind != RefusalKind::Unavailable)
     {
-        let own = query.own_topics(plan);
+        let mut own = BTreeSet::from_iter(query.own_topics(plan));
+        // A query that has taken the name meanwhile uses the side topic, and perhaps the sink.
+        if stored
+            .as_ref()
+            .is_err_and(|error| error.kind != RefusalKind::Exists)
+        {
+            own.extend(created);
+        }
         let names: Vec<&str> = own.iter().map(String::as_str).collect();
         let _ = Box::pin(visitor.client.delete_topics(&names)).await;
     }

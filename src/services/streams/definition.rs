@@ -12,6 +12,8 @@ use crate::outline::Outline;
 use crate::owner::Owner;
 
 pub(crate) const FORMAT: u32 = 1;
+/// The first cluster version that records who has paused a query, and how its owner logs in.
+pub(crate) const OWNERSHIP_VERSION: i16 = 3;
 /// Ends the reason of a pause for good. The record has no field for that, so these words are part
 /// of its format, and never change.
 pub(crate) const BEGIN_AGAIN: &str = "; delete the query and create it again";
@@ -33,6 +35,12 @@ pub(crate) struct Definition {
     pub(crate) plan_version: u32,
     /// Why it is paused.
     pub(crate) paused: Option<String>,
+    /// Whether its tenant may not resume it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_paused_by_operator: bool,
+    /// Whether the query is paused once its owner has no stored password.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) owner_has_password: bool,
     pub(crate) sources: Vec<Source>,
     /// The schema that rows are written with. Without one, they are plain JSON.
     pub(crate) sink_schema: Option<i32>,
@@ -205,6 +213,15 @@ pub(crate) mod tests {
                 .unwrap()
                 .is_paused_for_good()
         );
+    }
+
+    #[test]
+    fn the_marks_of_the_third_version_have_golden_bytes() {
+        let marks = r#""why","is_paused_by_operator":true,"owner_has_password":true"#;
+        let golden = GOLDEN.replace(r#""why""#, marks);
+        let query = Definition::read(golden.as_bytes()).unwrap();
+        assert!(query.is_paused_by_operator && query.owner_has_password);
+        assert_eq!(serde_json::to_string(&query).unwrap(), golden);
     }
 
     #[test]

@@ -302,6 +302,11 @@ fn paused(name: &str, query: &Definition) -> Option<String> {
     let reason = query.paused.as_ref()?;
     Some(if query.is_paused_for_good() {
         format!("it is paused: {reason}")
+    } else if query.is_paused_by_operator {
+        format!(
+            "it is paused: {reason}; an operator's `streambus query resume {}` lets it go on",
+            crate::definition::key(&query.owner, &query.name)
+        )
     } else {
         format!("it is paused: {reason}; `streambus query resume {name}` lets it go on")
     })

@@ -13,7 +13,7 @@ use crate::definition::Definition;
 use crate::error::Result;
 use crate::rights::{ADMIN, question};
 use crate::service::Service;
-use crate::{changes, orphans, tenants};
+use crate::{changes, orphans, ownership, tenants};
 
 /// How soon a worker learns of a change that was made through another node.
 pub(crate) const FOLLOW_EVERY: Duration = Duration::from_millis(500);
@@ -31,6 +31,7 @@ pub(crate) async fn fulfil(service: &Arc<Service>, runs_tasks: bool) {
         follow(service),
         keep_sweeping(service),
         tenants::keep_watching(service),
+        ownership::keep_watching(service),
         working
     );
 }
@@ -131,7 +132,7 @@ fn start(service: &Arc<Service>, query: &Arc<Definition>, worker: &str) -> Stopp
 /// The settings may leave the number to the cluster. Each decision on a right names it.
 async fn this_node(service: &Service) -> Result<i32> {
     let mut client = service.itself.connect().await?;
-    Ok(Box::pin(client.check_right(question(ADMIN, true, None)))
+    Ok(Box::pin(client.check_right(question(ADMIN, true)))
         .await?
         .node)
 }

@@ -24,6 +24,7 @@
 //! | a worker outside the nodes | `external.rs` |
 #![forbid(unsafe_code)]
 
+mod audit;
 mod board;
 pub mod calls;
 mod catalogue;
@@ -42,6 +43,7 @@ mod orphans;
 mod outlets;
 mod outline;
 mod owner;
+mod ownership;
 pub mod recovery;
 mod reports;
 mod rights;

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 use streambus_proto::in_process::Caller;
 use streambus_proto::principal::Principal;
+use streambus_proto::tenant::joined;
 
 use crate::error::{RefusalKind, Result};
 
@@ -26,7 +27,7 @@ impl Owner {
             user: caller.principal.name().to_owned(),
             address: caller.address,
         };
-        if owner.caller() != *caller {
+        if owner.caller() != caller.without_port() {
             let message = format!("{} can have no queries", caller.principal);
             return Err(RefusalKind::Forbidden.because(message));
         }
@@ -36,8 +37,16 @@ impl Owner {
     pub(crate) fn caller(&self) -> Caller {
         Caller {
             principal: Principal::user(&self.user).within(self.tenant.as_deref()),
+            port: 0,
             address: self.address,
         }
+    }
+
+    /// The user's name in the whole cluster.
+    pub(crate) fn login(&self) -> String {
+        self.tenant
+            .as_ref()
+            .map_or_else(|| self.user.clone(), |id| joined(id, &self.user))
     }
 
     /// Whether both are the same user, wherever they connect from.
@@ -55,6 +64,7 @@ mod tests {
         let caller = |principal| Caller {
             principal,
             address: [10, 0, 0, 1].into(),
+            port: 0,
         };
         let alice = caller(Principal::user("alice").within(Some("a")));
         assert_eq!(Owner::of(&alice).unwrap().caller(), alice);

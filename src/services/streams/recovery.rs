@@ -7,17 +7,16 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use streambus_client::blocking::Client;
-use streambus_proto::acl::{AclOperation, ResourceType};
-use streambus_proto::queries::CATALOGUE_TOPIC;
 use streambus_proto::tenant::{ALL_TENANTS_CLIENT, joined};
 
+use crate::audit::AskedChange;
 use crate::calls::{ServiceCall, ask};
 use crate::catalogue::{Decision, Stored};
 use crate::connector::{PATIENCE, existing_topic, now_ms};
 use crate::create::check_room;
 use crate::definition::{BEGIN_AGAIN, Definition, key};
 use crate::error::{RefusalKind, Result};
-use crate::rights::{ADMIN, Visitor};
+use crate::rights::{SUPER_USER, Visitor};
 use crate::service::Service;
 
 /// A backup that dies keeps a query waiting for this long.
@@ -62,6 +61,23 @@ pub(crate) enum RecoveryCall {
         name: String,
         reason: String,
     },
+}
+
+impl RecoveryCall {
+    /// What the audit log gets of it.
+    pub(crate) fn change(&self) -> Option<AskedChange> {
+        Some(match self {
+            RecoveryCall::Export { .. } => return None,
+            RecoveryCall::Hold { name, is_held } => {
+                AskedChange::new(if *is_held { "hold" } else { "release" }, name, "")
+            }
+            RecoveryCall::Void { name, .. } => AskedChange::new("pause", name, ""),
+            RecoveryCall::Import { definition, .. } => {
+                let query = Definition::read(definition.to_string().as_bytes())?;
+                AskedChange::new("restore", &stored_name(&query, &query.name), "")
+            }
+        })
+    }
 }
 
 fn call<T: DeserializeOwned>(client: &mut Client, call: RecoveryCall) -> Result<T> {
@@ -135,30 +151,18 @@ pub(crate) async fn answer(
         }
         RecoveryCall::Hold { name, is_held } => {
             let until_ms = is_held.then(|| now_ms() + HOLD_MS);
-            let verb = if is_held { "hold" } else { "release" };
-            edit(service, visitor, (verb, &name), &|query| {
+            edit(service, &name, &|query| {
                 query.held_until_ms = until_ms;
             })
             .await
         }
         RecoveryCall::Void { name, reason } => {
-            edit(service, visitor, ("pause", &name), &|query| {
+            edit(service, &name, &|query| {
                 make_void(query, &reason);
             })
             .await
         }
     }
-}
-
-/// A record names the user that its query acts as, so no ACL gives this right.
-async fn is_super_user(visitor: &mut Visitor) -> Result<bool> {
-    visitor
-        .decide(
-            (AclOperation::Write, ResourceType::Topic, CATALOGUE_TOPIC),
-            true,
-            None,
-        )
-        .await
 }
 
 fn key_of(name: &str) -> String {
@@ -208,7 +212,7 @@ async fn exported(
         .into_iter()
         .chain([query.side_topic(), sink.clone()]);
     Ok(Some(ExportedQuery {
-        definition: json!(is_super_user(visitor).await?.then_some(&**query)),
+        definition: json!(visitor.decide(SUPER_USER, true).await?.then_some(&**query)),
         name: named(query.name.clone()),
         sources: query
             .sources
@@ -229,7 +233,7 @@ async fn imported(
     definition: &Value,
     void: Option<String>,
 ) -> Result<bool> {
-    if !is_super_user(visitor).await? {
+    if !visitor.decide(SUPER_USER, true).await? {
         return Err(RefusalKind::Forbidden
             .because("only a super user restores queries, because each acts as its creator"));
     }
@@ -250,7 +254,8 @@ async fn imported(
             query.sources[place].id = existing_topic(&mut client, &name).await?.id.to_string();
         }
     }
-    visitor.log("restore", &query).await?;
+    // Its owner may be restored later. The mark returns once the owner has a password here.
+    query.owner_has_password &= query.paused.is_some();
     Box::pin(service.catalogue.prepare()).await?;
     let key = key(&query.owner, &query.name);
     let decide = |stored: &Stored| match stored.get(&key) {
@@ -267,13 +272,9 @@ async fn imported(
 /// A query that was deleted meanwhile needs no change.
 async fn edit(
     service: &Service,
-    visitor: &mut Visitor,
-    (verb, name): (&str, &str),
+    name: &str,
     change: &(dyn Fn(&mut Definition) + Sync),
 ) -> Result<Value> {
-    visitor
-        .decide(ADMIN, false, Some(&format!("{verb} query {name:.200}")))
-        .await?;
     let key = key_of(name);
     let decide = |stored: &Stored| {
         let Some(Some(query)) = stored.get(&key) else {

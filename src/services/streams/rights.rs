@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use streambus_client::driver::{AsyncClient, RightQuery};
 use streambus_proto::acl::{AclOperation, CLUSTER_NAME, ResourceType};
+use streambus_proto::queries::CATALOGUE_TOPIC;
 use streambus_proto::tenant::split;
 
 use crate::catalogue::Stored;
@@ -17,20 +18,27 @@ pub(crate) type Permission<'a> = (AclOperation, ResourceType, &'a str);
 pub(crate) const ADMIN: Permission<'static> =
     (AclOperation::Alter, ResourceType::Cluster, CLUSTER_NAME);
 
+/// A record of the catalogue names the user that its query acts as, so no ACL gives this right.
+pub(crate) const SUPER_USER: Permission<'static> =
+    (AclOperation::Write, ResourceType::Topic, CATALOGUE_TOPIC);
+
 /// One call: its caller, and a client that acts as the caller.
 pub(crate) struct Visitor {
     pub(crate) who: Owner,
     pub(crate) client: AsyncClient,
+    /// Whether the call has reached another user's query.
+    pub(crate) acts_as_admin: bool,
+    /// Whether somebody else asks about this user. The audit log then gets no denial.
+    pub(crate) is_absent: bool,
 }
 
 impl Visitor {
-    pub(crate) async fn decide(
-        &mut self,
-        right: Permission<'_>,
-        is_quiet: bool,
-        change: Option<&str>,
-    ) -> Result<bool> {
-        let decided = Box::pin(self.client.check_right(question(right, is_quiet, change))).await;
+    pub(crate) async fn decide(&mut self, right: Permission<'_>, is_quiet: bool) -> Result<bool> {
+        let decided = Box::pin(
+            self.client
+                .check_right(question(right, is_quiet || self.is_absent)),
+        )
+        .await;
         match decided.map_err(crate::QueryError::from) {
             Err(error) if error.kind == RefusalKind::Forbidden => Ok(false),
             checked => checked.map(|decision| decision.is_allowed),
@@ -38,12 +46,13 @@ impl Visitor {
     }
 
     pub(crate) async fn is_admin(&mut self) -> Result<bool> {
-        self.decide(ADMIN, true, None).await
+        self.decide(ADMIN, true).await
     }
 
     /// Fails unless the caller is an admin of the default tenant.
     pub(crate) async fn require_operator(&mut self) -> Result<()> {
-        if self.who.tenant.is_none() && self.decide(ADMIN, false, None).await? {
+        if self.who.tenant.is_none() && self.decide(ADMIN, false).await? {
+            self.acts_as_admin = true;
             return Ok(());
         }
         Err(RefusalKind::Forbidden.because(
@@ -62,7 +71,7 @@ impl Visitor {
 
     /// Fails if the caller lacks a right that the query with this name needs.
     pub(crate) async fn require(&mut self, query: &str, right: Permission<'_>) -> Result<()> {
-        if self.decide(right, false, None).await? {
+        if self.decide(right, false).await? {
             return Ok(());
         }
         let ((operation, kind, name), own) = (right, prefix(query));
@@ -105,6 +114,7 @@ impl Visitor {
             return Ok(Arc::clone(query));
         }
         let is_admin = self.is_admin().await?;
+        self.acts_as_admin = is_admin;
         if !is_admin {
             self.require_name(name).await?;
         }
@@ -119,21 +129,6 @@ impl Visitor {
             ))),
         }
     }
-
-    /// Has the broker log a change that is about to be made. A creator who has lost the rights of
-    /// a query may still stop it; the audit log then has the denial.
-    pub(crate) async fn log(&mut self, verb: &str, query: &Definition) -> Result<()> {
-        let (own, change) = (
-            prefix(&query.name),
-            format!("{verb} query {}", self.name_of(query)),
-        );
-        let right = if query.owner.is(&self.who) {
-            (AclOperation::Write, ResourceType::TransactionalId, &*own)
-        } else {
-            ADMIN
-        };
-        self.decide(right, false, Some(&change)).await.map(drop)
-    }
 }
 
 pub(crate) fn no_query(name: &str) -> crate::QueryError {
@@ -142,16 +137,15 @@ pub(crate) fn no_query(name: &str) -> crate::QueryError {
     ))
 }
 
-pub(crate) fn question<'a>(
-    (operation, resource_type, name): Permission<'a>,
+pub(crate) fn question(
+    (operation, resource_type, name): Permission<'_>,
     is_quiet: bool,
-    change: Option<&'a str>,
-) -> RightQuery<'a> {
+) -> RightQuery<'_> {
     RightQuery {
         operation,
         resource_type,
         name,
         is_quiet,
-        change,
+        change: None,
     }
 }

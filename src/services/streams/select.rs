@@ -337,7 +337,7 @@ impl Select {
 /// A view of the cluster leaves out a topic that is denied, like one that does not exist.
 async fn check_read(client: &mut AsyncClient, topic: &str) -> Result<()> {
     let right = (AclOperation::Read, ResourceType::Topic, topic);
-    match Box::pin(client.check_right(question(right, false, None))).await {
+    match Box::pin(client.check_right(question(right, false))).await {
         // Another kind of broker does not know the request, and refuses the fetch.
         Ok(_) | Err(ClientError::Unsupported(_)) => Ok(()),
         Err(error) => Err(error.into()),

@@ -3,7 +3,6 @@
 //! Until a query exists it has one sleeping thread, and no connection, topic, timer or child.
 
 use std::collections::{BTreeSet, HashMap};
-use std::net::Ipv4Addr;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -12,7 +11,6 @@ use std::time::Duration;
 use serde::Serialize;
 use serde_json::{Value, json};
 use streambus_proto::in_process::{Caller, Entry};
-use streambus_proto::principal::Principal;
 use streambus_proto::queries::QueryService;
 use streambus_runtime::{Executor, TurnLimits, Turns, lock};
 use streambus_settings::Config;
@@ -114,10 +112,7 @@ impl Queries {
         thread
             .handle()
             .spawn(sql.clone().supervise(threads.clone()));
-        let caller = Caller {
-            principal: Principal::service("queries"),
-            address: Ipv4Addr::LOCALHOST.into(),
-        };
+        let caller = Caller::service("queries", None);
         let itself = Connector::in_process(&entry, caller);
         let (reporter, waiting_reports) = mpsc::channel(REPORTS_WAITING_MAX);
         thread
@@ -224,34 +219,6 @@ Err(_) => Err(RefusalKind::Unavailable.because(
             Box::pin(orphans::sweep(self, who.tenant.as_deref())).await?;
         }
         match call {
-            ServiceCall::Create { query, dry_run } => {
-                let visitor = &mut self.visitor(who).await?;
-                as_json(Box::pin(create::create(self, visitor, query, dry_run)).await)
-            }
-            ServiceCall::Change {
-                name,
-                action,
-                dry_run,
-            } => {
-                let visitor = &mut self.visitor(who).await?;
-                as_json(Box::pin(changes::change(self, visitor, name, action, dry_run)).await)
-            }
-            ServiceCall::List | ServiceCall::ListOfAllTenants => {
-                let of_all = matches!(call, ServiceCall::ListOfAllTenants);
-                as_json(Box::pin(describe::list(self, &mut self.visitor(who).await?, of_all)).await)
-            }
-            ServiceCall::Describe { name } => {
-                let visitor = &mut self.visitor(who).await?;
-                as_json(Box::pin(describe::describe(self, visitor, &name)).await)
-            }
-            ServiceCall::Recovery(call) => {
-                Box::pin(crate::recovery::answer(
-                    self,
-                    &mut self.visitor(who).await?,
-                    call,
-                ))
-                .await
-            }
             ServiceCall::Owned => {
                 let stored = self.catalogue.current().await?;
                 let owned = stored
@@ -270,17 +237,62 @@ Err(_) => Err(RefusalKind::Unavailable.because(
                 revision,
                 reason,
             } => as_json(changes::halt(self, &who, (&name, &id, revision), &reason).await),
-            ServiceCall::Schema { topic, id } => {
-                let visitor = &mut self.visitor(who).await?;
-                let schemas = TopicSchemas::of(&self.registry, visitor, &topic).await?;
-                as_json(schemas.texts(&id).await)
+            call => {
+                let (visitor, change) = (&mut self.visitor(caller).await?, call.change());
+                if change.is_some() {
+                    visitor.admit_change().await?;
+                }
+                let outcome = Box::pin(self.answer_visitor(visitor, call)).await;
+                if let Some(change) = change {
+                    visitor
+                        .log_change(change, outcome.as_ref().err().map(|it| it.kind))
+                        .await;
+                }
+                outcome
             }
         }
     }
 
-    async fn visitor(&self, who: Owner) -> Result<Visitor> {
-        let client = self.connector(&who).connect().await?;
-        Ok(Visitor { who, client })
+    /// Answers the calls that need the caller's rights.
+    async fn answer_visitor(&self, visitor: &mut Visitor, call: ServiceCall) -> Result<Value> {
+        match call {
+            ServiceCall::Create { query, dry_run } => {
+                as_json(Box::pin(create::create(self, visitor, query, dry_run)).await)
+            }
+            ServiceCall::Change {
+                name,
+                action,
+                dry_run,
+            } => as_json(Box::pin(changes::change(self, visitor, name, action, dry_run)).await),
+            ServiceCall::List | ServiceCall::ListOfAllTenants => {
+                let of_all = matches!(call, ServiceCall::ListOfAllTenants);
+                as_json(Box::pin(describe::list(self, visitor, of_all)).await)
+            }
+            ServiceCall::Describe { name } => {
+                as_json(Box::pin(describe::describe(self, visitor, &name)).await)
+            }
+            ServiceCall::Recovery(call) => {
+                Box::pin(crate::recovery::answer(self, visitor, call)).await
+            }
+            ServiceCall::Schema { topic, id } => {
+                let schemas = TopicSchemas::of(&self.registry, visitor, &topic).await?;
+                as_json(schemas.texts(&id).await)
+            }
+            ServiceCall::Owned | ServiceCall::Report(_) | ServiceCall::Halt { .. } => {
+                unreachable!("these need no client")
+            }
+        }
+    }
+
+    pub(crate) async fn visitor(&self, caller: &Caller) -> Result<Visitor> {
+        Ok(Visitor {
+            who: Owner::of(caller)?,
+            client: Connector::in_process(&self.entry, caller.clone())
+                .connect()
+                .await?,
+            acts_as_admin: false,
+            is_absent: false,
+        })
     }
 
     /// The service writes reports, so no quota counts them.

@@ -4,6 +4,7 @@ mod bounds;
 mod cluster;
 mod expressions;
 mod formats;
+mod fuzz;
 mod mutations;
 mod refusals;
 mod restore;

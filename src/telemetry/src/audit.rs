@@ -11,6 +11,9 @@ use serde_json::{Map, Value};
 use crate::registry::Registry;
 use crate::{Doorbell, families};
 
+/// The room beyond a full queue for those who are never refused: about 10,000 events.
+const RESERVE_BYTES: usize = 4 << 20;
+
 /// Who caused an event.
 #[derive(Debug, Clone, Copy)]
 pub struct Actor<'a> {
@@ -18,6 +21,8 @@ pub struct Actor<'a> {
     pub node: u16,
     /// The user's name. At a failed login, the name that the client claimed, if any.
     pub user: Option<&'a str>,
+    /// Whether that is the name of a service of the cluster.
+    pub is_service: bool,
     /// The client's address.
     pub address: SocketAddr,
     /// The listener that it connected to.
@@ -47,11 +52,12 @@ impl AuditEvent<'_> {
             Value::Object(fields) => fields,
             _ => Map::new(),
         };
+        let class = if actor.is_service { "Service" } else { "User" };
         let common = [
             ("node", actor.node.into()),
             (
                 "principal",
-                actor.user.map(|user| format!("User:{user}")).into(),
+                actor.user.map(|user| format!("{class}:{user}")).into(),
             ),
             (
                 "address",
@@ -145,6 +151,15 @@ impl AuditQueue {
         }
     }
 
+    /// Adds the event of somebody who is never refused. A queue that refuses has a reserve for it.
+    pub fn record_in_reserve(&self, event: AuditEvent<'_>) {
+        if self.queued.load(Ordering::Relaxed) < self.bytes_max + RESERVE_BYTES {
+            self.record_admitted(event);
+        } else {
+            self.dropped.increment(1);
+        }
+    }
+
     /// Adds an event, or drops and counts it if the queue is full.
     pub fn record(&self, event: AuditEvent<'_>) {
         if self.is_full() {
@@ -200,6 +215,7 @@ mod tests {
 
     fn event(user: &str) -> AuditEvent<'_> {
         let actor = Actor {
+            is_service: false,
             node: 2,
             user: Some(user),
             address: "[::ffff:10.0.0.1]:5".parse().unwrap(),

@@ -113,16 +113,19 @@ pub enum RefusalReason {
     SlowReader,
     /// Not the Kafka protocol, or a frame beyond its limit.
     BadFrame,
+    /// The quota `connection_creation_rate`.
+    CreationRate,
 }
 
 impl RefusalReason {
-    const ALL: [Self; 6] = [
+    const ALL: [Self; 7] = [
         Self::Total,
         Self::PerIp,
         Self::Idle,
         Self::SlowRequest,
         Self::SlowReader,
         Self::BadFrame,
+        Self::CreationRate,
     ];
 
     fn as_str(self) -> &'static str {
@@ -133,6 +136,7 @@ impl RefusalReason {
             Self::SlowRequest => "slow_request",
             Self::SlowReader => "slow_reader",
             Self::BadFrame => "bad_frame",
+            Self::CreationRate => "creation_rate",
         }
     }
 }

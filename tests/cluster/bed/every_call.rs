@@ -7,7 +7,7 @@ use streambus_harness::bed::Bed;
 use streambus_harness::http::Http;
 use streambus_harness::site::Site;
 
-use super::player::play;
+use super::player::play_audited;
 use super::row::{Row, Who, files, source};
 use crate::PROGRAM;
 use crate::every_command::leaves;
@@ -33,7 +33,7 @@ fn each_row_succeeds() {
     assert!(!files.is_empty(), "{ONLY} names no file of rows");
     // The first moves all partitions that exist, and the last leaves only one node.
     files.sort_by_key(|file| (!file.ends_with("nodes.txt"), file.ends_with("quorum.txt")));
-    play(&Bed::start(PROGRAM, SETTINGS), &files);
+    play_audited(&Bed::start(PROGRAM, SETTINGS), &files);
 }
 
 /// The rows that prove a call. A dry run proves too little.

@@ -16,6 +16,7 @@ use streambus_proto::ids::{ProducerEpoch, ProducerId};
 use streambus_proto::messages::ProduceRequest;
 use streambus_proto::records::{BatchBuilder, Codec, NewRecord};
 
+use super::audited::{NOBODY, Trail, needs};
 use super::row::{Row, Who};
 use crate::PROGRAM;
 use crate::process::eventually;
@@ -43,11 +44,22 @@ pub(crate) struct Player<'a> {
     /// The commands that run beside the rows.
     beside: Vec<Child>,
     spare_port: u16,
+    is_audited: bool,
     failures: Vec<String>,
 }
 
 /// Plays files of rows. It goes on after a wrong answer, and fails with all of them at the end.
 pub(crate) fn play(bed: &Bed, files: &[impl AsRef<Path>]) {
+    play_all(bed, files, false);
+}
+
+/// The same, and a user without rights tries each change first. The audit log must have both.
+pub(super) fn play_audited(bed: &Bed, files: &[impl AsRef<Path>]) {
+    bed.add_user(NOBODY);
+    play_all(bed, files, true);
+}
+
+fn play_all(bed: &Bed, files: &[impl AsRef<Path>], is_audited: bool) {
     let other: LazyLock<Bed> = LazyLock::new(|| {
         let other = Bed::stopped(PROGRAM, "");
         other.start_all();
@@ -59,6 +71,7 @@ pub(crate) fn play(bed: &Bed, files: &[impl AsRef<Path>]) {
         answers: BTreeMap::new(),
         beside: Vec::new(),
         spare_port: free_range(1),
+        is_audited,
         failures: Vec::new(),
     };
     for file in files {
@@ -76,7 +89,23 @@ pub(crate) fn play(bed: &Bed, files: &[impl AsRef<Path>]) {
 }
 
 impl Player<'_> {
+    fn try_without_rights(&mut self, row: &Row) {
+        let (nobody, trail) = (self.bed.user(NOBODY), Trail::from_now(self.bed, NOBODY));
+        let checked = match self.call(row, &nobody) {
+            Ok(said) => Err(format!("is not refused: {said}")),
+            Err(said) => trail
+                .shows(false)
+                .map_err(|why| format!("{why} after {said}")),
+        };
+        if let Err(why) = checked {
+            self.fail(row, &nobody, &why);
+        }
+    }
+
     fn play_row(&mut self, row: &Row, patience: Duration) {
+        if self.is_audited && needs(row, "denial") {
+            self.try_without_rights(row);
+        }
         let (admin, tenant, other) = (self.bed.admin(), self.bed.tenant(), self.other);
         if row.who == Who::Closed {
             let answer = self.call(row, &tenant);
@@ -89,23 +118,21 @@ impl Player<'_> {
             Who::Both => vec![admin, tenant],
             Who::Closed | Who::Local | Who::Admin => vec![admin],
             Who::Tenant => vec![tenant],
+            Who::Named => vec![self.bed.user(&row.login)],
             Who::Other => vec![other.admin()],
         };
         for user in users {
+            let trail = (self.is_audited && needs(row, "change"))
+                .then(|| Trail::from_now(self.bed, user.login()));
             let began = Instant::now();
             let answer = loop {
-                let answer =
-                    self.call(row, &user)
-                        .and_then(|said| match row.unmet(&said, user.login()) {
-                            Some(words) => Err(format!("does not meet `{words}`: {said}")),
-                            None => Ok(said),
-                        });
+                let answer = self.attempt(row, &user);
                 if answer.is_ok() || began.elapsed() >= patience {
                     break answer;
                 }
                 std::thread::sleep(Duration::from_millis(200));
             };
-            match answer {
+            match answer.and_then(|said| trail.map_or(Ok(()), |it| it.shows(true)).map(|()| said)) {
                 Ok(said) => {
                     let (place, took) = (&row.place, began.elapsed());
                     println!("{place} in {took:.1?}: {:.200}", said.replace('\n', " "));
@@ -115,6 +142,19 @@ impl Player<'_> {
                 }
                 Err(said) => self.fail(row, &user, &said),
             }
+        }
+    }
+
+    /// An error is an answer that the row does not expect.
+    fn attempt(&mut self, row: &Row, user: &User<'_>) -> Answer {
+        let said = match self.call(row, user) {
+            Ok(said) if row.is_refused => return Err(format!("is not refused: {said}")),
+            Err(said) if row.is_refused => said,
+            answer => answer?,
+        };
+        match row.unmet(&said, user.login()) {
+            Some(words) => Err(format!("does not meet `{words}`: {said}")),
+            None => Ok(said),
         }
     }
 

@@ -16,12 +16,18 @@ pub(crate) enum Who {
     Tenant,
     /// The admin of the second bed.
     Other,
+    /// The user of [`Row::login`].
+    Named,
 }
 
 pub(crate) struct Row {
     /// Its file and line.
     pub(crate) place: String,
     pub(crate) who: Who,
+    /// What follows `as:`.
+    pub(crate) login: String,
+    /// Whether the call must fail.
+    pub(crate) is_refused: bool,
     pub(crate) call: String,
     /// A route's body, or a command's standard input.
     pub(crate) input: String,
@@ -45,7 +51,10 @@ impl Row {
 
     pub(crate) fn parse(place: &str, line: &str) -> Option<Row> {
         let (who, rest) = line.split_once(' ')?;
+        let (is_refused, who) = (who.starts_with('!'), who.trim_start_matches('!'));
+        let login = who.strip_prefix("as:");
         let who = match who {
+            _ if login.is_some() => Who::Named,
             "both" => Who::Both,
             "closed" => Who::Closed,
             "local" => Who::Local,
@@ -59,6 +68,8 @@ impl Row {
         let (call, input) = rest.split_once(" <<< ").unwrap_or((rest, ""));
         Some(Row {
             place: place.to_owned(),
+            login: login.unwrap_or_default().to_owned(),
+            is_refused,
             who,
             call: call.trim().to_owned(),
             input: input.to_owned(),
@@ -81,7 +92,7 @@ impl Row {
 
     /// Whether the row proves its call: it says how a tenant fares.
     pub(crate) fn is_proof(&self) -> bool {
-        matches!(self.who, Who::Both | Who::Closed | Who::Local)
+        !self.is_refused && matches!(self.who, Who::Both | Who::Closed | Who::Local)
     }
 
     /// The first expectation that an answer does not meet. Blanks in a row count as one.

@@ -58,6 +58,7 @@ pub(super) fn body(line: &str) -> Value {
         "PUT /mirrors/t" => json!({"source": "127.0.0.1:1"}),
         "PUT /users/t" => json!({"password": "p"}),
         "POST /queries" => json!({"name": "t", "sql": "INSERT INTO out SELECT k FROM t"}),
+        "PUT /queries/t/owner" => json!({"owner": "alice"}),
         "POST /acls" => json!({"acls": [allow("all", "t")]}),
         "PATCH /client-quotas" => json!({"quotas": {"producer_byte_rate": 1}}),
         "POST /unfreeze" => json!({"topics": "t"}),

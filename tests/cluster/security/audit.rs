@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 use streambus_client::blocking::{ConfigChange, ConfigOperation, ConfigResource};
+use streambus_harness::http::Http;
 use streambus_proto::ids::Offset;
 
 use super::*;
@@ -108,8 +109,13 @@ fn a_log_that_cannot_be_written_drops_events_or_stops_changes() {
         let full = format!(
             "audit.output=file audit.file=@own/log audit.queue_bytes_max=4KiB audit.when_full={when_full}"
         );
-        let broker = site.start(node, &format!("{SECURED} {full}"));
-        let mut admin = site.admin(&broker, &[]);
+        let broker = site.start(node, &format!("{SECURED} {full} security.super_users=root"));
+        site.admin(&broker, &["root"]);
+        let mut admin = site.client(&broker, "root");
+        let first_log = || fs::read_to_string(site.path("own/log")).unwrap();
+        eventually("the log is up to date", || {
+            first_log().contains("User:root")
+        });
         fs::rename(site.path("own"), site.path("moved")).unwrap();
         fs::write(site.path("own"), "a file in the way").unwrap();
         let made = (0..40).take_while(|one| {
@@ -120,13 +126,21 @@ fn a_log_that_cannot_be_written_drops_events_or_stops_changes() {
         let (made, refuses) = (made.count(), when_full == "refuse");
         assert_eq!(made < 40, refuses, "{made}");
         assert_eq!(
-            connect(broker.core, site.tls().with_login(scram("admin"))).is_err(),
+            connect(broker.core, site.tls().with_login(scram("root"))).is_err(),
             refuses
         );
         let has_dropped =
             !streambus_harness::metrics::scrape(broker.admin).contains("{result=\"dropped\"} 0\n");
         assert_eq!(has_dropped, !refuses);
 
+        site.client(&broker, "admin")
+            .create_topic("by-kafka", 1, 1)
+            .unwrap();
+        let http = Http::to("http", &broker);
+        http.login("admin", PASSWORD)
+            .bare(200, "DELETE /topics/by-kafka");
+        http.login("admin", "wrong")
+            .bare(if refuses { 503 } else { 401 }, "GET /whoami");
         eventually("the writer has failed", || {
             site.logs().contains("the audit log can't be written")
         });
@@ -140,7 +154,10 @@ fn a_log_that_cannot_be_written_drops_events_or_stops_changes() {
         eventually("the waiting events are written", || {
             logged() > 0 && (logged() == made || !refuses)
         });
-        site.client(&broker, "admin");
+        site.client(&broker, "root");
+        eventually("the repair is logged", || {
+            !refuses || first_log().contains("delete_topic")
+        });
     }
 }
 

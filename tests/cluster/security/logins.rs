@@ -17,7 +17,7 @@ pub(super) fn issuer(site: &Site) -> impl Fn(i64) -> String + Clone + Send + Syn
 }
 
 /// As [`issuer`], with tokens for this user.
-pub(super) fn issuer_for(
+pub(crate) fn issuer_for(
     site: &Site,
     user: &'static str,
 ) -> impl Fn(i64) -> String + Clone + Send + Sync + use<> {
@@ -53,7 +53,10 @@ fn a_client_logs_in_over_tls_with_each_mechanism() {
     let token = issuer(&site);
     let oauth = "listeners.core.sasl=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512,OAUTHBEARER \
         security.oauth_jwks_file=@keys.json security.oauth_issuer=i security.oauth_audience=a";
-    let broker = site.start(0, &format!("{SECURED} {oauth}"));
+    let broker = site.start(
+        0,
+        &format!("{SECURED} {oauth} security.super_users=User:admin"),
+    );
     let mut admin = site.admin(&broker, &["a=,ü"]);
     admin.create_topic("t", 1, 1).unwrap();
     admin.create_acls(&[acl("allow a=,ü all topic t")]).unwrap();

@@ -560,3 +560,32 @@ fn a_mutation_rate_refuses_until_its_debt_is_paid() {
         assert_eq!(create("second").await.0, ErrorCode::None);
     });
 }
+
+#[test]
+fn many_short_lived_producers_together_get_the_rate() {
+    // Twenty wait in line for 16 s. Of sixty, some are sent away.
+    for loops in [20, 60] {
+        with_tenant(move |tenancy| async move {
+            tenancy.alter(false, &[("bytes_per_second", 10_000)]).await;
+            let settled = now() + Duration::from_mins(1);
+            let stored = Rc::new(Cell::new(0));
+            let sender = |number: i32| {
+                let (tenancy, stored) = (Rc::clone(&tenancy), Rc::clone(&stored));
+                spawn(async move {
+                    loop {
+                        let sent =
+                            produce(&tenancy.client(), number % PARTITIONS, &batch(8_000, None))
+                                .await;
+                        assert!(sent.is_ok() || loops > 20 || now() < settled, "{sent:?}");
+                        stored.set(stored.get() + sent.map_or(0, |_| 8_000));
+                    }
+                })
+            };
+            let _senders: Vec<_> = (0..loops).map(sender).collect();
+            sleep(Duration::from_mins(1)).await;
+            stored.set(0);
+            sleep(Duration::from_mins(3)).await;
+            assert_near("bytes", stored.get() / 180, 10_000);
+        });
+    }
+}

@@ -128,7 +128,7 @@ pub(crate) struct Login {
     /// The whole name, with `ID/` in front for the user of a tenant.
     pub(super) user: String,
     tenant: Option<String>,
-    /// The salt of a stored password, or empty. Each call checks it, so a user who was deleted or
+    /// What stands for its password, or empty. Each call checks it, so a user who was deleted or
     /// got a new password is refused at once.
     salt: Vec<u8>,
     /// When its token expires.
@@ -182,7 +182,7 @@ impl Logins {
     /// The user that a stranger at this address proves to be.
     pub(super) async fn check(
         self: &Arc<Self>,
-        address: IpAddr,
+        (address, port): (IpAddr, u16),
         proof: Proof,
     ) -> Result<Login, ApiError> {
         if let Some(login) = proof.earlier {
@@ -211,7 +211,7 @@ impl Logins {
         let checking = tokio::spawn(async move {
             let _turns = (claim, check);
             let message = "the login failed; check the user and password or the token; the node's log has the reason";
-            let login = logins.ask(&proof, address).await?;
+            let login = logins.ask(&proof, address, port).await?;
             let login = login.ok_or_else(|| ApiError::unauthenticated(message))?;
             let mut known = lock(&logins.known);
             if known.len() >= REMEMBERED_MAX {
@@ -242,13 +242,22 @@ impl Logins {
         }
         let _turn = wait_for(&self.rechecks, &owner_of(&login.principal()), "logins").await?;
         let again = Proof::new(ProofType::Salt, &login.user, &login.salt);
-        Ok(self.ask(&again, address).await?.is_some())
+        Ok(self.ask(&again, address, 0).await?.is_some())
     }
 
     /// Asks as a stranger: a tenant's connection may not check logins, and its quotas would apply.
-    async fn ask(&self, proof: &Proof, address: IpAddr) -> Result<Option<Login>, ApiError> {
+    async fn ask(
+        &self,
+        proof: &Proof,
+        address: IpAddr,
+        port: u16,
+    ) -> Result<Option<Login>, ApiError> {
         let principal = Principal::anonymous();
-        let stranger = Caller { principal, address };
+        let stranger = Caller {
+            principal,
+            address,
+            port,
+        };
         let mut client = self.clients.take(&stranger).await?;
         let checked = proof.check(&mut client).await;
         self.clients.give_back(&stranger, client, checked)

@@ -9,6 +9,7 @@ use std::net::{IpAddr, SocketAddr};
 use axum::http::{HeaderMap, HeaderValue};
 use streambus_settings::Config;
 use streambus_settings::node::{AnonymousAccess, ConsoleMode};
+use streambus_settings::registry::AnonymousRegistry;
 use streambus_settings::security::ClientAuth;
 
 use crate::ApiError;
@@ -23,6 +24,10 @@ pub(super) struct Rules {
     pub(super) has_users: bool,
     console: ConsoleMode,
     is_loopback: bool,
+    /// Where the server listens.
+    address: Option<IpAddr>,
+    /// The hosts of the listeners whose anonymous clients may use the registry too.
+    open_hosts: Vec<String>,
     /// Whether Kafka's clients may come from other machines.
     has_public_listener: bool,
     /// `admin.hosts`.
@@ -71,6 +76,23 @@ fn is_local(host: &str) -> bool {
     host == "localhost" || address.is_ok_and(|address| address.to_canonical().is_loopback())
 }
 
+fn open_hosts(settings: &Config, anonymous_is_super: bool) -> Vec<String> {
+    let is_on = match settings.registry.anonymous {
+        // Such a client can write the registry's topic anyway.
+        AnonymousRegistry::Auto => {
+            anonymous_is_super && settings.admin.anonymous == AnonymousAccess::Auto
+        }
+        chosen => chosen == AnonymousRegistry::On,
+    };
+    let open = settings.listeners.values().filter(|one| {
+        is_on
+            && one.sasl.0.is_empty()
+            && one.tls_client_auth != ClientAuth::Required
+            && one.tenant.is_none()
+    });
+    open.map(|one| one.host.clone()).collect()
+}
+
 impl Rules {
     pub(super) fn of(settings: &Config) -> Rules {
         let (admin, security) = (&settings.admin, &settings.security);
@@ -91,6 +113,8 @@ impl Rules {
                 || security.admin_user.is_some()
                 || admin.tls_client_auth != ClientAuth::None,
             is_loopback: is_local(without_port(&admin.address)),
+            address: without_port(&admin.address).parse().ok(),
+            open_hosts: open_hosts(settings, anonymous_is_super),
             has_public_listener,
             hosts: admin
                 .hosts
@@ -105,8 +129,30 @@ impl Rules {
     pub(super) fn at(&self, address: SocketAddr) -> Rules {
         Rules {
             is_loopback: address.ip().to_canonical().is_loopback(),
+            address: Some(address.ip()),
             ..self.clone()
         }
+    }
+
+    /// The rules for the registry's routes. They admit strangers if everybody who reaches this
+    /// server also reaches a listener that does.
+    pub(super) fn of_registry(&self) -> Rules {
+        let is_as_reachable = |host: &String| {
+            let both = host
+                .trim_matches(['[', ']'])
+                .parse::<IpAddr>()
+                .ok()
+                .zip(self.address);
+            self.is_loopback
+                || both.is_some_and(|(open, own)| {
+                    open == own || open.is_unspecified() && (open.is_ipv6() || own.is_ipv4())
+                })
+        };
+        let mut rules = self.clone();
+        if self.open_hosts.iter().any(is_as_reachable) {
+            rules.anonymous = AnonymousAccess::Change;
+        }
+        rules
     }
 
     /// What a caller without a login may do. Never `Auto`.
@@ -208,6 +254,39 @@ mod tests {
         };
         let checked = Rules::of(settings).check(&visit, headers.contains_key("any-host"));
         checked.map_or_else(|error| error.status.as_u16(), |()| 200)
+    }
+
+    #[test]
+    fn the_registry_is_no_more_open_than_a_listener() {
+        use AnonymousRegistry::{Auto, Off, On};
+        for (choice, super_user, listener, server, is_open) in [
+            (Auto, "ANONYMOUS", "0.0.0.0", "10.0.0.1:1", true),
+            (Auto, "ann", "0.0.0.0", "10.0.0.1:1", false),
+            (Off, "ANONYMOUS", "0.0.0.0", "10.0.0.1:1", false),
+            (On, "ann", "localhost", "127.0.0.1:1", true),
+            (On, "ann", "10.0.0.1", "10.0.0.1:1", true),
+            (On, "ann", "10.0.0.1", "0.0.0.0:1", false),
+            (On, "ann", "127.0.0.1", "10.0.0.1:1", false),
+            (On, "ann", "0.0.0.0", "[::]:1", false),
+        ] {
+            let mut settings = Config::default();
+            settings.registry.anonymous = choice;
+            settings.security.admin_user = Some("admin".to_owned());
+            settings.security.super_users = Some(super_user.to_owned());
+            for has_login in [false, true] {
+                let main = settings.listeners.get_mut("main").unwrap();
+                main.host = listener.to_owned();
+                main.sasl.0.extend(has_login.then(|| "PLAIN".to_owned()));
+                let rules = Rules::of(&settings).at(server.parse().unwrap());
+                assert_eq!(rules.anonymous(), AnonymousAccess::Refuse);
+                let admits = rules.of_registry().anonymous() != AnonymousAccess::Refuse;
+                assert_eq!(
+                    admits,
+                    is_open && !has_login,
+                    "{choice:?} {listener} {server}"
+                );
+            }
+        }
     }
 
     #[test]

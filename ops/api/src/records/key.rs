@@ -3,12 +3,15 @@
 use axum::response::Response;
 use serde::Deserialize;
 use streambus_client::blocking::Client;
+use streambus_client::driver::AsyncClient;
 use streambus_operations::{partitions, topics};
+use streambus_proto::acl::AclOperation;
 use streambus_proto::records::Header;
 use utoipa::IntoParams;
 use utoipa_axum::routes;
 
-use super::{Encoding, RecordView};
+use super::{Encoding, RecordView, transfer};
+use crate::rights::Right;
 use crate::session::{Names, Params, Session};
 use crate::{ApiError, Routes};
 
@@ -30,29 +33,41 @@ struct KeyQuery {
     encoding: Option<Encoding>,
 }
 
-fn look_up(
+fn partitions_to_search(
     client: &mut Client,
     name: &str,
+    only: Option<i32>,
+) -> Result<Vec<i32>, ApiError> {
+    Right::on_topic(AclOperation::Read, name).require(client)?;
+    let topic = topics::find(client, name)?;
+    Ok(match only {
+        Some(index) => vec![partitions::find(&topic, index)?.index],
+        None => topic.partitions.keys().copied().collect(),
+    })
+}
+
+async fn look_up(
+    client: &mut AsyncClient,
+    (name, partitions): (&str, &[i32]),
     key: &[u8],
     query: &KeyQuery,
 ) -> Result<Option<RecordView>, ApiError> {
-    let topic = topics::find(client, name)?;
-    let partitions = match query.partition {
-        Some(index) => vec![partitions::find(&topic, index)?.index],
-        None => topic.partitions.keys().copied().collect(),
-    };
-    Ok(client.lookup_key(name, &partitions, key)?.map(|found| {
-        let headers = found.headers.iter().map(|(key, value)| Header {
-            key,
-            value: value.as_deref(),
-        });
-        RecordView::new(
-            (found.partition, found.offset.0, found.timestamp),
-            [Some(key), found.value.as_deref()],
-            headers,
-            query.encoding.unwrap_or_default(),
-        )
-    }))
+    transfer::topic(client, name).await?;
+    Ok(client
+        .lookup_key(name, partitions, key)
+        .await?
+        .map(|found| {
+            let headers = found.headers.iter().map(|(key, value)| Header {
+                key,
+                value: value.as_deref(),
+            });
+            RecordView::new(
+                (found.partition, found.offset.0, found.timestamp),
+                [Some(key), found.value.as_deref()],
+                headers,
+                query.encoding.unwrap_or_default(),
+            )
+        }))
 }
 
 /// The latest committed record of a key in a compacted topic.
@@ -63,20 +78,29 @@ async fn get_key(
     session: Session,
     Names((name, text)): Names<(String, String)>,
     Params(query): Params<KeyQuery>,
-) -> Response {
-    let work = move |client: &mut Client, session: &Session| {
-        session.api.gate.check_records(&session.caller)?;
-        let key = query
-            .key_encoding
-            .unwrap_or_default()
-            .decode("the key", &text)?;
-        match look_up(client, &name, &key, &query)? {
+) -> Result<Response, ApiError> {
+    session.api.gate.check_records(&session.caller)?;
+    let key = query
+        .key_encoding
+        .unwrap_or_default()
+        .decode("the key", &text)?;
+
+    let turn = session.api.reads.turn(&session).await?;
+    let (topic, own) = (name.clone(), session.clone());
+    let partitions = session
+        .work(move |client, _| partitions_to_search(client, &topic, query.partition))
+        .await?;
+    let reading = Box::pin(async move {
+        let (clients, caller) = (&own.api.reads.clients, own.caller.without_port());
+        let mut client = clients.take(&caller).await?;
+        let found = look_up(&mut client, (&name, &partitions), &key, &query).await;
+        match clients.give_back(&caller, client, found)? {
             Some(record) if record.value.is_some() => Ok(record),
             Some(_) => Err(ApiError::not_found(format!(
                 "the key {text:?} was deleted from {name}"
             ))),
             None => Err(ApiError::not_found(format!("{name} has no key {text:?}"))),
         }
-    };
-    session.run(work).await
+    });
+    transfer::respond(&session, turn, reading).await
 }

@@ -375,9 +375,10 @@ async fn produce(
     let (batches, own) = (preparing.await?, session.clone());
     let sending = Box::pin(async move {
         let clients = &own.api.writes.clients;
-        let mut client = clients.take(&own.caller).await?;
+        let caller = own.caller.without_port();
+        let mut client = clients.take(&caller).await?;
         let sent = send_all(&mut client, batches, own.dry_run).await;
-        clients.give_back(&own.caller, client, sent)
+        clients.give_back(&caller, client, sent)
     });
     transfer::respond(&session, turn, sending).await
 }

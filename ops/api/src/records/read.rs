@@ -93,10 +93,10 @@ async fn read_records(
     });
     let ((ends, mut scan), own) = (beginning.await?, session.clone());
     let reading = Box::pin(async move {
-        let clients = &own.api.reads.clients;
-        let mut client = clients.take(&own.caller).await?;
+        let (clients, caller) = (&own.api.reads.clients, own.caller.without_port());
+        let mut client = clients.take(&caller).await?;
         let filled = fill_page(&mut client, &mut scan, (limit, scan_bytes)).await;
-        let (items, seems_at_end) = clients.give_back(&own.caller, client, filled)?;
+        let (items, seems_at_end) = clients.give_back(&caller, client, filled)?;
         // The fetch of a new leader may end before records that were acknowledged.
         let left = ends.map(|ends| scan.offsets_before(&ends));
         let (cursor, is_at_end) = (scan.cursor.text(), seems_at_end && left == Some(0));

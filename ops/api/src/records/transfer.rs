@@ -21,6 +21,7 @@ use crate::shares::wait_for;
 /// The calls that write records, or those that read them.
 pub(crate) struct Transfers {
     turns: Turns,
+    /// All connections of a caller share them, so that none escapes a pause.
     pub(super) clients: AsyncClients,
 }
 

@@ -229,7 +229,7 @@ struct ExplainQuery {
 #[derive(Serialize, ToSchema)]
 struct Explanation {
     allowed: bool,
-    /// `acl`, `super_user` or `no_acl`.
+    /// `acl`, `super_user`, `no_acl`, or `protected` for a topic of a service.
     reason: &'static str,
     /// The ACL that decides.
     acl: Option<AclRule>,
@@ -247,7 +247,7 @@ async fn explain_acl(session: Session, Params(query): Params<ExplainQuery>) -> R
         let name = resource_name(query.resource_type, query.resource_name)?;
         let host = query.host.unwrap_or(Ipv4Addr::LOCALHOST.into());
         let rights = UserRights::of(client, &query.principal, host)?;
-        let ruling = rights.explain(query.operation.0, (query.resource_type.0, &name));
+        let ruling = rights.explain(client, query.operation.0, (query.resource_type.0, &name))?;
         Ok(Explanation {
             allowed: ruling.allows(),
             reason: ruling.as_str(),

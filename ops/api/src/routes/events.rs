@@ -11,6 +11,7 @@ use streambus_client::blocking::{Client, RangeCursor};
 use streambus_client::consumer::Isolation;
 use streambus_operations::nodes::no_controller;
 use streambus_operations::partitions;
+use streambus_proto::acl::AclOperation;
 use streambus_proto::ids::Offset;
 use streambus_settings::security::AuditOutput;
 use utoipa::{IntoParams, ToSchema};
@@ -153,7 +154,7 @@ fn read_topic(
     Ok(events)
 }
 
-/// The latest events of the audit log. It is only for admins.
+/// The latest events of the audit log. It is only for admins who may read the topic `audit.topic`.
 #[utoipa::path(get, path = "/audit-events", tag = "acls", params(Latest, AuditQuery), responses((status = 200, body = AuditEvents)))]
 async fn list_audit_events(
     session: Session,
@@ -170,6 +171,9 @@ async fn list_audit_events(
             before: given(query.before),
         };
         let (audit, limit) = (&session.api.audit, filter.limit);
+        if matches!(audit.output, AuditOutput::File | AuditOutput::Topic) {
+            Right::on_topic(AclOperation::Read, &audit.topic).require(client)?;
+        }
         let (output, mut events, silent_nodes) = match audit.output {
             AuditOutput::Off => ("off", Vec::new(), Vec::new()),
             AuditOutput::Stderr => ("stderr", Vec::new(), Vec::new()),

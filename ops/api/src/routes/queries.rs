@@ -1,5 +1,7 @@
 //! Stored SQL queries. The service of the node decides; these routes only carry its calls.
 
+use std::net::IpAddr;
+
 use axum::http::StatusCode;
 use axum::response::Response;
 use serde::Deserialize;
@@ -8,7 +10,7 @@ use streambus_streams::calls::{
     self, NewQuery, QueryAction, QueryChange, QueryDescription, QuerySummary,
 };
 use streambus_streams::{QueryError, RefusalKind};
-use utoipa::IntoParams;
+use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
 use crate::page::{Page, Paging};
@@ -21,6 +23,7 @@ pub(super) fn routes() -> Routes {
         .routes(routes!(get_query, delete_query))
         .routes(routes!(pause_query))
         .routes(routes!(resume_query))
+        .routes(routes!(transfer_query))
 }
 
 impl From<QueryError> for ApiError {
@@ -116,4 +119,24 @@ async fn resume_query(
     Params(ResumeParams { state_bytes_max }): Params<ResumeParams>,
 ) -> Response {
     change(session, name, QueryAction::Resume { state_bytes_max }).await
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct NewOwner {
+    /// A user of the query's tenant, who has the rights that it needs.
+    owner: String,
+    /// The IP address that it acts from, for ACLs that name a host. By default it stays.
+    #[schema(value_type = Option<String>)]
+    host: Option<IpAddr>,
+}
+
+/// Give a query another owner. It is only for super users and the admins of its tenant.
+#[utoipa::path(put, path = "/queries/{query}/owner", tag = "queries", request_body = NewOwner, responses((status = 200, body = QueryChange)))]
+async fn transfer_query(
+    session: Session,
+    Names(name): Names<String>,
+    Body(NewOwner { owner, host }): Body<NewOwner>,
+) -> Response {
+    change(session, name, QueryAction::Transfer { owner, host }).await
 }

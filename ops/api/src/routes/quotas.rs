@@ -37,7 +37,7 @@ fn shown(entity: QuotaEntity) -> BTreeMap<String, EntityName> {
 
 #[derive(Serialize, ToSchema)]
 struct ClientQuotas {
-    /// Whom they are for: `user`, `client-id`, or both.
+    /// Whom they are for: `user`, `client-id`, both, or `ip`.
     entity: BTreeMap<String, EntityName>,
     /// By Kafka's names.
     quotas: BTreeMap<String, f64>,
@@ -67,6 +67,10 @@ struct HolderQuery {
     client_id: Option<String>,
     /// Each client id without quotas of its own.
     default_client_id: Option<bool>,
+    /// An IP address, instead of a user and a client id.
+    ip: Option<String>,
+    /// Each address without a quota of its own.
+    default_ip: Option<bool>,
 }
 
 impl HolderQuery {
@@ -78,6 +82,8 @@ impl HolderQuery {
             default_user: self.default_user == Some(true),
             client_id: self.client_id,
             default_client_id: self.default_client_id == Some(true),
+            ip: self.ip,
+            default_ip: self.default_ip == Some(true),
         };
         Ok(holder.entity()?)
     }
@@ -91,7 +97,7 @@ struct QuotaEdit(Option<f64>);
 #[serde(deny_unknown_fields)]
 struct QuotasPatch {
     /// Some of `producer_byte_rate`, `consumer_byte_rate`, `request_percentage` and
-    /// `controller_mutation_rate`. The others stay.
+    /// `controller_mutation_rate`; for an address, `connection_creation_rate`. The others stay.
     quotas: BTreeMap<String, QuotaEdit>,
 }
 

@@ -9,10 +9,12 @@ use streambus_client::blocking;
 use streambus_client::blocking::{Client, ConfigResource};
 use streambus_client::gathered::Gap;
 use streambus_client::router::Topic;
+use streambus_operations::acls::protection_of;
 use streambus_operations::partitions::Sizes;
 use streambus_operations::topics::TopicEdit;
 use streambus_operations::{partitions, resize, topics};
 use streambus_proto::acl::AclOperation;
+use streambus_proto::protection::Protection;
 use streambus_settings::layers::ConfigSource;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
@@ -40,6 +42,8 @@ struct TopicSummary {
     /// It differs between two topics that had the same name.
     id: String,
     internal: bool,
+    /// Whether a service of the cluster keeps it. ACLs for `*` or a prefix cannot change it.
+    protected: bool,
     partitions: usize,
     /// The fewest replicas of a partition.
     replication_factor: usize,
@@ -70,13 +74,22 @@ fn factor(topic: &Topic) -> usize {
 
 type Loads = BTreeMap<String, TopicFigures>;
 
-fn summary(topic: &Topic, sizes: &Sizes, loads: &Loads) -> TopicSummary {
+/// Only a few names can be protected, so the broker is asked only about those.
+fn is_protected(client: &mut Client, session: &Session, topic: &Topic) -> Result<bool, ApiError> {
+    Ok(
+        Protection::of(&topic.name, &session.api.audit.topic).is_some()
+            && protection_of(client, &topic.name)?.is_some(),
+    )
+}
+
+fn summary(topic: &Topic, protected: bool, sizes: &Sizes, loads: &Loads) -> TopicSummary {
     let load = loads.get(&*topic.name);
     let all = || topic.partitions.values();
     TopicSummary {
         name: topic.name.to_string(),
         id: topic.id.to_string(),
         internal: topic.is_internal,
+        protected,
         partitions: topic.partitions.len(),
         replication_factor: factor(topic),
         under_replicated: all()
@@ -170,7 +183,12 @@ async fn list_topics(
         if !by_size {
             (sizes, gaps) = sizes_of(client, &page.items)?;
         }
-        let mut page = page.map(|topic| summary(topic, &sizes, &loads));
+        let mut protected = Vec::new();
+        for topic in &page.items {
+            protected.extend(is_protected(client, session, topic)?.then_some(topic.id));
+        }
+        let mut page =
+            page.map(|topic| summary(topic, protected.contains(&topic.id), &sizes, &loads));
         page.missing.extend(silent);
         Ok(page.lacking(&gaps))
     };
@@ -234,7 +252,12 @@ async fn get_topic(
             });
         }
         Ok(TopicDetails {
-            summary: summary(&topic, &sizes, &loads),
+            summary: summary(
+                &topic,
+                is_protected(client, session, &topic)?,
+                &sizes,
+                &loads,
+            ),
             records: counts.sum::<Option<i64>>().map(Int64),
             settings,
             wanted_replication_factor: wanted,

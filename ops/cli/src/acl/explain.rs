@@ -95,17 +95,21 @@ impl Explain {
             self.questions().map_err(CliError::Refused)?,
             bare(&self.user),
         );
-        let rights = UserRights::of(&mut connect(&self.bootstrap)?, &self.user, self.host)?;
+        let client = &mut connect(&self.bootstrap)?;
+        let rights = UserRights::of(client, &self.user, self.host)?;
         if !rights.knows_super_users() {
             eprintln!("the super users can't be read, so only ACLs are explained");
         }
         let (mut text, mut objects, mut allows_all) = (String::new(), Vec::new(), true);
         for (operation, (kind, name)) in questions {
-            let ruling = rights.explain(operation, (kind, name));
+            let ruling = rights.explain(client, operation, (kind, name))?;
             let (is_allowed, reason, acl) = (ruling.allows(), ruling.as_str(), ruling.acl());
             let words = match ruling {
                 Ruling::Acl(acl) => format!("by the ACL: {acl}"),
                 Ruling::SuperUser => "as a super user".to_owned(),
+                Ruling::Protected => {
+                    "a service keeps this topic, so no ACL for * or a prefix allows it".to_owned()
+                }
                 Ruling::NoAcl => "no ACL allows it".to_owned(),
             };
             let (verdict, operation, kind) = (

@@ -39,7 +39,7 @@ fn listed(groups: &[ListedGroup], format: Format) -> String {
         Format::Text => {
             let rows = groups
                 .iter()
-                .map(|group| vec![plain(&group.id), group.state.clone(), group.kind.clone()]);
+                .map(|group| vec![group.id.clone(), group.state.clone(), group.kind.clone()]);
             table(&["GROUP", "STATE", "TYPE"], &rows.collect::<Vec<_>>())
         }
         Format::Json => {
@@ -86,7 +86,7 @@ impl DeleteGroups {
         let mut refused = None;
         for group in &self.groups {
             match groups::delete(&mut client, group, false) {
-                Ok(()) => eprintln!("group {group} deleted"),
+                Ok(()) => eprintln!("group {} deleted", plain(group)),
                 Err(error) if self.if_exists && error.kind == ErrorKind::NotFound => {}
                 // Without a broker, each of the others would wait in turn.
                 Err(error) if error.cause.as_ref().is_some_and(|it| it.code().is_none()) => {

@@ -7,7 +7,7 @@ use streambus_client::gathered::Gap;
 use streambus_operations::groups::{Group, GroupProgress, lags};
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
-use streambus_terminal::output::{count, print, table};
+use streambus_terminal::output::{count, headline, print, table};
 
 use crate::connect::connect;
 use crate::{CliError, gaps};
@@ -68,7 +68,7 @@ fn to_text(group: &GroupDescription, progress: &[GroupProgress], gaps: &[Gap]) -
             _ => format!("lag at least {sum}"),
         });
     }
-    let mut out = format!("{}\n", facts.join("  "));
+    let mut out = headline(&facts);
     let rows = progress.iter().map(|at| {
         vec![
             at.partition.topic.to_string(),

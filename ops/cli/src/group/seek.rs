@@ -6,7 +6,7 @@ use streambus_operations::position::Position;
 use streambus_operations::seek::{OffsetChange, SeekPlan, SeekTarget};
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
-use streambus_terminal::output::{count, print, table};
+use streambus_terminal::output::{count, plain, print, table};
 
 use crate::connect::connect;
 use crate::{CliError, offsets_file};
@@ -63,7 +63,7 @@ impl Seek {
         if self.dry_run {
             eprintln!("nothing was changed: this was a dry run over {partitions}");
         } else {
-            eprintln!("group {} set in {partitions}", self.group);
+            eprintln!("group {} set in {partitions}", plain(&self.group));
         }
         Ok(())
     }

@@ -1,5 +1,7 @@
 //! `streambus query`: stored queries.
 
+use std::net::IpAddr;
+
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
 use streambus_streams::calls;
@@ -30,6 +32,7 @@ enum QueryVerb {
     Describe(DescribeQuery),
     Pause(PauseQuery),
     Resume(ResumeQuery),
+    Transfer(TransferQuery),
     Delete(DeleteQuery),
     Worker(RunWorker),
 }
@@ -132,6 +135,24 @@ struct ResumeQuery {
     bootstrap: String,
 }
 
+/// Give a query another owner, whose rights it then has. Only for a super user or a tenant's admin.
+#[derive(FromArgs, ArgsInfo)]
+#[argh(subcommand, name = "transfer")]
+struct TransferQuery {
+    /// the query; an operator names a tenant's as TENANT/NAME
+    #[argh(positional)]
+    name: String,
+    /// the user
+    #[argh(option)]
+    owner: String,
+    /// the IP address that it acts from, for ACLs that name a host (default: it stays)
+    #[argh(option)]
+    host: Option<IpAddr>,
+    /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
+    #[argh(option, short = 'b', default = "local_broker()")]
+    bootstrap: String,
+}
+
 /// Delete a query with its state and its side topic. The sink stays.
 #[derive(FromArgs, ArgsInfo)]
 #[argh(subcommand, name = "delete")]
@@ -203,6 +224,13 @@ impl QueryCommand {
                     QueryAction::Resume { state_bytes_max },
                     "resumed",
                 )
+            }
+            QueryVerb::Transfer(it) => {
+                let action = QueryAction::Transfer {
+                    owner: it.owner.clone(),
+                    host: it.host,
+                };
+                change(&it.bootstrap, &it.name, action, "transferred")
             }
             QueryVerb::Delete(it) => {
                 if !it.yes {

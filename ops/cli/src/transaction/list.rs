@@ -7,7 +7,7 @@ use streambus_operations::time::{ago, duration};
 use streambus_operations::transactions;
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
-use streambus_terminal::output::{print, table};
+use streambus_terminal::output::{headline, print, table};
 
 use crate::connect::connect;
 use crate::time::Age;
@@ -127,7 +127,7 @@ fn to_text(described: &TransactionDescription, now_ms: i64) -> String {
         let open_ms = u64::try_from(now_ms.saturating_sub(started_ms)).unwrap_or(0);
         facts.push(format!("open for {}", duration(open_ms)));
     }
-    let mut out = format!("{}\n", facts.join("  "));
+    let mut out = headline(&facts);
     if !described.partitions.is_empty() {
         let names = described.partitions.iter();
         let rows = names.map(|name| vec![name.topic.to_string(), name.index.to_string()]);

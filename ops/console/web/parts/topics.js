@@ -3,8 +3,9 @@ import { count } from "../kit/format.js";
 import { badge } from "../kit/ui.js";
 
 /** @param {import("../api.js").TopicSummary} topic */
-export const topicBadges = ({ internal, leaderless, under_replicated }) => [
+export const topicBadges = ({ internal, protected: isProtected, leaderless, under_replicated }) => [
   internal && badge("Internal"),
+  isProtected && badge("Protected"),
   leaderless > 0 && badge(`${count(leaderless)} without a leader`, "bad"),
   under_replicated > 0 && badge(`${count(under_replicated)} under-replicated`, "warn"),
 ];

@@ -95,6 +95,7 @@ function verdict({ question, allowed, reason, acl, knows_super_users }) {
       ? "This ACL allows it."
       : "This ACL denies it, and a denial wins over every ACL that allows. Delete it to allow this.",
     no_acl: allowed ? "No ACL names this resource." : "No ACL allows it.",
+    protected: "A service keeps this topic, so no ACL for * or a prefix allows it.",
   }[reason];
   const doubt = knows_super_users ? "" : " You may not see who is a super user, so this covers only ACLs.";
   const action = !allowed && !acl && changeButton("Allow it", allow, { small: true });

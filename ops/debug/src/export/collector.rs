@@ -8,8 +8,11 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, Uri};
 use streambus_auth::files;
 use streambus_auth::tls::{self, Ciphers};
 use streambus_settings::tracing::{SpanExporter, TracingConfig};
+use streambus_settings::urls::without_secrets;
 use ureq::Agent;
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
+
+use super::WrongSetting;
 
 /// OpenTelemetry's default.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -29,7 +32,10 @@ pub(super) struct Collector {
 }
 
 impl Collector {
-    pub(super) fn new(settings: &TracingConfig, variables: Variables<'_>) -> Result<Self, String> {
+    pub(super) fn new(
+        settings: &TracingConfig,
+        variables: Variables<'_>,
+    ) -> Result<Self, WrongSetting> {
         let otlp = |what: &str| {
             let own = variables(&format!("OTEL_EXPORTER_OTLP_TRACES_{what}"));
             let given = own.or_else(|| variables(&format!("OTEL_EXPORTER_OTLP_{what}")));
@@ -45,12 +51,26 @@ impl Collector {
         }
         if let Some(path) = &settings.headers_file {
             let read = files::read(Path::new(path)).and_then(|all| add_lines(&mut headers, &all));
-            read.map_err(|reason| format!("tracing.headers_file: {reason}"))?;
+            read.map_err(|reason| {
+                WrongSetting(
+                    "tracing.headers_file",
+                    format!("tracing.headers_file: {reason}"),
+                )
+            })?;
         }
         let timeout_ms = otlp("TIMEOUT").and_then(|text| text.trim().parse::<u32>().ok());
         let timeout_ms = timeout_ms.filter(|ms| *ms > 0);
+        // The standard reads each value but `true` as false.
+        let scheme = match otlp("INSECURE")
+            .map(|text| text.trim().to_lowercase())
+            .as_deref()
+        {
+            None | Some("" | "true") => "http",
+            Some(_) => "https",
+        };
+        let url = url(settings.exporter, settings.endpoint.as_deref(), scheme);
         Ok(Collector {
-            url: url(settings.exporter, settings.endpoint.as_deref())?,
+            url: url.map_err(|reason| WrongSetting("tracing.endpoint", reason))?,
             headers,
             ca_file: settings.ca_file.as_ref().map(PathBuf::from),
             timeout: timeout_ms.map_or(TIMEOUT, |ms| Duration::from_millis(ms.into())),
@@ -58,15 +78,17 @@ impl Collector {
     }
 }
 
-/// The whole URL for an endpoint. Without a scheme it is `http`, and without a path the usual one.
-fn url(exporter: SpanExporter, endpoint: Option<&str>) -> Result<Uri, String> {
+/// The whole URL for an endpoint. Without a scheme it has this one, and without a path the usual.
+fn url(exporter: SpanExporter, endpoint: Option<&str>, scheme: &str) -> Result<Uri, String> {
     let (port, usual_path) = match exporter {
         SpanExporter::OtlpGrpc => (4317, GRPC_PATH),
         SpanExporter::Zipkin => (9411, "/api/v2/spans"),
         _ => (4318, "/v1/traces"),
     };
     let given = endpoint.map_or_else(|| format!("localhost:{port}"), |url| url.trim().to_owned());
-    let (scheme, rest) = given.split_once("://").unwrap_or(("http", &given));
+    // That is how gRPC spells HOST:PORT.
+    let bare = given.strip_prefix("dns:///").unwrap_or(&given);
+    let (scheme, rest) = bare.split_once("://").unwrap_or((scheme, bare));
     let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
     if authority.contains('@') {
         let remedy = "put the header Authorization into tracing.headers_file";
@@ -78,6 +100,7 @@ fn url(exporter: SpanExporter, endpoint: Option<&str>) -> Result<Uri, String> {
     let has_sound_port = |url: &Uri| url.port().is_some() || url.host() == Some(authority);
     let url = url.filter(|url| matches!(scheme, "http" | "https") && has_sound_port(url));
     url.filter(|url| url.host() != Some("")).ok_or_else(|| {
+        let given = without_secrets(&given);
         format!("tracing.endpoint is {given:?}; use a URL such as http://collector:{port}")
     })
 }
@@ -183,12 +206,13 @@ mod tests {
             (Zipkin, Some("z:1"), Ok("http://z:1/api/v2/spans")),
             (OtlpHttp, Some("http://[::1]:2/t"), Ok("http://[::1]:2/t")),
             (OtlpGrpc, Some("https://c/"), Ok(&grpc[..])),
-            (OtlpHttp, Some("ftp://c"), Err("use a URL")),
+            (OtlpHttp, Some("dns:///c:1"), Ok("http://c:1/v1/traces")),
+            (OtlpHttp, Some("ftp://c/?key=hush"), Err("use a URL")),
             (OtlpHttp, Some("c:99999"), Err("use a URL")),
             (OtlpHttp, Some("http://"), Err("use a URL")),
             (OtlpHttp, Some("http://me:hush@c"), Err("headers_file")),
         ] {
-            match (url(exporter, endpoint), expected) {
+            match (url(exporter, endpoint, "http"), expected) {
                 (Ok(url), Ok(expected)) => assert_eq!(url.to_string(), expected),
                 (Err(line), Err(part)) => assert!(line.contains(part) && !line.contains("hush")),
                 (found, _) => panic!("{endpoint:?}: {found:?}"),

@@ -1,6 +1,6 @@
 //! A profile with the contents of its files, for a node that connects in its name.
 
-use streambus_auth::files::{read, read_secret};
+use streambus_auth::files::read_secret;
 use streambus_client::security::Mechanism;
 
 use super::{ProfileError, ProfileFile, path_of};
@@ -40,10 +40,9 @@ impl ProfileContents {
     fn of(file: &ProfileFile) -> Result<ProfileContents, String> {
         let bootstrap = file.profile()?.bootstrap;
         let tls = file.has_tls();
-        let pem = |key| {
-            let bytes = file.path(key)?.filter(|_| tls).map(|path| read(&path));
-            let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
-            Ok::<_, String>(bytes.transpose()?.map(text))
+        let pem = |part| {
+            let found = if tls { file.pem(part)? } else { None };
+            Ok::<_, String>(found.map(|pem| String::from_utf8_lossy(&pem.bytes).into_owned()))
         };
         let mechanism = file.mechanism()?;
         let (user, password) = match mechanism {
@@ -60,9 +59,9 @@ impl ProfileContents {
         Ok(ProfileContents {
             bootstrap,
             tls,
-            ca_pem: pem("ca_file")?,
-            certificate_pem: pem("cert_file")?,
-            key_pem: pem("key_file")?,
+            ca_pem: pem("ca")?,
+            certificate_pem: pem("cert")?,
+            key_pem: pem("key")?,
             mechanism,
             user,
             password,

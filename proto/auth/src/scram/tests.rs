@@ -120,3 +120,38 @@ fn no_changed_message_logs_in() {
         assert!(ClientFirst::parse(&bytes).is_err(), "round {round}");
     }
 }
+
+#[test]
+fn any_bytes_in_an_exchange_prove_nothing() {
+    let hash = Hash::Sha256;
+    let (challenge, proof, last) = begun(hash, "a,b", "pw", "sn");
+    let (stored, welcome) = (credential(hash), challenge.verify(last.as_bytes()).unwrap());
+    let samples = [
+        &b"n,a=a=2Cb,n=a=2Cb,r=cn,x=1"[..],
+        b"r=cnsn,s=c2FsdA==,i=4096",
+        last.as_bytes(),
+        &welcome,
+    ];
+    streambus_shards::sim::explored(&samples, |bytes| {
+        let first = ClientFirst::parse(bytes).map(|first| {
+            assert!(!first.user.is_empty());
+            assert!(
+                first
+                    .challenge(stored.clone(), "other")
+                    .0
+                    .verify(last.as_bytes())
+                    .is_err()
+            );
+        });
+        let proven = ScramClient::begin(hash, "a", "cn".to_owned())
+            .0
+            .prove(bytes, |_, rounds| {
+                assert!(rounds >= *ITERATIONS.start());
+                vec![0; hash.bytes()]
+            });
+        let verified = challenge.verify(bytes);
+        assert_eq!(verified.is_ok(), bytes == last.as_bytes());
+        assert!(proof.verify(bytes).is_err() || bytes.starts_with(&welcome));
+        format!("{:?}", [first.err(), proven.err(), verified.err()])
+    });
+}

@@ -3,6 +3,7 @@
 use streambus_proto::acl::{AclOperation, ResourceType};
 use streambus_proto::ids::{Offset, TopicId};
 use streambus_proto::messages::{AppendAtRequest, CatchUpRequest, CheckRightsRequest};
+use streambus_proto::protection::Protection;
 
 use super::AsyncClient;
 use crate::error::ClientError;
@@ -34,6 +35,8 @@ pub struct RightDecision {
     pub is_allowed: bool,
     /// The number of the node that has decided.
     pub node: i32,
+    /// What is protected of the topic, if a service of the cluster uses it.
+    pub protection: Option<Protection>,
 }
 
 impl AsyncClient {
@@ -73,6 +76,7 @@ impl AsyncClient {
         Ok(RightDecision {
             is_allowed: answer.is_allowed,
             node: answer.node,
+            protection: Protection::from_code(answer.protection),
         })
     }
 

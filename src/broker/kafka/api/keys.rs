@@ -11,6 +11,7 @@ use streambus_storage::KeyHit;
 use crate::kafka::access::Operation;
 use crate::kafka::call::{Call, topics};
 use crate::kafka::close_reason::CloseReason;
+use crate::kafka::quotas::CarriesRecords;
 use crate::kafka::request_memory::Steps;
 use crate::shard::asks::FindKey;
 
@@ -53,6 +54,16 @@ pub(crate) async fn lookup_key(
             ..LookupKeyResponse::default()
         },
     })
+}
+
+impl CarriesRecords for LookupKeyResponse<'_> {
+    fn record_bytes(&self) -> usize {
+        let headers = self
+            .headers
+            .iter()
+            .map(|one| one.key.len() + one.value.as_ref().map_or(0, |it| it.len()));
+        headers.sum::<usize>() + self.value.as_ref().map_or(0, |it| it.len())
+    }
 }
 
 async fn newest(

@@ -69,7 +69,7 @@ pub(crate) async fn produce(
     charge: &mut Charge,
 ) -> Result<Answer, CloseReason> {
     let acks = request.acks;
-    if let Err(message) = admit(call, frame, request).await {
+    if let Err(message) = admit(call, request).await {
         return Box::pin(over_quota(call, request, reply_to, &message)).await;
     }
     let (topics, items) = places(call, frame, request).await?;
@@ -133,9 +133,9 @@ pub(crate) async fn produce(
     })))
 }
 
-/// Pays for a request. An error says which quota of its tenant is reached.
-async fn admit(call: &Call, frame: &Buf, request: &ProduceRequest<'_>) -> Result<(), String> {
-    if call.pay_produce(frame.len())? {
+/// An error says which quota of its tenant is reached.
+async fn admit(call: &Call, request: &ProduceRequest<'_>) -> Result<(), String> {
+    if call.admit_records()? {
         Box::pin(call.admit_producer(request)).await?;
     }
     Ok(())

@@ -1,6 +1,9 @@
 //! `DescribeClientQuotas`, `AlterClientQuotas` and `DescribeTenantUse`.
 
+mod addresses;
+
 use std::borrow::Cow;
+use std::ops::Bound;
 
 use streambus_metadata::commands::AlterClientQuota;
 use streambus_metadata::tables::ClientQuota;
@@ -25,8 +28,8 @@ use crate::kafka::close_reason::CloseReason;
 use crate::kafka::host::Host;
 use crate::kafka::request_memory::Steps;
 
-/// Kafka's types of entities. Addresses have no quotas here.
-const ENTITY_TYPES: [&str; 3] = ["user", "client-id", "ip"];
+/// Kafka's types of entities.
+const ENTITY_TYPES: [&str; 3] = ["user", "client-id", addresses::ENTITY_TYPE];
 /// The longest name of each type: a user within a tenant, and what a connection keeps of its id.
 const NAME_BYTES_MAX: [usize; 2] = [512, 255];
 /// The quotas before this place in [`CLIENT_QUOTA_KEYS`] are whole numbers.
@@ -56,6 +59,10 @@ fn filters(request: &DescribeClientQuotasRequest<'_>) -> Result<[NameFilter; 3],
             return Err(Refusal::new(ErrorCode::UnsupportedVersion, message));
         };
         let filter = match (component.match_type, component.r#match.as_deref()) {
+            (0, Some(name)) if kind == addresses::ENTITY_TYPE => {
+                let stored = addresses::canonical(name).unwrap_or_default();
+                NameFilter::Is(EntityName::Exact(stored))
+            }
             (0, Some(name)) => NameFilter::Is(EntityName::Exact(name.to_owned())),
             (1, None) => NameFilter::Is(EntityName::Default),
             (2, None) => NameFilter::Present,
@@ -141,6 +148,18 @@ pub(crate) async fn describe_client_quotas(
         }
         last = Some(entity);
     }
+    let mut after = Bound::Unbounded;
+    while let Some((address, quota)) = call.next_address_quota(after) {
+        steps.next().await;
+        let name = address
+            .clone()
+            .map_or(EntityName::Default, EntityName::Exact);
+        let names = [&EntityName::Absent, &EntityName::Absent, &name];
+        if filters.iter().zip(names).all(fits) {
+            entries.push(addresses::entry_of(address.clone(), quota))?;
+        }
+        after = Bound::Excluded(address);
+    }
     Ok(DescribeClientQuotasResponse {
         error_message: Some("".into()),
         entries: Some(entries.finish()),
@@ -148,13 +167,24 @@ pub(crate) async fn describe_client_quotas(
     })
 }
 
-fn entity_of(entry: &asked::EntryData<'_>) -> Result<ClientEntity, Refusal> {
+/// Whom an entry of a request is about.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum QuotaEntity {
+    Client(ClientEntity),
+    Address(Option<String>),
+}
+
+fn entity_of(entry: &asked::EntryData<'_>) -> Result<QuotaEntity, Refusal> {
     let mut names = [EntityName::Absent, EntityName::Absent];
     for part in &entry.entity {
         let kind = &*part.entity_type;
+        if kind == addresses::ENTITY_TYPE && entry.entity.len() == 1 {
+            let address = part.entity_name.as_deref().map(addresses::canonical);
+            return address.transpose().map(QuotaEntity::Address);
+        }
         let Some(at) = ENTITY_TYPES[..2].iter().position(|known| *known == kind) else {
             return Err(invalid(format!(
-                "entities of the type \"{}\" have no quotas; use user or client-id, or limits.connections_per_ip_max",
+                "the type \"{}\" is refused here; name a user, a client-id, both, or an ip alone",
                 shown(kind)
             )));
         };
@@ -178,7 +208,7 @@ fn entity_of(entry: &asked::EntryData<'_>) -> Result<ClientEntity, Refusal> {
         [EntityName::Absent, EntityName::Absent] => {
             Err(invalid("Invalid empty client quota entity"))
         }
-        [user, client_id] => Ok(ClientEntity { user, client_id }),
+        [user, client_id] => Ok(QuotaEntity::Client(ClientEntity { user, client_id })),
     }
 }
 
@@ -227,7 +257,10 @@ pub(crate) async fn alter_client_quotas<'a>(
             if twice.contains(&entity) {
                 return Err(invalid("the request names this entity twice"));
             }
-            let command = command_of(entity, &entry)?;
+            let command = match entity {
+                QuotaEntity::Client(entity) => command_of(entity, &entry)?,
+                QuotaEntity::Address(address) => addresses::command_of(address, &entry)?,
+            };
             if request.validate_only {
                 return call.judge(&command).map(|_| None);
             }

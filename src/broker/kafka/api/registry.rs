@@ -30,8 +30,10 @@ pub(crate) async fn append_at(
     call: &Call,
     request: &AppendAtRequest<'_>,
 ) -> Result<AppendAtResponse<'static>, CloseReason> {
-    let appended = match item(call, request) {
+    let claimed = call.claim_for_registry(request.topic_id).await;
+    let appended = match claimed.and_then(|()| item(call, request)) {
         Ok(item) => {
+            call.pay_batches(std::slice::from_ref(&item));
             let outcomes = call.append(vec![item]).await.committed().await;
             outcomes.into_iter().try_for_each(|one| one.map(drop))
         }
@@ -114,7 +116,7 @@ async fn allowed(
     request: &AuthorizeSubjectsRequest<'_>,
 ) -> Result<Vec<i32>, ErrorCode> {
     use Operation::{AlterConfigs, Delete, Write};
-    let user = call.on_behalf_of(&request.user, &request.address)?;
+    let user = call.on_behalf_of(&request.user, &request.address, request.port)?;
     let asked = AclOperation::from_code(request.operation);
     let mut known = ResourceName::Subject("").operations().iter().copied();
     let operation = known.find(|one| one.in_acls() == asked);
@@ -144,7 +146,7 @@ pub(crate) async fn log_subject_change(
     call: &Call,
     request: &LogSubjectChangeRequest<'_>,
 ) -> Result<LogSubjectChangeResponse, CloseReason> {
-    let user = call.on_behalf_of(&request.user, &request.address);
+    let user = call.on_behalf_of(&request.user, &request.address, request.port);
     let logged = user.map(|user| {
         let fields = json!({
             "action": request.action,

@@ -26,14 +26,6 @@ pub(crate) async fn sasl_handshake<'a>(
             .refuse(request, ErrorCode::IllegalSaslState, NO_SASL)
             .await;
     };
-    if call
-        .conn
-        .audit
-        .as_ref()
-        .is_some_and(|audit| !audit.queue.admits())
-    {
-        return Err(CloseReason::AuditFull);
-    }
     let offered = &session.listener.mechanisms;
     let earlier = session.login.borrow().as_ref().map(|login| login.mechanism);
     let (code, reason) = match offered.iter().find(|one| one.name() == request.mechanism) {
@@ -79,17 +71,16 @@ pub(crate) async fn sasl_authenticate<'a>(
             .refuse(request, ErrorCode::IllegalSaslState, NO_SASL)
             .await;
     };
-    let is_first_login = session.login.borrow().is_none();
-    let reply = call.authenticate(session, &request.auth_bytes).await;
-    if is_first_login && let Err(message) = call.check_connection_quota(session).await {
+    let (reply, lifetime_ms) = match call.authenticate(session, &request.auth_bytes).await {
+        Some(SaslReply::AuditFull) => return Err(CloseReason::AuditFull),
         // After the code of a failed login, clients would not try again.
-        return Ok(SaslAuthenticateResponse {
-            error_code: ErrorCode::PolicyViolation.into(),
-            error_message: Some(message.into()),
-            ..SaslAuthenticateResponse::default()
-        });
-    }
-    let (reply, lifetime_ms) = match reply {
+        Some(SaslReply::OverQuota(message)) => {
+            return Ok(SaslAuthenticateResponse {
+                error_code: ErrorCode::PolicyViolation.into(),
+                error_message: Some(message.into()),
+                ..SaslAuthenticateResponse::default()
+            });
+        }
         Some(SaslReply::Challenge(reply)) => (reply, 0),
         Some(SaslReply::Welcome(reply, lifetime_ms)) => (reply, lifetime_ms),
         Some(SaslReply::Refused(mechanism)) => {

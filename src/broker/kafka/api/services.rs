@@ -1,21 +1,25 @@
-//! APIs of our own for services. With `CheckLogin` and `CheckRights`, a service such as the REST
-//! API uses the broker's users, ACLs and audit log. With `AskService`, it reaches other nodes.
+//! APIs of our own for services. With them, a service such as the REST API uses the broker's users,
+//! ACLs, quotas and audit log. With `AskService`, it reaches other nodes.
 
-use serde_json::json;
+use std::time::Duration;
+
+use serde_json::{Value, json};
 use streambus_proto::acl::{AclOperation, ResourceType};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::in_process::ProofType;
 use streambus_proto::messages::{
     AskServiceRequest, AskServiceResponse, CheckLoginRequest, CheckLoginResponse,
-    CheckRightsRequest, CheckRightsResponse,
+    CheckRightsRequest, CheckRightsResponse, LogEventRequest, LogEventResponse, PayCallRequest,
+    PayCallResponse,
 };
+use streambus_rules::quota::Rate;
 
 use super::admin::shown;
 use crate::kafka::access::{Operation, ResourceName};
 use crate::kafka::call::Call;
 use crate::kafka::close_reason::CloseReason;
 
-/// The longest question. The core parses it.
+/// The longest question or event. The core parses it.
 const QUESTION_BYTES_MAX: usize = 64 << 10;
 
 /// `AskService`: passes a question to the services of this node, and their answer back.
@@ -23,10 +27,9 @@ pub(crate) async fn ask_service(
     call: &Call,
     request: &AskServiceRequest<'_>,
 ) -> Result<AskServiceResponse<'static>, CloseReason> {
-    let answer = match (
-        call.authorize(Operation::Alter, ResourceName::Cluster),
-        call.reporter(),
-    ) {
+    // The services answer with the events of the audit file too.
+    let audit_log = ResourceName::Topic(&call.config().audit.topic);
+    let answer = match (call.authorize(Operation::Read, audit_log), call.reporter()) {
         (Err(code), _) => Err(code),
         (Ok(()), Some(reporter)) if request.question.len() <= QUESTION_BYTES_MAX => {
             let answer = reporter.answer(&request.question).await;
@@ -70,9 +73,12 @@ pub(crate) async fn check_rights(
     request: &CheckRightsRequest<'_>,
 ) -> Result<CheckRightsResponse, CloseReason> {
     let decided = decide(call, request);
+    let is_topic = request.resource_type == ResourceType::Topic.code();
+    let protection = call.protection(&request.resource_name).filter(|_| is_topic);
     Ok(CheckRightsResponse {
         error_code: decided.err().unwrap_or(ErrorCode::None).into(),
         is_allowed: decided == Ok(true),
+        protection: protection.map_or(0, |it| it as i8),
         node: call.cluster(|cluster| cluster.node().0.into()),
         ..CheckRightsResponse::default()
     })
@@ -94,7 +100,8 @@ fn decide(call: &Call, request: &CheckRightsRequest<'_>) -> Result<bool, ErrorCo
     let operation = operation.ok_or(ErrorCode::InvalidRequest)?;
     // To create or delete a topic, the same right on the cluster is enough.
     let is_shared = matches!(resource, ResourceName::Topic(_))
-        && matches!(operation, Operation::Create | Operation::Delete);
+        && matches!(operation, Operation::Create | Operation::Delete)
+        && call.cluster_covers(operation, resource);
     let resource = if is_shared && call.may(operation, ResourceName::Cluster) {
         ResourceName::Cluster
     } else {
@@ -110,4 +117,49 @@ fn decide(call: &Call, request: &CheckRightsRequest<'_>) -> Result<bool, ErrorCo
         begun.map_err(|refusal| refusal.code)?.end(ErrorCode::None);
     }
     Ok(true)
+}
+
+/// `PayCall`: a service of this node charges an HTTP call to the quotas of its caller.
+pub(crate) async fn pay_call(
+    call: &Call,
+    request: &PayCallRequest,
+) -> Result<PayCallResponse<'static>, CloseReason> {
+    let mut response = PayCallResponse::default();
+    if !call.conn.is_in_process {
+        response.error_code = ErrorCode::ClusterAuthorizationFailed.into();
+        return Ok(response);
+    }
+    let costs = [
+        (Rate::Requests, request.is_new.into()),
+        (Rate::BytesIn, request.bytes_in.unsigned_abs()),
+        (Rate::BytesOut, request.bytes_out.unsigned_abs()),
+    ];
+    let wait_max = Duration::from_millis(request.wait_ms_max.unsigned_abs().into());
+    let wait = call.pay_call(costs, wait_max).await.unwrap_or_else(|wait| {
+        response.error_code = ErrorCode::ThrottlingQuotaExceeded.into();
+        wait
+    });
+    response.wait_ms = i32::try_from(wait.as_millis()).unwrap_or(i32::MAX);
+    response.storage_refusal = call.storage_refusal().map(Into::into);
+    Ok(response)
+}
+
+/// `LogEvent`: a service of this node reports a denial, or how its caller's change has ended.
+/// Without fields, it asks whether a change may begin.
+pub(crate) async fn log_event(
+    call: &Call,
+    request: &LogEventRequest<'_>,
+) -> Result<LogEventResponse, CloseReason> {
+    let logged = match request.fields.as_deref() {
+        _ if !call.conn.is_in_process => Err(ErrorCode::ClusterAuthorizationFailed),
+        None => call.admit_change(),
+        Some(text) if text.len() > QUESTION_BYTES_MAX => Err(ErrorCode::InvalidRequest),
+        Some(text) => serde_json::from_str(text)
+            .map(|fields| call.log_for_service(request.is_denial, Value::Object(fields)))
+            .map_err(|_| ErrorCode::InvalidRequest),
+    };
+    Ok(LogEventResponse {
+        error_code: logged.err().unwrap_or(ErrorCode::None).into(),
+        ..LogEventResponse::default()
+    })
 }

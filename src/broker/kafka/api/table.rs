@@ -5,6 +5,7 @@
 //! the largest requests.
 
 use streambus_proto::api::ApiKey;
+use streambus_proto::error_code::ErrorCode;
 use streambus_proto::in_process::OWN_SOFTWARE;
 use streambus_proto::messages::api_versions_response::ApiVersion;
 use streambus_proto::messages::{ApiVersionsRequest, ApiVersionsResponse};
@@ -24,6 +25,7 @@ use crate::kafka::access::Operation::{
 use crate::kafka::answer::ResponseFuture;
 use crate::kafka::call::{Body, Call};
 use crate::kafka::close_reason::CloseReason;
+use crate::kafka::quotas::{CarriesRecords, Pays};
 use crate::kafka::request_memory::{RequestMemory, RequestTooLarge, Steps};
 use crate::kafka::response::ReplyTo;
 
@@ -40,6 +42,8 @@ pub(crate) struct Row {
     pub(crate) entry_bytes: usize,
     /// What a client needs for it.
     pub(crate) needs: Needs,
+    /// What it pays to quotas.
+    pub(crate) pays: Pays,
     pub(crate) handler: Handler,
 }
 
@@ -75,15 +79,37 @@ const STRUCTS: usize = 1_536;
 /// Cost of a member that leaves. It allows about 10,000, because a group handles all in one step.
 const MEMBER: usize = 3 * STRUCTS;
 
+/// Calls a handler, and applies what only then is known of its column [`Pays`].
+macro_rules! metered {
+    (Reads $handler:path, $call:ident, $request:ident, $reply_to:ident) => {{
+        $call.earlier_fetches_paid().await;
+        let response = $handler(&$call, &$request).await?;
+        $call.pay_fetch(response.record_bytes());
+        response
+    }};
+    (Writes $handler:path, $call:ident, $request:ident, $reply_to:ident) => {{
+        if let Err(why) = $call.admit_records() {
+            let refusing = $call.refuse(&$request, ErrorCode::PolicyViolation, &*why);
+            let refused = Box::pin(refusing).await?;
+            return Ok($reply_to.with(&$call.throttled(refused))?);
+        }
+        $handler(&$call, &$request).await?
+    }};
+    ($pays:ident $handler:path, $call:ident, $request:ident, $reply_to:ident) => {
+        $handler(&$call, &$request).await?
+    };
+}
+
 /// Builds the table. A handler is an `async fn(&Call, &Request) -> Result<Response, CloseReason>`.
 macro_rules! table {
-    ($($api:ident $first:literal-$last:literal $entry_bytes:ident [$needs:expr] $how:ident $($handler:path)?;)*) => {
+    ($($api:ident $first:literal-$last:literal $entry_bytes:ident $pays:ident [$needs:expr] $how:ident $($handler:path)?;)*) => {
         &[$(Row {
             api: ApiKey::$api,
             first: $first,
             last: $last,
             entry_bytes: $entry_bytes,
             needs: $needs,
+            pays: Pays::$pays,
             handler: Handler::$how$((|mut call, body, reply_to| {
                 Box::pin(async move {
                     let reply_to = reply_to.in_turn();
@@ -94,7 +120,7 @@ macro_rules! table {
                         let refused = Box::pin(call.refuse(&request, code, None)).await?;
                         return Ok(reply_to.with(&call.throttled(refused))?);
                     }
-                    let response = $handler(&call, &request).await?;
+                    let response = metered!($pays $handler, call, request, reply_to);
                     Ok(reply_to.with(&call.throttled(response))?)
                 })
             }))?,
@@ -102,89 +128,91 @@ macro_rules! table {
     };
 }
 
-/// One row per API: its versions, the cost of an entry, what a client needs for it, when it is
-/// handled, and its handler.
+/// One row per API: its versions, the memory of an entry, what it pays to quotas, what a client
+/// needs for it, when it is handled, and its handler.
 ///
 /// Produce is announced from version 0, although versions below 3 are refused (KAFKA-18659):
 /// librdkafka disables features if the range starts later.
 pub(crate) const TABLE: &[Row] = table! {
-    Produce                      0-13  BATCH    [Resources]                   Produce;
-    Fetch                        4-18  READ     [Resources]                   Fetch;
-    ListOffsets                  1-11  PLACE    [Resources]                   InTurn offsets::list_offsets;
-    Metadata                     0-13  NAMED    [Resources]                   InTurn metadata::metadata;
-    OffsetCommit                 2-10  NAMED    [Resources]                   InTurn group_offsets::offset_commit;
-    OffsetFetch                  1-10  NAMED    [Resources]                   InTurn group_offsets::offset_fetch;
-    FindCoordinator              0-6   STRUCTS  [Resources]                   InTurn coordinators::find_coordinator;
-    JoinGroup                    0-9   STRUCTS  [Resources]                   InTurn groups::join_group;
-    Heartbeat                    0-4   STRUCTS  [Resources]                   InTurn groups::heartbeat;
-    LeaveGroup                   0-5   MEMBER   [Resources]                   InTurn groups::leave_group;
-    SyncGroup                    0-5   STRUCTS  [Resources]                   InTurn groups::sync_group;
-    DescribeGroups               0-6   STRUCTS  [Resources]                   InTurn groups::describe_groups;
-    ListGroups                   0-5   STRUCTS  [ResourcesOr(Describe)]       InTurn groups::list_groups;
-    SaslHandshake                0-1   STRUCTS  [Nothing]                     AtOnce sasl::sasl_handshake;
-    ApiVersions                  0-4   STRUCTS  [Nothing]                     AtOnce api_versions;
-    CreateTopics                 2-7   STRUCTS  [ResourcesOr(Create)]         InTurn topics::create_topics;
-    DeleteTopics                 1-6   NAMED    [ResourcesOr(Delete)]         InTurn topics::delete_topics;
-    DeleteRecords                0-2   PLACE    [Resources]                   InTurn offsets::delete_records;
-    InitProducerId               0-5   STRUCTS  [Resources]                   InTurn transactions::init_producer_id;
-    OffsetForLeaderEpoch         2-4   PLACE    [ResourcesOr(ClusterAction)]  InTurn offsets::offset_for_leader_epoch;
-    AddPartitionsToTxn           0-5   BATCH    [Resources]                   InTurn transactions::add_partitions_to_txn;
-    AddOffsetsToTxn              0-4   STRUCTS  [Resources]                   InTurn transactions::add_offsets_to_txn;
-    EndTxn                       0-5   STRUCTS  [Resources]                   InTurn transactions::end_txn;
-    WriteTxnMarkers              1-2   STRUCTS  [ClusterEither(Alter, ClusterAction)] InTurn transactions::write_txn_markers;
-    TxnOffsetCommit              0-5   STRUCTS  [Resources]                   InTurn transactions::txn_offset_commit;
-    DescribeAcls                 1-3   STRUCTS  [Cluster(Describe)]           InTurn acls::describe_acls;
-    CreateAcls                   1-3   STRUCTS  [Cluster(Alter)]              InTurn acls::create_acls;
-    DeleteAcls                   1-3   STRUCTS  [Cluster(Alter)]              InTurn acls::delete_acls;
-    DescribeConfigs              1-4   NAMED    [Resources]                   InTurn configs::describe_configs;
-    AlterConfigs                 0-2   STRUCTS  [Resources]                   InTurn configs::alter_configs;
-    AlterReplicaLogDirs          1-2   STRUCTS  [Cluster(Alter)]              InTurn replicas::alter_replica_log_dirs;
-    DescribeLogDirs              1-5   STRUCTS  [Cluster(Describe)]           InTurn log_dirs::describe_log_dirs;
-    SaslAuthenticate             0-2   STRUCTS  [Nothing]                     AtOnce sasl::sasl_authenticate;
-    CreatePartitions             0-3   STRUCTS  [Resources]                   InTurn topics::create_partitions;
-    DeleteGroups                 0-2   STRUCTS  [Resources]                   InTurn groups::delete_groups;
-    ElectLeaders                 0-2   STRUCTS  [Cluster(Alter)]              InTurn replicas::elect_leaders;
-    IncrementalAlterConfigs      0-1   STRUCTS  [Resources]                   InTurn configs::incremental_alter_configs;
-    AlterPartitionReassignments  0-1   STRUCTS  [Cluster(Alter)]              InTurn replicas::alter_partition_reassignments;
-    ListPartitionReassignments   0-0   STRUCTS  [Cluster(Describe)]           InTurn replicas::list_partition_reassignments;
-    OffsetDelete                 0-0   STRUCTS  [Resources]                   InTurn group_offsets::offset_delete;
-    DescribeClientQuotas         0-1   STRUCTS  [Cluster(DescribeConfigs)]    InTurn quotas::describe_client_quotas;
-    AlterClientQuotas            0-1   STRUCTS  [Cluster(AlterConfigs)]       InTurn quotas::alter_client_quotas;
-    DescribeUserScramCredentials 0-0   NAMED    [Cluster(Describe)]           InTurn users::describe_users;
-    AlterUserScramCredentials    0-0   STRUCTS  [Cluster(Alter)]              InTurn users::alter_users;
-    DescribeQuorum               0-2   STRUCTS  [Cluster(Describe)]           InTurn quorum::describe_quorum;
-    UpdateFeatures               0-2   STRUCTS  [Cluster(Alter)]              InTurn features::update_features;
-    DescribeCluster              0-2   STRUCTS  [Login]                       InTurn cluster::describe_cluster;
-    DescribeProducers            0-0   PLACE    [Resources]                   InTurn offsets::describe_producers;
-    UnregisterBroker             0-0   STRUCTS  [Cluster(Alter)]              InTurn cluster::unregister_broker;
-    DescribeTransactions         0-0   STRUCTS  [Resources]                   InTurn transactions::describe_transactions;
-    ListTransactions             0-2   STRUCTS  [Resources]                   InTurn transactions::list_transactions;
-    ConsumerGroupHeartbeat       0-1   NAMED    [Resources]                   InTurn groups::consumer_group_heartbeat;
-    ConsumerGroupDescribe        0-1   STRUCTS  [Resources]                   InTurn groups::consumer_group_describe;
-    ListConfigResources          0-1   STRUCTS  [Cluster(DescribeConfigs)]    InTurn configs::list_config_resources;
-    DescribeTopicPartitions      0-0   STRUCTS  [Resources]                   InTurn topic_partitions::describe_topic_partitions;
-    AddRaftVoter                 0-1   STRUCTS  [Cluster(Alter)]              InTurn quorum::add_raft_voter;
-    RemoveRaftVoter              0-0   STRUCTS  [Cluster(Alter)]              InTurn quorum::remove_raft_voter;
-    LookupKey                    0-0   PLACE    [Resources]                   InTurn keys::lookup_key;
-    CheckLogin                   0-0   STRUCTS  [Login]                       InTurn services::check_login;
-    CheckRights                  0-0   STRUCTS  [Resources]                   InTurn services::check_rights;
-    AppendAt                     0-0   STRUCTS  [Resources]                   InTurn registry::append_at;
-    CatchUp                      0-0   STRUCTS  [Cluster(Describe)]           InTurn registry::catch_up;
-    AuthorizeSubjects            0-0   NAMED    [Login]                       InTurn registry::authorize_subjects;
-    LogSubjectChange             0-0   STRUCTS  [Login]                       InTurn registry::log_subject_change;
-    DescribeTenants              0-0   STRUCTS  [Cluster(Describe)]           InTurn super::tenants::describe_tenants;
-    AlterTenant                  0-0   STRUCTS  [Cluster(Alter)]              InTurn super::tenants::alter_tenant;
-    DeleteTenant                 0-0   STRUCTS  [Cluster(Alter)]              InTurn super::tenants::delete_tenant;
-    DescribeTenantUse            0-0   STRUCTS  [Cluster(Describe)]           InTurn quotas::describe_tenant_use;
-    DescribeMirrors              0-0   NAMED    [Cluster(Describe)]           InTurn super::mirrors::describe_mirrors;
-    AlterMirrorLink              0-0   STRUCTS  [Cluster(Alter)]              InTurn super::mirrors::alter_mirror_link;
-    AlterMirrorTopic             0-0   NAMED    [Cluster(Alter)]              InTurn super::mirrors::alter_mirror_topic;
-    MirrorAppend                 0-0   STRUCTS  [Cluster(Alter)]              InTurn super::mirrors::mirror_append;
-    SettleMirror                 0-0   STRUCTS  [Cluster(Alter)]              InTurn super::mirrors::settle_mirror;
-    ExportCredentials            0-0   STRUCTS  [Cluster(Alter)]              InTurn super::credentials::export_credentials;
-    ImportCredentials            0-0   STRUCTS  [Cluster(Alter)]              InTurn super::credentials::import_credentials;
-    CallQueries                  0-0   STRUCTS  [Login]                       InTurn queries::call_queries;
-    AskService                   0-0   STRUCTS  [Cluster(Alter)]              InTurn services::ask_service;
+    Produce                      0-13  BATCH    Writes  [Resources]                   Produce;
+    Fetch                        4-18  READ     Reads   [Resources]                   Fetch;
+    ListOffsets                  1-11  PLACE    Request [Resources]                   InTurn offsets::list_offsets;
+    Metadata                     0-13  NAMED    Request [Resources]                   InTurn metadata::metadata;
+    OffsetCommit                 2-10  NAMED    Request [Resources]                   InTurn group_offsets::offset_commit;
+    OffsetFetch                  1-10  NAMED    Request [Resources]                   InTurn group_offsets::offset_fetch;
+    FindCoordinator              0-6   STRUCTS  Request [Resources]                   InTurn coordinators::find_coordinator;
+    JoinGroup                    0-9   STRUCTS  Request [Resources]                   InTurn groups::join_group;
+    Heartbeat                    0-4   STRUCTS  Request [Resources]                   InTurn groups::heartbeat;
+    LeaveGroup                   0-5   MEMBER   Request [Resources]                   InTurn groups::leave_group;
+    SyncGroup                    0-5   STRUCTS  Request [Resources]                   InTurn groups::sync_group;
+    DescribeGroups               0-6   STRUCTS  Request [Resources]                   InTurn groups::describe_groups;
+    ListGroups                   0-5   STRUCTS  Request [ResourcesOr(Describe)]       InTurn groups::list_groups;
+    SaslHandshake                0-1   STRUCTS  Free    [Nothing]                     AtOnce sasl::sasl_handshake;
+    ApiVersions                  0-4   STRUCTS  Free    [Nothing]                     AtOnce api_versions;
+    CreateTopics                 2-7   STRUCTS  Request [ResourcesOr(Create)]         InTurn topics::create_topics;
+    DeleteTopics                 1-6   NAMED    Request [ResourcesOr(Delete)]         InTurn topics::delete_topics;
+    DeleteRecords                0-2   PLACE    Request [Resources]                   InTurn offsets::delete_records;
+    InitProducerId               0-5   STRUCTS  Request [Resources]                   InTurn transactions::init_producer_id;
+    OffsetForLeaderEpoch         2-4   PLACE    Request [ResourcesOr(ClusterAction)]  InTurn offsets::offset_for_leader_epoch;
+    AddPartitionsToTxn           0-5   BATCH    Request [Resources]                   InTurn transactions::add_partitions_to_txn;
+    AddOffsetsToTxn              0-4   STRUCTS  Request [Resources]                   InTurn transactions::add_offsets_to_txn;
+    EndTxn                       0-5   STRUCTS  Request [Resources]                   InTurn transactions::end_txn;
+    WriteTxnMarkers              1-2   STRUCTS  Request [ClusterEither(Alter, ClusterAction)] InTurn transactions::write_txn_markers;
+    TxnOffsetCommit              0-5   STRUCTS  Request [Resources]                   InTurn transactions::txn_offset_commit;
+    DescribeAcls                 1-3   STRUCTS  Request [Cluster(Describe)]           InTurn acls::describe_acls;
+    CreateAcls                   1-3   STRUCTS  Request [Cluster(Alter)]              InTurn acls::create_acls;
+    DeleteAcls                   1-3   STRUCTS  Request [Cluster(Alter)]              InTurn acls::delete_acls;
+    DescribeConfigs              1-4   NAMED    Request [Resources]                   InTurn configs::describe_configs;
+    AlterConfigs                 0-2   STRUCTS  Request [Resources]                   InTurn configs::alter_configs;
+    AlterReplicaLogDirs          1-2   STRUCTS  Request [Cluster(Alter)]              InTurn replicas::alter_replica_log_dirs;
+    DescribeLogDirs              1-5   STRUCTS  Request [Cluster(Describe)]           InTurn log_dirs::describe_log_dirs;
+    SaslAuthenticate             0-2   STRUCTS  Free    [Nothing]                     AtOnce sasl::sasl_authenticate;
+    CreatePartitions             0-3   STRUCTS  Request [Resources]                   InTurn topics::create_partitions;
+    DeleteGroups                 0-2   STRUCTS  Request [Resources]                   InTurn groups::delete_groups;
+    ElectLeaders                 0-2   STRUCTS  Request [Cluster(Alter)]              InTurn replicas::elect_leaders;
+    IncrementalAlterConfigs      0-1   STRUCTS  Request [Resources]                   InTurn configs::incremental_alter_configs;
+    AlterPartitionReassignments  0-1   STRUCTS  Request [Cluster(Alter)]              InTurn replicas::alter_partition_reassignments;
+    ListPartitionReassignments   0-0   STRUCTS  Request [Cluster(Describe)]           InTurn replicas::list_partition_reassignments;
+    OffsetDelete                 0-0   STRUCTS  Request [Resources]                   InTurn group_offsets::offset_delete;
+    DescribeClientQuotas         0-1   STRUCTS  Request [Cluster(DescribeConfigs)]    InTurn quotas::describe_client_quotas;
+    AlterClientQuotas            0-1   STRUCTS  Request [Cluster(AlterConfigs)]       InTurn quotas::alter_client_quotas;
+    DescribeUserScramCredentials 0-0   NAMED    Request [Cluster(Describe)]           InTurn users::describe_users;
+    AlterUserScramCredentials    0-0   STRUCTS  Request [Cluster(Alter)]              InTurn users::alter_users;
+    DescribeQuorum               0-2   STRUCTS  Request [Cluster(Describe)]           InTurn quorum::describe_quorum;
+    UpdateFeatures               0-2   STRUCTS  Request [Cluster(Alter)]              InTurn features::update_features;
+    DescribeCluster              0-2   STRUCTS  Request [Login]                       InTurn cluster::describe_cluster;
+    DescribeProducers            0-0   PLACE    Request [Resources]                   InTurn offsets::describe_producers;
+    UnregisterBroker             0-0   STRUCTS  Request [Cluster(Alter)]              InTurn cluster::unregister_broker;
+    DescribeTransactions         0-0   STRUCTS  Request [Resources]                   InTurn transactions::describe_transactions;
+    ListTransactions             0-2   STRUCTS  Request [Resources]                   InTurn transactions::list_transactions;
+    ConsumerGroupHeartbeat       0-1   NAMED    Request [Resources]                   InTurn groups::consumer_group_heartbeat;
+    ConsumerGroupDescribe        0-1   STRUCTS  Request [Resources]                   InTurn groups::consumer_group_describe;
+    ListConfigResources          0-1   STRUCTS  Request [Cluster(DescribeConfigs)]    InTurn configs::list_config_resources;
+    DescribeTopicPartitions      0-0   STRUCTS  Request [Resources]                   InTurn topic_partitions::describe_topic_partitions;
+    AddRaftVoter                 0-1   STRUCTS  Request [Cluster(Alter)]              InTurn quorum::add_raft_voter;
+    RemoveRaftVoter              0-0   STRUCTS  Request [Cluster(Alter)]              InTurn quorum::remove_raft_voter;
+    LookupKey                    0-0   PLACE    Reads   [Resources]                   InTurn keys::lookup_key;
+    CheckLogin                   0-0   STRUCTS  Free    [Login]                       InTurn services::check_login;
+    CheckRights                  0-0   STRUCTS  Request [Resources]                   InTurn services::check_rights;
+    PayCall                      0-0   STRUCTS  Free    [Login]                       InTurn services::pay_call;
+    LogEvent                     0-0   STRUCTS  Free    [Login]                       InTurn services::log_event;
+    AppendAt                     0-0   STRUCTS  Writes  [Resources]                   InTurn registry::append_at;
+    CatchUp                      0-0   STRUCTS  Request [Cluster(Describe)]           InTurn registry::catch_up;
+    AuthorizeSubjects            0-0   NAMED    Request [Login]                       InTurn registry::authorize_subjects;
+    LogSubjectChange             0-0   STRUCTS  Request [Login]                       InTurn registry::log_subject_change;
+    DescribeTenants              0-0   STRUCTS  Request [Cluster(Describe)]           InTurn super::tenants::describe_tenants;
+    AlterTenant                  0-0   STRUCTS  Request [Cluster(Alter)]              InTurn super::tenants::alter_tenant;
+    DeleteTenant                 0-0   STRUCTS  Request [Cluster(Alter)]              InTurn super::tenants::delete_tenant;
+    DescribeTenantUse            0-0   STRUCTS  Request [Cluster(Describe)]           InTurn quotas::describe_tenant_use;
+    DescribeMirrors              0-0   NAMED    Request [Cluster(Describe)]           InTurn super::mirrors::describe_mirrors;
+    AlterMirrorLink              0-0   STRUCTS  Request [Cluster(Alter)]              InTurn super::mirrors::alter_mirror_link;
+    AlterMirrorTopic             0-0   NAMED    Request [Cluster(Alter)]              InTurn super::mirrors::alter_mirror_topic;
+    MirrorAppend                 0-0   STRUCTS  Writes  [Cluster(Alter)]              InTurn super::mirrors::mirror_append;
+    SettleMirror                 0-0   STRUCTS  Request [Cluster(Alter)]              InTurn super::mirrors::settle_mirror;
+    ExportCredentials            0-0   STRUCTS  Request [Cluster(Alter)]              InTurn super::credentials::export_credentials;
+    ImportCredentials            0-0   STRUCTS  Request [Cluster(Alter)]              InTurn super::credentials::import_credentials;
+    CallQueries                  0-0   STRUCTS  Request [Login]                       InTurn queries::call_queries;
+    AskService                   0-0   STRUCTS  Request [Cluster(Alter)]              InTurn services::ask_service;
 };
 
 /// The rows as `ApiVersions` lists them for a client library. Others than ours do not see our own

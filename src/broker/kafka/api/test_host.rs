@@ -204,11 +204,13 @@ impl TestHost {
         )
     }
 
-    /// Lets the cluster have the second version.
+    /// Lets the cluster have the newest version.
     pub(super) fn finalize(&self) {
         let mut image = self.image.borrow_mut();
         let (after, index) = (image.index(), image.index().next());
-        let changes = vec![Change::VersionFinalized { version: 2 }];
+        let changes = vec![Change::VersionFinalized {
+            version: streambus_metadata::Versions::OWN.newest,
+        }];
         image.absorb(&Delta {
             after,
             index,

@@ -1,11 +1,12 @@
 //! Writes what a request did to the audit log.
 
-use std::hash::BuildHasher;
+use std::hash::{BuildHasher, Hash};
 use std::time::Duration;
 
 use rustc_hash::FxBuildHasher;
 use serde_json::{Value, json};
 use streambus_metadata::commands::{AlterTenant, AlterUser, DerivedCommand};
+use streambus_metadata::tables::address_quotas::ADDRESS_QUOTA_KEY;
 use streambus_metadata::{Alteration, Command, ConfigScope, Refusal};
 use streambus_proto::acl::Acl;
 use streambus_proto::error_code::ErrorCode;
@@ -18,6 +19,7 @@ use streambus_telemetry::audit::{Actor, AuditEvent};
 
 use super::{Call, mirrors};
 use crate::kafka::access::{Operation, ResourceName};
+use crate::kafka::conn::ConnAudit;
 use crate::kafka::host::Host;
 
 /// How long a connection's grant or denial is not logged again. A fetch asks for each partition.
@@ -30,7 +32,25 @@ const TEXT_BYTES_MAX: usize = 1_024;
 /// The code for a request that cannot be logged. Clients try again later.
 pub(super) const NO_ROOM: ErrorCode = ErrorCode::BrokerNotAvailable;
 
-fn short(text: &str) -> &str {
+impl ConnAudit {
+    /// Whether the connection has logged this within the time. The name is compared too, so that no
+    /// client can hide a resource behind another.
+    pub(super) fn has_logged(&self, what: impl Hash, name: &str, within: Duration) -> bool {
+        let logged = self.logged.borrow();
+        let earlier = logged.get(&FxBuildHasher.hash_one((what, name)));
+        earlier.is_some_and(|(other, at)| **other == *name && at.elapsed() < within)
+    }
+
+    pub(super) fn remember(&self, what: impl Hash, name: &str) {
+        let mut logged = self.logged.borrow_mut();
+        if logged.len() >= REMEMBERED_MAX {
+            logged.clear();
+        }
+        logged.insert(FxBuildHasher.hash_one((what, name)), (name.into(), now()));
+    }
+}
+
+pub(super) fn short(text: &str) -> &str {
     &text[..text.floor_char_boundary(TEXT_BYTES_MAX)]
 }
 
@@ -95,13 +115,16 @@ impl<H: Host> Call<H> {
             actor: Actor {
                 node: self.broker.image(|image| image.node().0),
                 user,
+                is_service: self.conn.principal.is_service(),
                 address: self.conn.peer,
                 listener: self.conn.view.listener(),
                 client_id: &self.conn.client_id(),
             },
             fields,
         };
-        if is_admitted {
+        if is_admitted && (audit.is_never_refused || user == self.admin_user()) {
+            audit.queue.record_in_reserve(event);
+        } else if is_admitted {
             audit.queue.record_admitted(event);
         } else {
             audit.queue.record(event);
@@ -119,26 +142,19 @@ impl<H: Host> Call<H> {
         resource: ResourceName<'_>,
     ) -> Result<(), ErrorCode> {
         let audit = self.conn.audit.as_ref();
-        let Some(audit) = audit.filter(|_| !is_allowed || self.broker.config().audit.grants) else {
+        let logs_grants = || self.broker.config().audit.grants && !self.conn.principal.is_service();
+        let Some(audit) = audit.filter(|_| !is_allowed || logs_grants()) else {
             return Ok(());
         };
         let (operation, (kind, name)) = (operation.in_acls(), resource.in_acls());
-        let (name, mut logged) = (short(name), audit.logged.borrow_mut());
-        let what = (is_allowed, operation, kind);
-        // The name is compared too, so that no client can hide a resource behind another.
-        let key = FxBuildHasher.hash_one((what, name));
-        let quiet = QUIET_AFTER[usize::from(is_allowed)];
-        let earlier = logged.get(&key);
-        if earlier.is_some_and(|(other, at)| **other == *name && at.elapsed() < quiet) {
+        let (what, name) = ((is_allowed, operation, kind), short(name));
+        if audit.has_logged(what, name, QUIET_AFTER[usize::from(is_allowed)]) {
             return Ok(());
         }
-        if is_allowed && !audit.queue.admits() {
+        if is_allowed && !audit.admits() {
             return Err(NO_ROOM);
         }
-        if logged.len() >= REMEMBERED_MAX {
-            logged.clear();
-        }
-        logged.insert(key, (name.into(), now()));
+        audit.remember(what, name);
         let fields = json!({"api": self.memory.api().info().name, "operation": operation.as_str()});
         let kind = if is_allowed { "grant" } else { "denial" };
         let user = Some(self.conn.principal.name());
@@ -167,7 +183,7 @@ impl<H: Host> Call<H> {
         };
         match &self.conn.audit {
             None => Ok(pending(None)),
-            Some(audit) if audit.queue.admits() => Ok(pending(Some(fields()))),
+            Some(audit) if audit.admits() => Ok(pending(Some(fields()))),
             Some(_) => {
                 let message = "the audit log is behind, and audit.when_full is \"refuse\"; try again, and see the node's log";
                 Err(Refusal::new(NO_ROOM, message))
@@ -236,27 +252,39 @@ impl<H: Host> Call<H> {
                 let details = json!({"partition": index, "election": format!("{election:?}")});
                 of_topic("elect_leader", id, details)
             }
-            Command::Derived(DerivedCommand::CreateAcls(it)) => {
-                event("create_acls", Cluster, sentences(&it.acls))
-            }
-            Command::Derived(DerivedCommand::DeleteAcls(it)) => {
-                event("delete_acls", Cluster, sentences(&it.acls))
-            }
-            Command::Derived(DerivedCommand::AlterUser(command)) => user_altered(command),
-            Command::Derived(DerivedCommand::AlterTenant(command)) => tenant_altered(command),
-            Command::Derived(DerivedCommand::DeleteTenant(it)) => {
-                of_tenant("delete_tenant", &it.id, &json!({"force": it.force}))
-            }
-            Command::Derived(DerivedCommand::AlterClientQuota(it)) => {
-                event("alter_client_quotas", Cluster, super::quotas::audited(it))
-            }
-            // Commands hide their secrets when they are printed.
-            other => {
-                let details = json!({"command": short(&format!("{other:?}"))});
-                event("alter_cluster", Cluster, details)
-            }
+            Command::Derived(derived) => of_derived(derived).unwrap_or_else(|| printed(command)),
+            other => printed(other),
         }
     }
+}
+
+fn of_derived(command: &DerivedCommand) -> Option<Value> {
+    let of_cluster = |action, details| event(action, ResourceName::Cluster, details);
+    Some(match command {
+        DerivedCommand::CreateAcls(it) => of_cluster("create_acls", sentences(&it.acls)),
+        DerivedCommand::DeleteAcls(it) => of_cluster("delete_acls", sentences(&it.acls)),
+        DerivedCommand::AlterUser(it) => user_altered(it),
+        DerivedCommand::AlterTenant(it) => tenant_altered(it),
+        DerivedCommand::DeleteTenant(it) => {
+            of_tenant("delete_tenant", &it.id, &json!({"force": it.force}))
+        }
+        DerivedCommand::AlterClientQuota(it) => {
+            of_cluster("alter_client_quotas", super::quotas::audited(it))
+        }
+        DerivedCommand::AlterAddressQuota(it) => {
+            let rate = it.quota.map(|quota| quota.connections_per_second);
+            let details =
+                json!({"entity": {"ip": it.address}, "quotas": {ADDRESS_QUOTA_KEY: rate}});
+            of_cluster("alter_client_quotas", details)
+        }
+        _ => return None,
+    })
+}
+
+/// Commands hide their secrets when they are printed.
+fn printed(command: &Command) -> Value {
+    let details = json!({"command": short(&format!("{command:?}"))});
+    event("alter_cluster", ResourceName::Cluster, details)
 }
 
 fn event(action: &str, resource: ResourceName<'_>, details: Value) -> Value {

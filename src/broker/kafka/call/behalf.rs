@@ -17,12 +17,18 @@ impl Call {
     ///
     /// # Errors
     /// The code for a client that is no service.
-    pub(crate) fn on_behalf_of(&self, user: &str, address: &str) -> Result<Call, ErrorCode> {
+    pub(crate) fn on_behalf_of(
+        &self,
+        user: &str,
+        address: &str,
+        port: i32,
+    ) -> Result<Call, ErrorCode> {
         if !self.conn.principal.is_service() {
             return Err(ErrorCode::ClusterAuthorizationFailed);
         }
         let address = address.parse().map_err(|_| ErrorCode::InvalidRequest)?;
-        let (view, peer) = (self.conn.view.clone(), SocketAddr::new(address, 0));
+        let port = u16::try_from(port).map_err(|_| ErrorCode::InvalidRequest)?;
+        let (view, peer) = (self.conn.view.clone(), SocketAddr::new(address, port));
         let user = Principal::user(user).within(self.conn.principal.tenant());
         let conn = self.broker.conn(view, peer, user);
         conn.set_client_id(Some(&self.conn.client_id()));
@@ -36,9 +42,15 @@ impl Call {
     /// The code for a change that cannot be logged.
     pub(crate) fn admit_change(&self) -> Result<(), ErrorCode> {
         match &self.conn.audit {
-            Some(audit) if !audit.queue.admits() => Err(NO_ROOM),
+            Some(audit) if !audit.admits() => Err(NO_ROOM),
             _ => Ok(()),
         }
+    }
+
+    /// Logs a denial or a change as a service has worded it for this connection's user.
+    pub(crate) fn log_for_service(&self, is_denial: bool, fields: Value) {
+        let kind = if is_denial { "denial" } else { "change" };
+        self.log(kind, Some(self.conn.principal.name()), !is_denial, fields);
     }
 
     /// Logs a change that a service has made.

@@ -1,8 +1,11 @@
 //! Changes of the metadata on behalf of a client.
 
-use streambus_metadata::{Command, Decision, Delta, Refusal};
+use streambus_metadata::commands::{ClaimRegistryTopic, DerivedCommand};
+use streambus_metadata::tables::RegistryTopic;
+use streambus_metadata::{Command, Decision, Delta, Refusal, THIRD_VERSION};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{ProducerId, TopicId};
+use streambus_proto::protection::SCHEMAS_TOPIC;
 
 use super::Call;
 use super::names::is_hidden_from_tenants;
@@ -63,6 +66,26 @@ impl<H: Host> Call<H> {
         decision.map(drop).map_err(|refusal| refusal.code)
     }
 
+    /// Protects a topic `_schemas` before our registry first writes to it.
+    ///
+    /// # Errors
+    /// The code for the registry, which tries again.
+    pub(crate) async fn claim_for_registry(&self, id: TopicId) -> Result<(), ErrorCode> {
+        let is_due = self.conn.principal.is_service()
+            && self.broker.image(|image| {
+                image.version() >= THIRD_VERSION
+                    && image
+                        .topic_by_id(id)
+                        .is_some_and(|topic| topic.own_name() == SCHEMAS_TOPIC)
+                    && !image.table::<RegistryTopic>().contains_key(&id)
+            });
+        if is_due {
+            let claimed = self.broker.submit(ClaimRegistryTopic { id }.into()).await;
+            claimed.map_err(|_| ErrorCode::RequestTimedOut)?;
+        }
+        Ok(())
+    }
+
     /// The id for a new topic.
     pub(crate) fn draw_topic_id(&self) -> TopicId {
         draw_topic_id(&*self.broker)
@@ -94,6 +117,9 @@ impl<H: Host> Call<H> {
             Command::AlterTopicConfig { topic, .. } => self.authorize(AlterConfigs, Topic(topic)),
             Command::AlterGroupConfig { group, .. } => self.authorize(AlterConfigs, Group(group)),
             Command::AlterBrokerConfig { .. } => self.authorize(AlterConfigs, Cluster),
+            Command::Derived(DerivedCommand::CreateMirror(it)) => self
+                .authorize(Alter, Cluster)
+                .and_then(|()| self.authorize(Create, Topic(&it.name))),
             _ => self.authorize(Alter, Cluster),
         };
         allowed.map_err(|code| self.denial(code))

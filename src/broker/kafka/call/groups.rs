@@ -2,7 +2,6 @@
 
 use std::rc::Rc;
 
-use serde_json::json;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::messages::ListGroupsRequest;
 use streambus_proto::messages::list_groups_response::ListedGroup;
@@ -11,6 +10,7 @@ use streambus_settings::layers::ConfigMap;
 use streambus_shards::sync::either;
 
 use super::Call;
+use super::group_changes::outcome_of;
 use super::tenant_groups::ask_within;
 use crate::coordinators::groups::Client;
 use crate::coordinators::requests::GroupRequest;
@@ -71,13 +71,7 @@ impl Call {
             self.authorize(Operation::Write, TransactionalId(&commit.transactional_id))?;
         }
         self.authorize(operation(request), Group(group))?;
-        let action = match request {
-            GroupRequest::DeleteGroups(_) => Some("delete_group"),
-            GroupRequest::OffsetDelete(_) => Some("delete_offsets"),
-            _ => None,
-        };
-        let change = action.map(|action| self.begin_change(action, Group(group), || json!({})));
-        let change = change.transpose().map_err(|refusal| refusal.code)?;
+        let change = self.begin_group_change(group, request)?;
         let (mut answer, mut denial) = (None, ErrorCode::None);
         // A member may wait for the others for minutes.
         let revoked = async {
@@ -93,7 +87,7 @@ impl Call {
         either(asking, revoked).await;
         let answer = answer.unwrap_or(Err(denial));
         if let Some(change) = change {
-            change.end(answer.as_ref().map_or_else(|code| *code, deletion_code));
+            change.end(answer.as_ref().map_or_else(|code| *code, outcome_of));
         }
         answer
     }
@@ -142,15 +136,6 @@ impl<H: Host> Call<H> {
             seen.map(Rc::from).collect()
         })
     }
-}
-
-/// The result of a request that deletes a group or its offsets.
-fn deletion_code(answer: &Answer) -> ErrorCode {
-    ErrorCode::from_i16(match answer {
-        Answer::Deleted(result) => result.error_code,
-        Answer::OffsetDelete(response) => response.error_code,
-        _ => 0,
-    })
 }
 
 /// What a request does with its group.

@@ -12,11 +12,13 @@ use streambus_metadata::tables::{DecoyKey, User};
 use streambus_proto::principal::Principal;
 use streambus_proto::tenant::{joined, split};
 use streambus_security::login::{Exchange, Failure, Source, Step, Success, Users};
+use streambus_settings::security::super_user_names;
 use streambus_shards::{Instant, now, off_core, sleep};
 
 use super::Call;
 use crate::kafka::host::Host;
 use crate::kafka::session::{Login, SaslSession};
+use crate::kafka::tenancy::TenantScope;
 
 /// How many users are searched for an example of a mechanism.
 const EXAMPLES_MAX: usize = 16;
@@ -70,6 +72,10 @@ pub(crate) enum SaslReply {
     Welcome(Vec<u8>, u64),
     /// The login has failed, and the connection closes.
     Refused(Mechanism),
+    /// Its tenant may have no further connection, for this reason. The connection closes.
+    OverQuota(String),
+    /// It cannot be logged. The connection closes without an answer, so the client tries again.
+    AuditFull,
 }
 
 impl<H: Host> Call<H> {
@@ -123,14 +129,69 @@ impl Call {
             }
             Err(outcome) => outcome.and_then(|success| self.admit(session, success)),
         };
+        if !self.may_answer_login(outcome.as_ref().ok().map(|(_, user)| user)) {
+            session.ended.set(Some("the audit log is behind"));
+            self.wait_after_failure(began).await;
+            return Some(SaslReply::AuditFull);
+        }
         Some(match outcome {
-            Ok(admitted) => self.welcome(session, mechanism, admitted),
+            Ok((success, user)) => match self.check_connection_quota(session, &user).await {
+                Ok(()) => self.welcome(session, mechanism, (success, user)),
+                Err(reason) => {
+                    self.metrics().security.logins.count(false);
+                    self.log_login(mechanism.name(), Some(&success.user), Some(&reason));
+                    SaslReply::OverQuota(reason)
+                }
+            },
             Err(failure) => {
                 self.refuse_login(session, mechanism.name(), &failure, began)
                     .await;
                 SaslReply::Refused(mechanism)
             }
         })
+    }
+
+    /// While the audit log refuses, only the first admin learns how a login has ended. Anybody else
+    /// could try passwords without a trace.
+    pub(crate) fn may_answer_login(&self, proven: Option<&Principal>) -> bool {
+        self.conn
+            .audit
+            .as_ref()
+            .is_none_or(|audit| audit.queue.admits())
+            || proven.is_some_and(|user| self.broker.is_first_admin(user))
+    }
+
+    /// As [`Call::principal_of`]. An identity provider chooses the name in a token, so that stands
+    /// for the first admin only if a setting says so.
+    ///
+    /// # Errors
+    /// Why the login fails, for the log.
+    pub(super) fn proven_principal(
+        &self,
+        login: &str,
+        is_by_token: bool,
+    ) -> Result<Principal, String> {
+        let user = self.principal_of(login)?;
+        let listed = self
+            .config()
+            .security
+            .super_users
+            .as_deref()
+            .unwrap_or_default();
+        if !is_by_token
+            || !self.broker.is_first_admin(&user)
+            || super_user_names(listed).any(|name| name == login)
+        {
+            return Ok(user);
+        }
+        Err("a token with the name of security.admin_user; list that name in security.super_users to accept it".to_owned())
+    }
+
+    /// Why the tenant of a user is not served.
+    pub(crate) fn suspension_of(&self, user: &Principal) -> Option<String> {
+        let id = user.tenant()?;
+        self.broker
+            .image(|image| TenantScope::of(image, id).check(image).err())
     }
 
     /// The next message for the client, or how the exchange has ended.
@@ -162,10 +223,13 @@ impl Call {
         session: &SaslSession,
         mut success: Success,
     ) -> Result<(Success, Principal), Failure> {
-        let principal = self.principal_of(&success.user).map_err(|reason| Failure {
-            user: Some(success.user.clone()),
-            reason,
-        })?;
+        let is_by_token = matches!(success.source, Source::Token(_));
+        let principal = self
+            .proven_principal(&success.user, is_by_token)
+            .map_err(|reason| Failure {
+                user: Some(success.user.clone()),
+                reason,
+            })?;
         if let Some(tenant) = principal.tenant() {
             success.user = joined(tenant, principal.name());
         }
@@ -219,8 +283,10 @@ impl Call {
         // A longer time would overflow the clocks of clients.
         let of_token = of_token.map(|ms| ms.clamp(LIFETIME_MS_MIN, 365 * 86_400_000));
         let lifetime_ms = of_token.into_iter().chain(of_setting).min();
-        self.metrics().security.logins.count(true);
-        self.log_login(mechanism.name(), Some(&user), None);
+        // Such a connection closes next. After an error here, its client would not come back.
+        let suspension = self.suspension_of(&principal);
+        self.metrics().security.logins.count(suspension.is_none());
+        self.log_login(mechanism.name(), Some(&user), suspension.as_deref());
         session.login.replace(Some(Login {
             user,
             principal,
@@ -231,8 +297,7 @@ impl Call {
         SaslReply::Welcome(reply, lifetime_ms.unwrap_or(0))
     }
 
-    /// Counts and logs a failed login, and waits. The wait begins with the request, so that it
-    /// hides how long the check took.
+    /// Counts and logs a failed login, and waits.
     pub(crate) async fn refuse_login(
         &self,
         session: &SaslSession,
@@ -245,6 +310,11 @@ impl Call {
         self.log_login(mechanism, failure.user.as_deref(), Some(&failure.reason));
         let user = failure.user.as_deref();
         tracing::warn!(client = %self.conn, mechanism, user, reason = failure.reason, "a login failed");
+        self.wait_after_failure(began).await;
+    }
+
+    /// The wait begins with the request, so that it hides how long the check took.
+    pub(super) async fn wait_after_failure(&self, began: Instant) {
         let delay = Duration::from_millis(self.config().security.failed_login_delay_ms.into());
         sleep(delay.saturating_sub(began.elapsed())).await;
     }

@@ -14,7 +14,7 @@ use streambus_proto::mirror::MirrorState;
 use streambus_shards::Instant;
 
 use super::Call;
-use super::audit::with_resource;
+use super::audit::{short, with_resource};
 use crate::kafka::access::ResourceName;
 use crate::shard::asks::{AppendRefusal, MirrorOutcome, MirroredBatches, SettleLeaders};
 
@@ -88,7 +88,14 @@ impl Call {
     }
 }
 
-/// The audit event of a command about mirrors. It has the names of a link's options, but no value.
+/// The addresses that a link pulls from. Its service keeps them in a JSON value among the options.
+fn source_of(options: &[(String, String)]) -> Option<String> {
+    let (_, text) = options.iter().find(|(name, _)| name == "link")?;
+    let link: Value = serde_json::from_str(text).ok()?;
+    Some(short(link["settings"]["source"].as_str()?).to_owned())
+}
+
+/// The audit event of a command about mirrors. It has a link's source, and no other value.
 pub(super) fn audit_event(image: &Image, command: &DerivedCommand) -> Option<Value> {
     let source = |of: &MirrorSource| json!({"link": of.link, "source_cluster": of.cluster});
     let of_topic = |action: &str, name: &str, details: Value| {
@@ -103,7 +110,9 @@ pub(super) fn audit_event(image: &Image, command: &DerivedCommand) -> Option<Val
                 Some(_) => "alter_link",
                 None => "delete_link",
             };
-            let details = json!({"options": names, "sets_secret": it.secret.is_some()});
+            let source = it.options.as_deref().and_then(source_of);
+            let details =
+                json!({"options": names, "source": source, "sets_secret": it.secret.is_some()});
             json!({"action": action, "resource_type": "link", "resource": it.name, "details": details})
         }
         DerivedCommand::CreateMirror(it) => of_topic("create_mirror", &it.name, source(&it.source)),
@@ -136,14 +145,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_event_of_a_link_has_no_value_and_no_secret() {
+    fn the_event_of_a_link_has_its_source_and_no_secret() {
         let command = AlterMirrorLink {
             name: "dr".to_owned(),
             expected_revision: None,
-            options: Some(vec![("source".to_owned(), "east:9092".to_owned())]),
+            options: Some(vec![(
+                "link".to_owned(),
+                r#"{"settings":{"source":"east:9092"}}"#.to_owned(),
+            )]),
             secret: Some(SecretBytes(b"password".to_vec())),
         };
-        let details = json!({"options": ["source"], "sets_secret": true});
+        let details = json!({"options": ["link"], "source": "east:9092", "sets_secret": true});
         let expected = json!({"action": "alter_link", "resource_type": "link", "resource": "dr", "details": details});
         assert_eq!(
             audit_event(&Image::default(), &command.into()),

@@ -17,7 +17,7 @@
 //! | nodes and their settings | `cluster.rs` |
 //! | a decision on a right, or the ACLs | `rights.rs` |
 //! | a login, or the users | `logins.rs`, and `proofs.rs` for the callers of services |
-//! | to log a change that is no command | `audit.rs` |
+//! | to log a change that is no command | `audit.rs`, and `group_changes.rs` for groups |
 //! | to pay for a request, or the quotas | `quotas.rs` |
 //! | a link, or the state of a mirrored topic | `mirrors.rs` |
 //! | to name a topic in a span | `spans.rs` |
@@ -30,6 +30,7 @@ mod cluster;
 mod commands;
 pub(crate) mod coordinators;
 mod credentials;
+mod group_changes;
 mod group_topics;
 mod groups;
 mod logins;

@@ -1,14 +1,12 @@
 //! Checks who the caller of a service is. The users, the delay and the audit log are those of SASL.
 
-use std::time::Duration;
-
 use streambus_auth::Mechanism;
 use streambus_auth::scram::Hash;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::in_process::ProofType;
 use streambus_proto::messages::CheckLoginResponse;
 use streambus_security::login::{Exchange, Failure, Source, Success, Users};
-use streambus_shards::{now, sleep};
+use streambus_shards::now;
 
 use super::Call;
 use super::logins::KnownUsers;
@@ -29,14 +27,11 @@ impl Call {
         user: &str,
         proof: &[u8],
     ) -> Result<CheckLoginResponse<'static>, ErrorCode> {
-        let (began, audit) = (now(), self.conn.audit.as_ref());
+        let began = now();
         let (name, checked) = match kind {
             _ if proof.len() > PROOF_BYTES_MAX => return Err(ErrorCode::SaslAuthenticationFailed),
             ProofType::Salt => {
                 return self.within_tenant(user, self.check_salt(user, proof)?);
-            }
-            _ if audit.is_some_and(|audit| !audit.queue.admits()) => {
-                return Err(ErrorCode::BrokerNotAvailable);
             }
             ProofType::Password => {
                 let message = [b"\0", user.as_bytes(), b"\0", proof].concat();
@@ -60,25 +55,35 @@ impl Call {
                 ("HTTP TLS", checked.map_err(failure))
             }
         };
-        let checked = checked.and_then(|response| match self.principal_of(&response.user) {
-            Ok(_) => Ok(response),
-            Err(reason) => Err(Failure {
-                user: Some(response.user.into_owned()),
-                reason,
-            }),
+        let checked = checked.and_then(|response| {
+            match self.proven_principal(&response.user, kind == ProofType::Token) {
+                Ok(user) => Ok((response, user)),
+                Err(reason) => Err(Failure {
+                    user: Some(response.user.into_owned()),
+                    reason,
+                }),
+            }
         });
-        self.metrics().security.logins.count(checked.is_ok());
+        let proven = checked.as_ref().ok().map(|(_, user)| user);
+        if !self.may_answer_login(proven) {
+            self.wait_after_failure(began).await;
+            return Err(ErrorCode::BrokerNotAvailable);
+        }
+        let suspension = proven.and_then(|user| self.suspension_of(user));
+        self.metrics()
+            .security
+            .logins
+            .count(checked.is_ok() && suspension.is_none());
         match checked {
-            Ok(response) => {
-                self.log_login(name, Some(&response.user), None);
+            Ok((response, _)) => {
+                self.log_login(name, Some(&response.user), suspension.as_deref());
                 self.within_tenant(&response.user.clone(), response)
             }
             Err(Failure { user, reason }) => {
                 let user = user.as_deref();
                 self.log_login(name, user, Some(&reason));
                 tracing::warn!(client = %self.conn, mechanism = name, user, reason, "a login failed");
-                let delay_ms = self.config().security.failed_login_delay_ms;
-                sleep(Duration::from_millis(delay_ms.into()).saturating_sub(began.elapsed())).await;
+                self.wait_after_failure(began).await;
                 Err(ErrorCode::SaslAuthenticationFailed)
             }
         }
@@ -113,6 +118,9 @@ impl Call {
     }
 
     fn salt(&self, user: &str, hash: Hash) -> Option<Vec<u8>> {
+        if let Some(stamp) = self.broker.guard.security.password_stamp(user) {
+            return Some(stamp);
+        }
         self.broker
             .image(|image| Some(KnownUsers(image, None).credential(user, hash)?.salt))
     }
@@ -137,13 +145,11 @@ impl Call {
             ..CheckLoginResponse::default()
         };
         match source {
-            Source::Stored(_) => response.salt = salt.unwrap_or_default().into(),
+            Source::Stored(_) | Source::AdminFile | Source::Decoy => {
+                response.salt = salt.unwrap_or_default().into();
+            }
             Source::Token(expires_ms) => {
                 response.lifetime_ms = expires_ms.saturating_sub(self.broker.now_ms()).max(0);
-            }
-            // Its file is read again after this time.
-            Source::AdminFile | Source::Decoy => {
-                response.lifetime_ms = self.config().security.reload_interval_ms.cast_signed();
             }
         }
         Ok(response)

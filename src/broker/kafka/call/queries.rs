@@ -17,6 +17,7 @@ impl Call {
         let caller = Caller {
             principal: self.conn.principal.clone(),
             address: self.conn.peer.ip().to_canonical(),
+            port: self.conn.peer.port(),
         };
         let mut answer = None;
         if !self.is_draining() {

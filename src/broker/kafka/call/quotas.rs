@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use streambus_metadata::commands::AlterClientQuota;
-use streambus_metadata::tables::ClientQuota;
 use streambus_metadata::tables::client_quotas::{CLIENT_QUOTA_KEYS, ClientEntity, EntityName};
 use streambus_metadata::tables::tenants::unknown_tenant;
+use streambus_metadata::tables::{AddressQuota, ClientQuota};
 use streambus_metadata::{Change, Command, Refusal};
 use streambus_proto::api::ApiKey;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::messages::{ProduceRequest, Response};
+use streambus_proto::principal::Principal;
 use streambus_proto::records::BatchView;
 use streambus_proto::tenant::Quota;
 use streambus_rules::quota::{Count, Rate};
@@ -108,17 +109,34 @@ impl<H: Host> Call<H> {
             Some((entity.clone(), quota.clone()))
         })
     }
+
+    /// As [`Call::next_client_quota`], for addresses.
+    pub(crate) fn next_address_quota(
+        &self,
+        after: Bound<Option<String>>,
+    ) -> Option<(Option<String>, AddressQuota)> {
+        self.broker.image(|image| {
+            let (address, quota) = image
+                .table::<AddressQuota>()
+                .range((after, Bound::Unbounded))
+                .next()?;
+            Some((address.clone(), *quota))
+        })
+    }
 }
 
 impl Call {
-    /// Ends a session whose login has just succeeded, if its tenant may have no further connection.
+    /// Ends a session at its first login, if its tenant may have no further connection.
     /// Only the answer to a login can say that. The connection is counted once it is served.
     ///
     /// # Errors
     /// The message for the client.
-    pub(crate) async fn check_connection_quota(&self, session: &SaslSession) -> Result<(), String> {
-        let login = session.login.borrow().clone();
-        let Some(tenant) = login.as_ref().and_then(|login| login.principal.tenant()) else {
+    pub(super) async fn check_connection_quota(
+        &self,
+        session: &SaslSession,
+        user: &Principal,
+    ) -> Result<(), String> {
+        let Some(tenant) = user.tenant().filter(|_| session.login.borrow().is_none()) else {
             return Ok(());
         };
         let admitted = Box::pin(self.broker.admit_connection(tenant)).await;
@@ -130,13 +148,54 @@ impl Call {
         admitted.map(drop)
     }
 
-    /// Pays for the bytes of a produce request. Returns whether [`Call::admit_producer`] is due.
+    /// Pays for an HTTP call that sends no request of its own. Returns how long it must wait for
+    /// earlier debts. The connection does not pause, because further calls share it.
+    ///
+    /// # Errors
+    /// That time, if it is above `wait_max`. Nothing is paid then.
+    pub(crate) async fn pay_call(
+        &self,
+        costs: [(Rate, u64); 3],
+        wait_max: Duration,
+    ) -> Result<Duration, Duration> {
+        let costs = costs.into_iter().filter(|(_, amount)| *amount > 0);
+        let rates: Vec<Rate> = costs.clone().map(|(rate, _)| rate).collect();
+        let debt = self.broker.debt_of(&self.conn, &rates).await;
+        if debt > wait_max {
+            return Err(debt);
+        }
+        self.conn.quotas.with(|metering| {
+            for (rate, amount) in costs {
+                metering.pay(rate, amount, now());
+            }
+            metering
+                .tenant
+                .iter()
+                .for_each(|(account, _)| account.paused(debt));
+        });
+        Ok(debt)
+    }
+
+    /// Why the tenant may store no more. It does not count as a refusal.
+    pub(crate) fn storage_refusal(&self) -> Option<String> {
+        let (account, quotas) = self.conn.quotas.with(|it| it.tenant.clone())??;
+        let (limit, used) = (
+            quotas.limit(Quota::StoredBytes)?,
+            account.used(Count::StoredBytes),
+        );
+        let (id, remedy) = (
+            self.conn.principal.tenant()?,
+            "delete records, topics or subjects",
+        );
+        (used >= limit).then(|| Quota::StoredBytes.refusal(id, limit, used, remedy))
+    }
+
+    /// Admits a request that stores records. Returns whether [`Call::admit_producer`] is due.
     ///
     /// # Errors
     /// Why the tenant may store no more.
-    pub(crate) fn pay_produce(&self, frame_bytes: usize) -> Result<bool, String> {
+    pub(crate) fn admit_records(&self) -> Result<bool, String> {
         let paid = self.conn.quotas.with(|metering| {
-            metering.spend(Rate::BytesIn, frame_bytes as u64);
             let Some((account, quotas)) = &metering.tenant else {
                 return Ok(false);
             };

@@ -7,10 +7,12 @@ use std::ops::Bound;
 use streambus_metadata::tables::AclExists;
 use streambus_proto::acl::{Acl, AclFilter};
 use streambus_proto::error_code::ErrorCode;
+use streambus_proto::protection::{Grantors, Protection, SCHEMAS_TOPIC};
 
 use super::Call;
 use crate::kafka::access::{Needs, Operation, ResourceName};
 use crate::kafka::host::Host;
+use crate::kafka::protection::Namespace;
 use crate::kafka::request_memory::Steps;
 use crate::kafka::tenancy::is_open_to_tenants;
 
@@ -56,10 +58,43 @@ impl<H: Host> Call<H> {
         operation: Operation,
         resource: ResourceName<'_>,
     ) -> Result<(), ErrorCode> {
-        if self.conn.is_watched && !self.is_cleared {
+        if self.conn.is_watched && !(self.is_cleared && self.cluster_covers(operation, resource)) {
             return self.decide(operation, resource);
         }
         Ok(())
+    }
+
+    fn namespace(&self) -> Namespace<'_> {
+        match &self.conn.tenant {
+            Some(tenant) => Namespace::Tenant(tenant.id()),
+            None => Namespace::Cluster(&self.broker.config().audit.topic),
+        }
+    }
+
+    /// What is protected of a topic. Only those who may see the topic or the ACLs learn it.
+    pub(crate) fn protection(&self, name: &str) -> Option<Protection> {
+        let found = self
+            .broker
+            .image(|image| self.namespace().protection(image, name));
+        found.filter(|_| {
+            self.may_see(ResourceName::Topic(name)) || self.may_see(ResourceName::Cluster)
+        })
+    }
+
+    /// Whether a right on the cluster can stand for this one. It moves the replicas of every topic,
+    /// and it mirrors and restores schemas.
+    pub(crate) fn cluster_covers(&self, operation: Operation, resource: ResourceName<'_>) -> bool {
+        match operation {
+            Operation::Describe | Operation::FindOffsets | Operation::Alter => true,
+            Operation::Write if resource.in_acls().1.rsplit('/').next() == Some(SCHEMAS_TOPIC) => {
+                true
+            }
+            _ => {
+                self.broker
+                    .image(|image| self.namespace().grantors(image, operation, resource))
+                    == Grantors::Any
+            }
+        }
     }
 
     fn decide(&self, operation: Operation, resource: ResourceName<'_>) -> Result<(), ErrorCode> {
@@ -78,7 +113,10 @@ impl<H: Host> Call<H> {
         operation: Operation,
         resource: ResourceName<'_>,
     ) -> Result<(), ErrorCode> {
-        if self.is_restricted() && self.may(operation, ResourceName::Cluster) {
+        if self.is_restricted()
+            && self.may(operation, ResourceName::Cluster)
+            && self.cluster_covers(operation, resource)
+        {
             return self.authorize(operation, ResourceName::Cluster);
         }
         self.authorize(operation, resource)

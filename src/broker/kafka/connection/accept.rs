@@ -15,7 +15,7 @@ use super::{ConnectionEnd, serve};
 use crate::kafka::access::NoAccess;
 use crate::kafka::broker::Broker;
 use crate::kafka::close_reason::CloseReason::{
-    AuditFull, LoggedOut, NoTenant, OverQuota, Unanswered,
+    AuditFull, LoggedOut, NoTenant, OverQuota, RateUsedUp, Unanswered,
 };
 use crate::kafka::conn::Conn;
 use crate::kafka::limits::ConnectionRefusal;
@@ -63,6 +63,14 @@ async fn enter_and_serve(
     conn: &mut Rc<Conn>,
     security: Option<Arc<ListenerSecurity>>,
 ) -> ConnectionEnd {
+    if conn.service_number.is_none() && !Box::pin(broker.admit_address(conn.peer.ip())).await {
+        broker
+            .shard
+            .metrics()
+            .connections
+            .refused(RefusalReason::CreationRate);
+        return OverQuota.into();
+    }
     let mut begun = None;
     if let Some(security) = security {
         let Socket::Tcp(stream) = socket else {
@@ -124,7 +132,12 @@ pub(super) fn admit(
             | ConnectionEnd::Socket(_)
             | ConnectionEnd::Handshake(_)
             | ConnectionEnd::Refused(
-                Unanswered { .. } | LoggedOut(_) | OverQuota | AuditFull | NoTenant(_),
+                Unanswered { .. }
+                | LoggedOut(_)
+                | OverQuota
+                | RateUsedUp(_)
+                | AuditFull
+                | NoTenant(_),
             ) => {}
             ConnectionEnd::Frame(_) | ConnectionEnd::Refused(_) => {
                 figures.refused(RefusalReason::BadFrame);

@@ -113,21 +113,16 @@ fn by_certificate(
     call: &Call,
     certificate: &[u8],
 ) -> Result<Principal, ConnectionEnd> {
-    if broker
-        .guard
-        .audit
-        .as_ref()
-        .is_some_and(|audit| !audit.admits())
-    {
-        return Err(CloseReason::AuditFull.into());
-    }
     let user = broker.guard.security.user_of(certificate);
     let principal = user.clone().and_then(|user| call.principal_of(&user));
-    call.log_login(
-        "TLS",
-        user.as_deref().ok(),
-        principal.as_ref().err().map(String::as_str),
-    );
+    if !call.may_answer_login(principal.as_ref().ok()) {
+        return Err(CloseReason::AuditFull.into());
+    }
+    let refusal = match &principal {
+        Ok(principal) => call.suspension_of(principal),
+        Err(reason) => Some(reason.clone()),
+    };
+    call.log_login("TLS", user.as_deref().ok(), refusal.as_deref());
     principal.map_err(ConnectionEnd::Handshake)
 }
 
@@ -147,7 +142,8 @@ async fn log_in(
                     vec![[&length.to_be_bytes()[..], &reply].concat().into()]
                 }
                 // This form has no way to send an error.
-                Some(SaslReply::Refused(_)) | None => Vec::new(),
+                Some(SaslReply::Refused(_) | SaslReply::OverQuota(_) | SaslReply::AuditFull)
+                | None => Vec::new(),
             }
         } else {
             let mut charge = broker.in_flight.charge(frame.len());

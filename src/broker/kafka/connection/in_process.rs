@@ -17,7 +17,7 @@ use streambus_metadata::Endpoint;
 use streambus_metadata::tables::MirrorLink;
 use streambus_proto::in_process::{Caller, Channel, Entry, THIS_NODE};
 use streambus_proto::principal::Principal;
-use streambus_shards::{spawn, yield_if_needed};
+use streambus_shards::{rng_u64, spawn, yield_if_needed};
 use streambus_telemetry::Doorbell;
 
 use super::accept::admit;
@@ -36,7 +36,7 @@ pub struct InProcessEntry {
     /// That listener, as this node advertises it.
     endpoint: Endpoint,
     cores: Vec<CoreBacklog>,
-    /// Counts connections. It spreads them over the cores, and stands for the client's port.
+    /// Counts connections. It spreads them over the cores.
     opened: AtomicU16,
     /// Whether connections to other nodes go through a core too, so that they keep their caller.
     has_tunnels: bool,
@@ -86,7 +86,8 @@ impl InProcessEntry {
         // A service has connected to no address that could be advertised instead.
         plan.advertised_host = Some(self.endpoint.host.clone());
         let view = View::new(&Rc::new(plan), Ipv4Addr::LOCALHOST.into(), core);
-        tunnel::accept_tunnels(&broker, view.clone());
+        let tunneled = view.clone().through_tunnels();
+        tunnel::accept_tunnels(&broker, tunneled.clone());
         let (sender, arrivals) = sync_channel(BACKLOG);
         let opened = self.cores[usize::from(core)].arrivals.set(sender);
         assert!(opened.is_ok(), "core {core} accepts only once");
@@ -104,22 +105,26 @@ impl InProcessEntry {
                     elsewhere,
                 } = next.await;
                 if let Some(to) = elsewhere {
-                    spawn(tunnel::carry(
-                        Rc::clone(&broker),
-                        view.clone(),
-                        to,
-                        caller,
-                        end,
-                    ))
-                    .detach();
+                    spawn(tunnel::carry(Rc::clone(&broker), to, caller, end)).detach();
                 } else {
+                    let view = if self.is_tunneled(&caller.0) {
+                        &tunneled
+                    } else {
+                        &view
+                    };
                     let mut conn = broker.conn(view.clone(), caller.1, caller.0);
                     conn.is_in_process = true;
+                    conn.service_number = Some(rng_u64());
                     admit(&broker, Socket::InProcess(Rc::new(end)), conn, None);
                 }
                 yield_if_needed().await;
             }
         }
+    }
+
+    /// At another node's listener, a caller would lose its tenant.
+    fn is_tunneled(&self, caller: &Principal) -> bool {
+        self.has_tunnels || caller.tenant().is_some()
     }
 
     async fn watch_links(self: Arc<Self>, broker: Rc<Broker>) {
@@ -148,8 +153,7 @@ impl Entry for InProcessEntry {
             .position(|one| host == own.host && port == *one);
         let is_here =
             own_core.is_some() || host == THIS_NODE || (host == own.host && port == own.port);
-        // At another node's listener, the caller would lose its tenant.
-        if !is_here && !self.has_tunnels && caller.principal.tenant().is_none() {
+        if !is_here && !self.is_tunneled(&caller.principal) {
             return None;
         }
         // During a start, some cores serve before others.
@@ -164,7 +168,7 @@ impl Entry for InProcessEntry {
         let core = own_core.map(|core| &self.cores[core]).or(serving);
         let caller = (
             caller.principal.clone(),
-            SocketAddr::new(caller.address, number),
+            SocketAddr::new(caller.address, caller.port),
         );
         let elsewhere = (!is_here).then(|| (host.to_owned(), port));
         Some(core.unwrap_or(&self.cores[0]).open(caller, elsewhere))

@@ -15,13 +15,13 @@ use streambus_metadata::derived::Numbered;
 use streambus_metadata::{NodeView, SECOND_VERSION};
 use streambus_proto::principal::Principal;
 use streambus_shards::sync::either;
-use streambus_shards::{Buf, BufMut, Stream, spawn};
+use streambus_shards::{Buf, BufMut, Stream, rng_u64, spawn};
 
 use super::accept::admit;
 use super::pipe::{CHUNK_BYTES, PipeEnd};
 use super::socket::Socket;
 use crate::kafka::broker::Broker;
-use crate::kafka::listener::View;
+use crate::kafka::listener::{View, endpoint_of_services};
 use crate::peers::{CalledCore, FrameReader, PeerStream, SERVICE, send_frame};
 
 /// On whose behalf the requests in a tunnel are sent.
@@ -47,29 +47,33 @@ streambus_metadata::derived_enum! {
 }
 
 /// The core behind an advertised address of a listener, and the address of its node for nodes.
-fn find(
-    image: &NodeView,
-    listener: &str,
-    (host, port): (&str, u16),
-) -> Option<(String, CalledCore)> {
-    image.members().find_map(|member| {
-        let mut endpoints = image.registration(member.node)?.listeners.iter();
-        let endpoint = endpoints.find(|one| one.name == listener && one.host == host)?;
-        let core = endpoint.core_ports.iter().position(|one| *one == port);
-        let core = core.or((endpoint.port == port).then_some(0))?;
-        let (node, core) = (member.node, u16::try_from(core).ok()?);
-        Some((member.address.clone(), CalledCore { node, core }))
-    })
+fn find(image: &NodeView, (host, port): (&str, u16)) -> Option<(String, CalledCore)> {
+    let search = |in_any_listener: bool| {
+        image.members().find_map(|member| {
+            let registration = image.registration(member.node)?;
+            let others = registration.listeners.iter().filter(|_| in_any_listener);
+            let endpoints = endpoint_of_services(registration).into_iter().chain(others);
+            let core = endpoints
+                .filter(|one| one.host == host)
+                .find_map(|endpoint| {
+                    let core = endpoint.core_ports.iter().position(|one| *one == port);
+                    core.or((endpoint.port == port).then_some(0))
+                });
+            let (node, core) = (member.node, u16::try_from(core?).ok()?);
+            Some((member.address.clone(), CalledCore { node, core }))
+        })
+    };
+    // A client may have its addresses from before that node's restart.
+    search(false).or_else(|| search(true))
 }
 
 async fn open(
     broker: &Broker,
-    listener: &str,
     to: (&str, u16),
     caller: (Principal, SocketAddr),
 ) -> io::Result<PeerStream> {
     let (found, cluster_id) = broker.shard.image(|image| {
-        let found = find(image, listener, to).filter(|_| image.version() >= SECOND_VERSION);
+        let found = find(image, to).filter(|_| image.version() >= SECOND_VERSION);
         (found, image.cluster_id().to_owned())
     });
     let unknown = || io::Error::other("no node of a cluster of version 2 has this address");
@@ -97,12 +101,11 @@ async fn open(
 /// closes.
 pub(super) async fn carry(
     broker: Rc<Broker>,
-    view: View,
     (host, port): (String, u16),
     caller: (Principal, SocketAddr),
     pipe: PipeEnd,
 ) {
-    let stream = match open(&broker, view.listener(), (&host, port), caller).await {
+    let stream = match open(&broker, (&host, port), caller).await {
         Ok(stream) => stream,
         Err(error) => {
             return tracing::debug!(host, port, %error, "a service did not reach another node");
@@ -160,11 +163,12 @@ async fn serve(broker: Rc<Broker>, view: View, stream: PeerStream, hello: Buf) {
         } else {
             Principal::user
         };
-        let conn = broker.conn(
+        let mut conn = broker.conn(
             view,
             peer,
             principal(&caller.name).within(tenant.as_deref()),
         );
+        conn.service_number = Some(rng_u64());
         admit(&broker, Socket::Tcp(Stream::clone(&stream)), conn, None);
     }
 }

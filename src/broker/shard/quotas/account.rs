@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use streambus_metadata::Image;
 use streambus_proto::tenant::Quota;
-use streambus_rules::quota::{Budget, Count, Counts, QuotaGrant, Rate};
+use streambus_rules::quota::{Budget, Count, Counts, PAUSE_MAX, QuotaGrant, Rate};
 use streambus_shards::{Instant, now};
 
 use super::messages::{AccountGrant, AccountReport, QuotaOwner, RateReport};
@@ -33,6 +33,7 @@ pub(crate) struct Account {
     throttled: Cell<Duration>,
     refusals: Cell<u64>,
     logged_at: Cell<Option<Instant>>,
+    excepted_at: Cell<Option<Instant>>,
     /// Whether an exchange has ended since the account began.
     is_informed: Cell<bool>,
     /// Whether a periodic report waits for its answer. So a slow home gets no further ones.
@@ -100,6 +101,7 @@ impl Account {
             throttled: Cell::default(),
             refusals: Cell::new(0),
             logged_at: Cell::new(None),
+            excepted_at: Cell::new(None),
             is_informed: Cell::new(false),
             is_reporting: Cell::new(false),
         }
@@ -139,6 +141,19 @@ impl Account {
     /// The time until the debt of a rate is paid.
     pub(crate) fn delay(&self, rate: Rate, now: Instant) -> Duration {
         self.budgets.borrow()[rate as usize].delay(now.since_start())
+    }
+
+    /// Whether a new connection may pass a long debt. All new ones together get as many requests
+    /// as one open connection, so that open ones cannot shut them out.
+    pub(crate) fn take_exception(&self) -> bool {
+        let is_due = self
+            .excepted_at
+            .get()
+            .is_none_or(|at| at.elapsed() >= PAUSE_MAX);
+        if is_due {
+            self.excepted_at.set(Some(now()));
+        }
+        is_due
     }
 
     /// Counts a pause of a connection.

@@ -1,5 +1,7 @@
 //! What cores and homes say to each other, within a node and between nodes.
 
+use std::net::IpAddr;
+
 use rkyv::{Archive, Deserialize, Serialize};
 
 /// Who spends: a tenant, or the clients that share a client quota.
@@ -20,6 +22,14 @@ impl QuotaOwner {
             tenant: id.to_owned(),
             user: None,
             client_id: None,
+        }
+    }
+
+    /// An IP address. Each of its new connections is a request. No tenant has this id.
+    pub fn of_address(address: IpAddr) -> QuotaOwner {
+        QuotaOwner {
+            client_id: Some(address.to_canonical().to_string()),
+            ..QuotaOwner::of_tenant("(ip)")
         }
     }
 

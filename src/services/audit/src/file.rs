@@ -2,6 +2,7 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
+use std::os::unix::fs::DirBuilderExt;
 use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -27,13 +28,22 @@ fn folder(path: &Path) -> &Path {
     parent.unwrap_or(Path::new("."))
 }
 
-fn append_to(path: &Path) -> io::Result<File> {
-    fs::create_dir_all(folder(path))?;
+fn append_to(path: &Path, config: &AuditConfig) -> io::Result<File> {
+    // A collector of logs reads a file outside the data directory through its group.
+    let (of_folder, of_file) = if config.file.is_some() {
+        (0o750, 0o640)
+    } else {
+        (0o700, 0o600)
+    };
+    fs::DirBuilder::new()
+        .recursive(true)
+        .mode(of_folder)
+        .create(folder(path))?;
     let file = OpenOptions::new()
         .read(true)
         .append(true)
         .create(true)
-        .mode(0o640)
+        .mode(of_file)
         .open(path)?;
     File::open(folder(path))?.sync_all()?;
     Ok(file)
@@ -48,7 +58,7 @@ impl RotatedFile {
             )
         };
         let opened = RotatedFile {
-            file: append_to(path).map_err(failed)?,
+            file: append_to(path, config).map_err(failed)?,
             path: path.to_owned(),
             config: config.clone(),
             pruned: Instant::now(),
@@ -96,14 +106,14 @@ impl RotatedFile {
         let mut name = self.path.clone().into_os_string();
         name.push(format!(".{next}"));
         fs::rename(&self.path, name)?;
-        self.file = append_to(&self.path)?;
+        self.file = append_to(&self.path, &self.config)?;
         self.prune()
     }
 
     fn append(&mut self, lines: &[String]) -> io::Result<()> {
         // Another program may have moved the file away.
         if fs::metadata(&self.path).map(|it| it.ino()).ok() != Some(self.file.metadata()?.ino()) {
-            self.file = append_to(&self.path)?;
+            self.file = append_to(&self.path, &self.config)?;
         }
         if self.pruned.elapsed() >= PRUNE_EVERY {
             self.pruned = Instant::now();

@@ -185,6 +185,7 @@ mod tests {
         let (queue, lines) = audit_queue(&metrics, 1_000, false);
         let writer = start(&config, lines, Arc::new(FaultyNode(attempts)), &metrics).unwrap();
         let actor = Actor {
+            is_service: false,
             node: 0,
             user: Some("alice"),
             address: ([127, 0, 0, 1], 1).into(),

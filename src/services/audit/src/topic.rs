@@ -1,6 +1,5 @@
 //! The audit log as a topic with one partition. A service of each node writes to it.
 
-use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,7 +8,6 @@ use streambus_client::error::ClientError;
 use streambus_client::partition::TopicPartition;
 use streambus_client::producer::ProducerConfig;
 use streambus_proto::in_process::{Caller, Entry};
-use streambus_proto::principal::Principal;
 use streambus_settings::security::AuditConfig;
 use tokio::runtime::Runtime;
 
@@ -28,10 +26,7 @@ pub(crate) struct AuditTopic {
 
 impl AuditTopic {
     pub(crate) fn new(node: Arc<dyn Entry>, config: &AuditConfig) -> Result<AuditTopic, String> {
-        let caller = Caller {
-            principal: Principal::service("audit"),
-            address: Ipv4Addr::LOCALHOST.into(),
-        };
+        let caller = Caller::service("audit", None);
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build();

@@ -80,7 +80,7 @@ pub(crate) fn answer(state: &State, request: &Request, visible: &Visible) -> Res
         Action::Fixed(answer) => Ok(answer.clone()),
         Action::List(listing) => Ok(list(state, *listing, request, visible)),
         Action::ById(id, question) => by_id(state, *id, question, request, visible),
-        Action::OfSubject(question) => of_subject(state, subject, question, options),
+        Action::OfSubject(question) => of_subject(state, subject, question, options, visible),
         Action::Config => get_config(state, subject, options.default_to_global),
         Action::Mode => get_mode(state, subject, options.default_to_global),
         Action::ClusterId | Action::Change(_) => unreachable!("the state does not answer these"),
@@ -266,6 +266,7 @@ fn of_subject(
     subject: &str,
     question: &SubjectQuestion,
     options: &Options,
+    visible: &Visible,
 ) -> Result<String> {
     let find = |name| find_version(state, subject, name, options.deleted);
     let mut shown = state
@@ -289,7 +290,7 @@ fn of_subject(
         }
         SubjectQuestion::Referrers(name) => {
             let all = state.referrers(subject, find(*name)?.0).into_iter();
-            let all = all.filter(|(_, it)| options.shows(it.is_deleted));
+            let all = all.filter(|(name, it)| visible.has(name) && options.shows(it.is_deleted));
             let ids: BTreeSet<i32> = all.map(|(_, it)| it.id).collect();
             return Ok(json_list(options.page(ids.into_iter())));
         }

@@ -402,7 +402,9 @@ pub(super) fn check(
     let reasons =
         Candidate::new(state, subject, draft, options, true)?.conflicts(earlier.into_iter())?;
     let mut answer = json!({"is_compatible": reasons.is_empty()});
-    if options.verbose {
+    if options.verbose && options.hides_reasons && !reasons.is_empty() {
+        answer["messages"] = json!([crate::error::HIDDEN_REASONS]);
+    } else if options.verbose {
         answer["messages"] = reasons.into();
     }
     Ok(answer.to_string())

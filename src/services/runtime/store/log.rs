@@ -13,6 +13,7 @@ use streambus_client::router::Topic;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{Offset, TopicId};
 use streambus_proto::in_process::THIS_NODE;
+use streambus_proto::protection::STATE_TOPIC_SETTINGS;
 use streambus_proto::records::{BatchBuilder, Codec, NewRecord};
 
 use super::{Position, StateRules, StoredRecord};
@@ -207,15 +208,15 @@ impl LogClient {
     pub(super) async fn ensure_topic(&mut self) -> Result<TopicShape, ClientError> {
         let name = Arc::clone(&self.partition.topic);
         if self.describe().await?.is_none() {
-            let configs = [
-                (POLICY, "compact".to_owned()),
-                ("max.message.bytes", BATCH_BYTES_MAX.to_string()),
-                ("unclean.leader.election.enable", "false".to_owned()),
-            ];
+            let configs = [(POLICY, "compact")]
+                .into_iter()
+                .chain(STATE_TOPIC_SETTINGS);
             let topic = NewTopic {
                 name: name.to_string(),
                 partitions: Some(1),
-                configs: configs.map(|(name, value)| (name.to_owned(), value)).into(),
+                configs: configs
+                    .map(|(name, value)| (name.to_owned(), value.to_owned()))
+                    .collect(),
                 ..NewTopic::default()
             };
             self.connected().await?.0.ensure_topic(&topic).await?;

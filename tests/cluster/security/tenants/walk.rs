@@ -21,7 +21,7 @@ const OPEN: &str = "Produce Fetch ListOffsets Metadata OffsetCommit OffsetFetch 
     OffsetDelete DescribeUserScramCredentials AlterUserScramCredentials DescribeCluster \
     DescribeProducers DescribeTransactions ListTransactions ConsumerGroupHeartbeat \
     ConsumerGroupDescribe ListConfigResources DescribeTopicPartitions LookupKey CheckRights \
-    AppendAt CatchUp AuthorizeSubjects LogSubjectChange CallQueries";
+    PayCall LogEvent AppendAt CatchUp AuthorizeSubjects LogSubjectChange CallQueries";
 
 /// Gives a tenant one of everything by this name, and one by a name that no request has.
 pub(super) fn furnish(client: &mut Client, known: &str) {

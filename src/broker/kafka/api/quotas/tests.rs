@@ -116,3 +116,41 @@ fn wrong_quotas_change_nothing() {
     assert_eq!(alter(&host, &["user=a"], &[RATE], true), [0]);
     assert_eq!(found(&host, "", false), Ok(0));
 }
+
+#[test]
+fn an_address_has_one_spelling_and_a_whole_rate_of_connections() {
+    let (host, key) = (TestHost::new(&[]), "connection_creation_rate");
+    assert_ne!(alter(&host, &["ip"], &[(key, 5.0)], false), [0]);
+    host.finalize();
+    assert_eq!(
+        alter(&host, &["ip=::ffff:10.0.0.1", "ip"], &[(key, 5.0)], false),
+        [0, 0]
+    );
+    for (filter, count) in [
+        ("", 2),
+        ("ip=*", 2),
+        ("ip", 1),
+        ("ip=10.0.0.1", 1),
+        ("user=*", 0),
+    ] {
+        assert_eq!(found(&host, filter, false), Ok(count), "{filter}");
+    }
+    for (entity, rate) in [
+        ("ip=host", 1.0),
+        ("ip user", 1.0),
+        ("user", 1.0),
+        ("ip", 0.0),
+        ("ip", 1.5),
+        ("ip", 1e10),
+    ] {
+        assert_eq!(
+            alter(&host, &[entity], &[(key, rate)], false),
+            [42],
+            "{entity} {rate}"
+        );
+    }
+    assert_eq!(
+        alter(&host, &["ip=::1", "ip=0::1"], &[(key, 1.0)], false),
+        [42, 42]
+    );
+}

@@ -23,6 +23,7 @@ fn open(entry: &InProcessEntry, host: &str, port: u16) -> Option<io::Result<Box<
     let caller = Caller {
         principal: Principal::user("alice"),
         address: [10, 0, 0, 7].into(),
+        port: 0,
     };
     entry.open(&caller, host, port)
 }
