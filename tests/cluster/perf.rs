@@ -33,8 +33,8 @@ fn a_run_reports_latencies_costs_and_stages_and_leaves_nothing_behind() {
     let broker = Broker::start(&home.path().join("data"), &[]);
     let (bootstrap, admin) = (broker.core, broker.admin);
     let words = format!(
-        "run end-to-end --bootstrap {bootstrap} --admin {admin} --duration 2s --rate 200 \
-         --json report.json --html report.html"
+        "run end-to-end --bootstrap {bootstrap} --admin {admin} --duration 1s --rate 200 \
+         --warm-up 0 --warm-up-max 200ms --json report.json --html report.html"
     );
     let report = perf(home.path(), &words);
     let run = &report["runs"][0];
@@ -47,6 +47,9 @@ fn a_run_reports_latencies_costs_and_stages_and_leaves_nothing_behind() {
     let read = |name| std::fs::read_to_string(home.path().join(name)).unwrap();
     assert_eq!(report, read("report.json").parse::<Value>().unwrap());
     assert!(read("report.html").contains("Stages of a produce request"));
+    for words in ["syncs each record", "not warm after", "the machine was"] {
+        assert!(read("report.html").contains(words), "{words}");
+    }
     let topics = client(broker.core).list_topics().unwrap();
     assert!(topics.iter().all(|topic| topic.is_internal), "{topics:?}");
     assert_eq!(std::fs::read_dir(&home).unwrap().count(), 3);
@@ -63,6 +66,10 @@ fn a_comparison_of_two_listeners_has_a_ratio() {
     let ratio = ["min", "median", "max"].map(|name| report["ratio"][name].as_f64().unwrap());
     assert!(ratio[0] > 0.0 && ratio.is_sorted(), "{ratio:?}");
     assert_eq!(report["comparisons"][0]["pairs"], 2);
+    // One listener lists each core as a broker, and the other the node.
+    let in_flight = |run: usize| &report["runs"][run]["conditions"]["requests_in_flight"];
+    assert!(positive(in_flight(0)), "{report}");
+    assert_eq!(in_flight(0), in_flight(1));
 }
 
 #[test]

@@ -18,7 +18,7 @@ use crate::error::{Context, PerfError};
 use crate::load::{Crew, Job, Lines, Order, Status, Tally};
 
 /// Raise it when a message or the content of records changes.
-const PROTOCOL: u32 = 1;
+const PROTOCOL: u32 = 2;
 /// What a peer may send before it has shown the token, and how long it may take.
 const GREETING_BYTES_MAX: u64 = 4 << 10;
 const GREETING_TIMEOUT: Duration = Duration::from_secs(5);

@@ -1,22 +1,25 @@
-//! Runs two brokers in turn, and compares them pair by pair.
+//! Runs brokers in turn, and compares the first with each other one, pair by pair.
 
 use std::time::Duration;
 
 use serde::Serialize;
 
 use crate::error::PerfError;
-use crate::report::{RunResult, figure};
+use crate::report::{RunResult, figure, label};
 use crate::run::{Plan, Runner, Subject};
 use crate::statistics::{Spread, Verdict};
 use crate::units::number;
 
-/// The round before the pairs lets a JVM compile, and a broker touch its memory.
+/// A broker that is not warmed by its CPU time gets one round before the pairs.
 const FIRST_ROUND_MAX: Duration = Duration::from_secs(10);
 
 /// One scenario on two brokers.
 #[derive(Debug, Clone, Serialize)]
 pub(crate) struct Comparison {
     pub(crate) scenario: &'static str,
+    /// The point of a sweep, such as `rate=50k`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) sweep: Option<String>,
     pub(crate) first: String,
     pub(crate) second: String,
     pub(crate) headline: &'static str,
@@ -35,30 +38,33 @@ pub(crate) struct ComparedFigure {
     pub(crate) ratio: Spread,
     pub(crate) ratios: Vec<f64>,
     pub(crate) verdict: Verdict,
+    pub(crate) is_inconclusive: bool,
 }
 
-/// Measures the pairs. Returns the comparison, and adds each run that counts to `runs`.
+/// Measures the pairs. Returns the comparisons, and adds each run that counts to `runs`.
 pub(crate) fn compare(
     runner: &Runner,
-    subjects: &mut [Subject; 2],
+    subjects: &mut [Subject],
     plan: &Plan,
     pairs: u32,
     runs: &mut Vec<RunResult>,
-) -> Result<Comparison, PerfError> {
+) -> Result<Vec<Comparison>, PerfError> {
+    equalize_connections(subjects)?;
     let has_local = subjects.iter().any(|one| !one.processes().0.is_empty());
     let mut first_round = plan.clone();
     first_round.window.duration = plan.window.duration.min(FIRST_ROUND_MAX);
-    let (name, mut measured) = (plan.scenario.name, Vec::new());
+    let (name, mut measured) = (plan.label(), Vec::new());
     for pair in 0..=pairs {
         let round = match pair {
             0 => "warm-up".to_owned(),
             pair => format!("pair {pair} of {pairs}"),
         };
-        let mut both = Vec::new();
-        // Who goes first changes, so that what a run leaves behind does not always hit the other.
-        let is_swapped = pair % 2 == 0;
-        for side in [is_swapped, !is_swapped] {
-            let subject = &mut subjects[usize::from(side)];
+        let mut turns = Vec::new();
+        for side in order(pair as usize, subjects.len()) {
+            let subject = &mut subjects[side];
+            if pair == 0 && plan.warms(subject) {
+                continue;
+            }
             let prefix = format!("{name}, {round}, {}", subject.name);
             runner.bar.set_prefix(prefix);
             if has_local {
@@ -67,46 +73,78 @@ pub(crate) fn compare(
             }
             let mut run = runner.measure(subject, if pair == 0 { &first_round } else { plan })?;
             run.pair = Some(pair);
-            both.push(run);
+            turns.push((side, run));
         }
-        both.rotate_left(is_swapped.into());
+        turns.sort_by_key(|(side, _)| *side);
+        let turns: Vec<_> = turns.into_iter().map(|(_, run)| run).collect();
         if pair > 0 {
             let value = |run: &RunResult| run.headline_value().map_or("void".to_owned(), number);
-            let (first, second) = (value(&both[0]), value(&both[1]));
+            let values = turns.iter().map(value).collect::<Vec<_>>().join(" and ");
             let unit = figure::describe(plan.scenario.headline).unit;
-            runner.say(&format!("{name}, {round}: {first} and {second} {unit}"));
-            measured.push([both[0].clone(), both[1].clone()]);
+            runner.say(&format!("{name}, {round}: {values} {unit}"));
+            measured.push(turns.clone());
         }
         runs.extend(
-            both.into_iter()
+            turns
+                .into_iter()
                 .filter(|run| pair > 0 || run.void.is_some()),
         );
     }
-    Ok(Comparison::of(subjects, plan, &measured))
+    let against = |other: usize| {
+        let pairs: Vec<_> = measured.iter().map(|all| [&all[0], &all[other]]).collect();
+        Comparison::of([&subjects[0], &subjects[other]], plan, &pairs)
+    };
+    Ok((1..subjects.len()).map(against).collect())
+}
+
+/// Who goes first changes, so that what a run leaves behind does not always hit the same broker.
+fn order(pair: usize, sides: usize) -> impl Iterator<Item = usize> {
+    (0..sides).map(move |turn| (turn + pair + sides - 1) % sides)
+}
+
+/// A client needs a connection for each leader, and StreamBus lists each core as a broker. With as
+/// many connections, the other sides get as many requests in flight, and of the same size.
+fn equalize_connections(subjects: &mut [Subject]) -> Result<(), PerfError> {
+    let mut most = 1;
+    for subject in &*subjects {
+        most = most.max(subject.endpoint.client()?.router().brokers().count());
+    }
+    for subject in subjects {
+        subject.client_connections = Some(most as u32);
+    }
+    Ok(())
 }
 
 impl Comparison {
-    fn of(subjects: &[Subject; 2], plan: &Plan, pairs: &[[RunResult; 2]]) -> Self {
+    pub(crate) fn label(&self) -> String {
+        label(self.scenario, self.sweep.as_deref())
+    }
+
+    fn of(subjects: [&Subject; 2], plan: &Plan, pairs: &[[&RunResult; 2]]) -> Self {
         let headline = plan.scenario.headline;
         let compared = |name: &str| {
             let value = |run: &RunResult| run.figures.get(name).copied().filter(|one| *one > 0.0);
             let values = pairs.iter().filter_map(|[a, b]| value(a).zip(value(b)));
             let (first, second): (Vec<f64>, Vec<f64>) = values.unzip();
             let ratios: Vec<f64> = first.iter().zip(&second).map(|(a, b)| a / b).collect();
+            let ratio = Spread::of(&ratios)?;
+            let verdict = Verdict::of(&ratios, figure::more_is_better(name));
             Some(ComparedFigure {
                 name: name.to_owned(),
                 first: Spread::of(&first)?,
                 second: Spread::of(&second)?,
-                ratio: Spread::of(&ratios)?,
-                verdict: Verdict::of(&ratios, figure::more_is_better(name)),
+                ratio,
+                verdict,
+                is_inconclusive: verdict.is_inconclusive(ratio),
                 ratios,
             })
         };
         let others = figure::names().filter(|name| name != headline && figure::is_compared(name));
         let names = [headline.to_owned()].into_iter().chain(others);
-        let counts = |pair: &&[RunResult; 2]| pair.iter().all(|run| run.void.is_none());
+        let counts = |pair: &&[&RunResult; 2]| pair.iter().all(|run| run.void.is_none());
         Comparison {
             scenario: plan.scenario.name,
+            sweep: plan.sweep.clone(),
             first: subjects[0].name.clone(),
             second: subjects[1].name.clone(),
             headline,

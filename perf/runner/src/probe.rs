@@ -6,10 +6,12 @@ use std::io::{self, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use crc_fast::{CrcAlgorithm, checksum};
-use rustix::fs::{Advice, OFlags, fadvise};
+use rustix::fs::{Advice, OFlags, fadvise, statvfs};
+use tempfile::NamedTempFile;
 
 use crate::error::{Context, PerfError};
 use crate::load::mix;
@@ -21,12 +23,12 @@ const LARGE_BYTES: usize = 1 << 20;
 const FILE_BYTES: usize = 64 << 20;
 /// Bulk transfers on the disk keep it busy with this many requests, as a broker's lanes do.
 const DISK_THREADS: usize = 4;
+/// Larger than the cache of most disks.
+const SUSTAINED_FILE_BYTES_MAX: u64 = 4 << 30;
 
 /// Runs each test for `each`. The tests of the disk use a file in `dir`.
 pub(crate) fn machine_limits(dir: &Path, each: Duration) -> Result<Figures, PerfError> {
-    let mut memory: Vec<u8> = (0..(LARGE_BYTES + SMALL_BYTES) as u64 / 8)
-        .flat_map(|place| mix(place).to_le_bytes())
-        .collect();
+    let mut memory = random_memory();
     let block = aligned(&mut memory);
     let mut limits = Figures::new();
     let disk = probe_disk(dir, block, each);
@@ -48,6 +50,73 @@ pub(crate) fn machine_limits(dir: &Path, each: Duration) -> Result<Figures, Perf
     let all = disk.into_iter().chain(loopback).chain(cpu);
     limits.extend(all.map(|(name, value)| (name.to_owned(), value)));
     Ok(limits)
+}
+
+/// The rates that the disk keeps up over a large file. It writes for `time`, of which the second
+/// half counts, and reads for half as long.
+pub(crate) fn sustained_limits(
+    dir: &Path,
+    time: Duration,
+    stop: &AtomicBool,
+) -> io::Result<Figures> {
+    let mut memory = random_memory();
+    let (block, half) = (&*aligned(&mut memory), time / 2);
+    let space = statvfs(dir)?;
+    let bytes_max = SUSTAINED_FILE_BYTES_MAX.min(space.f_bavail * space.f_frsize / 4);
+    let go_on = || {
+        if stop.load(Relaxed) {
+            Err(io::Error::other("interrupted"))
+        } else {
+            Ok(())
+        }
+    };
+    let temporary = temporary_file(dir)?;
+    let (file, began, mut bytes) = (open_synced(temporary.path())?, Instant::now(), 0);
+    while bytes < (DISK_THREADS * LARGE_BYTES) as u64 || bytes < bytes_max && began.elapsed() < half
+    {
+        go_on()?;
+        file.write_all_at(block, bytes)?;
+        bytes += LARGE_BYTES as u64;
+    }
+    let write = |file: &File, own: &mut [u8], at| go_on().and_then(|()| file.write_all_at(own, at));
+    let read = |file: &File, own: &mut [u8], at| go_on().and_then(|()| file.read_exact_at(own, at));
+    in_parallel(&file, block, half, write)?;
+    let rates = [
+        (
+            "sustained_write_mb_per_second",
+            in_parallel(&file, block, half, write)?,
+        ),
+        (
+            "sustained_read_mb_per_second",
+            in_parallel(&file, block, half, read)?,
+        ),
+    ];
+    Ok(rates.map(|(name, rate)| (name.to_owned(), rate)).into())
+}
+
+fn random_memory() -> Vec<u8> {
+    (0..(LARGE_BYTES + SMALL_BYTES) as u64 / 8)
+        .flat_map(|place| mix(place).to_le_bytes())
+        .collect()
+}
+
+fn temporary_file(dir: &Path) -> io::Result<NamedTempFile> {
+    tempfile::Builder::new()
+        .prefix("streambus-probe-")
+        .tempfile_in(dir)
+}
+
+fn open_synced(path: &Path) -> io::Result<File> {
+    let open = |flags: OFlags| {
+        let flags = flags.bits().cast_signed();
+        OpenOptions::new()
+            .read(true)
+            .write(true)
+            .custom_flags(flags)
+            .open(path)
+    };
+    // Some file systems have no direct I/O. Their reads then come from the page cache.
+    open(OFlags::DSYNC | OFlags::DIRECT).or_else(|_| open(OFlags::DSYNC))
 }
 
 /// A large block whose address suits direct I/O.
@@ -81,26 +150,14 @@ fn megabytes_per_second(
 }
 
 fn probe_disk(dir: &Path, block: &[u8], each: Duration) -> io::Result<[(&'static str, f64); 3]> {
-    let mut temporary = tempfile::Builder::new()
-        .prefix("streambus-probe-")
-        .tempfile_in(dir)?;
+    let mut temporary = temporary_file(dir)?;
     // Overwriting needs no new blocks, so a sync waits for no journal. The broker's log does so.
     for _ in 0..FILE_BYTES / LARGE_BYTES {
         temporary.write_all(block)?;
     }
     temporary.as_file().sync_all()?;
     fadvise(temporary.as_file(), 0, None, Advice::DontNeed)?;
-    let open = |flags: OFlags| {
-        let flags = flags.bits().cast_signed();
-        let mut options = OpenOptions::new();
-        options
-            .read(true)
-            .write(true)
-            .custom_flags(flags)
-            .open(temporary.path())
-    };
-    // Some file systems have no direct I/O. Their reads then come from the page cache.
-    let file = open(OFlags::DSYNC | OFlags::DIRECT).or_else(|_| open(OFlags::DSYNC))?;
+    let file = open_synced(temporary.path())?;
     let small = median_ms(each, |step| {
         let position = step * SMALL_BYTES % FILE_BYTES;
         file.write_all_at(&block[..SMALL_BYTES], position as u64)
@@ -124,15 +181,15 @@ fn in_parallel(
     file: &File,
     block: &[u8],
     each: Duration,
-    transfer: fn(&File, &mut [u8], u64) -> io::Result<()>,
+    transfer: impl Fn(&File, &mut [u8], u64) -> io::Result<()> + Sync,
 ) -> io::Result<f64> {
-    const PART_BYTES: usize = FILE_BYTES / DISK_THREADS;
+    let part_bytes = file.metadata()?.len() as usize / LARGE_BYTES / DISK_THREADS * LARGE_BYTES;
     let work = |part: usize| {
         let mut memory = vec![0; LARGE_BYTES + SMALL_BYTES];
         let own = aligned(&mut memory);
         own.copy_from_slice(block);
         megabytes_per_second(each, |step| {
-            let position = part * PART_BYTES + step * LARGE_BYTES % PART_BYTES;
+            let position = part * part_bytes + step * LARGE_BYTES % part_bytes;
             transfer(file, own, position as u64)
         })
     };

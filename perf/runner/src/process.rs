@@ -21,6 +21,8 @@ pub(crate) struct Processes(pub(crate) Vec<u32>);
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Usage {
     pub(crate) cpu_seconds: f64,
+    /// The part of it outside the kernel.
+    pub(crate) user_seconds: f64,
     /// Read from and written to disks, if the kernel counts them.
     pub(crate) disk_bytes: Option<(u64, u64)>,
 }
@@ -30,6 +32,7 @@ impl Usage {
         let both = self.disk_bytes.zip(before.disk_bytes);
         Usage {
             cpu_seconds: self.cpu_seconds - before.cpu_seconds,
+            user_seconds: self.user_seconds - before.user_seconds,
             disk_bytes: both.map(|(a, b)| (a.0.saturating_sub(b.0), a.1.saturating_sub(b.1))),
         }
     }
@@ -80,22 +83,43 @@ impl Processes {
     /// `None` without processes, or if one has ended.
     pub(crate) fn usage(&self) -> Option<Usage> {
         self.0.first()?;
-        let (mut ticks, mut disk_bytes) = (0, Some((0, 0)));
+        let (mut user_seconds, mut cpu_seconds, mut disk_bytes) = (0.0, 0.0, Some((0, 0)));
         for id in &self.0 {
             let stat = fs::read_to_string(format!("/proc/{id}/stat")).ok()?;
-            // The name before the parenthesis may have spaces. User and system time follow.
-            let fields = stat.rsplit_once(") ")?.1.split(' ').skip(11).take(2);
-            ticks += fields
-                .filter_map(|one| one.parse::<u64>().ok())
-                .sum::<u64>();
+            let (user, system) = cpu_times(&stat)?;
+            user_seconds += user;
+            cpu_seconds += user + system;
             let io = fs::read_to_string(format!("/proc/{id}/io")).unwrap_or_default();
             let own = field(&io, "read_bytes:").zip(field(&io, "write_bytes:"));
             disk_bytes = disk_bytes.zip(own).map(|(a, b)| (a.0 + b.0, a.1 + b.1));
         }
         Some(Usage {
-            cpu_seconds: ticks as f64 / TICKS_PER_SECOND,
+            cpu_seconds,
+            user_seconds,
             disk_bytes,
         })
+    }
+
+    /// The CPU time of the threads in which a JVM compiles.
+    pub(crate) fn compiler_seconds(&self) -> f64 {
+        let folders = self
+            .0
+            .iter()
+            .filter_map(|id| fs::read_dir(format!("/proc/{id}/task")).ok());
+        let times = folders.flatten().filter_map(|thread| {
+            let stat = fs::read_to_string(thread.ok()?.path().join("stat")).ok()?;
+            cpu_times(&stat).filter(|_| stat.contains(" CompilerThre"))
+        });
+        times.map(|(user, system)| user + system).sum()
+    }
+
+    /// Whether the name of a process starts with `program`.
+    pub(crate) fn runs(&self, program: &str) -> bool {
+        let name = |id| fs::read_to_string(format!("/proc/{id}/comm")).ok();
+        self.0
+            .iter()
+            .filter_map(name)
+            .any(|name| name.starts_with(program))
     }
 
     pub(crate) fn resident_bytes(&self) -> u64 {
@@ -115,6 +139,26 @@ impl Processes {
             let _ = fadvise(&file, 0, None, Advice::DontNeed);
         }
     }
+}
+
+/// The user and the system time in a `stat` file, in seconds.
+fn cpu_times(stat: &str) -> Option<(f64, f64)> {
+    // The name before the parenthesis may have spaces.
+    let mut fields = stat.rsplit_once(") ")?.1.split(' ').skip(11);
+    let mut next = || Some(fields.next()?.parse::<f64>().ok()? / TICKS_PER_SECOND);
+    next().zip(next())
+}
+
+/// The user time of all processes plus what a hypervisor took, in seconds, and the number of CPUs.
+/// System time is left out, because the kernel's threads also work for the broker.
+pub(crate) fn machine_time() -> Option<(f64, usize)> {
+    let stat = fs::read_to_string("/proc/stat").ok()?;
+    let ticks = |at| stat.split_whitespace().nth(at)?.parse::<f64>().ok();
+    let (user, nice, stolen) = (ticks(1)?, ticks(2)?, ticks(8)?);
+    Some((
+        (user + nice + stolen) / TICKS_PER_SECOND,
+        stat.matches("\ncpu").count(),
+    ))
 }
 
 /// The number after `name` on the line that starts with it.

@@ -22,6 +22,8 @@ pub(crate) struct Scenario {
 pub(crate) enum Stress {
     /// Another load runs.
     Beside(Background),
+    /// A bulk load has just ended.
+    AfterBulk,
     /// Another tenant offers ten times its quota.
     NoisyTenant,
     /// The leader of a partition is killed.
@@ -71,6 +73,8 @@ scenarios! {
         |w| { w.produce.producers = 2; sized(w, 1_000_000) };
     "many-partitions", PRODUCE_BYTES, "2 producers write 1 KiB records to 1,000 partitions",
         |w| { w.produce.producers = 2; w.topic.partitions = 1_000 };
+    "few-partitions", PRODUCE_P99, "the same with 4 partitions, judged by its p99",
+        |w| { w.produce.producers = 2; w.topic.partitions = 4 };
     "concurrent-produce", PRODUCE_BYTES, "32 producers write batches of 16 KiB",
         |w| { w.produce.producers = 32; w.produce.batch_records = Some(16) };
     "concurrent-consume", CONSUME_BYTES, "16 consumers share the partitions of a topic of 512 MiB",
@@ -111,6 +115,8 @@ scenarios! {
         light => Stress::Beside(Background::Compaction);
     "beside-cold-readers", PRODUCE_P99, "the same beside consumers that read from the disk",
         light => Stress::Beside(Background::ColdReaders);
+    "after-bulk", PRODUCE_P99, "the same just after 4 GiB were written at full speed",
+        light => Stress::AfterBulk;
     "noisy-neighbour", PRODUCE_P99, "the same as a tenant, beside one that offers ten times its 10 MB/s",
         light => Stress::NoisyTenant;
     "exhaust-connections", PRODUCE_P99, "the same while idle connections are opened until refused",
@@ -159,6 +165,13 @@ fn cold(workload: &mut Workload) {
     workload.topic.fill_bytes = 2 * GIB;
     // StreamBus keeps recent records in an eighth of the memory: 4 GiB on a machine of 32 GiB.
     workload.topic.displace_bytes = 4 * GIB;
+}
+
+/// The topic that [`Stress::AfterBulk`] fills.
+pub(crate) fn bulk_load() -> Workload {
+    let mut workload = Workload::base();
+    workload.topic.fill_bytes = 4 * GIB;
+    workload
 }
 
 impl Scenario {

@@ -8,6 +8,8 @@ const FALSE_ALARM: f64 = 0.05;
 const DIFFERENCE_MIN: f64 = 0.03;
 /// What fewer than six pairs must show. The tails of equal brokers often differ by a half.
 const FEW_PAIRS_RATIO_MIN: f64 = 1.75;
+/// Brokers are called equal only if no pair differs by more than this factor.
+const EQUAL_RATIO_MAX: f64 = 1.1;
 /// Makes a median absolute deviation comparable to a standard deviation.
 const DEVIATION_SCALE: f64 = 1.482_6;
 
@@ -90,12 +92,19 @@ impl Verdict {
         }
     }
 
-    pub(crate) fn words(self) -> &'static str {
+    /// Whether the pairs show neither a difference, nor that there is none.
+    pub(crate) fn is_inconclusive(self, ratio: Spread) -> bool {
+        let is_wide = ratio.max > EQUAL_RATIO_MAX || ratio.min < 1.0 / EQUAL_RATIO_MAX;
+        self == Verdict::TooFewPairs || self == Verdict::NoDifference && is_wide
+    }
+
+    pub(crate) fn words(self, ratio: Spread) -> &'static str {
         match self {
             Verdict::Better => "better",
             Verdict::Worse => "worse",
+            Verdict::NoDifference if self.is_inconclusive(ratio) => "inconclusive",
             Verdict::NoDifference => "no difference",
-            Verdict::TooFewPairs => "too few pairs",
+            Verdict::TooFewPairs => "inconclusive: too few pairs",
         }
     }
 }
@@ -155,6 +164,18 @@ mod tests {
         assert_eq!(Verdict::of(&[1.4, 1.41, 1.42], false), Verdict::TooFewPairs);
         assert_eq!(Verdict::of(&[0.5; 7], false), Verdict::Better);
         assert_eq!(Verdict::of(&[1.01; 7], true), Verdict::NoDifference);
+    }
+
+    #[test]
+    fn a_wide_range_is_inconclusive_and_keeps_its_verdict_in_json() {
+        for (ratios, words) in [
+            ([0.36, 0.5, 0.55, 0.57, 0.7, 1.15], "inconclusive"),
+            ([0.95, 0.98, 1.0, 1.0, 1.02, 1.06], "no difference"),
+        ] {
+            let verdict = Verdict::of(&ratios, true);
+            assert_eq!(verdict.words(Spread::of(&ratios).unwrap()), words);
+            assert_eq!(serde_json::json!(verdict), "no_difference");
+        }
     }
 
     #[test]

@@ -87,6 +87,8 @@ pub(crate) struct Connecting {
     pub(crate) idle: u32,
     /// Connections that fetch and never read the answer.
     pub(crate) stalled: u32,
+    /// The least connections of a producer or a consumer, if it has that many partitions.
+    pub(crate) each_client: Option<u32>,
 }
 
 impl Workload {
@@ -164,6 +166,12 @@ impl Workload {
             ("--batch-records", or_one(produce.batch_records), 1, MIB),
             ("--in-flight", produce.in_flight.into(), 1, 1_000),
             ("--transaction-records", transaction, 1, MIB),
+            (
+                "--client-connections",
+                or_one(self.connections.each_client),
+                1,
+                100_000,
+            ),
             ("--readers", consume.readers.into(), 0, 500),
             ("--consumers", consume.consumers.into(), 1, 500),
             ("--connections", self.connections.idle.into(), 0, MIB),

@@ -8,8 +8,8 @@ use streambus_terminal::Format;
 
 use crate::error::PerfError;
 use crate::load::{Lines, Window};
-use crate::run::Plan;
-use crate::scenarios::{Background, Scenario, Stress};
+use crate::run::{Plan, RunPreparation};
+use crate::scenarios::{Background, Scenario, Stress, bulk_load};
 use crate::units::nanos;
 use crate::workload::Workload;
 
@@ -23,6 +23,18 @@ macro_rules! with_shared_flags {
             /// how long the load runs before that (default: a fifth of the duration, at most 5s)
             #[argh(option, from_str_fn(units::duration))]
             warm_up: Option<Duration>,
+            /// first warm a local broker until its CPU for each record is steady, for at most this
+            /// long (default: 2m in comparisons and for started brokers, but 0 with --warm-up)
+            #[argh(option, from_str_fn(units::duration))]
+            warm_up_max: Option<Duration>,
+            /// wait at most this long for idle disks before each run on a local broker (default:
+            /// 15s where brokers are warmed)
+            #[argh(option, from_str_fn(units::duration))]
+            settle_max: Option<Duration>,
+            /// measure at several values of rate, partitions, replicas or record-size, such as
+            /// rate=10k,50k,100k
+            #[argh(option)]
+            sweep: Option<String>,
             /// records a second of all producers, such as 50k, in an open loop; 0 for a closed loop
             #[argh(option, from_str_fn(units::count))]
             rate: Option<u64>,
@@ -68,6 +80,10 @@ macro_rules! with_shared_flags {
             /// requests that a connection has in flight (default: 5)
             #[argh(option)]
             in_flight: Option<u32>,
+            /// the least connections of each producer and consumer (default: one for each leader,
+            /// and in a comparison as many as the side with the most brokers has)
+            #[argh(option)]
+            client_connections: Option<u32>,
             /// all (the default) or 1
             #[argh(option, from_str_fn(units::acks))]
             acks: Option<i16>,
@@ -166,6 +182,10 @@ const DURATION: Duration = Duration::from_secs(10);
 const WARM_UP_MAX: Duration = Duration::from_secs(5);
 /// The default for a run that ends when a backlog is read or a disk is full.
 const DURATION_TO_AN_END: Duration = Duration::from_mins(2);
+const STEADY_WARM_UP_MAX: Duration = Duration::from_mins(2);
+const SETTLE_MAX: Duration = Duration::from_secs(15);
+/// A shorter run only tries a command out, so it gets no long preparation.
+pub(super) const SERIOUS_DURATION_MIN: Duration = Duration::from_secs(1);
 
 fn set<T>(field: &mut T, flag: Option<T>) {
     if let Some(value) = flag {
@@ -200,8 +220,9 @@ impl SharedFlags {
             (workload.records.bytes_min, workload.records.bytes_max) = lines.sizes();
         }
         let background = match scenario.stress {
-            Some(Stress::Beside(load)) => Some(self.background(load)?),
-            Some(Stress::NoisyTenant) => Some(self.background(Background::Bulk)?),
+            Some(Stress::Beside(load)) => Some(self.background(load.workload())?),
+            Some(Stress::NoisyTenant) => Some(self.background(Background::Bulk.workload())?),
+            Some(Stress::AfterBulk) => Some(self.background(bulk_load())?),
             _ => None,
         };
         // Beside a background with a backlog, --fill is meant for that one.
@@ -224,32 +245,59 @@ impl SharedFlags {
             bytes_max: self.bytes_max,
             lines: lines.cloned(),
             fault: self.fault.clone(),
+            sweep: self.sweep.clone(),
+            preparation: RunPreparation::default(),
         })
     }
 
-    /// The plans of several scenarios. Then `--fill` gives a backlog to none that has none.
+    /// The plans of several scenarios, each at every point of a sweep. With several scenarios,
+    /// `--fill` gives a backlog to none that has none.
     pub(super) fn plans(
         &self,
         scenarios: &[Scenario],
         lines: Option<&Arc<Lines>>,
     ) -> Result<Vec<Plan>, PerfError> {
-        let unfilled = SharedFlags {
-            fill: None,
-            ..self.clone()
+        let (points, mut plans) = (self.points()?, Vec::new());
+        let fills = |plan: &Plan| {
+            plan.background
+                .iter()
+                .chain([&plan.workload])
+                .any(|load| load.topic.fill_bytes > 0)
         };
-        let plan = |scenario: &Scenario| {
-            let fills = |load: &Workload| load.topic.fill_bytes > 0;
-            match unfilled.plan(*scenario, lines) {
-                Ok(plan)
-                    if scenarios.len() > 1
-                        && !plan.background.iter().chain([&plan.workload]).any(fills) =>
-                {
-                    Ok(plan)
-                }
-                _ => self.plan(*scenario, lines),
+        for scenario in scenarios {
+            for point in &points {
+                let unfilled = SharedFlags {
+                    fill: None,
+                    ..point.clone()
+                };
+                plans.push(match unfilled.plan(*scenario, lines) {
+                    Ok(plan) if scenarios.len() > 1 && !fills(&plan) => plan,
+                    _ => point.plan(*scenario, lines)?,
+                });
             }
-        };
-        scenarios.iter().map(plan).collect()
+        }
+        Ok(plans)
+    }
+
+    /// What precedes each run. `is_usual` says whether this kind of run is prepared by default.
+    pub(super) fn preparation(&self, is_usual: bool) -> RunPreparation {
+        let is_serious = self
+            .duration
+            .is_none_or(|time| time >= SERIOUS_DURATION_MIN);
+        let is_default = is_usual && is_serious && self.warm_up.is_none();
+        let warm_up_max = self
+            .warm_up_max
+            .or(is_default.then_some(STEADY_WARM_UP_MAX))
+            .unwrap_or_default();
+        let settles = is_default || !warm_up_max.is_zero();
+        let settle_max = self
+            .settle_max
+            .or(settles.then_some(SETTLE_MAX))
+            .unwrap_or_default();
+        RunPreparation {
+            warm_up_max,
+            settle_max,
+        }
     }
 
     fn change_load(&self, workload: &mut Workload) {
@@ -286,6 +334,7 @@ impl SharedFlags {
         produce.is_idempotent &= !self.no_idempotence;
         set(&mut workload.consume.readers, self.readers);
         set(&mut workload.consume.consumers, self.consumers);
+        workload.connections.each_client = self.client_connections;
         workload.consume.in_groups |= self.groups;
     }
 
@@ -297,8 +346,7 @@ impl SharedFlags {
         }
     }
 
-    fn background(&self, load: Background) -> Result<Workload, PerfError> {
-        let mut workload = load.workload();
+    fn background(&self, mut workload: Workload) -> Result<Workload, PerfError> {
         self.change_topic(&mut workload);
         if workload.topic.fill_bytes > 0 {
             set(
@@ -322,11 +370,41 @@ impl SharedFlags {
         };
         let duration = self.duration.unwrap_or(usual);
         // Work that is used up must not be spent on a warm-up.
-        let is_limited = ends_itself || workload.connections.loops > 0;
+        let is_limited =
+            ends_itself || workload.connections.loops > 0 || stress == Some(Stress::AfterBulk);
         let warm_up = self.warm_up.unwrap_or((duration / 5).min(WARM_UP_MAX));
         Window {
             warm_up: if is_limited { Duration::ZERO } else { warm_up },
             duration,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_fixed_warm_up_or_a_short_run_has_no_preparation_unless_it_asks() {
+        for (milliseconds, is_usual, expected) in [
+            ([None, None, None], true, [120, 15]),
+            ([None, None, None], false, [0, 0]),
+            ([Some(300), None, None], true, [0, 0]),
+            ([None, Some(0), None], true, [0, 0]),
+            ([None, None, Some(0)], true, [0, 15]),
+            ([Some(300), Some(0), Some(9_000)], false, [9, 15]),
+        ] {
+            let [duration, warm_up, warm_up_max] =
+                milliseconds.map(|ms| ms.map(Duration::from_millis));
+            let flags = SharedFlags {
+                duration,
+                warm_up,
+                warm_up_max,
+                ..SharedFlags::default()
+            };
+            let found = flags.preparation(is_usual);
+            let found = [found.warm_up_max.as_secs(), found.settle_max.as_secs()];
+            assert_eq!(found, expected, "{milliseconds:?}");
         }
     }
 }

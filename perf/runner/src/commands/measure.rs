@@ -67,7 +67,7 @@ with_shared_flags!(verb {
 });
 
 with_shared_flags!(verb {
-    /// Measure two brokers in turn, and compare them pair by pair.
+    /// Measure two or more brokers in turn, and compare them pair by pair.
     #[argh(subcommand, name = "compare")]
     struct CompareVerb {
         /// a broker: HOST:PORT, or one to start: streambus, kafka or kafka-synced, each perhaps
@@ -77,6 +77,9 @@ with_shared_flags!(verb {
         /// the broker that it is compared with
         #[argh(positional)]
         second: Target,
+        /// more brokers that the first is compared with
+        #[argh(positional)]
+        others: Vec<Target>,
         /// the scenario (default: high-throughput); may be repeated
         #[argh(option)]
         scenario: Vec<Scenario>,
@@ -149,6 +152,14 @@ impl RunVerb {
         if self.find_max != self.p99.is_some() {
             return usage("--find-max and --p99 go together, as in --find-max --p99 5ms");
         }
+        if self.find_max
+            && self
+                .sweep
+                .as_ref()
+                .is_some_and(|sweep| sweep.starts_with("rate="))
+        {
+            return usage("use either --find-max or a sweep of the rate");
+        }
         let side = one_side(self.bootstrap.as_ref(), self.start.as_ref(), &self.admin)?;
         let mut session = Session::new(self.shared(), &[self.scenario], false)?;
         let plan = &session.plans[0];
@@ -156,7 +167,8 @@ impl RunVerb {
         {
             return usage("--find-max is refused: this scenario has no rate to search");
         }
-        session.each_plan(&[side], |runner, [subject], plan, report| {
+        session.each_plan(&[side], |runner, subjects, plan, report| {
+            let subject = &mut subjects[0];
             report.runs.push(match self.p99 {
                 Some(bound) => find_max(runner, subject, plan, bound)?,
                 None => runner.measure(subject, plan)?,
@@ -180,10 +192,11 @@ impl SuiteVerb {
             return usage("--skip leaves no scenario");
         }
         let mut session = Session::new(self.shared(), &scenarios, false)?;
-        session.each_plan(&[side], |runner, [subject], plan, report| {
+        session.each_plan(&[side], |runner, subjects, plan, report| {
+            let subject = &mut subjects[0];
             let run = runner.measure(subject, plan)?;
             let value = run.headline_value().map_or("none".to_owned(), number);
-            runner.say(&format!("{}: {} {value}", run.scenario, run.headline));
+            runner.say(&format!("{}: {} {value}", run.label(), run.headline));
             report.runs.push(run);
             Ok(())
         })?;
@@ -204,7 +217,7 @@ impl CompareVerb {
         } else {
             &self.scenario
         });
-        let sides = [
+        let mut sides = vec![
             Side::new(
                 self.first.clone(),
                 &self.admin,
@@ -216,10 +229,13 @@ impl CompareVerb {
                 self.second_profile.as_deref(),
             )?,
         ];
+        for other in &self.others {
+            sides.push(Side::new(other.clone(), &[], None)?);
+        }
         let mut session = Session::new(self.shared(), &scenarios, true)?;
         session.each_plan(&sides, |runner, subjects, plan, report| {
-            let comparison = compare(runner, subjects, plan, pairs, &mut report.runs)?;
-            report.comparisons.push(comparison);
+            let comparisons = compare(runner, subjects, plan, pairs, &mut report.runs)?;
+            report.comparisons.extend(comparisons);
             Ok(())
         })?;
         session.finish()

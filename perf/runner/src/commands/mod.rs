@@ -4,6 +4,7 @@
 mod flags;
 mod measure;
 mod session;
+mod sweep;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -18,13 +19,15 @@ use crate::agent::{Agent, read_token};
 use crate::connect::Endpoint;
 use crate::error::{Context, PerfError};
 use crate::load::Lines;
-use crate::probe::machine_limits;
+use crate::probe::{machine_limits, sustained_limits};
 use crate::report::Report;
 use crate::scenarios::{SCENARIOS, Scenario};
 use crate::units;
-use flags::SharedFlags;
+use flags::{SERIOUS_DURATION_MIN, SharedFlags};
 use measure::{CompareVerb, RunVerb, SuiteVerb};
 use session::Outputs;
+
+const SUSTAIN: Duration = Duration::from_secs(10);
 
 /// The end of a command that has something to show.
 #[derive(Debug, Default)]
@@ -130,16 +133,20 @@ impl ListVerb {
 #[derive(Debug, FromArgs, ArgsInfo)]
 #[argh(subcommand, name = "probe")]
 struct ProbeVerb {
-    /// a folder on the disk to measure; it gets a file of 64 MiB meanwhile (default: .)
+    /// a folder on the disk to measure; it gets a file of up to 4 GiB meanwhile (default: .)
     #[argh(option, default = "PathBuf::from(\".\")")]
     dir: PathBuf,
-    /// how long each of the nine tests takes (default: 1s)
+    /// how long each of the nine short tests takes (default: 1s)
     #[argh(
         option,
         default = "Duration::from_secs(1)",
         from_str_fn(units::duration)
     )]
     duration: Duration,
+    /// how long to write for the disk's sustained rate; 0 skips it (default: 10s, or a --duration
+    /// below 1s)
+    #[argh(option, from_str_fn(units::duration))]
+    sustain: Option<Duration>,
     /// write the report to this file, as JSON
     #[argh(option)]
     json: Option<PathBuf>,
@@ -174,6 +181,16 @@ impl ProbeVerb {
         runner.bar.set_message("disk, loopback and CPU");
         let mut report = Report::new();
         report.limits = machine_limits(&self.dir, self.duration)?;
+        let is_short = self.duration < SERIOUS_DURATION_MIN;
+        let sustain = self
+            .sustain
+            .unwrap_or(if is_short { self.duration } else { SUSTAIN });
+        if !sustain.is_zero() {
+            runner.bar.set_message("the disk's sustained rate");
+            let rates = sustained_limits(&self.dir, sustain, &runner.stop);
+            let rates = rates.cannot(format_args!("probe the disk in {}", self.dir.display()))?;
+            report.limits.extend(rates);
+        }
         let (mut subject, _sink) = session::discarding()?;
         for (name, plan) in generator {
             let rate = runner.measure(&mut subject, &plan)?.headline_value();

@@ -182,9 +182,8 @@ impl Session {
         }
         let lines = flags.lines.as_deref().map(Lines::open).transpose()?;
         let plans = flags.plans(scenarios, lines.as_ref())?;
-        let names: Vec<_> = scenarios.iter().map(|one| one.name).collect();
         let tolerance = f64::from(flags.tolerance.unwrap_or(10)) / 100.0;
-        let read = |path| Baseline::read(path, &names, compares, tolerance);
+        let read = |path| Baseline::read(path, &plans, compares, tolerance);
         let baseline = flags.baseline.as_deref().map(read).transpose()?;
         let mut report = Report::new();
         report.limits.extend(
@@ -295,14 +294,24 @@ impl Session {
 
     /// Measures each plan on the brokers of `sides`. With several plans, one that cannot run is
     /// skipped, and one that fails does not end the others.
-    pub(super) fn each_plan<const N: usize>(
+    pub(super) fn each_plan(
         &mut self,
-        sides: &[Side; N],
-        mut measure: impl FnMut(&Runner, &mut [Subject; N], &Plan, &mut Report) -> Result<(), PerfError>,
+        sides: &[Side],
+        mut measure: impl FnMut(&Runner, &mut [Subject], &Plan, &mut Report) -> Result<(), PerfError>,
     ) -> Result<(), PerfError> {
-        let (plans, mut kept) = (self.plans.clone(), None);
+        let (mut plans, mut kept) = (self.plans.clone(), None::<Vec<Subject>>);
+        let is_usual = sides.len() > 1 || matches!(sides[0].target, Target::Start(_));
+        for plan in &mut plans {
+            plan.preparation = self
+                .flags
+                .preparation(is_usual && !Session::needs_own_nodes(plan));
+            if plan.scenario.stress == Some(Stress::FullDisk) {
+                // A warm-up would meet the full disk.
+                plan.preparation.warm_up_max = Duration::ZERO;
+            }
+        }
         for plan in &plans {
-            let name = plan.scenario.name;
+            let name = &plan.label();
             match (
                 sides.iter().find_map(|side| side.obstacle(plan)),
                 plans.len(),
@@ -324,7 +333,7 @@ impl Session {
                     Err(error) => return self.give_up(name, error),
                 },
             };
-            self.runner.bar.set_prefix(name);
+            self.runner.bar.set_prefix(name.clone());
             match measure(&self.runner, &mut subjects, plan, &mut self.report) {
                 Ok(()) => kept = Some(subjects).filter(|_| !is_alone),
                 Err(error @ (PerfError::Failed(_) | PerfError::Usage(_)))
@@ -338,20 +347,16 @@ impl Session {
         Ok(())
     }
 
-    fn subjects<const N: usize>(
-        &mut self,
-        sides: &[Side; N],
-        plan: &Plan,
-    ) -> Result<[Subject; N], PerfError> {
+    fn subjects(&mut self, sides: &[Side], plan: &Plan) -> Result<Vec<Subject>, PerfError> {
         let mut subjects: Vec<Subject> = Vec::new();
         for side in sides {
             let mut subject = self.subject(side, plan)?;
-            if subjects.iter().any(|other| other.name == subject.name) {
+            while subjects.iter().any(|other| other.name == subject.name) {
                 subject.name += " again";
             }
             subjects.push(subject);
         }
-        Ok(subjects.try_into().expect("each side has a subject"))
+        Ok(subjects)
     }
 
     /// Ends the command. What was measured so far is still reported.

@@ -158,13 +158,12 @@ impl LocalCluster {
             _home: home,
         };
         cluster.revive(runner)?;
+        let running = Subject::running(cluster.endpoint());
         Ok(Subject {
             name: recipe.name.clone(),
-            endpoint: cluster.endpoint(),
             admins,
             cluster: Some(cluster),
-            disk: None,
-            keeps_records: true,
+            ..running
         })
     }
 

@@ -43,7 +43,8 @@ fn connect_and_close(shared: &Shared, tally: &mut Tally) -> Result<(), PerfError
         let began = shared.now_ns();
         drop(shared.endpoint.link(leader, REQUEST_TIMEOUT)?);
         let now = shared.now_ns();
-        if !shared.measures(now) {
+        // A connection that outlasts the window counts, or a stall at the end would not show.
+        if !shared.measures(began) {
             break;
         }
         tally.connect.record(now - began, 1);

@@ -16,7 +16,7 @@ use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::Offset;
 
 use super::shared::{PATIENCE, Shared};
-use super::{Job, Tally, Work, by_leader, consumer};
+use super::{Job, Tally, Work, by_connection, consumer};
 use crate::error::PerfError;
 
 const COMMIT_INTERVAL: Duration = Duration::from_millis(100);
@@ -70,7 +70,7 @@ impl Group {
         let (topics, config) = ([shared.job.topic.as_str()], ConsumerConfig::default());
         let mut member = client.group_consumer(&self.name, &topics, Start::Latest, config);
         let own = self.join(shared, &mut member, place)?;
-        let parts = by_leader(&shared.routes, own.iter().copied());
+        let parts = by_connection(&shared.job, &shared.routes, own.iter().copied());
         // The consumers take this thread's place among those that the start waits for.
         shared.preparing.fetch_add(parts.len(), SeqCst);
         shared.preparing.fetch_sub(1, SeqCst);

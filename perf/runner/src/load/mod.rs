@@ -219,12 +219,34 @@ fn by_leader(routes: &Routes, partitions: impl Iterator<Item = u32>) -> Vec<Vec<
     parts.into_values().collect()
 }
 
+/// Divides a client's partitions among its connections: by leader, and then further until it has
+/// as many connections as the job asks for.
+fn by_connection(
+    job: &Job,
+    routes: &Routes,
+    partitions: impl Iterator<Item = u32>,
+) -> Vec<Vec<u32>> {
+    let leaders = by_leader(routes, partitions).into_iter();
+    let mut leaders: Vec<(Vec<u32>, usize)> = leaders.map(|own| (own, 1)).collect();
+    for _ in leaders.len()..job.workload.connections.each_client.unwrap_or(0) as usize {
+        let divisible = leaders.iter_mut().filter(|(own, count)| own.len() > *count);
+        match divisible.max_by_key(|(own, count)| own.len().div_ceil(*count)) {
+            Some((_, count)) => *count += 1,
+            None => break,
+        }
+    }
+    let parts = leaders.iter().flat_map(|(own, count)| {
+        (0..*count).map(move |first| own[first..].iter().copied().step_by(*count).collect())
+    });
+    parts.collect()
+}
+
 fn producers(job: &Job, routes: &Routes) -> Vec<Work> {
     let (produce, partitions) = (&job.workload.produce, job.workload.topic.partitions);
     let (machine, machines) = job.share;
     let parts = match produce.transaction_records {
         Some(_) => vec![(0..partitions).collect()],
-        None => by_leader(routes, 0..partitions),
+        None => by_connection(job, routes, 0..partitions),
     };
     let all = f64::from(machines * produce.producers);
     let mut work: Vec<Work> = Vec::new();
@@ -264,7 +286,7 @@ fn readers(job: &Job, routes: &Routes) -> Vec<Work> {
         for consumer in 0..consume.consumers {
             let first = machine * consume.consumers + consumer;
             let partitions = (first..partitions).step_by((machines * consume.consumers) as usize);
-            for own in by_leader(routes, partitions) {
+            for own in by_connection(job, routes, partitions) {
                 work.push(Box::new(move |shared, tally| {
                     consumer::consume(shared, tally, reader, &own, &[])
                 }));

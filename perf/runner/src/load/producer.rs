@@ -94,6 +94,7 @@ pub(super) fn produce(
         builder: BatchBuilder::new(workload.codec()),
         scratch: Vec::new(),
     };
+    producer.tally.events.in_flight = workload.produce.in_flight.into();
     shared.wait_for_start()?;
     loop {
         shared.go_on()?;
@@ -120,16 +121,22 @@ pub(super) fn produce(
 /// least, and leaving that out would make an overloaded broker look fast.
 pub(super) fn count_unsent(shared: &Shared, tally: &mut Tally, schedule: &Schedule, made: u64) {
     let first = made.max(schedule.due_by(shared.from_ns));
-    let (end, now) = (schedule.due_by(shared.until_ns()), shared.now_ns());
+    let end = schedule.due_by(shared.until_ns().saturating_sub(1));
+    let now = shared.now_ns();
     if now < shared.until_ns() + GRACE_NS {
         // The thread did not give up. A limit or an order ended the window.
         return;
     }
+    let readers = u64::from(shared.job.workload.consume.readers);
     let stride = end.saturating_sub(first).div_ceil(10_000).max(1);
     for record in (first..end).step_by(stride as usize) {
         let count = stride.min(end - record);
         let waited = now.saturating_sub(schedule.time_of(record));
         tally.produce.record(waited, count);
+        if readers > 0 {
+            tally.end_to_end.record(waited, count * readers);
+        }
+        shared.count_late_wait(tally, waited);
         tally.events.unsent += count;
     }
 }
@@ -174,7 +181,10 @@ impl Producer<'_> {
         let full = workload.produce.batch_records.map_or(full, u64::from);
         let filled = schedule.time_of(self.made + full.saturating_sub(1));
         let lingered = oldest + nanos(Duration::from_micros(workload.produce.linger_us));
-        let due = schedule.due_by(now.min(until)).saturating_sub(self.made);
+        // A record that is due exactly at the end is outside the window.
+        let due = schedule
+            .due_by(now.min(until - 1))
+            .saturating_sub(self.made);
         Some((filled.min(lingered), due))
     }
 

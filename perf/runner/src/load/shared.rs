@@ -187,7 +187,16 @@ impl Shared {
             let slice = tally.slice(step);
             slice.produced += volume;
             slice.latency_max_ns = slice.latency_max_ns.max(now.saturating_sub(due_ns));
+        } else if self.measures(due_ns) {
+            self.count_late_wait(tally, now.saturating_sub(due_ns));
         }
+    }
+
+    /// Shows a wait that outlasts the window in the last whole step of the timeline.
+    pub(super) fn count_late_wait(&self, tally: &mut Tally, waited_ns: u64) {
+        let steps = self.until_ns().saturating_sub(self.from_ns) / self.step_ns;
+        let slice = tally.slice(steps.saturating_sub(1) as usize);
+        slice.latency_max_ns = slice.latency_max_ns.max(waited_ns);
     }
 
     pub(super) fn count_consumed(&self, tally: &mut Tally, volume: Volume, now: u64) {

@@ -96,6 +96,8 @@ pub(crate) struct Events {
     pub(crate) connections_held: u64,
     /// Producers that the broker refused.
     pub(crate) refusals: u64,
+    /// The requests that producers may have in flight.
+    pub(crate) in_flight: u64,
 }
 
 impl Tally {
@@ -126,6 +128,7 @@ impl Tally {
         self.events.unsent += other.events.unsent;
         self.events.connections_held += other.events.connections_held;
         self.events.refusals += other.events.refusals;
+        self.events.in_flight += other.events.in_flight;
         self.written.extend(other.written);
         self.read.extend(other.read);
         for note in other.notes {

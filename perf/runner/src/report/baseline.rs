@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use super::{FORMAT_VERSION, Figures, Report, figure};
+use super::{FORMAT_VERSION, Figures, Report, figure, label};
 use crate::error::PerfError;
+use crate::run::Plan;
 use crate::statistics::Spread;
 use crate::units::number;
 
@@ -21,8 +22,8 @@ pub(crate) struct Baseline {
 struct HeadlineKey {
     scenario: String,
     figure: String,
-    /// Whether the value is the ratio of two brokers.
-    is_ratio: bool,
+    /// For a ratio: which of the other brokers the first is compared with, from 0.
+    rival: Option<usize>,
 }
 
 fn read(flag: &str, path: &Path) -> Result<Value, PerfError> {
@@ -48,44 +49,89 @@ pub(crate) fn read_limits(path: &Path) -> Result<Figures, PerfError> {
     limits.ok_or_else(|| refused("--limits", path, &why))
 }
 
+fn label_of(entry: &Value) -> Option<String> {
+    Some(label(entry["scenario"].as_str()?, entry["sweep"].as_str()))
+}
+
+/// The first field in which a plan's load differs from that of an earlier run.
+fn changed_load(plan: &Plan, run: &Value) -> Option<String> {
+    let mut workload = plan.workload.clone();
+    if run["headline"] == "max_records_per_second" {
+        // The rate of a search is its result.
+        workload.produce.rate = run["workload"]["produce"]["rate"].as_u64();
+    }
+    difference("workload", &json!(workload), &run["workload"])
+        .or_else(|| difference("background", &json!(plan.background), &run["background"]))
+}
+
+/// A field that an earlier release did not write counts as null.
+fn difference(path: &str, now: &Value, then: &Value) -> Option<String> {
+    match now.as_object().filter(|_| then.is_object()) {
+        Some(fields) => fields
+            .iter()
+            .find_map(|(name, value)| difference(&format!("{path}.{name}"), value, &then[name])),
+        None if now.is_object() || then.is_object() => {
+            Some(format!("{path} is in only one of them"))
+        }
+        None => (now != then).then(|| format!("{path} is {now}, and was {then}")),
+    }
+}
+
 fn headlines(report: &Value) -> BTreeMap<HeadlineKey, Spread> {
     let list = |name: &str| report[name].as_array().into_iter().flatten();
-    let key = |entry: &Value, is_ratio| {
+    let key = |entry: &Value, rival| {
         Some(HeadlineKey {
-            scenario: entry["scenario"].as_str()?.to_owned(),
+            scenario: label_of(entry)?,
             figure: entry["headline"].as_str()?.to_owned(),
-            is_ratio,
+            rival,
         })
     };
     let runs = list("runs")
         .filter(|run| run["pair"].is_null())
         .filter_map(|run| {
-            let key = key(run, false)?;
+            let key = key(run, None)?;
             let value = Spread::of(&[run["figures"][&key.figure].as_f64()?])?;
             Some((key, value))
         });
-    let ratios = list("comparisons").filter_map(|comparison| {
-        let (key, first) = (key(comparison, true)?, &comparison["figures"][0]);
-        let ratio = serde_json::from_value(first["ratio"].clone()).ok()?;
-        (first["name"] == key.figure).then_some((key, ratio))
-    });
+    let ratios = list("comparisons")
+        .enumerate()
+        .filter_map(|(place, comparison)| {
+            let earlier = list("comparisons").take(place);
+            let rival = earlier
+                .filter(|one| label_of(one) == label_of(comparison))
+                .count();
+            let (key, first) = (key(comparison, Some(rival))?, &comparison["figures"][0]);
+            let ratio = serde_json::from_value(first["ratio"].clone()).ok()?;
+            (first["name"] == key.figure).then_some((key, ratio))
+        });
     runs.chain(ratios).collect()
 }
 
 impl Baseline {
     /// Refuses a file that has none of the scenarios, because it would let everything pass.
+    /// Refuses one of another workload too, because its figures say nothing about this one.
     pub(crate) fn read(
         path: &Path,
-        scenarios: &[&str],
+        plans: &[Plan],
         has_ratios: bool,
         tolerance: f64,
     ) -> Result<Self, PerfError> {
-        let mut headlines = headlines(&read("--baseline", path)?);
+        let report = read("--baseline", path)?;
+        let plan_of = |label: &str| plans.iter().find(|plan| plan.label() == label);
+        let mut headlines = headlines(&report);
         headlines
-            .retain(|key, _| key.is_ratio == has_ratios && scenarios.contains(&&*key.scenario));
+            .retain(|key, _| key.rival.is_some() == has_ratios && plan_of(&key.scenario).is_some());
         if headlines.is_empty() {
             let why = "it has no result of this command and scenario";
             return Err(refused("--baseline", path, &why));
+        }
+        for run in report["runs"].as_array().into_iter().flatten() {
+            if let Some(label) = label_of(run)
+                && let Some(change) = plan_of(&label).and_then(|plan| changed_load(plan, run))
+            {
+                let why = format!("its {label} has another workload: {change}; use the same flags");
+                return Err(refused("--baseline", path, &why));
+            }
         }
         Ok(Baseline {
             headlines,
@@ -100,7 +146,11 @@ impl Baseline {
             let HeadlineKey {
                 scenario, figure, ..
             } = key;
-            let what = if key.is_ratio { "the ratio of " } else { "" };
+            let what = if key.rival.is_some() {
+                "the ratio of "
+            } else {
+                ""
+            };
             let Some(now) = current.get(key) else {
                 return Some(format!("{scenario} has no {figure}, and the baseline has"));
             };

@@ -30,6 +30,8 @@ pub(super) fn join(pieces: impl IntoIterator<Item = String>) -> String {
 pub(super) struct Series {
     pub(super) name: String,
     pub(super) points: Vec<(f64, f64)>,
+    /// A name for each point, which then gets a dot. Empty for a plain line.
+    pub(super) marks: Vec<String>,
 }
 
 /// Labelled values, from the lowest to the highest. The first and the last are the axis's ends.
@@ -149,7 +151,16 @@ pub(super) fn lines(title: &str, series: &[Series], across: &Axis, up: &Axis) ->
         let (color, points, name) = (index % COLORS, join(points), escape(&one.name));
         format!("<polyline class=\"c{color}\" points=\"{points}\"><title>{name}</title></polyline>")
     });
-    let picture = join(rows.chain(columns).chain(curves));
+    let mut picture = join(rows.chain(columns).chain(curves));
+    for (color, one) in (0..COLORS).cycle().zip(series) {
+        picture.extend(one.points.iter().zip(&one.marks).map(|(at, mark)| {
+            let (x, y, mark) = (x(at.0), y(at.1), escape(mark));
+            format!(
+                "<circle class=\"c{color}\" cx=\"{x:.1}\" cy=\"{y:.1}\" r=\"4\">\
+                 <title>{mark}</title></circle>"
+            )
+        }));
+    }
     let (title, legend) = (escape(title), legend(series.iter().map(|one| &*one.name)));
     format!(
         "<figure><figcaption>{title}</figcaption>\

@@ -29,13 +29,16 @@ broker_cpu_cores | broker CPU | cores
 broker_memory_mib | broker memory, peak | MiB
 broker_written_bytes_per_byte | written to disk for each byte produced | bytes
 broker_read_bytes_per_byte | read from disk for each byte consumed | bytes
-generator_cpu_cores | generator CPU | cores";
+generator_cpu_cores | generator CPU | cores
+other_cpu_cores | CPU of other work | cores";
 
 /// The same for the limits of a machine.
 const LIMITS: &str = "\
 synced_write_ms | one synced write of 4 KiB, p50 | ms
 synced_write_mb_per_second | synced writes of 1 MiB | MB/s
 disk_read_mb_per_second | reads of 1 MiB from the disk | MB/s
+sustained_write_mb_per_second | synced writes, sustained | MB/s
+sustained_read_mb_per_second | reads from the disk, sustained | MB/s
 round_trip_ms | round trip over loopback, p50 | ms
 loopback_mb_per_second | one connection over loopback | MB/s
 checksum_mb_per_second | CRC-32C on one core | MB/s
@@ -99,16 +102,29 @@ pub(crate) fn is_compared(name: &str) -> bool {
         && !["refused_after_mb", "retries", "background_to_quota"].contains(&name)
 }
 
+fn is_cold(figures: &Figures) -> bool {
+    figures
+        .get("broker_read_bytes_per_byte")
+        .is_some_and(|read| *read > 0.5)
+}
+
+/// A figure's share of the disk's sustained rate, if the disk bounds it.
+pub(super) fn sustained_share(name: &str, figures: &Figures, limits: &Figures) -> Option<f64> {
+    let limit = match name {
+        "produce_mb_per_second" => "sustained_write_mb_per_second",
+        "consume_mb_per_second" if is_cold(figures) => "sustained_read_mb_per_second",
+        _ => return None,
+    };
+    Some(figures.get(name)? / limits.get(limit).filter(|limit| **limit > 0.0)?)
+}
+
 /// How close figures come to what the machine allows: the figure, its share, and the limit's name.
 pub(super) fn shares(
     figures: &Figures,
     limits: &Figures,
 ) -> Vec<(&'static str, f64, &'static str)> {
     let limit = |name: &str| limits.get(name).copied();
-    let is_cold = figures
-        .get("broker_read_bytes_per_byte")
-        .is_some_and(|read| *read > 0.5);
-    let source = if is_cold {
+    let source = if is_cold(figures) {
         (limit("disk_read_mb_per_second"), "disk reads")
     } else {
         (limit("loopback_mb_per_second"), "one loopback connection")

@@ -29,6 +29,11 @@ impl Report {
             .map(|why| format!("Skipped {why}"))
             .collect();
         body += &paragraphs("note", &skipped);
+        for sweep in self.sweeps() {
+            body += &heading(sweep.scenario, "The medians at each point of the sweep.");
+            body += &grid([sweep.plot()]);
+            body += &table(&sweep.table());
+        }
         body.extend(self.comparisons.iter().map(|one| self.comparison_html(one)));
         let alone = self
             .runs
@@ -59,15 +64,20 @@ impl Report {
         let shown = comparison.figures.iter().filter(|one| has_bars(&one.name));
         let side_by_side = shown.map(|one| {
             let what = figure::describe(&one.name);
-            let title = format!("{}, {}: {}", what.title, what.unit, one.verdict.words());
+            let title = format!(
+                "{}, {}: {}",
+                what.title,
+                what.unit,
+                one.verdict.words(one.ratio)
+            );
             let (first, second) = (one.first.median, one.second.median);
             bars(&title, &[(sides[0], first, 0), (sides[1], second, 1)])
         });
-        let typical = sides.map(|broker| self.typical_run(comparison.scenario, broker));
+        let typical = sides.map(|broker| self.typical_run(comparison, broker));
         let typical: Vec<_> = typical.into_iter().flatten().collect();
         let title = comparison.title() + ". The curves are those of each broker's median run.";
         join([
-            heading(comparison.scenario, &title),
+            heading(&comparison.label(), &title),
             paragraphs("note", &self.notes_of(comparison)),
             grid(side_by_side),
             charts(&typical),
@@ -79,8 +89,8 @@ impl Report {
 
 fn run_html(run: &RunResult) -> String {
     join([
-        heading(run.scenario, &run.title()),
-        paragraphs("note", &run.notes),
+        heading(&run.label(), &run.title()),
+        paragraphs("note", &run.all_notes()),
         charts(&[run]),
         table(&run.table()),
         workload(run),
@@ -88,8 +98,10 @@ fn run_html(run: &RunResult) -> String {
 }
 
 fn heading(scenario: &str, title: &str) -> String {
+    let scenario = escape(scenario);
+    let id = scenario.replace(' ', "-");
     format!(
-        "<h2 id=\"{scenario}\">{scenario}</h2>\n<p>{}</p>\n",
+        "<h2 id=\"{id}\">{scenario}</h2>\n<p>{}</p>\n",
         escape(title)
     )
 }
@@ -132,6 +144,7 @@ fn charts(runs: &[&RunResult]) -> String {
         {
             let nines = |(percent, ms): &(f64, f64)| (-(1.0 - percent / 100.0).log10(), *ms);
             curves.push(Series {
+                marks: Vec::new(),
                 name: label(run, &name.replace('_', " ")),
                 points: curve.percentile_ms.iter().map(nines).collect(),
             });
@@ -139,6 +152,7 @@ fn charts(runs: &[&RunResult]) -> String {
     }
     let over_time = |what: &str, value: fn(&Moment) -> f64| {
         let series = runs.iter().map(|run| Series {
+            marks: Vec::new(),
             name: label(run, what),
             points: run
                 .timeline

@@ -2,8 +2,10 @@
 
 mod baseline;
 mod chart;
+mod conditions;
 pub(crate) mod figure;
 mod html;
+mod sweep;
 mod text;
 
 use std::collections::BTreeMap;
@@ -20,6 +22,7 @@ use crate::stages::Stage;
 use crate::statistics::Spread;
 use crate::workload::Workload;
 pub(crate) use baseline::{Baseline, read_limits};
+use conditions::RunConditions;
 
 /// Raise it when a field changes its meaning.
 const FORMAT_VERSION: u32 = 1;
@@ -63,6 +66,9 @@ struct Machine {
 #[derive(Debug, Clone, Serialize)]
 pub(crate) struct RunResult {
     pub(crate) scenario: &'static str,
+    /// The point of a sweep, such as `rate=50k`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) sweep: Option<String>,
     pub(crate) broker: String,
     /// In a comparison, from 1. The warm-up is 0, and is listed only if it is void.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -77,6 +83,7 @@ pub(crate) struct RunResult {
     pub(crate) figures: Figures,
     /// Figures divided by what the machine allows.
     pub(crate) shares: BTreeMap<&'static str, Share>,
+    pub(crate) conditions: RunConditions,
     pub(crate) notes: Vec<String>,
     pub(crate) workload: Workload,
     pub(crate) background: Option<Workload>,
@@ -90,6 +97,9 @@ pub(crate) struct RunResult {
 pub(crate) struct Share {
     value: f64,
     of: &'static str,
+    /// The share of what the disk sustains, if that was probed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    sustained: Option<f64>,
 }
 
 #[derive(Debug, Clone, Serialize)]
@@ -110,12 +120,23 @@ pub(crate) struct Moment {
     pub(crate) produce_max_ms: f64,
 }
 
+/// A scenario's name, with the point of a sweep.
+pub(crate) fn label(scenario: &str, sweep: Option<&str>) -> String {
+    sweep.map_or(scenario.to_owned(), |point| format!("{scenario} {point}"))
+}
+
 impl RunResult {
+    pub(crate) fn label(&self) -> String {
+        label(self.scenario, self.sweep.as_deref())
+    }
+
     pub(crate) fn empty(broker: &str, plan: &Plan) -> Self {
         RunResult {
             scenario: plan.scenario.name,
             broker: broker.to_owned(),
             pair: None,
+            sweep: plan.sweep.clone(),
+            conditions: RunConditions::default(),
             void: None,
             verified_records: None,
             seconds: 0.0,
@@ -181,7 +202,17 @@ impl Report {
         for run in &mut self.runs {
             let shares = figure::shares(&run.figures, &self.limits).into_iter();
             run.shares = shares
-                .map(|(name, value, of)| (name, Share { value, of }))
+                .map(|(name, value, of)| {
+                    let sustained = figure::sustained_share(name, &run.figures, &self.limits);
+                    (
+                        name,
+                        Share {
+                            value,
+                            of,
+                            sustained,
+                        },
+                    )
+                })
                 .collect();
         }
     }
@@ -189,17 +220,22 @@ impl Report {
     /// Why the exit code is 1. Empty if all is well.
     pub(crate) fn problems(&self) -> Vec<String> {
         let void = self.runs.iter().filter_map(|run| {
-            let (scenario, broker, why) = (run.scenario, &run.broker, run.void.as_ref()?);
+            let (scenario, broker, why) = (run.label(), &run.broker, run.void.as_ref()?);
             Some(format!("{scenario} on {broker} is void: {why}"))
         });
         void.chain(self.failures.iter().cloned()).collect()
     }
 
-    /// The run with the median headline among those of a scenario on one side of a comparison.
-    fn typical_run(&self, scenario: &str, broker: &str) -> Option<&RunResult> {
-        let runs = self.runs.iter();
-        let own = runs.filter(|run| run.scenario == scenario && run.broker == broker);
-        let mut own: Vec<_> = own.filter(|run| run.void.is_none()).collect();
+    /// The runs that count on one side of a comparison.
+    fn runs_of(&self, comparison: &Comparison, broker: &str) -> Vec<&RunResult> {
+        let (runs, label) = (self.runs.iter(), comparison.label());
+        let own = runs.filter(|run| run.broker == broker && run.label() == label);
+        own.filter(|run| run.void.is_none()).collect()
+    }
+
+    /// The run with the median headline on one side of a comparison.
+    fn typical_run(&self, comparison: &Comparison, broker: &str) -> Option<&RunResult> {
+        let mut own = self.runs_of(comparison, broker);
         let value = |run: &RunResult| run.headline_value().unwrap_or(0.0);
         own.sort_by(|a, b| value(a).total_cmp(&value(b)));
         own.get(own.len() / 2).copied()

@@ -2,7 +2,7 @@
 
 use streambus_terminal::output::{bytes, count, table};
 
-use super::{Report, RunResult, figure};
+use super::{Report, RunResult, conditions, figure};
 use crate::compare::Comparison;
 use crate::statistics::Spread;
 use crate::units::{number, whole};
@@ -14,7 +14,7 @@ pub(super) struct Table {
 }
 
 impl Table {
-    fn new(heads: &[&str], rows: impl Iterator<Item = Vec<String>>) -> Self {
+    pub(super) fn new(heads: &[&str], rows: impl Iterator<Item = Vec<String>>) -> Self {
         Table {
             heads: heads.iter().map(|head| (*head).to_owned()).collect(),
             rows: rows.collect(),
@@ -44,6 +44,7 @@ impl Report {
         if self.comparisons.len() > 1 || self.comparisons.is_empty() && self.runs.len() > 1 {
             parts.push(self.summary().text());
         }
+        parts.extend(self.sweeps().iter().map(|sweep| sweep.table().text()));
         if self.runs.is_empty() && !self.limits.is_empty() {
             parts.push(format!(
                 "{}\n\n{}",
@@ -72,13 +73,14 @@ impl Report {
     /// The notes of a typical run of each side, and how close it comes to the machine's limit.
     pub(super) fn notes_of(&self, comparison: &Comparison) -> Vec<String> {
         let sides = [&comparison.first, &comparison.second].into_iter();
-        let runs = sides.filter_map(|broker| self.typical_run(comparison.scenario, broker));
+        let runs = sides.filter_map(|broker| self.typical_run(comparison, broker));
         let notes = runs.flat_map(|run| {
             let shared = run.shares.contains_key(run.headline).then(|| {
                 let title = figure::describe(run.headline).title;
                 format!("{title}: {}", run.share_text(run.headline))
             });
             let own = shared.into_iter().chain(run.notes.iter().cloned());
+            let own = own.chain(conditions::notes(&self.runs_of(comparison, &run.broker)));
             own.map(|note| format!("{}: {note}", run.broker))
         });
         notes.collect()
@@ -93,12 +95,23 @@ impl Report {
     /// The headline of each scenario.
     pub(super) fn summary(&self) -> Table {
         if let Some(first) = self.comparisons.first() {
+            let has_several = self
+                .comparisons
+                .iter()
+                .any(|one| one.second != first.second);
             let rows = self.comparisons.iter().filter_map(|comparison| {
                 comparison.headline_figure()?;
                 let row = comparison.table().rows.swap_remove(0);
-                Some([vec![comparison.scenario.to_owned()], row].concat())
+                let mut label = comparison.label();
+                if has_several {
+                    label = format!("{label}, against {}", comparison.second);
+                }
+                Some([vec![label], row].concat())
             });
-            let heads = [vec!["SCENARIO".to_owned()], first.table().heads].concat();
+            let mut heads = [vec!["SCENARIO".to_owned()], first.table().heads].concat();
+            if has_several {
+                "THE OTHER".clone_into(&mut heads[3]);
+            }
             let rows = rows.collect();
             return Table { heads, rows };
         }
@@ -107,7 +120,7 @@ impl Report {
             let missing = if run.void.is_some() { "void" } else { "-" };
             let value = run.headline_value().map_or(missing.to_owned(), number);
             let (unit, share) = (what.unit.to_owned(), run.share_text(run.headline));
-            vec![run.scenario.to_owned(), what.title, value, unit, share]
+            vec![run.label(), what.title, value, unit, share]
         });
         Table::new(&["SCENARIO", "FIGURE", "VALUE", "UNIT", "LIMIT"], rows)
     }
@@ -117,7 +130,7 @@ impl RunResult {
     pub(super) fn title(&self) -> String {
         let verified = match (&self.void, self.verified_records) {
             (Some(why), _) => {
-                return format!("{} on {} is void: {why}", self.scenario, self.broker);
+                return format!("{} on {} is void: {why}", self.label(), self.broker);
             }
             (None, Some(records)) => format!("{} records verified", whole(records)),
             (None, None) => "records are discarded".to_owned(),
@@ -125,15 +138,22 @@ impl RunResult {
         let seconds = number(self.seconds);
         format!(
             "{} on {}: {seconds} s, {verified}",
-            self.scenario, self.broker
+            self.label(),
+            self.broker
         )
+    }
+
+    pub(super) fn all_notes(&self) -> Vec<String> {
+        [self.notes.clone(), conditions::notes(&[self])].concat()
     }
 
     fn share_text(&self, name: &str) -> String {
         let Some(share) = self.shares.get(name) else {
             return String::new();
         };
-        if figure::more_is_better(name) {
+        if let Some(sustained) = share.sustained {
+            format!("{} % of sustained {}", number(100.0 * sustained), share.of)
+        } else if figure::more_is_better(name) {
             format!("{} % of {}", number(100.0 * share.value), share.of)
         } else {
             format!("{} times {}", number(share.value), share.of)
@@ -169,7 +189,7 @@ impl RunResult {
                 request[0].request
             ));
         }
-        lines.extend(self.notes.iter().map(|note| format!("note: {note}")));
+        lines.extend(self.all_notes().iter().map(|note| format!("note: {note}")));
         lines.join("\n") + "\n"
     }
 }
@@ -177,7 +197,7 @@ impl RunResult {
 impl Comparison {
     pub(super) fn title(&self) -> String {
         let (pairs, first) = (count(self.pairs as u64, "pair"), &self.first);
-        let (scenario, second) = (self.scenario, &self.second);
+        let (scenario, second) = (self.label(), &self.second);
         format!("{scenario}: {first} against {second}, medians of {pairs}")
     }
 
@@ -190,7 +210,7 @@ impl Comparison {
                 number(one.first.median),
                 number(one.second.median),
                 format!("{} ({}-{})", number(median), number(min), number(max)),
-                one.verdict.words().to_owned(),
+                one.verdict.words(one.ratio).to_owned(),
             ]
         });
         let heads = [

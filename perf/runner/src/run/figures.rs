@@ -19,6 +19,8 @@ const CURVE_POINTS: u32 = 40;
 /// CPU time comes in steps of 10 ms. Less than this gives no figure.
 const CPU_SECONDS_MIN: f64 = 0.03;
 const OBSERVED_SECONDS_MIN: f64 = 0.1;
+/// A machine is busy if other work takes this share of its CPUs.
+const BUSY_SHARE: f64 = 0.1;
 
 pub(super) fn fill_in(
     result: &mut RunResult,
@@ -70,11 +72,27 @@ pub(super) fn fill_in(
     if events.refusals > 0 {
         result.set("refused_after_mb", refused_after);
     }
+    result.conditions.requests_in_flight = (events.in_flight > 0).then_some(events.in_flight);
     add_timeline(result, job, tally);
     add_costs(result, seen);
     add_notes(result, job, tally);
     result.stages = seen.last.stages.since(&seen.first.stages);
     Ok(())
+}
+
+/// Adds the latencies of the same load on a quiet broker.
+pub(super) fn add_quiet(result: &mut RunResult, quiet: RunResult) {
+    let p99 = |run: &RunResult| run.figures.get("produce_p99_ms").copied();
+    if let (Some(alone), Some(beside)) = (p99(&quiet), p99(result)) {
+        result.set("quiet_produce_p99_ms", alone);
+        result.set("produce_p99_to_quiet", beside / alone);
+    }
+    let conditions = &mut result.conditions;
+    conditions.machine_busy = conditions.machine_busy.max(quiet.conditions.machine_busy);
+    conditions.disk_settled = conditions.disk_settled.min(quiet.conditions.disk_settled);
+    let alone = quiet.latencies.into_iter();
+    let alone = alone.map(|(name, curve)| (format!("quiet_{name}"), curve));
+    result.latencies.extend(alone);
 }
 
 /// Records a second, and megabytes a second.
@@ -128,6 +146,22 @@ fn add_costs(result: &mut RunResult, seen: &Observation) {
     let seconds = (last.time - first.time).as_secs_f64();
     if seconds < OBSERVED_SECONDS_MIN {
         return;
+    }
+    if let (Some((before, _)), Some((after, cpus))) = (first.machine, last.machine) {
+        let ours = [
+            first.broker.zip(last.broker),
+            first.generator.zip(last.generator),
+        ];
+        let ours = ours
+            .iter()
+            .flatten()
+            .map(|(then, now)| now.since(*then).user_seconds);
+        let others = (after - before - ours.sum::<f64>()).max(0.0) / seconds;
+        // A node that was killed has taken its CPU time with it.
+        if first.broker.is_some() == last.broker.is_some() {
+            result.set("other_cpu_cores", others);
+            result.conditions.machine_busy = Some(others > BUSY_SHARE * cpus as f64);
+        }
     }
     if let (Some(before), Some(after)) = (first.generator, last.generator) {
         result.set(

@@ -1,9 +1,11 @@
 //! One measurement: a scenario on one broker.
 
 mod figures;
+mod settling;
 mod team;
 mod tenants;
 mod topic;
+mod warm_up;
 
 use std::process::Command;
 use std::sync::Arc;
@@ -16,8 +18,8 @@ use crate::connect::{Endpoint, address_text};
 use crate::error::{Context, PerfError};
 use crate::launch::{LocalCluster, SmallDisk};
 use crate::load::{Lines, Order, Status, Tally, Window};
-use crate::process::{Processes, Usage};
-use crate::report::RunResult;
+use crate::process::{Processes, Usage, machine_time};
+use crate::report::{RunResult, label};
 use crate::scenarios::{Scenario, Stress};
 use crate::stages::{self, StageSums};
 use crate::units::{number, whole};
@@ -25,6 +27,7 @@ use crate::workload::Workload;
 use team::Team;
 pub(crate) use tenants::TENANTS;
 use topic::LoadedTopic;
+pub(crate) use warm_up::WarmUp;
 
 /// How long a background load runs before the measurement, so that it is in full swing.
 const BACKGROUND_LEAD: Duration = Duration::from_millis(300);
@@ -36,7 +39,7 @@ const RECOVERY_PATIENCE: Duration = Duration::from_mins(1);
 pub(crate) struct Plan {
     pub(crate) scenario: Scenario,
     pub(crate) workload: Workload,
-    /// The load of [`Stress::Beside`].
+    /// The load of [`Stress::Beside`] or [`Stress::AfterBulk`].
     pub(crate) background: Option<Workload>,
     pub(crate) window: Window,
     /// `None` for half of the broker's free disk.
@@ -44,6 +47,22 @@ pub(crate) struct Plan {
     pub(crate) lines: Option<Arc<Lines>>,
     /// A shell command that kills a leader.
     pub(crate) fault: Option<String>,
+    /// The point of a sweep, such as `rate=50k`.
+    pub(crate) sweep: Option<String>,
+    pub(crate) preparation: RunPreparation,
+}
+
+impl Plan {
+    pub(crate) fn label(&self) -> String {
+        label(self.scenario.name, self.sweep.as_deref())
+    }
+}
+
+/// How long a run may wait for a local broker to be warm, and for idle disks. Zero skips the step.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct RunPreparation {
+    pub(crate) warm_up_max: Duration,
+    pub(crate) settle_max: Duration,
 }
 
 /// The broker that is measured.
@@ -59,6 +78,10 @@ pub(crate) struct Subject {
     pub(crate) disk: Option<SmallDisk>,
     /// False for the server that discards.
     pub(crate) keeps_records: bool,
+    /// In a comparison, the connections that each client has on every side.
+    pub(crate) client_connections: Option<u32>,
+    /// The loads for which it was warmed.
+    pub(crate) warmed: Vec<(Workload, WarmUp)>,
 }
 
 impl Subject {
@@ -70,6 +93,8 @@ impl Subject {
             cluster: None,
             disk: None,
             keeps_records: true,
+            client_connections: None,
+            warmed: Vec::new(),
         }
     }
 
@@ -102,6 +127,7 @@ struct Sample {
     status: Status,
     broker: Option<Usage>,
     generator: Option<Usage>,
+    machine: Option<(f64, usize)>,
     stages: StageSums,
 }
 
@@ -132,6 +158,7 @@ impl Runner {
             (Some(background), Some(Stress::NoisyTenant)) => {
                 self.measure_beside_tenant(subject, plan, background)
             }
+            (_, Some(Stress::AfterBulk)) => self.measure_after_bulk(subject, plan),
             (Some(background), _) => self.measure_beside(subject, plan, background, None),
             (None, Some(Stress::FullDisk)) => self.measure_full_disk(subject, plan),
             (None, _) => self.measure_load(subject, plan, None),
@@ -156,6 +183,8 @@ impl Runner {
         plan: &Plan,
         mut background: Option<&mut Team<'_>>,
     ) -> Result<RunResult, PerfError> {
+        let mut result = RunResult::empty(&subject.name, plan);
+        result.conditions.warm_up = self.warm(subject, plan)?;
         let mut topic = LoadedTopic::create(self, subject, plan, &plan.workload, plan.window)?;
         let stress = plan.scenario.stress;
         if stress == Some(Stress::FullDisk) {
@@ -163,13 +192,34 @@ impl Runner {
             topic.job.bytes_max = plan.bytes_max.unwrap_or(u64::MAX);
         }
         let processes = subject.processes();
+        let conditions = &mut result.conditions;
+        if processes.runs("java") {
+            (conditions.syncs, conditions.uses_page_cache) =
+                (topic.flushes_each_append(), Some(true));
+        } else if processes.runs("streambus") || !subject.admins.is_empty() {
+            (conditions.syncs, conditions.uses_page_cache) = (Some(true), Some(false));
+        }
+        if !processes.0.is_empty() && !plan.preparation.settle_max.is_zero() {
+            conditions.disk_settled = Some(self.settle(plan.preparation.settle_max)?);
+        }
+        // The bulk topic stays until the end, or its deletion would be measured.
+        let _bulk = match (&plan.background, stress) {
+            (Some(load), Some(Stress::AfterBulk)) => Some(LoadedTopic::create(
+                self,
+                subject,
+                plan,
+                load,
+                Window::OPEN,
+            )?),
+            _ => None,
+        };
         let mut team = topic.team()?;
         if let Some(background) = &mut background {
             let lead = background.start()? + BACKGROUND_LEAD;
             background.wait("starting the background", |_| Ok(Instant::now() > lead))?;
         }
         let seen = self.observe(subject, &processes, plan, &topic.job.topic, &mut team)?;
-        let (mut result, mut recovery) = (RunResult::empty(&subject.name, plan), None);
+        let mut recovery = None;
         if let Some(background) = background {
             if background.order(|| Order::Status)?.measuring == 0 {
                 let note = "the background ended before the run, at its limit (--bytes-max)";
@@ -212,6 +262,7 @@ impl Runner {
                 time: Instant::now(),
                 broker: processes.usage(),
                 generator: Processes::own().usage().filter(|_| self.agents.is_empty()),
+                machine: machine_time(),
                 stages: stages::scrape(&admins),
             })
         };
@@ -257,24 +308,33 @@ impl Runner {
         let mut team = topic.team()?;
         let mut result = self.measure_load(subject, plan, Some(&mut team))?;
         let (tally, verified) = topic.finish(team)?;
-        let p99 = |run: &RunResult| run.figures.get("produce_p99_ms").copied();
-        if let (Some(alone), Some(beside)) = (p99(&quiet), p99(&result)) {
-            result.set("quiet_produce_p99_ms", alone);
-            result.set("produce_p99_to_quiet", beside / alone);
-        }
+        figures::add_quiet(&mut result, quiet);
         if let Some((_, quota)) = neighbour {
             let rate = tally.total().produced.bytes as f64 * 1e9 / tally.measured_ns.max(1) as f64;
             result.set("background_to_quota", rate / quota as f64);
         }
-        let alone = quiet.latencies.into_iter();
-        let alone = alone.map(|(name, curve)| (format!("quiet_{name}"), curve));
-        result.latencies.extend(alone);
         if background.connections.idle > 0 {
             result.set("connections_held", tally.events.connections_held as f64);
         } else {
             result.notes.push(background_note(&tally, verified));
         }
         result.notes.extend(tally.notes);
+        Ok(result)
+    }
+
+    /// Measures the load alone, and then just after a bulk load.
+    fn measure_after_bulk(
+        &self,
+        subject: &mut Subject,
+        plan: &Plan,
+    ) -> Result<RunResult, PerfError> {
+        let alone = Plan {
+            background: None,
+            ..plan.clone()
+        };
+        let quiet = self.measure_load(subject, &alone, None)?;
+        let mut result = self.measure_load(subject, plan, None)?;
+        figures::add_quiet(&mut result, quiet);
         Ok(result)
     }
 

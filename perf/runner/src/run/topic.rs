@@ -4,7 +4,7 @@ use std::sync::atomic::AtomicU32;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant, SystemTime};
 
-use streambus_client::blocking::{Client, NewTopic, OffsetSpec};
+use streambus_client::blocking::{Client, ConfigResource, NewTopic, OffsetSpec};
 use streambus_client::consumer::Isolation;
 use streambus_client::error::ClientError;
 use streambus_client::partition::TopicPartition;
@@ -71,6 +71,8 @@ impl<'r> LoadedTopic<'r> {
             },
             written: Vec::new(),
         };
+        let connections = &mut topic.job.workload.connections;
+        connections.each_client = connections.each_client.or(subject.client_connections);
         let found = topic.client.wait_for_topic(&topic.job.topic)?;
         // A leader that is named may not serve yet. Once it gives its offsets, it does.
         topic.ends()?;
@@ -158,14 +160,29 @@ impl<'r> LoadedTopic<'r> {
         Team::prepare(self.runner, &self.endpoint, self.plan, self.job.clone())
     }
 
-    /// Lets the team end, and verifies the topic. Returns the tally, and the number of records
-    /// that were verified.
-    pub(super) fn finish(&mut self, mut team: Team<'_>) -> Result<(Tally, u64), PerfError> {
+    /// Whether Kafka syncs each append to this topic, if it tells.
+    pub(super) fn flushes_each_append(&mut self) -> Option<bool> {
+        let topic = ConfigResource::Topic(self.job.topic.clone());
+        let settings = self.client.describe_configs(&topic, false).ok()?;
+        let setting = settings
+            .into_iter()
+            .find(|one| one.name == "flush.messages")?;
+        Some(setting.value? == "1")
+    }
+
+    /// Lets the team end. Returns the tally, and the ends of the partitions.
+    pub(super) fn end(&mut self, mut team: Team<'_>) -> Result<(Tally, Vec<i64>), PerfError> {
         team.wait("waiting for answers", |status| Ok(status.producing == 0))?;
         let produced = team.order(|| Order::Status)?.produced.records;
         let ends = self.final_ends(produced)?;
         team.order(|| Order::ReadTo(ends.clone()))?;
-        let mut tally = team.finish("reading the rest")?;
+        Ok((team.finish("reading the rest")?, ends))
+    }
+
+    /// Lets the team end, and verifies the topic. Returns the tally, and the number of records
+    /// that were verified.
+    pub(super) fn finish(&mut self, team: Team<'_>) -> Result<(Tally, u64), PerfError> {
+        let (mut tally, ends) = self.end(team)?;
         if !self.keeps_records {
             return Ok((tally, 0));
         }

@@ -1,6 +1,7 @@
 //! Whole commands against a server in this process. No test asserts a speed of the machine: where
 //! time matters, the server sleeps.
 
+mod fairness;
 mod store;
 
 use std::sync::Arc;
@@ -406,6 +407,13 @@ fn wrong_arguments_are_refused_before_any_load() {
             "steady --baseline /dev/null",
             "--baseline /dev/null is refused",
         ),
+        ("steady --sweep rate", "as in rate=10k"),
+        ("steady --sweep color=1", "it takes rate"),
+        ("steady --sweep rate=1,,2", "expected a number"),
+        ("steady --sweep rate=1,1", "twice"),
+        ("steady --sweep replicas=1M", "too large"),
+        ("steady --sweep partitions=1,0", "--partitions 0 is refused"),
+        ("steady --sweep rate=1 --rate 2", "leave out --rate"),
         ("compaction --keys 0", "needs keys"),
         ("failover", "needs --fault"),
         ("exhaust-disk", "needs --bytes-max"),
@@ -424,7 +432,7 @@ fn a_suite_skips_what_cannot_run_and_shows_shares_of_the_probe() {
     let home = tempfile::tempdir().unwrap();
     let (dir, limits) = (home.path().display(), home.path().join("limits"));
     let probe = perf(&format!("probe --duration 100ms --dir {dir}")).unwrap();
-    assert_eq!(probe.json["limits"].as_object().unwrap().len(), 9);
+    assert_eq!(probe.json["limits"].as_object().unwrap().len(), 11);
     assert_eq!(std::fs::read_dir(&home).unwrap().count(), 0);
     std::fs::write(&limits, probe.json.to_string()).unwrap();
     let scenarios = "--scenario steady --scenario request-latency --scenario connection-overhead";
@@ -447,6 +455,10 @@ fn a_suite_skips_what_cannot_run_and_shows_shares_of_the_probe() {
         .as_f64()
         .unwrap();
     assert!((share * limit / suite.figure("produce_mb_per_second") - 1.0).abs() < 1e-6);
+    let limit = &probe.json["limits"]["sustained_write_mb_per_second"];
+    let share = &suite.good()["shares"]["produce_mb_per_second"]["sustained"];
+    let rate = share.as_f64().unwrap() * limit.as_f64().unwrap();
+    assert!((rate / suite.figure("produce_mb_per_second") - 1.0).abs() < 1e-6);
     assert!(suite.json["runs"][1]["figures"]["connections_per_second"].as_f64() > Some(0.0));
 }
 
@@ -462,10 +474,14 @@ fn text_of_users_stays_text_in_the_page_and_on_the_terminal() {
         bytes_max: None,
         lines: None,
         fault: None,
+        sweep: Some(evil.to_owned()),
+        preparation: crate::run::RunPreparation::default(),
     };
     let mut run = crate::report::RunResult::empty(evil, &plan);
     run.notes.push(evil.to_owned());
     run.workload.records.compression = evil.to_owned();
+    run.set("produce_mb_per_second", 1.0);
+    run.set("produce_p99_ms", 1.0);
     let mut report = crate::report::Report::new();
     report.runs = vec![run.clone(), run];
     report.runs[1].void = Some(evil.to_owned());

@@ -1,0 +1,71 @@
+//! What a reader must know to judge the figures of a run.
+
+use serde::Serialize;
+
+use super::RunResult;
+use crate::run::WarmUp;
+use crate::units::number;
+
+/// `None` stands for what the runner could not see, or did not do.
+#[derive(Debug, Clone, Default, Serialize)]
+pub(crate) struct RunConditions {
+    /// Whether the broker syncs records before it acknowledges them.
+    pub(crate) syncs: Option<bool>,
+    pub(crate) uses_page_cache: Option<bool>,
+    pub(crate) warm_up: Option<WarmUp>,
+    pub(crate) disk_settled: Option<bool>,
+    pub(crate) machine_busy: Option<bool>,
+    /// The most produce requests that all producers together have in flight.
+    pub(crate) requests_in_flight: Option<u64>,
+}
+
+/// The conditions of one broker's runs, in words. One disturbed run is enough to be named.
+pub(super) fn notes(runs: &[&RunResult]) -> Vec<String> {
+    let Some(run) = runs.iter().find(|run| run.verified_records.is_some()) else {
+        return Vec::new();
+    };
+    let first = &run.conditions;
+    let syncs = match first.syncs {
+        Some(true) => "syncs each record before it acknowledges it",
+        Some(false) => "acknowledges records without a sync",
+        None => "the runner cannot see whether this broker syncs",
+    };
+    let mut notes = vec![syncs.to_owned()];
+    if first.uses_page_cache == Some(true) {
+        notes.push("its memory leaves out the page cache, which holds its records".to_owned());
+    }
+    notes.extend(
+        first
+            .requests_in_flight
+            .map(|count| format!("produce requests in flight: at most {count}")),
+    );
+    notes.push(
+        match first
+            .warm_up
+            .map(|done| (done.is_steady, number(done.seconds)))
+        {
+            Some((true, time)) => format!("its CPU for each record was steady after {time} s"),
+            Some((false, time)) => format!("not warm after {time} s; raise --warm-up-max"),
+            None => "the warm-up had a fixed length, so the broker may not be warm".to_owned(),
+        },
+    );
+    let how_often = |holds: fn(&RunConditions) -> bool| match (
+        runs.iter().filter(|run| holds(&run.conditions)).count(),
+        runs.len(),
+    ) {
+        (0, _) => None,
+        (_, 1) => Some(String::new()),
+        (count, all) => Some(format!(" in {count} of {all} runs")),
+    };
+    if let Some(times) = how_often(|run| run.machine_busy == Some(true)) {
+        notes.push(format!("the machine was busy with other work{times}"));
+    } else if first.machine_busy.is_some() {
+        notes.push("the machine was otherwise quiet".to_owned());
+    }
+    if let Some(times) = how_often(|run| run.disk_settled == Some(false)) {
+        notes.push(format!(
+            "the disk had not settled{times}; raise --settle-max"
+        ));
+    }
+    notes
+}
