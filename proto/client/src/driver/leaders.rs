@@ -81,7 +81,12 @@ impl AsyncClient {
         &mut self,
         partition: &TopicPartition,
     ) -> Result<BrokerId, ClientError> {
-        self.find_leaders(std::slice::from_ref(partition)).await?;
+        // The call may have one attempt, so it cannot wait for the pause between two refreshes.
+        if self.router.partition(partition).is_none() {
+            self.refresh(Some(&[&partition.topic])).await?;
+        } else {
+            self.find_leaders(std::slice::from_ref(partition)).await?;
+        }
         self.leader_of(partition)
     }
 }

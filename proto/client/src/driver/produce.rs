@@ -35,8 +35,7 @@ impl AsyncClient {
         batch: &[u8],
         acks: Acks,
     ) -> Result<Option<ProduceReceipt>, ClientError> {
-        self.find_leaders(std::slice::from_ref(partition)).await?;
-        let leader = self.leader_of(partition)?;
+        let leader = self.find_leader(partition).await?;
         let topic_id = self.topic_id(partition);
         let parts = [(partition, topic_id, batch.len())];
         let request = produce_request(&parts, acks);
