@@ -18,7 +18,9 @@ use serde::Serialize;
 use streambus_client::blocking::{Client, ConfigOwner, EpochQuery};
 use streambus_client::consumer::Isolation;
 use streambus_client::error::ClientError;
-use streambus_client::mirror::{Fork, MirrorChange, MirrorSource, MirrorState, MirroredTopic};
+use streambus_client::mirror::{
+    Fork, MirrorChange, MirrorSource, MirrorState, MirroredTopic, Mirrors,
+};
 use streambus_client::partition::TopicPartition;
 use streambus_client::router::Topic;
 use streambus_proto::ids::{LeaderEpoch, Offset};
@@ -31,7 +33,7 @@ use crate::read::{
     Transactions, aborted_by, committed_records, is_cleaned, open_at, outrunning_retention,
 };
 use crate::requests::partitions_of;
-use crate::settings::Selection;
+use crate::settings::{LinkSettings, Selection};
 
 const WAIT_PAUSE: Duration = Duration::from_millis(200);
 
@@ -83,18 +85,48 @@ fn fork_sum(topic: &MirroredTopic) -> i128 {
         .sum()
 }
 
+/// A link takes a topic with two underscores in front only by its name. These settings name each
+/// such topic that their pattern matches, and that `other` has taken over.
+fn naming_returns(
+    settings: &LinkSettings,
+    local: &mut Client,
+    other: &mut Client,
+) -> Result<LinkSettings> {
+    let (selection, mut named) = (settings.selection()?, settings.clone());
+    let own: HashSet<_> = local
+        .metadata(None)?
+        .topics
+        .iter()
+        .map(|it| it.id)
+        .collect();
+    for topic in mirrors_at(other)?.topics {
+        if own.contains(&topic.source.topic_id)
+            && !topic.state.is_mirror()
+            && !selection.names(&topic.name)
+            && selection.refusal(&topic.name).is_some()
+        {
+            named.topics.extend([",", &topic.name]);
+        }
+    }
+    Ok(named)
+}
+
+fn mirrors_at(other: &mut Client) -> Result<Mirrors> {
+    latest(other, true).map_err(|error| match error {
+        MirrorError::Client(ClientError::Unsupported(_)) => MirrorError::Conflict(
+            "the source is no StreamBus cluster, so it has not taken over from this one".to_owned(),
+        ),
+        error => error,
+    })
+}
+
 /// The topics of this cluster from which `other` has taken over.
 pub(crate) fn returns(
     local: &mut Client,
     other: &mut Client,
     (link, selection): (&str, &Selection),
 ) -> Result<Vec<Return>> {
-    let theirs = latest(other, true).map_err(|error| match error {
-        MirrorError::Client(ClientError::Unsupported(_)) => MirrorError::Conflict(
-            "the source is no StreamBus cluster, so it has not taken over from this one".to_owned(),
-        ),
-        error => error,
-    })?;
+    let theirs = mirrors_at(other)?;
     let (ours, view) = (latest(local, true)?, local.metadata(None)?);
     let mut found = Vec::new();
     for topic in theirs
@@ -148,6 +180,7 @@ pub(crate) fn returns(
             is_cut,
         });
     }
+    found.sort_by(|one, next| one.own.name.cmp(&next.own.name));
     Ok(found)
 }
 
@@ -381,7 +414,13 @@ fn create(folder: &Path, path: &Path) -> std::io::Result<BufWriter<File>> {
 
 fn publish(out: BufWriter<File>, (from, to): (&Path, &Path), folder: &Path) -> std::io::Result<()> {
     out.into_inner()?.sync_all()?;
-    std::fs::rename(from, to)?;
+    // An earlier run may have saved records that retention or compaction has removed since.
+    let bytes = from.metadata()?.len();
+    if to.metadata().is_ok_and(|earlier| earlier.len() > bytes) {
+        std::fs::remove_file(from)?;
+    } else {
+        std::fs::rename(from, to)?;
+    }
     // The folder may be new too.
     let folder = folder.canonicalize()?;
     folder

@@ -9,6 +9,7 @@ use streambus_proto::ids::LeaderEpoch;
 use crate::error::Result;
 use crate::operations::chosen;
 use crate::options::{Ending, LinkOptions, edit, find, latest, topics_of};
+use crate::pattern::unmatched;
 use crate::read::aborted_by;
 use crate::requests::across_tenants;
 use crate::settings::LinkSettings;
@@ -188,6 +189,8 @@ fn report(
     is_forced: bool,
 ) -> Result<SwitchReport> {
     let mirrors = latest(client, true)?;
+    let all = topics_of(&mirrors, name).into_iter().map(|it| &*it.name);
+    let unknown = unmatched(topics.unwrap_or_default(), all);
     let (topics, options) = (
         chosen(&mirrors, name, topics)?,
         find(&mirrors, name).and_then(LinkOptions::of),
@@ -199,6 +202,11 @@ fn report(
         groups_at_risk: Vec::new(),
         not_carried: settings.not_carried(),
     };
+    report.notes.extend(
+        unknown
+            .iter()
+            .map(|topic| format!("link {name} has no topic {topic} to switch")),
+    );
     if is_forced {
         report.notes.extend(risks(status));
         report.notes.push("what the source changed after its last answer, or while the link was paused, is missing too: topics, offsets, settings and ACLs".to_owned());

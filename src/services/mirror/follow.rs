@@ -6,6 +6,7 @@
 mod acls;
 mod groups;
 mod promote;
+mod quotas;
 mod starts;
 mod tenants;
 mod topics;
@@ -273,6 +274,9 @@ impl Follower {
         let outcome = self.follow_settings(survey);
         self.note_step("settings", outcome);
         self.follow_rights(&survey.view);
+        if let Ok(notes) = self.check_group_listing() {
+            self.note("hidden groups", notes);
+        }
         if self.link.settings.deletions {
             let outcome = self.follow_deletions(survey);
             self.note_step("deletions", outcome);

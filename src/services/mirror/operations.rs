@@ -367,7 +367,7 @@ pub fn preview(
     let found = plan((client, &mirrors), (&mut source, &view), (name, &selection))?;
     Ok(LinkPreview {
         topics: found.new.iter().map(|it| it.name.to_string()).collect(),
-        notes: found.notes,
+        notes: [found.notes, settings.unlisted_topics(&view)].concat(),
     })
 }
 

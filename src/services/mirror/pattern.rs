@@ -1,5 +1,7 @@
 //! Chooses topics and groups by name.
 
+use std::collections::BTreeSet;
+
 use regex::{Regex, RegexBuilder};
 
 use crate::error::{MirrorError, Result};
@@ -113,6 +115,21 @@ pub(crate) fn scopes(text: &str) -> Vec<(Scope, bool)> {
         .filter(|part| !part.is_empty())
         .map(scope)
         .collect()
+}
+
+/// The whole names that a pattern spells out, and that none of these topics has.
+pub(crate) fn unmatched<'n>(text: &str, topics: impl Iterator<Item = &'n str>) -> BTreeSet<String> {
+    let names = scopes(text)
+        .into_iter()
+        .filter_map(|(scope, _)| match scope {
+            Scope::Name(name) => Some(name),
+            Scope::Prefix(_) => None,
+        });
+    let mut names: BTreeSet<_> = names.filter(|name| !name.is_empty()).collect();
+    for topic in topics {
+        names.remove(topic);
+    }
+    names
 }
 
 /// Splits at the commas that are not part of an expression, as that of `a{1,3}` is.

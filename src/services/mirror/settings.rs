@@ -1,12 +1,13 @@
 //! What a link copies, and from where.
 
 use serde::{Deserialize, Serialize};
+use streambus_client::router::ClusterView;
 use streambus_proto::recovery::{Carriage, InternalTopic, StateKind, is_query_state};
 use streambus_proto::tenant::split;
 use utoipa::ToSchema;
 
 use crate::error::{MirrorError, Result};
-use crate::pattern::{Pattern, Scope, scopes};
+use crate::pattern::{Pattern, Scope, scopes, unmatched};
 
 pub(crate) const SCHEMAS_TOPIC: &str = InternalTopic::SCHEMAS.name();
 const NAME_BYTES_MAX: usize = 64;
@@ -53,6 +54,17 @@ impl LinkSettings {
             tenants: String::new(),
             deletions: false,
         }
+    }
+
+    /// A note for each topic that the link names and its source does not list.
+    pub(crate) fn unlisted_topics(&self, source: &ClusterView) -> Vec<String> {
+        let names = unmatched(&self.topics, source.topics.iter().map(|it| &*it.name));
+        names
+            .iter()
+            .map(|name| {
+                format!("the source has no topic {name}, or the link's user may not see it")
+            })
+            .collect()
     }
 
     /// The kinds of state that such a link leaves, each with the reason.

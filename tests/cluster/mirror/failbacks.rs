@@ -160,3 +160,36 @@ fn a_registry_serves_the_topics_that_stay_and_forgets_what_a_failback_removes() 
     assert_eq!(register(&old, "float"), 4);
     new.good(&new.failback(&old));
 }
+
+#[test]
+fn a_topic_that_followed_by_its_name_returns_and_a_second_run_keeps_the_saved_tail() {
+    let (old, new) = (Side::new(), Side::new());
+    for topic in ["__named", "t"] {
+        old.good(&format!("topic create {topic} -p 1"));
+    }
+    new.link("dr", &old, "--topics t,__named");
+    new.await_records("t", &old);
+    new.good("mirror failover dr");
+    old.write("__named", "a b");
+    new.write("__named", "new");
+    let mut client = old.client();
+    let mut producer = client
+        .transactional_producer("open", Duration::from_mins(10), ProducerConfig::default())
+        .unwrap();
+    producer.begin().unwrap();
+    producer
+        .send(&TopicPartition::new("t", 0), None, b"x")
+        .unwrap();
+    producer.flush().unwrap();
+    old.refuses(
+        &format!("{} --timeout 0", old.failback(&new)),
+        "open transaction",
+    );
+    producer.abort().unwrap();
+    old.delete_before("__named", 1);
+    let report = old.json(&old.failback(&new));
+    let saved = std::fs::read_to_string(report["partitions"][0]["file"].as_str().unwrap());
+    assert_eq!(saved.unwrap().lines().count(), 2);
+    old.good("mirror promote back");
+    assert_eq!(committed(&old, "__named"), "new");
+}

@@ -143,3 +143,43 @@ fn a_tenant_follows_with_its_users_and_never_joins_another_of_its_id() {
     );
     assert!(users().is_empty());
 }
+
+#[test]
+fn a_tenant_above_its_quotas_follows_whole_and_keeps_them() {
+    let (source, mirror) = (Side::new(), Side::new());
+    let named = |side: &Side, id: &str| {
+        side.client()
+            .sibling(|config| id.clone_into(&mut config.client_id))
+            .unwrap()
+    };
+    source.good("tenant create a");
+    let mut operator = named(&source, "__all_tenants");
+    let offsets = BTreeMap::from([(TopicPartition::new("t", 0), Offset(1))]);
+    for (topic, group) in [("a/t", "g"), ("a/u", "h")] {
+        operator.create_topic(topic, 1, 1).unwrap();
+        let mut producer = operator.producer(ProducerConfig::default());
+        producer
+            .send(&TopicPartition::new(topic, 0), None, b"x")
+            .unwrap();
+        producer.flush().unwrap();
+        named(&source, "__all_tenants@a")
+            .set_committed_offsets(group, &offsets)
+            .unwrap();
+    }
+    source.good("tenant update a --topics=1 --partitions=1 --groups=1 --stored-bytes=1 --retention-ms=3600000");
+    mirror.link("dr", &source, "--tenants a");
+    let report = mirror.json("mirror promote dr");
+    assert_eq!(report["notes"], json!([]));
+    assert_eq!([0, 1].map(|at| &report["partitions"][at]["offset"]), [1; 2]);
+    for group in ["g", "h"] {
+        assert_eq!(
+            named(&mirror, "__all_tenants@a")
+                .committed_offsets(group)
+                .unwrap(),
+            offsets
+        );
+    }
+    let [theirs, ours] =
+        [&source, &mirror].map(|side| side.client().describe_tenants(Some("a")).unwrap());
+    assert_eq!(theirs, ours);
+}

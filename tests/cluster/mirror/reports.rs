@@ -85,3 +85,31 @@ fn verify_after_a_promotion_finds_what_a_slow_producer_left_at_the_source() {
         "offsets 2 to 2, which the source has beyond the switch",
     );
 }
+
+#[test]
+fn what_the_source_hides_from_a_link_is_named() {
+    let mut source = Side::with("security.authorize=true security.super_users=User:ANONYMOUS");
+    for topic in ["input", "output"] {
+        source.good(&format!("topic create {topic} -p 1"));
+    }
+    source.write("input", "a b");
+    source.good("acl create --user=* --operation=all --topic=* --group=job");
+    let mirror = Side::new();
+    mirror.link("dr", &source, "--topics input,output,typo");
+    mirror.await_records("input", &source);
+    source.good("acl create --user=* --operation=all --topic=output --deny");
+    source.kill();
+    source.settings = "security.authorize=true security.super_users=User:other";
+    source.start();
+    source.commit("job", "input", 2);
+    eventually("the offset follows", || {
+        mirror.committed("job", "input") == Some(2)
+    });
+    mirror.await_stop("output");
+    mirror.await_note("may not describe are missing unnoticed");
+    let report = mirror.json("mirror failover dr --topics input,output,other");
+    assert_eq!(report["groups_at_risk"], json!(["job"]));
+    for words in ["the source has no topic typo", "link dr has no topic other"] {
+        assert!(report["notes"].to_string().contains(words), "{report}");
+    }
+}

@@ -8,7 +8,7 @@ use streambus_client::blocking::Client;
 use streambus_proto::error_code::ErrorCode;
 use streambus_settings::units::count;
 
-use super::{RecordLine, Return, Tail, groups, left_out, returns};
+use super::{RecordLine, Return, Tail, groups, left_out, naming_returns, returns};
 use crate::error::{MirrorError, Result};
 use crate::operations::{LinkSpec, put};
 use crate::options::{LinkOptions, edit, find, latest};
@@ -53,12 +53,18 @@ impl Failback<'_> {
     ) -> Result<usize> {
         let (name, settings) = (self.name, &spec.settings);
         let security = spec.security.clone().unwrap_or_default();
-        let selection = settings.selection()?;
+        settings.check(name)?;
         let client = &mut across_tenants(client)?;
         let mut other = crate::source::connect(settings, &security.for_client()?)?;
         for side in [&mut *client, &mut other] {
             side.set_patience(PATIENCE);
         }
+        let spec = &LinkSpec {
+            settings: naming_returns(settings, client, &mut other)?,
+            security: spec.security.clone(),
+            is_paused: spec.is_paused,
+        };
+        let selection = spec.settings.selection()?;
         let topics = returns(client, &mut other, (name, &selection))?;
         if topics.is_empty() {
             return Err(MirrorError::Conflict(format!(

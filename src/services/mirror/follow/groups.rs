@@ -7,9 +7,13 @@ use streambus_client::blocking::{Client, CommittedOffset, ListedGroup, Offsets};
 use streambus_client::gathered::Gathered;
 use streambus_client::mirror::MirrorState;
 use streambus_client::partition::TopicPartition;
+use streambus_proto::acl::AclOperation;
 use streambus_proto::error_code::ErrorCode;
+use streambus_proto::messages::DescribeClusterRequest;
 use streambus_proto::recovery::{InternalTopic, has_only_offsets, is_query_state};
+use streambus_proto::tenant::Quota;
 
+use super::quotas::above_quotas;
 use super::{Follower, Survey};
 use crate::error::{MirrorError, Result};
 use crate::requests::{full_name, now_ms};
@@ -72,6 +76,24 @@ impl Follower {
         Ok(Gathered::new(all, gaps))
     }
 
+    /// Returns a note unless the source lists all its groups. It does so for whoever may describe
+    /// the cluster, and then each group that it does not show has its own note.
+    pub(super) fn check_group_listing(&mut self) -> Result<Vec<String>> {
+        if self.link.settings.groups.trim().is_empty() {
+            return Ok(Vec::new());
+        }
+        let request = DescribeClusterRequest {
+            include_cluster_authorized_operations: true,
+            ..Default::default()
+        };
+        let reply = self.source.client()?.call(None, &request)?;
+        let rights = reply.read()?.cluster_authorized_operations;
+        if rights & (1 << AclOperation::Describe.code()) != 0 {
+            return Ok(Vec::new());
+        }
+        Ok(vec!["groups that the link's user may not describe are missing unnoticed; with describe on the source's cluster, notes name them".to_owned()])
+    }
+
     /// Returns notes.
     pub(super) fn follow_groups(&mut self, survey: &Survey) -> Result<Vec<String>> {
         if self.groups.unvisited.is_empty() {
@@ -117,11 +139,17 @@ impl Follower {
 
     /// A group is no risk once the mirror has all that the source had when its offsets were read.
     pub(super) fn clear_groups(&mut self, survey: &Survey, surveyed_ms: i64) {
-        let partitions: BTreeSet<_> = survey.partitions(&survey.topics).into_iter().collect();
-        let is_whole = !self.has_new_topics && partitions.len() == survey.source_ends.len();
+        let names: BTreeSet<&str> = survey.topics.iter().map(|it| &*it.name).collect();
+        // A topic that the source no longer lists may only be hidden, and take records.
+        let is_whole = !self.has_new_topics
+            && survey
+                .topics
+                .iter()
+                .all(|it| survey.source_of(it).is_some())
+            && survey.partitions(&survey.topics).len() == survey.source_ends.len();
         let now = is_whole.then(|| (surveyed_ms, survey.source_ends.clone()));
         for (at_ms, mut ends) in self.groups.target.take().into_iter().chain(now) {
-            ends.retain(|partition, _| partitions.contains(partition));
+            ends.retain(|partition, _| names.contains(&*partition.topic));
             if survey.has_reached(&ends) {
                 self.status
                     .groups_ahead
@@ -202,11 +230,8 @@ impl Follower {
         if self.link.is_over() {
             return Err(MirrorError::Conflict("the link has changed".to_owned()));
         }
-        match self
-            .visit(tenant)?
-            .1
-            .set_group_commits(&group.1.id, &commits)
-        {
+        let commit = |local: &mut Client| local.set_group_commits(&group.1.id, &commits);
+        match above_quotas(self.visit(tenant)?.1, (tenant, &[Quota::Groups]), commit) {
             Err(error) if error.code() == Some(ErrorCode::UnknownMemberId) => Ok(Some(format!(
                 "group {:?} keeps its own offsets, because it has members in this cluster",
                 name_of(group)

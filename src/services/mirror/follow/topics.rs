@@ -14,9 +14,11 @@ use streambus_client::mirror::{
 use streambus_client::router::{ClusterView, Topic};
 use streambus_proto::ids::Offset;
 use streambus_proto::messages::DescribeMirrorsRequest;
+use streambus_proto::tenant::Quota;
 use streambus_rules::mirror_pull::PullStop;
 use streambus_settings::recovery::{EFFECTIVE, is_placement};
 
+use super::quotas::above_quotas;
 use super::{Follower, Survey};
 use crate::error::{MirrorError, Result};
 use crate::options::topics_of;
@@ -210,7 +212,7 @@ impl Follower {
                 }
                 Some(source) if count(source) > topic.partition_count => {
                     has_changed = true;
-                    local.create_partitions(&topic.name, count(source), &[])
+                    grow(local, source)
                 }
                 Some(_) => Ok(()),
             };
@@ -218,6 +220,7 @@ impl Follower {
                 notes.push(format!("topic {} does not follow: {error}", topic.name));
             }
         }
+        notes.extend(link.settings.unlisted_topics(view));
         self.note("topics", notes);
         Ok(has_changed)
     }
@@ -270,10 +273,12 @@ impl Follower {
             }
             // One setting that this cluster refuses must not keep the others out.
             for one in wanted.chunks(1) {
-                let refused = match local.alter_configs(&topic, one, false) {
-                    Err(error) if error.may_pass() => return Err(error.into()),
-                    outcome => outcome.err(),
-                };
+                let alter = |local: &mut Client| local.alter_configs(&topic, one, false);
+                let refused =
+                    match above_quotas(local, (tenant_of(&name), &[Quota::RetentionMs]), alter) {
+                        Err(error) if error.may_pass() => return Err(error.into()),
+                        outcome => outcome.err(),
+                    };
                 notes.extend(
                     refused.map(|error| format!("{} does not follow in {error}", one[0].name)),
                 );
@@ -281,6 +286,14 @@ impl Follower {
         }
         Ok(notes)
     }
+}
+
+fn grow(local: &mut Client, source: &Topic) -> Result<(), ClientError> {
+    above_quotas(
+        local,
+        (tenant_of(&source.name), &[Quota::Partitions]),
+        |local| local.create_partitions(&source.name, count(source), &[]),
+    )
 }
 
 fn count(topic: &Topic) -> i32 {
@@ -350,7 +363,12 @@ pub(crate) fn create(
             }
         }
     };
-    Ok(local.alter_mirror(&topic.name, &change, false)?)
+    let quotas = [Quota::Topics, Quota::Partitions, Quota::RetentionMs];
+    Ok(above_quotas(
+        local,
+        (tenant_of(&topic.name), &quotas),
+        |local| local.alter_mirror(&topic.name, &change, false),
+    )?)
 }
 
 #[cfg(test)]
