@@ -14,6 +14,8 @@ use streambus_proto::tenant::{ALL_TENANTS_CLIENT, joined, split};
 
 use crate::BackupError;
 
+/// Begins the label of a restored topic. The backup's id follows, and then `until_ms`.
+pub(crate) const RESTORE_LABEL: &str = "restore:";
 /// How long a call is tried again. Electing a new controller and then a leader takes far less.
 const PATIENCE: Duration = Duration::from_mins(1);
 

@@ -51,6 +51,16 @@ impl TopicPattern {
             whole: whole.ok()?,
         })
     }
+
+    /// The whole names that it spells out. A lone dot counts as a dot, as people mean it.
+    fn names(&self) -> impl Iterator<Item = String> {
+        let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "._-/".contains(letter);
+        let parts = self.text.split('|').map(|part| part.replace("\\.", "."));
+        // The `b` of `x(a|b|c)` is no name.
+        parts.filter(move |name| {
+            !name.is_empty() && name.chars().all(is_plain) && self.whole.is_match(name)
+        })
+    }
 }
 
 /// A finished backup. Its counts include those of tenants.

@@ -10,6 +10,9 @@ use streambus_telemetry::audit::rfc_3339;
 
 use crate::{BackupError, Observer, Part};
 
+/// The most names in one sentence.
+const SHOWN: usize = 5;
+
 /// Something that the user should know. The result is still what was asked for.
 #[derive(Debug, thiserror::Error)]
 pub enum Warning {
@@ -87,6 +90,9 @@ pub enum Warning {
         "groups whose coordinator is away would be missing unnoticed; let this user describe __consumer_offsets"
     )]
     UnprovedGroups,
+    /// A dry run finds that the cluster checks no ACLs.
+    #[error("the ACLs would not be restored, because security.authorize is off")]
+    NoAuthorizer,
     /// A newer backup is passed over.
     #[error("backup {0} is newer, but partial")]
     NewerPartial(String),
@@ -182,6 +188,12 @@ pub enum Omission {
     /// The topic of the audit log.
     #[error("topic {0} is not in the backup, because this user may not read the audit log")]
     AuditLog(String),
+    /// A topic that the pattern spells out.
+    #[error("topic {0} is not in the backup: it does not exist, or this user may not see it")]
+    NamedTopic(String),
+    /// The records that a restore has not brought yet.
+    #[error("topic {0} is incomplete in the backup, because its restore had not ended")]
+    Unrestored(String),
     /// A link.
     #[error("link {0} is not in the backup; its topics are restored as ordinary ones")]
     Link(String),
@@ -269,6 +281,17 @@ impl<'o> Notes<'o> {
         self.warnings.push(warning);
     }
 
+    /// Repeats a warning until it has shown each name.
+    pub(crate) fn warn_of_all(
+        &mut self,
+        names: &[String],
+        warning: impl Fn(Vec<String>) -> Warning,
+    ) {
+        for some in names.chunks(SHOWN) {
+            self.warn(warning(some.to_vec()));
+        }
+    }
+
     pub(crate) fn omit(&mut self, omission: Omission) {
         self.observer.omission(&omission);
         self.omissions.push(omission);
@@ -296,7 +319,6 @@ pub(crate) fn summarized(omissions: &[Omission]) -> Vec<String> {
 
 /// Up to five names, and the count of the others.
 pub(crate) fn some_of(names: &[String]) -> String {
-    const SHOWN: usize = 5;
     let shown = names[..names.len().min(SHOWN)].join(", ");
     match names.len().saturating_sub(SHOWN) {
         0 => shown,

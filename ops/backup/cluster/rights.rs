@@ -75,6 +75,12 @@ pub(crate) fn acls(client: &mut Client) -> Result<Vec<SavedAcl>, ClientError> {
     Ok(saved.collect())
 }
 
+pub(crate) fn checks_no_acls(client: &mut Client) -> bool {
+    client
+        .describe_acls(&AclFilter::default())
+        .is_err_and(|error| error.code() == Some(ErrorCode::SecurityDisabled))
+}
+
 pub(crate) fn acl_of(acl: &SavedAcl) -> Acl {
     Acl {
         resource_type: ResourceType::from_code(acl.resource_type),

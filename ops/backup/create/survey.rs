@@ -17,7 +17,9 @@ use streambus_streams::{RefusalKind, recovery};
 use super::TopicPattern;
 use crate::clock::now_ms;
 use crate::cluster::groups::TopicNames;
-use crate::cluster::{connect_as, group_name, groups, logs, rights, settings, tenant_of, tenants};
+use crate::cluster::{
+    RESTORE_LABEL, connect_as, group_name, groups, logs, rights, settings, tenant_of, tenants,
+};
 use crate::create::CreateRequest;
 use crate::manifest::{Contents, SavedGroup, SavedPartition, SavedTopic};
 use crate::notes::{Notes, Omission};
@@ -83,8 +85,42 @@ impl Survey {
             Some(pattern) if survey.contents.topics.is_empty() => {
                 Err(BackupError::NoMatch(pattern.text.clone()))
             }
-            _ => Ok(survey),
+            _ => {
+                survey.name_lacking_topics(client, pattern, notes)?;
+                Ok(survey)
+            }
         }
+    }
+
+    /// Names the topics that were asked for and are absent, and those that a restore still fills.
+    fn name_lacking_topics(
+        &self,
+        client: &mut Client,
+        pattern: Option<&TopicPattern>,
+        notes: &mut Notes<'_>,
+    ) -> Result<(), ClientError> {
+        let saved: BTreeSet<&str> = self.contents.topics.iter().map(|it| &*it.name).collect();
+        for name in pattern.into_iter().flat_map(TopicPattern::names) {
+            if !saved.contains(&*name) {
+                notes.omit(Omission::NamedTopic(name));
+            }
+        }
+        let mirrors = match client.describe_mirrors(&MirrorQuery::default()) {
+            Err(ClientError::Unsupported(_)) => return Ok(()),
+            Err(error) if error.code() == Some(ErrorCode::ClusterAuthorizationFailed) => {
+                return Ok(());
+            }
+            mirrors => mirrors?,
+        };
+        for topic in mirrors.topics {
+            if topic.state.is_mirror()
+                && topic.source.link.starts_with(RESTORE_LABEL)
+                && saved.contains(&*topic.name)
+            {
+                notes.omit(Omission::Unrestored(topic.name));
+            }
+        }
+        Ok(())
     }
 
     /// What belongs to no topic and no group.

@@ -83,6 +83,12 @@ impl Restore<'_> {
         }
         if self.has(Part::Acls) {
             name_opened_topics(client, contents, targets, notes)?;
+            if self.request.dry_run
+                && self.count_of(Part::Acls, contents) > 0
+                && rights::checks_no_acls(client)
+            {
+                notes.warn(Warning::NoAuthorizer);
+            }
         }
         Ok(())
     }
@@ -113,12 +119,10 @@ fn name_opened_topics(
                 tenant_of(name) == tenant && acl.covers(split(name).map_or(name, |(_, own)| own))
             };
             let topics: Vec<_> = own.iter().filter(is_opened).cloned().collect();
-            if !topics.is_empty() {
-                notes.warn(Warning::OpensOwnTopics {
-                    acl: acl.to_string(),
-                    topics,
-                });
-            }
+            notes.warn_of_all(&topics, |topics| Warning::OpensOwnTopics {
+                acl: acl.to_string(),
+                topics,
+            });
         }
     }
     Ok(())

@@ -15,14 +15,12 @@ use streambus_settings::cluster::{FOLLOWER_REPLICAS, LEADER_REPLICAS};
 use super::Restore;
 use crate::BackupError;
 use crate::clock::id_prefix;
-use crate::cluster::{holds_schemas, tenant_of};
+use crate::cluster::{RESTORE_LABEL, holds_schemas, tenant_of};
 use crate::manifest::{Manifest, SavedTopic};
-use crate::notes::{Notes, Warning};
+use crate::notes::{Notes, Omission, Warning};
 use crate::repository::{PARTIAL, Repository};
 use crate::restore::request::Part;
 
-/// Begins the label of a restored topic. The backup's id follows, and then `until_ms`.
-const LABEL: &str = "restore:";
 /// The topics of the audit log and of mirror links. A new cluster may have made its own.
 const OWN_TOPICS: [&str; 2] = [InternalTopic::AUDIT.name(), InternalTopic::MIRRORS.name()];
 
@@ -97,13 +95,14 @@ impl Restore<'_> {
 
     fn tell_limits(&self, manifest: &Manifest, notes: &mut Notes<'_>) {
         let summary = &manifest.summary;
+        let all = &manifest.contents.omissions;
+        let all = if all.is_empty() {
+            &summary.omissions
+        } else {
+            all
+        };
         if self.request.topics.is_empty() || summary.is_partial() {
-            let all = &manifest.contents.omissions;
-            for omission in if all.is_empty() {
-                &summary.omissions
-            } else {
-                all
-            } {
+            for omission in all {
                 notes.warn(Warning::Omitted(omission.clone()));
             }
             if let Some(pattern) = &summary.pattern {
@@ -111,6 +110,15 @@ impl Restore<'_> {
                     id: summary.id.clone(),
                     pattern: pattern.clone(),
                 });
+            }
+        } else {
+            let own = self
+                .request
+                .topics
+                .iter()
+                .map(|name| Omission::Unrestored(name.clone()).to_string());
+            for omission in own.filter(|one| all.contains(one)) {
+                notes.warn(Warning::Omitted(omission));
             }
         }
         if self
@@ -133,9 +141,16 @@ impl Restore<'_> {
     ) {
         // An id begins with its time.
         let is_before = |id: &&String| self.request.until_ms.is_none_or(|ms| **id < id_prefix(ms));
-        let Some(Ok(earlier)) = ids
-            .iter()
-            .rfind(is_before)
+        // A backup of a few topics says nothing of the others.
+        let is_comparable = |id: &&String| {
+            repository
+                .summary(id)
+                .is_ok_and(|it| it.pattern.is_none() || it.pattern == chosen.summary.pattern)
+        };
+        let before = || ids.iter().rev().filter(is_before);
+        let Some(Ok(earlier)) = before()
+            .find(is_comparable)
+            .or_else(|| before().next())
             .map(|id| repository.manifest(id))
         else {
             return;
@@ -161,12 +176,10 @@ impl Restore<'_> {
             .filter(is_reduced)
             .map(|topic| topic.name.clone())
             .collect();
-        if !names.is_empty() {
-            notes.warn(Warning::EarlierHasMore {
-                id: earlier.summary.id,
-                topics: names,
-            });
-        }
+        notes.warn_of_all(&names, |topics| Warning::EarlierHasMore {
+            id: earlier.summary.id.clone(),
+            topics,
+        });
     }
 
     pub(super) fn selects(&self, topic: &SavedTopic) -> bool {
@@ -291,7 +304,7 @@ impl Restore<'_> {
 fn source(manifest: &Manifest, saved: &SavedTopic, until_ms: Option<i64>) -> MirrorSource {
     let until = until_ms.map(|ms| format!(":{ms}")).unwrap_or_default();
     MirrorSource {
-        link: format!("{LABEL}{}{until}", manifest.summary.id),
+        link: format!("{RESTORE_LABEL}{}{until}", manifest.summary.id),
         cluster: manifest.summary.cluster_id.clone(),
         topic_id: TopicId::parse(&saved.id).unwrap_or_default(),
     }
@@ -324,7 +337,7 @@ fn refuse_taken(
         let mirror = mirrors
             .get(name)
             .filter(|mirror| mirror.state.is_mirror())?;
-        Some((name, mirror.source.link.strip_prefix(LABEL)?))
+        Some((name, mirror.source.link.strip_prefix(RESTORE_LABEL)?))
     });
     let Some((topic, label)) = unfinished else {
         return Err(BackupError::TopicsExist(taken.to_vec()));

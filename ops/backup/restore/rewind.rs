@@ -12,8 +12,8 @@ use streambus_proto::recovery::is_query_state;
 
 use super::{Restore, cut};
 use crate::clock::id_prefix;
-use crate::cluster::{group_name, holds_schemas, tenant_of};
-use crate::manifest::{Contents, Manifest, SavedPartition};
+use crate::cluster::{group_name, holds_schemas, tenant_of, tenants};
+use crate::manifest::{Contents, Manifest, SavedGroup, SavedPartition};
 use crate::notes::Notes;
 use crate::repository::{PARTIAL, Repository};
 use crate::restore::request::Part;
@@ -103,20 +103,28 @@ impl Restore<'_> {
                 ));
             }
         }
-        // Without a cut, each output still has what its group has read.
-        if self.has(Part::Groups) && !cut_topics.is_empty() {
-            self.rewind_groups(&mut manifest.contents, before.as_ref(), count == 1, notes);
+        if self.has(Part::Groups) {
+            let cuts_no_output = count == 1 || cut_topics.is_empty();
+            self.rewind_groups(
+                &mut manifest.contents,
+                before.as_ref(),
+                cuts_no_output,
+                notes,
+            );
+            if let Some(before) = &before {
+                revive_offsets(&mut manifest.contents, &before.contents);
+            }
         }
         Ok(())
     }
 
     /// An unknown offset goes to the start: without one, a consumer might skip to the end.
-    /// But one topic alone is cut without any output, so its groups need not read it all again.
+    /// But if no output is cut, as with one topic alone, groups need not read it all again.
     fn rewind_groups(
         &self,
         contents: &mut Contents,
         before: Option<&Manifest>,
-        is_one_topic: bool,
+        cuts_no_output: bool,
         notes: &mut Notes<'_>,
     ) {
         let mut earlier = BTreeMap::new();
@@ -142,7 +150,7 @@ impl Restore<'_> {
             .filter(|one| self.selects(one))
             .map(|one| (&one.name, one))
             .collect();
-        let stays = before.is_none() && is_one_topic;
+        let stays = before.is_none() && cuts_no_output;
         for group in contents
             .groups
             .iter_mut()
@@ -178,6 +186,39 @@ impl Restore<'_> {
                 None => {}
             }
         }
+    }
+}
+
+/// Adds the offsets that were deleted or have expired since the earlier backup.
+fn revive_offsets(contents: &mut Contents, before: &Contents) {
+    let ids: BTreeSet<_> = contents.topics.iter().map(|one| &one.id).collect();
+    let same = before.topics.iter().filter(|one| ids.contains(&one.id));
+    let same: BTreeSet<_> = same.map(|one| &one.name).collect();
+    let of_tenants = contents.tenants.iter_mut().filter_map(|one| {
+        Some((
+            &mut one.groups,
+            &tenants::find(&before.tenants, &one.id)?.groups,
+        ))
+    });
+    for (groups, earlier) in of_tenants.chain([(&mut contents.groups, &before.groups)]) {
+        let mut by_id: BTreeMap<_, _> = groups.drain(..).map(|one| (one.id.clone(), one)).collect();
+        for then in earlier.iter().filter(|one| !is_query_state(&one.id)) {
+            let group = by_id.entry(then.id.clone()).or_insert_with(|| SavedGroup {
+                offsets: Vec::new(),
+                ..then.clone()
+            });
+            let old = then
+                .offsets
+                .iter()
+                .filter(|one| same.contains(&one.topic))
+                .cloned();
+            let all: BTreeMap<_, _> = old
+                .chain(group.offsets.drain(..))
+                .map(|one| ((one.topic.clone(), one.partition), one))
+                .collect();
+            group.offsets.extend(all.into_values());
+        }
+        groups.extend(by_id.into_values());
     }
 }
 

@@ -107,10 +107,7 @@ pub(super) fn warn_of_expiry(
         .filter(has_expired)
         .map(|target| target.name.clone())
         .collect();
-    // A warning shows five names.
-    for some in expired.chunks(5) {
-        notes.warn(Warning::Expired(some.to_vec()));
-    }
+    notes.warn_of_all(&expired, Warning::Expired);
 }
 
 /// The retention of a topic that is not created yet, if the backup has it.

@@ -57,8 +57,11 @@ fn inherited_settings_and_the_largest_records_come_along() {
         value: Some(&vec![b'x'; 20_000_000]),
         ..NewRecord::default()
     });
+    let batch = batch.build();
+    // The client finds a topic also if it has just asked for another one.
+    old.client.wait_for_topic("t").unwrap();
     old.client
-        .produce_batch(&first("large"), &batch.build(), Acks::All)
+        .produce_batch(&first("large"), &batch, Acks::All)
         .unwrap();
     old.set_for_cluster("log.cleaner.delete.retention.ms", "5000");
     old.back_up();
@@ -89,6 +92,11 @@ fn inherited_settings_and_the_largest_records_come_along() {
         ["-1", "5000", "false"]
     );
     assert_eq!(new.read("t"), "0:ancient");
+    let half = new.json("backup create --to half")["omissions"].to_string();
+    let planned = new.good("backup restore --from half --topic large --as copy --dry-run");
+    for said in [half, planned.errors] {
+        assert!(said.contains("topic large is incomplete"), "{said}");
+    }
     new.broker.kill();
     let mut new = Node::start_with(&site, 1, files);
     new.good("backup restore --from b");
@@ -137,6 +145,48 @@ fn a_restore_to_a_time_has_the_keys_the_records_and_the_offsets_of_that_time() {
     assert!(
         warnings.contains("thin-0 may differ") && !warnings.contains("keys-0"),
         "{warnings}"
+    );
+}
+
+#[test]
+fn mistakes_between_two_backups_are_undone_or_named() {
+    let site = Site::new(PROGRAM);
+    let mut old = Node::start_with(
+        &site,
+        0,
+        "security.authorize=true security.super_users=User:ANONYMOUS",
+    );
+    let gone = ["g1", "g2", "g3", "g4", "g5", "g6"];
+    for topic in gone.iter().chain(&["t"]) {
+        old.client.create_topic(topic, 1, 1).unwrap();
+    }
+    old.good("acl create --user=u --operation=read --topic=t");
+    old.write("t", "a b c");
+    for group in ["reset", "deleted"] {
+        old.commit(group, "t", 1);
+    }
+    old.back_up();
+    assert_eq!(
+        old.json("backup create --to b --topics t|typo|x(a|b|c)|y.*")["omissions"],
+        json!(["topic typo is not in the backup: it does not exist, or this user may not see it"])
+    );
+    let until = moment();
+    old.commit("reset", "t", 3);
+    old.client.delete_group("deleted").unwrap();
+    old.client.delete_topics(&gone).unwrap();
+    old.back_up();
+
+    let mut new = Node::start(&site, 1);
+    let planned = new.good("backup restore --from b --dry-run").errors;
+    for words in gone.iter().chain(&["the ACLs would not be restored"]) {
+        assert!(planned.contains(words), "{words}: {planned}");
+    }
+    new.good(&format!(
+        "backup restore --from b --skip acls --until {until}"
+    ));
+    assert_eq!(
+        ["reset", "deleted"].map(|group| new.committed(group)),
+        [["t-0:1"]; 2]
     );
 }
 
