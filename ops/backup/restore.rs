@@ -134,7 +134,7 @@ impl Restore<'_> {
         client: &mut Client,
         repository: &Repository,
         contents: &Contents,
-        targets: &mut [Target<'_>],
+        targets: &mut Vec<Target<'_>>,
         tally: &mut Tally<'_>,
     ) -> Result<(), BackupError> {
         // First, because they are the defaults of the topics.
@@ -163,7 +163,8 @@ impl Restore<'_> {
                 tally.count(Part::Acls, rights::add_acls(&mut within, &tenant.acls))?;
             }
         }
-        topics::create(client, targets, &mut tally.notes)?;
+        self.create_topics(client, targets, &mut tally.notes)?;
+        topics::prepare(client, targets, &mut tally.notes)?;
         self.fill(repository, client.mirror_bytes_max()?, targets, tally)?;
         // Before the switch, so that a group has its offsets when the topic gets new records.
         if self.has(Part::Groups) {

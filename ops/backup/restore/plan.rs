@@ -214,9 +214,7 @@ impl Restore<'_> {
             let source = source(manifest, saved, self.until_of(&saved.name));
             let earlier = mirrors.get(name).filter(|mirror| mirror.source == source);
             if earlier.is_none() && present.contains(&**name) {
-                if self.request.skip_existing
-                    || (OWN_TOPICS.contains(&&**name) && self.request.topics.is_empty())
-                {
+                if self.request.skip_existing || self.leaves_to_cluster(name) {
                     notes.warn(Warning::TopicKept(name.clone()));
                 } else {
                     taken.push(name.clone());
@@ -244,6 +242,16 @@ impl Restore<'_> {
             }
         }
         Ok(targets)
+    }
+
+    fn leaves_to_cluster(&self, topic: &str) -> bool {
+        OWN_TOPICS.contains(&topic) && self.request.topics.is_empty()
+    }
+
+    /// Whether the cluster has made its own topic meanwhile. The restore's first events do that to
+    /// the audit topic of a new cluster.
+    pub(super) fn is_taken_by_cluster(&self, topic: &str, error: &ClientError) -> bool {
+        self.leaves_to_cluster(topic) && error.code() == Some(ErrorCode::TopicAlreadyExists)
     }
 
     /// Whether the topic can only be validated once the restore has created the tenants.
@@ -282,8 +290,8 @@ impl Restore<'_> {
             return Ok(());
         };
         let refused = match client.alter_mirror(&target.name, creation, true) {
-            Ok(()) => return Ok(()),
-            Err(error) => error,
+            Err(error) if !self.is_taken_by_cluster(&target.name, &error) => error,
+            _ => return Ok(()),
         };
         let may_shrink = self.request.replication_factor.is_none()
             && refused.code() == Some(ErrorCode::InvalidReplicationFactor);

@@ -51,17 +51,12 @@ fn fatal(error: impl Into<BackupError>) -> FillError {
     FillError::Fatal(error.into())
 }
 
-/// Creates the topics as read-only, and waits for their leaders.
-pub(super) fn create(
+/// Waits for the leaders of the topics, and gives them the settings that they had inherited.
+pub(super) fn prepare(
     client: &mut Client,
     targets: &[Target<'_>],
     notes: &mut Notes<'_>,
 ) -> Result<(), BackupError> {
-    for target in targets {
-        if let Some(creation) = &target.creation {
-            client.alter_mirror(&target.name, creation, false)?;
-        }
-    }
     for target in targets {
         client.wait_for_topic(&target.name)?;
     }
@@ -123,6 +118,26 @@ pub(super) fn planned_retention_ms(target: &Target<'_>) -> Option<i64> {
 }
 
 impl Restore<'_> {
+    /// Creates the topics as read-only.
+    pub(super) fn create_topics(
+        &self,
+        client: &mut Client,
+        targets: &mut Vec<Target<'_>>,
+        notes: &mut Notes<'_>,
+    ) -> Result<(), BackupError> {
+        for target in std::mem::take(targets) {
+            let creation = target.creation.as_ref();
+            match creation.map(|change| client.alter_mirror(&target.name, change, false)) {
+                Some(Err(error)) if self.is_taken_by_cluster(&target.name, &error) => {
+                    notes.warn(Warning::TopicKept(target.name));
+                }
+                Some(Err(error)) => return Err(error.into()),
+                Some(Ok(())) | None => targets.push(target),
+            }
+        }
+        Ok(())
+    }
+
     /// Appends what the topics lack. A topic with a bad file stays read-only, and gets no ends.
     pub(super) fn fill(
         &self,

@@ -191,6 +191,24 @@ fn mistakes_between_two_backups_are_undone_or_named() {
 }
 
 #[test]
+fn a_restore_goes_on_when_its_own_events_create_the_audit_topic() {
+    let site = Site::new(PROGRAM);
+    let mut old = Node::start_with(&site, 0, "audit.output=topic");
+    // These names come before `_audit`, so the new cluster has events and time to create that.
+    for number in 0..40 {
+        old.client
+            .create_topic(&format!("T{number}"), 1, 1)
+            .unwrap();
+    }
+    old.client.wait_for_topic("_audit").unwrap();
+    old.write("T0", "a");
+    old.back_up();
+    let mut new = Node::start_with(&site, 1, "audit.output=topic");
+    new.good("backup restore --from b");
+    assert_eq!(new.read("T0"), "0:a");
+}
+
+#[test]
 fn a_partial_backup_names_what_it_lacks_and_is_restored_only_by_its_id() {
     let site = Site::new(PROGRAM);
     let mut nodes = site.cluster("");
