@@ -47,7 +47,7 @@ pub fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> 
     let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&tidied(pem)).collect();
     match all {
         Ok(all) if all.is_empty() => Err(
-            "has no `BEGIN CERTIFICATE`; it must be PEM: `openssl pkcs12 -nodes` converts a key store"
+            "has no `BEGIN CERTIFICATE`; it must be PEM: `openssl pkcs12 -nodes` converts a key store, and `openssl x509 -in FILE -out NEW` one certificate"
                 .to_owned(),
         ),
         Ok(all) => Ok(all),

@@ -60,12 +60,13 @@ impl Authorities {
                 .all(|one| Certificate::read(one).is_none())
     }
 
-    /// Whether both have an authority in common.
+    /// Whether both have an authority or a pinned certificate in common.
     pub fn overlap(&self, other: &Authorities) -> bool {
         self.roots
             .roots
             .iter()
             .any(|root| other.roots.roots.contains(root))
+            || self.pinned.iter().any(|one| other.pinned.contains(one))
     }
 
     fn pin(&self, shown: &CertificateDer<'_>) -> Option<Certificate> {
@@ -89,7 +90,7 @@ enum UnfitCertificate {
     )]
     FirstVersion,
     #[error(
-        "the certificate is marked as an authority, and is not in the CA file; add it there with `cat CERT.pem >> ca.pem`"
+        "the certificate is marked as an authority, and is not in the CA file; if its owner may sign any name, add it with `cat CERT.pem >> ca.pem`; otherwise first make it again with `openssl req -x509 -addext basicConstraints=CA:FALSE`"
     )]
     Authority,
     #[error(

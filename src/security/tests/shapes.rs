@@ -190,3 +190,23 @@ fn a_new_pair_is_tried_before_it_is_taken() {
         assert!(said.contains(at_start), "{said}");
     }
 }
+
+#[test]
+fn a_pinned_client_cannot_pose_as_a_node() {
+    let folder = Folder::new();
+    for name in ["node", "client"] {
+        folder.sign(name, name, "ca", NAMED);
+    }
+    folder.write(
+        "ca.pem",
+        &(folder.text("node.pem") + &folder.text("client.pem")),
+    );
+    let settings = format!(
+        "{NODES} {TLS} cluster.address=localhost:1 main.tls_client_auth=required main.tls_ca_file=@ca.pem"
+    );
+    let said = folder.load(&settings).err().unwrap();
+    assert!(said.contains("could act as a node"), "{said}");
+    folder
+        .load(&format!("{settings} cluster.tls_node_subjects=CN=node"))
+        .unwrap();
+}
