@@ -16,7 +16,7 @@ use crate::ApiError;
 
 /// The most clients that wait for the next call of their caller.
 const IDLE_MAX: usize = 32;
-/// The most of them for other ports of the same caller. A browser keeps six connections.
+/// Those that stay for other ports of a caller without a tenant. A browser keeps six connections.
 const OTHER_PORTS_MAX: usize = 6;
 /// How long they wait.
 const IDLE_FOR: Duration = Duration::from_secs(20);
@@ -61,26 +61,27 @@ impl<C: Send + 'static> ClientPool<C> {
 
     pub(crate) fn take(&self, caller: &Caller) -> Option<C> {
         let clients = &mut lock(&self.0).clients;
-        let at = clients.iter().rposition(|(of, ..)| of == caller)?;
-        Some(clients.remove(at).1)
+        if let Some(at) = clients.iter().rposition(|(of, ..)| of == caller) {
+            return Some(clients.remove(at).1);
+        }
+        // A script makes each call from a new port, and must not use up its tenant's connections.
+        // So the client that it opens now replaces an earlier one.
+        let kept_max = if caller.principal.tenant().is_some() {
+            0
+        } else {
+            OTHER_PORTS_MAX
+        };
+        let of_other_ports: Vec<usize> = (0..clients.len())
+            .filter(|at| clients[*at].0.without_port() == caller.without_port())
+            .collect();
+        if of_other_ports.len() > kept_max {
+            clients.remove(of_other_ports[0]);
+        }
+        None
     }
 
     pub(crate) fn keep(&self, caller: Caller, client: C) {
         let mut idle = lock(&self.0);
-        // A script makes each call from a new port, and must not use up its tenant's connections.
-        let is_of_other_port = |(of, ..): &(Caller, C, Instant)| {
-            *of != caller && of.without_port() == caller.without_port()
-        };
-        if idle
-            .clients
-            .iter()
-            .filter(|one| is_of_other_port(one))
-            .count()
-            >= OTHER_PORTS_MAX
-            && let Some(oldest) = idle.clients.iter().position(is_of_other_port)
-        {
-            idle.clients.remove(oldest);
-        }
         if idle.clients.len() == IDLE_MAX {
             idle.clients.remove(0);
         }

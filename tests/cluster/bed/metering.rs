@@ -34,7 +34,15 @@ fn keys_appends_schemas_and_connections_have_quotas() {
             scope.spawn(move || check(&tenant));
         }
     });
+    call_from_new_ports(&bed.add_tenant("d", "--connections=8"));
     connect(&bed);
+}
+
+/// Each call connects to the two other nodes, and these connections count.
+fn call_from_new_ports(tenant: &User<'_>) {
+    for _ in 0..8 {
+        assert_eq!(tenant.http().bare(200, "GET /groups")["total"], 0);
+    }
 }
 
 /// The last of five steps waits for four, less half a second that was saved up.
