@@ -38,6 +38,8 @@ impl AuditTopic {
                 partitions: Some(1),
                 configs: vec![
                     ("retention.ms".to_owned(), config.retention_ms.to_string()),
+                    // Otherwise whoever may set the cluster's default could trim the log.
+                    ("retention.bytes".to_owned(), "-1".to_owned()),
                     ("cleanup.policy".to_owned(), "delete".to_owned()),
                 ],
                 ..NewTopic::default()
