@@ -13,7 +13,7 @@ use crate::create::{STATE_BYTES, cluster_version, within};
 use crate::definition::{Definition, OWNERSHIP_VERSION, key};
 use crate::error::{RefusalKind, Result};
 use crate::owner::Owner;
-use crate::ownership::{new_owner, owner_is_deleted, password_mark};
+use crate::ownership::{has_lost_owner, new_owner, owner_is_deleted, password_mark};
 use crate::rights::{Visitor, no_query};
 use crate::service::Service;
 
@@ -107,7 +107,7 @@ async fn checked(
             state_bytes_max.map(check).transpose()?;
             let has_password = password_mark(service, &query.owner).await?;
             // An owner who asks has another way to log in.
-            if query.owner_has_password && !has_password && !query.owner.is(&visitor.who) {
+            if !query.owner.is(&visitor.who) && has_lost_owner(service, query).await? {
                 return Err(RefusalKind::Conflict.because(format!(
                     "query {name} stays paused: {}",
                     owner_is_deleted(query)

@@ -67,6 +67,13 @@ pub(crate) async fn password_mark(service: &Service, owner: &Owner) -> Result<bo
     Ok(has_password(client, owner).await? && cluster_version(client).await? >= OWNERSHIP_VERSION)
 }
 
+/// Whether its owner has had a password, and has none now.
+pub(crate) async fn has_lost_owner(service: &Service, query: &Definition) -> Result<bool> {
+    // In cluster version 2, only the reason of its pause records that.
+    let had_password = query.owner_has_password || query.paused == Some(owner_is_deleted(query));
+    Ok(had_password && !has_password(&mut service.itself.connect().await?, &query.owner).await?)
+}
+
 /// Why such a query does not run.
 pub(crate) fn owner_is_deleted(query: &Definition) -> String {
     format!(
