@@ -178,13 +178,14 @@ fn javas_settings_are_a_profile(bed: &Bed) {
         .replace('\n', " \\\n ");
     fs::write(site.path("trust.jks"), b"\xfe\xed\xfe\xed").unwrap();
     for (trust, expected) in [
-        ("location=ca.pem", "TOPIC"),
-        (&format!("certificates={pem}"), "TOPIC"),
-        ("location=trust.jks", "keytool"),
+        ("truststore.location=ca.pem", "TOPIC"),
+        (&format!("truststore.certificates={pem}"), "TOPIC"),
+        (&format!("ca.pem={pem}"), "TOPIC"),
+        ("truststore.location=trust.jks", "keytool"),
     ] {
         let text = format!(
-            "\u{feff}bootstrap.servers={bootstrap}\r\nsecurity.protocol=SASL_SSL\r\nsasl.mechanism=SCRAM-SHA-512\r\n\
-             sasl.jaas.config=ScramLoginModule required \\\r\n username=\"admin\" password=\"{PASSWORD}\";\r\nssl.truststore.{trust}"
+            "\u{feff}bootstrap.servers=SASL_SSL://{bootstrap}, \r\nsecurity.protocol=SASL_SSL\r\nsasl.mechanism=SCRAM-SHA-512\r\n\
+             sasl.jaas.config=ScramLoginModule required \\\r\n username=\"admin\" password=\"{PASSWORD}\";\r\nssl.{trust}"
         );
         fs::write(site.path("client.properties"), text).unwrap();
         let ran = site.run("topic list --profile client.properties");

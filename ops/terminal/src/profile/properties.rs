@@ -6,7 +6,7 @@ use std::path::Path;
 use toml::Table;
 
 /// Their names, and ours. Others tune a client, and say nothing about how it connects.
-const KEYS: [(&str, &str); 15] = [
+const KEYS: [(&str, &str); 18] = [
     ("bootstrap.servers", "bootstrap"),
     ("schema.registry.url", "registry"),
     ("ssl.truststore.location", "ca_file"),
@@ -18,6 +18,9 @@ const KEYS: [(&str, &str); 15] = [
     ("ssl.truststore.certificates", "ca_pem"),
     ("ssl.keystore.certificate.chain", "cert_pem"),
     ("ssl.keystore.key", "key_pem"),
+    ("ssl.ca.pem", "ca_pem"),
+    ("ssl.certificate.pem", "cert_pem"),
+    ("ssl.key.pem", "key_pem"),
     ("sasl.mechanism", "mechanism"),
     ("sasl.mechanisms", "mechanism"),
     ("sasl.username", "user"),
@@ -55,6 +58,8 @@ fn profile(given: &Properties, folder: &Path) -> Result<Table, String> {
         if let Some(value) = given.get(theirs).filter(|it| is_used && !it.is_empty()) {
             let value = if ours.ends_with("_file") {
                 pem_file(theirs, value, folder)?
+            } else if ours == "bootstrap" {
+                addresses(value)
             } else {
                 value.clone()
             };
@@ -78,6 +83,13 @@ fn profile(given: &Properties, folder: &Path) -> Result<Table, String> {
         }
     }
     Ok(values)
+}
+
+/// These clients ignore a protocol in front of an address, as in `SASL_SSL://kafka:9092`.
+fn addresses(list: &str) -> String {
+    let given = list.split(',').map(str::trim).filter(|one| !one.is_empty());
+    let bare = given.map(|one| one.split_once("://").map_or(one, |(_, address)| address));
+    bare.collect::<Vec<_>>().join(",")
 }
 
 /// These clients look for a relative path in the working directory.
