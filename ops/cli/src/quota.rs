@@ -5,6 +5,8 @@ use serde_json::json;
 use streambus_client::blocking::{QuotaEntity, QuotaValues};
 use streambus_operations::quotas;
 use streambus_operations::quotas::{KEYS, QuotaHolder};
+use streambus_proto::acl::USER_PREFIX;
+use streambus_settings::units::parse_size;
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{print, table};
@@ -50,11 +52,11 @@ struct SetQuota {
     /// each address without a quota of its own
     #[argh(switch)]
     default_ip: bool,
-    /// produced bytes a second
-    #[argh(option, from_str_fn(rate))]
+    /// produced bytes a second, such as 10MB
+    #[argh(option, from_str_fn(byte_rate))]
     producer_byte_rate: Option<f64>,
-    /// fetched bytes a second
-    #[argh(option, from_str_fn(rate))]
+    /// fetched bytes a second, such as 10MB
+    #[argh(option, from_str_fn(byte_rate))]
     consumer_byte_rate: Option<f64>,
     /// time for requests, in percent of one core
     #[argh(option, from_str_fn(rate))]
@@ -115,6 +117,11 @@ fn rate(text: &str) -> Result<f64, String> {
     rate.ok_or_else(|| "expected a number above 0, or -1 for no limit".to_owned())
 }
 
+fn byte_rate(text: &str) -> Result<f64, String> {
+    let plain = parse_size(text).map_or_else(|| text.to_owned(), |bytes| bytes.to_string());
+    rate(&plain).map_err(|why| format!("{why}; units such as 10MB and 10MiB work too"))
+}
+
 impl QuotaCommand {
     /// Runs the command.
     ///
@@ -158,6 +165,15 @@ impl SetQuota {
         }
         quotas::set(&mut connect(&self.bootstrap)?, &entity, &changes, false)?;
         eprintln!("changed the quotas; open connections follow them at once");
+        if let Some(name) = self
+            .user
+            .as_ref()
+            .and_then(|it| it.strip_prefix(USER_PREFIX))
+        {
+            eprintln!(
+                "warning: this does not limit the user {name:?}; for that, leave out {USER_PREFIX:?}"
+            );
+        }
         Ok(())
     }
 }
