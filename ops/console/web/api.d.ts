@@ -68,6 +68,7 @@ export type NewMirror = { acls?: boolean | null; bytes_per_second?: number | nul
 export type NewMove = { partition: number; to: Array<number>; topic: string };
 export type NewMoves = { moves: Array<NewMove> };
 export type NewOffset = { offset: Int64; partition: number; topic: string };
+export type NewOwner = { host?: string | null; owner: string };
 export type NewPassword = { iterations?: number | null; mechanisms?: Array<Mechanism> | null; password: string };
 export type NewQuery = { commit_interval_ms?: number | null; external?: boolean; from_end?: boolean; name: string; partitions?: number | null; plain?: boolean; sql: string; state_bytes_max?: number | null };
 export type NewRecords = { records: Array<RecordInput> };
@@ -89,7 +90,7 @@ export type Page_QuerySummary = { items: Array<{ name: string; owner: string; re
 export type Page_Reassignment = { items: Array<{ adding: Array<number>; partition: number; removing: Array<number>; topic: string }>; missing?: Array<Missing>; next_cursor?: string | null; total: number };
 export type Page_Setting = { items: Array<{ default?: string | null; documentation?: string | null; name: string; read_only: boolean; sensitive: boolean; source: string; value?: string | null }>; missing?: Array<Missing>; next_cursor?: string | null; total: number };
 export type Page_Tenant = { items: Array<{ admins: Array<string>; dry_run?: boolean | null; id: string; metadata: Record<string, string>; name: string; quotas: TenantQuotas; status: string }>; missing?: Array<Missing>; next_cursor?: string | null; total: number };
-export type Page_TopicSummary = { items: Array<{ bytes_in?: number | null; bytes_out?: number | null; id: string; internal: boolean; lag?: number | null; leaderless: number; name: string; partitions: number; records_in?: number | null; replication_factor: number; size_bytes?: number | null; under_replicated: number }>; missing?: Array<Missing>; next_cursor?: string | null; total: number };
+export type Page_TopicSummary = { items: Array<{ bytes_in?: number | null; bytes_out?: number | null; id: string; internal: boolean; lag?: number | null; leaderless: number; name: string; partitions: number; protected: boolean; records_in?: number | null; replication_factor: number; size_bytes?: number | null; under_replicated: number }>; missing?: Array<Missing>; next_cursor?: string | null; total: number };
 export type Page_TransactionSummary = { items: Array<{ coordinator: number; id: string; producer_id: Int64; state: string }>; missing?: Array<Missing>; next_cursor?: string | null; total: number };
 export type Page_User = { items: Array<{ credentials: Array<Credential>; dry_run?: boolean | null; name: string }>; missing?: Array<Missing>; next_cursor?: string | null; total: number };
 export type PartitionName = { partition: number; topic: string };
@@ -138,7 +139,7 @@ export type TenantStats = { bytes_in_per_second: number; bytes_out_per_second: n
 export type TopicChange = { dry_run: boolean; name: string; partitions: number; replication_factor: number };
 export type TopicDetails = TopicSummary & { missing?: Array<Missing>; records?: Int64 | null; resize_error?: string | null; resizing: boolean; settings?: Record<string, string> | null; wanted_replication_factor?: number | null };
 export type TopicPatch = { partitions?: number | null; replication_factor?: number | null; settings?: Record<string, SettingEdit> | null };
-export type TopicSummary = { bytes_in?: number | null; bytes_out?: number | null; id: string; internal: boolean; lag?: number | null; leaderless: number; name: string; partitions: number; records_in?: number | null; replication_factor: number; size_bytes?: number | null; under_replicated: number };
+export type TopicSummary = { bytes_in?: number | null; bytes_out?: number | null; id: string; internal: boolean; lag?: number | null; leaderless: number; name: string; partitions: number; protected: boolean; records_in?: number | null; replication_factor: number; size_bytes?: number | null; under_replicated: number };
 export type TopicVerdict = { compared: number; difference?: string | null; mirror_hash: string; name: string; notes?: Array<string>; source_hash: string; unit: string };
 export type TransactionDetails = TransactionSummary & { partitions: Array<PartitionName>; producer_epoch: number; started_ms?: number | null; timeout_ms: number };
 export type TransactionSummary = { coordinator: number; id: string; producer_id: Int64; state: string };
@@ -155,9 +156,9 @@ export interface Routes {
   "POST /acls": { params: { dry_run?: boolean }; body: NewAcls; answer: ChangedAcls };
   "GET /acls/explain": { params: { principal: string; operation: "all" | "read" | "write" | "create" | "delete" | "alter" | "describe" | "cluster_action" | "describe_configs" | "alter_configs" | "idempotent_write" | "create_tokens" | "describe_tokens" | "two_phase_commit"; resource_type: "topic" | "group" | "cluster" | "transactional_id" | "delegation_token" | "user" | "subject"; resource_name?: string; host?: string }; body: undefined; answer: Explanation };
   "GET /audit-events": { params: { limit?: number; event?: string; search?: string; before?: string }; body: undefined; answer: AuditEvents };
-  "DELETE /client-quotas": { params: { user?: string; default_user?: boolean; client_id?: string; default_client_id?: boolean; dry_run?: boolean }; body: undefined; answer: ChangedQuotas };
+  "DELETE /client-quotas": { params: { user?: string; default_user?: boolean; client_id?: string; default_client_id?: boolean; ip?: string; default_ip?: boolean; dry_run?: boolean }; body: undefined; answer: ChangedQuotas };
   "GET /client-quotas": { params: { limit?: number; cursor?: string }; body: undefined; answer: Page_ClientQuotas };
-  "PATCH /client-quotas": { params: { user?: string; default_user?: boolean; client_id?: string; default_client_id?: boolean; dry_run?: boolean }; body: QuotasPatch; answer: ChangedQuotas };
+  "PATCH /client-quotas": { params: { user?: string; default_user?: boolean; client_id?: string; default_client_id?: boolean; ip?: string; default_ip?: boolean; dry_run?: boolean }; body: QuotasPatch; answer: ChangedQuotas };
   "GET /cluster": { params: {  }; body: undefined; answer: Cluster };
   "GET /cluster/health": { params: {  }; body: undefined; answer: ClusterHealth };
   "GET /cluster/load": { params: { since_ms?: number }; body: undefined; answer: ClusterLoad };
@@ -208,6 +209,7 @@ export interface Routes {
   "POST /queries": { params: { dry_run?: boolean }; body: NewQuery; answer: QueryChange };
   "DELETE /queries/{query}": { params: { query: string; dry_run?: boolean }; body: undefined; answer: QueryChange };
   "GET /queries/{query}": { params: { query: string }; body: undefined; answer: QueryDescription };
+  "PUT /queries/{query}/owner": { params: { query: string; dry_run?: boolean }; body: NewOwner; answer: QueryChange };
   "POST /queries/{query}/pause": { params: { query: string; dry_run?: boolean }; body: undefined; answer: QueryChange };
   "POST /queries/{query}/resume": { params: { query: string; state_bytes_max?: number; dry_run?: boolean }; body: undefined; answer: QueryChange };
   "GET /reassignments": { params: { limit?: number; cursor?: string }; body: undefined; answer: Page_Reassignment };
