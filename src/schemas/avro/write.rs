@@ -106,7 +106,7 @@ impl<'a> AvroWriter<'a> {
             (Shape::Bytes, _) => self.counted(&self.bytes(kind, json, None)?),
             (Shape::Fixed(size), _) => {
                 let bytes = self.bytes(kind, json, Some(*size))?;
-                // Java's library does not check the length of a default, but no message can hold it.
+                // Java's library takes a default of any length, but no message can hold it.
                 (bytes.len() == *size || self.only_checks).then_some(())?;
                 self.out.extend(bytes);
             }
