@@ -514,3 +514,20 @@ tests:
             exp_annotations:
               summary: a could not use a new certificate, password or key, and keeps the old one.
               runbook_url: ops/manual/runbooks/certificate.md
+
+  # Tasks that run do not hide one that fails.
+  - interval: 1m
+    input_series:
+      - series: 'streambus_query_tasks{job="streambus", instance="a", state="running"}'
+        values: 90x10
+      - series: 'streambus_query_tasks{job="streambus", instance="a", state="failing"}'
+        values: 0 0 2x8
+    alert_rule_test:
+      - {alertname: StreamBusQueryFailing, eval_time: 6m, exp_alerts: []}
+      - alertname: StreamBusQueryFailing
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: streambus, instance: a}
+            exp_annotations:
+              summary: 2 tasks of queries on a fail, or reject nearly all their rows.
+              runbook_url: ops/manual/runbooks/error-rate.md

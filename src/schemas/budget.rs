@@ -91,6 +91,16 @@ impl Budget {
         self.tree_bytes += tree_bytes;
     }
 
+    /// Pays for a value or a name that is built, with this much text of the schema. Text weighs so
+    /// much that it stays within [`JSON_BYTES_MAX`].
+    #[inline]
+    pub(crate) fn build(&mut self, text_bytes: usize) -> Result<(), DataError> {
+        self.foresee(
+            size_of::<crate::Datum<'_>>() + text_bytes * (TREE_BYTES_MAX / JSON_BYTES_MAX),
+        );
+        self.check_tree()
+    }
+
     /// Call it before the values are built.
     pub(crate) fn check_tree(&self) -> Result<(), DataError> {
         if self.tree_bytes > TREE_BYTES_MAX {

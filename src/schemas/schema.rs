@@ -9,7 +9,10 @@ use crate::compatibility::{FINDINGS_MAX, Roles, named_enum};
 use crate::json_schema::JsonSchema;
 use crate::protobuf::ProtobufSchema;
 use crate::references::check_total;
-use crate::{DataError, Dependency, Framed, Incompatibility, Level, Policy, SchemaError, framing};
+use crate::{
+    DataError, Datum, Dependency, FieldOutline, Framed, Incompatibility, Level, Policy,
+    SchemaError, framing,
+};
 
 /// The most bytes of one schema's text.
 pub const TEXT_BYTES_MAX: usize = 1 << 20;
@@ -250,7 +253,9 @@ impl Schema {
                 budget.check_tree()?;
                 schema.read(body, budget).map(|value| value.to_string())
             }
-            Model::Protobuf(schema) => schema.decode(message, body, true, budget),
+            Model::Protobuf(schema) => {
+                schema.decode(schema.meant(message, body)?, body, true, budget)
+            }
         }
     }
 
@@ -304,6 +309,7 @@ impl Schema {
     }
 
     /// As [`Schema::decode_framed`], but Protobuf's 64-bit integers are numbers, not strings.
+    /// Message indexes with two meanings have that of Java's serializer.
     ///
     /// # Errors
     /// As [`Schema::validate`].
@@ -312,7 +318,70 @@ impl Schema {
         let Model::Protobuf(schema) = &self.0.model else {
             return self.decode(&message, body);
         };
-        schema.decode(&message, body, false, &mut Budget::of_message(body.len())?)
+        let meant = schema
+            .meant(&message, body)
+            .or_else(|_| schema.table(&message))?;
+        schema.decode(meant, body, false, &mut Budget::of_message(body.len())?)
+    }
+
+    /// Decodes a key or a value with its types. Of a record's own fields, it builds only those with
+    /// a name or a synonym that is `wanted`.
+    ///
+    /// # Errors
+    /// As [`Schema::validate`], and for a decimal of more than 38 digits.
+    pub fn read<'a>(
+        &'a self,
+        framed: &Framed<'a>,
+        wanted: &dyn Fn(&str) -> bool,
+    ) -> Result<Datum<'a>, DataError> {
+        let (message, body) = framed.parts(self.format())?;
+        let budget = &mut Budget::of_message(body.len())?;
+        match &self.0.model {
+            Model::Avro(schema) => schema.read(body, wanted, budget),
+            Model::Json(_) => self.decode(&message, body).map(Datum::Json),
+            Model::Protobuf(schema) => {
+                schema.read(schema.meant(&message, body)?, body, wanted, budget)
+            }
+        }
+    }
+
+    /// Encodes Avro, or the first message of Protobuf, with the schema id in front.
+    ///
+    /// # Errors
+    /// If a field can't hold its value exactly. JSON has no types: use [`Schema::encode_framed`].
+    pub fn write(&self, id: i32, datum: &Datum<'_>) -> Result<Vec<u8>, DataError> {
+        let body = match &self.0.model {
+            Model::Avro(schema) => {
+                schema.write(datum, &mut Budget::of_units(crate::PAYLOAD_BYTES_MAX))
+            }
+            Model::Json(_) => Err(DataError::new("a JSON Schema takes only JSON")),
+            Model::Protobuf(schema) => schema.write(datum),
+        }?;
+        Budget::of_message(body.len())?;
+        Ok([framing::prefix(id, self.format(), &[]), body].concat())
+    }
+
+    /// The fields at the top, and whether it takes no others. `None` if it is no plain record.
+    pub fn fields(&self) -> Option<(Vec<FieldOutline>, bool)> {
+        match &self.0.model {
+            Model::Avro(schema) => Some((schema.fields()?, true)),
+            Model::Json(_) => crate::fields::of_json_schema(self.text()),
+            Model::Protobuf(schema) => Some((schema.fields()?, true)),
+        }
+    }
+
+    /// Gives fields the names that they have in another version as synonyms: by Avro's aliases, or
+    /// by Protobuf's numbers. Pass the oldest version first.
+    ///
+    /// # Panics
+    /// If the schema has a clone.
+    pub fn learn_names(&mut self, version: &Schema) {
+        let own = Arc::get_mut(&mut self.0).expect("the schema has no clone yet");
+        match (&mut own.model, &version.0.model) {
+            (Model::Avro(own), Model::Avro(other)) => own.learn_names(other),
+            (Model::Protobuf(own), Model::Protobuf(other)) => own.learn_names(other),
+            _ => {}
+        }
     }
 
     /// As [`Schema::encode`], with the schema id in front.

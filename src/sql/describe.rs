@@ -28,6 +28,11 @@ impl Plan {
                     }),
             ));
         }
+        if !self.is_typed() {
+            lines.push(
+                "plan version 1: values pass through JSON, and times have microseconds".to_owned(),
+            );
+        }
         lines
     }
 
@@ -95,7 +100,9 @@ impl Plan {
             }
             Operator::Join(join) | Operator::Lookup(join) => {
                 let (left, right) = (stage.inputs[0], stage.inputs[1]);
-                let (low, high) = (duration_words(join.bounds.0), duration_words(join.bounds.1));
+                // A strict bound is one nanosecond inside.
+                let [low, high] = [join.bounds.0, join.bounds.1 + 1]
+                    .map(|it| duration_words(time::ExactTime::of_nanos(it).micros));
                 let how = match stage.operator {
                     Operator::Lookup(_) => {
                         format!("look each row of stage {left} up in stage {right}, as of its time")
@@ -114,7 +121,7 @@ impl Plan {
                     ""
                 }
             }
-            Operator::Deduplicate(keep) => {
+            Operator::Deduplicate(keep, _) => {
                 let which = match keep {
                     Keep::FirstToArrive => "first",
                     Keep::Earliest => "earliest",
@@ -138,6 +145,7 @@ impl Plan {
                     .topic()
                     .map_or(format!("stage {index}"), |topic| format!("topic {topic}"));
                 lines.extend(losses(&name, stage, &own));
+                lines.extend(disorder(&name, &own));
                 lines.extend(self.waiting(index, &own, statuses));
             }
         }
@@ -292,6 +300,29 @@ fn losses(name: &str, stage: &Stage, own: &[&TaskStatus]) -> Vec<String> {
         });
     }
     lines
+}
+
+/// Names the records whose times have cost others their rows, or would have.
+fn disorder(name: &str, own: &[&TaskStatus]) -> Vec<String> {
+    let named = |record: fn(&TaskStatus) -> Option<(i64, i64)>, what: &str| {
+        let all = own
+            .iter()
+            .filter_map(|status| Some((record(status)?, status.partition)));
+        let ((offset, ms), partition) = all.max_by_key(|one| one.0.1)?;
+        Some(format!(
+            "Offset {offset} in partition {partition} of {name} has the time {}, {what}.",
+            iso_ms(ms)
+        ))
+    };
+    let overtaken = own
+        .iter()
+        .map(|status| status.overtaken)
+        .fold(0, u64::saturating_add);
+    let lines = [
+named(|status| status.too_far_ahead, "which is beyond ahead_max, so it was set aside"),
+named(|status| status.made_late, "which has made records after it late"),
+(overtaken > 0).then(|| format!("The table of {name} got {} after later rows were answered, so those may have an older one. To wait longer, raise lateness and idle_timeout.", counted(overtaken, "version"))), ];
+    lines.into_iter().flatten().collect()
 }
 
 fn absent_fields(name: &str, own: &[&TaskStatus]) -> Vec<String> {

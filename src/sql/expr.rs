@@ -1,13 +1,12 @@
 //! Expressions, and their value for one row.
 
-use std::borrow::Cow;
 use std::cmp::Ordering;
 
 use crate::functions::Function;
 use crate::functions::pattern::Pattern;
 use crate::values::arithmetic::Arithmetic;
 use crate::values::cast::Type;
-use crate::values::{Failure, Value, json};
+use crate::values::{Failure, Value};
 use crate::work::{self, COUNTED_FROM_BYTES};
 
 /// The longest text that an expression may build.
@@ -145,13 +144,10 @@ impl Expr {
             Expr::Node(op, args) => op.eval(args, row)?,
             Expr::Leaf(_) => return Err("it must be a constant".to_owned()),
         };
-        if let Value::Text(text) | Value::Json(text) = &value
-            && text.len() >= COUNTED_FROM_BYTES
-        {
-            match text {
-                Cow::Owned(_) => work::build(text.len())?,
-                Cow::Borrowed(_) => work::read(text.len())?,
-            }
+        match value.text_bytes() {
+            ..COUNTED_FROM_BYTES => {}
+            bytes if value.is_built() => work::build(bytes)?,
+            bytes => work::read(bytes)?,
         }
         Ok(value)
     }
@@ -200,8 +196,7 @@ impl Op {
             Op::Cast(target) => arg(0)?.cast(*target)?,
             Op::Try => arg(0).or_else(|_| work::check().map(|()| Value::Null))?,
             Op::Get => match arg(0)? {
-                Value::Json(Cow::Borrowed(text)) => get(text, &arg(1)?),
-                Value::Json(Cow::Owned(text)) => get(&text, &arg(1)?).into_owned(),
+                whole if whole.is_nested() => whole.get(&arg(1)?),
                 _ => Value::Null,
             },
             Op::Call(function) => call(function, args, row)?,
@@ -244,24 +239,6 @@ fn is_among(value: &Value<'_>, list: &[Expr], row: &[Value<'_>]) -> Result<Optio
     Ok(result)
 }
 
-fn get<'a>(text: &'a str, key: &Value<'_>) -> Value<'a> {
-    match key {
-        Value::Text(name) => json::member(text, name),
-        Value::Int(place) => {
-            let steps = usize::try_from(place.unsigned_abs()).unwrap_or(usize::MAX);
-            let index = if *place < 0 {
-                json::items(text, |_, _| ()).and_then(|count| count.checked_sub(steps))
-            } else {
-                steps.checked_sub(1)
-            };
-            index
-                .and_then(|index| json::item(text, index))
-                .unwrap_or_default()
-        }
-        _ => Value::Null,
-    }
-}
-
 fn call(function: &Function, args: &[Expr], row: &[Value<'_>]) -> Result<Value<'static>, Failure> {
     let (mut few, mut many) = ([Value::Null, Value::Null, Value::Null], Vec::new());
     let values = if let Some(values) = few.get_mut(..args.len()) {
@@ -275,8 +252,7 @@ fn call(function: &Function, args: &[Expr], row: &[Value<'_>]) -> Result<Value<'
         *value = arg.eval(row)?;
         match value {
             Value::Null if function.is_strict => return Ok(Value::Null),
-            Value::Text(text) | Value::Json(text) => bytes += text.len(),
-            _ => {}
+            _ => bytes += value.text_bytes(),
         }
         check_length(bytes)?;
     }

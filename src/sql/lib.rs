@@ -10,6 +10,7 @@
 mod describe;
 mod error;
 mod expr;
+mod fit;
 mod functions;
 mod local;
 mod plan;
@@ -24,5 +25,5 @@ pub use error::{Halt, SqlError};
 pub use local::Local;
 pub use plan::{PLAN_VERSION, Plan, Stage};
 pub use planner::{STACK_BYTES, TEXT_BYTES_MAX, compile, compile_here, split_statements};
-pub use task::{Destination, Emitted, Output, Record, Task, TaskConfig, TaskStatus};
+pub use task::{Destination, Emitted, Output, Record, Task, TaskConfig, TaskStatus, TypedRow};
 pub use work::ROW_BYTES_MAX;

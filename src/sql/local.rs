@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 use streambus_schemas::{Schema, SchemaId};
 
-use crate::plan::{Direction, Plan};
+use crate::plan::Plan;
 use crate::task::Mode;
 use crate::values::Value;
 use crate::values::codec::Reader;
@@ -156,6 +156,10 @@ impl Local {
         for stage in (0..self.tasks.len()).filter(|stage| reads(self, *stage)) {
             self.tasks[stage][partition].check_schemas(record)?;
         }
+        // Until the next flush, a source that was idle may have records among those of this round.
+        for task in self.tasks.iter_mut().filter_map(|tasks| tasks.first_mut()) {
+            task.forget_ends();
+        }
         self.records += 1;
         if self.is_bounded && self.records.is_multiple_of(RECORDS_A_FLUSH) {
             self.plan_flush(now_ms, &|_, _| false);
@@ -270,6 +274,7 @@ impl Local {
                 is_at_end,
             } => {
                 let (task, buffer) = (&mut self.tasks[stage][partition], &mut self.buffers[stage]);
+                task.trust_idle_marks();
                 let done = task
                     .release(buffer)
                     .and_then(|()| task.flush(now_ms, is_at_end, buffer));
@@ -392,21 +397,12 @@ impl Page {
 
     /// Sorts, and drops the rows behind the limit.
     fn sort(&mut self, plan: &Plan) {
-        let by = |((one, two), direction): ((&Value<'_>, &Value<'_>), &Direction)| {
-            let has_null = one.is_null() || two.is_null();
-            let is_reversed = if has_null {
-                direction.nulls_first
-            } else {
-                direction.is_descending
-            };
-            if is_reversed {
-                two.order(one)
-            } else {
-                one.order(two)
-            }
-        };
         self.rows.sort_by(|(one, _), (two, _)| {
-            let orders = one.iter().zip(two).zip(&plan.0.paging.order).map(by);
+            let orders = one
+                .iter()
+                .zip(two)
+                .zip(&plan.0.paging.order)
+                .map(|((one, two), by)| by.order(one, two));
             orders.fold(Ordering::Equal, Ordering::then)
         });
         self.rows.truncate(page_end(plan));

@@ -10,10 +10,14 @@
 use std::sync::Arc;
 
 use crate::expr::{Expr, Leaf};
-use crate::values::time::{DAY, SECOND};
+use crate::task::KeyFormat;
+use crate::values::compare::Direction;
+use crate::values::time::{DAY, MINUTE, SECOND};
 
 /// The version of the rules that turn a text into a plan. Store it with the text.
-pub const PLAN_VERSION: u32 = 1;
+///
+/// Version 2 has typed values, event times with nanoseconds, and idle marks that can be verified.
+pub const PLAN_VERSION: u32 = 2;
 
 /// A compiled query. Clones share it.
 #[derive(Debug, Clone)]
@@ -21,6 +25,7 @@ pub struct Plan(pub(crate) Arc<Compiled>);
 
 #[derive(Debug)]
 pub(crate) struct Compiled {
+    pub(crate) version: u32,
     pub(crate) sink: Option<String>,
     pub(crate) stages: Vec<Stage>,
     pub(crate) options: Options,
@@ -37,6 +42,8 @@ pub(crate) struct Options {
     pub(crate) expiry: Option<i64>,
     /// The field whose time `expiry` counts.
     pub(crate) event_time: Option<String>,
+    /// Each with its topic, or for all others.
+    pub(crate) key_formats: Vec<(Option<String>, KeyFormat)>,
 }
 
 impl Options {
@@ -48,8 +55,13 @@ impl Options {
         self.idle_timeout.unwrap_or(10 * SECOND)
     }
 
-    pub(crate) fn ahead_max(&self) -> i64 {
-        self.ahead_max.unwrap_or(DAY)
+    pub(crate) fn key_format(&self, topic: &str) -> Option<KeyFormat> {
+        let of = |topic| {
+            self.key_formats
+                .iter()
+                .find(|one| one.0.as_deref() == topic)
+        };
+        of(Some(topic)).or(of(None)).map(|one| one.1)
     }
 }
 
@@ -60,12 +72,6 @@ pub(crate) struct Paging {
     pub(crate) order_at: Option<sqlparser::tokenizer::Location>,
     pub(crate) offset: usize,
     pub(crate) limit: Option<usize>,
-}
-
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Direction {
-    pub(crate) is_descending: bool,
-    pub(crate) nulls_first: bool,
 }
 
 /// One step of a query. Each partition of its input has a task.
@@ -89,7 +95,8 @@ pub(crate) enum Operator {
     Aggregate(Grouping, Vec<Aggregate>),
     Join(Join),
     Lookup(Join),
-    Deduplicate(Keep),
+    /// A row begins with a value for each direction. Without any, its time orders it.
+    Deduplicate(Keep, Vec<Direction>),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -119,8 +126,8 @@ pub(crate) enum Fold {
 #[derive(Debug)]
 pub(crate) struct Join {
     /// Rows match if the right time minus the left time is within these bounds. A look-up has only
-    /// the upper one.
-    pub(crate) bounds: (i64, i64),
+    /// the upper one. They are nanoseconds.
+    pub(crate) bounds: (i128, i128),
     pub(crate) is_by_window: bool,
     /// Whether a left row without a match comes out.
     pub(crate) is_outer: bool,
@@ -198,6 +205,28 @@ pub(crate) struct Timing {
 }
 
 impl Plan {
+    /// Whether it has version 2 or later.
+    pub fn is_typed(&self) -> bool {
+        self.0.version > 1
+    }
+
+    pub(crate) fn ahead_max(&self) -> i64 {
+        self.0
+            .options
+            .ahead_max
+            .unwrap_or(if self.is_typed() { 5 * MINUTE } else { DAY })
+    }
+
+    /// Whether a stage reads a topic whose rows wait in a later stage for the time of the others.
+    pub fn is_paced(&self, stage: usize) -> bool {
+        let stage = &self.stages()[stage];
+        stage.topic().is_some()
+            && stage.timing().is_some()
+            && stage
+                .target()
+                .is_some_and(|it| self.stages()[it].operator.has_deadline(0))
+    }
+
     /// The topic of `INSERT INTO`.
     pub fn sink(&self) -> Option<&str> {
         self.0.sink.as_deref()
@@ -275,10 +304,19 @@ impl Stage {
 }
 
 impl Operator {
+    /// The sides whose watermarks make the stage's time. The table of a look-up is not among them.
+    pub(crate) fn timed_sides(&self) -> std::ops::Range<usize> {
+        0..if matches!(self, Operator::Join(_)) {
+            2
+        } else {
+            1
+        }
+    }
+
     pub(crate) fn is_updating(&self) -> bool {
         matches!(
             self,
-            Operator::Aggregate(Grouping::Running, _) | Operator::Deduplicate(Keep::Latest)
+            Operator::Aggregate(Grouping::Running, _) | Operator::Deduplicate(Keep::Latest, _)
         )
     }
 
@@ -286,7 +324,7 @@ impl Operator {
     pub(crate) fn has_deadline(&self, side: usize) -> bool {
         match self {
             Operator::Aggregate(grouping, _) => *grouping != Grouping::Running,
-            Operator::Join(_) | Operator::Deduplicate(Keep::Earliest) => true,
+            Operator::Join(_) | Operator::Deduplicate(Keep::Earliest, _) => true,
             Operator::Lookup(_) => side == 0,
             _ => false,
         }

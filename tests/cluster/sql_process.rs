@@ -223,7 +223,7 @@ fn a_query_that_keeps_ending_it_is_paused_and_the_others_go_on() {
     let http = Http::to("http", &node);
     add_topics(&http, &["t"]);
     // JSON takes six bytes for this character.
-    let greedy = "SELECT length(list_value(repeat(s, 8000000))) AS n FROM t";
+    let greedy = "SELECT length(list_value(repeat(s, 8000000))::VARCHAR) AS n FROM t";
     store(&http, "calm", "SELECT v FROM t");
     store(&http, "greedy", greedy);
     write(&http, "t", [json!({"s": "\u{1}", "v": 1})]);

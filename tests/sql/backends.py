@@ -12,7 +12,7 @@ from launcher import SHARED_CORES, SMALL_FILES, Node
 
 class Broker:
     def __init__(self, node):
-        self.binary, self.folder = node.binary, node.home
+        self.binary, self.folder, self.user = node.binary, node.home, node.anonymous
         self.environment, self.run = node.anonymous.environment(), node.anonymous.run
 
     def load(self, topic, records):

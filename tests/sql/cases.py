@@ -8,6 +8,7 @@ import sys
 import backends
 import generate
 import nexmark
+import stored
 import tutorial
 from oracle import Oracle, difference
 
@@ -72,6 +73,7 @@ def formats(backend, oracle, chance, _):
 
 def main():
     cases = {"generated": generated, "nexmark": auctions, "formats": formats, "tutorial": tutorial.check}
+    cases |= {"stored": stored.in_each_mode, "evolution": stored.evolution, "backlog": stored.backlog}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("case", choices=cases)
     parser.add_argument("--broker")

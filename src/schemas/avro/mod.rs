@@ -2,6 +2,8 @@
 //! need no special case.
 
 mod compare;
+mod fields;
+mod input;
 mod parse;
 mod print;
 mod read;
@@ -9,6 +11,7 @@ mod write;
 
 use std::collections::HashMap;
 
+use crate::Moment;
 use crate::json::{Json, Member};
 
 /// The place of a type in [`AvroSchema::types`].
@@ -31,6 +34,8 @@ struct AvroType {
     properties: Vec<Member<'static>>,
     /// The precision and the scale, if the logical type is `decimal`.
     decimal: Option<(u32, u32)>,
+    /// The time that 0 stands for, if the logical type is a date or a time.
+    epoch: Option<Moment>,
 }
 
 #[derive(Debug)]
@@ -82,6 +87,8 @@ struct Field {
     /// Unless it is `ascending`.
     order: Option<String>,
     aliases: Vec<String>,
+    /// Its aliases and its names in other versions, unless another field has that name.
+    synonyms: Vec<String>,
     properties: Vec<Member<'static>>,
 }
 
@@ -99,6 +106,10 @@ impl AvroSchema {
 }
 
 impl AvroType {
+    fn is_uuid(&self) -> bool {
+        logical_type(&self.properties) == Some("uuid")
+    }
+
     /// The full name, or the keyword. No two branches of a union have the same.
     fn label(&self) -> &str {
         self.name
@@ -145,4 +156,12 @@ impl Shape {
 /// The namespace and the short name of a full name.
 fn split_name(full: &str) -> (&str, &str) {
     full.rsplit_once('.').unwrap_or(("", full))
+}
+
+fn logical_type<'a>(properties: &'a [Member<'_>]) -> Option<&'a str> {
+    properties
+        .iter()
+        .find(|one| one.0 == "logicalType")?
+        .1
+        .as_str()
 }

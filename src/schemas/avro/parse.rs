@@ -3,11 +3,11 @@
 use std::collections::{HashMap, HashSet};
 
 use super::{AvroSchema, AvroType, Field, Fields, Shape, Symbols, TypeIndex, TypeName, split_name};
-use crate::Dependency;
 use crate::budget::Budget;
 use crate::compatibility::COMPARE_UNITS;
 use crate::error::brief;
 use crate::json::{Dialect, Json, Member};
+use crate::{Dependency, Moment, TimeForm};
 
 const TYPE_MEMBERS: &[&str] = &[
     "type",
@@ -92,6 +92,7 @@ impl AvroParser {
     fn add(&mut self, shape: Shape, properties: Vec<Member<'static>>) -> TypeIndex {
         let has_bytes = matches!(shape, Shape::Bytes | Shape::Fixed(_));
         self.types.push(AvroType {
+            epoch: epoch(&shape, &properties),
             shape,
             name: None,
             decimal: decimal(&properties).filter(|_| has_bytes),
@@ -278,6 +279,11 @@ impl AvroParser {
             }
             fields.list.push(field);
         }
+        for field in &mut fields.list {
+            field
+                .synonyms
+                .retain(|name| !fields.places.contains_key(name));
+        }
         Ok(fields)
     }
 
@@ -302,6 +308,7 @@ impl AvroParser {
             default: json.get("default").cloned(),
             order,
             aliases: aliases(json)?,
+            synonyms: aliases(json)?,
             properties: properties(json, FIELD_MEMBERS),
         })
     }
@@ -359,4 +366,22 @@ fn decimal(properties: &[Member<'_>]) -> Option<(u32, u32)> {
     let scale = get("scale").map_or(Some(0), Json::as_whole)?;
     let is_valid = get("logicalType")?.as_str() == Some("decimal") && scale <= precision.min(38);
     is_valid.then_some((precision, scale))
+}
+
+fn epoch(shape: &Shape, properties: &[Member<'_>]) -> Option<Moment> {
+    let name = super::logical_type(properties)?;
+    let form = match (shape, name) {
+        (Shape::Int, "date") => TimeForm::Days,
+        (Shape::Int, "time-millis") => TimeForm::MillisOfDay,
+        (Shape::Long, "time-micros") => TimeForm::MicrosOfDay,
+        (Shape::Long, "timestamp-millis" | "local-timestamp-millis") => TimeForm::Millis,
+        (Shape::Long, "timestamp-micros" | "local-timestamp-micros") => TimeForm::Micros,
+        (Shape::Long, "timestamp-nanos" | "local-timestamp-nanos") => TimeForm::Nanos,
+        _ => return None,
+    };
+    Some(Moment {
+        nanos: 0,
+        form,
+        is_local: name.starts_with("local-"),
+    })
 }

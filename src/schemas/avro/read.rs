@@ -3,10 +3,13 @@
 //! The JSON is Avro's own, with two changes for readers: an optional value has no branch name
 //! around it, and a decimal is a number.
 
+mod typed;
+
 use super::{AvroSchema, AvroType, Shape, TypeIndex};
 use crate::budget::{Budget, JSON_BYTES_MAX};
+use crate::datum::{decimal_text, units_of};
 use crate::json::{print_name, print_string, separate};
-use crate::{DataError, varint};
+use crate::{DataError, Spelling, varint};
 
 impl AvroSchema {
     pub(crate) fn validate(&self, body: &[u8], budget: &mut Budget) -> Result<(), DataError> {
@@ -29,27 +32,31 @@ impl AvroSchema {
             out: String::new(),
         };
         reader.value(self.root, 0)?;
-        match reader.bytes.len() {
-            0 => Ok(reader.out),
-            left => Err(DataError::new(format!(
-                "{left} bytes follow the end of the message"
-            ))),
-        }
+        reader.end().map(|()| reader.out)
     }
 }
 
-struct AvroReader<'a, const PRINTS: bool> {
+struct AvroReader<'a, 'b, const PRINTS: bool> {
     schema: &'a AvroSchema,
     bytes: &'a [u8],
-    budget: &'a mut Budget,
+    budget: &'b mut Budget,
     out: String,
 }
 
-impl<'a, const PRINTS: bool> AvroReader<'a, PRINTS> {
+impl<'a, const PRINTS: bool> AvroReader<'a, '_, PRINTS> {
     #[inline]
     fn print(&mut self, print: impl FnOnce(&mut String)) {
         if PRINTS {
             print(&mut self.out);
+        }
+    }
+
+    fn end(&self) -> Result<(), DataError> {
+        match self.bytes.len() {
+            0 => Ok(()),
+            left => Err(DataError::new(format!(
+                "{left} bytes follow the end of the message"
+            ))),
         }
     }
 
@@ -221,17 +228,10 @@ fn print_float(text: &str, out: &mut String) {
 
 /// Prints a decimal of up to 16 bytes as a number. Otherwise each byte becomes one character.
 fn print_bytes(bytes: &[u8], kind: &AvroType, out: &mut String) {
-    let (Some((_, scale)), 1..=16) = (kind.decimal, bytes.len()) else {
-        return print_string(
-            &bytes.iter().copied().map(char::from).collect::<String>(),
-            out,
-        );
-    };
-    let mut wide = [if bytes[0] < 0x80 { 0 } else { 0xff }; 16];
-    wide[16 - bytes.len()..].copy_from_slice(bytes);
-    let (number, scale) = (i128::from_be_bytes(wide), scale as usize);
-    let digits = format!("{:0width$}", number.unsigned_abs(), width = scale + 1);
-    let (whole, fraction) = digits.split_at(digits.len() - scale);
-    let sign = if number < 0 { "-" } else { "" };
-    out.extend([sign, whole, if scale > 0 { "." } else { "" }, fraction]);
+    if let (Some((_, scale)), 1..=16) = (kind.decimal, bytes.len())
+        && let Some(units) = units_of(bytes)
+    {
+        return out.push_str(&decimal_text(units, scale as usize));
+    }
+    print_string(&Spelling::Latin1.text(bytes), out);
 }

@@ -1,17 +1,29 @@
-//! Turns JSON into Avro's binary encoding. It takes what `read` prints, Avro's own JSON, and values
+//! Writes the binary encoding of Avro. It takes what `read` prints, Avro's own JSON, and values
 //! of any union without a branch name.
 
+use super::input::Input;
 use super::{AvroSchema, AvroType, Fields, Shape, TypeIndex};
-use crate::DataError;
 use crate::budget::Budget;
+use crate::datum::{bytes_of, units_of};
 use crate::error::brief;
-use crate::json::{Json, Member};
+use crate::json::Json;
 use crate::varint::{put_count, put_signed};
+use crate::{DataError, Datum};
 
 impl AvroSchema {
     pub(crate) fn encode(&self, json: &str, budget: &mut Budget) -> Result<Vec<u8>, DataError> {
         let mut writer = AvroWriter::new(self, budget, false);
         writer.value(self.root, &Json::of_data(json)?, 0)?;
+        Ok(writer.out)
+    }
+
+    pub(crate) fn write(
+        &self,
+        datum: &Datum<'_>,
+        budget: &mut Budget,
+    ) -> Result<Vec<u8>, DataError> {
+        let mut writer = AvroWriter::new(self, budget, false);
+        writer.value(self.root, datum, 0)?;
         Ok(writer.out)
     }
 
@@ -46,15 +58,22 @@ impl<'a> AvroWriter<'a> {
         }
     }
 
-    fn value(&mut self, index: TypeIndex, json: &Json<'_>, depth: usize) -> Result<(), DataError> {
+    fn value(
+        &mut self,
+        index: TypeIndex,
+        input: &impl Input,
+        depth: usize,
+    ) -> Result<(), DataError> {
         self.budget.enter(depth)?;
         let kind = &self.schema.types[index];
-        match (&kind.shape, json) {
-            (Shape::Union(branches), _) => return self.union(branches, json, depth),
-            (Shape::Record(fields), Json::Object(members)) => {
-                return self.record(fields, members, depth);
+        let unfit = || mismatch(&expectation(kind), input);
+        match &kind.shape {
+            Shape::Union(branches) => return self.union(branches, input, depth),
+            Shape::Record(fields) => {
+                return self.record(fields, &input.entries().ok_or_else(unfit)?, depth);
             }
-            (Shape::Array(kind), Json::Array(items)) => {
+            Shape::Array(kind) => {
+                let items = input.items().ok_or_else(unfit)?;
                 put_count(&mut self.out, items.len());
                 for (place, item) in items.iter().enumerate() {
                     self.value(*kind, item, depth + 1)
@@ -62,9 +81,10 @@ impl<'a> AvroWriter<'a> {
                 }
                 self.out.extend(items.first().map(|_| 0));
             }
-            (Shape::Map(kind), Json::Object(members)) => {
+            Shape::Map(kind) => {
+                let members = input.entries().ok_or_else(unfit)?;
                 put_count(&mut self.out, members.len());
-                for (key, value) in members {
+                for &(key, value) in &members {
                     self.budget.spend(key.len() / 8)?;
                     self.counted(key.as_bytes());
                     self.value(*kind, value, depth + 1)
@@ -73,11 +93,11 @@ impl<'a> AvroWriter<'a> {
                 self.out.extend(members.first().map(|_| 0));
             }
             _ => {
+                let json = &input.scalar(kind).ok_or_else(unfit)?;
                 if let Json::String(text) | Json::Number(text) = json {
                     self.budget.spend(text.len() / 8)?;
                 }
-                self.scalar(kind, json)
-                    .ok_or_else(|| mismatch(&expectation(kind), json))?;
+                self.scalar(kind, json).ok_or_else(unfit)?;
             }
         }
         Ok(())
@@ -127,16 +147,28 @@ impl<'a> AvroWriter<'a> {
     }
 
     fn bytes(&self, kind: &AvroType, json: &Json<'_>, size: Option<usize>) -> Option<Vec<u8>> {
-        if let Json::String(text) = json {
-            return text.chars().map(|one| u8::try_from(one).ok()).collect();
-        }
-        let (precision, scale) = kind.decimal.filter(|_| !self.in_default)?;
-        let number = json.as_decimal()?.scaled(scale)?;
-        if number.unsigned_abs().checked_ilog10().unwrap_or(0) >= precision {
-            return None;
-        }
-        let redundant_bits = (number ^ (number >> 127)).leading_zeros() - 1;
-        let shortest = &number.to_be_bytes()[redundant_bits as usize / 8..];
+        let latin1 = |text: &str| -> Option<Vec<u8>> {
+            text.chars().map(|one| u8::try_from(one).ok()).collect()
+        };
+        let Some((precision, scale)) = kind.decimal.filter(|_| !self.in_default) else {
+            return latin1(json.as_str()?);
+        };
+        let fits = |units: &i128| units.unsigned_abs().checked_ilog10().unwrap_or(0) < precision;
+        let number = match json.as_str() {
+            None => json.as_decimal()?,
+            // Avro's own JSON has the bytes in a string, so "12" may also mean 0x3132 units.
+            Some(text) if looks_like_number(text) => Json::of_data(text)
+                .ok()
+                .filter(|_| text.contains('.'))?
+                .as_decimal()?,
+            Some(text) => {
+                return latin1(text).filter(|bytes| {
+                    !bytes.is_empty() && units_of(bytes).as_ref().map_or(precision > 38, fits)
+                });
+            }
+        };
+        let number = number.scaled(scale).filter(fits)?;
+        let shortest = bytes_of(number);
         let padding = size.unwrap_or(0).saturating_sub(shortest.len()).min(64);
         let mut bytes = vec![if number < 0 { 0xff } else { 0 }; padding];
         bytes.extend(shortest);
@@ -151,16 +183,24 @@ impl<'a> AvroWriter<'a> {
     fn record(
         &mut self,
         fields: &Fields,
-        members: &[Member<'_>],
+        members: &[(&str, &impl Input)],
         depth: usize,
     ) -> Result<(), DataError> {
         self.budget.spend(fields.list.len() + members.len())?;
         let mut given = vec![None; fields.list.len()];
-        for (name, value) in members {
-            match fields.places.get(&**name) {
+        for &(name, value) in members {
+            match fields.places.get(name) {
                 Some(place) => given[*place] = Some(value),
                 None if self.in_default => {}
-                None => return Err(DataError::new("the schema has no such field").within(name)),
+                None => {
+                    self.budget.spend(fields.list.len())?;
+                    let renamed = fields
+                        .list
+                        .iter()
+                        .position(|it| it.synonyms.iter().any(|one| one == name));
+                    let unknown = || DataError::new("the schema has no such field").within(name);
+                    given[renamed.ok_or_else(unknown)?].get_or_insert(value);
+                }
             }
         }
         for (field, value) in fields.list.iter().zip(given) {
@@ -182,13 +222,13 @@ impl<'a> AvroWriter<'a> {
     fn union(
         &mut self,
         branches: &[TypeIndex],
-        json: &Json<'_>,
+        input: &impl Input,
         depth: usize,
     ) -> Result<(), DataError> {
         self.budget.spend(branches.len())?;
         let label = |index: &TypeIndex| self.schema.types[*index].label();
-        let mut attempts: Vec<_> = (0..branches.len()).map(|place| (place, json)).collect();
-        if let ([(name, inner)], false) = (json.members(), self.in_default)
+        let mut attempts: Vec<_> = (0..branches.len()).map(|place| (place, input)).collect();
+        if let (Some(&[(name, inner)]), false) = (input.entries().as_deref(), self.in_default)
             && let Some(place) = branches.iter().position(|branch| label(branch) == name)
         {
             // The form that `read` prints goes first, so that a round trip keeps the branch.
@@ -215,15 +255,33 @@ impl<'a> AvroWriter<'a> {
                 .iter()
                 .take(8)
                 .map(|one| expectation(&self.schema.types[*one]));
-            mismatch(&kinds.collect::<Vec<_>>().join(" or "), json)
+            mismatch(&kinds.collect::<Vec<_>>().join(" or "), input)
         }))
     }
 }
 
-fn expectation(kind: &AvroType) -> String {
+/// Also with a currency or with separators, as people write amounts.
+fn looks_like_number(text: &str) -> bool {
+    let text = text.trim_start_matches(['$', '£', ' ', '+', '-']);
+    let mut parts = text.split(['e', 'E']);
+    parts.all(|part| {
+        part.contains(|one: char| one.is_ascii_digit())
+            && part
+                .chars()
+                .all(|one| one.is_ascii_digit() || ".,' +-".contains(one))
+    })
+}
+
+pub(super) fn expectation(kind: &AvroType) -> String {
+    if let Some(name) = kind.epoch.and(super::logical_type(&kind.properties)) {
+        return format!("a {name} ({})", kind.shape.keyword());
+    }
     match (&kind.shape, kind.decimal) {
         (_, Some((precision, scale))) => {
-            format!("a decimal of at most {precision} digits, {scale} of them after the point")
+            format!(
+                "a decimal of at most {precision} digits, {scale} of them after the \
+                 point, as a number"
+            )
         }
         (Shape::Null, _) => "null".to_owned(),
         (Shape::Bytes, _) => "bytes, as a string of characters up to U+00FF".to_owned(),
@@ -235,6 +293,6 @@ fn expectation(kind: &AvroType) -> String {
     }
 }
 
-fn mismatch(expected: &str, json: &Json<'_>) -> DataError {
-    DataError::new(format!("expected {expected}, found {}", json.describe()))
+fn mismatch(expected: &str, input: &impl Input) -> DataError {
+    DataError::new(format!("expected {expected}, found {}", input.words()))
 }

@@ -4,7 +4,9 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use prost::Message;
 use prost_reflect::prost_types::uninterpreted_option::NamePart;
-use prost_reflect::prost_types::{FileDescriptorProto, UninterpretedOption};
+use prost_reflect::prost_types::{
+    DescriptorProto, EnumDescriptorProto, FileDescriptorProto, UninterpretedOption,
+};
 use prost_reflect::{DynamicMessage, FileDescriptor, Kind, ReflectMessage, Value};
 
 use super::imports::{Imports, parse_text};
@@ -58,7 +60,26 @@ pub(super) fn without_options(name: &str, bytes: &[u8]) -> Result<FileDescriptor
     let mut file = FileDescriptorProto::decode(bytes).map_err(unreadable)?;
     file.source_code_info = None;
     options::retain(&mut file, &|_| false);
+    spell_aliases(&mut file.message_type, &mut file.enum_type);
     parse_text(name, &print::print(&file, None))
+}
+
+/// Keeps `allow_alias` in the text, because an enum with aliases is invalid without it.
+fn spell_aliases(messages: &mut [DescriptorProto], enums: &mut [EnumDescriptorProto]) {
+    for options in enums.iter_mut().filter_map(|kind| kind.options.as_mut()) {
+        if options.allow_alias() {
+            options.uninterpreted_option.push(UninterpretedOption {
+                name: vec![NamePart {
+                    name_part: "allow_alias".to_owned(),
+                    is_extension: false,
+                }],
+                ..spell(&Value::Bool(true), &Kind::Bool)
+            });
+        }
+    }
+    for message in messages {
+        spell_aliases(&mut message.nested_type, &mut message.enum_type);
+    }
 }
 
 /// The text of a descriptor. Its custom options need their definitions, which it imports or holds.

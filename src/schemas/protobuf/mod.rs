@@ -7,8 +7,11 @@ mod descriptor;
 mod imports;
 mod options;
 mod print;
+mod read;
 mod wire;
+mod write;
 
+use std::collections::HashMap;
 use std::io;
 
 use base64::Engine;
@@ -33,6 +36,8 @@ pub(crate) struct ProtobufSchema {
     /// The messages that message indexes select from.
     declared: Vec<Declared>,
     tables: WireTables,
+    /// By a field's full name, the names that its number has in other versions.
+    synonyms: HashMap<String, Vec<String>>,
 }
 
 /// A message of the schema's own file.
@@ -69,6 +74,7 @@ impl ProtobufSchema {
             file,
             declared,
             tables,
+            synonyms: HashMap::new(),
         };
         Ok((schema, text))
     }
@@ -101,6 +107,51 @@ impl ProtobufSchema {
         })
     }
 
+    /// The table of the message that Java's serializer means by these indexes.
+    pub(crate) fn table(&self, indexes: &[i32]) -> Result<usize, DataError> {
+        Ok(self.selected(indexes)?.table)
+    }
+
+    /// Each message that a client may mean. All but Java's count the entries of maps, and the
+    /// printed text does not tell how many of those came before a nested message.
+    fn candidates(&self, indexes: &[i32]) -> Vec<&Declared> {
+        let (mut scopes, mut found) = (vec![&self.declared], Vec::new());
+        for index in indexes {
+            found.clear();
+            let index = usize::try_from(*index).unwrap_or(0);
+            for scope in scopes {
+                let entries = scope.iter().filter(|one| one.is_implied).count();
+                let shown = scope.iter().filter(|one| !one.is_implied);
+                found.extend(shown.take(index + 1).skip(index.saturating_sub(entries)));
+            }
+            scopes = found.iter().map(|one| &one.nested).collect();
+        }
+        found
+    }
+
+    /// The table of the message that `body` is. Where clients count differently, its fields decide.
+    pub(crate) fn meant(&self, indexes: &[i32], body: &[u8]) -> Result<usize, DataError> {
+        if indexes.len() < 2 {
+            return self.table(indexes);
+        }
+        let (all, budget) = (
+            self.candidates(indexes),
+            &mut Budget::of_message(body.len())?,
+        );
+        let fits = |one: &&&Declared| all.len() == 1 || self.tables.fits(one.table, body, budget);
+        match (&all.iter().filter(fits).collect::<Vec<_>>()[..], &all[..]) {
+            ([only], _) if !budget.is_spent() => Ok(only.table),
+            (_, [one, two, ..]) => Err(DataError::new(format!(
+                "the indexes {indexes:?} may mean `{}` or `{}`, because clients \
+                 differ in counting map fields; move these messages to the top of \
+                 the file, or let the serializer register its schema without \
+                 normalize",
+                one.full_name, two.full_name
+            ))),
+            _ => self.table(indexes),
+        }
+    }
+
     pub(crate) fn message_name(&self, indexes: &[i32]) -> Option<&str> {
         self.message(indexes)
             .map(|message| message.full_name.as_str())
@@ -131,30 +182,28 @@ impl ProtobufSchema {
         body: &[u8],
         budget: &mut Budget,
     ) -> Result<(), DataError> {
-        self.tables
-            .validate(self.selected(indexes)?.table, body, budget)
+        let verdict = self
+            .table(indexes)
+            .and_then(|table| self.tables.validate(table, body, budget));
+        let is_valid = |one: &&Declared| self.tables.validate(one.table, body, budget).is_ok();
+        if verdict.is_err() && indexes.len() > 1 && self.candidates(indexes).iter().any(is_valid) {
+            return Ok(());
+        }
+        verdict
     }
 
     pub(crate) fn decode(
         &self,
-        indexes: &[i32],
+        table: usize,
         body: &[u8],
         quotes_longs: bool,
         budget: &mut Budget,
     ) -> Result<String, DataError> {
-        self.validate(indexes, body, budget)?;
+        self.tables.validate(table, body, budget)?;
         budget.check_tree()?;
-        let kind = self.tables.descriptor(self.selected(indexes)?.table);
+        let kind = self.tables.descriptor(table);
         let message = DynamicMessage::decode(kind, body).map_err(data_error)?;
-        let options = SerializeOptions::new()
-            .use_proto_field_name(true)
-            .stringify_64_bit_integers(quotes_longs)
-            .skip_default_fields(false);
-        let mut json = serde_json::Serializer::with_formatter(BoundedJson(Vec::new()), Shallow(0));
-        message
-            .serialize_with_options(&mut json, &options)
-            .map_err(data_error)?;
-        String::from_utf8(json.into_inner().0).map_err(data_error)
+        json_of(&message, quotes_longs)
     }
 
     pub(crate) fn encode(&self, indexes: &[i32], json: &str) -> Result<Vec<u8>, DataError> {
@@ -164,9 +213,25 @@ impl ProtobufSchema {
         json.end().map_err(data_error)?;
         let body = message.encode_to_vec();
         // The library does not look for required fields.
-        self.validate(indexes, &body, &mut Budget::of_message(body.len())?)?;
+        self.tables.validate(
+            self.table(indexes)?,
+            &body,
+            &mut Budget::of_message(body.len())?,
+        )?;
         Ok(body)
     }
+}
+
+fn json_of(message: &DynamicMessage, quotes_longs: bool) -> Result<String, DataError> {
+    let options = SerializeOptions::new()
+        .use_proto_field_name(true)
+        .stringify_64_bit_integers(quotes_longs)
+        .skip_default_fields(false);
+    let mut json = serde_json::Serializer::with_formatter(BoundedJson(Vec::new()), Shallow(0));
+    message
+        .serialize_with_options(&mut json, &options)
+        .map_err(data_error)?;
+    String::from_utf8(json.into_inner().0).map_err(data_error)
 }
 
 /// An empty message takes two bytes, and its JSON has every field.

@@ -88,6 +88,36 @@ impl WireTables {
         self.fields(Some(table), &mut body, None, budget, 0)
     }
 
+    /// A valid message without the fields whose numbers `keeps` refuses.
+    pub(super) fn only(
+        &self,
+        mut body: &[u8],
+        keeps: impl Fn(u32) -> bool,
+    ) -> Result<Vec<u8>, DataError> {
+        let (mut kept, budget) = (Vec::new(), &mut Budget::of_message(body.len())?);
+        while !body.is_empty() {
+            let (start, tag) = (body, varint::take(&mut body)?);
+            let number = u32::try_from(tag).unwrap_or(0) >> 3;
+            match (tag & 7) as u8 {
+                GROUP_START => self.fields(None, &mut body, Some(number), budget, 0)?,
+                wire_type => _ = take(&mut body, wire_type)?,
+            }
+            if keeps(number) {
+                kept.extend_from_slice(&start[..start.len() - body.len()]);
+            }
+        }
+        Ok(kept)
+    }
+
+    /// Whether `body` is valid, and has only fields that the message declares.
+    pub(super) fn fits(&self, table: usize, body: &[u8], budget: &mut Budget) -> bool {
+        let is_unknown = |number| self.messages[table].field(number).is_none();
+        self.validate(table, body, budget).is_ok()
+            && self
+                .only(body, is_unknown)
+                .is_ok_and(|rest| rest.is_empty())
+    }
+
     /// Reads fields up to the end of `bytes`, or of the group with this number.
     fn fields(
         &self,

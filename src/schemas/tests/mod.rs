@@ -6,6 +6,7 @@ mod fuzz;
 mod json_schema;
 mod protobuf;
 mod shared;
+mod typed;
 mod validator;
 
 use crate::{Dependency, Format, Level, Policy, Schema};

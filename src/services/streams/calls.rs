@@ -205,6 +205,11 @@ pub(crate) enum ServiceCall {
         topic: String,
         id: String,
     },
+    /// The recent versions of a topic's subject, unless the latest is `known`.
+    Versions {
+        topic: String,
+        known: Option<i32>,
+    },
 }
 
 impl ServiceCall {

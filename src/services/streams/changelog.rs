@@ -24,6 +24,16 @@ pub(crate) struct Checkpoint {
     /// The next offset to read.
     pub(crate) offset: i64,
     pub(crate) totals: Totals,
+    /// For the sources on other workers, from plan version 2 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) time: Option<SourceTime>,
+}
+
+/// How far a source has come in event time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SourceTime {
+    pub(crate) watermark_ms: Option<i64>,
+    pub(crate) is_idle: bool,
 }
 
 fn key_prefix(partition: i32, kind: u8) -> [u8; 5] {
@@ -98,6 +108,9 @@ mod tests {
         let checkpoint: Checkpoint = serde_json::from_str(golden).unwrap();
         assert_eq!((checkpoint.offset, checkpoint.totals.written), (7, 2));
         assert_eq!(serde_json::to_string(&checkpoint).unwrap(), golden);
+        let timed = golden.replace("}}", r#"},"time":{"watermark_ms":5,"is_idle":true}}"#);
+        let checkpoint: Checkpoint = serde_json::from_str(&timed).unwrap();
+        assert_eq!(serde_json::to_string(&checkpoint).unwrap(), timed);
         assert_eq!(checkpoint_key(258), [0, 0, 1, 2, 0]);
         let mut key = vec![9];
         write_state_key(258, b"k", &mut key);

@@ -22,6 +22,7 @@ use crate::ownership::password_mark;
 use crate::rights::Visitor;
 use crate::schemas::TopicSchemas;
 use crate::service::Service;
+use crate::sink_format::check_sink;
 use crate::tenants::retention_ms_max;
 
 /// Each node keeps all queries in memory.
@@ -30,6 +31,10 @@ const QUERIES_OF_TENANT_MAX: usize = 256;
 /// Each task has a few connections and a transactional id.
 const TASKS_MAX: u32 = 512;
 pub(crate) const STATE_BYTES: RangeInclusive<u64> = 1 << 10..=1 << 40;
+
+pub(crate) const OLD_PLAN: &str = "it has plan version 1, whose values pass through JSON; a query \
+    that is created in cluster version 3 keeps decimals and times \
+    exact";
 
 /// The value, if it is in the range.
 pub(crate) fn within<T: PartialOrd + std::fmt::Display>(
@@ -51,23 +56,26 @@ pub(crate) async fn create(
     dry_run: bool,
 ) -> Result<QueryChange> {
     check_name(&new.name)?;
-    let plan = service.sql.outline_of_text(&visitor.who, &new.sql).await?;
+    let version = plan_version(visitor).await?;
+    let plan = service
+        .sql
+        .outline_of_text(&visitor.who, &new.sql, version)
+        .await?;
     let sink = sink_of(&plan)?;
     visitor.require_name(&new.name).await?;
-    check_version(visitor).await?;
     let mut sources = Vec::new();
     for name in plan.sources.iter().map(String::as_str) {
         let right = (AclOperation::Read, ResourceType::Topic, name);
         visitor.require(&new.name, right).await?;
         sources.push(existing_topic(&mut visitor.client, name).await?);
     }
-    let mut query = define(visitor, &new, &sources).await?;
+    let mut query = define(visitor, &new, version, &sources).await?;
     let retention_ms = retention_ms_max(service, &query.owner).await?;
     let topics = own_topics(&query, &plan, retention_ms)?;
     check_rights(visitor, &query, &plan, sink).await?;
     let key = key(&query.owner, &query.name);
     check_room(&*service.catalogue.current().await?, &key, &query)?;
-    let mut notes = Vec::new();
+    let mut notes = Vec::from_iter((version < PLAN_VERSION).then(|| OLD_PLAN.to_owned()));
     if let Some(ms) = retention_ms.filter(|_| plan.stages.len() > 1) {
         notes.push(format!(
             "rows between its stages stay for {ms} ms, the tenant's quota retention_ms; after a longer pause, the query may have to be created again"
@@ -75,6 +83,7 @@ pub(crate) async fn create(
     }
     if !new.plain {
         query.sink_schema = sink_schema(service, visitor, sink, &mut notes).await?;
+        Box::pin(check_sink(service, visitor, &query, sink)).await?;
     }
     let mut wanted = vec![new_topic(
         &query.side_topic(),
@@ -119,20 +128,27 @@ fn sink_of(plan: &Outline) -> Result<&str> {
     Err(RefusalKind::Invalid.because(why))
 }
 
-/// Nodes of the first version would let any client write the catalogue.
-async fn check_version(visitor: &mut Visitor) -> Result<()> {
-    if cluster_version(&mut visitor.client).await? >= 2 {
-        return Ok(());
+/// The newest plan that every node can run.
+pub(crate) async fn plan_version(visitor: &mut Visitor) -> Result<u32> {
+    match cluster_version(&mut visitor.client).await? {
+        // Nodes of the first version would let any client write the catalogue.
+        ..2 => Err(RefusalKind::Conflict
+            .because("stored queries need cluster version 2; see `streambus cluster upgrade`")),
+        2 => Ok(1),
+        _ => Ok(PLAN_VERSION),
     }
-    Err(RefusalKind::Conflict
-        .because("stored queries need cluster version 2; see `streambus cluster upgrade`"))
 }
 
 pub(crate) async fn cluster_version(client: &mut AsyncClient) -> Result<i16> {
     Ok(Box::pin(client.cluster_version()).await?.unwrap_or(1))
 }
 
-async fn define(visitor: &mut Visitor, new: &NewQuery, topics: &[Topic]) -> Result<Definition> {
+async fn define(
+    visitor: &mut Visitor,
+    new: &NewQuery,
+    plan_version: u32,
+    topics: &[Topic],
+) -> Result<Definition> {
     let mut sources = Vec::new();
     for topic in topics {
         let mut starts = Vec::new();
@@ -159,7 +175,7 @@ async fn define(visitor: &mut Visitor, new: &NewQuery, topics: &[Topic]) -> Resu
         owner: visitor.who.clone(),
         created_ms: now_ms(),
         sql: new.sql.clone(),
-        plan_version: PLAN_VERSION,
+        plan_version,
         paused: None,
         is_paused_by_operator: false,
         owner_has_password: false,
@@ -263,7 +279,7 @@ pub(crate) fn check_room(stored: &Stored, key: &str, new: &Definition) -> Result
     Ok(())
 }
 
-/// The latest schema of the sink. It stays the query's, so that all workers write the same.
+/// The latest schema of the sink. It stays the query's own version.
 async fn sink_schema(
     service: &Service,
     visitor: &mut Visitor,

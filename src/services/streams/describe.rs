@@ -353,8 +353,11 @@ fn why(
             count(restoring, "task")
         ));
     }
-    why.extend(notes);
     let reported = reports.tasks_of(query);
+    if reported.values().any(|(_, task)| task.is_rejecting) {
+        why.push("it rejects nearly all rows of a task".to_owned());
+    }
+    why.extend(notes);
     let behind = tasks.iter().filter(|task| {
         let report = reported.get(&(task.stage, task.partition));
         task.lag > Some(0)

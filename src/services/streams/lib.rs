@@ -19,6 +19,8 @@
 //! | how tenants take turns, and when theirs stop | `slices.rs`, `tenants.rs` |
 //! | which tasks run where | `duties.rs`, `worker.rs`, `runner.rs`, `board.rs` |
 //! | what a task reads, restores and commits | `task.rs`, `changelog.rs`, `outlets.rs` |
+//! | when a source waits for another | `task/pace.rs` |
+//! | which schemas rows are read and written with | `schemas.rs`, `sink_format.rs` |
 //! | how a `SELECT` runs once | `select.rs` |
 //! | what backups and failbacks do with queries | `recovery.rs` |
 //! | a worker outside the nodes | `external.rs` |
@@ -51,6 +53,7 @@ mod runner;
 mod schemas;
 pub mod select;
 mod service;
+mod sink_format;
 mod slices;
 mod task;
 mod tenants;

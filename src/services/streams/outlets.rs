@@ -11,16 +11,16 @@ use streambus_client::partitioner::Partitioner;
 use streambus_client::producer::ProducerConfig;
 use streambus_proto::ids::Offset;
 use streambus_proto::records::{Header, NewRecord};
-use streambus_schemas::{Schema, SchemaId};
-use streambus_sql::{Destination, Emitted, Output};
+use streambus_sql::{Destination, Emitted, Output, TypedRow};
 
 use crate::changelog::{Checkpoint, checkpoint_key, write_state_key};
 use crate::connector::{existing_topic, now_ms};
 use crate::error::{QueryError, RefusalKind, Result};
 use crate::outline::Outline;
 use crate::reports::Totals;
+use crate::sink_format::SinkFormat;
 use crate::slices::Slice;
-use crate::task::{TaskSpec, fetch_schema};
+use crate::task::TaskSpec;
 
 /// The largest record of a shuffle, changelog or side topic.
 pub(crate) const OWN_RECORD_BYTES_MAX: usize = 15 << 20;
@@ -37,7 +37,7 @@ struct SinkOutlet {
     partitioner: Partitioner,
     /// Its `max.message.bytes`.
     bytes_max: usize,
-    schema: Option<(i32, Schema)>,
+    format: Option<SinkFormat>,
 }
 
 pub(crate) struct Outlets {
@@ -50,12 +50,14 @@ pub(crate) struct Outlets {
     sink: Option<SinkOutlet>,
     /// Side records of the task itself, for the next transaction.
     pub(crate) notices: Vec<String>,
+    /// The rows that the sink did not take, since the task began.
+    pub(crate) unwritable: u64,
     /// The output in the open transaction, if one is open.
     pub(crate) written_bytes: Option<usize>,
 }
 
 impl SinkOutlet {
-    async fn open(client: &mut AsyncClient, name: &str, schema: Option<i32>) -> Result<SinkOutlet> {
+    async fn open(client: &mut AsyncClient, name: &str, spec: &TaskSpec) -> Result<SinkOutlet> {
         let topic = existing_topic(client, name).await?;
         let resource = ConfigResource::Topic(name.to_owned());
         let configs = Box::pin(client.describe_configs(&resource, false)).await;
@@ -72,23 +74,21 @@ impl SinkOutlet {
             partitioner: Partitioner::new(topic.partitions.len()),
             topic: topic.name,
             bytes_max: limit.unwrap_or(1 << 20).min(OWN_RECORD_BYTES_MAX),
-            schema: None,
+            format: None,
         };
-        if let Some(id) = schema {
-            let found = fetch_schema(client, name, SchemaId::Number(id)).await?;
-            sink.schema = Some((id, found.map_err(|why| RefusalKind::Conflict.because(why))?));
+        if let Some(id) = spec.run.query.sink_schema {
+            sink.format =
+                Some(SinkFormat::open(client, spec.run.connector.clone(), &spec.plan, id).await?);
         }
         Ok(sink)
     }
 
-    /// The row in the sink's schema, if that has one. The error is why the sink can't take the row.
-    fn encode(&self, row: &Emitted<'_>) -> Result<Option<Vec<u8>>, String> {
-        let mut encoded = None;
-        if let (Some((id, schema)), Some(json)) = (&self.schema, row.value) {
-            let framed = schema.encode_framed(*id, &[], &String::from_utf8_lossy(json));
-            encoded =
-                Some(framed.map_err(|why| format!("the row does not fit schema {id}: {why}"))?);
-        }
+    /// Passes the row's encoded value on, if the sink takes a record of that size.
+    fn check_size(
+        &self,
+        row: &Emitted<'_>,
+        encoded: Option<Vec<u8>>,
+    ) -> Result<Option<Vec<u8>>, String> {
         let parts = [row.key, encoded.as_deref().or(row.value)];
         let of_headers = row.headers.iter().map(|(name, value)| {
             name.len() + value.as_ref().map_or(0, Vec::len) + 2 * size_of::<i32>()
@@ -128,7 +128,7 @@ impl Outlets {
             .cast_signed();
         let mut sink = None;
         if let Some(name) = spec.plan.sink().filter(|_| spec.stage + 1 == stages.len()) {
-            sink = Some(Box::pin(SinkOutlet::open(client, name, query.sink_schema)).await?);
+            sink = Some(Box::pin(SinkOutlet::open(client, name, spec)).await?);
         }
         Ok(Outlets {
             input: spec.input.clone(),
@@ -140,8 +140,16 @@ impl Outlets {
                 .collect(),
             sink,
             notices: Vec::new(),
+            unwritable: 0,
             written_bytes: None,
         })
+    }
+
+    pub(crate) fn takes_typed_rows(&self) -> bool {
+        self.sink
+            .as_ref()
+            .and_then(|sink| sink.format.as_ref())
+            .is_some_and(|it| it.is_typed)
     }
 
     pub(crate) fn producer_config(&self) -> ProducerConfig {
@@ -171,6 +179,9 @@ impl Outlets {
             producer.begin().await?;
         }
         *self.written_bytes.get_or_insert(0) += output.bytes();
+        if let Some(format) = self.sink.as_mut().and_then(|sink| sink.format.as_mut()) {
+            format.is_current = false;
+        }
         let (now, mut state_key, mut slice) = (now_ms(), Vec::new(), Slice::begin());
         for emitted in output.iter() {
             slice.yield_if_over().await;
@@ -185,10 +196,14 @@ impl Outlets {
             let partition = match (emitted.to, &mut self.sink) {
                 (Destination::Sink, None) => unreachable!("only the last stage writes the sink"),
                 (Destination::Sink, Some(sink)) => {
-                    encoded = match sink.encode(&emitted) {
+                    let value = match sink.format.as_mut().zip(emitted.value) {
+                        Some((format, row)) => format.encode(row).await?.map(Some),
+                        None => Ok(None),
+                    };
+                    encoded = match value.and_then(|value| sink.check_size(&emitted, value)) {
                         Ok(encoded) => encoded,
                         Err(why) => {
-                            self.notices.push(unwritable(&why, &emitted));
+                            self.reject(&why, emitted);
                             continue;
                         }
                     };
@@ -221,6 +236,21 @@ impl Outlets {
             producer.send(&self.side, None, notice.as_bytes()).await?;
         }
         Ok(())
+    }
+
+    fn reject(&mut self, why: &str, row: Emitted<'_>) {
+        let json = row
+            .value
+            .filter(|_| self.takes_typed_rows())
+            .map(|it| TypedRow(it).json());
+        self.notices.push(unwritable(
+            why,
+            &Emitted {
+                value: json.as_deref().or(row.value),
+                ..row
+            },
+        ));
+        self.unwritable += 1;
     }
 
     /// Ends the transaction that [`Outlets::write`] has begun, with the task's position.

@@ -60,6 +60,8 @@ pub(crate) struct TaskReport {
     pub(crate) written_per_second: u64,
     /// Whether it has read all that there is.
     pub(crate) is_at_end: bool,
+    /// Whether nearly all its recent rows went to the side topic.
+    pub(crate) is_rejecting: bool,
     pub(crate) status: TaskStatus,
 }
 

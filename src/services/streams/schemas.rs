@@ -7,14 +7,14 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use streambus_client::driver::ConfigResource;
+use streambus_client::driver::{AsyncClient, ConfigResource};
 use streambus_proto::in_process::Caller;
 use streambus_schemas::subjects::{context_of, escaped, references};
 use streambus_schemas::{
     Dependency, Format, Reference, Schema, SchemaError, SchemaId, dependencies,
 };
 
-use crate::calls::ServiceCall;
+use crate::calls::{ServiceCall, ask_async};
 use crate::error::{QueryError, RefusalKind, Result};
 use crate::rights::Visitor;
 
@@ -22,6 +22,10 @@ use crate::rights::Visitor;
 /// the HTTP status with the message for any other refusal.
 pub type RegistryGet = Arc<dyn Fn(Caller, String) -> RegistryAnswer + Send + Sync>;
 type RegistryAnswer = Pin<Box<dyn Future<Output = Result<Option<String>, (u16, String)>> + Send>>;
+
+/// The most versions of a subject that a query looks at, and the size after which it stops.
+const VERSIONS_MAX: usize = 32;
+const VERSIONS_BYTES: usize = 512 << 10;
 
 /// A schema with all that it refers to.
 #[derive(Debug, Serialize, Deserialize)]
@@ -32,14 +36,70 @@ pub(crate) struct SchemaTexts {
     dependencies: Vec<(String, String)>,
 }
 
-pub(crate) fn schema_call(topic: &str, id: SchemaId) -> ServiceCall {
-    ServiceCall::Schema {
-        topic: topic.to_owned(),
-        id: id.to_string(),
+impl SchemaTexts {
+    pub(crate) fn bytes(&self) -> usize {
+        self.text.len()
+            + self
+                .dependencies
+                .iter()
+                .map(|one| one.1.len())
+                .sum::<usize>()
     }
 }
 
-/// The schema in the answer to [`schema_call`], or why records with its id can't be decoded.
+/// The inner error is why records with this id can't be decoded.
+pub(crate) async fn fetch_schema(
+    client: &mut AsyncClient,
+    topic: &str,
+    id: SchemaId,
+) -> Result<Result<Schema, String>> {
+    let call = ServiceCall::Schema {
+        topic: topic.to_owned(),
+        id: id.to_string(),
+    };
+    Ok(parsed(id, Box::pin(ask_async(client, &call)).await?))
+}
+
+/// As [`fetch_schema`], and its fields also go by their names in the subject's other versions.
+pub(crate) async fn reading_schema(
+    client: &mut AsyncClient,
+    topic: &str,
+    id: SchemaId,
+) -> Result<Result<Schema, String>> {
+    let mut found = fetch_schema(client, topic, id).await?;
+    if let Some(schema) = found.as_mut().ok().filter(|it| it.format() != Format::Json) {
+        for (_, version) in fetch_versions(client, topic, None).await?.iter().rev() {
+            schema.learn_names(version);
+        }
+    }
+    Ok(found)
+}
+
+/// The recent versions of a topic's subject with their ids, the latest first. Empty if that one is
+/// `known`.
+pub(crate) async fn fetch_versions(
+    client: &mut AsyncClient,
+    topic: &str,
+    known: Option<i32>,
+) -> Result<Vec<(i32, Schema)>> {
+    let call = ServiceCall::Versions {
+        topic: topic.to_owned(),
+        known,
+    };
+    let all: Vec<(i32, SchemaTexts)> = match Box::pin(ask_async(client, &call)).await {
+        // A node of release 0.2 lacks the call, and a user may read the ids through other subjects.
+        Err(error) if matches!(error.kind, RefusalKind::Invalid | RefusalKind::Forbidden) => {
+            Vec::new()
+        }
+        answer => answer?,
+    };
+    Ok(all
+        .into_iter()
+        .filter_map(|(id, texts)| Some((id, parsed(SchemaId::Number(id), Some(texts)).ok()?)))
+        .collect())
+}
+
+/// The schema in a node's answer, or why records with its id can't be decoded.
 pub(crate) fn parsed(id: SchemaId, texts: Option<SchemaTexts>) -> Result<Schema, String> {
     let texts = texts.ok_or_else(|| format!("the registry has no schema {id}"))?;
     let others = texts.dependencies.into_iter();
@@ -114,7 +174,34 @@ impl<'a> TopicSchemas<'a> {
 
     /// The id of the subject's latest version.
     pub(crate) async fn latest(&self) -> Result<Option<i32>> {
-        let path = format!("/subjects/{}/versions/latest", escaped(&self.subject));
+        self.id_of("latest").await
+    }
+
+    /// The answer for [`fetch_versions`].
+    pub(crate) async fn versions(&self, known: Option<i32>) -> Result<Vec<(i32, SchemaTexts)>> {
+        let listed = self
+            .get(format!("/subjects/{}/versions", escaped(&self.subject)))
+            .await?;
+        let numbers: Vec<u32> =
+            serde_json::from_value(listed.unwrap_or_default()).unwrap_or_default();
+        let (mut found, mut bytes) = (Vec::new(), 0);
+        for number in numbers.into_iter().rev().take(VERSIONS_MAX) {
+            let Some(id) = self.id_of(&number.to_string()).await? else {
+                continue;
+            };
+            if found.is_empty() && known == Some(id) || bytes > VERSIONS_BYTES {
+                break;
+            }
+            if let Some(texts) = self.texts(&id.to_string()).await? {
+                bytes += texts.bytes();
+                found.push((id, texts));
+            }
+        }
+        Ok(found)
+    }
+
+    async fn id_of(&self, version: &str) -> Result<Option<i32>> {
+        let path = format!("/subjects/{}/versions/{version}", escaped(&self.subject));
         let id = self.get(path).await?.and_then(|found| found["id"].as_i64());
         Ok(id.and_then(|id| i32::try_from(id).ok()))
     }

@@ -20,7 +20,7 @@ use crate::connector::{existing_topic, now_ms, offsets_of, partition_count, part
 use crate::error::{RefusalKind, Result};
 use crate::inbox::Inbox;
 use crate::rights::question;
-use crate::task::fetch_schema;
+use crate::schemas::reading_schema;
 
 /// A round waits for all leaders, so this is the most that a quiet one delays the others' records.
 const TAIL_WAIT_MS: i32 = 50;
@@ -224,6 +224,7 @@ impl Select {
     ) -> Result<Vec<String>> {
         if self.needs_input() {
             self.fetch(consumer).await?;
+            Box::pin(self.confirm_quiet(asker)).await;
         }
         let (began, now) = (Instant::now(), now_ms());
         while !self.has_ended() && !self.needs_input() && self.output.bytes() < OUTPUT_BYTES_MAX {
@@ -231,13 +232,35 @@ impl Select {
                 (Ok(()), _) if began.elapsed() >= slice => break,
                 (Ok(()), _) => {}
                 (Err(Halt::NeedsSchema(id)), Some((partition, _))) => {
-                    let schema = fetch_schema(asker, &partition.topic, id).await?;
+                    let schema = reading_schema(asker, &partition.topic, id).await?;
                     self.engine.add_schema(id, schema);
                 }
                 (Err(halt), _) => return Err(RefusalKind::Conflict.because(halt.to_string())),
             }
         }
         Ok(self.take_rows())
+    }
+
+    /// Leaders answer at different times. A partition that was quiet may have got a record before
+    /// those that another leader has sent, and must not count as idle then.
+    async fn confirm_quiet(&mut self, client: &mut AsyncClient) {
+        if let NextMove::Flush(quiet) = &mut self.next
+            && !quiet.is_empty()
+            && !self.inbox.is_empty()
+            && (0..self.plan.stages().len()).any(|stage| self.plan.is_paced(stage))
+        {
+            let asked: Vec<_> = quiet.iter().cloned().collect();
+            let ends = client
+                .end_offsets(&asked, Isolation::ReadCommitted)
+                .await
+                .partial()
+                .0;
+            quiet.retain(|one| {
+                ends.get(one)
+                    .zip(self.open.get(one))
+                    .is_some_and(|(end, open)| *end <= open.0)
+            });
+        }
     }
 
     fn needs_input(&self) -> bool {

@@ -214,7 +214,10 @@ Err(_) => Err(RefusalKind::Unavailable.because(
         })?;
         let who = Owner::of(caller)?;
         if who.tenant.is_some()
-            && !matches!(call, ServiceCall::Report(_) | ServiceCall::Schema { .. })
+            && !matches!(
+                call,
+                ServiceCall::Report(_) | ServiceCall::Schema { .. } | ServiceCall::Versions { .. }
+            )
         {
             Box::pin(orphans::sweep(self, who.tenant.as_deref())).await?;
         }
@@ -277,6 +280,10 @@ Err(_) => Err(RefusalKind::Unavailable.because(
             ServiceCall::Schema { topic, id } => {
                 let schemas = TopicSchemas::of(&self.registry, visitor, &topic).await?;
                 as_json(schemas.texts(&id).await)
+            }
+            ServiceCall::Versions { topic, known } => {
+                let schemas = TopicSchemas::of(&self.registry, visitor, &topic).await?;
+                as_json(Box::pin(schemas.versions(known)).await)
             }
             ServiceCall::Owned | ServiceCall::Report(_) | ServiceCall::Halt { .. } => {
                 unreachable!("these need no client")

@@ -4,6 +4,8 @@
 //! error it forgets everything and does the same again, so only what was committed counts. Each
 //! task has a consumer of its own, so a quiet partition delays no other.
 
+mod pace;
+mod rejections;
 mod running;
 
 use std::sync::Arc;
@@ -14,19 +16,16 @@ use streambus_client::driver::{AsyncClient, OffsetSpec};
 use streambus_client::partition::TopicPartition;
 use streambus_client::router::Topic;
 use streambus_runtime::StopSignal;
-use streambus_schemas::{Schema, SchemaId};
 use streambus_sql::{Plan, Task, TaskConfig};
 use tokio::time::{Instant, sleep};
 
-use crate::calls::ask_async;
 use crate::changelog::{Checkpoint, restore};
 use crate::connector::{existing_topic, offset_of, partition_count};
-use crate::definition::{BEGIN_AGAIN, Definition};
+use crate::definition::{BEGIN_AGAIN, Definition, Source};
 use crate::error::{RefusalKind, Result};
 use crate::outlets::Outlets;
 use crate::reports::{TaskPhase, Totals};
 use crate::runner::QueryRun;
-use crate::schemas::{parsed, schema_call};
 use running::RunningTask;
 
 /// Readers of the sink wait this long for a dead task that nobody takes over.
@@ -46,6 +45,10 @@ pub(crate) struct TaskSpec {
 }
 
 impl TaskSpec {
+    fn source(&self, stage: usize) -> Option<&Source> {
+        self.run.query.source(self.plan.stages()[stage].topic()?)
+    }
+
     fn is_source(&self, stage: usize) -> bool {
         self.plan.stages()[stage].topic().is_some()
     }
@@ -116,16 +119,6 @@ pub(crate) fn check_source(query: &Definition, topic: &Topic) -> Result<()> {
     }
 }
 
-/// The inner error is why records with this id can't be decoded.
-pub(crate) async fn fetch_schema(
-    client: &mut AsyncClient,
-    topic: &str,
-    id: SchemaId,
-) -> Result<Result<Schema, String>> {
-    let texts = Box::pin(ask_async(client, &schema_call(topic, id))).await?;
-    Ok(parsed(id, texts))
-}
-
 async fn attempt(spec: &TaskSpec, stop: &StopSignal) -> Result<()> {
     let (query, connector) = (&spec.run.query, &spec.run.connector);
     let (mut reader, mut writer) = (connector.connect().await?, connector.connect().await?);
@@ -143,6 +136,9 @@ async fn attempt(spec: &TaskSpec, stop: &StopSignal) -> Result<()> {
             state_bytes_max: usize::try_from(query.state_bytes_max).unwrap_or(usize::MAX),
         },
     );
+    if outlets.takes_typed_rows() {
+        engine.write_typed_rows();
+    }
     let (id, config) = (
         query.transactional_id(spec.stage, spec.input.index),
         outlets.producer_config(),
@@ -183,6 +179,7 @@ async fn find_position(
     let mut checkpoint = restored.unwrap_or(Checkpoint {
         offset: start.unwrap_or(if spec.is_source(spec.stage) { first } else { 0 }),
         totals: Totals::default(),
+        time: None,
     });
     if checkpoint.offset < first {
         let (from, to) = (checkpoint.offset, first - 1);

@@ -16,7 +16,7 @@ use crate::child::{Suspect, Trail};
 use crate::connector::Connector;
 use crate::definition::Definition;
 use crate::error::Result;
-use crate::reports::Totals;
+use crate::reports::{TaskPhase, Totals};
 use crate::runner::{self, QueryRun};
 use crate::slices::SlicedThread;
 
@@ -182,7 +182,12 @@ impl Worker {
         for joined in self.joined.values() {
             let (postings, mut size) = (joined.board.lock(), 0);
             for task in postings.tasks.values() {
-                figures.tasks[task.phase as usize] += 1;
+                let phase = if task.is_rejecting {
+                    TaskPhase::Failing
+                } else {
+                    task.phase
+                };
+                figures.tasks[phase as usize] += 1;
                 size += task.status.state_bytes;
             }
             // A query that is about to pause frees its memory already.

@@ -48,10 +48,29 @@ pub(super) const TABLE: &[Function] = &[
     strict("second", (1, 1), |a| part("second", &a[0])),
     strict("epoch", (1, 1), |a| part("epoch", &a[0])),
     strict("epoch_ms", (1, 1), |a| match &a[0] {
-        number if number.is_number() => number.timestamp().map(Value::Timestamp),
+        number if number.is_number() || number.count().is_some() => {
+            number.timestamp().map(Value::Timestamp)
+        }
         other => micros(other).map(|micros| Value::Int(micros / 1000 + micros % 1000 / 500)),
     }),
     strict("epoch_us", (1, 1), |a| micros(&a[0]).map(Value::Int)),
+    strict("epoch_ns", (1, 1), |a| {
+        let nanos = match &a[0] {
+            Value::Interval(micros) => i128::from(*micros) * 1000,
+            other => other.exact_time()?.in_nanos(),
+        };
+        nanos.try_into().map(Value::Int).map_err(|_| {
+            format!(
+                "{} has too many nanoseconds; use epoch_us",
+                a[0].described()
+            )
+        })
+    }),
+    strict("make_timestamp_ns", (1, 1), |a| {
+        Ok(Value::of_time(time::ExactTime::of_nanos(
+            a[0].integer()?.into(),
+        )))
+    }),
     strict("to_timestamp", (1, 1), |a| {
         checked(Value::Double(a[0].double()? * SECOND as f64).integer()?)
     }),
@@ -137,7 +156,14 @@ fn part(name: &str, value: &Value<'_>) -> Outcome {
     if name == "epoch" {
         return Ok(Value::Double(micros(value)? as f64 / SECOND as f64));
     }
-    let at = value.timestamp()?;
+    let at = match value {
+        Value::Moment(of_day)
+            if of_day.form.is_of_day() && time::unit(name).is_some_and(|unit| unit < DAY) =>
+        {
+            time::ExactTime::of_nanos(of_day.nanos).micros
+        }
+        _ => value.timestamp()?,
+    };
     let (year, month, day) = time::civil(at);
     let (hour, minute, second, micros) = time::time_of_day(at);
     Ok(Value::Int(match name.trim_end_matches('s') {

@@ -29,6 +29,7 @@ pub(super) const TABLE: &[Function] = &[
     }),
     strict("trunc", (1, 1), |a| match a[0] {
         Value::Int(number) => Ok(Value::Int(number)),
+        Value::Moment(_) => a[0].number(),
         _ => to_whole(&a[0], f64::trunc, |n, one| n / one),
     }),
     strict("mod", (2, 2), |a| Arithmetic::Remainder.apply(&a[0], &a[1])),
@@ -85,7 +86,7 @@ fn negate(value: &Value<'_>) -> Outcome {
 }
 
 fn to_whole(value: &Value<'_>, real: fn(f64) -> f64, exact: fn(i128, i128) -> i128) -> Outcome {
-    Ok(match value {
+    Ok(match value.meaning().as_ref().unwrap_or(value) {
         Value::Decimal(number) => {
             let units = exact(number.units, number.one());
             Value::Decimal(Decimal { units, scale: 0 })

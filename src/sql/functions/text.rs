@@ -54,11 +54,13 @@ pub(super) const TABLE: &[Function] = &[
         Value::Null => Ok(Value::Null),
         separator => join(&a[1..], &separator.text()),
     }),
-    strict("md5", (1, 1), |a| {
-        Ok(hex(&Md5::digest(a[0].text().as_bytes())).into())
-    }),
+    strict(
+        "md5",
+        (1, 1),
+        |a| Ok(hex(&Md5::digest(bytes(&a[0]))).into()),
+    ),
     strict("to_base64", (1, 1), |a| {
-        Ok(STANDARD.encode(a[0].text().as_bytes()).into())
+        Ok(STANDARD.encode(bytes(&a[0])).into())
     }),
     strict("from_base64", (1, 1), |a| {
         let bytes = STANDARD.decode(a[0].text().as_bytes()).ok();
@@ -68,12 +70,22 @@ pub(super) const TABLE: &[Function] = &[
     }),
 ];
 
+fn bytes(value: &Value<'_>) -> Vec<u8> {
+    match value {
+        Value::Bytes(bytes, _) => bytes.to_vec(),
+        other => other.text().into_owned().into_bytes(),
+    }
+}
+
 fn length(value: &Value<'_>) -> Value<'static> {
-    let items = match value {
-        Value::Json(text) => json::items(text, |_, _| ()),
-        _ => None,
-    };
-    count(items.unwrap_or_else(|| value.text().chars().count()))
+    if let Value::Bytes(bytes, _) = value {
+        return count(bytes.len());
+    }
+    count(
+        value
+            .length()
+            .unwrap_or_else(|| value.text().chars().count()),
+    )
 }
 
 /// Each character stays one character, as in DuckDB.

@@ -4,7 +4,7 @@ use sqlparser::ast::{self, BinaryOperator, Expr as Ast, Ident};
 use sqlparser::tokenizer::Location;
 
 use super::relation::{self, Relation, Unresolved, member};
-use super::{FLINK, Planned, refuse};
+use super::{FLINK, Planned, refuse, require_typed};
 use crate::TEXT_BYTES_MAX;
 use crate::expr::{Comparison, Expr, Op};
 use crate::functions::Function;
@@ -13,7 +13,7 @@ use crate::plan::{Aggregate, Column, Label};
 use crate::values::arithmetic::Arithmetic;
 use crate::values::cast::{Type, parse_number};
 use crate::values::decimal::DIGITS_MAX;
-use crate::values::{Value, brief, time};
+use crate::values::{Value, brief, edition, time};
 
 /// Binding, evaluating and printing an expression all recurse.
 const DEPTH_MAX: usize = 100;
@@ -443,7 +443,12 @@ impl<'a> Binder<'a> {
                 }
             }
             "VARCHAR" | "TEXT" | "STRING" | "CHAR" => Type::Text,
+            "TIMESTAMP" if edition::is_typed() && matches!(words.next(), Some("7" | "8" | "9")) => {
+                Type::TimestampNs
+            }
             "TIMESTAMP" | "TIMESTAMPTZ" | "DATETIME" => Type::Timestamp,
+            "TIMESTAMP_NS" => require_typed(self.at, &text).map(|()| Type::TimestampNs)?,
+            "UUID" => require_typed(self.at, &text).map(|()| Type::Uuid)?,
             "DATE" => Type::Date,
             "JSON" => Type::Json,
             _ => {
@@ -451,7 +456,7 @@ impl<'a> Binder<'a> {
                     self.at,
                     format!(
                         "the type {} is not supported; choose from BOOLEAN, INTEGER, \
-                         BIGINT, DOUBLE, DECIMAL, VARCHAR, TIMESTAMP, DATE and JSON",
+                         BIGINT, DOUBLE, DECIMAL, VARCHAR, TIMESTAMP, TIMESTAMP_NS, DATE, UUID and JSON",
                         brief(&text)
                     ),
                 );

@@ -3,7 +3,7 @@
 use sqlparser::ast::{self, Expr as Ast, FunctionArg, FunctionArgExpr, FunctionArguments};
 
 use super::bind::{Aliases, Binder, call};
-use super::{FLINK, Planned, refuse};
+use super::{FLINK, Planned, refuse, require_typed};
 use crate::expr::{Expr, Leaf, Op};
 use crate::functions::Function;
 use crate::functions::pattern::Action;
@@ -128,6 +128,9 @@ impl Binder<'_> {
     }
 
     fn scalar(&mut self, name: &str, args: &[&Ast]) -> Planned<Expr> {
+        if matches!(name, "epoch_ns" | "make_timestamp_ns") {
+            require_typed(self.at, name)?;
+        }
         let (op, arity) = match name {
             "coalesce" => (Op::Coalesce, (1, 1000)),
             "ifnull" => (Op::Coalesce, (2, 2)),

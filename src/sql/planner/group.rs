@@ -6,7 +6,8 @@ use super::relation::{Relation, Window, conjuncts, upstream};
 use super::{Planned, Planner, grouping_of, refuse};
 use crate::expr::{Expr, Leaf};
 use crate::plan::{Aggregate, Column, Grouping, Keep, Label, Operator};
-use crate::values::brief;
+use crate::values::compare::Direction;
+use crate::values::{brief, edition};
 
 /// The clauses of a `SELECT`, as expressions over the rows of its `FROM`.
 pub(super) struct Selection {
@@ -23,7 +24,7 @@ pub(super) struct Selection {
 pub(super) struct Deduplication {
     pub(super) keys: Vec<Expr>,
     pub(super) keep: Keep,
-    pub(super) time: Option<Expr>,
+    pub(super) order: Vec<(Expr, Direction)>,
     pub(super) at: Location,
 }
 
@@ -82,7 +83,11 @@ impl Planner {
             regroup(&mut column.expr, *at)?;
         }
         if let Some(deduplication) = &mut selection.deduplication {
-            for expr in deduplication.keys.iter_mut().chain(&mut deduplication.time) {
+            for expr in deduplication
+                .keys
+                .iter_mut()
+                .chain(deduplication.order.iter_mut().map(|by| &mut by.0))
+            {
                 regroup(expr, deduplication.at)?;
             }
         }
@@ -103,10 +108,24 @@ impl Planner {
         let Deduplication {
             keys,
             keep,
-            time,
+            mut order,
             at,
         } = deduplication;
+        let mut time = order.first().map(|by| by.0.clone());
+        if !edition::is_typed() {
+            order.clear();
+        } else if let Some(&(_, direction)) = order.first() {
+            order.extend(
+                self.tie_breakers(input.stage)
+                    .into_iter()
+                    .map(|it| (it, direction)),
+            );
+            // The greatest value needs no clock, unless that value is what expires.
+            let expires = self.options.expiry.is_some() && self.options.event_time.is_none();
+            time = time.filter(|_| keep == Keep::Earliest || expires);
+        }
         if keep == Keep::Latest
+            && !edition::is_typed()
             && input
                 .window
                 .as_ref()
@@ -133,8 +152,9 @@ impl Planner {
         let times = times
             .map(|timing| (upstream(0, timing.clock.clone()), 0))
             .collect();
-        let stage = self.add_stage(Operator::Deduplicate(keep), at)?;
-        self.connect(input.stage, keys, Vec::new(), timing, at)?;
+        let (values, directions) = order.into_iter().unzip();
+        let stage = self.add_stage(Operator::Deduplicate(keep, directions), at)?;
+        self.connect(input.stage, keys, values, timing, at)?;
         let tables = input
             .tables
             .into_iter()

@@ -9,21 +9,22 @@ use super::{FLINK, Planned, Planner, refuse, topic_name};
 use crate::expr::{Comparison, Expr, Op};
 use crate::plan::{Join, Operator, Timing};
 use crate::values::arithmetic::Arithmetic;
-use crate::values::{Value, brief, time};
+use crate::values::{Value, brief, edition, time};
 
 /// A condition of the form `right time - left time <= limit`, or `>=`.
 struct TimeBound {
     /// As the join's stage sees them.
     times: [Expr; 2],
     is_upper: bool,
-    limit: i64,
+    /// In nanoseconds.
+    limit: i128,
     has_interval: bool,
 }
 
 /// How the rows of both sides meet in time.
 struct Alignment {
     timings: [Timing; 2],
-    bounds: (i64, i64),
+    bounds: (i128, i128),
     times: Vec<(Expr, i64)>,
     window: Option<Window>,
 }
@@ -263,8 +264,8 @@ impl Planner {
             return refuse(at, "no two rows can meet these bounds of time; swap them");
         }
         conditions.retain(|condition| time_bound(condition).is_none_or(|one| one.times != *times));
-        let mut followers = vec![(times[0].clone(), high.max(0))];
-        followers.extend((!is_outer).then(|| (times[1].clone(), (-low).max(0))));
+        let mut followers = vec![(times[0].clone(), delay(high))];
+        followers.extend((!is_outer).then(|| (times[1].clone(), delay(-low))));
         let timings = self.timings(sides, times, at)?;
         Ok(Alignment {
             timings,
@@ -273,6 +274,11 @@ impl Planner {
             window: None,
         })
     }
+}
+
+/// The microseconds for which a row waits, if its partner may be this many nanoseconds later.
+fn delay(nanos: i128) -> i64 {
+    time::ExactTime::of_nanos(nanos.max(0) + 999).micros
 }
 
 /// The names of both sides, as the join's stage sees them.
@@ -347,7 +353,8 @@ fn time_bound(condition: &Expr) -> Option<TimeBound> {
     };
     let ((small, added), (large, allowed)) = (without_interval(small), without_interval(large));
     // The condition is `small - large <= slack`.
-    let slack = allowed.unwrap_or(0) - added.unwrap_or(0) - gap;
+    let tick = if edition::is_typed() { 1 } else { 1000 };
+    let slack = i128::from(allowed.unwrap_or(0) - added.unwrap_or(0)) * 1000 - gap * tick;
     let is_upper = of_side(small, 1).is_some();
     let times = if is_upper {
         [large, small]

@@ -30,7 +30,7 @@ use crate::plan::{
     Column, Compiled, Exit, Grouping, Label, Operator, Options, PLAN_VERSION, Paging, Plan,
     Shuffle, Sink, Stage, Timing,
 };
-use crate::values::brief;
+use crate::values::{brief, edition};
 
 type Planned<T> = Result<T, SqlError>;
 
@@ -50,7 +50,7 @@ pub fn compile(text: &str) -> Result<Plan, SqlError> {
         let thread = std::thread::Builder::new()
             .name("sql-planner".to_owned())
             .stack_size(STACK_BYTES);
-        match thread.spawn_scoped(scope, || plan(text)) {
+        match thread.spawn_scoped(scope, || plan(text, PLAN_VERSION)) {
             Ok(thread) => thread
                 .join()
                 .unwrap_or_else(|panic| std::panic::resume_unwind(panic)),
@@ -62,7 +62,8 @@ pub fn compile(text: &str) -> Result<Plan, SqlError> {
     })
 }
 
-fn plan(text: &str) -> Planned<Plan> {
+fn plan(text: &str, version: u32) -> Planned<Plan> {
+    edition::enter(version);
     // All constants of a query share the bounds of one row.
     crate::work::begin_row(0);
     let statement = parse::parse(text)?;
@@ -86,6 +87,26 @@ fn plan(text: &str) -> Planned<Plan> {
             "event_time applies only to expiry; windows and joins name their own time",
         );
     }
+    for topic in planner
+        .options
+        .key_formats
+        .iter()
+        .filter_map(|one| one.0.as_deref())
+    {
+        if planner
+            .stages
+            .iter()
+            .all(|stage| stage.topic() != Some(topic))
+        {
+            return refuse(
+                statement.options_at,
+                format!(
+                    "the query reads no topic {:?}; write the topic before .key_format, not its alias",
+                    brief(topic)
+                ),
+            );
+        }
+    }
     lower::lower(&mut planner.stages);
     let Planner {
         stages,
@@ -95,6 +116,7 @@ fn plan(text: &str) -> Planned<Plan> {
     } = planner;
     let sink = statement.sink.map(|(topic, _)| topic);
     Ok(Plan(Arc::new(Compiled {
+        version,
         sink,
         stages,
         options,
@@ -117,11 +139,24 @@ pub fn compile_here(text: &str, version: u32) -> Result<Plan, SqlError> {
             ),
         );
     }
-    plan(text)
+    plan(text, version)
 }
 
 fn refuse<T>(at: Location, message: impl Into<String>) -> Planned<T> {
     Err(SqlError::new(at, message))
+}
+
+/// Refuses what the workers of plan version 1 can't run.
+fn require_typed(at: Location, what: &str) -> Planned<()> {
+    if edition::is_typed() {
+        return Ok(());
+    }
+    refuse(
+        at,
+        format!(
+            "{what} needs plan version 2, which new queries get from cluster version 3 on; see `streambus cluster upgrade`"
+        ),
+    )
 }
 
 /// A topic and where the text names it. Dots belong to the name.
@@ -213,6 +248,14 @@ impl Planner {
             timing,
         });
         Ok(())
+    }
+
+    /// What orders the rows of a stage that are otherwise equal, however its tasks interleave.
+    fn tie_breakers(&self, stage: usize) -> Vec<Expr> {
+        let place = self.stages[stage]
+            .topic()
+            .map(|_| [Leaf::Partition, Leaf::Offset]);
+        place.into_iter().flatten().map(Expr::Leaf).collect()
     }
 
     /// Makes `time` the event time of a relation's rows.

@@ -11,6 +11,7 @@ use sqlparser::tokenizer::{Location, Token, TokenWithSpan, Tokenizer};
 use super::{Planned, refuse, topic_name};
 use crate::SqlError;
 use crate::plan::Options;
+use crate::task::KeyFormat;
 use crate::values::{brief, time};
 
 /// The longest text of a query.
@@ -284,6 +285,12 @@ fn take_options(tokens: &mut Vec<TokenWithSpan>) -> Planned<(Options, Location)>
         for option in list[2..length].split(|one| one.token == Token::Comma) {
             match option {
                 [] => {}
+                [topic @ .., name, equals, value]
+                    if equals.token == Token::Eq
+                        && plain(name).eq_ignore_ascii_case("key_format") =>
+                {
+                    set_key_format(&mut options, topic, value)?;
+                }
                 [name, equals, value @ ..] if equals.token == Token::Eq && !value.is_empty() => {
                     set_option(&mut options, name, value)?;
                 }
@@ -299,12 +306,46 @@ fn take_options(tokens: &mut Vec<TokenWithSpan>) -> Planned<(Options, Location)>
     Ok((options, at))
 }
 
-fn set_option(options: &mut Options, name: &TokenWithSpan, value: &[TokenWithSpan]) -> Planned<()> {
-    let plain = |token: &TokenWithSpan| match &token.token {
+fn plain(token: &TokenWithSpan) -> String {
+    match &token.token {
         Token::SingleQuotedString(text) => text.clone(),
         Token::Word(word) => word.value.clone(),
         other => other.to_string(),
+    }
+}
+
+/// `topic` is empty, or ends with a dot.
+fn set_key_format(
+    options: &mut Options,
+    topic: &[TokenWithSpan],
+    value: &TokenWithSpan,
+) -> Planned<()> {
+    let at = value.span.start;
+    super::require_typed(at, "key_format")?;
+    let Some(format) = KeyFormat::named(&plain(value)) else {
+        return refuse(
+            at,
+            "choose key_format from 'text', 'int32', 'int64', 'double', 'uuid' and 'bytes'",
+        );
     };
+    let topic = topic
+        .split_last()
+        .map(|(_, name)| name.iter().map(plain).collect());
+    if options
+        .key_formats
+        .iter()
+        .any(|one| one.0 == topic && one.1 != format)
+    {
+        return refuse(
+            at,
+            "key_format is set twice; write topic.key_format for each topic",
+        );
+    }
+    options.key_formats.push((topic, format));
+    Ok(())
+}
+
+fn set_option(options: &mut Options, name: &TokenWithSpan, value: &[TokenWithSpan]) -> Planned<()> {
     let words = value
         .iter()
         .filter(|token| keyword(token) != Keyword::INTERVAL);
@@ -326,7 +367,7 @@ fn set_option(options: &mut Options, name: &TokenWithSpan, value: &[TokenWithSpa
                 at,
                 format!(
                     "there is no option {name:?}; choose from lateness, \
-                     idle_timeout, close_after, ahead_max, expiry and event_time"
+                     idle_timeout, close_after, ahead_max, expiry, event_time and key_format"
                 ),
             );
         }

@@ -8,7 +8,8 @@ use super::group::{Deduplication, Selection};
 use super::relation::{Relation, Table, conjuncts, find, named, of_side};
 use super::{FLINK, Planned, Planner, parse, refuse, topic_name};
 use crate::expr::{Expr, Leaf};
-use crate::plan::{Column, Direction, Keep, Label, Operator};
+use crate::plan::{Column, Keep, Label, Operator};
+use crate::values::compare::Direction;
 use crate::values::{Value, brief};
 
 /// A chain of `WITH` queries nests without nesting in the text.
@@ -90,10 +91,7 @@ impl Planner {
         self.paging.limit = limit.map(|ast| binder.count(ast)).transpose()?;
         self.paging.offset = offset.map_or(Ok(0), |ast| binder.count(ast))?;
         self.paging.order_at = (!order.is_empty()).then_some(at);
-        self.paging.order.extend(order.iter().map(|by| Direction {
-            is_descending: is_descending(by),
-            nulls_first: by.options.nulls_first == Some(true),
-        }));
+        self.paging.order.extend(order.iter().map(direction));
         self.paging_at = Some(at);
         Ok(order)
     }
@@ -400,9 +398,15 @@ impl Binder<'_> {
         Ok(Some(Deduplication {
             keys,
             keep: Keep::FirstToArrive,
-            time: None,
+            order: Vec::new(),
             at,
         }))
+    }
+
+    pub(super) fn order(&mut self, list: &[ast::OrderByExpr]) -> Planned<Vec<(Expr, Direction)>> {
+        list.iter()
+            .map(|by| Ok((self.bind(&by.expr)?, direction(by))))
+            .collect()
     }
 
     fn qualify(&mut self, qualify: &Ast) -> Planned<Deduplication> {
@@ -416,7 +420,6 @@ impl Binder<'_> {
             && let Ast::Function(function) = &**left
             && function.name.to_string().eq_ignore_ascii_case("row_number")
             && let Some(ast::WindowType::WindowSpec(over)) = &function.over
-            && over.order_by.len() <= 1
             && over.window_name.is_none()
             && self.constant(right)? == Value::Int(1)
         {
@@ -427,11 +430,14 @@ impl Binder<'_> {
                 Some(true) => Keep::Latest,
             };
             let keys = self.bind_all(&over.partition_by)?;
-            let time = by.map(|by| self.bind(&by.expr)).transpose()?;
+            if over.order_by.len() > 1 {
+                super::require_typed(at, "a tie-breaker")?;
+            }
+            let order = self.order(&over.order_by)?;
             return Ok(Deduplication {
                 keys,
                 keep,
-                time,
+                order,
                 at: self.at,
             });
         }
@@ -474,6 +480,13 @@ fn start_of(mut body: &SetExpr) -> Location {
             SetExpr::SetOperation { left, .. } => left,
             _ => return parse::START,
         };
+    }
+}
+
+pub(super) fn direction(by: &ast::OrderByExpr) -> Direction {
+    Direction {
+        is_descending: is_descending(by),
+        nulls_first: by.options.nulls_first == Some(true),
     }
 }
 

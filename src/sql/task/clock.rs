@@ -1,5 +1,10 @@
 //! The event time of a stage with state, from the watermarks of its senders.
+//!
+//! An idle mark grows old: records may have come while its sender was paused, dead or slow. So it
+//! counts only if its position is the end of the sender's input, as seen after the rows in question
+//! were fetched. All that was stored before those rows has then been heard.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 
 use super::shuffle::{Mark, UNKNOWN};
@@ -38,6 +43,34 @@ enum Grace {
     Since(i64),
 }
 
+impl Grace {
+    /// Returns whether it has ended now.
+    fn tick(&mut self, now_ms: i64, timeout: i64) -> bool {
+        let since_ms = match *self {
+            Grace::Over => return false,
+            Grace::Due => now_ms,
+            Grace::Since(since_ms) => since_ms.min(now_ms),
+        };
+        let ends = now_ms.saturating_sub(since_ms).saturating_mul(1000) >= timeout;
+        *self = if ends {
+            Grace::Over
+        } else {
+            Grace::Since(since_ms)
+        };
+        ends
+    }
+}
+
+/// The positions that idle senders must have reached.
+#[derive(Debug, PartialEq)]
+pub(super) enum Ends {
+    Unknown,
+    /// Any will do, because the senders run in the same process and have just reported.
+    Trusted,
+    /// By side and partition.
+    Known(Vec<Vec<i64>>),
+}
+
 #[derive(Debug)]
 pub(super) struct Clock {
     /// It never moves back.
@@ -46,6 +79,11 @@ pub(super) struct Clock {
     marks: [BTreeMap<u32, Mark>; 2],
     /// Until it is over, idle senders hold time back too. It is not stored: a restore begins one.
     grace: Grace,
+    /// Marks of plan version 1 have no position. A restored table has this long to renew them.
+    renewal: Grace,
+    ends: Ends,
+    /// The progress of the second side. Each row of a look-up asks for it.
+    table: Cell<Option<Progress>>,
 }
 
 impl Clock {
@@ -54,44 +92,100 @@ impl Clock {
             watermark: UNKNOWN,
             marks: Default::default(),
             grace: Grace::Over,
+            renewal: Grace::Over,
+            ends: Ends::Unknown,
+            table: Cell::new(None),
         }
     }
 
     pub(super) fn hear(&mut self, side: usize, mark: Mark, operator: &Operator) {
-        // The table of a look-up does not move the stage's time.
-        let sides = 0..=usize::from(matches!(operator, Operator::Join(_)));
-        let wakes = !mark.is_idle && sides.contains(&side) && self.side(side).is_idle;
+        let mut sides = operator.timed_sides();
+        let wakes = !mark.is_idle && sides.contains(&side) && self.claims_idle(side);
         self.marks[side].insert(mark.partition, mark);
         if wakes && self.grace == Grace::Over {
             self.grace = Grace::Due;
-        } else if sides.into_iter().all(|side| self.side(side).is_idle) {
+        } else if sides.all(|side| self.claims_idle(side)) {
             self.grace = Grace::Over;
         }
+        self.update(operator);
+    }
+
+    fn update(&mut self, operator: &Operator) {
+        self.table.set(None);
         self.watermark = self.watermark.max(self.progress(operator).watermark);
     }
 
-    /// Ends a grace that has lasted `timeout`. Returns whether the watermark has moved.
+    pub(super) fn forget_ends(&mut self) {
+        self.ends = Ends::Unknown;
+        self.table.set(None);
+    }
+
+    pub(super) fn wants_ends(&self) -> bool {
+        self.ends == Ends::Unknown
+            && self
+                .marks
+                .iter()
+                .flatten()
+                .any(|it| it.1.position.is_some())
+    }
+
+    pub(super) fn set_ends(&mut self, ends: Ends, operator: &Operator) {
+        self.ends = ends;
+        self.update(operator);
+    }
+
+    /// The position in the last mark of each sender.
+    pub(super) fn positions(&self, side: usize) -> impl Iterator<Item = i64> {
+        self.marks[side]
+            .values()
+            .map(|mark| mark.position.unwrap_or(0))
+    }
+
+    /// Ends a grace that has lasted `timeout`. Returns whether rows may be due now.
     pub(super) fn tick(&mut self, now_ms: i64, timeout: i64, operator: &Operator) -> bool {
-        let since_ms = match self.grace {
-            Grace::Over => return false,
-            Grace::Due => now_ms,
-            Grace::Since(since_ms) => since_ms.min(now_ms),
-        };
-        if now_ms.saturating_sub(since_ms).saturating_mul(1000) < timeout {
-            self.grace = Grace::Since(since_ms);
-            return false;
+        let has_ended = [&mut self.grace, &mut self.renewal]
+            .map(|it| it.tick(now_ms, timeout))
+            .contains(&true);
+        if has_ended {
+            self.update(operator);
         }
-        self.grace = Grace::Over;
-        let before = self.watermark;
-        self.watermark = before.max(self.progress(operator).watermark);
-        self.watermark > before
+        has_ended
     }
 
     pub(super) fn side(&self, side: usize) -> Progress {
         self.senders(side, Grace::Over)
     }
 
+    pub(super) fn table(&self) -> Progress {
+        let progress = self
+            .table
+            .get()
+            .unwrap_or_else(|| self.senders(1, self.renewal));
+        self.table.set(Some(progress));
+        progress
+    }
+
+    fn claims_idle(&self, side: usize) -> bool {
+        self.combined(side, |mark| mark.is_idle).is_idle
+    }
+
     fn senders(&self, side: usize, grace: Grace) -> Progress {
+        let is_current = |mark: &Mark| match (mark.position, &self.ends) {
+            (None, _) | (_, Ends::Trusted) => true,
+            (_, Ends::Unknown) => false,
+            (Some(position), Ends::Known(ends)) => {
+                let end = ends
+                    .get(side)
+                    .and_then(|all| all.get(mark.partition as usize));
+                end.is_some_and(|end| position >= *end)
+            }
+        };
+        self.combined(side, |mark| {
+            grace == Grace::Over && mark.is_idle && is_current(mark)
+        })
+    }
+
+    fn combined(&self, side: usize, is_idle: impl Fn(&Mark) -> bool) -> Progress {
         let marks = &self.marks[side];
         let partitions = marks
             .values()
@@ -102,7 +196,7 @@ impl Clock {
             let mark = marks.get(&partition);
             Progress {
                 watermark: mark.map_or(UNKNOWN, |mark| mark.watermark),
-                is_idle: grace == Grace::Over && mark.is_some_and(|mark| mark.is_idle),
+                is_idle: mark.is_some_and(&is_idle),
                 sender: (side, partition),
             }
         };
@@ -149,6 +243,8 @@ impl Clock {
             let mark = Mark::take(&mut reader)?;
             if !mark.is_idle {
                 clock.grace = Grace::Due;
+            } else if side == 1 && mark.position.is_none() {
+                clock.renewal = Grace::Due;
             }
             clock
                 .marks

@@ -7,7 +7,8 @@ use super::shuffle::{Mark, Message, Parcel, UNKNOWN, partition_of};
 use super::status::{Problem, Reason};
 use super::{Destination, Output, TaskStatus, sink};
 use crate::expr::Expr;
-use crate::plan::{Aggregate, Exit, Fold, Operator, Plan, Shuffle, Stage};
+use crate::plan::{Aggregate, Exit, Fold, Keep, Operator, Plan, Shuffle, Stage};
+use crate::values::time::ExactTime;
 use crate::values::{Failure, Value, codec, time};
 use crate::work::{self, check_row};
 
@@ -25,13 +26,17 @@ pub(super) struct Origin<'a> {
     /// It removes its key: from a table that is looked up, or from an updating result.
     pub(super) is_deletion: bool,
     /// Its event time, if that is known already.
-    pub(super) time: Option<i64>,
+    pub(super) time: Option<ExactTime>,
 }
 
 pub(super) struct Emitter {
     pub(super) status: TaskStatus,
     /// The watermark of the input partition, if the stage reads a topic.
     pub(super) late_before: i64,
+    /// Whether rows for the sink keep their types.
+    pub(super) writes_typed: bool,
+    /// Without watermarks no row is late, and windows close only at the end of the input.
+    pub(super) has_watermarks: bool,
     shuffle_partitions: u32,
     /// The aggregates since the last flush, in order of arrival, by their time and key.
     partials: Vec<(i64, Box<[u8]>, Partial)>,
@@ -45,8 +50,14 @@ pub(super) struct Emitter {
 }
 
 impl Emitter {
-    pub(super) fn new(status: TaskStatus, shuffle_partitions: u32) -> Emitter {
+    pub(super) fn new(
+        status: TaskStatus,
+        shuffle_partitions: u32,
+        has_watermarks: bool,
+    ) -> Emitter {
         Emitter {
+            writes_typed: false,
+            has_watermarks,
             status,
             late_before: UNKNOWN,
             shuffle_partitions,
@@ -73,7 +84,7 @@ impl Emitter {
             return self.pass(plan, stage, row, origin, out);
         };
         let at = match event_time(&windows.time, row) {
-            Ok(at) => at,
+            Ok(at) => at.micros,
             Err(_) if !self.accepts(stage, row)? => return Ok(false),
             Err(failure) => return Err(failure.into()),
         };
@@ -116,7 +127,7 @@ impl Emitter {
                     sink,
                     row,
                     origin,
-                    stage.operator.is_updating(),
+                    (stage.operator.is_updating(), self.writes_typed),
                     buffers,
                     out,
                 )?;
@@ -153,14 +164,10 @@ impl Emitter {
             }
             check_row(self.key.len())?;
         }
-        let time = match (&shuffle.timing, origin.time) {
-            (None, _) => 0,
-            (Some(timing), known) => match (&timing.window_end, known) {
-                (Some(end), _) => event_time(end, row)? - 1,
-                (None, Some(time)) => time,
-                (None, None) => event_time(&timing.clock, row)?,
-            },
-        };
+        let ExactTime {
+            micros: time,
+            nanos,
+        } = self.time_of(plan, shuffle, row, origin)?;
         if time < self.late_before && target.has_deadline(shuffle.side) {
             return Err(late(target, time, self.late_before));
         }
@@ -182,6 +189,7 @@ impl Emitter {
         let parcel = Parcel {
             side,
             time,
+            nanos,
             key: &self.key[8..],
             payload: &self.value,
             is_deletion,
@@ -194,6 +202,37 @@ impl Emitter {
             out,
         );
         Ok(())
+    }
+
+    /// The time with which a row goes to the next stage.
+    #[inline]
+    fn time_of(
+        &self,
+        plan: &Plan,
+        shuffle: &Shuffle,
+        row: &[Value<'_>],
+        origin: Origin<'_>,
+    ) -> Result<ExactTime, Failure> {
+        let Some(timing) = &shuffle.timing else {
+            return Ok(ExactTime::default());
+        };
+        if let Some(end) = &timing.window_end {
+            return Ok(ExactTime::of_micros(event_time(end, row)?.micros - 1));
+        }
+        let only_sorts = matches!(
+            plan.stages()[shuffle.stage].operator,
+            Operator::Deduplicate(Keep::Earliest, _)
+        );
+        if only_sorts && plan.is_typed() {
+            // All rows wait for the end of the input, so values of any type can order them.
+            if !self.has_watermarks && plan.0.options.expiry.is_none() {
+                return Ok(ExactTime::default());
+            }
+            check_is_time(&timing.clock.eval(row)?)?;
+        }
+        origin
+            .time
+            .map_or_else(|| event_time(&timing.clock, row), Ok)
     }
 
     fn combine(
@@ -240,6 +279,7 @@ impl Emitter {
             let parcel = Parcel {
                 side: 0,
                 time,
+                nanos: 0,
                 key: &key,
                 payload: &self.value,
                 is_deletion: false,
@@ -314,11 +354,26 @@ pub(super) fn all_hold(conditions: &[Expr], row: &[Value<'_>]) -> Result<bool, F
     Ok(true)
 }
 
-pub(super) fn event_time(expr: &Expr, row: &[Value<'_>]) -> Result<i64, Failure> {
+/// A small number with a fraction is a price or the like, and no watermark tells its least value.
+fn check_is_time(value: &Value<'_>) -> Result<(), Failure> {
+    if matches!(
+        value,
+        Value::Double(_) | Value::Decimal(_) | Value::Struct(_)
+    ) && value.double().is_ok_and(|it| it.abs() < 1e9)
+    {
+        return Err(format!(
+            "ORDER BY takes a stream's rows in order of time, and {} is no time; for the least value write ORDER BY -x DESC, or else cast it to TIMESTAMP",
+            value.described()
+        ));
+    }
+    Ok(())
+}
+
+pub(super) fn event_time(expr: &Expr, row: &[Value<'_>]) -> Result<ExactTime, Failure> {
     match expr.eval(row)? {
         Value::Null => Err("its event time is NULL or missing".to_owned()),
         value => value
-            .timestamp()
+            .exact_time()
             .map_err(|failure| format!("event time: {failure}")),
     }
 }

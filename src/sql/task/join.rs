@@ -4,7 +4,7 @@
 //! value is whether it has matched, and its columns.
 
 use super::emit::all_hold;
-use super::keyed::{Keyed, values_of};
+use super::keyed::Keyed;
 use super::shuffle::Parcel;
 use super::store::{Key, Shelf};
 use crate::plan::Join;
@@ -23,20 +23,17 @@ pub(super) struct JoinCursor {
 impl Keyed<'_> {
     pub(super) fn join(&mut self, join: &Join, parcel: Parcel<'_>, offset: i64) -> Option<()> {
         let Parcel {
-            side,
-            key,
-            time,
-            payload,
-            ..
+            side, key, payload, ..
         } = parcel;
+        let time = parcel.exact_time();
         let (low, high) = join.bounds;
         let (own, other, first, last) = match side {
-            0 => (Shelf::Left, Shelf::Right, time + low, time + high),
-            _ => (Shelf::Right, Shelf::Left, time - high, time - low),
+            0 => (Shelf::Left, Shelf::Right, time.plus(low), time.plus(high)),
+            _ => (Shelf::Right, Shelf::Left, time.plus(-high), time.plus(-low)),
         };
         let (from, to) = (
-            other.key(&[key, &ordered(first)]),
-            other.key(&[key, &ordered(last), &[0xff; 8]]),
+            self.timed_key(other, key, first, &[]),
+            self.timed_key(other, key, last, &[0xff; 8]),
         );
         let cursor = self.joining.take();
         let mut has_matched = cursor.as_ref().is_some_and(|it| it.has_matched);
@@ -68,11 +65,11 @@ impl Keyed<'_> {
             *self.joining = Some(JoinCursor { next, has_matched });
             return Some(());
         }
-        let name = own.key(&[key, &ordered(time), &ordered(offset)]);
+        let name = self.timed_key(own, key, time, &ordered(offset));
         // Due no earlier than its own time, so that it never comes out ahead of the watermark.
         self.store.put(
             &name,
-            last.max(time),
+            last.max(time).micros,
             [&[u8::from(has_matched)], payload].concat(),
         );
         Some(())
@@ -94,7 +91,7 @@ impl Keyed<'_> {
     pub(super) fn expire_rows(&mut self, join: &Join, watermark: i64) -> Option<()> {
         while let Some((name, entry)) = self.pop_due(Shelf::Left, watermark) {
             if let (true, [0, columns @ ..]) = (join.is_outer, &entry.value[..]) {
-                self.emit_joined(values_of(&name, 16)?, [Some(columns), None])?;
+                self.emit_joined(self.split_key(&name, 8)?.0, [Some(columns), None])?;
             }
         }
         while self.pop_due(Shelf::Right, watermark).is_some() {}

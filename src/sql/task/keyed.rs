@@ -13,7 +13,8 @@ use super::store::{Entry, Key, Shelf, Store};
 use crate::expr::Leaf;
 use crate::plan::{Grouping, Keep, Operator, Plan, Stage};
 use crate::values::Value;
-use crate::values::codec::Reader;
+use crate::values::codec::{Reader, ordered};
+use crate::values::time::ExactTime;
 use crate::work::{self, Step};
 
 /// The parts of a task, for one call.
@@ -29,6 +30,7 @@ pub(super) struct Keyed<'a> {
     /// Each loop over the state ends with it.
     pub(super) step: Step,
     pub(super) joining: &'a mut Option<JoinCursor>,
+    pub(super) answered: &'a mut i128,
 }
 
 impl Keyed<'_> {
@@ -56,9 +58,45 @@ impl Keyed<'_> {
             }
             Operator::Join(join) => self.join(join, parcel, offset),
             Operator::Lookup(join) => self.look_up(join, parcel, offset),
-            Operator::Deduplicate(keep) => self.deduplicate(*keep, parcel),
+            Operator::Deduplicate(keep, order) => self.deduplicate(*keep, order, parcel),
             Operator::Nothing | Operator::Read(_) => None,
         }
+    }
+
+    /// A stored key that sorts by its values, its time and its tail. Plan version 1 has no
+    /// nanoseconds.
+    pub(super) fn timed_key(
+        &self,
+        on: Shelf,
+        values: &[u8],
+        time: ExactTime,
+        tail: &[u8],
+    ) -> Vec<u8> {
+        let nanos = time.nanos.to_be_bytes();
+        on.key(&[
+            values,
+            &ordered(time.micros),
+            if self.plan.is_typed() { &nanos } else { &[] },
+            tail,
+        ])
+    }
+
+    /// The values and the time of such a key, whose tail has this length.
+    pub(super) fn split_key<'k>(&self, key: &'k Key, tail: usize) -> Option<(&'k [u8], ExactTime)> {
+        let rest = values_of(key, tail)?;
+        let (rest, nanos) = if self.plan.is_typed() {
+            rest.split_last_chunk()?
+        } else {
+            (rest, &[0; 2])
+        };
+        let (values, micros) = rest.split_last_chunk()?;
+        Some((
+            values,
+            ExactTime {
+                micros: i64::from_be_bytes(*micros) ^ i64::MIN,
+                nanos: u16::from_be_bytes(*nanos),
+            },
+        ))
     }
 
     /// As [`Store::pop_due`], while the step lasts. So no loop overtakes the one before it.
@@ -79,7 +117,7 @@ impl Keyed<'_> {
             }
             Operator::Join(join) => self.expire_rows(join, watermark),
             Operator::Lookup(join) => self.answer_rows(join, watermark),
-            Operator::Deduplicate(_) => self.release_rows(watermark),
+            Operator::Deduplicate(_, order) => self.release_rows(order, watermark),
             Operator::Nothing | Operator::Read(_) => None,
         }
     }
@@ -118,7 +156,10 @@ impl Keyed<'_> {
             Operator::Aggregate(_, aggregates) => {
                 self.group_row(aggregates, &key[1..], reader.0, (0, 0))?
             }
-            _ => self.joined_row([Some(reader.0), None])?,
+            Operator::Deduplicate(_, order) => {
+                self.joined_row([Some(reader.after(order.len())?), None])?
+            }
+            _ => return None,
         };
         let is_visible = self.emit(&key[1..], &mut row, false);
         if was_visible && !is_visible {
@@ -177,7 +218,7 @@ pub(super) fn first_due(operator: &Operator, store: &Store) -> Option<i64> {
             &[Shelf::Group, Shelf::Waiting]
         }
         Operator::Join(join) if join.is_outer => &[Shelf::Left],
-        Operator::Lookup(_) | Operator::Deduplicate(Keep::Earliest) => &[Shelf::Waiting],
+        Operator::Lookup(_) | Operator::Deduplicate(Keep::Earliest, _) => &[Shelf::Waiting],
         _ => &[],
     };
     shelves

@@ -4,30 +4,32 @@
 //! Its value is whether it exists, and its columns. A row waits until the table has passed its
 //! time, or is idle.
 
-use super::keyed::{Keyed, values_of};
+use super::keyed::Keyed;
 use super::shuffle::Parcel;
 use super::store::{Key, NEVER, Shelf};
 use crate::plan::Join;
 use crate::values::codec::{Reader, ordered};
+use crate::values::time::ExactTime;
 
 impl Keyed<'_> {
     pub(super) fn look_up(&mut self, join: &Join, parcel: Parcel<'_>, offset: i64) -> Option<()> {
-        let Parcel {
-            key, time, payload, ..
-        } = parcel;
+        let Parcel { key, payload, .. } = parcel;
+        let time = parcel.exact_time();
         if parcel.side == 1 {
             return self.add_version(join, parcel);
         }
-        if time < self.table_time() {
+        // A row with a shifted time waits for the table to pass that time.
+        let due = time.plus(join.bounds.1.max(0)).micros;
+        if due < self.table_time() {
             return self.answer(join, key, time, payload);
         }
-        let name = Shelf::Waiting.key(&[key, &ordered(time), &ordered(offset)]);
-        self.store.put(&name, time, payload.to_vec());
+        let name = self.timed_key(Shelf::Waiting, key, time, &ordered(offset));
+        self.store.put(&name, due, payload.to_vec());
         Some(())
     }
 
     fn table_time(&self) -> i64 {
-        let table = self.clock.side(1);
+        let table = self.clock.table();
         if table.is_idle {
             NEVER
         } else {
@@ -38,14 +40,15 @@ impl Keyed<'_> {
     fn add_version(&mut self, join: &Join, parcel: Parcel<'_>) -> Option<()> {
         let Parcel {
             key,
-            time,
             payload,
             is_deletion,
             ..
         } = parcel;
+        let time = parcel.exact_time();
+        self.emitter.status.overtaken += u64::from(time.in_nanos() <= *self.answered);
         let (prefix, name) = (
             Shelf::Right.key(&[key]),
-            Shelf::Right.key(&[key, &ordered(time)]),
+            self.timed_key(Shelf::Right, key, time, &[]),
         );
         // Rows see a version from this much after its time.
         let lag = -join.bounds.1;
@@ -56,12 +59,12 @@ impl Keyed<'_> {
         if let Some((other, value)) =
             before.map(|(other, entry)| (Key::clone(other), entry.value.clone()))
         {
-            self.store.put(&other, time + lag, value);
+            self.store.put(&other, time.plus(lag).micros, value);
         }
         let due = match self.store.next(&name, &prefix) {
             // It outlives the versions before it, which would otherwise show again.
-            _ if is_deletion => time + lag + 1,
-            Some(next) => (i64::from_be_bytes(*next.last_chunk()?) ^ i64::MIN).saturating_add(lag),
+            _ if is_deletion => time.plus(lag).micros + 1,
+            Some(next) => self.split_key(next, 0)?.1.plus(lag).micros,
             None => NEVER,
         };
         self.store
@@ -69,8 +72,10 @@ impl Keyed<'_> {
         Some(())
     }
 
-    fn answer(&mut self, join: &Join, key: &[u8], time: i64, columns: &[u8]) -> Option<()> {
-        let last = Shelf::Right.key(&[key, &ordered(time + join.bounds.1)]);
+    fn answer(&mut self, join: &Join, key: &[u8], time: ExactTime, columns: &[u8]) -> Option<()> {
+        let as_of = time.plus(join.bounds.1);
+        *self.answered = as_of.in_nanos().max(*self.answered);
+        let last = self.timed_key(Shelf::Right, key, as_of, &[]);
         let version = self.store.range(&last[..=key.len()], &last).next_back();
         let version = version
             .map(|(_, entry)| entry.value.clone())
@@ -92,12 +97,18 @@ impl Keyed<'_> {
             self.table_time()
         };
         while let Some((name, row)) = self.pop_due(Shelf::Waiting, table_time) {
-            self.answer(join, values_of(&name, 16)?, row.due, &row.value)?;
+            let (key, time) = self.split_key(&name, 8)?;
+            self.answer(join, key, time, &row.value)?;
         }
         let needed = self
             .store
             .first_due(Shelf::Waiting)
-            .map_or(watermark, |due| due.min(watermark));
+            .map_or(watermark, |due| {
+                ExactTime::of_micros(due)
+                    .plus(-join.bounds.1.max(0))
+                    .micros
+                    .min(watermark)
+            });
         while self.pop_due(Shelf::Right, needed).is_some() {}
         Some(())
     }

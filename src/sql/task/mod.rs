@@ -6,8 +6,10 @@
 
 mod aggregate;
 mod clock;
+mod decoder;
 mod deduplicate;
 mod emit;
+mod idle;
 mod join;
 mod keyed;
 mod lookup;
@@ -21,12 +23,15 @@ mod store;
 
 use std::collections::BTreeSet;
 
+pub(crate) use decoder::KeyFormat;
 pub use output::{Destination, Emitted, Output};
+pub use sink::TypedRow;
 pub use status::TaskStatus;
 use streambus_schemas::{Schema, SchemaId};
 
 use crate::Halt;
 use crate::plan::{Exit, Grouping, Operator, Plan, Stage};
+use crate::values::edition;
 use crate::work::{self, Step};
 use clock::Clock;
 use emit::{Emitter, Origin};
@@ -95,6 +100,10 @@ pub struct Task {
     is_corrupt: bool,
     backlog: Backlog,
     joining: Option<JoinCursor>,
+    /// The next offset of its topic.
+    position: i64,
+    /// The latest time that a look-up has asked its table for, since the task began.
+    answered: i128,
 }
 
 /// Whether the state has rows that the watermark has passed. They come before any further input.
@@ -132,15 +141,17 @@ impl Task {
             plan: plan.clone(),
             config,
             mode,
-            source: stage.topic().map(|_| Source::new(stage, has_watermarks)),
+            source: stage.topic().map(|_| Source::new(plan, stage)),
             clock: Clock::new(),
             store: Store::new(mode == Mode::Stored),
             changed: BTreeSet::new(),
-            emitter: Emitter::new(status, config.shuffle_partitions),
+            emitter: Emitter::new(status, config.shuffle_partitions, has_watermarks),
             sent: None,
             is_corrupt: false,
             backlog: Backlog::Empty,
             joining: None,
+            position: 0,
+            answered: i128::MIN,
         }
     }
 
@@ -166,17 +177,22 @@ impl Task {
         Ok(())
     }
 
+    /// Makes each value for the sink a [`TypedRow`], and not JSON.
+    pub fn write_typed_rows(&mut self) {
+        self.emitter.writes_typed = true;
+    }
+
     /// Supplies a schema, or the reason why the registry has none with this id.
     pub fn add_schema(&mut self, id: SchemaId, schema: Result<Schema, String>) {
         if let Some(source) = &mut self.source {
-            source.add_schema(id, schema);
+            source.decoder.add_schema(id, schema);
         }
     }
 
     pub(crate) fn check_schemas(&self, record: &Record<'_>) -> Result<(), Halt> {
         self.source
             .as_ref()
-            .map_or(Ok(()), |source| source.check_schemas(record))
+            .map_or(Ok(()), |source| source.decoder.check_schemas(record))
     }
 
     /// Takes the next record. A late or bad one goes to [`Destination::Side`].
@@ -190,7 +206,8 @@ impl Task {
         out: &mut Output,
     ) -> Result<(), Halt> {
         if let Some(source) = &mut self.source {
-            source.check_schemas(record)?;
+            source.decoder.check_schemas(record)?;
+            edition::enter(self.plan.0.version);
             source.process(&self.plan, record, now_ms, &mut self.emitter, out);
             return Ok(());
         }
@@ -234,13 +251,13 @@ impl Task {
     /// # Errors
     /// [`Halt::Busy`] if there may be more. A commit may come between two calls.
     pub fn release(&mut self, out: &mut Output) -> Result<(), Halt> {
-        if self.has_backlog() {
+        let (step, mut is_due) = (Step::begin(), self.has_backlog());
+        while is_due {
             let watermark = self.clock.watermark;
-            let mut keyed = self.keyed(out);
-            let (done, step) = (keyed.advance(watermark), keyed.step);
-            self.is_corrupt |= done.is_none();
+            self.is_corrupt |= self.keyed(out).advance(watermark).is_none();
             self.backlog = Backlog::Due;
             unless_over(step)?;
+            is_due = self.follow_table();
         }
         self.backlog = Backlog::Empty;
         Ok(())
@@ -257,6 +274,7 @@ impl Task {
     }
 
     fn keyed<'a>(&'a mut self, out: &'a mut Output) -> Keyed<'a> {
+        edition::enter(self.plan.0.version);
         Keyed {
             plan: &self.plan,
             stage: &self.plan.stages()[self.config.stage],
@@ -267,6 +285,7 @@ impl Task {
             out,
             step: Step::begin(),
             joining: &mut self.joining,
+            answered: &mut self.answered,
         }
     }
 
@@ -337,6 +356,7 @@ impl Task {
                 partitions,
                 watermark: watermark.saturating_sub(timing.delay),
                 is_idle,
+                position: (is_idle && self.plan.is_typed()).then(|| self.idle_position()),
             };
             if self.sent.replace(mark) != Some(mark) {
                 self.emitter.broadcast(shuffle, mark, out);
@@ -346,6 +366,7 @@ impl Task {
 
     /// Emits all that is left, because no input follows. Repeat it while it is [`Halt::Busy`].
     pub(crate) fn finish(&mut self, out: &mut Output) -> Result<(), Halt> {
+        edition::enter(self.plan.0.version);
         let plan = self.plan.clone();
         let stage = &plan.stages()[self.config.stage];
         let has_keys = |input: &usize| match &plan.stages()[*input].exit {
@@ -388,7 +409,7 @@ impl Task {
         let stage = self.stage();
         let due = keyed::first_due(&stage.operator, &self.store);
         let progress = match stage.operator {
-            Operator::Lookup(_) => self.clock.side(1),
+            Operator::Lookup(_) => self.clock.table(),
             _ => self.clock.progress(&stage.operator),
         };
         let (side, partition) = progress.sender;
@@ -408,7 +429,7 @@ impl Task {
             absent_fields: self
                 .source
                 .as_ref()
-                .map(Source::absent_fields)
+                .map(|source| source.decoder.absent_fields())
                 .unwrap_or_default(),
             ..self.emitter.status.clone()
         }

@@ -77,7 +77,9 @@ fn sum(one: &Value<'_>, two: &Value<'_>) -> Value<'static> {
 #[inline]
 pub(super) fn check(fold: Fold, value: Value<'_>) -> Result<Value<'_>, Failure> {
     match (fold, &value) {
-        (Fold::Sum | Fold::Avg, Value::Bool(_)) => value.number(),
+        (Fold::Sum | Fold::Avg, Value::Bool(_) | Value::Moment(_) | Value::Struct(_)) => {
+            value.number()
+        }
         (Fold::Sum | Fold::Avg, other) if !other.is_number() && !other.is_null() => Err(format!(
             "sum and avg take numbers, not {}; add a CAST",
             other.described()
@@ -122,10 +124,8 @@ impl Partial {
                     self.distinct.insert(scratch.clone());
                 }
             } else {
-                if let (Value::Text(text) | Value::Json(text), Fold::Min | Fold::Max) =
-                    (value, aggregate.fold)
-                {
-                    grown += text.len();
+                if aggregate.fold != Fold::Count {
+                    grown += value.text_bytes();
                 }
                 self.accumulators[index].add(aggregate.fold, 1, value);
             }

@@ -2,11 +2,15 @@
 //! and then a row or a watermark.
 
 use crate::values::codec::{self, Reader};
+use crate::values::time::ExactTime;
 
 const VERSION: u8 = 1;
 const MARK: u8 = 0;
 const ROW: u8 = 1;
 const DELETION: u8 = 2;
+/// As `ROW` and `DELETION`, with nanoseconds behind the time. They need plan version 2.
+const EXACT_ROW: u8 = 3;
+const EXACT_DELETION: u8 = 4;
 /// The watermark of a partition that has had no event time.
 pub(super) const UNKNOWN: i64 = i64::MIN;
 
@@ -19,12 +23,17 @@ pub(super) struct Mark {
     pub(super) watermark: i64,
     /// An idle sender does not hold the others back.
     pub(super) is_idle: bool,
+    /// Where an idle sender has stopped, from plan version 2 on: the next offset of its partition,
+    /// or the sum of those of all partitions that it gets its time from.
+    pub(super) position: Option<i64>,
 }
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Parcel<'a> {
     pub(super) side: usize,
     pub(super) time: i64,
+    /// What the time has beyond its microseconds.
+    pub(super) nanos: u16,
     pub(super) key: &'a [u8],
     /// The columns, or partial aggregates.
     pub(super) payload: &'a [u8],
@@ -38,12 +47,27 @@ pub(super) enum Message<'a> {
     Parcel(Parcel<'a>),
 }
 
+impl Parcel<'_> {
+    pub(super) fn exact_time(&self) -> ExactTime {
+        ExactTime {
+            micros: self.time,
+            nanos: self.nanos,
+        }
+    }
+}
+
 impl Mark {
     pub(super) fn put(&self, out: &mut Vec<u8>) {
         codec::put_count(self.partition.into(), out);
         codec::put_count(self.partitions.into(), out);
         codec::put_int(self.watermark, out);
-        out.push(self.is_idle.into());
+        match self.position {
+            Some(position) => {
+                out.push(2);
+                codec::put_int(position, out);
+            }
+            None => out.push(self.is_idle.into()),
+        }
     }
 
     pub(super) fn take(reader: &mut Reader<'_>) -> Option<Mark> {
@@ -51,7 +75,12 @@ impl Mark {
             partition: reader.count()?.try_into().ok()?,
             partitions: reader.count()?.try_into().ok()?,
             watermark: reader.int()?,
-            is_idle: reader.byte()? == 1,
+            is_idle: *reader.0.first()? > 0,
+            position: match reader.byte()? {
+                0 | 1 => None,
+                2 => Some(reader.int()?),
+                _ => return None,
+            },
         };
         (mark.partition < mark.partitions).then_some(mark)
     }
@@ -66,9 +95,17 @@ impl<'a> Message<'a> {
                 mark.put(out);
             }
             Message::Parcel(parcel) => {
-                let kind = if parcel.is_deletion { DELETION } else { ROW };
+                let kind = match (parcel.is_deletion, parcel.nanos) {
+                    (false, 0) => ROW,
+                    (true, 0) => DELETION,
+                    (false, _) => EXACT_ROW,
+                    (true, _) => EXACT_DELETION,
+                };
                 out.extend([VERSION, kind, u8::from(parcel.side == 1)]);
                 codec::put_int(parcel.time, out);
+                if parcel.nanos > 0 {
+                    codec::put_count(parcel.nanos.into(), out);
+                }
                 codec::put_bytes(parcel.key, out);
                 out.extend_from_slice(parcel.payload);
             }
@@ -82,13 +119,24 @@ impl<'a> Message<'a> {
         match kind {
             _ if version != VERSION || side >= sides => None,
             MARK => Some(Message::Mark(side, Mark::take(&mut reader)?)),
-            ROW | DELETION => Some(Message::Parcel(Parcel {
-                side,
-                time: reader.time()?,
-                key: reader.bytes()?,
-                payload: reader.0,
-                is_deletion: kind == DELETION,
-            })),
+            ROW..=EXACT_DELETION => {
+                let ExactTime {
+                    micros: time,
+                    nanos,
+                } = if kind < EXACT_ROW {
+                    ExactTime::of_micros(reader.time()?)
+                } else {
+                    reader.exact_time()?
+                };
+                Some(Message::Parcel(Parcel {
+                    side,
+                    time,
+                    nanos,
+                    key: reader.bytes()?,
+                    payload: reader.0,
+                    is_deletion: matches!(kind, DELETION | EXACT_DELETION),
+                }))
+            }
             _ => None,
         }
     }

@@ -1,18 +1,56 @@
 //! Turns a row into a record of the result.
 
+use std::collections::BTreeMap;
+
+use streambus_schemas::{Format, Schema};
+
 use super::emit::Origin;
 use super::output::{Headers, header_bytes};
 use super::{Destination, Output};
 use crate::plan::{Column, Label, Sink};
 use crate::values::codec::{self, Reader};
+use crate::values::nested::{self, Likeness};
 use crate::values::{Failure, Value, json};
 use crate::work::{self, ROW_BYTES_MAX, check_row};
+
+/// The value of a row with its types, for a sink that has a schema. It is never stored.
+#[derive(Debug, Clone, Copy)]
+pub struct TypedRow<'a>(pub &'a [u8]);
+
+impl TypedRow<'_> {
+    /// The row in a schema, with the id in front.
+    ///
+    /// # Errors
+    /// Which field can't take its value, and the remedy.
+    pub fn encode(self, id: i32, schema: &Schema) -> Result<Vec<u8>, String> {
+        crate::values::edition::enter(crate::PLAN_VERSION);
+        let encoded = match Reader(self.0).value() {
+            Some(row)
+                if schema.format() != Format::Json
+                    && !matches!(row, Value::Text(_))
+                    && self.0.len() <= streambus_schemas::PAYLOAD_BYTES_MAX =>
+            {
+                schema.write(id, &row.datum())
+            }
+            // A text for `_value` is the JSON of the whole message.
+            _ => schema.encode_framed(id, &[], &String::from_utf8_lossy(&self.json())),
+        };
+        encoded.map_err(|why| why.to_string())
+    }
+
+    /// What a sink without a schema would get.
+    pub fn json(self) -> Vec<u8> {
+        let mut out = Vec::new();
+        write_plain(&Reader(self.0).value().unwrap_or_default(), &mut out);
+        out
+    }
+}
 
 pub(super) fn write(
     sink: &Sink,
     row: &[Value<'_>],
     origin: Origin<'_>,
-    is_updating: bool,
+    (is_updating, is_typed): (bool, bool),
     (key, value): (&mut Vec<u8>, &mut Vec<u8>),
     out: &mut Output,
 ) -> Result<(), Failure> {
@@ -21,8 +59,26 @@ pub(super) fn write(
     let has_key = write_key(sink, row, origin, is_updating, key)?;
     let has_value = match &sink.value {
         _ if origin.is_deletion => false,
-        Some(expr) => write_plain(&expr.eval(row)?, value),
-        None => write_object(&sink.columns, row, value).map(|()| true)?,
+        Some(expr) => match expr.eval(row)? {
+            whole if is_typed => {
+                codec::put_value(&whole, value);
+                !whole.is_null()
+            }
+            whole => write_plain(&whole, value),
+        },
+        None if is_typed => {
+            let mut packed = Vec::new();
+            codec::put_value(&Value::Null, &mut packed);
+            write_members::<true>(&sink.columns, row, &mut packed)?;
+            codec::put_value(&Value::Struct(packed.into()), value);
+            true
+        }
+        None => {
+            value.push(b'{');
+            write_members::<false>(&sink.columns, row, value)?;
+            value.push(b'}');
+            true
+        }
     };
     let timestamp_ms = match sink
         .timestamp
@@ -84,7 +140,8 @@ fn write_key(
 fn write_plain(value: &Value<'_>, out: &mut Vec<u8>) -> bool {
     match value {
         Value::Null => return false,
-        Value::Text(_) | Value::Date(_) | Value::Interval(_) => {
+        Value::Moment(time) => out.extend_from_slice(time.to_string().as_bytes()),
+        Value::Text(_) | Value::Bytes(..) | Value::Date(_) | Value::Interval(_) => {
             out.extend_from_slice(value.text().as_bytes());
         }
         Value::Timestamp(micros) => crate::values::time::write_iso(*micros, out),
@@ -93,46 +150,79 @@ fn write_plain(value: &Value<'_>, out: &mut Vec<u8>) -> bool {
     true
 }
 
-fn write_object(columns: &[Column], row: &[Value<'_>], out: &mut Vec<u8>) -> Result<(), Failure> {
-    let is_named = |name: &str| {
-        let mut labels = columns.iter().map(|column| &column.label);
-        labels.any(|label| matches!(label, Label::Name(own) if own.eq_ignore_ascii_case(name)))
-    };
+#[inline]
+fn write_member<const IS_TYPED: bool>(name: &str, value: &Value<'_>, out: &mut Vec<u8>) {
+    if IS_TYPED {
+        nested::put_name(name, &[], out);
+        codec::put_value(value, out);
+    } else {
+        json::write_name(name, out);
+        json::write(value, out);
+    }
+}
+
+fn write_members<const IS_TYPED: bool>(
+    columns: &[Column],
+    row: &[Value<'_>],
+    out: &mut Vec<u8>,
+) -> Result<(), Failure> {
+    let named = columns.iter().filter_map(|column| match &column.label {
+        Label::Name(name) => Some(name),
+        _ => None,
+    });
     // A name that an earlier `*` has too gets a suffix.
-    let mut stars = columns
-        .iter()
-        .filter(|column| matches!(column.label, Label::Star(_)));
-    let mut taken = stars
-        .nth(1)
-        .map(|_| std::collections::BTreeMap::<String, usize>::new());
-    out.push(b'{');
+    let mut taken =
+        (columns.len() - named.clone().count() > 1).then(BTreeMap::<String, usize>::new);
+    let mut renamed = |name: &str| {
+        let count = *taken
+            .as_mut()?
+            .entry(name.to_owned())
+            .and_modify(|count| *count += 1)
+            .or_default();
+        (count > 0).then(|| format!("{name}_{count}"))
+    };
     for column in columns {
         match (&column.label, column.expr.eval(row)?) {
-            (Label::Name(name), value) => {
-                json::write_name(name, out);
-                json::write(&value, out);
-            }
+            (Label::Name(name), value) => write_member::<IS_TYPED>(name, &value, out),
             (Label::Star(except), Value::Json(object)) => json::members(&object, |name, value| {
-                if is_named(name) || except.iter().any(|one| one.eq_ignore_ascii_case(name)) {
+                if named
+                    .clone()
+                    .chain(except)
+                    .any(|one| one.eq_ignore_ascii_case(name))
+                {
                     return;
                 }
-                let count = taken.as_mut().map(|taken| {
-                    *taken
-                        .entry(name.to_owned())
-                        .and_modify(|count| *count += 1)
-                        .or_default()
-                });
-                match count {
-                    None | Some(0) => json::write_name(name, out),
-                    Some(count) => json::write_name(&format!("{name}_{count}"), out),
-                }
-                json::write_compact(value, out);
+                // JSON keeps its digits and its escapes as they are.
+                let value = if IS_TYPED {
+                    json::parse(value)
+                } else {
+                    Value::Json(value.into())
+                };
+                write_member::<IS_TYPED>(renamed(name).as_deref().unwrap_or(name), &value, out);
             })?,
+            (Label::Star(except), Value::Struct(packed)) => {
+                for member in nested::members(&packed) {
+                    // A masked field stays masked when a schema renames it.
+                    if named
+                        .clone()
+                        .chain(except)
+                        .all(|one| member.likeness(one) == Likeness::None)
+                    {
+                        write_member::<IS_TYPED>(
+                            renamed(member.name).as_deref().unwrap_or(member.name),
+                            &member.value,
+                            out,
+                        );
+                    }
+                }
+            }
+            (Label::Star(_), other) if !other.is_null() => {
+                return Err(format!("* takes an object, not {}", other.described()));
+            }
             _ => {}
         }
         check_row(out.len())?;
     }
-    out.push(b'}');
     Ok(())
 }
 

@@ -48,6 +48,12 @@ pub struct TaskStatus {
     pub last_problem: Option<String>,
     /// The fields of the query that none of its records has had.
     pub absent_fields: Vec<String>,
+    /// The offset and the event time in milliseconds of the last record beyond `ahead_max`.
+    pub too_far_ahead: Option<(i64, i64)>,
+    /// The same of the record whose time has last made another one late.
+    pub made_late: Option<(i64, i64)>,
+    /// The versions of a table that came after a later row had been answered.
+    pub overtaken: u64,
 }
 
 #[derive(Debug, Clone, Copy)]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::{Destination, Halt, Output, Plan, Record, Task, TaskConfig, TaskStatus, compile};
+use crate::{Destination, Halt, Output, Plan, Record, Task, TaskConfig, TaskStatus};
 
 pub(super) const PARTITIONS: u32 = 2;
 
@@ -30,7 +30,11 @@ pub(super) struct Cluster {
 
 impl Cluster {
     pub(super) fn new(sql: &str) -> Cluster {
-        let plan = compile(sql).unwrap_or_else(|error| panic!("{sql}: {error}"));
+        Cluster::with(sql, crate::PLAN_VERSION, 1 << 24)
+    }
+
+    pub(super) fn with(sql: &str, version: u32, state_bytes_max: usize) -> Cluster {
+        let plan = super::planned(sql, version);
         let mut workers = Vec::new();
         for stage in 0..plan.stages().len() {
             for partition in 0..PARTITIONS {
@@ -39,7 +43,7 @@ impl Cluster {
                     partition,
                     partitions: PARTITIONS,
                     shuffle_partitions: PARTITIONS,
-                    state_bytes_max: 1 << 24,
+                    state_bytes_max,
                 };
                 let (task, out) = (Task::new(&plan, config), Output::default());
                 workers.push(Worker {
@@ -81,12 +85,32 @@ impl Cluster {
     /// Lets a task do up to `count` steps after which it could commit. The timestamp of a record is
     /// the cluster's time.
     pub(super) fn read(&mut self, index: usize, count: usize) {
+        let end = |at| {
+            self.inputs
+                .get(&at)
+                .map_or(0, |all| all.len().try_into().unwrap())
+        };
+        let stages = self.plan.stages().iter().enumerate();
+        let ends: Vec<_> = stages
+            .filter_map(|(at, stage)| {
+                Some((
+                    stage.topic()?,
+                    (0..PARTITIONS).map(|it| end((at, it))).collect(),
+                ))
+            })
+            .collect();
         let worker = &mut self.workers[index];
         let input = self
             .inputs
             .entry((worker.config.stage, worker.config.partition))
             .or_default();
+        if worker.position < input.len() && count > 0 {
+            worker.task.forget_ends();
+        }
         for _ in 0..count {
+            if worker.task.wants_ends() {
+                worker.task.set_ends(&ends);
+            }
             if worker.task.release(&mut worker.out).is_err() {
                 continue;
             }
@@ -119,6 +143,9 @@ impl Cluster {
             .inputs
             .entry((worker.config.stage, worker.config.partition))
             .or_default();
+        worker
+            .task
+            .set_position(worker.position.try_into().unwrap());
         let is_at_end = worker.position == input.len();
         while worker.task.flush(self.now_ms, is_at_end, &mut worker.out) == Err(Halt::Busy) {}
         let out = std::mem::take(&mut worker.out);

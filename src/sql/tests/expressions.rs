@@ -1,5 +1,7 @@
 //! Expressions where DuckDB cannot judge: failures, and values without a schema.
 
+use streambus_schemas::{Moment, Spelling, TimeForm};
+
 use super::{once, texts};
 use crate::Destination;
 use crate::functions::Function;
@@ -109,6 +111,15 @@ fn extremes() -> Vec<Value<'static>> {
     values.extend(["", "aé😀", "week", "year", "%b %Y"].map(|text| Value::Text(text.into())));
     values.extend(["{}", "[1]"].map(|text| Value::Json(text.into())));
     values.extend([time::DAY, i64::MIN].map(Value::Interval));
+    for (form, count) in [
+        (TimeForm::Days, i64::MAX),
+        (TimeForm::MicrosOfDay, -1),
+        (TimeForm::Iso, 1),
+    ] {
+        values.push(Value::Moment(Moment::new(0, form).with_count(count)));
+    }
+    values.push(Value::Bytes(vec![0xff].into(), Spelling::Uuid));
+    values.push(crate::values::nested::list(&values[..3]));
     values.push(Value::Timestamp(time::RANGE.end - 1));
     values
 }

@@ -8,7 +8,7 @@ use super::texts;
 use crate::{Destination, Halt, Local, Output, Plan, Record, Task, TaskConfig, compile};
 
 /// Plan version 1. After a release these never change. The shuffle records stand before the bar.
-pub(super) const GOLDEN: [(&str, &str); 7] = [
+const GOLDEN: [(&str, &str); 7] = [
     (
         "SELECT k, count(DISTINCT v), avg(v), min(k) FROM TUMBLE(a, ts, INTERVAL 1 \
          SECOND) GROUP BY k, window_end",
@@ -56,11 +56,21 @@ pub(super) const GOLDEN: [(&str, &str); 7] = [
     ),
 ];
 
+/// Each text with its plan version and its bytes. The file has a text and its bytes in turn.
+pub(super) fn golden() -> Vec<(&'static str, u32, &'static str)> {
+    let lines: Vec<_> = include_str!("golden/plan-2.txt").lines().collect();
+    let first = GOLDEN.map(|(sql, bytes)| (sql, 1, bytes));
+    first
+        .into_iter()
+        .chain(lines.chunks(2).map(|pair| (pair[0], 2, pair[1])))
+        .collect()
+}
+
 type Logged = Vec<(Vec<u8>, Vec<u8>)>;
 
 /// The shuffle records of one input record for each topic, and the last stage's changelog.
-pub(super) fn stored(sql: &str) -> (Plan, Vec<Vec<u8>>, Logged) {
-    let plan = compile(sql).unwrap();
+pub(super) fn stored(sql: &str, version: u32) -> (Plan, Vec<Vec<u8>>, Logged) {
+    let plan = super::planned(sql, version);
     let task = |stage| {
         Task::new(
             &plan,
@@ -76,11 +86,12 @@ pub(super) fn stored(sql: &str) -> (Plan, Vec<Vec<u8>>, Logged) {
     let (last, mut out) = (plan.stages().len() - 1, Output::default());
     for mut source in (0..last).map(task) {
         let record = Record {
-            value: Some(br#"{"k":"a","v":3,"ts":7,"o":[]}"#),
+            value: Some(br#"{"k":"a","v":3,"ts":7,"o":[],"ns":"1970-01-01T00:00:00.007000123Z"}"#),
             ..Record::default()
         };
         source.process(&record, 0, &mut out).unwrap();
-        source.flush(0, false, &mut out).unwrap();
+        source.set_position(1);
+        source.flush(0, true, &mut out).unwrap();
     }
     let shuffled = out.iter().filter(|one| one.to != Destination::Changelog);
     let shuffled: Vec<_> = shuffled.map(|one| one.value.unwrap().to_vec()).collect();
@@ -115,8 +126,8 @@ fn hex(bytes: &[u8]) -> String {
 
 #[test]
 fn stored_records_have_their_golden_bytes() {
-    let actual = GOLDEN.map(|(sql, _)| {
-        let (_, shuffled, logged) = stored(sql);
+    let wrong = golden().into_iter().filter_map(|(sql, version, wanted)| {
+        let (_, shuffled, logged) = stored(sql, version);
         let mut words: Vec<_> = shuffled.iter().map(|value| hex(value)).collect();
         words.push("|".to_owned());
         words.extend(
@@ -124,9 +135,10 @@ fn stored_records_have_their_golden_bytes() {
                 .iter()
                 .map(|(key, value)| format!("{}={}", hex(key), hex(value))),
         );
-        words.join(" ")
+        (words.join(" ") != wanted).then(|| format!("\n{sql}\n{}", words.join(" ")))
     });
-    assert_eq!(actual, GOLDEN.map(|golden| golden.1));
+    let wrong: String = wrong.collect();
+    assert!(wrong.is_empty(), "{wrong}");
 }
 
 #[test]
@@ -200,5 +212,74 @@ fn each_format_of_the_registry_gives_the_same_row() {
             "{format}"
         );
         assert!(texts(&out, Destination::Side)[0].contains("key: schema 6: there is none"));
+    }
+}
+
+#[test]
+fn typed_values_and_keys_have_their_golden_bytes() {
+    use crate::values::{Value, codec};
+    use streambus_schemas::{Datum, Moment, Named, Spelling, TimeForm};
+    let synonyms = ["b".to_owned()];
+    let cases = [
+        (
+            Datum::Time(Moment::new(2_000_000, TimeForm::Micros)),
+            "0b0500a01f",
+            "0304",
+        ),
+        (
+            Datum::Time(Moment {
+                nanos: 500_000,
+                form: TimeForm::Protobuf,
+                is_local: true,
+            }),
+            "0b0101e80700",
+            "073fe0000000000000",
+        ),
+        (
+            Datum::Bytes(vec![0x61].into(), Spelling::Base64),
+            "0c010161",
+            "090161",
+        ),
+        (
+            Datum::Record(vec![Named {
+                name: "a".into(),
+                synonyms: &synonyms,
+                value: Datum::Null,
+            }]),
+            "0e0700016102016200",
+            "0e050001610000",
+        ),
+        (
+            Datum::Known(Box::new(Datum::Int(1)), Vec::new()),
+            "0e020302",
+            "0302",
+        ),
+    ];
+    for (datum, as_value, as_key) in cases {
+        let (value, mut bytes, mut key) = (Value::from(&datum), Vec::new(), Vec::new());
+        codec::put_value(&value, &mut bytes);
+        codec::put_join_key(&value, &mut key);
+        assert_eq!([hex(&bytes), hex(&key)], [as_value, as_key]);
+        assert_eq!(codec::Reader(&bytes).value(), Some(value));
+    }
+}
+
+#[test]
+fn a_query_of_the_first_version_keeps_its_keys_and_its_defaults() {
+    let sql = "SELECT DISTINCT [v], {'a': o}, ns + INTERVAL 0 SECOND, v * 0.50 FROM a";
+    let (plan, shuffled, _) = stored(sql, 1);
+    let key = "0a035b335d0a087b2261223a5b5d7d04b06d080200000000000000000000000000000096";
+    assert_eq!(hex(&shuffled[0]), format!("0101000024{key}{key}"));
+    assert_eq!(plan.ahead_max(), crate::values::time::DAY);
+    for new in [
+        "SELECT ns::TIMESTAMP_NS FROM a",
+        "SELECT _key FROM a WITH (key_format = 'int32')",
+    ] {
+        assert!(
+            crate::compile_here(new, 1)
+                .unwrap_err()
+                .message
+                .contains("cluster version 3")
+        );
     }
 }

@@ -2,14 +2,17 @@
 
 mod bounds;
 mod cluster;
+mod exact;
 mod expressions;
 mod formats;
 mod fuzz;
 mod mutations;
+mod pauses;
 mod refusals;
 mod restore;
 mod results;
 mod time;
+mod typed;
 
 use crate::{Destination, Local, Output, Record, compile};
 
@@ -60,4 +63,24 @@ fn once(sql: &str, values: &[&str]) -> Output {
     local.finish(&mut out).unwrap();
     local.settle(&mut out).unwrap();
     out
+}
+
+/// The rows of a one-off query, and then its side records.
+fn answer(sql: &str, values: &[&str]) -> String {
+    let out = once(sql, values);
+    [
+        texts(&out, Destination::Sink),
+        texts(&out, Destination::Side),
+    ]
+    .concat()
+    .join(" ")
+}
+
+fn planned(sql: &str, version: u32) -> crate::Plan {
+    let plan = if version == crate::PLAN_VERSION {
+        compile(sql)
+    } else {
+        crate::compile_here(sql, version)
+    };
+    plan.unwrap_or_else(|error| panic!("{sql}: {error}"))
 }

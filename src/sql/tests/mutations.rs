@@ -110,10 +110,10 @@ fn times_survive_printing_and_parsing() {
 
 #[test]
 fn any_bytes_in_an_internal_topic_are_read_or_refused() {
-    let pool: Vec<u8> = (0..=12).chain([0x7f, 0x80, 0xff]).collect();
+    let pool: Vec<u8> = (0..=15).chain([0x7f, 0x80, 0xff]).collect();
     let mut refused = 0;
-    for (sql, _) in super::formats::GOLDEN {
-        let (plan, shuffled, logged) = super::formats::stored(sql);
+    for (sql, version, _) in super::formats::golden() {
+        let (plan, shuffled, logged) = super::formats::stored(sql, version);
         for seed in 0..2000 {
             let config = TaskConfig {
                 stage: plan.stages().len() - 1,

@@ -47,7 +47,7 @@ fn queries() -> Vec<String> {
 /// Fills the topics. Some records are late, and the last ones close all windows.
 fn filled(sql: &str, seed: u64) -> Cluster {
     let mut cluster = Cluster::new(&format!(
-        "INSERT INTO out {sql} WITH (lateness = '1 second')"
+        "INSERT INTO out {sql} WITH (lateness = '1 second', ahead_max = '1 day')"
     ));
     let mut dice = Dice::new(seed);
     for (topic, disorder) in [("a", 20), ("b", 20), ("sorted", 1)] {

@@ -45,6 +45,10 @@ fn a_window_closes_when_every_partition_has_passed_its_end_and_the_lateness() {
     );
     assert_has(&cluster.side[0], r#""topic":"t","partition":1,"offset":3"#);
     assert_has(&cluster.explain(), "1 late");
+    assert_has(
+        &cluster.explain(),
+        "Offset 2 in partition 1 of topic t has the time",
+    );
 }
 
 #[test]
@@ -146,10 +150,14 @@ fn close_after_lets_the_clock_close_windows_through_all_stages() {
 #[test]
 fn a_time_far_ahead_of_the_clock_does_not_make_other_records_late() {
     let mut cluster = Cluster::new(COUNT);
-    at(&mut cluster, 0, &[1000, 90_000_000, 2000, 20_000]);
+    at(&mut cluster, 0, &[1000, 32_400_000, 2000, 20_000]);
     assert_eq!(cluster.wait(10_000), [r#"{"n":2}"#]);
     assert_eq!(cluster.side.len(), 1);
-    assert_has(&cluster.side[0], "more than 1 day ahead of the clock");
+    assert_has(&cluster.side[0], "more than 5 minutes ahead of the clock");
+    assert_has(
+        &cluster.explain(),
+        "Offset 1 in partition 0 of topic t has the time 1970-01-01T09:",
+    );
 }
 
 #[test]

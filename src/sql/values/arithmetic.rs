@@ -1,5 +1,7 @@
 //! The arithmetic operators. Integers and decimals fail on overflow; doubles follow IEEE 754.
 
+use streambus_schemas::TimeForm;
+
 use super::decimal::Decimal;
 use super::{Failure, Value, time, whole};
 
@@ -24,7 +26,7 @@ impl Arithmetic {
             (Value::Null, _) | (_, Value::Null) => Some(Value::Null),
             (Value::Int(one), Value::Int(two)) => self.integers(*one, *two),
             _ if one.is_number() && two.is_number() => self.numbers(one, two)?,
-            _ => self.times(one, two)?,
+            _ => self.typed(one, two)?,
         };
         result.ok_or_else(|| {
             let divides = matches!(self, Divide | Quotient | Remainder);
@@ -84,8 +86,39 @@ impl Arithmetic {
         })))
     }
 
+    /// A time that Avro counts is also its number. Adding to that number moves the time.
+    fn typed(self, one: &Value<'_>, two: &Value<'_>) -> Result<Option<Value<'static>>, Failure> {
+        use Value::{Int, Moment};
+        match (one.meaning(), two.meaning()) {
+            (Some(one), _) => return self.apply(&one, two).map(Some),
+            (_, Some(two)) => return self.apply(one, &two).map(Some),
+            _ => {}
+        }
+        let is_number = |value: &Value<'_>| value.is_number() || value.count().is_some();
+        if !is_number(one) || !is_number(two) {
+            return self.times(one, two);
+        }
+        Ok(Some(
+            match (self, one, two, self.apply(&one.number()?, &two.number()?)?) {
+                (_, Moment(first), Moment(second), _)
+                    if first.form.unit() != second.form.unit() =>
+                {
+                    return Err(self.failure(
+                        "different units",
+                        one,
+                        two,
+                        "cast both to TIMESTAMP",
+                    ));
+                }
+                (Add | Subtract, Moment(time), Int(_), Int(count))
+                | (Add, Int(_), Moment(time), Int(count)) => Moment(time.with_count(count)),
+                (.., number) => number,
+            },
+        ))
+    }
+
     fn times(self, one: &Value<'_>, two: &Value<'_>) -> Result<Option<Value<'static>>, Failure> {
-        use Value::{Date, Int, Interval, Timestamp};
+        use Value::{Date, Int, Interval, Moment, Timestamp};
         let shift = |micros: i64, by: Option<i64>| {
             let moved = if self == Add {
                 micros.checked_add(by?)
@@ -98,13 +131,20 @@ impl Arithmetic {
             (Add, Interval(one), Interval(two)) => one.checked_add(*two).map(Interval),
             (Subtract, Interval(one), Interval(two)) => one.checked_sub(*two).map(Interval),
             (Add | Subtract, at, Interval(by)) | (Add, Interval(by), at) => {
-                shift(at.timestamp()?, Some(*by)).map(Timestamp)
+                let from = at.exact_time()?;
+                shift(from.micros, Some(*by))
+                    .map(|micros| Value::of_time(time::ExactTime { micros, ..from }))
             }
             (Add | Subtract, Date(at), Int(days)) | (Add, Int(days), Date(at)) => {
                 shift(*at, days.checked_mul(time::DAY)).map(Date)
             }
             (Subtract, Date(one), Date(two)) => Some(Int((one - two) / time::DAY)),
-            (Subtract, Timestamp(_), _) | (Subtract, _, Timestamp(_)) => {
+            (Subtract, Date(_), Moment(day)) | (Subtract, Moment(day), Date(_))
+                if day.form == TimeForm::Days =>
+            {
+                Some(Int((one.timestamp()? - two.timestamp()?) / time::DAY))
+            }
+            (Subtract, Timestamp(_) | Moment(_), _) | (Subtract, _, Timestamp(_) | Moment(_)) => {
                 Some(Interval(one.timestamp()? - two.timestamp()?))
             }
             (Multiply, Interval(length), by) | (Multiply, by, Interval(length)) => {

@@ -2,8 +2,11 @@
 
 use std::borrow::Cow;
 
+use streambus_schemas::{Moment, Spelling, TimeForm};
+
 use super::decimal::Decimal;
-use super::{Failure, Value, json, time, whole};
+use super::time::ExactTime;
+use super::{Failure, Value, edition, json, time, whole};
 
 /// The target of a `CAST`.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -17,8 +20,10 @@ pub(crate) enum Type {
     Decimal(u8, u8),
     Text,
     Timestamp,
+    TimestampNs,
     Date,
     Json,
+    Uuid,
 }
 
 impl Value<'_> {
@@ -45,7 +50,8 @@ impl Value<'_> {
             Value::Bool(value) => Some(Value::Int((*value).into())),
             Value::Text(text) => parse_number(text.trim()),
             number if number.is_number() => Some(number.view().into_owned()),
-            _ => None,
+            Value::Moment(time) => time.count().map(Value::Int),
+            _ => self.meaning().filter(Value::is_number),
         }
         .ok_or_else(|| self.unfit("a number"))
     }
@@ -88,12 +94,43 @@ impl Value<'_> {
             Value::Int(millis) => millis.checked_mul(1000),
             Value::Double(_) | Value::Decimal(_) => whole((self.double()? * 1000.0).round()),
             Value::Text(text) => time::parse(text.trim()),
-            _ => None,
+            Value::Moment(time) if !time.form.is_of_day() => {
+                Some(ExactTime::of_nanos(time.nanos).micros)
+            }
+            _ => self.meaning().and_then(|it| it.timestamp().ok()),
         }
         .filter(|micros| time::RANGE.contains(micros))
         .ok_or_else(|| {
             self.unfit("TIMESTAMP, which takes ISO 8601 text or milliseconds since 1970")
         })
+    }
+
+    /// As [`Value::timestamp`], with nanoseconds.
+    #[inline]
+    pub(crate) fn exact_time(&self) -> Result<ExactTime, Failure> {
+        let of_millis = |millis: Decimal| Some(ExactTime::of_nanos(millis.with_scale(6)?.units));
+        let exact = match self {
+            Value::Int(_) | Value::Timestamp(_) => None,
+            _ if !edition::is_typed() => None,
+            Value::Text(text) => time::parse_exact(text.trim()),
+            Value::Moment(time) if !time.form.is_of_day() => Some(ExactTime::of_nanos(time.nanos)),
+            Value::Decimal(millis) => of_millis(*millis),
+            // For a time of today, a double's digits below a microsecond are noise.
+            Value::Double(millis) if millis.abs() < 1e9 => {
+                Decimal::of_double(*millis).and_then(of_millis)
+            }
+            _ => None,
+        };
+        let exact = exact.filter(|time| time::RANGE.contains(&time.micros));
+        exact.map_or_else(|| self.timestamp().map(ExactTime::of_micros), Ok)
+    }
+
+    /// The timestamp of an exact time.
+    pub(crate) fn of_time(time: ExactTime) -> Value<'static> {
+        match time.nanos {
+            0 => Value::Timestamp(time.micros),
+            _ => Value::Moment(Moment::new(time.in_nanos(), TimeForm::Iso)),
+        }
     }
 
     /// The value as `CAST(value AS VARCHAR)` prints it.
@@ -108,6 +145,20 @@ impl Value<'_> {
             Value::Timestamp(micros) => time::timestamp_text(*micros).into(),
             Value::Date(micros) => time::date_text(*micros).into(),
             Value::Interval(micros) => time::interval_text(*micros).into(),
+            Value::Moment(time) if time.form == TimeForm::Iso => {
+                let text = time.to_string().replace('T', " ");
+                text.trim_end_matches(['Z', '0'])
+                    .trim_end_matches('.')
+                    .to_owned()
+                    .into()
+            }
+            Value::Moment(time) => time.to_string().into(),
+            Value::Bytes(bytes, spelling) => spelling.text(bytes).into(),
+            Value::List(_) | Value::Struct(_) => {
+                let mut out = Vec::new();
+                json::write(self, &mut out);
+                String::from_utf8_lossy(&out).into_owned().into()
+            }
         }
     }
 
@@ -131,7 +182,10 @@ impl Value<'_> {
                     Value::Double(number) if !number.is_finite() => None,
                     Value::Double(number) => {
                         let units = number * 10_i128.pow(scale.into()) as f64;
-                        Decimal::new(units.round() as i128, scale)
+                        // A product this large has digits that the number never had.
+                        let printed = (units.abs() > 1e15 && scale > 0 && edition::is_typed())
+                            .then(|| Decimal::of_double(number)?.with_scale(scale));
+                        printed.unwrap_or_else(|| Decimal::new(units.round() as i128, scale))
                     }
                     exact => exact.decimal()?.with_scale(scale),
                 };
@@ -140,6 +194,13 @@ impl Value<'_> {
             }
             (Type::Text, _) => self.text().into_owned().into(),
             (Type::Timestamp, _) => Value::Timestamp(self.timestamp()?),
+            (Type::TimestampNs, _) => Value::of_time(self.exact_time()?),
+            (Type::Uuid, Value::Bytes(bytes, _)) if bytes.len() == 16 => {
+                Spelling::Uuid.text(bytes).into()
+            }
+            (Type::Uuid, _) => Spelling::Uuid
+                .text(&Spelling::uuid(&self.text()).ok_or_else(|| self.unfit("UUID"))?)
+                .into(),
             (Type::Date, _) => Value::Date(time::floor(self.timestamp()?, time::DAY)),
             (Type::Json, Value::Text(text)) => json::parse_checked(text)?.into_owned(),
             (Type::Json, _) => self,

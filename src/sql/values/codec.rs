@@ -1,10 +1,16 @@
 //! The bytes of values in shuffle and changelog records. They are stored, so they never change.
 //!
 //! A value is a tag and its content. No value's bytes begin with those of another, so keys with
-//! the same number of values can be searched by prefix.
+//! the same number of values can be searched by prefix. Tags from 11 on need plan version 2.
+
+use streambus_schemas::{Moment, Spelling, TimeForm};
 
 use super::decimal::Decimal;
-use super::{Value, time, whole};
+use super::nested::{self, Member};
+use super::{Value, edition, time, whole};
+
+/// Deeper than a record and the expressions of all stages can nest a value.
+const DEPTH_MAX: usize = 400;
 
 pub(crate) fn put_count(mut count: u64, out: &mut Vec<u8>) {
     while count >= 0x80 {
@@ -52,6 +58,23 @@ pub(crate) fn put_value(value: &Value<'_>, out: &mut Vec<u8>) {
             out.push(9 + u8::from(matches!(value, Value::Json(_))));
             put_bytes(text.as_bytes(), out);
         }
+        Value::Moment(time) => {
+            out.extend([11, time.form as u8, time.is_local.into()]);
+            if let Some(count) = time.count() {
+                return put_int(count, out);
+            }
+            let exact = time::ExactTime::of_nanos(time.nanos);
+            put_int(exact.micros, out);
+            put_count(exact.nanos.into(), out);
+        }
+        Value::Bytes(bytes, spelling) => {
+            out.extend([12, *spelling as u8]);
+            put_bytes(bytes, out);
+        }
+        Value::List(packed) | Value::Struct(packed) => {
+            out.push(13 + u8::from(matches!(value, Value::Struct(_))));
+            put_bytes(packed, out);
+        }
     }
 }
 
@@ -62,21 +85,71 @@ pub(crate) fn put_group_key(value: &Value<'_>, out: &mut Vec<u8>) {
             return put_value(&Value::Double(f64::NAN), out);
         }
         Value::Double(number) => whole(*number),
+        Value::Decimal(number) if edition::is_typed() && number.shortest() != *number => {
+            return put_group_key(&Value::Decimal(number.shortest()), out);
+        }
         Value::Decimal(number) if number.units % number.one() == 0 => value.integer().ok(),
+        // A date has only one message, so its group can keep that.
+        Value::Struct(_) if matches!(value.meaning(), Some(Value::Date(_))) => None,
+        _ if value.is_nested() && edition::is_typed() => {
+            return put_nested_key(value, put_group_key, out);
+        }
         _ => None,
     };
     put_value(&integer.map_or_else(|| value.view(), Value::Int), out);
 }
 
+/// Packs a list or an object from the keys of its parts, so that blanks and synonyms do not count.
+fn put_nested_key(value: &Value<'_>, put: fn(&Value<'_>, &mut Vec<u8>), out: &mut Vec<u8>) {
+    if let Some(meaning) = value.meaning() {
+        return put(&meaning, out);
+    }
+    let mut packed = Vec::new();
+    if value.each_item(|item| put(&item, &mut packed)).is_some() {
+        return put_value(&Value::List(packed.into()), out);
+    }
+    put_value(&Value::Null, &mut packed);
+    value.each_member(|name, value| {
+        nested::put_name(name, &[], &mut packed);
+        put(&value, &mut packed);
+    });
+    put_value(&Value::Struct(packed.into()), out);
+}
+
+/// What stands for a value in the key of a join, if it can equal values of other types. A time is
+/// its milliseconds, because those equal it.
+fn common_form(value: &Value<'_>) -> Option<Value<'static>> {
+    let nanos = match value {
+        Value::Bytes(_, Spelling::Uuid) => return Some(value.text().into_owned().into()),
+        Value::Bytes(bytes, _) => return Some(Spelling::Latin1.text(bytes).into()),
+        Value::Timestamp(micros) | Value::Date(micros) => i128::from(*micros) * 1000,
+        Value::Moment(time) => time.nanos,
+        Value::Text(text) => time::spelled(text)?.in_nanos(),
+        _ => return None,
+    };
+    Decimal::new(nanos, 6).map(Value::Decimal)
+}
+
 /// As [`put_group_key`], and the text `42` equals the number, because record keys are text.
 pub(crate) fn put_join_key(value: &Value<'_>, out: &mut Vec<u8>) {
+    if edition::is_typed() {
+        if value.is_nested() {
+            return put_nested_key(value, put_join_key, out);
+        }
+        if let Some(common) = common_form(value) {
+            return put_join_key(&common, out);
+        }
+    }
     let plain = match value {
         Value::Text(text) => {
             let is_plain = text == "0" || !text.starts_with(['0', '+']) && !text.starts_with("-0");
             text.parse().ok().filter(|_| is_plain).map(Value::Int)
         }
         Value::Decimal(number) if number.units % number.one() != 0 => {
-            Some(Value::Double(number.double()))
+            let is_same = |double: &f64| {
+                !edition::is_typed() || Decimal::of_double(*double) == Some(number.shortest())
+            };
+            Some(number.double()).filter(is_same).map(Value::Double)
         }
         Value::Date(micros) => Some(Value::Timestamp(*micros)),
         _ => None,
@@ -129,6 +202,40 @@ impl<'a> Reader<'a> {
     }
 
     pub(crate) fn value(&mut self) -> Option<Value<'a>> {
+        self.part().filter(|value| check_parts(value, 0).is_some())
+    }
+
+    /// Passes some values, and returns the rest.
+    pub(crate) fn after(mut self, values: usize) -> Option<&'a [u8]> {
+        for _ in 0..values {
+            self.value()?;
+        }
+        Some(self.0)
+    }
+
+    fn moment(&mut self) -> Option<Moment> {
+        let form = *TimeForm::ALL.get(usize::from(self.byte()?))?;
+        let is_local = self.byte()? == 1;
+        let nanos = match form.unit() {
+            Some(unit) => i128::from(self.int()?) * unit,
+            None => self.exact_time()?.in_nanos(),
+        };
+        Some(Moment {
+            nanos,
+            form,
+            is_local,
+        })
+    }
+
+    pub(crate) fn exact_time(&mut self) -> Option<time::ExactTime> {
+        Some(time::ExactTime {
+            micros: self.time()?,
+            nanos: self.count().filter(|nanos| *nanos < 1000)? as u16,
+        })
+    }
+
+    /// A value inside one that was checked or built here.
+    pub(super) fn part(&mut self) -> Option<Value<'a>> {
         Some(match self.byte()? {
             0 => Value::Null,
             tag @ (1 | 2) => Value::Bool(tag == 2),
@@ -143,6 +250,13 @@ impl<'a> Reader<'a> {
             }
             9 => Value::Text(str::from_utf8(self.bytes()?).ok()?.into()),
             10 => Value::Json(str::from_utf8(self.bytes()?).ok()?.into()),
+            11 => Value::Moment(self.moment()?),
+            12 => {
+                let spelling = *Spelling::ALL.get(usize::from(self.byte()?))?;
+                Value::Bytes(self.bytes()?.into(), spelling)
+            }
+            13 => Value::List(self.bytes()?.into()),
+            14 => Value::Struct(self.bytes()?.into()),
             _ => return None,
         })
     }
@@ -155,4 +269,24 @@ impl<'a> Reader<'a> {
         }
         Some(values)
     }
+}
+
+#[inline]
+fn check_parts(value: &Value<'_>, depth: usize) -> Option<()> {
+    let (Value::List(packed) | Value::Struct(packed)) = value else {
+        return Some(());
+    };
+    let (mut reader, is_list) = (Reader(packed), matches!(value, Value::List(_)));
+    if depth > DEPTH_MAX || !is_list && reader.part()?.is_nested() {
+        return None;
+    }
+    while !reader.0.is_empty() {
+        let part = if is_list {
+            reader.part()?
+        } else {
+            Member::take(&mut reader)?.value
+        };
+        check_parts(&part, depth + 1)?;
+    }
+    Some(())
 }

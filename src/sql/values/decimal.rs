@@ -4,6 +4,14 @@ use std::cmp::Ordering;
 use std::fmt;
 
 pub(crate) const DIGITS_MAX: u8 = 38;
+const POWERS: [i128; DIGITS_MAX as usize + 1] = {
+    let (mut powers, mut at) = ([1; DIGITS_MAX as usize + 1], 1);
+    while at < powers.len() {
+        powers[at] = powers[at - 1] * 10;
+        at += 1;
+    }
+    powers
+};
 
 /// `units` divided by ten to the power of `scale`. Packed, so that a value has 32 bytes.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -42,12 +50,12 @@ impl Decimal {
     }
 
     pub(crate) fn fits(self, digits: u8) -> bool {
-        self.units.unsigned_abs() < 10_u128.pow(digits.into())
+        self.units.unsigned_abs() < POWERS[usize::from(digits)].unsigned_abs()
     }
 
     /// The units of the number 1.
     pub(crate) fn one(self) -> i128 {
-        10_i128.pow(self.scale.into())
+        POWERS[usize::from(self.scale)]
     }
 
     /// Rounds half away from zero. `digits` may be negative.
@@ -90,6 +98,9 @@ impl Decimal {
     }
 
     pub(crate) fn compare(self, other: Decimal) -> Ordering {
+        if self.scale == other.scale {
+            return i128::cmp(&{ self.units }, &{ other.units });
+        }
         let scale = self.scale.max(other.scale);
         let parts = |number: Decimal| {
             let factor = 10_i128.pow((scale - number.scale).into());
@@ -99,7 +110,27 @@ impl Decimal {
         parts(self).cmp(&parts(other))
     }
 
+    /// The decimal that a double prints as.
+    pub(crate) fn of_double(number: f64) -> Option<Decimal> {
+        Decimal::parse(&number.to_string())
+    }
+
+    /// Without zeros at the end of its fraction.
+    pub(crate) fn shortest(mut self) -> Decimal {
+        while self.scale > 0 && self.units % 10 == 0 {
+            self = Decimal {
+                units: self.units / 10,
+                scale: self.scale - 1,
+            };
+        }
+        self
+    }
+
     pub(crate) fn double(self) -> f64 {
+        // The division gives the nearest double only if both its sides are exact.
+        if (self.units.unsigned_abs() >= 1 << 53 || self.scale > 22) && super::edition::is_typed() {
+            return self.to_string().parse().unwrap_or(f64::NAN);
+        }
         self.units as f64 / self.one() as f64
     }
 }

@@ -3,8 +3,10 @@
 use std::borrow::Cow;
 use std::io::Write;
 
+use streambus_schemas::Spelling;
+
 use super::decimal::Decimal;
-use super::{Failure, Value, time};
+use super::{Failure, Value, edition, nested, time};
 
 const DEPTH_MAX: usize = 128;
 
@@ -244,11 +246,26 @@ pub(crate) fn parse(text: &str) -> Value<'_> {
 }
 
 fn long_number(text: &str) -> Value<'static> {
-    let huge = text.parse().ok().and_then(|units| Decimal::new(units, 0));
-    huge.map_or_else(
-        || text.parse().map_or(Value::Null, Value::Double),
-        Value::Decimal,
-    )
+    let double = text.parse().ok();
+    // A double holds any 15 digits.
+    let exact = (text.len() > 16).then(|| Decimal::parse(text)).flatten();
+    match (exact, double) {
+        (Some(exact), _) if exact.scale == 0 => Value::Decimal(exact),
+        (Some(exact), Some(double)) if edition::is_typed() && !prints_as(double, exact) => {
+            Value::Decimal(exact)
+        }
+        _ => double.map_or(Value::Null, Value::Double),
+    }
+}
+
+/// Writers print a double with the fewest digits that identify it, or with 17.
+fn prints_as(double: f64, exact: Decimal) -> bool {
+    let exact = exact.shortest();
+    exact.fits(15)
+        || Decimal::of_double(double) == Some(exact)
+        || !exact.fits(16)
+            && exact.fits(17)
+            && format!("{double:.*}", exact.scale.into()) == exact.to_string()
 }
 
 fn unescape(mut text: &str) -> String {
@@ -340,14 +357,51 @@ pub(crate) fn write(value: &Value<'_>, out: &mut Vec<u8>) {
         Value::Double(number) if number.is_nan() => write_string("NaN", out),
         Value::Double(number) if *number > 0.0 => write_string("Infinity", out),
         Value::Double(_) => write_string("-Infinity", out),
-        Value::Decimal(number) => write!(out, "{number}").expect("a vector takes all bytes"),
+        Value::Decimal(number) => write_decimal(*number, out),
+        Value::Moment(time) => match time.count() {
+            Some(count) => write(&Value::Int(count), out),
+            None => write_string(&time.to_string(), out),
+        },
+        Value::Bytes(bytes, Spelling::Uuid) => write_string(&Spelling::Latin1.text(bytes), out),
+        Value::List(packed) => {
+            out.push(b'[');
+            for (index, item) in nested::items(packed).enumerate() {
+                out.extend((index > 0).then_some(b','));
+                write(&item, out);
+            }
+            out.push(b']');
+        }
+        Value::Struct(packed) => {
+            out.push(b'{');
+            for member in nested::members(packed) {
+                write_name(member.name, out);
+                write(&member.value, out);
+            }
+            out.push(b'}');
+        }
         Value::Timestamp(micros) => {
             out.push(b'"');
             time::write_iso(*micros, out);
             out.push(b'"');
         }
-        Value::Text(_) | Value::Date(_) | Value::Interval(_) => write_string(&value.text(), out),
+        Value::Text(_) | Value::Bytes(..) | Value::Date(_) | Value::Interval(_) => {
+            write_string(&value.text(), out);
+        }
         Value::Json(text) => write_compact(text, out),
+    }
+}
+
+fn write_decimal(number: Decimal, out: &mut Vec<u8>) {
+    let (Ok(units), scale @ ..20) = (
+        number.units.unsigned_abs().try_into(),
+        usize::from(number.scale),
+    ) else {
+        return write!(out, "{number}").expect("a vector takes all bytes");
+    };
+    out.extend((number.units < 0).then_some(b'-'));
+    write_digits(units, scale + 1, out);
+    if scale > 0 {
+        out.insert(out.len() - scale, b'.');
     }
 }
 

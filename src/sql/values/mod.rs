@@ -9,14 +9,18 @@
 pub(crate) mod arithmetic;
 pub(crate) mod cast;
 pub(crate) mod codec;
+pub(crate) mod compare;
+mod datum;
 pub(crate) mod decimal;
+pub(crate) mod edition;
 pub(crate) mod json;
+pub(crate) mod nested;
 pub(crate) mod time;
 
 use std::borrow::Cow;
-use std::cmp::Ordering;
 
 use decimal::Decimal;
+use streambus_schemas::{Moment, Spelling};
 
 /// Why an expression has no value for one row.
 pub(crate) type Failure = String;
@@ -39,6 +43,13 @@ pub(crate) enum Value<'a> {
     Interval(i64),
     /// The text of a valid object or array.
     Json(Cow<'a, str>),
+    /// A time of a schema, or one with nanoseconds. One that Avro counts is also that number.
+    Moment(Moment),
+    Bytes(Cow<'a, [u8]>, Spelling),
+    /// An array with typed items. `nested.rs` has its bytes.
+    List(Cow<'a, [u8]>),
+    /// An object with typed members.
+    Struct(Cow<'a, [u8]>),
 }
 
 impl Value<'_> {
@@ -46,11 +57,12 @@ impl Value<'_> {
         matches!(self, Value::Null)
     }
 
-    /// The length of its text, if it holds any.
+    /// The length of its text or bytes, if it holds any.
     #[inline]
     pub(crate) fn text_bytes(&self) -> usize {
         match self {
             Value::Text(text) | Value::Json(text) => text.len(),
+            Value::Bytes(bytes, _) | Value::List(bytes) | Value::Struct(bytes) => bytes.len(),
             _ => 0,
         }
     }
@@ -61,6 +73,9 @@ impl Value<'_> {
         match self {
             Value::Text(text) => Value::Text(Cow::Borrowed(text)),
             Value::Json(text) => Value::Json(Cow::Borrowed(text)),
+            Value::Bytes(bytes, spelling) => Value::Bytes(Cow::Borrowed(bytes), *spelling),
+            Value::List(bytes) => Value::List(Cow::Borrowed(bytes)),
+            Value::Struct(bytes) => Value::Struct(Cow::Borrowed(bytes)),
             other => other.clone(),
         }
     }
@@ -77,6 +92,10 @@ impl Value<'_> {
             Value::Date(value) => Value::Date(value),
             Value::Interval(value) => Value::Interval(value),
             Value::Json(text) => Value::Json(text.into_owned().into()),
+            Value::Moment(time) => Value::Moment(time),
+            Value::Bytes(bytes, spelling) => Value::Bytes(bytes.into_owned().into(), spelling),
+            Value::List(bytes) => Value::List(bytes.into_owned().into()),
+            Value::Struct(bytes) => Value::Struct(bytes.into_owned().into()),
         }
     }
 
@@ -89,10 +108,12 @@ impl Value<'_> {
             Value::Double(_) => "DOUBLE",
             Value::Decimal(_) => "DECIMAL",
             Value::Text(text) => return format!("VARCHAR {:?}", brief(text)),
-            Value::Timestamp(_) => "TIMESTAMP",
+            Value::Moment(time) if time.form.is_of_day() => "TIME",
+            Value::Timestamp(_) | Value::Moment(_) => "TIMESTAMP",
+            Value::Bytes(..) => "BLOB",
             Value::Date(_) => "DATE",
             Value::Interval(_) => "INTERVAL",
-            Value::Json(_) => "JSON",
+            Value::Json(_) | Value::List(_) | Value::Struct(_) => "JSON",
         };
         format!(
             "{kind} {}",
@@ -104,48 +125,26 @@ impl Value<'_> {
         matches!(self, Value::Int(_) | Value::Double(_) | Value::Decimal(_))
     }
 
-    /// Compares two values that are not NULL. Text takes the type of the other side.
-    #[inline]
-    pub(crate) fn compare(&self, other: &Value<'_>) -> Result<Ordering, Failure> {
-        use Value::{Bool, Date, Double, Int, Interval, Json, Text, Timestamp};
-        Ok(match (self, other) {
-            (Int(one), Int(two)) | (Interval(one), Interval(two)) => one.cmp(two),
-            (Text(one) | Json(one), Text(two) | Json(two)) => one.cmp(two),
-            (Timestamp(_) | Date(_), _) | (_, Timestamp(_) | Date(_)) => {
-                self.timestamp()?.cmp(&other.timestamp()?)
-            }
-            (Bool(_), Text(_)) | (Text(_), Bool(_)) => self.boolean()?.cmp(&other.boolean()?),
-            (Interval(_) | Json(_), _) | (_, Interval(_) | Json(_)) => {
-                let (one, two) = (self.described(), other.described());
-                return Err(format!("cannot compare {one} with {two}; cast one of them"));
-            }
-            _ => match (self.number()?, other.number()?) {
-                (one @ Double(_), two) | (one, two @ Double(_)) => {
-                    let (one, two) = (one.double()?, two.double()?);
-                    // NaN equals itself, and is above every number.
-                    let by_nan = || one.is_nan().cmp(&two.is_nan());
-                    one.partial_cmp(&two).unwrap_or_else(by_nan)
-                }
-                (one, two) => one.decimal()?.compare(two.decimal()?),
-            },
-        })
+    /// The number that Avro has for a time.
+    pub(crate) fn count(&self) -> Option<i64> {
+        match self {
+            Value::Moment(time) => time.count(),
+            _ => None,
+        }
     }
 
-    /// An order of all values, for sorting, `MIN` and `MAX`. Types that do not compare are ranked.
-    pub(crate) fn order(&self, other: &Value<'_>) -> Ordering {
-        let rank = |value: &Value<'_>| match value {
-            Value::Bool(_) => 0,
-            Value::Int(_) | Value::Double(_) | Value::Decimal(_) => 1,
-            Value::Timestamp(_) | Value::Date(_) => 2,
-            Value::Interval(_) => 3,
-            Value::Text(_) | Value::Json(_) => 4,
-            Value::Null => 5,
-        };
-        let within = || match self {
-            Value::Null => Ordering::Equal,
-            _ => self.compare(other).unwrap_or(Ordering::Equal),
-        };
-        rank(self).cmp(&rank(other)).then_with(within)
+    /// Whether it holds memory of its own.
+    pub(crate) fn is_built(&self) -> bool {
+        use Cow::Owned;
+        use Value::{Bytes, Json, List, Struct, Text};
+        matches!(
+            self,
+            Text(Owned(_))
+                | Json(Owned(_))
+                | Bytes(Owned(_), _)
+                | List(Owned(_))
+                | Struct(Owned(_))
+        )
     }
 }
 

@@ -1,4 +1,4 @@
-//! The calendar in UTC, and the texts of times. All times are microseconds.
+//! The calendar in UTC, and the texts of times. Plain numbers are microseconds.
 
 use std::ops::Range;
 
@@ -25,6 +25,60 @@ const UNITS: [(&str, &[&str], i64); 7] = [
     ("millisecond", &["ms"], 1000),
     ("microsecond", &["us"], 1),
 ];
+
+/// A time to the nanosecond. Watermarks and windows need only its microseconds.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ExactTime {
+    pub(crate) micros: i64,
+    /// Below 1000.
+    pub(crate) nanos: u16,
+}
+
+impl ExactTime {
+    pub(crate) fn of_micros(micros: i64) -> ExactTime {
+        ExactTime { micros, nanos: 0 }
+    }
+
+    /// It saturates far outside of [`RANGE`].
+    pub(crate) fn of_nanos(nanos: i128) -> ExactTime {
+        let micros = nanos
+            .div_euclid(1000)
+            .clamp((i64::MIN / 2).into(), (i64::MAX / 2).into()) as i64;
+        ExactTime {
+            micros,
+            nanos: nanos.rem_euclid(1000) as u16,
+        }
+    }
+
+    pub(crate) fn in_nanos(self) -> i128 {
+        i128::from(self.micros) * 1000 + i128::from(self.nanos)
+    }
+
+    pub(crate) fn plus(self, nanos: i128) -> ExactTime {
+        ExactTime::of_nanos(self.in_nanos() + nanos)
+    }
+}
+
+/// As [`parse`], with nanoseconds.
+pub(crate) fn parse_exact(text: &str) -> Option<ExactTime> {
+    let micros = parse(text)?;
+    let fraction = text.split_once('.').map_or("", |parts| parts.1);
+    let digits = fraction.bytes().take_while(u8::is_ascii_digit).skip(6);
+    let nanos = digits
+        .zip([100, 10, 1])
+        .map(|(digit, worth)| u16::from(digit - b'0') * worth)
+        .sum();
+    Some(ExactTime { micros, nanos })
+}
+
+/// The time of a text that can be nothing else, because it begins as `2026-03-01` does.
+#[inline]
+pub(crate) fn spelled(text: &str) -> Option<ExactTime> {
+    let [_, _, _, _, b'-', _, _, b'-', _, _, ..] = text.as_bytes() else {
+        return None;
+    };
+    parse_exact(text).filter(|time| RANGE.contains(&time.micros))
+}
 
 pub(crate) fn floor(micros: i64, step: i64) -> i64 {
     micros - micros.rem_euclid(step)

@@ -154,6 +154,10 @@ async fn carry_out(
         Job::Explain { query, statuses } => {
             answer(node, Explanation::of(&query.plan()?, statuses.as_deref())).await
         }
+        Job::CheckSink(check) => {
+            check.run()?;
+            answer(node, ()).await
+        }
         Job::Select(select) => Box::pin(rows::select(select, memory, connector, node)).await,
         Job::Run { .. } => unreachable!("the worker has it"),
     }

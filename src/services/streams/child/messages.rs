@@ -7,6 +7,7 @@ use super::Suspect;
 use super::rows::SelectJob;
 use crate::definition::Definition;
 use crate::owner::Owner;
+use crate::sink_format::SinkCheck;
 use crate::worker::Figures;
 
 /// Work for the child. The node ends it by closing the conversation.
@@ -24,6 +25,8 @@ pub(super) struct Order {
 pub(super) enum Job {
     /// Answers with an `Outline`.
     Outline { sql: String, version: u32 },
+    /// Answers with `()`.
+    CheckSink(SinkCheck),
     /// Answers with an `Explanation`.
     Explain {
         query: Box<Definition>,

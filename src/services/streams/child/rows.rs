@@ -173,7 +173,7 @@ pub(super) async fn select(
                 kept.extend(is_whole.then_some(row));
             }
         } else if !rows.is_empty() || sent_at.is_none_or(|at| at.elapsed() >= SIGN_EVERY) {
-            send(node, &select, rows, None).await?;
+            send(node, &mut select, rows, None).await?;
             sent_at = Some(Instant::now());
         }
         if select.has_ended() || !is_whole || began.elapsed() >= job.duration || node.is_readable()
@@ -186,7 +186,7 @@ pub(super) async fn select(
                 _ if began.elapsed() >= job.duration => SelectEnd::Time,
                 _ => SelectEnd::Stopped,
             };
-            return send(node, &select, kept, Some(end)).await;
+            return send(node, &mut select, kept, Some(end)).await;
         }
         // A suspension closes the connections. A long join would not notice that.
         if checked_at.elapsed() >= SIGN_EVERY {
@@ -231,7 +231,8 @@ impl SelectEnd {
 /// Only the last part has an `end`.
 async fn send(
     node: &mut Conversation,
-    select: &Select,
+    // A shared borrow could not cross the `await`: the engine is not `Sync`.
+    select: &mut Select,
     rows: Vec<String>,
     end: Option<SelectEnd>,
 ) -> Result<()> {

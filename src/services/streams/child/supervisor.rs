@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use serde::de::DeserializeOwned;
 use streambus_proto::in_process::Entry;
 use streambus_runtime::{Service, lock};
-use streambus_sql::{PLAN_VERSION, TaskStatus};
+use streambus_sql::TaskStatus;
 use streambus_telemetry::{QueryMetrics, Registry};
 use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
@@ -25,6 +25,7 @@ use crate::definition::Definition;
 use crate::error::{QueryError, RefusalKind, Result};
 use crate::outline::{Explanation, Outline};
 use crate::owner::Owner;
+use crate::sink_format::SinkCheck;
 use crate::worker::Figures;
 
 /// How often the node looks at a running process.
@@ -96,9 +97,19 @@ impl SqlProcess {
     }
 
     /// Plans the text of a new query.
-    pub(crate) async fn outline_of_text(&self, who: &Owner, sql: &str) -> Result<Outline> {
-        let (sql, version) = (sql.to_owned(), PLAN_VERSION);
+    pub(crate) async fn outline_of_text(
+        &self,
+        who: &Owner,
+        sql: &str,
+        version: u32,
+    ) -> Result<Outline> {
+        let sql = sql.to_owned();
         self.ask(who, Suspect::user(who), Job::Outline { sql, version })
+            .await
+    }
+
+    pub(crate) async fn check_sink(&self, who: &Owner, check: SinkCheck) -> Result<()> {
+        self.ask(who, Suspect::user(who), Job::CheckSink(check))
             .await
     }
 

@@ -3,21 +3,24 @@
 use std::time::Duration;
 
 use streambus_client::consumer::{ConsumerConfig, Isolation, Reset, Start};
-use streambus_client::driver::{AsyncClient, AsyncTransactionalProducer, FetchBounds};
+use streambus_client::driver::{AsyncClient, AsyncTransactionalProducer, FetchBounds, OffsetSpec};
 use streambus_proto::ids::Offset;
 use streambus_runtime::StopSignal;
 use streambus_settings::units::bytes;
 use streambus_sql::{Halt, Output, Task};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{STOP_WITHIN, TaskSpec, fetch_schema};
-use crate::changelog::{Checkpoint, halted};
-use crate::connector::now_ms;
+use super::pace::{self, Lead};
+use super::rejections::RejectionWatch;
+use super::{STOP_WITHIN, TaskSpec};
+use crate::changelog::{Checkpoint, SourceTime, halted};
+use crate::connector::{existing_topic, now_ms, offsets_of};
 use crate::error::{RefusalKind, Result};
 use crate::inbox::Inbox;
 use crate::outlets::Outlets;
 use crate::reports::TaskPhase;
 use crate::runner::QueryRun;
+use crate::schemas::reading_schema;
 use crate::slices::Slice;
 
 /// How often a task without input looks at the clock, for idle partitions and expiry.
@@ -55,6 +58,9 @@ pub(super) struct RunningTask<'a> {
     next: Checkpoint,
     /// Whether it has committed, or found nothing to commit. Until then an earlier error is shown.
     has_proved: bool,
+    /// For a source whose rows wait for the time of others.
+    lead: Option<Lead>,
+    rejections: RejectionWatch,
 }
 
 impl<'a> RunningTask<'a> {
@@ -80,6 +86,11 @@ impl<'a> RunningTask<'a> {
             committed,
             next: committed,
             has_proved: false,
+            lead: spec
+                .source(spec.stage)
+                .filter(|_| spec.plan.is_paced(spec.stage))
+                .map(|source| Lead::new(spec.run.query.state_bytes_max, source.partitions)),
+            rejections: RejectionWatch::default(),
         }
     }
 
@@ -98,12 +109,18 @@ impl<'a> RunningTask<'a> {
         let interval = Duration::from_millis(spec.run.query.commit_interval_ms);
         // The first records after a quiet time are committed at once.
         let (mut commit_at, mut committed_at) = (Instant::now(), Instant::now());
-        let mut is_ahead = self.post(false);
+        self.post(false);
         loop {
             let output_bytes_max = spec.run.workshop.output_bytes_max();
-            if self.needs_input() && is_ahead {
+            if Box::pin(self.is_ahead(client)).await? {
+                // Only a commit adds to the lead, so nothing is left to commit.
+                if stop.is_set() || board.is_halted() {
+                    return Ok(());
+                }
                 sleep(AHEAD_WAIT).await;
-            } else if self.needs_input() {
+                continue;
+            }
+            if self.needs_input() {
                 let left = commit_at.saturating_duration_since(Instant::now());
                 let wait = if self.has_changes() {
                     left.min(IDLE_WAIT)
@@ -112,6 +129,9 @@ impl<'a> RunningTask<'a> {
                 };
                 self.fetch(client, wait, output_bytes_max).await?;
             }
+            if self.engine.wants_ends() {
+                Box::pin(self.supply_ends(client)).await?;
+            }
             let mut halt = self.work(output_bytes_max).await?;
             self.next.offset = self
                 .inbox
@@ -119,7 +139,7 @@ impl<'a> RunningTask<'a> {
                 .map_or(self.fetched.offset, |(_, offset)| offset);
             if let Some(Halt::NeedsSchema(id)) = halt {
                 let mut client = spec.run.connector.connect().await?;
-                let schema = fetch_schema(&mut client, &spec.input.topic, id).await?;
+                let schema = reading_schema(&mut client, &spec.input.topic, id).await?;
                 self.engine.add_schema(id, schema);
                 halt = None;
             }
@@ -134,7 +154,7 @@ impl<'a> RunningTask<'a> {
                 }
                 committed_at = Instant::now();
             }
-            is_ahead = self.post(is_at_end);
+            self.post(is_at_end);
             if ends {
                 return halt.map_or(Ok(()), |halt| Err(halted(&halt)));
             }
@@ -142,13 +162,40 @@ impl<'a> RunningTask<'a> {
         }
     }
 
+    /// Whether it must wait for another source.
+    async fn is_ahead(&mut self, client: &mut AsyncClient) -> Result<bool> {
+        let Some(lead) = self.lead.as_mut().filter(|lead| lead.is_spent()) else {
+            return Ok(false);
+        };
+        lead.shrink(pace::slowest(client, self.spec).await?);
+        Ok(lead.is_spent())
+    }
+
+    /// Lets the engine check that its idle senders have no unread records.
+    async fn supply_ends(&mut self, client: &mut AsyncClient) -> Result<()> {
+        let mut ends = Vec::new();
+        for name in self.spec.plan.topics() {
+            let topic = existing_topic(client, name).await?;
+            ends.push((
+                name,
+                offsets_of(client, &topic, OffsetSpec::Latest, Isolation::ReadCommitted).await?,
+            ));
+        }
+        self.engine.set_ends(&ends);
+        Ok(())
+    }
+
     /// Whether the engine has done all that it can without another fetch.
     fn needs_input(&self) -> bool {
-        self.inbox.is_empty() && !self.engine.has_backlog()
+        self.inbox.is_empty() && !self.engine.has_backlog() && !self.engine.wants_ends()
     }
 
     fn is_full(&self, output_bytes_max: usize) -> bool {
-        self.output.bytes() >= output_bytes_max || self.outlets.written_bytes.is_some()
+        let of_lead = self
+            .lead
+            .as_ref()
+            .map_or(usize::MAX, |lead| lead.bytes_max / 2);
+        self.output.bytes() >= output_bytes_max.min(of_lead) || self.outlets.written_bytes.is_some()
     }
 
     fn has_changes(&self) -> bool {
@@ -198,6 +245,9 @@ impl<'a> RunningTask<'a> {
         }
         if next == from && !is_at_end {
             sleep(LEADER_WAIT).await;
+        }
+        if !self.inbox.is_empty() {
+            self.engine.forget_ends();
         }
         self.fetched = FetchEnd {
             offset: next.0,
@@ -264,9 +314,20 @@ impl<'a> RunningTask<'a> {
     /// Returns whether there was anything to commit.
     async fn commit(&mut self, is_at_end: bool) -> Result<bool> {
         let (mut slice, now) = (Slice::begin(), now_ms());
+        self.engine.set_position(self.next.offset);
         while self.engine.flush(now, is_at_end, &mut self.output) == Err(Halt::Busy) {
             self.spill().await?;
             slice.yield_if_over().await;
+        }
+        let status = self.engine.status();
+        if let Some(lead) = &mut self.lead {
+            let (watermark_ms, is_idle) = (status.watermark_ms, status.is_idle);
+            // An idle source goes on sending marks, which the others may wait for.
+            lead.add(watermark_ms, if is_idle { 0 } else { self.output.bytes() });
+            self.next.time = self.spec.plan.is_typed().then_some(SourceTime {
+                watermark_ms,
+                is_idle,
+            });
         }
         let is_needed = self.has_changes();
         if is_needed {
@@ -279,17 +340,20 @@ impl<'a> RunningTask<'a> {
             counts.records.written += now.written - before.written;
             counts.records.rejected += now.rejected - before.rejected;
             self.committed = self.next;
+            drop(counts);
+            let is_rejecting = self.rejections.judge(&status, self.outlets.unwritable);
+            self.spec
+                .run
+                .board
+                .post(self.spec.number, |task| task.is_rejecting = is_rejecting);
         }
         self.has_proved |= is_needed || is_at_end;
         Ok(is_needed)
     }
 
-    /// Updates the board. Returns whether this task should wait for other sources.
-    fn post(&mut self, is_at_end: bool) -> bool {
+    /// Updates the board.
+    fn post(&self, is_at_end: bool) {
         let (spec, status) = (self.spec, self.engine.status());
-        let watermark_ms = status
-            .watermark_ms
-            .filter(|_| !is_at_end && spec.is_source(spec.stage));
         spec.run.board.post(spec.number, |task| {
             if self.has_proved || task.error.is_none() {
                 (task.phase, task.error) = (TaskPhase::Running, None);
@@ -297,6 +361,5 @@ impl<'a> RunningTask<'a> {
             (task.committed, task.totals) = (Some(self.committed.offset), self.committed.totals);
             (task.is_at_end, task.status) = (is_at_end, status);
         });
-        watermark_ms.is_some_and(|own| spec.run.board.is_ahead(own, |stage| spec.is_source(stage)))
     }
 }

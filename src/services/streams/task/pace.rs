@@ -1,0 +1,168 @@
+//! Lets the source that is behind in event time read first.
+//!
+//! What a source sends ahead of the slowest one only waits in the state of a later stage. So that
+//! lead is bounded in bytes. The slowest source has none, and never waits. Sources on this worker
+//! post their time on the board. That of the others is in the last record of their changelog.
+
+use std::collections::VecDeque;
+use std::time::{Duration, Instant};
+
+use streambus_client::consumer::Isolation::{ReadCommitted, ReadUncommitted};
+use streambus_client::driver::{AsyncClient, RangeCursor};
+use streambus_client::partition::TopicPartition;
+use streambus_proto::ids::Offset;
+
+use super::TaskSpec;
+use crate::changelog::{Checkpoint, checkpoint_key};
+use crate::connector::find_topic;
+use crate::error::Result;
+use crate::reports::TaskPhase;
+
+/// How long the time of a source on another worker is used.
+const FRESH: Duration = Duration::from_millis(100);
+/// The end of a changelog that is searched. A source's transaction has three offsets.
+const TAIL_OFFSETS: i64 = 32;
+/// The time of a source that holds nothing back.
+const UNBOUND: i64 = i64::MAX;
+/// A lead of more commits is tracked coarsely.
+const COMMITS_MAX: usize = 256;
+
+/// The output of a source that the other sources may not have reached in event time.
+pub(super) struct Lead {
+    /// The watermark and the bytes of each commit.
+    commits: VecDeque<(i64, usize)>,
+    bytes: usize,
+    pub(super) bytes_max: usize,
+}
+
+impl Lead {
+    /// A row takes about twice its output as state, so a side fills a quarter of the limit. Beyond
+    /// eight partitions, their rows are expected to spread over several tasks.
+    pub(super) fn new(state_bytes_max: u64, partitions: u32) -> Lead {
+        let share = state_bytes_max / 8 / u64::from(partitions.clamp(1, 8));
+        Lead {
+            commits: VecDeque::new(),
+            bytes: 0,
+            bytes_max: usize::try_from(share).unwrap_or(usize::MAX).max(128 << 10),
+        }
+    }
+
+    pub(super) fn add(&mut self, watermark_ms: Option<i64>, bytes: usize) {
+        let merged = (self.commits.len() == COMMITS_MAX)
+            .then(|| self.commits.pop_back())
+            .flatten();
+        self.commits.push_back((
+            watermark_ms.unwrap_or(i64::MIN),
+            bytes + merged.map_or(0, |it| it.1),
+        ));
+        self.bytes += bytes;
+    }
+
+    pub(super) fn is_spent(&self) -> bool {
+        self.bytes > self.bytes_max
+    }
+
+    /// Forgets the commits that the slowest other source has reached.
+    pub(super) fn shrink(&mut self, slowest_ms: i64) {
+        let reached = self.commits.iter().rposition(|it| it.0 <= slowest_ms);
+        self.bytes -= self
+            .commits
+            .drain(..reached.map_or(0, |last| last + 1))
+            .map(|it| it.1)
+            .sum::<usize>();
+    }
+}
+
+/// The lowest watermark among the query's other sources that are not idle.
+pub(super) async fn slowest(client: &mut AsyncClient, spec: &TaskSpec) -> Result<i64> {
+    let (board, mut slowest) = (&spec.run.board, UNBOUND);
+    for stage in (0..spec.plan.stages().len()).filter(|stage| spec.plan.is_paced(*stage)) {
+        let Some(source) = spec.source(stage) else {
+            continue;
+        };
+        let all = (0..source.partitions.cast_signed()).map(|index| (stage, index));
+        for peer in all.filter(|peer| *peer != (spec.stage, spec.input.index)) {
+            if let Some(time) = posted(spec, peer) {
+                slowest = slowest.min(time);
+            } else if spec.plan.is_typed() {
+                let changelog = TopicPartition::new(spec.run.query.changelog_topic(stage), peer.1);
+                let time = Box::pin(logged(client, changelog, &source.topic)).await?;
+                board.lock().remote.insert(peer, (time, Instant::now()));
+                slowest = slowest.min(time);
+            }
+        }
+    }
+    Ok(slowest)
+}
+
+fn posted(spec: &TaskSpec, peer: (usize, i32)) -> Option<i64> {
+    let postings = spec.run.board.lock();
+    match postings
+        .tasks
+        .values()
+        .rfind(|it| (it.stage, it.partition) == peer)
+    {
+        Some(task) if task.status.is_idle && task.phase == TaskPhase::Running => Some(UNBOUND),
+        Some(task) => Some(task.status.watermark_ms.unwrap_or(i64::MIN)),
+        None => postings
+            .remote
+            .get(&peer)
+            .filter(|it| it.1.elapsed() < FRESH)
+            .map(|it| it.0),
+    }
+}
+
+async fn logged(client: &mut AsyncClient, changelog: TopicPartition, topic: &str) -> Result<i64> {
+    let input = TopicPartition::new(topic, changelog.index);
+    for partition in [&changelog, &input] {
+        if client.router().leader(partition).is_none() {
+            find_topic(client, &partition.topic).await?;
+        }
+    }
+    let all = Box::pin(client.log_range(&changelog, ReadUncommitted)).await?;
+    let tail = Offset(all.end.0 - TAIL_OFFSETS).max(all.start)..all.end;
+    let (mut last, is_all) = (None::<Checkpoint>, tail == all);
+    let cursor = RangeCursor::new(changelog, tail, ReadUncommitted);
+    Box::pin(client.read_range(cursor, |_, record| {
+        if record.key == Some(&checkpoint_key(input.index)[..]) {
+            last = serde_json::from_slice(record.value.unwrap_or_default()).ok();
+        }
+    }))
+    .await?;
+    // Either it has not begun, or a partition that was added later shares its changelog.
+    let Some(Checkpoint {
+        offset,
+        time: Some(time),
+        ..
+    }) = last
+    else {
+        return Ok(if is_all { i64::MIN } else { UNBOUND });
+    };
+    if time.is_idle && Box::pin(client.end_offset(&input, ReadCommitted)).await?.0 <= offset {
+        return Ok(UNBOUND);
+    }
+    Ok(time.watermark_ms.unwrap_or(i64::MIN))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_source_waits_only_while_it_leads_by_its_share() {
+        for (watermarks, slowest_ms, waits) in [
+            ([Some(1), Some(2), Some(3)], i64::MIN, true),
+            ([Some(1), Some(2), Some(3)], 1, true),
+            ([Some(1), Some(2), Some(3)], 2, false),
+            ([Some(9), Some(9), Some(3)], 3, false),
+            ([None; 3], i64::MIN, false),
+        ] {
+            let mut lead = Lead::new(64 << 20, 1);
+            for watermark_ms in watermarks {
+                lead.add(watermark_ms, 5 << 20);
+            }
+            lead.shrink(slowest_ms);
+            assert_eq!(lead.is_spent(), waits, "{watermarks:?} {slowest_ms}");
+        }
+    }
+}

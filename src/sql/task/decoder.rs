@@ -1,0 +1,416 @@
+//! Turns a record into a row. It builds only what the stage reads.
+
+use std::borrow::Cow;
+use std::cell::Cell;
+use std::collections::HashMap;
+
+use streambus_schemas::{
+    DataError, Datum, Format, Framed, KEY_HEADER, Named, Schema, SchemaId, Spelling, VALUE_HEADER,
+};
+
+use super::Record;
+use crate::Halt;
+use crate::expr::{Expr, Leaf, Op};
+use crate::plan::{Exit, Operator, Plan, Stage};
+use crate::values::nested::Likeness;
+use crate::values::{Failure, Value, edition, json};
+
+/// Records can name any id, so the cache starts again at this size.
+const SCHEMAS_MAX: usize = 1000;
+const KEY_REMEDY: &str =
+    "for a binary key, add WITH (key_format = 'int32'), or 'int64', 'double', 'uuid' or 'bytes'";
+
+/// How keys without a schema are written. Numbers are big-endian, as Kafka's serializers have them.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) enum KeyFormat {
+    Text,
+    Int32,
+    Int64,
+    Double,
+    Uuid,
+    Bytes,
+}
+
+impl KeyFormat {
+    pub(crate) fn named(name: &str) -> Option<KeyFormat> {
+        Some(match &*name.to_ascii_lowercase() {
+            "text" | "string" | "varchar" => KeyFormat::Text,
+            "int32" | "int" | "integer" => KeyFormat::Int32,
+            "int64" | "long" | "bigint" => KeyFormat::Int64,
+            "double" => KeyFormat::Double,
+            "uuid" => KeyFormat::Uuid,
+            "bytes" => KeyFormat::Bytes,
+            _ => return None,
+        })
+    }
+
+    fn read(self, key: &[u8]) -> Option<Value<'_>> {
+        Some(match self {
+            KeyFormat::Text => Value::Text(str::from_utf8(key).ok()?.into()),
+            KeyFormat::Int32 => Value::Int(i32::from_be_bytes(key.try_into().ok()?).into()),
+            KeyFormat::Int64 => Value::Int(i64::from_be_bytes(key.try_into().ok()?)),
+            KeyFormat::Double => Value::Double(f64::from_be_bytes(key.try_into().ok()?)),
+            KeyFormat::Uuid => {
+                let bytes = key
+                    .try_into()
+                    .ok()
+                    .or_else(|| Spelling::uuid(str::from_utf8(key).ok()?))?;
+                Spelling::Uuid.text(&bytes).into()
+            }
+            KeyFormat::Bytes => Value::Bytes(key.into(), Spelling::Base64),
+        })
+    }
+}
+
+/// How a stage reads keys.
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum KeyUse {
+    Unread,
+    Stated(KeyFormat),
+    /// By its schema, or as JSON, or as text.
+    Detected,
+    /// The same, for a join. A binary number that passed for text would silently match nothing.
+    Joined,
+}
+
+#[derive(Debug)]
+struct FieldSlot {
+    name: String,
+    slot: usize,
+    /// Whether a record has had it, or none needs to.
+    was_seen: Cell<bool>,
+    /// The best match in the current record.
+    found: Cell<Likeness>,
+}
+
+#[derive(Debug)]
+pub(super) struct Decoder {
+    schemas: HashMap<SchemaId, Result<Schema, String>>,
+    fields: Vec<FieldSlot>,
+    key: KeyUse,
+    /// `_value`, which may be any text.
+    pub(super) reads_raw_value: bool,
+    reads_all_fields: bool,
+}
+
+/// What a row borrows from.
+#[derive(Default)]
+pub(super) struct Contents<'a> {
+    key: Value<'a>,
+    text: Option<Cow<'a, str>>,
+    typed: Option<Datum<'a>>,
+}
+
+impl Decoder {
+    pub(super) fn new(plan: &Plan, stage: &Stage) -> Decoder {
+        let field = |(slot, leaf): (usize, &Leaf)| {
+            let Leaf::Field(name) = leaf else {
+                return None;
+            };
+            let is_optional = stage.filters.iter().any(|it| has_fallback(it, slot));
+            Some(FieldSlot {
+                name: name.clone(),
+                slot,
+                was_seen: is_optional.into(),
+                found: Likeness::None.into(),
+            })
+        };
+        let is_joined = |slot| match &stage.exit {
+            Exit::Shuffle(shuffle) => {
+                shuffle.keys.contains(&Expr::Slot(slot))
+                    && matches!(
+                        plan.stages()[shuffle.stage].operator,
+                        Operator::Join(_) | Operator::Lookup(_)
+                    )
+            }
+            Exit::Sink(_) => false,
+        };
+        let format = plan.0.options.key_format(stage.topic().unwrap_or_default());
+        Decoder {
+            schemas: HashMap::new(),
+            fields: stage.leaves.iter().enumerate().filter_map(field).collect(),
+            key: match (stage.leaves.iter().position(|it| *it == Leaf::Key), format) {
+                (None, _) => KeyUse::Unread,
+                (_, Some(format)) => KeyUse::Stated(format),
+                (Some(slot), None) if plan.is_typed() && is_joined(slot) => KeyUse::Joined,
+                _ => KeyUse::Detected,
+            },
+            reads_raw_value: stage.leaves.contains(&Leaf::RawValue),
+            reads_all_fields: stage.leaves.contains(&Leaf::Object),
+        }
+    }
+
+    fn reads_fields(&self) -> bool {
+        self.reads_all_fields || !self.fields.is_empty()
+    }
+
+    pub(super) fn add_schema(&mut self, id: SchemaId, schema: Result<Schema, String>) {
+        if self.schemas.len() >= SCHEMAS_MAX {
+            self.schemas.clear();
+        }
+        self.schemas.insert(id, schema);
+    }
+
+    pub(super) fn check_schemas(&self, record: &Record<'_>) -> Result<(), Halt> {
+        let key = record
+            .key
+            .filter(|_| matches!(self.key, KeyUse::Detected | KeyUse::Joined));
+        let value = record
+            .value
+            .filter(|_| self.reads_fields() || self.reads_raw_value);
+        for (data, header) in [(key, KEY_HEADER), (value, VALUE_HEADER)] {
+            if let Some(framed) = data.and_then(|data| framed(data, header, record))
+                && !self.schemas.contains_key(&framed.id)
+            {
+                return Err(Halt::NeedsSchema(framed.id));
+            }
+        }
+        Ok(())
+    }
+
+    #[inline]
+    pub(super) fn decode<'a>(&'a self, record: &Record<'a>) -> Result<Contents<'a>, Failure> {
+        let mut contents = Contents::default();
+        if let Some(key) = record.key.filter(|_| self.key != KeyUse::Unread) {
+            contents.key = self
+                .key(key, record)
+                .map_err(|why| format!("key: {why}; {KEY_REMEDY}"))?;
+        }
+        if let Some(value) = record
+            .value
+            .filter(|_| self.reads_fields() || self.reads_raw_value)
+        {
+            self.value(value, record, &mut contents)
+                .map_err(|why| format!("value: {why}"))?;
+        }
+        Ok(contents)
+    }
+
+    fn with_schema<'a, T>(
+        &'a self,
+        id: SchemaId,
+        read: impl FnOnce(&'a Schema) -> Result<T, DataError>,
+    ) -> Result<T, Failure> {
+        let decoded = match self.schemas.get(&id) {
+            Some(Ok(schema)) => read(schema).map_err(|why| why.to_string()),
+            Some(Err(why)) => Err(why.clone()),
+            None => Err("it is unknown".to_owned()),
+        };
+        decoded.map_err(|why| format!("schema {id}: {why}"))
+    }
+
+    #[inline]
+    fn value<'a>(
+        &'a self,
+        data: &'a [u8],
+        record: &Record<'a>,
+        contents: &mut Contents<'a>,
+    ) -> Result<(), Failure> {
+        let Some(framed) = framed(data, VALUE_HEADER, record) else {
+            contents.text = Some(utf8(data)?.into());
+            return Ok(());
+        };
+        self.with_schema(framed.id, |schema| {
+            if edition::is_typed() && schema.format() != Format::Json {
+                let wanted = |name: &str| {
+                    self.reads_all_fields
+                        || self
+                            .fields
+                            .iter()
+                            .any(|it| it.name.eq_ignore_ascii_case(name))
+                };
+                contents.typed = Some(schema.read(&framed, &wanted)?)
+                    .filter(|it| matches!(it, Datum::Record(_)));
+            }
+            if contents.typed.is_none() || self.reads_raw_value {
+                contents.text = Some(schema.decode_with_numbers(&framed)?.into());
+            }
+            Ok(())
+        })
+    }
+
+    fn key<'a>(&self, data: &'a [u8], record: &Record<'a>) -> Result<Value<'a>, Failure> {
+        if let KeyUse::Stated(format) = self.key {
+            return format
+                .read(data)
+                .ok_or_else(|| format!("its {} bytes do not fit its key_format", data.len()));
+        }
+        if let Some(framed) = framed(data, KEY_HEADER, record) {
+            let datum = self.with_schema(framed.id, |schema| {
+                if edition::is_typed() {
+                    schema.read(&framed, &|_| true)
+                } else {
+                    schema.decode_with_numbers(&framed).map(Datum::Json)
+                }
+            })?;
+            return Ok(Value::from(&datum).into_owned());
+        }
+        if self.key == KeyUse::Joined && matches!(data, [..b'\t', ..]) {
+            return Err("it is no text".to_owned());
+        }
+        let text = utf8(data)?;
+        let nested = text
+            .starts_with(['{', '['])
+            .then(|| json::parse_checked(text).ok());
+        Ok(nested.flatten().unwrap_or(Value::Text(text.into())))
+    }
+
+    /// Fills an empty row with a value for each leaf.
+    #[inline]
+    pub(super) fn fill<'a>(
+        &self,
+        stage: &Stage,
+        (record, partition): (&Record<'_>, u32),
+        contents: &'a Contents<'a>,
+        row: &mut Vec<Value<'a>>,
+    ) -> Result<(), Failure> {
+        row.extend(
+            stage
+                .leaves
+                .iter()
+                .map(|leaf| of_record(leaf, record, partition, contents)),
+        );
+        for field in &self.fields {
+            field.found.set(Likeness::None);
+        }
+        if let Some(Datum::Record(members)) = &contents.typed {
+            for Named {
+                name,
+                synonyms,
+                value,
+            } in members
+            {
+                self.offer(name, synonyms, || value.into(), row);
+            }
+        } else if let Some(text) = contents.text.as_ref().filter(|_| self.reads_fields()) {
+            let read = json::members(object(text), |name, value| {
+                self.offer(name, &[], || json::parse(value), row);
+            });
+            read.map_err(|why| format!("value: {why}"))?;
+            if matches!(text, Cow::Owned(_)) {
+                self.fill_renamed(record, text, row);
+            }
+        }
+        Ok(())
+    }
+
+    /// Plan version 1 reads the JSON of a message, which lacks the other names of its fields.
+    fn fill_renamed<'a>(&self, record: &Record<'_>, text: &'a str, row: &mut [Value<'a>]) {
+        let missing = || {
+            self.fields
+                .iter()
+                .filter(|it| it.found.get() == Likeness::None)
+        };
+        if missing().next().is_some()
+            && let Some(framed) = record
+                .value
+                .and_then(|data| framed(data, VALUE_HEADER, record))
+            && let Some(Ok(schema)) = self.schemas.get(&framed.id)
+            && schema.format() != Format::Json
+            && let Ok(Datum::Record(members)) = schema.read(&framed, &|name| {
+                missing().any(|it| it.name.eq_ignore_ascii_case(name))
+            })
+        {
+            for Named { name, synonyms, .. } in &members {
+                self.offer(name, synonyms, || json::member(text, name), row);
+            }
+        }
+    }
+
+    #[inline]
+    fn offer<'a>(
+        &self,
+        name: &str,
+        synonyms: &[String],
+        value: impl Fn() -> Value<'a>,
+        row: &mut [Value<'a>],
+    ) {
+        for field in &self.fields {
+            let likeness = Likeness::of(&field.name, name, synonyms.iter().map(String::as_bytes));
+            if likeness.beats(field.found.get()) {
+                row[field.slot] = value();
+                field.found.set(likeness);
+                field.was_seen.set(true);
+            }
+        }
+    }
+
+    pub(super) fn absent_fields(&self) -> Vec<String> {
+        self.fields
+            .iter()
+            .filter(|it| !it.was_seen.get())
+            .map(|it| it.name.clone())
+            .collect()
+    }
+}
+
+#[inline]
+fn utf8(data: &[u8]) -> Result<&str, Failure> {
+    str::from_utf8(data).map_err(|_| "it is not UTF-8, and has no schema id".to_owned())
+}
+
+/// Whether something stands in for a missing field, as an alias does in `WHERE`.
+fn has_fallback(expr: &Expr, slot: usize) -> bool {
+    let children = expr.children();
+    (matches!(expr, Expr::Node(Op::Coalesce, _)) && children.first() == Some(&Expr::Slot(slot)))
+        || children.iter().any(|child| has_fallback(child, slot))
+}
+
+/// JSON never begins with the bytes of a schema id.
+#[inline]
+fn framed<'a>(data: &'a [u8], header: &str, record: &Record<'a>) -> Option<Framed<'a>> {
+    let found = record
+        .headers
+        .iter()
+        .rfind(|(name, _)| *name == header.as_bytes());
+    let id = found.and_then(|(_, id)| *id);
+    if id.is_none() && !matches!(data, [0 | 1, ..]) {
+        return None;
+    }
+    Framed::split(data, id).ok()
+}
+
+fn object(text: &str) -> &str {
+    text.strip_prefix('\u{feff}').unwrap_or(text).trim_ascii()
+}
+
+#[inline]
+fn of_record<'a>(
+    leaf: &Leaf,
+    record: &Record<'_>,
+    partition: u32,
+    contents: &'a Contents<'a>,
+) -> Value<'a> {
+    let value = contents.text.as_deref();
+    match leaf {
+        Leaf::Object => match &contents.typed {
+            Some(datum) => datum.into(),
+            None => value.map_or(Value::Null, |text| Value::Json(object(text).into())),
+        },
+        Leaf::RawValue => value.map_or(Value::Null, |text| Value::Text(text.into())),
+        Leaf::Key => contents.key.view(),
+        Leaf::Timestamp if record.timestamp_ms >= 0 => Value::Int(record.timestamp_ms)
+            .timestamp()
+            .map_or(Value::Null, Value::Timestamp),
+        Leaf::Partition => Value::Int(partition.into()),
+        Leaf::Offset => Value::Int(record.offset),
+        Leaf::Headers => {
+            let mut out = vec![b'{'];
+            // These name the schemas of this record, and would be wrong on a result.
+            let is_own =
+                |name: &[u8]| name != KEY_HEADER.as_bytes() && name != VALUE_HEADER.as_bytes();
+            for (name, value) in record.headers.iter().filter(|header| is_own(header.0)) {
+                json::write_name(&String::from_utf8_lossy(name), &mut out);
+                json::write(
+                    &value.map_or(Value::Null, |bytes| {
+                        Value::Text(String::from_utf8_lossy(bytes))
+                    }),
+                    &mut out,
+                );
+            }
+            out.push(b'}');
+            json::built(&out)
+        }
+        _ => Value::Null,
+    }
+}

@@ -1,0 +1,22 @@
+//! Which plan version the values of this thread follow.
+//!
+//! A query of version 1 must go on building the same keys and state, so it gets no value that its
+//! release lacked. Like the counters of `work.rs`, this belongs to the thread, because any
+//! expression may ask. The planner and the tasks set it whenever they begin to work.
+
+use std::cell::Cell;
+
+thread_local! {
+    static IS_TYPED: Cell<bool> = const { Cell::new(true) };
+}
+
+#[inline]
+pub(crate) fn enter(plan_version: u32) {
+    IS_TYPED.set(plan_version > 1);
+}
+
+/// Whether values keep nanoseconds, long fractions, and the types inside lists and objects.
+#[inline]
+pub(crate) fn is_typed() -> bool {
+    IS_TYPED.get()
+}
