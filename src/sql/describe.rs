@@ -2,7 +2,7 @@
 
 use crate::TaskStatus;
 use crate::expr::Leaf;
-use crate::plan::{Exit, Grouping, Keep, Operator, Plan, Stage};
+use crate::plan::{Exit, Grouping, Keep, Operator, Over, Plan, Scope, Stage};
 use crate::values::time::{self, duration_words};
 
 impl Plan {
@@ -38,6 +38,7 @@ impl Plan {
 
     fn steps(&self, stage: &Stage) -> Vec<String> {
         let mut steps = vec![self.operation(stage)];
+        steps.extend(stage.unnests.iter().map(|_| "unnest".to_owned()));
         if let Some(windows) = &stage.windows {
             let every = if windows.slide == windows.size {
                 String::new()
@@ -121,6 +122,8 @@ impl Plan {
                     ""
                 }
             }
+            Operator::Union => format!("unite stages {:?}", stage.inputs),
+            Operator::Over(over) => over_words(over),
             Operator::Deduplicate(keep, _) => {
                 let which = match keep {
                     Keep::FirstToArrive => "first",
@@ -319,9 +322,23 @@ fn disorder(name: &str, own: &[&TaskStatus]) -> Vec<String> {
         .map(|status| status.overtaken)
         .fold(0, u64::saturating_add);
     let lines = [
-named(|status| status.too_far_ahead, "which is beyond ahead_max, so it was set aside"),
-named(|status| status.made_late, "which has made records after it late"),
-(overtaken > 0).then(|| format!("The table of {name} got {} after later rows were answered, so those may have an older one. To wait longer, raise lateness and idle_timeout.", counted(overtaken, "version"))), ];
+        named(
+            |status| status.too_far_ahead,
+            "which is beyond ahead_max, so it was set aside",
+        ),
+        named(
+            |status| status.made_late,
+            "which has made records after it late",
+        ),
+        (overtaken > 0).then(|| {
+            format!(
+                "The table of {name} got {} after later rows were answered, so \
+                 those may have an older one. To wait longer, raise lateness and \
+                 idle_timeout.",
+                counted(overtaken, "version")
+            )
+        }),
+    ];
     lines.into_iter().flatten().collect()
 }
 
@@ -347,6 +364,18 @@ fn absent_fields(name: &str, own: &[&TaskStatus]) -> Vec<String> {
         }
     }
     lines
+}
+
+fn over_words(over: &Over) -> String {
+    let rows = match over.scope {
+        Scope::Time => "each key in order of time",
+        Scope::Window => "each window when it closes",
+        Scope::Input => "each key at the end",
+    };
+    format!(
+        "compute {} over the rows of {rows}",
+        counted(over.calls.len() as u64, "function")
+    )
 }
 
 fn counted(count: u64, noun: &str) -> String {

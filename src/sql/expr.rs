@@ -4,6 +4,7 @@ use std::cmp::Ordering;
 
 use crate::functions::Function;
 use crate::functions::pattern::Pattern;
+use crate::functions::zone::Zone;
 use crate::values::arithmetic::Arithmetic;
 use crate::values::cast::Type;
 use crate::values::{Failure, Value};
@@ -47,6 +48,15 @@ pub(crate) enum Leaf {
     NewAggregate(usize),
     /// Only while planning: an expression that the stage before this side evaluates.
     Upstream(usize, Box<Expr>),
+    /// Only while planning: a call with `OVER` of the `SELECT` that is being bound.
+    NewAnalytic(usize),
+    /// The result of such a call in this stage.
+    Analytic(usize),
+    /// Only while planning: a column of a union, as each side evaluates it.
+    Either(Box<[Expr; 2]>),
+    /// The current item of one of the stage's lists, and its place from 1.
+    Item(usize),
+    Ordinal(usize),
     /// A side, and a column of its shuffled rows.
     Column(usize, usize),
 }
@@ -82,6 +92,7 @@ pub(crate) enum Op {
     Get,
     Call(&'static Function),
     Pattern(Box<Pattern>),
+    Zone(Box<Zone>),
 }
 
 impl Expr {
@@ -95,6 +106,7 @@ impl Expr {
         match self {
             Expr::Node(_, children) => children,
             Expr::Leaf(Leaf::Upstream(_, inner)) => std::slice::from_ref(inner),
+            Expr::Leaf(Leaf::Either(both)) => &both[..],
             _ => &[],
         }
     }
@@ -118,6 +130,18 @@ impl Expr {
         match self {
             Expr::Leaf(leaf) => test(leaf),
             _ => self.children().iter().any(|child| child.has_leaf(test)),
+        }
+    }
+
+    /// Replaces each leaf of this stage.
+    pub(crate) fn map_leaves(&self, map: &impl Fn(&Leaf) -> Expr) -> Expr {
+        match self {
+            Expr::Leaf(leaf) => map(leaf),
+            Expr::Node(op, args) => Expr::Node(
+                op.clone(),
+                args.iter().map(|arg| arg.map_leaves(map)).collect(),
+            ),
+            other => other.clone(),
         }
     }
 
@@ -201,6 +225,7 @@ impl Op {
             },
             Op::Call(function) => call(function, args, row)?,
             Op::Pattern(pattern) => pattern.apply(&arg(0)?)?,
+            Op::Zone(zone) => zone.apply(&arg(0)?)?,
         })
     }
 }

@@ -35,7 +35,8 @@ impl Plan {
                 (None, _) if is_closed => {
                     let names: Vec<_> = fields.iter().map(|it| &*it.names[0]).collect();
                     return Err(format!(
-                        "it has no field {name:?}; leave that column out, or name it with AS as one of {}",
+                        "it has no field {name:?}; leave that column out, or name it with \
+                         AS as one of {}",
                         brief(&names.join(", "))
                     ));
                 }
@@ -200,8 +201,11 @@ impl Kinds<'_> {
             (Leaf::GroupKey(index), _) => sent(0, true, *index),
             (Leaf::Column(side, index), _) => sent(*side, false, *index),
             (Leaf::Aggregate(index), Operator::Aggregate(_, all)) => match all[*index].fold {
-                Fold::Count | Fold::Sum | Fold::Avg => Some(ValueKind::Number),
+                Fold::Count | Fold::Sum | Fold::Avg | Fold::Spread { .. } => {
+                    Some(ValueKind::Number)
+                }
                 Fold::Min | Fold::Max => sent(0, false, *index),
+                _ => None,
             },
             _ => None,
         }

@@ -74,18 +74,15 @@ impl Local {
     /// live tail.
     ///
     /// # Errors
-    /// If the query sorts a live tail.
+    /// If the query needs the end of a live tail, as sorting does.
     pub fn new(
         plan: &Plan,
         partitions: &[(&str, u32)],
         is_bounded: bool,
         state_bytes_max: usize,
     ) -> Result<Local, SqlError> {
-        if let Some(at) = plan.0.paging.order_at.filter(|_| !is_bounded) {
-            return Err(SqlError::new(
-                at,
-                "a live tail has no end, so it cannot be sorted; remove ORDER BY",
-            ));
+        if let Some(error) = plan.0.paging.needs_end.as_ref().filter(|_| !is_bounded) {
+            return Err(error.clone());
         }
         let mode = if is_bounded {
             Mode::Bounded

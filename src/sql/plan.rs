@@ -12,6 +12,7 @@ use std::sync::Arc;
 use crate::expr::{Expr, Leaf};
 use crate::task::KeyFormat;
 use crate::values::compare::Direction;
+use crate::values::decimal::Decimal;
 use crate::values::time::{DAY, MINUTE, SECOND};
 
 /// The version of the rules that turn a text into a plan. Store it with the text.
@@ -69,7 +70,8 @@ impl Options {
 #[derive(Debug, Default)]
 pub(crate) struct Paging {
     pub(crate) order: Vec<Direction>,
-    pub(crate) order_at: Option<sqlparser::tokenizer::Location>,
+    /// Why the query can't run on a live tail.
+    pub(crate) needs_end: Option<crate::SqlError>,
     pub(crate) offset: usize,
     pub(crate) limit: Option<usize>,
 }
@@ -82,6 +84,8 @@ pub struct Stage {
     pub(crate) inputs: Vec<usize>,
     /// What each slot of a row holds.
     pub(crate) leaves: Vec<Leaf>,
+    /// A row is repeated for each item of each of these lists, before anything else.
+    pub(crate) unnests: Vec<Expr>,
     pub(crate) windows: Option<Windows>,
     pub(crate) filters: Vec<Expr>,
     pub(crate) exit: Exit,
@@ -97,6 +101,9 @@ pub(crate) enum Operator {
     Lookup(Join),
     /// A row begins with a value for each direction. Without any, its time orders it.
     Deduplicate(Keep, Vec<Direction>),
+    Over(Over),
+    /// Passes the rows of both sides on.
+    Union,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -121,6 +128,76 @@ pub(crate) enum Fold {
     Min,
     Max,
     Avg,
+    /// Of lists that hold values to sort by and then a result, the first in this order.
+    Pick(PickOrder),
+    /// Of lists with one item, the first or the last of a frame.
+    Edge {
+        is_last: bool,
+    },
+    /// The variance, or its root.
+    Spread {
+        is_sample: bool,
+        is_root: bool,
+    },
+    Quantile {
+        fraction: Decimal,
+        interpolates: bool,
+    },
+}
+
+/// The directions of `Fold::Pick`. Beyond those of the query they ascend, so that the result
+/// itself breaks the last tie.
+pub(crate) type PickOrder = [Direction; 12];
+
+/// Calls with the same `PARTITION BY` and `ORDER BY`. A shuffled row has a value for each
+/// direction, an argument for each call, and then its columns.
+#[derive(Debug, PartialEq)]
+pub(crate) struct Over {
+    pub(crate) scope: Scope,
+    pub(crate) order: Vec<Direction>,
+    /// Rows are peers if this many of those values are equal. The others only break ties.
+    pub(crate) peers: usize,
+    pub(crate) calls: Vec<Analytic>,
+    /// The only call is a rank, and rows beyond this one are dropped.
+    pub(crate) top: Option<usize>,
+}
+
+/// When the rows before a row are known.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) enum Scope {
+    /// When the watermark has passed it.
+    Time,
+    /// When its window closes.
+    Window,
+    /// At the end of a one-off query.
+    Input,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) enum Analytic {
+    RowNumber,
+    Rank,
+    DenseRank,
+    /// Over the rows from and to these counts before the current one. `None` is the first row.
+    Rows(Fold, Option<u64>, u64),
+    /// Over the rows of this many microseconds, up to the last peer of the current one.
+    Range(Fold, Option<i64>),
+}
+
+impl Analytic {
+    pub(crate) fn fold(self) -> Fold {
+        match self {
+            Analytic::Rows(fold, ..) | Analytic::Range(fold, _) => fold,
+            _ => Fold::Count,
+        }
+    }
+}
+
+impl Aggregate {
+    /// Whether each different value is an entry of the state.
+    pub(crate) fn keeps_values(&self) -> bool {
+        self.is_distinct || matches!(self.fold, Fold::Quantile { .. })
+    }
 }
 
 #[derive(Debug)]
@@ -306,7 +383,7 @@ impl Stage {
 impl Operator {
     /// The sides whose watermarks make the stage's time. The table of a look-up is not among them.
     pub(crate) fn timed_sides(&self) -> std::ops::Range<usize> {
-        0..if matches!(self, Operator::Join(_)) {
+        0..if matches!(self, Operator::Join(_) | Operator::Union) {
             2
         } else {
             1
@@ -324,7 +401,10 @@ impl Operator {
     pub(crate) fn has_deadline(&self, side: usize) -> bool {
         match self {
             Operator::Aggregate(grouping, _) => *grouping != Grouping::Running,
-            Operator::Join(_) | Operator::Deduplicate(Keep::Earliest, _) => true,
+            Operator::Join(_)
+            | Operator::Over(_)
+            | Operator::Union
+            | Operator::Deduplicate(Keep::Earliest, _) => true,
             Operator::Lookup(_) => side == 0,
             _ => false,
         }
@@ -335,6 +415,7 @@ impl Operator {
         match self {
             Operator::Aggregate(grouping, _) => matches!(grouping, Grouping::Window(_)),
             Operator::Join(join) => join.is_by_window,
+            Operator::Over(over) => over.scope == Scope::Window,
             _ => false,
         }
     }

@@ -32,7 +32,8 @@ RECORDS_A_SECOND = 60
 KINDS = [
     ["project"],
     ["tumbling", "hopping", "cascade"],
-    ["session"],
+    ["session", "united"],
+    ["moving", "top", "over_windows"],
     ["interval_join", "window_join", "join_then_window"],
     ["look_up", "earliest", "distinct"],
     ["running", "latest"],

@@ -46,6 +46,7 @@ FORMS = {
         regexp_matches({T}, '^[a-z]+$'); TRY_CAST(s AS BOOLEAN); ({M} > '2023-11-14 22:13:50')""",
     "M": """({M} + INTERVAL 90 MINUTE); ({M} - INTERVAL '3 days'); ({M} + INTERVAL (v) DAY); date_trunc('minute', {M})
         date_trunc('week', {M}); date_trunc('quarter', {M}); time_bucket(INTERVAL '7 seconds', {M})
+        (({M} - INTERVAL (id) HOUR)::TIMESTAMP AT TIME ZONE 'America/New_York' AT TIME ZONE 'Asia/Kolkata')::TIMESTAMP
         CAST(CAST({M} AS VARCHAR) AS TIMESTAMP); strptime(strftime({M}, '%d.%m.%Y %H'), '%d.%m.%Y %H')""",
 }
 ANY_TYPE = ["coalesce({0}, {0})", "nullif({0}, {0})", "(CASE WHEN {{B}} THEN {0} ELSE {0} END)", "if({{B}}, {0}, {0})"]
@@ -113,6 +114,9 @@ def aggregates(random):
         integer, text = expression(random, "I", 1), expression(random, "T", 1)
         plain = ["count(*)", f"count({text})", f"sum({integer})", "sum(big)", "sum(d)", "sum(v * 0.5)", "avg(d)"]
         plain += [f"avg({integer})", f"min({text})", f"max({integer})", "min(d)", "max(epoch_ms(ts))"]
+        plain += [f"first({text} ORDER BY ts)", "last(v ORDER BY g DESC, ts)", "arg_min(s, ts)", "arg_max(d, id)"]
+        plain += ["stddev(d)", "var_pop(v)", "median(v)", "median(v * 0.25)", "quantile_disc(s, 0.3)"]
+        plain += ["quantile_cont(d, [0.25, 1])", "percentile_disc(0.9) WITHIN GROUP (ORDER BY v)"]
         call = random.choice([*plain, f"count(DISTINCT {text})", "count(DISTINCT v)", "sum(DISTINCT v)"])
         return call + (f" FILTER (WHERE {expression(random, 'B', 1)})" if random.random() < 0.2 else "")
 
@@ -218,9 +222,43 @@ class Generator:
         return [text.format(*pair) for pair in zip(self.tumble("a"), self.tumble("b"), strict=True)]
 
     def look_up(self):
-        on = f"{self.on} AND {self.random.choice(['x.ts >= y.ts', 'y.ts < x.ts'])}"
+        shifted = f"epoch_ms(x.ts) + {interval(self.random.choice([-900, 1500]))} >= epoch_ms(y.ts)"
+        on = f"{self.on} AND {self.random.choice(['x.ts >= y.ts', 'y.ts < x.ts', shifted])}"
         text = f"SELECT x.id AS one, y.id AS two, y.d FROM {{}} x ASOF {self.join} b y ON {on}"
         return text.format("a"), text.format(self.on_time("a"))
+
+    def moving(self):
+        frames = ["", "ROWS 3 PRECEDING", "ROWS BETWEEN 90 PRECEDING AND 2 PRECEDING"]
+        frames += ["ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING", f"RANGE {interval(self.size)} PRECEDING"]
+        folds = ["sum(v)", "count(s)", "avg(d)", "min(s)", "stddev(v)", "first_value(v)", "last_value(s IGNORE NULLS)"]
+        calls = [f"{self.random.choice(folds)} OVER (w {frame})" for frame in frames]
+        calls += ["lag(s) OVER w", "lag(v, 2, -g) OVER w", "row_number() OVER (ORDER BY epoch_ms(ts))"]
+        listed = ", ".join(f"{call} AS c{index}" for index, call in enumerate(calls))
+        rest = f"WHERE {self.where} WINDOW w AS (PARTITION BY {self.keys}true ORDER BY epoch_ms(ts))"
+        return [f"SELECT id, {listed} FROM {source} {rest}" for source in ["a", self.on_time("a")]]
+
+    def top(self):
+        call, more = self.random.choice([("row_number", ", s NULLS FIRST, id"), ("rank", ""), ("dense_rank", "")])
+        place = f"{call}() OVER (PARTITION BY {self.keys}window_start ORDER BY v // 9 DESC{more})"
+        return [f"SELECT id, {place} AS nth FROM {source} QUALIFY nth <= 3" for source in self.tumble("a")]
+
+    def over_windows(self):
+        listed = """k, window_start, sum(v) - lag(sum(v)) OVER (PARTITION BY k ORDER BY window_start) AS change,
+            sum(count(*)) OVER (ORDER BY window_start) AS so_far"""
+        return [f"SELECT {listed} FROM {source} GROUP BY k, window_start" for source in self.tumble("a")]
+
+    def united(self):
+        both = "(SELECT ts, v FROM {} UNION ALL SELECT ts, - g FROM {} WHERE flag)"
+        ours, duck, size = both.format("a", "b"), both.format(self.on_time("a"), self.on_time("b")), self.size
+        return (
+            f"SELECT window_start, sum(v) AS total FROM TUMBLE({ours}, ts, {interval(size)}) GROUP BY 1",
+            f"SELECT epoch_ms(ts // {size} * {size}) AS window_start, sum(v) AS total FROM {duck} GROUP BY 1",
+        )
+
+    def unnested(self):
+        forms = ["unnest(o.tags) AS tag FROM a", "tag, nth FROM a, UNNEST(o.tags) WITH ORDINALITY AS u(tag, nth)"]
+        forms.append("o.*, u.n FROM a CROSS JOIN UNNEST([v, g]) AS u(n) WHERE o.x > n")
+        return [f"SELECT id, {self.random.choice(forms)}"] * 2
 
     def earliest(self):
         text = f"SELECT id, s FROM {{}} WHERE {self.where} QUALIFY row_number() OVER (PARTITION BY v ORDER BY ts) = 1"
@@ -238,7 +276,7 @@ class Generator:
 
 
 KINDS = """project tumbling project hopping session project cascade interval_join join_then_window window_join look_up
-    project earliest distinct running latest""".split()
+    project earliest distinct running latest moving top over_windows united unnested""".split()
 
 
 def interval(millis):

@@ -18,14 +18,20 @@ QUERIES = {
         "SELECT sym, fee, px * qty AS worth, due, ms, us, ns, raw, ref FROM trades WHERE due > '2023-11-15'",
     ),
     "totals": (
-        "sym:text window_start:ms fees:amount high:price closed:ns days:int",
-        f"""SELECT sym, window_start, sum(fee) AS fees, max(px) AS high, max(ns) AS closed, count(DISTINCT due) AS days
+        "sym:text window_start:ms fees:amount high:price closed:ns days:int opening:price mid:price",
+        f"""SELECT sym, window_start, sum(fee) AS fees, max(px) AS high, max(ns) AS closed, count(DISTINCT due) AS days,
+            first(px ORDER BY ns) AS opening, quantile_disc(px, 0.5) AS mid
         FROM {WINDOWS} GROUP BY sym, window_start""",
     ),
     "priced": (
         "sym:text id:int ns:ns edge:price",
         """SELECT t.sym, t.id, q.ns, t.px - q.px AS edge FROM trades t
         ASOF LEFT JOIN quotes q ON t.sym = q.sym AND t.ns >= q.ns""",
+    ),
+    "ticks": (
+        "sym:text id:int tick:price fees:amount",
+        """SELECT sym, id, px - lag(px) OVER (PARTITION BY sym ORDER BY ns) AS tick,
+        sum(fee) OVER (PARTITION BY sym ORDER BY ns ROWS 20 PRECEDING) AS fees FROM trades""",
     ),
     "high": (
         "sym:text due:date px:price id:int",

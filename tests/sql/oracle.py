@@ -47,7 +47,9 @@ def plain(value):
         if not math.isfinite(value):
             return NOT_FINITE[str(value)]
         # Sums of doubles depend on their order in the last digits.
-        return int(value) if value == int(value) and abs(value) < 2**53 else float(f"{float(value):.11e}")
+        if value != int(value) or abs(value) >= 2**53:
+            value = float(f"{float(value):.11e}")
+        return int(value) if value == int(value) and abs(value) < 2**53 else value
     if isinstance(value, dict):
         return {name: plain(item) for name, item in value.items()}
     return [plain(item) for item in value] if isinstance(value, list) else value

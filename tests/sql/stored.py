@@ -22,6 +22,7 @@ MODES = ["live", "paused", "backfill"]
 KINDS = [
     ["tumbling", "hopping", "cascade", "session", "earliest"],
     ["interval_join", "window_join", "join_then_window", "look_up"],
+    ["moving", "top", "over_windows", "united", "unnested"],
 ]
 
 

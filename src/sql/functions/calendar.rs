@@ -78,11 +78,13 @@ pub(super) const TABLE: &[Function] = &[
     strict("date_trunc datetrunc", (2, 2), |a| {
         let (unit, at) = (a[0].text(), a[1].timestamp()?);
         let Some(months) = months_in(&unit) else {
-            return bucket(at, length_of(&unit)?);
+            return bucket(&a[1], length_of(&unit)?);
         };
         let (year, month, _) = time::civil(at);
         let start = time::midnight(year, month - (month - 1) % months, 1);
-        Ok(start.map_or(Value::Null, Value::Timestamp))
+        Ok(start
+            .map_or(Value::Null, Value::Timestamp)
+            .on_clock_of(&a[1]))
     }),
     strict("date_diff datediff", (3, 3), |a| {
         let (unit, from, to) = (a[0].text(), a[1].timestamp()?, a[2].timestamp()?);
@@ -98,7 +100,7 @@ pub(super) const TABLE: &[Function] = &[
         }))
     }),
     strict("time_bucket", (2, 2), |a| match a[0] {
-        Value::Interval(length @ 1..=time::DURATION_MAX) => bucket(a[1].timestamp()?, length),
+        Value::Interval(length @ 1..=time::DURATION_MAX) => bucket(&a[1], length),
         _ => Err(format!("{} is not a positive INTERVAL", a[0].described())),
     }),
     strict("strftime", (2, 2), |a| {
@@ -127,8 +129,8 @@ fn micros(value: &Value<'_>) -> Result<i64, Failure> {
     }
 }
 
-fn bucket(at: i64, length: i64) -> Outcome {
-    checked(time::floor(at - MONDAY, length) + MONDAY)
+fn bucket(at: &Value<'_>, length: i64) -> Outcome {
+    Ok(checked(time::floor(at.timestamp()? - MONDAY, length) + MONDAY)?.on_clock_of(at))
 }
 
 fn months_in(unit: &str) -> Option<i64> {

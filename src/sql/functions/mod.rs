@@ -10,6 +10,7 @@ mod nested;
 mod numbers;
 pub(crate) mod pattern;
 mod text;
+pub(crate) mod zone;
 
 use crate::values::{Failure, Value};
 

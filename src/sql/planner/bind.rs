@@ -45,8 +45,19 @@ pub(super) struct Binder<'a> {
     /// The names that the select list reads.
     read: Vec<String>,
     pub(super) allows_aggregates: bool,
-    /// Each aggregate with its argument.
+    /// What orders rows that are otherwise equal.
+    pub(super) ties: Vec<Expr>,
+    pub(super) named_windows: &'a [ast::NamedWindowDefinition],
+    pub(super) found: Findings,
+}
+
+/// The calls of a `SELECT` that take or give several rows. Its expressions have leaves for them.
+#[derive(Default)]
+pub(super) struct Findings {
+    /// Each with its argument.
     pub(super) aggregates: Vec<(Aggregate, Expr)>,
+    pub(super) analytics: Vec<super::over::OverCall>,
+    pub(super) unnest: Option<Expr>,
 }
 
 impl<'a> Binder<'a> {
@@ -60,7 +71,9 @@ impl<'a> Binder<'a> {
             aliases: Aliases::Hidden,
             read: Vec::new(),
             allows_aggregates: false,
-            aggregates: Vec::new(),
+            ties: Vec::new(),
+            named_windows: &[],
+            found: Findings::default(),
         }
     }
 
@@ -305,7 +318,7 @@ impl<'a> Binder<'a> {
         }
     }
 
-    fn name(&mut self, names: &[Ident]) -> Planned<Expr> {
+    pub(super) fn name(&mut self, names: &[Ident]) -> Planned<Expr> {
         self.charge((names.len(), names.len()))?;
         let mut tables = self.relation.tables.iter();
         let table = tables

@@ -1,78 +1,104 @@
-//! Binds calls of functions and aggregates.
+//! Binds calls of functions.
 
 use sqlparser::ast::{self, Expr as Ast, FunctionArg, FunctionArgExpr, FunctionArguments};
 
-use super::bind::{Aliases, Binder, call};
+use super::aggregates::fold_named;
+use super::bind::{Binder, call};
 use super::{FLINK, Planned, refuse, require_typed};
-use crate::expr::{Expr, Leaf, Op};
+use crate::expr::{Expr, Op};
 use crate::functions::Function;
 use crate::functions::pattern::Action;
-use crate::plan::{Aggregate, Fold};
+use crate::functions::zone::Zone;
 use crate::values::{Value, brief};
 
 /// The functions that are not in a table, because they are lazy or take a constant.
 pub(crate) const BUILT_IN: &str = "coalesce ifnull if try regexp_matches regexp_full_match \
-    regexp_extract regexp_replace count sum min max avg bool_and bool_or";
+    regexp_extract regexp_replace count sum min max avg bool_and bool_or first last first_value \
+    last_value arg_min arg_max min_by max_by stddev stddev_samp stddev_pop variance var_samp \
+    var_pop median quantile quantile_cont quantile_disc lag row_number rank dense_rank unnest";
+
+/// A call with its clauses. `count(*)` has no argument.
+#[derive(Clone)]
+pub(super) struct Call<'a> {
+    pub(super) name: String,
+    pub(super) args: Vec<&'a Ast>,
+    pub(super) is_distinct: bool,
+    pub(super) order: &'a [ast::OrderByExpr],
+    pub(super) filter: Option<&'a Ast>,
+    pub(super) ignores_nulls: bool,
+}
+
+impl Call<'_> {
+    pub(super) fn is_plain(&self) -> bool {
+        !self.is_distinct && !self.ignores_nulls && self.order.is_empty() && self.filter.is_none()
+    }
+}
 
 impl Binder<'_> {
     pub(super) fn function(&mut self, function: &ast::Function) -> Planned<Expr> {
-        let (at, name) = (self.at, function.name.to_string().to_ascii_lowercase());
-        if function.over.is_some() {
-            return refuse(
-                at,
-                format!(
-                    "OVER works only in QUALIFY row_number() OVER (PARTITION BY key \
-                     ORDER BY time) = 1; for top-N and other analytic functions, \
-                     {FLINK}"
-                ),
-            );
+        let called = self.parts(function)?;
+        match (&function.over, fold_named(&called.name), &called.args[..]) {
+            (Some(over), ..) => self.analytic(&called, over),
+            (_, Some(named), _) => self.aggregate(&called, named),
+            _ if !called.is_plain() => refuse(
+                self.at,
+                "DISTINCT, ORDER BY and FILTER work only in the aggregates that the manual lists",
+            ),
+            (.., [list]) if called.name == "unnest" => self.item_of(list),
+            (.., args) => self.scalar(&called.name, args),
         }
-        let (list, is_distinct) = match &function.args {
-            FunctionArguments::None => (&[][..], false),
-            FunctionArguments::List(list)
-                if list.clauses.is_empty()
-                    && function.within_group.is_empty()
-                    && function.null_treatment.is_none() =>
-            {
-                (
-                    &list.args[..],
-                    list.duplicate_treatment == Some(ast::DuplicateTreatment::Distinct),
-                )
-            }
-            _ => {
-                return refuse(
-                    at,
-                    "a function takes plain arguments; remove the subquery or the clause",
-                );
-            }
+    }
+
+    fn parts<'b>(&self, function: &'b ast::Function) -> Planned<Call<'b>> {
+        use ast::FunctionArgumentClause::{IgnoreOrRespectNulls, OrderBy};
+        use ast::NullTreatment::IgnoreNulls;
+        let unfit = || {
+            refuse(
+                self.at,
+                "a function takes plain arguments; remove the subquery or the clause",
+            )
         };
-        let is_star = name == "count"
-            && matches!(list, [] | [FunctionArg::Unnamed(FunctionArgExpr::Wildcard)]);
-        let args = if is_star {
-            Vec::new()
-        } else {
-            self.plain(list)?
+        let mut called = Call {
+            name: function.name.to_string().to_ascii_lowercase(),
+            args: Vec::new(),
+            is_distinct: false,
+            order: &[],
+            filter: function.filter.as_deref(),
+            ignores_nulls: function.null_treatment == Some(IgnoreNulls),
         };
-        let fold = match name.as_str() {
-            "count" => Fold::Count,
-            "sum" => Fold::Sum,
-            "min" | "bool_and" => Fold::Min,
-            "max" | "bool_or" => Fold::Max,
-            "avg" => Fold::Avg,
-            _ if is_distinct || function.filter.is_some() => {
-                return refuse(
-                    at,
-                    "DISTINCT and FILTER work only in count, sum, min, max and avg",
-                );
+        let list = match &function.args {
+            FunctionArguments::None => return Ok(called),
+            FunctionArguments::List(list) => list,
+            FunctionArguments::Subquery(_) => return unfit(),
+        };
+        called.is_distinct = list.duplicate_treatment == Some(ast::DuplicateTreatment::Distinct);
+        for clause in &list.clauses {
+            match clause {
+                OrderBy(order) => called.order = order,
+                IgnoreOrRespectNulls(which) => called.ignores_nulls = *which == IgnoreNulls,
+                _ => return unfit(),
             }
-            _ => return self.scalar(&name, &args),
-        };
-        self.check_arity(&name, args.len(), (usize::from(!is_star || is_distinct), 1))?;
-        self.aggregate(
-            Aggregate { fold, is_distinct },
-            args.first().copied(),
-            function.filter.as_deref(),
-        )
+        }
+        if called.name != "count"
+            || !matches!(
+                list.args[..],
+                [FunctionArg::Unnamed(FunctionArgExpr::Wildcard)]
+            )
+        {
+            called.args = self.plain(&list.args)?;
+        }
+        match (
+            called.name.strip_prefix("percentile_"),
+            &function.within_group[..],
+        ) {
+            (_, []) => {}
+            (Some(kind), [by]) if !super::select::direction(by).is_descending => {
+                called.name = format!("quantile_{kind}");
+                called.args.insert(0, &by.expr);
+            }
+            _ => return unfit(),
+        }
+        Ok(called)
     }
 
     pub(super) fn plain<'b>(&self, list: &'b [FunctionArg]) -> Planned<Vec<&'b Ast>> {
@@ -86,35 +112,12 @@ impl Binder<'_> {
         list.iter().map(plain).collect()
     }
 
-    fn aggregate(
-        &mut self,
-        aggregate: Aggregate,
-        arg: Option<&Ast>,
-        filter: Option<&Ast>,
-    ) -> Planned<Expr> {
-        if !self.allows_aggregates {
-            return refuse(
-                self.at,
-                "an aggregate cannot stand here; use it in the select list or in \
-                 HAVING, and not inside another one",
-            );
-        }
-        self.allows_aggregates = false;
-        let aliases = std::mem::replace(&mut self.aliases, Aliases::Hidden);
-        let mut arg = arg.map_or(Ok(Expr::Const(Value::Int(1))), |ast| self.bind(ast))?;
-        if let Some(filter) = filter {
-            arg = Expr::Node(Op::Case, vec![self.bind(filter)?, arg, Expr::NULL]);
-        }
-        (self.allows_aggregates, self.aliases) = (true, aliases);
-        let entry = (aggregate, arg);
-        let index = self.aggregates.iter().position(|known| *known == entry);
-        Ok(Expr::Leaf(Leaf::NewAggregate(index.unwrap_or_else(|| {
-            self.aggregates.push(entry);
-            self.aggregates.len() - 1
-        }))))
-    }
-
-    fn check_arity(&self, name: &str, count: usize, (least, most): (usize, usize)) -> Planned<()> {
+    pub(super) fn check_arity(
+        &self,
+        name: &str,
+        count: usize,
+        (least, most): (usize, usize),
+    ) -> Planned<()> {
         let wanted = match most - least {
             _ if (least..=most).contains(&count) => return Ok(()),
             0 => least.to_string(),
@@ -278,6 +281,15 @@ impl Binder<'_> {
         }
     }
 
+    fn at_time_zone(&mut self, time: &Ast, zone: &Ast) -> Planned<Expr> {
+        require_typed(self.at, "AT TIME ZONE")?;
+        let (value, name) = (self.bind(time)?, self.constant_text(zone)?);
+        // `x AT TIME ZONE 'UTC' AT TIME ZONE zone` is the idiom for a time without an offset.
+        let takes_local = is_without_zone(time).unwrap_or(name.eq_ignore_ascii_case("utc"));
+        let zone = Zone::new(&name, takes_local).or_else(|why| refuse(self.at, why))?;
+        Ok(Expr::Node(Op::Zone(Box::new(zone)), vec![value]))
+    }
+
     /// Arrays and objects, the last kinds of expressions.
     fn nested(&mut self, ast: &Ast) -> Planned<Expr> {
         match ast {
@@ -289,10 +301,10 @@ impl Binder<'_> {
                 }
                 Ok(call("json_object", args))
             }
-            Ast::AtTimeZone { .. } => refuse(
-                self.at,
-                "time zones are not supported; all times are UTC, so add an INTERVAL",
-            ),
+            Ast::AtTimeZone {
+                timestamp,
+                time_zone,
+            } => self.at_time_zone(timestamp, time_zone),
             _ => refuse(
                 self.at,
                 format!(
@@ -304,6 +316,35 @@ impl Binder<'_> {
     }
 }
 
+/// Whether DuckDB gives an expression a type without a zone, if its text shows that.
+fn is_without_zone(ast: &Ast) -> Option<bool> {
+    match ast {
+        Ast::Nested(inner) | Ast::BinaryOp { left: inner, .. } => is_without_zone(inner),
+        Ast::AtTimeZone { timestamp, .. } => is_without_zone(timestamp).map(|it| !it),
+        Ast::Cast { data_type, .. } | Ast::TypedString(ast::TypedString { data_type, .. }) => {
+            let name = data_type.to_string().to_ascii_uppercase();
+            (name.starts_with("TIMESTAMP") || name.starts_with("DATE"))
+                .then(|| !name.contains("TZ") && !name.contains("WITH "))
+        }
+        Ast::Function(function) => match (
+            &*function.name.to_string().to_ascii_lowercase(),
+            &function.args,
+        ) {
+            ("epoch_ms" | "make_timestamp" | "make_timestamp_ns", _) => Some(true),
+            ("strptime", args) => Some(!args.to_string().contains("%z")),
+            ("to_timestamp", _) => Some(false),
+            ("date_trunc" | "datetrunc" | "time_bucket", FunctionArguments::List(list)) => {
+                match list.args.last()? {
+                    FunctionArg::Unnamed(FunctionArgExpr::Expr(time)) => is_without_zone(time),
+                    _ => None,
+                }
+            }
+            _ => None,
+        },
+        _ => None,
+    }
+}
+
 fn unknown(name: &str) -> String {
     let remedy = match name {
         "now" | "current_timestamp" | "current_date" | "random" | "uuid" | "proctime" => {
@@ -311,6 +352,10 @@ fn unknown(name: &str) -> String {
                 "{name} would differ each time a record is read again; use _timestamp or _offset"
             );
         }
+        "lag" | "row_number" | "rank" | "dense_rank" => {
+            return format!("{name} needs OVER (PARTITION BY key ORDER BY time)");
+        }
+        "unnest" => return super::unnest::USAGE.to_owned(),
         "tumble" | "hop" | "session" | "tumble_start" | "tumble_end" => {
             "write FROM TUMBLE(topic, time, INTERVAL '1 minute') GROUP BY window_start".to_owned()
         }

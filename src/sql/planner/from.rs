@@ -20,28 +20,33 @@ impl Planner {
         ctes: &[&Cte],
         at: Location,
     ) -> Planned<Relation> {
-        let tables = match from {
-            [] => {
-                let stage = self.add_stage(Operator::Nothing, at)?;
-                return Ok(Relation {
-                    stage,
-                    ..Relation::default()
-                });
-            }
-            [tables] => tables,
-            [_, second, ..] => {
+        let Some(first) = from.first() else {
+            let stage = self.add_stage(Operator::Nothing, at)?;
+            return Ok(Relation {
+                stage,
+                ..Relation::default()
+            });
+        };
+        let mut relation = self.factor(&first.relation, ctes, at)?;
+        for (index, tables) in from.iter().enumerate() {
+            let at = place(&tables.relation).unwrap_or(at);
+            if index > 0 && !self.unnest(&mut relation, &tables.relation, at)? {
                 return refuse(
-                    place(&second.relation).unwrap_or(at),
+                    at,
                     "a comma joins every row with every other; write JOIN ... ON \
                      with a key and a bound of time",
                 );
             }
-        };
-        let mut relation = self.factor(&tables.relation, ctes, at)?;
-        for join in &tables.joins {
-            let at = place(&join.relation).unwrap_or(at);
-            let right = self.factor(&join.relation, ctes, at)?;
-            relation = self.join(relation, right, join, at)?;
+            for join in &tables.joins {
+                let at = place(&join.relation).unwrap_or(at);
+                if join.join_operator == ast::JoinOperator::CrossJoin(ast::JoinConstraint::None)
+                    && self.unnest(&mut relation, &join.relation, at)?
+                {
+                    continue;
+                }
+                let right = self.factor(&join.relation, ctes, at)?;
+                relation = self.join(relation, right, join, at)?;
+            }
         }
         Ok(relation)
     }
@@ -60,6 +65,9 @@ impl Planner {
             } => {
                 let name = topic_name(name)?.0;
                 match args {
+                    Some(_) if name.eq_ignore_ascii_case("unnest") => {
+                        return refuse(at, super::unnest::USAGE);
+                    }
                     Some(args) => (self.windows(&name, &args.args, ctes, at)?, alias),
                     None => (self.table(&name, ctes, at)?, alias),
                 }

@@ -5,7 +5,7 @@ use sqlparser::tokenizer::Location;
 use super::relation::{Relation, Window, conjuncts, upstream};
 use super::{Planned, Planner, grouping_of, refuse};
 use crate::expr::{Expr, Leaf};
-use crate::plan::{Aggregate, Column, Grouping, Keep, Label, Operator};
+use crate::plan::{Column, Grouping, Keep, Label, Operator};
 use crate::values::compare::Direction;
 use crate::values::{brief, edition};
 
@@ -16,7 +16,11 @@ pub(super) struct Selection {
     pub(super) places: Vec<Location>,
     pub(super) filter: Option<Expr>,
     pub(super) keys: Vec<Expr>,
-    pub(super) aggregates: Vec<(Aggregate, Expr)>,
+    pub(super) found: super::bind::Findings,
+    /// The columns such as `_key` that a `*` carries along.
+    pub(super) hidden: Vec<Column>,
+    /// Unless it is a deduplication.
+    pub(super) qualify: Option<Expr>,
     pub(super) having: Option<(Expr, Location)>,
     pub(super) deduplication: Option<Deduplication>,
 }
@@ -29,8 +33,25 @@ pub(super) struct Deduplication {
 }
 
 impl Selection {
+    /// What is evaluated after the grouping, beside the columns.
+    pub(super) fn later_exprs(&mut self) -> impl Iterator<Item = &mut Expr> {
+        let distinct = self.deduplication.iter_mut().flat_map(|it| {
+            it.keys
+                .iter_mut()
+                .chain(it.order.iter_mut().map(|by| &mut by.0))
+        });
+        distinct
+            .chain(
+                self.found
+                    .analytics
+                    .iter_mut()
+                    .flat_map(super::over::OverCall::exprs),
+            )
+            .chain(&mut self.qualify)
+    }
+
     pub(super) fn is_grouped(&self) -> bool {
-        !self.keys.is_empty() || !self.aggregates.is_empty() || self.having.is_some()
+        !self.keys.is_empty() || !self.found.aggregates.is_empty() || self.having.is_some()
     }
 }
 
@@ -47,12 +68,10 @@ impl Planner {
         at: Location,
     ) -> Planned<Relation> {
         let mut keys = std::mem::take(&mut selection.keys);
-        let is_bound =
-            |window: &Window, key: &Expr| window.starts.contains(key) || window.ends.contains(key);
         let window = input.window.as_ref();
-        let grouped = window.filter(|window| keys.iter().any(|key| is_bound(window, key)));
+        let grouped = window.filter(|window| keys.iter().any(|key| window.is_bound(key)));
         let (grouping, timing) = if let Some(window) = grouped {
-            keys.retain(|key| !is_bound(window, key));
+            keys.retain(|key| !window.is_bound(key));
             (
                 grouping_of(window),
                 Some(self.window_timing(input, window, at)?),
@@ -65,7 +84,8 @@ impl Planner {
         } else {
             (Grouping::Running, self.expiry_timing(input, at)?)
         };
-        let (aggregates, arguments): (Vec<_>, Vec<_>) = selection.aggregates.drain(..).unzip();
+        let (aggregates, arguments): (Vec<_>, Vec<_>) =
+            selection.found.aggregates.drain(..).unzip();
         if matches!(grouping, Grouping::Session(_))
             && keys.iter().chain(&arguments).any(names_window)
         {
@@ -82,14 +102,8 @@ impl Planner {
             }
             regroup(&mut column.expr, *at)?;
         }
-        if let Some(deduplication) = &mut selection.deduplication {
-            for expr in deduplication
-                .keys
-                .iter_mut()
-                .chain(deduplication.order.iter_mut().map(|by| &mut by.0))
-            {
-                regroup(expr, deduplication.at)?;
-            }
+        for expr in selection.later_exprs() {
+            regroup(expr, at)?;
         }
         let stage = self.add_stage(Operator::Aggregate(grouping, aggregates), at)?;
         if let Some((mut having, at)) = selection.having.take() {
@@ -206,6 +220,7 @@ fn regroup(expr: &mut Expr, keys: &[Expr], window: Option<&Window>, at: Location
         (_, Some(window)) if window.ends.contains(expr) => Leaf::GroupEnd,
         _ => match expr {
             Expr::Leaf(Leaf::NewAggregate(index)) => Leaf::Aggregate(*index),
+            Expr::Const(_) | Expr::Slot(_) | Expr::Leaf(Leaf::NewAnalytic(_)) => return Ok(()),
             Expr::Leaf(leaf) => {
                 let what = field_of(leaf).map_or("a column here".to_owned(), |name| {
                     format!("{:?}", brief(name))
@@ -223,7 +238,6 @@ fn regroup(expr: &mut Expr, keys: &[Expr], window: Option<&Window>, at: Location
                     .iter_mut()
                     .try_for_each(|arg| regroup(arg, keys, window, at));
             }
-            Expr::Const(_) | Expr::Slot(_) => return Ok(()),
         },
     };
     *expr = Expr::Leaf(leaf);

@@ -134,12 +134,12 @@ impl Planner {
     }
 
     fn timings(
-        &self,
+        &mut self,
         sides: &[Relation; 2],
         times: &[Expr; 2],
         at: Location,
     ) -> Planned<[Timing; 2]> {
-        let timing = |side: usize| {
+        let mut timing = |side: usize| {
             self.timing(
                 &sides[side],
                 of_side(&times[side], side).unwrap_or(Expr::NULL),
@@ -150,22 +150,13 @@ impl Planner {
     }
 
     fn as_of(
-        &self,
+        &mut self,
         sides: &[Relation; 2],
         conditions: &mut Vec<Expr>,
         at: Location,
     ) -> Planned<Alignment> {
         let bounds: Vec<_> = conditions.iter().filter_map(time_bound).collect();
-        let (
-            [
-                bound @ TimeBound {
-                    is_upper: true,
-                    limit: ..=0,
-                    ..
-                },
-            ],
-            1,
-        ) = (&bounds[..], conditions.len())
+        let ([bound @ TimeBound { is_upper: true, .. }], 1) = (&bounds[..], conditions.len())
         else {
             return refuse(
                 at,
@@ -175,20 +166,24 @@ impl Planner {
             );
         };
         conditions.clear();
+        if bound.limit > 0 {
+            super::require_typed(at, "ASOF JOIN with a later time")?;
+        }
         let timings = self.timings(sides, &bound.times, at)?;
         // A row is never behind the end of its window, so the windows of the left side go on.
         let window = sides[0].window.as_ref();
-        let window = window.filter(|window| window.time.as_ref() == Some(&timings[0].clock));
+        let window = window
+            .filter(|window| bound.limit <= 0 && window.time.as_ref() == Some(&timings[0].clock));
         Ok(Alignment {
             bounds: (bound.limit, bound.limit),
-            times: vec![(bound.times[0].clone(), 0)],
+            times: vec![(bound.times[0].clone(), delay(bound.limit))],
             window: window.map(|window| shuffled(window, 0)),
             timings,
         })
     }
 
     fn by_window(
-        &self,
+        &mut self,
         sides: &[Relation; 2],
         keys: &mut Vec<[Expr; 2]>,
         is_outer: bool,
@@ -231,7 +226,7 @@ impl Planner {
     }
 
     fn by_interval(
-        &self,
+        &mut self,
         sides: &[Relation; 2],
         conditions: &mut Vec<Expr>,
         is_outer: bool,

@@ -15,6 +15,17 @@ pub(super) fn lower(stages: &mut [Stage]) {
             number(expr, &mut leaves);
         }
         for leaf in &mut leaves {
+            if let Leaf::Either(both) = leaf {
+                let mut place = 0;
+                for (input, expr) in stage.inputs.iter().zip(both.iter()) {
+                    if let Exit::Shuffle(shuffle) = &mut before[*input].exit {
+                        place = shuffle.columns.len();
+                        shuffle.columns.push(expr.clone());
+                    }
+                }
+                *leaf = Leaf::Column(0, place);
+            }
+
             if let Leaf::Upstream(side, expr) = leaf
                 && let Exit::Shuffle(shuffle) = &mut before[stage.inputs[*side]].exit
             {
@@ -28,6 +39,7 @@ pub(super) fn lower(stages: &mut [Stage]) {
 
 fn expressions(stage: &mut Stage) -> Vec<&mut Expr> {
     let mut all: Vec<&mut Expr> = stage.filters.iter_mut().collect();
+    all.extend(&mut stage.unnests);
     all.extend(stage.windows.iter_mut().map(|windows| &mut windows.time));
     if let Operator::Join(join) | Operator::Lookup(join) = &mut stage.operator {
         all.extend(&mut join.conditions);

@@ -4,16 +4,21 @@
 //! have no schema, so the fields that a stage needs are known only at the end. `lower` then numbers
 //! them, from the last stage to the first.
 
+mod aggregates;
 mod bind;
 mod calls;
 mod from;
 mod group;
 mod join;
 mod lower;
+mod over;
 mod parse;
 mod relation;
 mod select;
+mod union;
+mod unnest;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use sqlparser::ast;
@@ -69,6 +74,7 @@ fn plan(text: &str, version: u32) -> Planned<Plan> {
     let statement = parse::parse(text)?;
     let mut planner = Planner {
         options: statement.options.clone(),
+        is_stored: statement.sink.is_some(),
         ..Planner::default()
     };
     let relation = planner.query(&statement.query, &[])?;
@@ -78,7 +84,7 @@ fn plan(text: &str, version: u32) -> Planned<Plan> {
     if planner.options.expiry.is_some() && !planner.uses_expiry {
         return refuse(
             statement.options_at,
-            "expiry applies only to running aggregates and deduplication; remove it",
+            "expiry applies only to running aggregates, deduplication and OVER; remove it",
         );
     }
     if planner.options.event_time.is_some() && planner.options.expiry.is_none() {
@@ -101,7 +107,8 @@ fn plan(text: &str, version: u32) -> Planned<Plan> {
             return refuse(
                 statement.options_at,
                 format!(
-                    "the query reads no topic {:?}; write the topic before .key_format, not its alias",
+                    "the query reads no topic {:?}; write the topic before .key_format, \
+                     not its alias",
                     brief(topic)
                 ),
             );
@@ -154,7 +161,8 @@ fn require_typed(at: Location, what: &str) -> Planned<()> {
     refuse(
         at,
         format!(
-            "{what} needs plan version 2, which new queries get from cluster version 3 on; see `streambus cluster upgrade`"
+            "{what} needs plan version 2, which new queries get from cluster \
+             version 3 on; see `streambus cluster upgrade`"
         ),
     )
 }
@@ -188,6 +196,9 @@ struct Planner {
     paging: Paging,
     paging_at: Option<Location>,
     uses_expiry: bool,
+    is_stored: bool,
+    /// The sides of each union, by its stage. They learn their event time from a later stage.
+    unions: BTreeMap<usize, [Relation; 2]>,
     /// The nodes of all expressions so far.
     nodes: usize,
     /// How many queries enclose the current one.
@@ -209,10 +220,20 @@ impl Planner {
             inputs: Vec::new(),
             leaves: Vec::new(),
             windows: None,
+            unnests: Vec::new(),
             filters: Vec::new(),
             exit: Exit::Sink(Sink::default()),
         });
         Ok(self.stages.len() - 1)
+    }
+
+    /// Allows something only in a one-off query that reads to the end of its topics.
+    fn require_end(&mut self, at: Location, why: impl Into<String>) -> Planned<()> {
+        if self.is_stored {
+            return refuse(at, why);
+        }
+        self.paging.needs_end.get_or_insert(SqlError::new(at, why));
+        Ok(())
     }
 
     /// Sends the rows of stage `from` to the next side of the newest stage.
@@ -225,14 +246,14 @@ impl Planner {
         at: Location,
     ) -> Planned<()> {
         if self.stages[from].operator.is_updating() {
-            return refuse(
+            self.require_end(
                 at,
                 format!(
                     "the rows of this subquery change over time, so they cannot be \
                      grouped or joined; give it a window, write it to a topic and \
                      look that up, or {FLINK}"
                 ),
-            );
+            )?;
         }
         if matches!(self.stages[from].operator, Operator::Nothing) {
             return refuse(at, "this needs a topic to read; add FROM");
@@ -255,11 +276,22 @@ impl Planner {
         let place = self.stages[stage]
             .topic()
             .map(|_| [Leaf::Partition, Leaf::Offset]);
-        place.into_iter().flatten().map(Expr::Leaf).collect()
+        let items = (0..self.stages[stage].unnests.len()).map(Leaf::Ordinal);
+        place
+            .into_iter()
+            .flatten()
+            .chain(items)
+            .map(Expr::Leaf)
+            .collect()
     }
 
     /// Makes `time` the event time of a relation's rows.
-    fn timing(&self, relation: &Relation, time: Expr, at: Location) -> Planned<Timing> {
+    fn timing(&mut self, relation: &Relation, time: Expr, at: Location) -> Planned<Timing> {
+        if self.unions.contains_key(&relation.stage)
+            && !time.has_leaf(&|it| !matches!(it, Leaf::Either(_)))
+        {
+            return self.union_timing(relation.stage, time, at);
+        }
         let stage = &self.stages[relation.stage];
         let is_window = |leaf: &Leaf| matches!(leaf, Leaf::WindowStart | Leaf::WindowEnd);
         let delay = if stage.topic().is_some() {
@@ -287,7 +319,7 @@ impl Planner {
 
     /// Makes the end of its window the event time of each row.
     fn window_timing(
-        &self,
+        &mut self,
         relation: &Relation,
         window: &relation::Window,
         at: Location,

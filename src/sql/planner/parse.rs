@@ -56,6 +56,7 @@ impl Dialect for Syntax {
         supports_dictionary_syntax allow_extract_single_quotes supports_select_wildcard_exclude
         supports_select_wildcard_replace supports_comma_separated_trim
         supports_numeric_literal_underscores
+        supports_window_function_null_treatment_arg
     }
 }
 

@@ -63,6 +63,9 @@ pub(super) fn member(object: Expr, name: &str) -> Expr {
     match object {
         Expr::Leaf(Leaf::Object) => Expr::Leaf(Leaf::Field(name.to_owned())),
         Expr::Leaf(Leaf::Upstream(side, inner)) => upstream(side, member(*inner, name)),
+        Expr::Leaf(Leaf::Either(both)) => {
+            Expr::Leaf(Leaf::Either(Box::new(both.map(|one| member(one, name)))))
+        }
         other => Expr::Node(Op::Get, vec![other, Expr::text(name)]),
     }
 }
@@ -126,6 +129,12 @@ pub(super) fn resolve(tables: &[Table], name: &str) -> Result<Expr, Unresolved> 
         }
         _ => None,
     }))
+}
+
+impl Window {
+    pub(super) fn is_bound(&self, expr: &Expr) -> bool {
+        self.starts.contains(expr) || self.ends.contains(expr)
+    }
 }
 
 impl Table {

@@ -5,12 +5,13 @@ use sqlparser::tokenizer::Location;
 
 use super::bind::{Aliases, Binder, locate};
 use super::group::{Deduplication, Selection};
+use super::over::has_analytic;
 use super::relation::{Relation, Table, conjuncts, find, named, of_side};
 use super::{FLINK, Planned, Planner, parse, refuse, topic_name};
 use crate::expr::{Expr, Leaf};
 use crate::plan::{Column, Keep, Label, Operator};
 use crate::values::compare::Direction;
-use crate::values::{Value, brief};
+use crate::values::{Value, brief, edition};
 
 /// A chain of `WITH` queries nests without nesting in the text.
 const QUERY_DEPTH_MAX: usize = 16;
@@ -32,22 +33,39 @@ impl Planner {
         if query.fetch.is_some() || !query.locks.is_empty() || query.for_clause.is_some() {
             return refuse(at, "FETCH and FOR are not supported; use LIMIT");
         }
+        let order = self.page(query, at)?;
+        self.body(&query.body, order, &ctes)
+    }
+
+    fn body(
+        &mut self,
+        body: &SetExpr,
+        order: &[ast::OrderByExpr],
+        ctes: &[&Cte],
+    ) -> Planned<Relation> {
+        let at = start_of(body);
         if self.depth == QUERY_DEPTH_MAX {
             return refuse(
                 at,
                 format!("more than {QUERY_DEPTH_MAX} queries build on each other; split them"),
             );
         }
-        let order = self.page(query, at)?;
         self.depth += 1;
-        let relation = match &*query.body {
-            SetExpr::Select(select) => self.select(select, order, &ctes),
-            SetExpr::Query(inner) if order.is_empty() => self.query(inner, &ctes),
-            SetExpr::SetOperation { op, right, .. } => refuse(
+        let relation = match body {
+            SetExpr::Select(select) => self.select(select, order, ctes),
+            SetExpr::Query(inner) if order.is_empty() => self.query(inner, ctes),
+            SetExpr::SetOperation {
+                op: ast::SetOperator::Union,
+                set_quantifier: ast::SetQuantifier::All,
+                left,
+                right,
+            } => {
+                let sides = [self.body(left, &[], ctes)?, self.body(right, &[], ctes)?];
+                self.unite(sides, order, start_of(right))
+            }
+            SetExpr::SetOperation { right, .. } => refuse(
                 start_of(right),
-                format!(
-                    "{op} is not supported; let two queries insert into the same topic, or {FLINK}"
-                ),
+                format!("only UNION ALL is supported; put SELECT DISTINCT around it, or {FLINK}"),
             ),
             _ => refuse(at, "write SELECT ... FROM topic here"),
         };
@@ -80,17 +98,16 @@ impl Planner {
         if self.depth > 0 {
             return refuse(
                 at,
-                format!(
-                    "a subquery cannot have ORDER BY or LIMIT; move them to the \
-                     outer SELECT, or for top-N {FLINK}"
-                ),
+                "a subquery cannot have ORDER BY or LIMIT; move them to the outer SELECT, \
+                 or for top-N use QUALIFY row_number() OVER (...) <= N",
             );
         }
         let nothing = Relation::default();
         let mut binder = Binder::new(&nothing, &mut self.nodes, at);
         self.paging.limit = limit.map(|ast| binder.count(ast)).transpose()?;
         self.paging.offset = offset.map_or(Ok(0), |ast| binder.count(ast))?;
-        self.paging.order_at = (!order.is_empty()).then_some(at);
+        let unsorted = "a live tail has no end, so it cannot be sorted; remove ORDER BY";
+        self.paging.needs_end = (!order.is_empty()).then(|| crate::SqlError::new(at, unsorted));
         self.paging.order.extend(order.iter().map(direction));
         self.paging_at = Some(at);
         Ok(order)
@@ -113,7 +130,7 @@ impl Planner {
             );
         }
         let mut relation = self.from(&select.from, ctes, at)?;
-        let mut selection = Binder::new(&relation, &mut self.nodes, at).selection(select, order)?;
+        let mut selection = self.bind_select(&relation, select, order)?;
         let is_session = relation
             .window
             .as_ref()
@@ -131,7 +148,7 @@ impl Planner {
             .columns
             .iter()
             .any(|column| matches!(column.label, Label::Star(_)));
-        let hidden = match &mut relation.tables[..] {
+        selection.hidden = match &mut relation.tables[..] {
             [table] if has_star => std::mem::take(&mut table.hidden),
             _ => Vec::new(),
         };
@@ -140,17 +157,57 @@ impl Planner {
         } else if is_session {
             return refuse(at, "SESSION needs GROUP BY window_start in the same SELECT");
         }
+        relation = self.analyze(relation, &mut selection, at)?;
         relation.shared.clear();
         let columns = std::mem::take(&mut selection.columns);
         relation.tables = vec![Table {
             alias: String::new(),
             columns,
-            hidden,
+            hidden: selection.hidden,
         }];
         match selection.deduplication {
             Some(deduplication) => self.deduplicate(relation, deduplication),
             None => Ok(relation),
         }
+    }
+
+    fn bind_select(
+        &mut self,
+        relation: &Relation,
+        select: &ast::Select,
+        order: &[ast::OrderByExpr],
+    ) -> Planned<Selection> {
+        let (at, ties) = (
+            select.select_token.0.span.start,
+            self.tie_breakers(relation.stage),
+        );
+        let mut binder = Binder::new(relation, &mut self.nodes, at);
+        (binder.ties, binder.named_windows) = (ties, &select.named_window);
+        let mut selection = binder.selection(select, order)?;
+        if selection
+            .having
+            .iter()
+            .map(|it| &it.0)
+            .chain(&selection.filter)
+            .chain(&selection.keys)
+            .any(has_analytic)
+        {
+            return refuse(
+                at,
+                "OVER comes after WHERE, GROUP BY and HAVING; test its result in QUALIFY",
+            );
+        }
+        if let Some(list) = selection.found.unnest.take() {
+            // These clauses would have to see the rows before they are repeated.
+            if selection.is_grouped()
+                || select.qualify.is_some()
+                || !selection.found.analytics.is_empty()
+            {
+                return refuse(at, super::unnest::USAGE);
+            }
+            self.add_unnest(relation.stage, list, at)?;
+        }
+        Ok(selection)
     }
 
     /// Adds a filter. One that needs only one side of an inner join runs before the join's state.
@@ -219,14 +276,34 @@ impl Binder<'_> {
             .map(|ast| self.row_expr(ast))
             .transpose()?;
         self.aliases = Aliases::UnlessRead;
-        let keys = match &select.group_by {
+        let keys = self.keys(select)?;
+        self.allows_aggregates = edition::is_typed();
+        let deduplication = self.deduplication(select)?;
+        let qualify = select.qualify.as_ref().filter(|_| deduplication.is_none());
+        let qualify = qualify.map(|ast| self.bind(ast)).transpose()?;
+        Ok(Selection {
+            columns,
+            places,
+            filter,
+            keys,
+            found: self.found,
+            hidden: Vec::new(),
+            qualify,
+            having,
+            deduplication,
+        })
+    }
+
+    fn keys(&mut self, select: &ast::Select) -> Planned<Vec<Expr>> {
+        Ok(match &select.group_by {
             ast::GroupByExpr::Expressions(list, more) if more.is_empty() => list
                 .iter()
                 .map(|ast| self.key(ast))
                 .collect::<Planned<_>>()?,
             ast::GroupByExpr::All(more) if more.is_empty() => {
                 let all = self.select_list.iter().map(|column| column.expr.clone());
-                all.filter(|expr| !has_aggregate(expr)).collect()
+                all.filter(|expr| !has_aggregate(expr) && !has_analytic(expr))
+                    .collect()
             }
             _ => {
                 return refuse(
@@ -234,22 +311,11 @@ impl Binder<'_> {
                     "ROLLUP and CUBE are not supported; write one query for each grouping",
                 );
             }
-        };
-        let deduplication = self.deduplication(select)?;
-        let aggregates = self.aggregates;
-        Ok(Selection {
-            columns,
-            places,
-            filter,
-            keys,
-            aggregates,
-            having,
-            deduplication,
         })
     }
 
     /// Binds an expression, or the number of a column.
-    fn by_position(&mut self, ast: &Ast) -> Planned<Expr> {
+    pub(super) fn by_position(&mut self, ast: &Ast) -> Planned<Expr> {
         match (ast, self.bind(ast)?) {
             (Ast::Value(_), Expr::Const(Value::Int(number))) => {
                 let before = self
@@ -303,7 +369,7 @@ impl Binder<'_> {
                 ast::SelectItemQualifiedWildcardKind::ObjectName(name),
                 options,
             ) => {
-                return self.star(Some(&topic_name(name)?.0), options, columns);
+                return self.star(Some(name), options, columns);
             }
             _ => return refuse(self.at, "write an expression with one alias, * or table.*"),
         };
@@ -311,17 +377,38 @@ impl Binder<'_> {
         Ok(())
     }
 
+    /// The columns of all tables or of one, or else the members of a field.
+    fn columns_of(&mut self, name: Option<&ast::ObjectName>) -> Planned<Vec<Column>> {
+        let alias = name.map(topic_name).transpose()?;
+        let tables = self.relation.tables.iter().filter(|one| {
+            alias
+                .as_ref()
+                .is_none_or(|it| one.alias.eq_ignore_ascii_case(&it.0))
+        });
+        let columns: Vec<_> = tables.flat_map(|table| table.columns.clone()).collect();
+        let Some(name) = name.filter(|_| columns.is_empty()) else {
+            return Ok(columns);
+        };
+        super::require_typed(self.at, "* of a field")?;
+        let path: Vec<_> = name
+            .0
+            .iter()
+            .filter_map(|part| part.as_ident().cloned())
+            .collect();
+        Ok(vec![Column {
+            label: Label::Star(Vec::new()),
+            expr: self.name(&path)?,
+        }])
+    }
+
     fn star(
         &mut self,
-        table: Option<&str>,
+        table: Option<&ast::ObjectName>,
         options: &ast::WildcardAdditionalOptions,
         out: &mut Vec<Column>,
     ) -> Planned<()> {
         self.at = options.wildcard_token.0.span.start;
-        let tables = self.relation.tables.iter();
-        let tables =
-            tables.filter(|one| table.is_none_or(|name| one.alias.eq_ignore_ascii_case(name)));
-        let columns: Vec<&Column> = tables.flat_map(|table| &table.columns).collect();
+        let columns = self.columns_of(table)?;
         if columns.is_empty() {
             return refuse(self.at, "* needs a table of FROM; name one, or its alias");
         }
@@ -347,7 +434,7 @@ impl Binder<'_> {
             .iter()
             .flat_map(|replace| &replace.items);
         except.extend(replaced.clone().map(|item| item.column_name.value.clone()));
-        for column in columns {
+        for column in &columns {
             let expr = self.copy(&column.expr)?;
             match &column.label {
                 Label::Name(name) if except.iter().any(|one| one.eq_ignore_ascii_case(name)) => {}
@@ -370,7 +457,7 @@ impl Binder<'_> {
         let keys = match (&select.distinct, &select.qualify) {
             (None | Some(ast::Distinct::All), None) => return Ok(None),
             (None | Some(ast::Distinct::All), Some(qualify)) => {
-                return self.qualify(qualify).map(Some);
+                return self.qualify(qualify);
             }
             (Some(ast::Distinct::Distinct), None) => {
                 if self
@@ -409,7 +496,8 @@ impl Binder<'_> {
             .collect()
     }
 
-    fn qualify(&mut self, qualify: &Ast) -> Planned<Deduplication> {
+    /// `None` unless it keeps one row of each key for all time.
+    fn qualify(&mut self, qualify: &Ast) -> Planned<Option<Deduplication>> {
         use ast::BinaryOperator::{Eq, LtEq};
         let at = locate(qualify).unwrap_or(self.at);
         if let Ast::BinaryOp {
@@ -421,7 +509,7 @@ impl Binder<'_> {
             && function.name.to_string().eq_ignore_ascii_case("row_number")
             && let Some(ast::WindowType::WindowSpec(over)) = &function.over
             && over.window_name.is_none()
-            && self.constant(right)? == Value::Int(1)
+            && self.bind(right)?.eval(&[]) == Ok(Value::Int(1))
         {
             let by = over.order_by.first();
             let keep = match by.map(is_descending) {
@@ -434,20 +522,23 @@ impl Binder<'_> {
                 super::require_typed(at, "a tie-breaker")?;
             }
             let order = self.order(&over.order_by)?;
-            return Ok(Deduplication {
-                keys,
-                keep,
-                order,
-                at: self.at,
-            });
+            // The top row of a window is final when that closes. Its first and last need not wait.
+            let is_top = |window: &super::relation::Window| {
+                keys.iter().any(|key| window.is_bound(key))
+                    && order
+                        .first()
+                        .is_some_and(|by| window.time.as_ref() != Some(&by.0))
+            };
+            if !edition::is_typed() || !self.relation.window.as_ref().is_some_and(is_top) {
+                return Ok(Some(Deduplication {
+                    keys,
+                    keep,
+                    order,
+                    at: self.at,
+                }));
+            }
         }
-        refuse(
-            at,
-            format!(
-                "QUALIFY takes only row_number() OVER (PARTITION BY key ORDER BY \
-                 time) = 1; for top-N, {FLINK}"
-            ),
-        )
+        super::require_typed(at, "this QUALIFY").map(|()| None)
     }
 }
 
@@ -460,8 +551,7 @@ fn check_clauses(select: &ast::Select, at: Location) -> Planned<()> {
         || !select.connect_by.is_empty()
         || !select.cluster_by.is_empty()
         || !select.distribute_by.is_empty()
-        || !select.sort_by.is_empty()
-        || !select.named_window.is_empty();
+        || !select.sort_by.is_empty();
     if has_other || select.projection.is_empty() {
         return refuse(
             at,

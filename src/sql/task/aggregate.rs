@@ -10,7 +10,7 @@ use super::partial::Accumulator;
 use super::shuffle::Parcel;
 use super::store::{Entry, NEVER, Shelf};
 use crate::expr::Leaf;
-use crate::plan::{Aggregate, Grouping};
+use crate::plan::{Aggregate, Fold, Grouping};
 use crate::values::Value;
 use crate::values::codec::{self, Reader, ordered};
 
@@ -102,9 +102,9 @@ impl Keyed<'_> {
             Grouping::Running => return self.retire(key, entry),
         };
         let values = key.get(1..key.len().checked_sub(tail)?)?;
-        let mut row = self.group_row(aggregates, values, reader.0, bounds)?;
+        let mut row = self.group_row(aggregates, (&key[1..], values), reader.0, bounds)?;
         self.emit(values, &mut row, false);
-        if aggregates.iter().any(|aggregate| aggregate.is_distinct) {
+        if aggregates.iter().any(Aggregate::keeps_values) {
             self.store.remove_all(&Shelf::Distinct.key(&[&key[1..]]));
         }
         Some(())
@@ -131,9 +131,11 @@ impl Keyed<'_> {
         while !partial.0.is_empty() {
             let bytes = partial.bytes()?;
             let name = Shelf::Distinct.key(&[&key[1..], bytes]);
-            if self.store.get(&name).is_none() {
-                let mut reader = Reader(bytes);
-                let index = usize::try_from(reader.count()?).ok()?;
+            let mut reader = Reader(bytes);
+            let index = usize::try_from(reader.count()?).ok()?;
+            if !aggregates.get(index)?.is_distinct {
+                self.count_value(&name, partial.count()?)?;
+            } else if self.store.get(&name).is_none() {
                 all.get_mut(index)?
                     .add(aggregates[index].fold, 1, &reader.value()?);
                 self.store.put(&name, NEVER, Vec::new());
@@ -152,11 +154,20 @@ impl Keyed<'_> {
     pub(super) fn group_row<'b>(
         &self,
         aggregates: &[Aggregate],
-        key: &'b [u8],
+        (name, key): (&[u8], &'b [u8]),
         state: &[u8],
         (start, end): (i64, i64),
     ) -> Option<Vec<Value<'b>>> {
         let (mut keys, mut results) = (Reader(key).values()?, results(aggregates, state)?);
+        for (index, aggregate) in aggregates.iter().enumerate() {
+            if let Fold::Quantile {
+                fraction,
+                interpolates,
+            } = aggregate.fold
+            {
+                results[index] = self.quantile((name, index), fraction, interpolates)?;
+            }
+        }
         let value = |leaf: &Leaf| match leaf {
             Leaf::GroupKey(index) => keys.get_mut(*index).map(std::mem::take),
             Leaf::Aggregate(index) => results.get_mut(*index).map(std::mem::take),
@@ -171,7 +182,7 @@ impl Keyed<'_> {
     pub(super) fn emit_empty_group(&mut self, aggregates: &[Aggregate]) -> Option<()> {
         let mut state = Vec::new();
         super::partial::Partial::new(aggregates).put(&mut state);
-        let mut row = self.group_row(aggregates, &[], &state, (0, 0))?;
+        let mut row = self.group_row(aggregates, (&[], &[]), &state, (0, 0))?;
         self.emit(&[], &mut row, false);
         Some(())
     }

@@ -206,13 +206,14 @@ impl Clock {
     }
 
     pub(super) fn progress(&self, operator: &Operator) -> Progress {
-        let Operator::Join(join) = operator else {
+        if operator.timed_sides().len() == 1 {
             return self.senders(0, self.grace);
-        };
+        }
+        let is_inner = matches!(operator, Operator::Join(join) if !join.is_outer);
         let [left, right] = [0, 1].map(|side| {
             let progress = self.senders(side, self.grace);
             // An inner join has no result before both sides have rows, so waiting loses nothing.
-            let waits = !join.is_outer && progress.watermark == UNKNOWN;
+            let waits = is_inner && progress.watermark == UNKNOWN;
             Progress {
                 is_idle: progress.is_idle && !waits,
                 ..progress

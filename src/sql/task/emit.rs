@@ -7,7 +7,7 @@ use super::shuffle::{Mark, Message, Parcel, UNKNOWN, partition_of};
 use super::status::{Problem, Reason};
 use super::{Destination, Output, TaskStatus, sink};
 use crate::expr::Expr;
-use crate::plan::{Aggregate, Exit, Fold, Keep, Operator, Plan, Shuffle, Stage};
+use crate::plan::{Aggregate, Analytic, Exit, Fold, Keep, Operator, Over, Plan, Shuffle, Stage};
 use crate::values::time::ExactTime;
 use crate::values::{Failure, Value, codec, time};
 use crate::work::{self, check_row};
@@ -180,8 +180,13 @@ impl Emitter {
             return Ok(());
         }
         self.value.clear();
-        for column in shuffle.columns.iter().filter(|_| !origin.is_deletion) {
-            codec::put_value(&column.eval(row)?, &mut self.value);
+        for (index, column) in shuffle
+            .columns
+            .iter()
+            .enumerate()
+            .filter(|_| !origin.is_deletion)
+        {
+            codec::put_value(&checked(target, index, column.eval(row)?)?, &mut self.value);
             check_row(self.key.len() + self.value.len())?;
         }
         work::build(self.key.len() + self.value.len())?;
@@ -194,10 +199,11 @@ impl Emitter {
             payload: &self.value,
             is_deletion,
         };
+        let route = (self.status.partition, self.shuffle_partitions);
         send(
             parcel,
             (shuffle.stage, target),
-            self.shuffle_partitions,
+            route,
             &mut self.record,
             out,
         );
@@ -221,7 +227,7 @@ impl Emitter {
         }
         let only_sorts = matches!(
             plan.stages()[shuffle.stage].operator,
-            Operator::Deduplicate(Keep::Earliest, _)
+            Operator::Deduplicate(Keep::Earliest, _) | Operator::Over(_) | Operator::Union
         );
         if only_sorts && plan.is_typed() {
             // All rows wait for the end of the input, so values of any type can order them.
@@ -287,7 +293,7 @@ impl Emitter {
             send(
                 parcel,
                 target,
-                self.shuffle_partitions,
+                (self.status.partition, self.shuffle_partitions),
                 &mut self.record,
                 out,
             );
@@ -316,10 +322,31 @@ impl Emitter {
     }
 }
 
+/// Fails a row that `OVER` could not fold, while its record is still known.
+fn checked<'a>(target: &Operator, column: usize, value: Value<'a>) -> Result<Value<'a>, Failure> {
+    let Operator::Over(Over { order, calls, .. }) = target else {
+        return Ok(value);
+    };
+    if column == 0
+        && calls
+            .iter()
+            .any(|it| matches!(it, Analytic::Range(_, Some(_))))
+    {
+        return value.exact_time().map(Value::of_time);
+    }
+    match column
+        .checked_sub(order.len())
+        .and_then(|index| calls.get(index))
+    {
+        Some(call) => partial::check(call.fold(), value),
+        None => Ok(value),
+    }
+}
+
 fn send(
     parcel: Parcel<'_>,
     (stage, target): (usize, &Operator),
-    partitions: u32,
+    (sender, partitions): (u32, u32),
     record: &mut Vec<u8>,
     out: &mut Output,
 ) {
@@ -328,7 +355,11 @@ fn send(
     } else {
         0
     };
-    let partition = partition_of(parcel.key, window, partitions);
+    let partition = match target {
+        // The rows of a partition keep their order.
+        Operator::Union => sender % partitions,
+        _ => partition_of(parcel.key, window, partitions),
+    };
     Message::Parcel(parcel).encode(record);
     out.push(
         Destination::Shuffle { stage, partition },
@@ -362,7 +393,9 @@ fn check_is_time(value: &Value<'_>) -> Result<(), Failure> {
     ) && value.double().is_ok_and(|it| it.abs() < 1e9)
     {
         return Err(format!(
-            "ORDER BY takes a stream's rows in order of time, and {} is no time; for the least value write ORDER BY -x DESC, or else cast it to TIMESTAMP",
+            "ORDER BY takes a stream's rows in order of time, and {} is no \
+             time; for the least value write ORDER BY -x DESC, or else cast it \
+             to TIMESTAMP",
             value.described()
         ));
     }

@@ -56,6 +56,8 @@ impl Keyed<'_> {
             Operator::Aggregate(grouping, aggregates) => {
                 self.aggregate(*grouping, aggregates, parcel, offset)
             }
+            Operator::Over(over) => self.hold_row(over, parcel, offset),
+            Operator::Union => self.emit_joined(&[], [Some(parcel.payload), None]),
             Operator::Join(join) => self.join(join, parcel, offset),
             Operator::Lookup(join) => self.look_up(join, parcel, offset),
             Operator::Deduplicate(keep, order) => self.deduplicate(*keep, order, parcel),
@@ -115,6 +117,8 @@ impl Keyed<'_> {
             Operator::Aggregate(grouping, aggregates) => {
                 self.close_groups(*grouping, aggregates, watermark)
             }
+            Operator::Over(over) => self.analyze_rows(over, watermark),
+            Operator::Union => Some(()),
             Operator::Join(join) => self.expire_rows(join, watermark),
             Operator::Lookup(join) => self.answer_rows(join, watermark),
             Operator::Deduplicate(_, order) => self.release_rows(order, watermark),
@@ -154,7 +158,7 @@ impl Keyed<'_> {
         let (was_visible, _) = (reader.byte()? == 1, reader.time()?);
         let mut row = match &self.stage.operator {
             Operator::Aggregate(_, aggregates) => {
-                self.group_row(aggregates, &key[1..], reader.0, (0, 0))?
+                self.group_row(aggregates, (&key[1..], &key[1..]), reader.0, (0, 0))?
             }
             Operator::Deduplicate(_, order) => {
                 self.joined_row([Some(reader.after(order.len())?), None])?
@@ -195,12 +199,11 @@ impl Keyed<'_> {
             is_deletion,
             ..Origin::default()
         };
-        self.emitter
-            .emit(self.plan, row, origin, self.out)
-            .unwrap_or_else(|problem| {
-                self.set_aside(problem, key, row);
-                false
-            })
+        let mut pass = |row: &mut [Value<'_>]| self.emitter.emit(self.plan, row, origin, self.out);
+        super::unnest::each_row(self.stage, 0, row, &mut pass).unwrap_or_else(|problem| {
+            self.set_aside(problem, key, row);
+            false
+        })
     }
 
     pub(super) fn set_aside(&mut self, problem: Problem, key: &[u8], row: &[Value<'_>]) {
@@ -217,6 +220,7 @@ pub(super) fn first_due(operator: &Operator, store: &Store) -> Option<i64> {
         Operator::Aggregate(Grouping::Window(_) | Grouping::Session(_), _) => {
             &[Shelf::Group, Shelf::Waiting]
         }
+        Operator::Over(_) => &[Shelf::Left, Shelf::Waiting],
         Operator::Join(join) if join.is_outer => &[Shelf::Left],
         Operator::Lookup(_) | Operator::Deduplicate(Keep::Earliest, _) => &[Shelf::Waiting],
         _ => &[],

@@ -9,17 +9,21 @@ mod clock;
 mod decoder;
 mod deduplicate;
 mod emit;
+mod frames;
 mod idle;
 mod join;
 mod keyed;
 mod lookup;
 mod output;
+mod over;
 mod partial;
+mod quantile;
 mod shuffle;
 mod sink;
 mod source;
 mod status;
 mod store;
+mod unnest;
 
 use std::collections::BTreeSet;
 

@@ -1,14 +1,15 @@
 //! Aggregates over some rows of a group. Senders build them, and receivers merge them.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use crate::plan::{Aggregate, Fold};
 use crate::values::arithmetic::Arithmetic;
 use crate::values::codec::{self, Reader};
+use crate::values::compare::order_rows;
 use crate::values::decimal::Decimal;
-use crate::values::{Failure, Value};
+use crate::values::{Failure, Value, nested};
 
-/// The number of values that are not NULL, and their sum, least or greatest.
+/// The number of values that are not NULL, and what they fold to.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Accumulator {
     count: i64,
@@ -19,13 +20,22 @@ impl Accumulator {
     /// Adds `count` values that fold to `value`. It cannot fail, because [`check`] has passed them.
     #[inline]
     pub(super) fn add(&mut self, fold: Fold, count: i64, value: &Value<'_>) {
+        let before = self.count;
         self.count = self.count.saturating_add(count);
         let replaces = match fold {
             _ if value.is_null() => false,
-            Fold::Count => false,
+            Fold::Count | Fold::Quantile { .. } => false,
             _ if self.value.is_null() => true,
             Fold::Min => value.order(&self.value).is_lt(),
             Fold::Max => value.order(&self.value).is_gt(),
+            Fold::Edge { is_last } => is_last,
+            Fold::Pick(order) => match (value, &self.value) {
+                (Value::List(new), Value::List(old)) => order_rows(&order, new, old).is_lt(),
+                _ => false,
+            },
+            Fold::Spread { .. } => {
+                return self.value = pooled((before, &self.value), (count, value));
+            }
             Fold::Sum | Fold::Avg => return self.value = sum(&self.value, value),
         };
         if replaces {
@@ -39,7 +49,14 @@ impl Accumulator {
             Fold::Avg => Arithmetic::Divide
                 .apply(&self.value, &Value::Int(self.count))
                 .unwrap_or_default(),
-            Fold::Sum | Fold::Min | Fold::Max => self.value.view(),
+            Fold::Sum | Fold::Min | Fold::Max | Fold::Quantile { .. } => self.value.view(),
+            Fold::Pick(_) | Fold::Edge { .. } => self.value.view().get(&Value::Int(-1)),
+            Fold::Spread { is_sample, .. } if self.count <= i64::from(is_sample) => Value::Null,
+            Fold::Spread { is_sample, is_root } => {
+                let [count, _, squares] = moments((self.count, &self.value));
+                let variance = squares / (count - f64::from(is_sample));
+                Value::Double(if is_root { variance.sqrt() } else { variance })
+            }
         }
     }
 
@@ -58,6 +75,28 @@ impl Accumulator {
     pub(super) fn merge(&mut self, fold: Fold, other: &Accumulator) {
         self.add(fold, other.count, &other.value);
     }
+}
+
+/// The count, the mean, and the sum of squared distances from it. One number is its own mean.
+fn moments((count, value): (i64, &Value<'_>)) -> [f64; 3] {
+    let [mean, squares] = match value {
+        Value::List(_) => [1, 2].map(|place| value.view().get(&Value::Int(place))),
+        number => [number.view(), Value::Int(0)],
+    };
+    [Value::Int(count), mean, squares].map(|it| it.double().unwrap_or(f64::NAN))
+}
+
+/// Chan's formula. A plain sum of squares would lose the spread of large prices that are close.
+fn pooled(one: (i64, &Value<'_>), two: (i64, &Value<'_>)) -> Value<'static> {
+    let ([count, mean, squares], [added, other_mean, other_squares]) = (moments(one), moments(two));
+    let (distance, share) = (other_mean - mean, added / (count + added));
+    nested::list(
+        &[
+            mean + distance * share,
+            squares + other_squares + distance * distance * count * share,
+        ]
+        .map(Value::Double),
+    )
 }
 
 /// A sum of integers grows to 38 digits, as in DuckDB. Beyond that it becomes a double.
@@ -84,22 +123,35 @@ pub(super) fn check(fold: Fold, value: Value<'_>) -> Result<Value<'_>, Failure> 
             "sum and avg take numbers, not {}; add a CAST",
             other.described()
         )),
+        (Fold::Spread { .. }, other) if !other.is_null() => other.double().map(Value::Double),
+        (
+            Fold::Quantile {
+                interpolates: true, ..
+            },
+            Value::Text(_),
+        ) => Err(format!(
+            "median and quantile_cont take numbers or times, not {}; add a \
+             CAST, or use quantile_disc",
+            value.described()
+        )),
+        (Fold::Quantile { .. }, _) => Ok(value.meaning().unwrap_or(value)),
         _ => Ok(value),
     }
 }
 
-/// Its bytes are the accumulators, and then each distinct value behind its aggregate's index.
+/// Its bytes are the accumulators, and then each distinct value behind its aggregate's index. For
+/// a quantile, the number of its rows follows.
 #[derive(Debug)]
 pub(super) struct Partial {
     accumulators: Vec<Accumulator>,
-    distinct: BTreeSet<Vec<u8>>,
+    distinct: BTreeMap<Vec<u8>, u64>,
 }
 
 impl Partial {
     pub(super) fn new(aggregates: &[Aggregate]) -> Partial {
         Partial {
             accumulators: vec![Accumulator::default(); aggregates.len()],
-            distinct: BTreeSet::new(),
+            distinct: BTreeMap::new(),
         }
     }
 
@@ -115,13 +167,20 @@ impl Partial {
             if value.is_null() {
                 continue;
             }
-            if aggregate.is_distinct {
+            if aggregate.keeps_values() {
                 scratch.clear();
                 codec::put_count(index as u64, scratch);
-                codec::put_group_key(value, scratch);
-                if !self.distinct.contains(scratch) {
-                    grown += scratch.len() + 1;
-                    self.distinct.insert(scratch.clone());
+                if aggregate.is_distinct {
+                    codec::put_group_key(value, scratch);
+                } else {
+                    codec::put_value(value, scratch);
+                }
+                let rows = u64::from(!aggregate.is_distinct);
+                if let Some(count) = self.distinct.get_mut(scratch) {
+                    *count += rows;
+                } else {
+                    grown += scratch.len() + 2;
+                    self.distinct.insert(scratch.clone(), rows);
                 }
             } else {
                 if aggregate.fold != Fold::Count {
@@ -137,8 +196,11 @@ impl Partial {
         for accumulator in &self.accumulators {
             accumulator.put(out);
         }
-        for value in &self.distinct {
+        for (value, rows) in &self.distinct {
             codec::put_bytes(value, out);
+            if *rows > 0 {
+                codec::put_count(*rows, out);
+            }
         }
     }
 }

@@ -115,7 +115,11 @@ impl Source {
                 out,
             )
         };
-        let result = pass(&mut row);
+        let result = if is_deletion {
+            pass(&mut row)
+        } else {
+            super::unnest::each_row(stage, 0, &mut row, &mut pass)
+        };
         self.row = recycle(row);
         result.map(drop)
     }

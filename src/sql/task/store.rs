@@ -95,6 +95,16 @@ impl Store {
             .range::<[u8], _>((Included(first), Included(last)))
     }
 
+    /// The entries that begin with `prefix`, in order.
+    pub(super) fn under<'a>(
+        &'a self,
+        prefix: &'a [u8],
+    ) -> impl Iterator<Item = (&'a Key, &'a Entry)> {
+        self.entries
+            .range::<[u8], _>((Included(prefix), Unbounded))
+            .take_while(|it| it.0.starts_with(prefix))
+    }
+
     /// The first entry after `key` that begins with `prefix`.
     pub(super) fn next(&self, key: &[u8], prefix: &[u8]) -> Option<&Key> {
         let (next, _) = self

@@ -273,6 +273,11 @@ fn a_query_of_the_first_version_keeps_its_keys_and_its_defaults() {
     assert_eq!(plan.ahead_max(), crate::values::time::DAY);
     for new in [
         "SELECT ns::TIMESTAMP_NS FROM a",
+        "SELECT median(v) FROM a",
+        "SELECT o.* FROM a",
+        "SELECT unnest(o) FROM a",
+        "SELECT lag(v) OVER (ORDER BY ts) FROM a",
+        "SELECT v FROM a UNION ALL SELECT v FROM b",
         "SELECT _key FROM a WITH (key_format = 'int32')",
     ] {
         assert!(

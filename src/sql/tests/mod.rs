@@ -1,5 +1,6 @@
 //! Tests of the whole engine. `tests/sql/run` compares it with DuckDB.
 
+mod analytics;
 mod bounds;
 mod cluster;
 mod exact;

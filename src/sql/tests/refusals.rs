@@ -13,6 +13,22 @@ const REFUSALS: &[(&str, &str)] = &[
         "FROM TUMBLE",
     ),
     ("SELECT k FROM t GROUP BY ^ROLLUP (k)", "one query for each"),
+    ("SELECT ^first(v) FROM t", "ORDER BY time"),
+    ("SELECT quantile(v, ^2) FROM t", "from 0 to 1"),
+    ("SELECT ts AT TIME ZONE ^'Mars' FROM t", "no time zone"),
+    (
+        "SELECT k FROM t UNION ALL ^SELECT k, v FROM u",
+        "same number",
+    ),
+    ("SELECT unnest(a), unnest(^b) FROM t", "UNNEST(t.list)"),
+    (
+        "^SELECT lag(v) OVER (ORDER BY ts) AS p FROM t WHERE p > 1",
+        "QUALIFY",
+    ),
+    (
+        "SELECT sum(^v) OVER (ROWS 1 FOLLOWING) FROM t",
+        "cannot reach ahead",
+    ),
     ("^show topics", "topic list"),
     ("^DESCRIBE t", "LIMIT 10"),
     ("^EXPLAIN SELECT 1", "--explain"),
@@ -39,19 +55,16 @@ const REFUSALS: &[(&str, &str)] = &[
         "add it to GROUP BY",
     ),
     ("SELECT k FROM t WHERE ^sum(v) > 1", "HAVING"),
-    ("SELECT ^lag(v) OVER (ORDER BY ts) FROM t", "Flink"),
+    ("SELECT ^lead(v) OVER (ORDER BY ts) FROM t", "Flink"),
     (
-        "SELECT k FROM t QUALIFY ^row_number() OVER (ORDER BY v) <= 3",
+        "INSERT INTO o ^SELECT k FROM t QUALIFY row_number() OVER (ORDER BY v DESC) <= 3",
         "top-N",
     ),
     (
         "SELECT k FROM t WHERE v > (^SELECT max(v) FROM t)",
         "write a JOIN",
     ),
-    (
-        "SELECT k FROM t UNION ALL ^SELECT k FROM u",
-        "the same topic",
-    ),
+    ("SELECT k FROM t UNION ^SELECT k FROM u", "UNION ALL"),
     (
         "SELECT t.k FROM t JOIN ^u ON t.k = u.k",
         "keep every row forever",
@@ -74,7 +87,7 @@ const REFUSALS: &[(&str, &str)] = &[
         "alias before it",
     ),
     (
-        "^SELECT max(n) FROM (SELECT count(*) AS n FROM t GROUP BY k)",
+        "INSERT INTO o ^SELECT max(n) FROM (SELECT count(*) AS n FROM t GROUP BY k)",
         "change over time",
     ),
     (

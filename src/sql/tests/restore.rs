@@ -38,6 +38,24 @@ fn queries() -> Vec<String> {
              AND x.ts >= y.ts GROUP BY 1"
         ),
         format!("SELECT * FROM a {first}) = 1 WITH (expiry = '3 seconds')"),
+        format!(
+            "SELECT window_end, first(v ORDER BY k), last(ts ORDER BY v), \
+             median(v) FROM {a} GROUP BY 1"
+        ),
+        format!(
+            "SELECT ts FROM {a} QUALIFY row_number() OVER (PARTITION BY \
+             window_end ORDER BY v DESC) <= 2"
+        ),
+        "SELECT ts, sum(v) OVER (PARTITION BY k ORDER BY ts RANGE INTERVAL \
+         9 SECOND PRECEDING) FROM a"
+            .into(),
+        grouped(&tumble("(SELECT * FROM a UNION ALL SELECT * FROM b)")),
+        "SELECT ts, lag(v) OVER (ORDER BY ts), sum(v) OVER (PARTITION BY k \
+         ORDER BY ts) FROM a"
+            .into(),
+        "SELECT x.ts, y.ts FROM a x ASOF JOIN sorted y ON x.k = y.k AND \
+         x.ts + INTERVAL 2 SECOND >= y.ts"
+            .into(),
         format!("SELECT * FROM a {first} DESC) = 1"),
         "SELECT DISTINCT k, v FROM a".into(),
         format!("SELECT k, {AGGREGATES} FROM a GROUP BY k HAVING count(*) % 3 > 0"),
@@ -130,7 +148,7 @@ fn a_task_may_be_rebuilt_while_one_watermark_releases_its_rows() {
 
 #[test]
 fn state_and_changelog_shrink_when_time_passes_and_a_quiet_query_writes_nothing() {
-    for sql in &queries()[..11] {
+    for sql in &queries()[..15] {
         let mut cluster = filled(sql, 1);
         for _ in 0..100 {
             for task in 0..cluster.tasks() {

@@ -110,6 +110,12 @@ impl Arithmetic {
                         "cast both to TIMESTAMP",
                     ));
                 }
+                // So large a number is a time too, and the result is a duration.
+                (Subtract, Moment(_), Int(other), Int(count))
+                    if count.unsigned_abs() < other.unsigned_abs() && *other > 1 << 32 =>
+                {
+                    Int(count)
+                }
                 (Add | Subtract, Moment(time), Int(_), Int(count))
                 | (Add, Int(_), Moment(time), Int(count)) => Moment(time.with_count(count)),
                 (.., number) => number,
@@ -132,8 +138,9 @@ impl Arithmetic {
             (Subtract, Interval(one), Interval(two)) => one.checked_sub(*two).map(Interval),
             (Add | Subtract, at, Interval(by)) | (Add, Interval(by), at) => {
                 let from = at.exact_time()?;
-                shift(from.micros, Some(*by))
-                    .map(|micros| Value::of_time(time::ExactTime { micros, ..from }))
+                shift(from.micros, Some(*by)).map(|micros| {
+                    Value::of_time(time::ExactTime { micros, ..from }).on_clock_of(at)
+                })
             }
             (Add | Subtract, Date(at), Int(days)) | (Add, Int(days), Date(at)) => {
                 shift(*at, days.checked_mul(time::DAY)).map(Date)

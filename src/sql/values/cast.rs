@@ -125,6 +125,25 @@ impl Value<'_> {
         exact.map_or_else(|| self.timestamp().map(ExactTime::of_micros), Ok)
     }
 
+    /// A time that was computed from the result of `AT TIME ZONE` stays on the same clock.
+    pub(crate) fn on_clock_of(self, source: &Value<'_>) -> Self {
+        if let Value::Moment(
+            local @ Moment {
+                form: TimeForm::Iso,
+                is_local: true,
+                ..
+            },
+        ) = source
+            && let Ok(time) = self.exact_time()
+        {
+            return Value::Moment(Moment {
+                nanos: time.in_nanos(),
+                ..*local
+            });
+        }
+        self
+    }
+
     /// The timestamp of an exact time.
     pub(crate) fn of_time(time: ExactTime) -> Value<'static> {
         match time.nanos {

@@ -1,0 +1,96 @@
+//! Exact quantiles. The state has each different value of a group once, with the count of its rows.
+
+use super::keyed::Keyed;
+use super::store::{NEVER, Shelf};
+use crate::values::Value;
+use crate::values::codec::{self, Reader};
+use crate::values::decimal::Decimal;
+
+impl Keyed<'_> {
+    pub(super) fn count_value(&mut self, name: &[u8], rows: u64) -> Option<()> {
+        let before = self
+            .store
+            .get(name)
+            .map_or(Some(0), |it| Reader(&it.value).count())?;
+        let mut value = Vec::new();
+        codec::put_count(before.checked_add(rows)?, &mut value);
+        self.store.put(name, NEVER, value);
+        Some(())
+    }
+
+    /// The result of the aggregate with this index in a group.
+    pub(super) fn quantile(
+        &self,
+        (group, index): (&[u8], usize),
+        fraction: Decimal,
+        interpolates: bool,
+    ) -> Option<Value<'static>> {
+        let (mut prefix, mut values, mut rows) = (Shelf::Distinct.key(&[group]), Vec::new(), 0);
+        codec::put_count(index as u64, &mut prefix);
+        for (key, entry) in self.store.under(&prefix) {
+            values.push((
+                Reader(&key[prefix.len()..]).value()?,
+                i128::from(Reader(&entry.value).count()?),
+            ));
+        }
+        crate::work::begin_row(size_of_val(&values[..]));
+        values.sort_by(|one, two| one.0.order(&two.0));
+        for (_, count) in &mut values {
+            rows += *count;
+            *count = rows;
+        }
+        let at = |place: i128| {
+            values
+                .iter()
+                .find(|it| it.1 > place)
+                .map_or(Value::Null, |it| it.0.view().into_owned())
+        };
+        if !interpolates || rows == 0 {
+            return Some(at((rows * fraction.units - 1).max(0) / fraction.one()));
+        }
+        let place = (rows - 1) * fraction.units;
+        let (before, share) = (
+            place / fraction.one(),
+            Decimal {
+                units: place % fraction.one(),
+                ..fraction
+            },
+        );
+        let (low, high) = (at(before), at(before + share.units.signum()));
+        Some(between(&low, &high, share).unwrap_or(low))
+    }
+}
+
+/// The value at this share of the way. As in DuckDB, a decimal keeps its scale.
+fn between(low: &Value<'_>, high: &Value<'_>, share: Decimal) -> Option<Value<'static>> {
+    // It rounds down, and no product leaves the range of its result.
+    let blend = |low: i128, high: i128| {
+        let (distance, one) = (high.checked_sub(low)?, share.one());
+        Some(low + distance / one * share.units + distance % one * share.units / one)
+    };
+    Some(match (low, high) {
+        (Value::Decimal(low), Value::Decimal(high)) => {
+            let scale = low.scale.max(high.scale);
+            Value::Decimal(Decimal::new(
+                blend(low.with_scale(scale)?.units, high.with_scale(scale)?.units)?,
+                scale,
+            )?)
+        }
+        (Value::Interval(low), Value::Interval(high)) => {
+            Value::Interval(blend((*low).into(), (*high).into())?.try_into().ok()?)
+        }
+        _ if low.is_number() || low.timestamp().is_err() => {
+            let (low, high) = (low.double().ok()?, high.double().ok()?);
+            Value::Double(if low < high {
+                low * (1.0 - share.double()) + high * share.double()
+            } else {
+                high
+            })
+        }
+        _ => {
+            let (low, high) = (low.exact_time().ok()?, high.exact_time().ok()?);
+            let tick = if low.nanos + high.nanos == 0 { 1000 } else { 1 };
+            Value::of_time(low.plus(blend(0, (high.in_nanos() - low.in_nanos()) / tick)? * tick))
+        }
+    })
+}
