@@ -15,6 +15,7 @@ mod functions;
 mod local;
 mod plan;
 mod planner;
+mod succession;
 mod task;
 #[cfg(test)]
 mod tests;

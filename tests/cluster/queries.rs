@@ -112,6 +112,43 @@ fn topics(broker: &Broker) -> Vec<String> {
 }
 
 #[test]
+fn a_replaced_query_keeps_its_position_and_its_open_windows() {
+    let site = Site::new(PROGRAM);
+    let broker = prepared(&site, "");
+    let rows = |times: [i64; 2]| times.map(|ts| json!({"k": "a", "ts": ts}));
+    produce(&broker, rows([1_000, 11_000]));
+    create(&broker, COUNTED, &[]);
+    await_rows(&broker, "out", &json!([{"k": "a", "n": 1}]));
+    let (longer, scaled) = (
+        COUNTED.replace("10 sec", "20 sec"),
+        COUNTED.replace("(*)", "(*) * 100"),
+    );
+    assert!(
+        refused(&broker, &["query", "replace", "q", "--sql", &longer]).contains("other windows")
+    );
+    good(
+        broker.core,
+        &["query", "replace", "q", "--sql", &scaled, "--dry-run"],
+        b"",
+    );
+    assert_eq!(described(&broker)["sql"], COUNTED);
+    good(
+        broker.core,
+        &["query", "replace", "q", "--sql", &scaled],
+        b"",
+    );
+    eventually("the new text runs", || {
+        described(&broker)["state"] == "running"
+    });
+    produce(&broker, rows([12_000, 21_000]));
+    await_rows(
+        &broker,
+        "out",
+        &json!([{"k": "a", "n": 1}, {"k": "a", "n": 200}]),
+    );
+}
+
+#[test]
 fn sql_reads_a_topic_to_its_end_and_stores_nothing() {
     let site = Site::new(PROGRAM);
     let broker = prepared(&site, "");

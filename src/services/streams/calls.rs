@@ -161,6 +161,11 @@ pub enum QueryAction {
         /// Another limit for the state of each task.
         state_bytes_max: Option<u64>,
     },
+    /// Gives it another text, if that can go on with its positions and its state.
+    Replace {
+        /// `INSERT INTO topic SELECT …`.
+        sql: String,
+    },
     /// Removes it with its internal topics and groups. The sink stays.
     Delete,
     /// Lets it act as another user from now on.
@@ -227,6 +232,7 @@ impl ServiceCall {
             } => match action {
                 QueryAction::Pause => AskedChange::new("pause", name, ""),
                 QueryAction::Resume { .. } => AskedChange::new("resume", name, ""),
+                QueryAction::Replace { .. } => AskedChange::new("replace", name, ""),
                 QueryAction::Delete => AskedChange::new("delete", name, ""),
                 QueryAction::Transfer { owner, .. } => {
                     AskedChange::new("transfer", name, &format!(" to {owner}"))
@@ -246,7 +252,7 @@ pub fn create(client: &mut Client, query: NewQuery, dry_run: bool) -> Result<Que
     ask(client, &ServiceCall::Create { query, dry_run })
 }
 
-/// Pauses, resumes, transfers or deletes a query.
+/// Pauses, resumes, replaces, transfers or deletes a query.
 ///
 /// # Errors
 /// As [`create`].

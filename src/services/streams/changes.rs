@@ -1,4 +1,4 @@
-//! Pauses, resumes, transfers and deletes stored queries.
+//! Pauses, resumes, replaces, transfers and deletes stored queries.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,6 +14,7 @@ use crate::definition::{Definition, OWNERSHIP_VERSION, key};
 use crate::error::{RefusalKind, Result};
 use crate::owner::Owner;
 use crate::ownership::{has_lost_owner, new_owner, owner_is_deleted, password_mark};
+use crate::replace::Replacement;
 use crate::rights::{Visitor, no_query};
 use crate::service::Service;
 
@@ -24,6 +25,7 @@ const REASON_BYTES_MAX: usize = 2_000;
 
 /// A change that was checked.
 enum QueryEdit {
+    Replace(Box<Replacement>),
     Pause {
         reason: String,
         binds_tenant: bool,
@@ -131,6 +133,9 @@ async fn checked(
                 owner,
             }
         }
+        QueryAction::Replace { ref sql } => {
+            QueryEdit::Replace(Replacement::checked(service, visitor, query, sql, notes).await?)
+        }
         QueryAction::Delete if is_by_operator => {
             return Err(RefusalKind::Forbidden.because(format!(
                 "only its tenant deletes query {name}; `streambus query pause {name}` stops it"
@@ -143,6 +148,7 @@ async fn checked(
 fn decided(query: &Definition, edit: &QueryEdit) -> Result<Decision> {
     let mut changed = query.clone();
     match edit {
+        QueryEdit::Replace(replacement) => replacement.apply(&mut changed),
         QueryEdit::Delete => return Ok(Decision::Remove),
         QueryEdit::Pause {
             reason,

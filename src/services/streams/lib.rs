@@ -14,7 +14,7 @@
 //! | what commands, routes and workers ask a node | `calls.rs`, `service.rs` |
 //! | what is stored, and the names of a query's topics and groups | `definition.rs`, `catalogue.rs` |
 //! | whom a query acts as, and who may change it | `owner.rs`, `rights.rs`, `orphans.rs` |
-//! | how a query is created, paused, deleted and described | `create.rs`, `changes.rs`, `describe.rs` |
+//! | how a query is created, paused, replaced, deleted and described | `create.rs`, `changes.rs`, `replace.rs`, `describe.rs` |
 //! | how SQL is kept out of the node's process | `child.rs`, `outline.rs` |
 //! | how tenants take turns, and when theirs stop | `slices.rs`, `tenants.rs` |
 //! | which tasks run where | `duties.rs`, `worker.rs`, `runner.rs`, `board.rs` |
@@ -47,6 +47,7 @@ mod outline;
 mod owner;
 mod ownership;
 pub mod recovery;
+mod replace;
 mod reports;
 mod rights;
 mod runner;

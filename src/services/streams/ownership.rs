@@ -82,6 +82,17 @@ pub(crate) fn owner_is_deleted(query: &Definition) -> String {
     )
 }
 
+/// Whether the caller may have a query act as another user.
+pub(crate) async fn may_act_for_others(visitor: &mut Visitor) -> Result<bool> {
+    // A tenant has no super user, and its admin may set the password of each of its users.
+    let right = if visitor.who.tenant.is_some() {
+        ADMIN
+    } else {
+        SUPER_USER
+    };
+    visitor.decide(right, false).await
+}
+
 /// The owner that a super user names, if it has the rights that the query needs.
 pub(crate) async fn new_owner(
     service: &Service,
@@ -89,13 +100,7 @@ pub(crate) async fn new_owner(
     query: &Arc<Definition>,
     (user, host): (&str, Option<IpAddr>),
 ) -> Result<Owner> {
-    // A tenant has no super user, and its admin may set the password of each of its users.
-    let right = if visitor.who.tenant.is_some() {
-        ADMIN
-    } else {
-        SUPER_USER
-    };
-    if !visitor.decide(right, false).await? {
+    if !may_act_for_others(visitor).await? {
         return Err(RefusalKind::Forbidden.because(
             "a query acts as its owner, so only a super user or its tenant's admin gives it another",
         ));

@@ -92,7 +92,7 @@ impl SinkFormat {
             match encoded {
                 Ok(bytes) => return Ok(bytes),
                 Err(why) if place < 2 => {
-                    refusal = format!("the row does not fit schema {id}: {why}")
+                    refusal = format!("the row does not fit schema {id}: {why}");
                 }
                 Err(_) => {}
             }

@@ -57,6 +57,7 @@ pub(super) fn body(line: &str) -> Value {
         "POST /tenants" | "PUT /tenants/t" => json!({"id": "t"}),
         "PUT /mirrors/t" => json!({"source": "127.0.0.1:1"}),
         "PUT /users/t" => json!({"password": "p"}),
+        "PUT /queries/t/sql" => json!({"sql": "INSERT INTO out SELECT k FROM t"}),
         "POST /queries" => json!({"name": "t", "sql": "INSERT INTO out SELECT k FROM t"}),
         "PUT /queries/t/owner" => json!({"owner": "alice"}),
         "POST /acls" => json!({"acls": [allow("all", "t")]}),

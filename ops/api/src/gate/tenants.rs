@@ -50,6 +50,7 @@ const OPEN: &[(&str, Payment)] = &[
     ("/queries/{query}/owner", ByClient),
     ("/queries/{query}/pause", ByClient),
     ("/queries/{query}/resume", ByClient),
+    ("/queries/{query}/sql", ByClient),
     ("/sql", ByClient),
     ("/sql/stream", ByClient),
 ];

@@ -21,6 +21,7 @@ pub(super) fn routes() -> Routes {
     Routes::new()
         .routes(routes!(list_queries, create_query))
         .routes(routes!(get_query, delete_query))
+        .routes(routes!(replace_query))
         .routes(routes!(pause_query))
         .routes(routes!(resume_query))
         .routes(routes!(transfer_query))
@@ -95,6 +96,24 @@ async fn change(session: Session, name: String, action: QueryAction) -> Response
 #[utoipa::path(delete, path = "/queries/{query}", tag = "queries", responses((status = 200, body = QueryChange)))]
 async fn delete_query(session: Session, Names(name): Names<String>) -> Response {
     change(session, name, QueryAction::Delete).await
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct NewText {
+    /// `INSERT INTO topic SELECT …`, with the same topics.
+    sql: String,
+}
+
+/// Give your query another text. It keeps its positions and its state, or the answer says why not.
+#[utoipa::path(put, path = "/queries/{query}/sql", tag = "queries", request_body = NewText,
+    responses((status = 200, body = QueryChange)))]
+async fn replace_query(
+    session: Session,
+    Names(name): Names<String>,
+    Body(NewText { sql }): Body<NewText>,
+) -> Response {
+    change(session, name, QueryAction::Replace { sql }).await
 }
 
 /// Stop a query's tasks. Their state and positions stay.

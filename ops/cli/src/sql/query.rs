@@ -28,6 +28,7 @@ pub struct QueryCommand {
 #[argh(subcommand)]
 enum QueryVerb {
     Create(CreateQuery),
+    Replace(ReplaceQuery),
     List(ListQueries),
     Describe(DescribeQuery),
     Pause(PauseQuery),
@@ -71,6 +72,27 @@ struct CreateQuery {
     #[argh(switch)]
     plain: bool,
     /// check the query and your rights, and change nothing
+    #[argh(switch)]
+    dry_run: bool,
+    /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
+    #[argh(option, short = 'b', default = "local_broker()")]
+    bootstrap: String,
+}
+
+/// Give your query another text. It keeps its positions and its state, or says why it cannot.
+#[derive(FromArgs, ArgsInfo)]
+#[argh(subcommand, name = "replace")]
+struct ReplaceQuery {
+    /// the query
+    #[argh(positional)]
+    name: String,
+    /// its new text: INSERT INTO topic SELECT ...
+    #[argh(option)]
+    sql: Option<String>,
+    /// a file with that text, or - for standard input
+    #[argh(option)]
+    file: Option<String>,
+    /// check the text, and change nothing
     #[argh(switch)]
     dry_run: bool,
     /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
@@ -193,6 +215,7 @@ impl QueryCommand {
         };
         match &self.verb {
             QueryVerb::Create(create) => with_large_stack(|| create.run()),
+            QueryVerb::Replace(replace) => with_large_stack(|| replace.run()),
             QueryVerb::List(ListQueries {
                 all_tenants,
                 format,
@@ -245,17 +268,7 @@ impl QueryCommand {
 
 impl CreateQuery {
     fn run(&self) -> Result<(), CliError> {
-        let sql = match (&self.sql, &self.file) {
-            (Some(sql), None) => sql.clone(),
-            (None, Some(file)) => read_sql(file)?,
-            _ => {
-                let example = "--sql \"INSERT INTO out SELECT * FROM t\"";
-                return Err(CliError::Refused(format!(
-                    "give either {example} or --file"
-                )));
-            }
-        };
-        planned(&sql)?;
+        let sql = checked_text(self.sql.as_deref(), self.file.as_deref())?;
         let query = NewQuery {
             name: self.name.clone(),
             sql,
@@ -276,6 +289,41 @@ impl CreateQuery {
             },
         )
     }
+}
+
+impl ReplaceQuery {
+    fn run(&self) -> Result<(), CliError> {
+        let sql = checked_text(self.sql.as_deref(), self.file.as_deref())?;
+        let replaced = calls::change(
+            &mut connect(&self.bootstrap)?,
+            self.name.clone(),
+            QueryAction::Replace { sql },
+            self.dry_run,
+        )?;
+        print_change(
+            &replaced,
+            if self.dry_run {
+                "would replace"
+            } else {
+                "replaced"
+            },
+        )
+    }
+}
+
+fn checked_text(sql: Option<&str>, file: Option<&str>) -> Result<String, CliError> {
+    let sql = match (sql, file) {
+        (Some(sql), None) => sql.to_owned(),
+        (None, Some(file)) => read_sql(file)?,
+        _ => {
+            let example = "--sql \"INSERT INTO out SELECT * FROM t\"";
+            return Err(CliError::Refused(format!(
+                "give either {example} or --file"
+            )));
+        }
+    };
+    planned(&sql)?;
+    Ok(sql)
 }
 
 fn print_change(change: &QueryChange, done: &str) -> Result<(), CliError> {

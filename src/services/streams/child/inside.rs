@@ -158,6 +158,10 @@ async fn carry_out(
             check.run()?;
             answer(node, ()).await
         }
+        Job::CheckReplacement(replacement) => {
+            replacement.compare_plans()?;
+            answer(node, ()).await
+        }
         Job::Select(select) => Box::pin(rows::select(select, memory, connector, node)).await,
         Job::Run { .. } => unreachable!("the worker has it"),
     }

@@ -7,6 +7,7 @@ use super::Suspect;
 use super::rows::SelectJob;
 use crate::definition::Definition;
 use crate::owner::Owner;
+use crate::replace::Replacement;
 use crate::sink_format::SinkCheck;
 use crate::worker::Figures;
 
@@ -27,6 +28,8 @@ pub(super) enum Job {
     Outline { sql: String, version: u32 },
     /// Answers with `()`.
     CheckSink(SinkCheck),
+    /// Answers with `()`.
+    CheckReplacement(Box<Replacement>),
     /// Answers with an `Explanation`.
     Explain {
         query: Box<Definition>,

@@ -25,6 +25,7 @@ use crate::definition::Definition;
 use crate::error::{QueryError, RefusalKind, Result};
 use crate::outline::{Explanation, Outline};
 use crate::owner::Owner;
+use crate::replace::Replacement;
 use crate::sink_format::SinkCheck;
 use crate::worker::Figures;
 
@@ -110,6 +111,11 @@ impl SqlProcess {
 
     pub(crate) async fn check_sink(&self, who: &Owner, check: SinkCheck) -> Result<()> {
         self.ask(who, Suspect::user(who), Job::CheckSink(check))
+            .await
+    }
+
+    pub(crate) async fn check_replacement(&self, who: &Owner, new: Box<Replacement>) -> Result<()> {
+        self.ask(who, Suspect::user(who), Job::CheckReplacement(new))
             .await
     }
 

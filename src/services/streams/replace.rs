@@ -1,0 +1,94 @@
+//! Gives a query another text. Its topics and stages stay, and so do its positions and its state.
+
+use serde::{Deserialize, Serialize};
+
+use crate::create::{OLD_PLAN, plan_version};
+use crate::definition::Definition;
+use crate::error::{RefusalKind, Result};
+use crate::ownership::may_act_for_others;
+use crate::rights::Visitor;
+use crate::schemas::TopicSchemas;
+use crate::service::Service;
+use crate::sink_format::check_sink;
+
+/// A query before and after the change.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Replacement {
+    old: Definition,
+    new: Definition,
+}
+
+impl Replacement {
+    pub(crate) async fn checked(
+        service: &Service,
+        visitor: &mut Visitor,
+        old: &Definition,
+        sql: &str,
+        notes: &mut Vec<String>,
+    ) -> Result<Box<Replacement>> {
+        if !old.owner.is(&visitor.who) && !may_act_for_others(visitor).await? {
+            return Err(RefusalKind::Forbidden.because(
+                "a query reads with its owner's rights, so only its owner, a super user or its \
+                 tenant's admin replaces its text",
+            ));
+        }
+        visitor.require_name(&old.name).await?;
+        let visitor = &mut service.visitor(&old.owner.caller()).await?;
+        let (plan, mut new) = (
+            service.sql.outline(old).await?,
+            Definition {
+                sql: sql.to_owned(),
+                ..old.clone()
+            },
+        );
+        // Without state, nothing binds it to its version.
+        if plan.stages.len() == 1 {
+            new.plan_version = plan_version(visitor).await?;
+        }
+        let sink = plan.sink.as_deref().unwrap_or_default();
+        if old.sink_schema.is_some() {
+            new.sink_schema = TopicSchemas::of(&service.registry, visitor, sink)
+                .await?
+                .latest()
+                .await?
+                .or(old.sink_schema);
+        }
+        notes.extend((new.plan_version == 1).then(|| OLD_PLAN.to_owned()));
+        notes.extend(old.paused.as_ref().map(|_| {
+            format!(
+                "it stays paused until `streambus query resume {}`",
+                old.name
+            )
+        }));
+        let replacement = Box::new(Replacement {
+            old: old.clone(),
+            new,
+        });
+        service
+            .sql
+            .check_replacement(&visitor.who, replacement.clone())
+            .await?;
+        Box::pin(check_sink(service, visitor, &replacement.new, sink)).await?;
+        Ok(replacement)
+    }
+
+    /// Only for the SQL process.
+    pub(crate) fn compare_plans(&self) -> Result<()> {
+        self.new
+            .plan()?
+            .check_succeeds(&self.old.plan()?)
+            .map_err(|why| {
+                RefusalKind::Conflict.because(format!(
+                    "the new text can't go on where query {} is: {why}; create another \
+                     query beside it",
+                    self.old.name
+                ))
+            })
+    }
+
+    /// A replacement that came in between has kept all that was checked, so the last one wins.
+    pub(crate) fn apply(&self, query: &mut Definition) {
+        query.sql.clone_from(&self.new.sql);
+        (query.plan_version, query.sink_schema) = (self.new.plan_version, self.new.sink_schema);
+    }
+}
