@@ -1,5 +1,6 @@
 //! `streambus query` and `streambus sql`.
 
+mod prompt;
 mod query;
 mod rows;
 mod shell;

@@ -73,6 +73,7 @@ export type NewPassword = { iterations?: number | null; mechanisms?: Array<Mecha
 export type NewQuery = { commit_interval_ms?: number | null; external?: boolean; from_end?: boolean; name: string; partitions?: number | null; plain?: boolean; sql: string; state_bytes_max?: number | null };
 export type NewRecords = { records: Array<RecordInput> };
 export type NewSession = { dry_run: boolean; expires_in_ms: number; user: string };
+export type NewText = { sql: string };
 export type NewTopic = { name: string; partitions?: number | null; replication_factor?: number | null; settings?: Record<string, SettingValue> | null };
 export type NodeBalance = { after: NodeLoad; before: NodeLoad; node: number };
 export type NodeLoad = { leaders: number; replicas: number };
@@ -212,6 +213,7 @@ export interface Routes {
   "PUT /queries/{query}/owner": { params: { query: string; dry_run?: boolean }; body: NewOwner; answer: QueryChange };
   "POST /queries/{query}/pause": { params: { query: string; dry_run?: boolean }; body: undefined; answer: QueryChange };
   "POST /queries/{query}/resume": { params: { query: string; state_bytes_max?: number; dry_run?: boolean }; body: undefined; answer: QueryChange };
+  "PUT /queries/{query}/sql": { params: { query: string; dry_run?: boolean }; body: NewText; answer: QueryChange };
   "GET /reassignments": { params: { limit?: number; cursor?: string }; body: undefined; answer: Page_Reassignment };
   "POST /reassignments": { params: { dry_run?: boolean }; body: NewMoves; answer: BegunMoves };
   "DELETE /reassignments/{topic}/{partition}": { params: { topic: string; partition: number; dry_run?: boolean }; body: undefined; answer: ChangedPartitions };

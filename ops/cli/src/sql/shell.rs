@@ -1,6 +1,6 @@
 //! `streambus sql`: one-off `SELECT`s, from the command line, a file or a prompt.
 
-use std::io::{BufRead, IsTerminal, Read, stdin};
+use std::io::{IsTerminal, stdin};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -12,9 +12,10 @@ use streambus_terminal::interrupt::stop_flag;
 use streambus_terminal::output::{count, plain};
 use streambus_terminal::{Format, output};
 
+use super::prompt::{Keystrokes, Prompt};
 use super::query::is_end;
 use super::rows::RowTable;
-use super::{FILE_BYTES_MAX, planned, print, read_sql, size, with_large_stack};
+use super::{planned, print, read_sql, size, with_large_stack};
 use crate::CliError;
 use crate::connect::connect;
 
@@ -93,19 +94,18 @@ impl SqlCommand {
         connect(&self.bootstrap)?;
         eprintln!("{HELP}");
         let (mut typed, mut follows) = (String::new(), self.follow);
+        let mut editor = Prompt::open()?;
         loop {
-            let prompt = if follows { "tail" } else { " sql" };
-            eprint!(
-                "{}> ",
-                if typed.is_empty() { prompt } else { " ..." }.trim_start()
-            );
-            let mut line = String::new();
-            let read = stdin().lock().take(FILE_BYTES_MAX).read_line(&mut line);
-            if read.map_err(CliError::Input)? == 0 {
-                eprintln!();
-                return Ok(());
-            }
-            // Ctrl-C at the prompt discards what was typed before it.
+            let prompt = if follows { "tail> " } else { "sql> " };
+            let line = match editor.read(if typed.is_empty() { prompt } else { "...> " })? {
+                Keystrokes::Line(line) => line,
+                Keystrokes::Discard => {
+                    typed.clear();
+                    continue;
+                }
+                Keystrokes::End => return Ok(()),
+            };
+            // A terminal without editing sends Ctrl-C as a signal.
             if stop.swap(false, Ordering::Relaxed) {
                 typed.clear();
             }
@@ -121,6 +121,9 @@ impl SqlCommand {
                 _ => typed += &line,
             }
             let (statements, rest) = split_statements(&typed);
+            if !statements.is_empty() {
+                editor.remember(&typed);
+            }
             for statement in statements {
                 outcomes.push(self.select(statement, follows, stop));
                 stop.store(false, Ordering::Relaxed);
