@@ -6,8 +6,10 @@ import random
 import sys
 
 import backends
+import flink
 import generate
 import nexmark
+import shell
 import stored
 import tutorial
 from oracle import Oracle, difference
@@ -72,7 +74,8 @@ def formats(backend, oracle, chance, _):
 
 
 def main():
-    cases = {"generated": generated, "nexmark": auctions, "formats": formats, "tutorial": tutorial.check}
+    cases = {"generated": generated, "nexmark": auctions, "formats": formats, "tutorial": tutorial.flights}
+    cases |= {"trading": tutorial.trading, "shell": shell.check, "flink": flink.check}
     cases |= {"stored": stored.in_each_mode, "evolution": stored.evolution, "backlog": stored.backlog}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("case", choices=cases)
