@@ -4,6 +4,9 @@
 //! its first row, and the accumulators. Each distinct value is an entry of its own, so that a
 //! commit logs only the new ones. Rows of sessions wait until the watermark passes them. They are
 //! then taken in order of time, so two sessions never need to merge.
+//!
+//! Equal times and bytes of different schemas have one key. How they were written is kept like
+//! distinct values, with the indexes after those of the aggregates. The result shows the least.
 
 use super::keyed::{Keyed, values_of};
 use super::partial::Accumulator;
@@ -104,9 +107,7 @@ impl Keyed<'_> {
         let values = key.get(1..key.len().checked_sub(tail)?)?;
         let mut row = self.group_row(aggregates, (&key[1..], values), reader.0, bounds)?;
         self.emit(values, &mut row, false);
-        if aggregates.iter().any(Aggregate::keeps_values) {
-            self.store.remove_all(&Shelf::Distinct.key(&[&key[1..]]));
-        }
+        self.store.remove_all(&Shelf::Distinct.key(&[&key[1..]]));
         Some(())
     }
 
@@ -133,7 +134,11 @@ impl Keyed<'_> {
             let name = Shelf::Distinct.key(&[&key[1..], bytes]);
             let mut reader = Reader(bytes);
             let index = usize::try_from(reader.count()?).ok()?;
-            if !aggregates.get(index)?.is_distinct {
+            if index >= aggregates.len() {
+                if self.store.get(&name).is_none() {
+                    self.store.put(&name, NEVER, Vec::new());
+                }
+            } else if !aggregates[index].is_distinct {
                 self.count_value(&name, partial.count()?)?;
             } else if self.store.get(&name).is_none() {
                 all.get_mut(index)?
@@ -166,6 +171,13 @@ impl Keyed<'_> {
             } = aggregate.fold
             {
                 results[index] = self.quantile((name, index), fraction, interpolates)?;
+            }
+        }
+        for (index, key) in (aggregates.len() as u64..).zip(&mut keys) {
+            let mut prefix = Shelf::Distinct.key(&[name]);
+            codec::put_count(index, &mut prefix);
+            if let Some(form) = self.store.next(&prefix, &prefix) {
+                *key = Reader(&form[prefix.len()..]).value()?.into_owned();
             }
         }
         let value = |leaf: &Leaf| match leaf {

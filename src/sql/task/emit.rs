@@ -47,6 +47,8 @@ pub(super) struct Emitter {
     value: Vec<u8>,
     record: Vec<u8>,
     arguments: Vec<Value<'static>>,
+    /// The keys of the row whose form its encoded key has lost, each behind its index.
+    forms: Vec<Vec<u8>>,
 }
 
 impl Emitter {
@@ -68,6 +70,7 @@ impl Emitter {
             value: Vec::new(),
             record: Vec::new(),
             arguments: Vec::new(),
+            forms: Vec::new(),
         }
     }
 
@@ -150,7 +153,8 @@ impl Emitter {
         // The time comes first, so that it can be cut off the key of a partial aggregate.
         self.key.clear();
         self.key.extend([0; 8]);
-        for key in &shuffle.keys {
+        self.forms.clear();
+        for (index, key) in shuffle.keys.iter().enumerate() {
             match (target, key.eval(row)?) {
                 (Operator::Join(join) | Operator::Lookup(join), Value::Null)
                     if shuffle.side == 1 || !join.is_outer =>
@@ -160,7 +164,10 @@ impl Emitter {
                 (Operator::Join(_) | Operator::Lookup(_), key) => {
                     codec::put_join_key(&key, &mut self.key);
                 }
-                (_, key) => codec::put_group_key(&key, &mut self.key),
+                (_, key) => {
+                    codec::put_group_key(&key, &mut self.key);
+                    self.keep_form(target, index, &key);
+                }
             }
             check_row(self.key.len())?;
         }
@@ -210,6 +217,18 @@ impl Emitter {
         Ok(())
     }
 
+    #[inline]
+    fn keep_form(&mut self, target: &Operator, index: usize, key: &Value<'_>) {
+        if let Operator::Aggregate(_, aggregates) = target
+            && let Value::Moment(_) | Value::Bytes(..) | Value::List(_) | Value::Struct(_) = key
+        {
+            let mut form = Vec::new();
+            codec::put_count((aggregates.len() + index) as u64, &mut form);
+            codec::put_value(key, &mut form);
+            self.forms.push(form);
+        }
+    }
+
     /// The time with which a row goes to the next stage.
     #[inline]
     fn time_of(
@@ -250,7 +269,8 @@ impl Emitter {
     ) -> Result<(), Failure> {
         // All arguments first: a row counts in every aggregate or in none.
         let mut values = recycle(std::mem::take(&mut self.arguments));
-        let mut bytes = self.key.len();
+        let mut bytes = self.key.len() + self.forms.iter().map(Vec::len).sum::<usize>();
+        check_row(bytes)?;
         for (aggregate, column) in aggregates.iter().zip(columns) {
             let value = partial::check(aggregate.fold, column.eval(row)?)?;
             if aggregate.is_distinct || !matches!(aggregate.fold, Fold::Count) {
@@ -270,6 +290,9 @@ impl Emitter {
         self.partials_bytes += self.partials[place]
             .2
             .add(aggregates, &values, &mut self.value);
+        for form in self.forms.drain(..) {
+            self.partials_bytes += self.partials[place].2.add_form(form);
+        }
         self.arguments = recycle(values);
         Ok(())
     }

@@ -155,6 +155,12 @@ impl Partial {
         }
     }
 
+    /// Adds how a key was written, as a distinct value. Returns the bytes that it has grown by.
+    pub(super) fn add_form(&mut self, form: Vec<u8>) -> usize {
+        let bytes = form.len();
+        self.distinct.insert(form, 0).map_or(bytes, |_| 0)
+    }
+
     /// Adds one row. Returns the bytes that it has grown by, roughly.
     pub(super) fn add(
         &mut self,
@@ -170,7 +176,9 @@ impl Partial {
             if aggregate.keeps_values() {
                 scratch.clear();
                 codec::put_count(index as u64, scratch);
-                if aggregate.is_distinct {
+                let keeps_form =
+                    matches!(aggregate.fold, Fold::Min | Fold::Max) && !value.is_number();
+                if aggregate.is_distinct && !keeps_form {
                     codec::put_group_key(value, scratch);
                 } else {
                     codec::put_value(value, scratch);

@@ -260,3 +260,34 @@ fn a_sink_that_can_never_take_a_column_is_refused() {
         assert!(verdict.contains(wanted), "{list}: {verdict}");
     }
 }
+
+#[test]
+fn equal_values_of_two_schemas_are_one_group_that_keeps_a_form() {
+    let plan = compile("SELECT day, count(*) AS n FROM t GROUP BY day, raw, coalesce(ms - 123, a)")
+        .unwrap();
+    let (mut local, mut out) = (
+        crate::Local::new(&plan, &[], true, 1 << 20).unwrap(),
+        Output::default(),
+    );
+    for (id, (schema, json)) in (1..).zip(sources()) {
+        let bytes = schema.encode_framed(id, &[], json).unwrap();
+        local.add_schema(SchemaId::Number(id), Ok(schema));
+        local
+            .process(
+                "t",
+                0,
+                &Record {
+                    value: Some(&bytes),
+                    ..Record::default()
+                },
+                0,
+                &mut out,
+            )
+            .unwrap();
+    }
+    local.finish(&mut out).unwrap();
+    assert_eq!(
+        super::texts(&out, crate::Destination::Sink),
+        [r#"{"day":19783,"n":2}"#]
+    );
+}

@@ -89,14 +89,32 @@ pub(crate) fn put_group_key(value: &Value<'_>, out: &mut Vec<u8>) {
             return put_group_key(&Value::Decimal(number.shortest()), out);
         }
         Value::Decimal(number) if number.units % number.one() == 0 => value.integer().ok(),
-        // A date has only one message, so its group can keep that.
-        Value::Struct(_) if matches!(value.meaning(), Some(Value::Date(_))) => None,
+        Value::Moment(time) => return put_value(&common_time(*time), out),
+        Value::Bytes(_, Spelling::Uuid) => return put_value(&Value::Text(value.text()), out),
+        Value::Bytes(bytes, _) => {
+            return put_value(&Value::Bytes((**bytes).into(), Spelling::Latin1), out);
+        }
         _ if value.is_nested() && edition::is_typed() => {
             return put_nested_key(value, put_group_key, out);
         }
         _ => None,
     };
     put_value(&integer.map_or_else(|| value.view(), Value::Int), out);
+}
+
+/// One form for a time, whichever schema it came from.
+fn common_time(given: Moment) -> Value<'static> {
+    let exact = time::ExactTime::of_nanos(given.nanos);
+    match given.form {
+        _ if !time::RANGE.contains(&exact.micros) => Value::Moment(given),
+        TimeForm::Days => Value::Date(exact.micros),
+        form if form.is_of_day() => Value::Moment(Moment::new(given.nanos, TimeForm::MicrosOfDay)),
+        _ if given.is_local => Value::Moment(Moment {
+            form: TimeForm::Iso,
+            ..given
+        }),
+        _ => Value::of_time(exact),
+    }
 }
 
 /// Packs a list or an object from the keys of its parts, so that blanks and synonyms do not count.
