@@ -155,7 +155,8 @@ fn the_only_replica_moves_between_cores_and_survives_crashes() {
 
 #[test]
 fn replicas_of_a_cluster_move_between_cores_and_survive_crashes() {
-    for seed in 0..20 {
+    // In seed 319, a reader asks a leader that has just started.
+    for seed in (0..20).chain([319]) {
         clustered(seed, 3, moves_with_crashes);
     }
 }

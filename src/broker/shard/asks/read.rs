@@ -202,7 +202,10 @@ impl Shard {
         let is_ahead = !hosted.is_led() && from > partition.high_watermark();
         // Nor may it reset its position because of a log start that may be outdated.
         let is_before = from < partition.log_start() && self.certainty(&hosted) != Certainty::Sure;
-        if is_ahead || is_before || (is_at_end && !self.knows_the_end(&hosted)) {
+        // The answer would name an older high watermark. The ISR confirms the true one within a
+        // round trip. Without enough replicas that may take days, so stored records are served.
+        let is_confirming = hosted.may_lag_behind_consumers() && hosted.has_enough_replicas();
+        if is_ahead || is_before || is_confirming || (is_at_end && !self.knows_the_end(&hosted)) {
             outcome.error = ErrorCode::OffsetNotAvailable;
             return (outcome, None);
         }
